@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A publisher and a subscriber at QoS 1 that mind their own business: one message at a time, the next when the last one has arrived and is
-// acknowledged. Whatever others do to the server, these two must not notice.
+// A well-behaved QoS 1 publisher and subscriber that exchange one message at a time. Other clients' misbehaviour must not affect them.
 import assert from 'node:assert/strict'
 import { RawClient } from './raw-client.ts'
 
@@ -18,7 +17,7 @@ export class Bystander {
     this.#publisher = publisher
     this.#subscriber = subscriber
     this.#talking = this.#talk()
-    // Told by `stop`; until then it must not count as unhandled.
+    // `stop` reports the error. Until then it must not be an unhandled rejection.
     this.#talking.catch(() => undefined)
   }
 
@@ -30,13 +29,13 @@ export class Bystander {
     return new Bystander(publisher, subscriber)
   }
 
-  /** Resolves when so many more rounds are done; rejects when the talk has broken down. */
+  /** Resolves after the given number of further round trips. Rejects if the exchange has failed. */
   async further(rounds: number): Promise<void> {
     const goal = this.rounds + rounds
     while (this.rounds < goal) await Promise.race([this.#round, this.#talking])
   }
 
-  /** Rejects when any message was lost, changed or repeated, or a connection ended. Says how the talk went. */
+  /** Rejects when any message was lost, changed or repeated, or a connection ended. Returns a summary. */
   async stop(): Promise<string> {
     this.#stopping = true
     await this.#talking

@@ -8,15 +8,15 @@ import { join } from 'node:path'
 export const withoutOpenssl: string | false = spawnSync('openssl', ['version']).status === 0 ? false : 'there is no openssl command here'
 
 export interface IssueOptions {
-  /** In openssl's words: 'DNS:a.example,IP:127.0.0.1'. */
+  /** Subject alternative names in openssl syntax: 'DNS:a.example,IP:127.0.0.1'. */
   readonly names?: string
-  /** In openssl's words: '/O=Example/CN=meter-7'. */
+  /** In openssl syntax: '/O=Example/CN=meter-7'. */
   readonly subject?: string
-  /** From now; negative for a certificate that has expired. */
+  /** Validity in days from now. Negative for an expired certificate. */
   readonly days?: number
 }
 
-/** Names of the files. */
+/** The paths of a certificate and its key. */
 export interface IssuedPair {
   readonly cert: string
   readonly key: string
@@ -25,7 +25,7 @@ export interface IssuedPair {
 const EC_KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-utf8']
 
 export class Authority {
-  /** Its own certificate. */
+  /** The CA's own certificate. */
   readonly cert: string
   readonly #key: string
   readonly #directory: string
@@ -71,7 +71,7 @@ export class Authority {
   }
 }
 
-/** Puts the content of one pair in the place of another. */
+/** Overwrites the files of one certificate and key with those of another. */
 export function replacePair(place: IssuedPair, by: IssuedPair): void {
   copyFileSync(by.cert, place.cert)
   copyFileSync(by.key, place.key)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Connectors as programs create and watch them, by the admin API.
+// An admin API client for creating and monitoring connectors.
 import assert from 'node:assert/strict'
 import { until } from './eventually.ts'
 
@@ -24,7 +24,7 @@ export interface DeadLetter {
 }
 
 export class ConnectorApi {
-  /** Of the node that is asked. */
+  /** The HTTP port of the node that receives the requests. */
   port: number
   readonly #token: string
 
@@ -49,12 +49,12 @@ export class ConnectorApi {
     await this.ask('DELETE', `/connectors/${name}`)
   }
 
-  /** Returns its secret. */
+  /** Creates an API key and returns its secret. */
   async createKey(name: string, role: string): Promise<string> {
     return ((await this.ask('POST', '/api-keys', { name, role })) as { secret: string }).secret
   }
 
-  /** Resolves when the connector is as wanted; when that takes too long, the test fails with what it is instead. */
+  /** Waits until the connector meets the condition. On timeout, fails with its actual state. */
   async until(name: string, isSo: (now: Connector) => boolean, waitMsMax = 300_000): Promise<Connector> {
     let last = ''
     const look = async (): Promise<Connector | false> => {
@@ -73,7 +73,7 @@ export class ConnectorApi {
     return ((await this.ask('GET', `/connectors/${name}/dead-letters`)) as { readonly data: readonly DeadLetter[] }).data
   }
 
-  /** Of one record, or all. Resolves with their number. */
+  /** Replays one dead letter or all of them, and resolves with the count. */
   async replay(name: string, id?: string): Promise<number> {
     return ((await this.ask('POST', `/connectors/${name}/replay`, { id })) as { readonly count: number }).count
   }
@@ -85,7 +85,7 @@ export class ConnectorApi {
   }
 
   async #send(method: string, path: string, body?: unknown): Promise<{ readonly status: number; readonly text: string }> {
-    // A connection that is kept may be closed by the node at the moment of its next use.
+    // The node may close a keep-alive connection just as it is reused.
     const headers = { authorization: `Bearer ${this.#token}`, 'content-type': 'application/json', connection: 'close' }
     const request = { method, headers, ...(body !== undefined && { body: JSON.stringify(body) }) }
     const response = await fetch(`http://127.0.0.1:${this.port}/api/v1${path}`, request)

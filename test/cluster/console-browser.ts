@@ -6,17 +6,17 @@ import type { TestContext } from 'node:test'
 import { type Browser, type BrowserContextOptions, chromium, type Locator, type Page } from 'playwright-core'
 
 const CHROMIUM = '/usr/bin/chromium'
-/** For whatever a page is waited for, on a machine that is slow and busy. */
+/** The timeout of every wait on a page. Allows for a slow, busy machine. */
 const WAIT_MS_MAX = 120_000
 const CARRIED_CELL = 3
 
 export function launchChromium(): Promise<Browser> {
   assert.ok(existsSync(CHROMIUM), 'this test needs the Debian package chromium: apt-get install -y chromium')
-  // A container has no right to make a sandbox, and root may not use one.
+  // Chromium's sandbox works neither in a container nor as root.
   return chromium.launch({ executablePath: CHROMIUM, args: ['--no-sandbox'] })
 }
 
-/** A page, whose test fails when the browser has something to object to: the content policy, or an error that nobody caught. */
+/** Opens a page. A Content Security Policy violation or an uncaught error fails the test. */
 export async function openPage(
   context: TestContext,
   browser: Browser,
@@ -29,7 +29,7 @@ export async function openPage(
   page.on('pageerror', (error) => objections.push(error.message))
   page.on('dialog', (dialog) => objections.push(`dialog: ${dialog.message()}`))
   page.on('console', (message) => {
-    // Said of every answer that is a refusal, whatever the page makes of it.
+    // Chromium logs this for every HTTP error, even one that the page handles.
     if (!message.text().startsWith('Failed to load resource')) objections.push(message.text())
   })
   context.after(async () => {
@@ -46,7 +46,7 @@ export async function logIn(page: Page, password: string, username = 'admin'): P
   await page.keyboard.press('Enter')
 }
 
-/** `row`: of a connector. The cells before that of the carried messages may show the same number: those that wait, and their rate. */
+/** Waits for the sent count in a connector's `row`. The backlog and rate cells before it may show the same number. */
 export async function untilCarried(row: Locator, count: number): Promise<void> {
   await row.getByRole('cell').nth(CARRIED_CELL).getByText(String(count), { exact: true }).waitFor()
 }

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Stands in front of a server of the test, and does to its clients what networks and overloaded servers do. It knows no protocol, except that it can answer HTTP itself.
+// A TCP proxy that injects network and overload faults in front of a test server. It is protocol-agnostic, but can answer HTTP itself.
 import { once } from 'node:events'
 import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import type { TestScope } from './server-process.ts'
 
 export type Fault =
-  /** What the server says arrives so much later. */
+  /** Delays the server's responses. */
   | { readonly kind: 'delay'; readonly ms: number }
   /** A connection ends when its client has sent so many bytes from now on. The server gets no more than those. */
   | { readonly kind: 'cut'; readonly afterBytes: number }
@@ -22,7 +22,7 @@ export type Fault =
 export class FaultProxy {
   /** How often a fault has hit a connection or a request: a test waits for that, instead of sleeping. */
   hits = 0
-  /** All that were ever accepted. */
+  /** The total number of accepted connections. */
   connections = 0
   readonly #target: number
   readonly #listener = createServer((client) => this.#accept(client))
@@ -52,13 +52,13 @@ export class FaultProxy {
     return this.#clients.size
   }
 
-  /** Holds until the next one, or until `heal`. */
+  /** The fault stays active until the next `inject` or `heal`. */
   inject(fault: Fault): void {
     this.#fault = fault
     if (fault.kind === 'stop' || fault.kind === 'answer') this.cut()
   }
 
-  /** Connections that have lost bytes stay as dead as they are: their clients have to give them up. */
+  /** Clears the fault. Connections that have lost bytes stay dead until their clients close them. */
   heal(): void {
     this.#fault = undefined
   }
@@ -96,7 +96,7 @@ export class FaultProxy {
     const server = connect({ port: this.#target, host: '127.0.0.1', noDelay: true }).on('error', () => undefined)
     let lost: 'nothing' | 'answers' | 'all' = 'nothing'
     let sentBytes = 0
-    /** Keeps the order of what is delayed and what follows it. */
+    /** Keeps later responses in order behind delayed ones. */
     let answered = Promise.resolve()
     const lose = (what: 'answers' | 'all'): void => {
       if (lost === 'nothing') this.hits++

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Ports for servers that tests start. Seconds pass between the choice of a port and its use, in which a test file that runs beside this one must not choose it too.
-// So each process takes its ports from blocks of its own, and owns a block by listening on the first port of it until the process ends.
+// Allocates ports for test servers. Seconds pass between choosing a port and binding it, so concurrent test files must not choose the same
+// one. Each process therefore reserves blocks of ports, by listening on a block's first port until it exits.
 import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
 import { connect, createServer, type Server } from 'node:net'
 
 const BLOCK_PORTS = 96
-/** Linux takes ports of outgoing connections from here on, others from higher up. */
+/** The start of Linux's ephemeral port range. Other systems start higher. */
 const OUTGOING_PORT_MIN = 32_768
 /** `fetch` refuses some ports, of which 10080 is the highest. */
 const REFUSED_PORT_MAX = 10_080
@@ -14,13 +14,13 @@ const REFUSED_PORT_MAX = 10_080
 const [PORT_MIN = REFUSED_PORT_MAX + 1, PORT_MAX = OUTGOING_PORT_MIN - 1] = process.env['TEST_PORTS']?.split('-').map(Number) ?? []
 const BLOCK_COUNT = Math.floor((PORT_MAX + 1 - PORT_MIN) / BLOCK_PORTS)
 
-/** What is left of the newest block. */
+/** The unused ports of the newest block. */
 let left: number[] = []
 let lastChoice: Promise<unknown> = Promise.resolve()
 
 export const freePort = (): Promise<number> => freePortsFrom(1)
 
-/** The first of so many ports in a row, none of which anybody else is given. */
+/** Reserves consecutive ports and returns the first. */
 export function freePortsFrom(count: number): Promise<number> {
   assert.ok(count < BLOCK_PORTS)
   const choice = lastChoice.then(() => choose(count))
@@ -28,7 +28,7 @@ export function freePortsFrom(count: number): Promise<number> {
   return choice
 }
 
-/** Asks by connecting: to listen there for a moment could take the port from a server that is starting. */
+/** Probes by connecting, because binding even briefly could take the port from a starting server. */
 export const isListenedOn = (port: number): Promise<boolean> =>
   new Promise((resolve) => {
     const socket = connect(port, '127.0.0.1', () => {

@@ -12,7 +12,7 @@ export class GatedLinks {
     this.#context = context
   }
 
-  /** For the options of the cluster. */
+  /** Pass this as the cluster's `reach` option. */
   readonly reach = async (node: number, port: number): Promise<string> => {
     const gate = await TcpGate.open(this.#context, port)
     this.#gates.set(node, gate)

@@ -19,21 +19,21 @@ const SECRET = 'a_secret_of_this_test'
 
 export interface MetaClusterOptions {
   readonly nodes?: number
-  /** Address at which the others reach a node, when that is not where it listens. */
+  /** The node's advertised address, if it differs from its listen address. */
   readonly reach?: (node: number, port: number) => Promise<string>
-  /** Of every node: 'engine.wal_bytes=16MiB'. */
+  /** Settings for every node, such as 'engine.wal_bytes=16MiB'. */
   readonly settings?: readonly string[]
-  /** Of one node, after those. */
+  /** Per-node settings, applied after `settings`. */
   readonly settingsOf?: (node: number) => readonly string[]
   /** Text of the configuration file of every node. */
   readonly config?: string
-  /** The first node has never heard of a cluster, until it is started again. */
+  /** The first node runs standalone until it is restarted. */
   readonly isAlone?: boolean
-  /** Is given the data directory of the first node before it starts. */
+  /** Called with the data directory of the first node before it starts. */
   readonly prepare?: (directory: string) => Promise<void>
-  /** Another program than the one built here, for the first start of all nodes. */
+  /** Overrides the built executable for the first start of all nodes. */
   readonly executable?: string
-  /** That the nodes pretend to be of, instead of what they are. */
+  /** The release that the nodes emulate. */
   readonly release?: Release
 }
 
@@ -49,7 +49,7 @@ export interface RoleLayout {
 
 export const SPLIT_LAYOUT: RoleLayout = { founders: ['meta', 'meta', 'meta'], joiners: ['engine', 'engine', 'engine'], brokers: 2 }
 
-/** How a command of the operator went. */
+/** The result of a `ctl` command. */
 export interface CommandOutcome {
   readonly code: number | string
   readonly stdout: string
@@ -170,7 +170,7 @@ export class MetaCluster {
     return this.#spawn(node, [`meta_addrs=${this.#addresses()}`], release, executable)
   }
 
-  /** The same for a node that is not one of the founders, and knows no more than its own address and that of one member. */
+  /** Like `spawn`, for a joining node that knows only its own address and one member's. */
   async spawnJoiner(node: number, member: number, settings: readonly string[] = [], executable?: string): Promise<ServerProcess> {
     if (!this.#ports.has(node)) {
       const port = await freePort()
@@ -182,7 +182,7 @@ export class MetaCluster {
     return this.#spawn(node, [`meta_addrs=${addresses}`, 'join=true', ...settings], undefined, executable)
   }
 
-  /** Starts a node that has no data and serves clients. It is given its id by the cluster. */
+  /** Starts a broker-only node. The cluster assigns its id. */
   async spawnBroker(
     name: string,
     { settings = [], config }: Pick<MetaClusterOptions, 'settings' | 'config'> = {},
@@ -209,7 +209,7 @@ export class MetaCluster {
     return this.#reached.get(node) ?? `127.0.0.1:${this.#ports.get(node)}`
   }
 
-  /** Runs `robustmq ctl cluster` with what a founder has in its configuration. */
+  /** Runs `robustmq ctl cluster` with a founder's configuration. */
   ctl(...words: readonly string[]): Promise<CommandOutcome> {
     return this.ctlOf(EXECUTABLE, ...words)
   }
@@ -252,23 +252,23 @@ export class MetaCluster {
     return process
   }
 
-  /** Of the founders. */
+  /** The founders' addresses. */
   #addresses(): string {
     return this.#founders.map((id) => `${id}=${this.#reached.get(id)}`).join(',')
   }
 
-  /** As if its disk had been replaced by an empty one. */
+  /** Deletes the node's data, as if its disk had been replaced. */
   wipe(node: number): void {
     rmSync(this.directoryOf(node), { recursive: true })
   }
 
-  /** A client that finds its way, beginning at that node. */
+  /** A client that starts at the given node and follows redirects. */
   client(first = 1): KvClient {
     const order = [first, ...this.nodes.filter((node) => node !== first)]
     return new ClusterKvClient(new Map(order.map((node) => [node, new RpcKvClient(this.#operator.client, node)])), new NodeClock())
   }
 
-  /** The operator of the tests knows all nodes, past what stands between them. */
+  /** Gives the test's admin client the direct address of every node, bypassing any gates. */
   #meetOperator(): void {
     this.#operator.setPeers(new Map([...this.#ports].map(([node, port]) => [node, `127.0.0.1:${port}`])))
   }
@@ -281,7 +281,7 @@ export class MetaCluster {
     return new RpcAdminClient(this.#operator.client, node, deadlineMs)
   }
 
-  /** Who leads the metadata group, as one of the nodes that answer knows. */
+  /** The leader of the metadata group, according to a reachable node. */
   async leader(among: readonly number[] = this.nodes): Promise<number> {
     return await until(
       async () => {
@@ -309,7 +309,7 @@ export class MetaCluster {
 const SILENT = { log: () => undefined, scope: () => SILENT }
 
 type Call = { readonly kind: 'read' } | { readonly kind: 'write'; readonly value: string }
-/** What a read saw; a write sees nothing. */
+/** The result of a read. Writes have none. */
 type Seen = string
 
 const REGISTER: Model<string, Call, Seen> = {
@@ -334,7 +334,7 @@ export class Registers {
     this.#running.push(this.#work(client, name, keys))
   }
 
-  /** Resolves when so many more writes have been acknowledged than now. */
+  /** Resolves after the given number of further acknowledged writes. */
   progress(writes: number): Promise<void> {
     return new Promise((resolve) => this.#waiting.push({ writes: this.#writes + writes, resolve }))
   }
@@ -344,7 +344,7 @@ export class Registers {
     await Promise.all(this.#running)
   }
 
-  /** Every key's history could have happened one call at a time. */
+  /** Asserts that every key's history is linearizable. */
   check(): number {
     let operations = 0
     for (const [key, history] of this.#histories) {
@@ -378,7 +378,7 @@ export class Registers {
   }
 }
 
-/** Undefined when it is not known what became of the call. */
+/** Returns undefined if the call's outcome is unknown. */
 async function outputOf(client: KvClient, key: string, call: Call): Promise<Seen | undefined> {
   try {
     if (call.kind === 'write') {

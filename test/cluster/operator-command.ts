@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// How commands of the operator are expected to go.
+// Assertions on the outcome of `ctl` commands.
 import assert from 'node:assert/strict'
 import type { ClusterStatus } from '../../src/cli/cluster/cluster-inspector.ts'
 import type { CommandOutcome, MetaCluster } from './meta-cluster.ts'
 
-/** What it said. */
+/** Asserts that the command succeeded, and returns its output. */
 export async function done(outcome: Promise<CommandOutcome>): Promise<string> {
   const { code, stdout, stderr } = await outcome
   assert.equal(code, 0, stderr)

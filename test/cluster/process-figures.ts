@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the operating system and the server itself say of a running server.
+// Resource usage and metrics of a running server.
 import { existsSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -13,7 +13,7 @@ export function residentKiB({ pid }: { readonly pid: number }): { readonly now: 
   return { now: field('VmRSS'), peak: field('VmHWM') }
 }
 
-/** Processor time of all threads that are there, in us. Linux. */
+/** The CPU time of all live threads, in microseconds. Linux only. */
 export function processorUs({ pid }: { readonly pid: number }): number {
   const tasks = readdirSync(`/proc/${pid}/task`)
   return tasks.reduce((sum, task) => sum + Number(readFileSync(`/proc/${pid}/task/${task}/schedstat`, 'latin1').split(' ')[0]) / 1000, 0)
@@ -25,7 +25,7 @@ export function sockets({ pid }: ServerProcess): number {
   return readdirSync(directory).filter((name) => targetOf(`${directory}/${name}`).startsWith('socket:')).length
 }
 
-/** What a link points to; '' when it is gone by now. */
+/** The target of a symlink, or '' if it no longer exists. */
 function targetOf(link: string): string {
   try {
     return readlinkSync(link)
@@ -36,7 +36,7 @@ function targetOf(link: string): string {
 }
 
 export const fetchText = async ({ httpPort }: ServerProcess, path: string): Promise<{ readonly status: number; readonly text: string }> => {
-  // A connection that is kept may be closed by the node at the moment of its next use.
+  // The node may close a keep-alive connection just as it is reused.
   const response = await fetch(`http://127.0.0.1:${httpPort}${path}`, { headers: { connection: 'close' } })
   return { status: response.status, text: await response.text() }
 }
@@ -53,7 +53,7 @@ export async function metrics(server: ServerProcess, ...series: readonly string[
 
 export const metric = async (server: ServerProcess, series: string): Promise<number> => (await metrics(server, series))[0] as number
 
-/** Resolves with the first value of the series that is as wanted. */
+/** Resolves with the first value of the series that meets the condition. */
 export async function untilMetric(server: ServerProcess, series: string, wanted: (value: number) => boolean): Promise<number> {
   let value = Number.NaN
   const look = async (): Promise<number | false> => {
@@ -75,7 +75,7 @@ process.on('SIGUSR2', () => {
   renameSync(__dirname + '/draft', __dirname + '/collected')
 })`
 
-/** Makes a server collect its garbage when asked, so that what is left is really held. */
+/** Triggers garbage collection in a server, so that only live memory is measured. */
 export class GarbageCollection {
   readonly #directory: string
 
@@ -85,12 +85,12 @@ export class GarbageCollection {
     context.after(() => rmSync(this.#directory, { recursive: true, force: true }))
   }
 
-  /** For the environment of the server. */
+  /** Environment variables to pass to the server. */
   get environment(): Readonly<Record<string, string>> {
     return { NODE_OPTIONS: `--require ${JSON.stringify(join(this.#directory, 'collect.cjs'))}` }
   }
 
-  /** Resolves with what the server, or its worker `pid`, had right after the collection: a moment later there is new garbage. */
+  /** Resolves with the memory usage of the server, or its worker `pid`, right after the collection, before new garbage appears. */
   async collect(server: ServerProcess, pid = server.pid): Promise<NodeJS.MemoryUsage> {
     const mark = join(this.#directory, 'collected')
     rmSync(mark, { force: true })

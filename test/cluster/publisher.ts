@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A publisher that keeps account of what was acknowledged, and a reader that checks the account.
+// A publisher that records its acknowledged messages, and a reader that verifies their delivery.
 import assert from 'node:assert/strict'
 import { createCipheriv } from 'node:crypto'
 import type { IPublishPacket, Packet } from 'mqtt-packet'
@@ -7,11 +7,11 @@ import { RawClient } from './raw-client.ts'
 
 export interface PublisherOptions {
   readonly qos: 1 | 2
-  /** Messages sent ahead of the acknowledgements. */
+  /** The maximum number of unacknowledged messages. */
   readonly window?: number
-  /** Payloads are filled up to this size, with bytes that do not compress. */
+  /** Payloads are padded to this size with incompressible bytes. */
   readonly payloadBytes?: number
-  /** Where a message goes: to 'load/name' by default. */
+  /** The topic of a message. Defaults to 'load/name'. */
   readonly topicOf?: (sequence: number) => string
   /** Called for each acknowledgement. */
   readonly onAck?: () => void
@@ -20,21 +20,21 @@ export interface PublisherOptions {
 const WINDOW_DEFAULT = 200
 const FILLING_BYTES = 1024 * 1024
 
-/** A constant, though it looks random: the key stream of a cipher. */
+/** Deterministic, incompressible padding: the key stream of a cipher. */
 const FILLING = createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16)).update(Buffer.alloc(FILLING_BYTES))
 
-/** Publishes 'name:sequence.' to 'load/name' without end, a window ahead of the acknowledgements, and resends as the specification asks after a reconnect. */
+/** Continuously publishes 'name:sequence.' to 'load/name' within a window, and resends after a reconnect as MQTT requires. */
 export class Publisher {
   readonly name: string
   readonly acknowledged = new Set<number>()
-  /** No new messages; those under way are finished. */
+  /** When set, in-flight messages are completed and no new ones are sent. */
   stopping = false
   sent = 0
   readonly #options: PublisherOptions
   #client: RawClient | undefined
   /** Packet id to sequence, in order of sending. */
   readonly #inFlight = new Map<number, number>()
-  /** QoS 2: PUBREC has come and only PUBREL is owed. */
+  /** QoS 2 messages that have their PUBREC and still need a PUBREL. */
   readonly #owedReleases = new Map<number, number>()
   #packetId = 0
   #wanted = Number.POSITIVE_INFINITY
@@ -45,7 +45,7 @@ export class Publisher {
     this.#options = options
   }
 
-  /** Tries again as long as the server says that it can't serve at the moment. */
+  /** Retries while the server reports that it is unavailable. */
   async connect(port: number): Promise<void> {
     const { client, connack } = await RawClient.connectPatiently(port, this.name, { clean: false })
     assert.equal(connack.returnCode, 0)
@@ -66,7 +66,7 @@ export class Publisher {
     await this.#client?.untilClosed()
   }
 
-  /** Resolves when so many messages are acknowledged in all. */
+  /** Resolves when the total of acknowledged messages reaches the count. */
   untilAcknowledged(count: number): Promise<void> {
     if (this.acknowledged.size >= count) return Promise.resolve()
     this.#wanted = count
@@ -141,7 +141,7 @@ export class Publisher {
   }
 }
 
-/** Makes the persistent session that is going to read everything, and leaves. */
+/** Creates the reader's persistent session, and disconnects. */
 export async function subscribeAndLeave(port: number, clientId: string, qos: 1 | 2, filter = 'load/#'): Promise<void> {
   const { client } = await RawClient.connectPatiently(port, clientId, { clean: false })
   client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: filter, qos }] })
@@ -179,7 +179,7 @@ export async function readAll(
 /** 'name:sequence' */
 const nameOf = (payload: Buffer | string): string => payload.toString('latin1', 0, 40).split('.', 1)[0] as string
 
-/** For `readAll`: true when as many different payloads have come. */
+/** For `readAll`: true once the given number of distinct payloads has arrived. */
 export function distinctReached(count: number): (received: readonly IPublishPacket[]) => boolean {
   const distinct = new Set<string>()
   return (received) => {
@@ -201,11 +201,11 @@ export function lastReached(publishers: readonly Publisher[]): (received: readon
 
 export interface DeliveryExpectation {
   readonly qos: 1 | 2
-  /** Retention may have removed the oldest messages of each publisher: then what is left has no holes. */
+  /** Retention may have removed the oldest messages of each publisher: the rest must have no gaps. */
   readonly oldestRemoved?: boolean
 }
 
-/** Nothing acknowledged is missing, nothing was made up, each publisher's messages are in order; QoS 2 has no repetition. */
+/** Asserts that no acknowledged message is missing, none is fabricated, each publisher's order holds, and QoS 2 has no duplicates. */
 export function assertDelivery(
   publishers: readonly Publisher[],
   received: readonly IPublishPacket[],

@@ -53,7 +53,7 @@ export class RawClient {
     return { client, connack: await client.introduce(clientId, options) }
   }
 
-  /** Connects again as long as the server says that it can't serve at the moment, as it may while leaders change. */
+  /** Retries while the server reports that it is unavailable, as it may during leader changes. */
   static async connectPatiently(
     port: number,
     clientId: string,
@@ -93,7 +93,7 @@ export class RawClient {
     this.#socket.write(bytes)
   }
 
-  /** Sends and resolves when the system has taken the bytes, or the connection is gone: then false. */
+  /** Resolves when the kernel has accepted the bytes, or with false if the connection has closed. */
   async sendAndFlush(bytes: Buffer): Promise<boolean> {
     return await new Promise((resolve) => {
       const lost = (): void => resolve(false)
@@ -122,7 +122,7 @@ export class RawClient {
     return packet as Extract<Packet, { cmd: C }>
   }
 
-  /** Everything that comes until the server has answered a PINGREQ: what was under way has arrived by then. */
+  /** Returns every packet that arrives before the response to a PINGREQ, which serves as a barrier. */
   async drain(): Promise<Packet[]> {
     this.send({ cmd: 'pingreq' })
     const packets: Packet[] = []
@@ -139,7 +139,7 @@ export class RawClient {
     return packets
   }
 
-  /** Closes without a word. */
+  /** Closes the socket without DISCONNECT. */
   destroy(): void {
     this.#socket.destroy()
   }

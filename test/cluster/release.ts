@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Nodes that pretend to be of another release: this file, given to Node by --import, puts other modules in the place of three that say what a program
-// knows. The older release lacks what the newer one has: a command of the metadata, and a version of the protocol between nodes.
+// Emulates another release. Loaded with --import, this file replaces the three modules that define a program's capabilities. The older
+// release lacks one metadata command and one version of the inter-node protocol.
 import { register } from 'node:module'
 import { isMainThread } from 'node:worker_threads'
 import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
@@ -11,16 +11,16 @@ export const PRETENDED_VERSIONS: Readonly<Record<Release, number>> = { older: VE
 
 const VARIABLE = 'PRETENDED_RELEASE'
 
-/** The environment of a node that pretends. */
+/** The environment variables that make a node emulate a release. */
 export const pretending = (release: Release): Readonly<Record<string, string>> => ({
   NODE_OPTIONS: `--import=${import.meta.url}`,
   [VARIABLE]: release,
 })
 
-/** The modules one by one, not the files that they are put together in. */
+/** The unbundled program, whose modules can be replaced individually. */
 const SINGLE_MODULES = { '/dist/program/main.js': "import '../roles/main.js'" }
 
-/** All else is taken from the real module, which the query keeps from being replaced. */
+/** Re-exports everything else from the real module. The query string exempts that import from replacement. */
 const programVersion = (version: number): string => `
   export * from './program-version.js?real'
   export const PROGRAM_VERSION = ${version}
@@ -38,7 +38,7 @@ const protocolUpTo = (max: number): string => `
     return highest >= Math.max(a.min, b.min) ? highest : undefined
   }`
 
-/** By the end of their names. */
+/** Replacement modules, by path suffix. */
 const MODULES: Readonly<Record<Release, Readonly<Record<string, string>>>> = {
   older: {
     ...SINGLE_MODULES,
@@ -60,7 +60,7 @@ interface Loaded {
   readonly source?: unknown
 }
 
-/** A hook of Node, which calls it in a thread of its own. */
+/** Node's module loader hook, which runs in a separate thread. */
 export async function load(url: string, context: object, next: (url: string, context: object) => Promise<Loaded>): Promise<Loaded> {
   const modules = Object.entries(MODULES[process.env[VARIABLE] as Release])
   const source = modules.find(([ending]) => url.endsWith(ending))?.[1]

@@ -16,31 +16,31 @@ export const EXECUTABLE = fileURLToPath(new URL('../../roles/robustmq.cjs', impo
 
 export interface ServerOptions {
   readonly directory: string
-  /** 'mqtt.max_qos=1' */
+  /** Configuration overrides, such as 'mqtt.max_qos=1'. */
   readonly settings?: readonly string[]
   /** Other options of the command line. */
   readonly options?: readonly string[]
   /** Text of a configuration file, which is put into the directory. */
   readonly config?: string
   readonly environment?: Readonly<Record<string, string>>
-  /** Another program than the one built here. */
+  /** Overrides the built executable. */
   readonly executable?: string
-  /** The program needs no Node.js to run it. */
+  /** Whether the executable is a single binary that runs without Node.js. */
   readonly isOneFile?: boolean
   /** Put before the executable, e.g. a wrapper that limits what the process may do. */
   readonly prefix?: readonly string[]
-  /** Those of a node that was there before. */
+  /** Reuses the ports of an earlier process. */
   readonly ports?: { readonly port: number; readonly httpPort: number }
-  /** The test that it belongs to: whatever is left of the process when that ends is killed. */
+  /** The owning test. The process is killed when the test ends. */
   readonly context?: TestScope
 }
 
-/** What is needed of a test's context. */
+/** The part of a test context that registers cleanup hooks. */
 export interface TestScope {
   after(fn: () => Promise<void> | void): void
 }
 
-/** Tests run side by side: none of them may take a port that it has not chosen. */
+/** Disables the listeners with default ports, because tests run concurrently. */
 const NO_FIXED_PORTS = ['mqtt.tls_port=0', 'mqtt.ws_port=0', 'mqtt.wss_port=0']
 
 export class ServerProcess {
@@ -66,7 +66,7 @@ export class ServerProcess {
     this.#exit = once(child, 'close').then(([code, signal]) => (code as number | null) ?? (signal as string))
   }
 
-  /** Starts a node on free ports; resolves when it is ready. Rejects with what it wrote when it ends instead. */
+  /** Starts a node on free ports; resolves when it is ready. Rejects with its output if it exits instead. */
   static async start(options: ServerOptions): Promise<ServerProcess> {
     const server = await ServerProcess.spawn(options)
     await server.untilReady()
@@ -125,13 +125,13 @@ export class ServerProcess {
     return this.#exit
   }
 
-  /** Resolves when it serves; rejects when it ends instead. */
+  /** Resolves when the node is ready, and rejects if it exits first. */
   untilReady(): Promise<void> {
-    // Log lines may say that something is already there.
+    // A log line with "already" must not be mistaken for the ready line.
     return this.untilWritten(' ready: ')
   }
 
-  /** Resolves when the words have appeared in what it writes; rejects when it ends before. */
+  /** Resolves when the text appears in the node's output, and rejects if the node exits first. */
   async untilWritten(words: string): Promise<void> {
     const ended = this.#exit.then((code) => {
       throw new Error(`the node ended with ${code} before it wrote '${words}':\n${this.#stderr}`)
@@ -147,7 +147,7 @@ export class ServerProcess {
     await until(() => Promise.race([written, ended]), { what: `pid ${this.pid} has not written '${words}'` })
   }
 
-  /** Has the configuration file read again with another text; resolves when the node has taken it, or refused it. */
+  /** Rewrites the configuration file and triggers a reload. Resolves when the node has applied or refused it. */
   async reload(config: string): Promise<void> {
     const answers = (): number => this.#stderr.split('reloaded').length
     const before = answers()
@@ -161,13 +161,13 @@ export class ServerProcess {
     await until(() => Promise.race([answered, this.#exit]), { what: `pid ${this.pid} has not reloaded its configuration` })
   }
 
-  /** Ends the process without a word; resolves when it is gone. */
+  /** Sends SIGKILL, and resolves when the process has exited. */
   async kill(): Promise<void> {
     this.#child.kill('SIGKILL')
     await this.#exit
   }
 
-  /** Asks it to stop; resolves with its exit code. */
+  /** Stops the node gracefully, and resolves with its exit code. */
   async stop(signal: 'SIGTERM' | 'SIGINT' = 'SIGTERM'): Promise<number | string> {
     this.#child.kill(signal)
     return this.#exit

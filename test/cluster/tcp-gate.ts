@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Stands in front of a port, and can be shut: what is under way stays where it is, as with a cut cable. Nobody is told. Or it is a long way: each byte comes some time later.
+// A TCP proxy that can silently stall traffic, like a cut cable, or add latency.
 import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
@@ -25,7 +25,7 @@ export class TcpGate {
   readonly #delayMs: number
   #batch: NodeJS.Timeout | undefined
 
-  /** `delayMs`: of each byte, each way. */
+  /** `delayMs` is the added latency in each direction. */
   static async open(context: TestScope, target: number, delayMs = 0): Promise<TcpGate> {
     const listener = createServer()
     listener.listen(0, '127.0.0.1')
@@ -44,19 +44,19 @@ export class TcpGate {
     this.#delayMs = delayMs
   }
 
-  /** Nothing passes, whoever sends it. */
+  /** Blocks all traffic. */
   close(): void {
     this.#isClosed = true
     this.#update()
   }
 
-  /** Nothing passes that this process sends. */
+  /** Blocks the traffic from one process. */
   closeTo(pid: number): void {
     this.#shunned.add(pid)
     this.#update()
   }
 
-  /** Ends the connections that are open, without a word to either side. */
+  /** Drops the open connections abruptly. */
   cut(): void {
     for (const { client, server } of this.#passages) for (const socket of [client, server]) socket.destroy()
   }
@@ -117,7 +117,7 @@ export class TcpGate {
   }
 }
 
-/** A way that holds any number of bytes: each chunk leaves so long after it has come. */
+/** A stream with an unbounded buffer that delays each chunk by a fixed time. */
 function delayed(ms: number): Transform {
   return new Transform({
     highWaterMark: 64 * 1024 * 1024,

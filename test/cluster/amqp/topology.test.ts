@@ -170,7 +170,7 @@ test('AMQP topology on split roles', async (context) => {
     assert.deepEqual([String(message.content), historyOf(message)?.[0]?.reason, await drain('small')], ['2', 'maxlen', ['1']])
   })
 
-  await context.test('a message rejected just before its temporary queue goes is still dead-lettered', async () => {
+  await context.test('a message rejected just before its temporary queue is deleted is still dead-lettered', async () => {
     await channel.assertQueue('rescued')
     for (const options of [{ exclusive: true }, { autoDelete: true }]) {
       const connection = await connectAmqp(brokers[0])
@@ -232,7 +232,7 @@ test('AMQP topology on split roles', async (context) => {
     assert.deepEqual(await drain('late'), [])
   })
 
-  await context.test('an exclusive queue goes with its connection, or with its broker', async () => {
+  await context.test('an exclusive queue is deleted when its connection closes or its broker dies', async () => {
     const owner = await connectAmqp(brokers[0])
     await (await openChannel(owner)).assertQueue('mine', { exclusive: true })
     await refuses((other) => other.deleteQueue('mine'), 'RESOURCE_LOCKED')

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A cluster loses all its nodes, and a new one is made from its archive, by the commands that people give.
+// A cluster loses all its nodes and is restored from its archive with the operator's commands.
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
@@ -47,7 +47,7 @@ async function ctl(...words: readonly string[]): Promise<CommandOutcome> {
   return { code, stdout: command.stdout, stderr: command.stderr }
 }
 
-/** As an operator would, while leaders change. */
+/** Retries during leader changes, as an operator would. */
 async function snapshotAt({ httpPort }: ServerProcess): Promise<void> {
   const settings = [`http_port=${httpPort}`, ...SETTINGS].flatMap((setting) => ['--set', setting])
   for (let attempt = 1; ; attempt++) {
@@ -81,7 +81,7 @@ function objectsIn(directory: string): ReadonlyMap<string, string> {
   return new Map(files.map((name) => [name, hashOf(name)]))
 }
 
-test('all nodes are lost, and a cluster is made from the archive', { timeout: 900_000 }, async (context) => {
+test('a cluster is restored from the archive after losing all nodes', { timeout: 900_000 }, async (context) => {
   const bucket = temporaryDirectory(context)
   const config = configOf(bucket)
   const file = `${temporaryDirectory(context)}/node.toml`
@@ -130,7 +130,7 @@ test('all nodes are lost, and a cluster is made from the archive', { timeout: 90
   for (const { voters } of (await picture(cluster)).groups) assert.deepEqual(voters, [1, 4, 5])
   const node = cluster.process(5)
 
-  await context.test('a session that was away gets every archived message once and in order, then the new ones', async () => {
+  await context.test('an offline session gets every archived message once and in order, then the new ones', async () => {
     await publish(node.port, 'load/p1', 'p1:0.')
     const sequenceOf = (payload: Buffer | string | undefined): number => Number(/:(\d+)\./.exec(payload?.toString('latin1') ?? '')?.[1])
     const received = await readAll(node.port, 'away', (messages) => sequenceOf(messages.at(-1)?.payload) === 0)
@@ -140,7 +140,7 @@ test('all nodes are lost, and a cluster is made from the archive', { timeout: 90
     )
   })
 
-  await context.test('retained messages and settings are there', async () => {
+  await context.test('retained messages and settings are restored', async () => {
     const { client } = await RawClient.connect(node.port, 'looker')
     client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'state/#', qos: 0 }] })
     await client.next('suback')
@@ -150,7 +150,7 @@ test('all nodes are lost, and a cluster is made from the archive', { timeout: 90
     assert.match(JSON.stringify(await api.ask('GET', '/topic-settings')), /"filter":"orders"/)
   })
 
-  await context.test('a Kafka group goes on where it was, and its topic takes new messages', async () => {
+  await context.test('a Kafka group resumes at its offset, and its topic accepts new messages', async () => {
     const bootstrap = `127.0.0.1:${kafkaPortOf(1)}`
     await runKcat(bootstrap, '-P -t orders -X enable.idempotence=true', 'new order\n')
     const expected = [...ORDERS.slice(ORDERS_READ), 'new order']

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages leave three nodes for an archive while it and the nodes fail, and every kind of reader gets them back.
+// Three nodes archive messages while the archive and the nodes fail. Every kind of reader can read them back.
 import assert from 'node:assert/strict'
 import { renameSync } from 'node:fs'
 import { test } from 'node:test'
@@ -71,7 +71,7 @@ test('an archive behind three nodes', { timeout: 900_000 }, async (context) => {
   }
 
   await context.test(
-    'a session that comes while the archive is away stays connected, publishes, and gets all when it is back',
+    'a session that resumes during an archive outage stays connected, can publish, and gets its backlog afterwards',
     async () => {
       setAway(true)
       const { client } = await RawClient.connect(cluster.process(3).port, 'patient', { clean: false })
@@ -85,7 +85,7 @@ test('an archive behind three nodes', { timeout: 900_000 }, async (context) => {
     },
   )
 
-  await context.test('a session on a node with data, and one on a node without', async () => {
+  await context.test('sessions read archived messages on an engine and on a broker-only node', async () => {
     await assertAll(cluster.process(2).port, 'away')
     const broker = await cluster.spawnBroker('front')
     await broker.untilReady()
@@ -98,7 +98,7 @@ test('an archive behind three nodes', { timeout: 900_000 }, async (context) => {
     assert.equal((await linesOf('mosquitto_sub', [...words, ...from])).length, publisher.sent)
   })
 
-  await context.test('Kafka consumers of a topic and of a view, to their ends', async () => {
+  await context.test('Kafka consumers read a topic and a view to the end', async () => {
     assert.deepEqual(await runKcat(bootstrap, '-C -t orders -o beginning -e -q'), ORDERS)
     assert.deepEqual(await runKcat(bootstrap, '-C -t orders -o s@1 -e -q'), ORDERS)
     assert.equal((await runKcat(bootstrap, '-C -t load -o beginning -e -q -f %o\\n')).length, publisher.sent)

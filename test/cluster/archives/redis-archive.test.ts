@@ -20,7 +20,7 @@ test('an archive in Redis', async (context) => {
   await packStoreSuite(context, table)
   await networkSuite(context, server.port, tableAt, /\r\nEXEC\r\n/)
 
-  await context.test('a server that syncs late is warned of', async () => {
+  await context.test('a server that defers fsync causes a warning', async () => {
     const archives = openArchives(context, table)
     await storeOf(archives).put('a', [BYTES])
     assert.match(archives.warnings().join(), /appendfsync no/)
@@ -29,7 +29,7 @@ test('an archive in Redis', async (context) => {
     assert.deepEqual(archives.warnings(), [])
   })
 
-  await context.test('a full server takes nothing of an object, but reads, and removes without a trace', async () => {
+  await context.test('a full server stores no partial object, and still serves reads and deletes', async () => {
     const store = openStore(context, { ...table, prefix: 'full' })
     await store.put('a', [BYTES])
     await run('CONFIG SET maxmemory 1')
@@ -40,7 +40,7 @@ test('an archive in Redis', async (context) => {
     await run('CONFIG SET maxmemory 0')
   })
 
-  await context.test('a wrong password is named, and a user needs INFO but not CONFIG', async () => {
+  await context.test('a wrong password is reported, and a user needs INFO but not CONFIG', async () => {
     assert.doesNotMatch(
       await failure(openStore(context, { ...table, password: 'hunter2' }).list(''), 'configInvalid', /password/),
       /hunter2/,
@@ -53,7 +53,7 @@ test('an archive in Redis', async (context) => {
     await store.remove(['b'])
   })
 
-  await context.test('a server that is a cache gets nothing, and is still read', async () => {
+  await context.test('a server configured as a cache is read but never written', async () => {
     const store = openStore(context, table)
     await run('CONFIG SET maxmemory-policy allkeys-lru')
     await failure(store.put('c', [BYTES]), 'configInvalid', /set "maxmemory-policy noeviction" in/)

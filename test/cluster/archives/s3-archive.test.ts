@@ -22,7 +22,7 @@ test('an archive in S3', async (context) => {
   await packStoreSuite(context, table)
   await networkSuite(context, server.port, tableAt, /^PUT /)
 
-  await context.test('wrong keys, missing rights and a missing bucket are named, also in the middle of a large upload', async () => {
+  await context.test('wrong keys, missing permissions and a missing bucket are reported, even during a large upload', async () => {
     const large = [noise(1, 8 * 1024 * 1024)]
     const message = await failure(
       openStore(context, { ...table, secret_key: 'hunter2' }).put('x', large),

@@ -29,9 +29,9 @@ test('an archive in PostgreSQL', async (context) => {
   const admin = await connectAs(context, table.url.replace('@', `:${encodeURIComponent(PASSWORD)}@`))
   await packStoreSuite(context, table)
   await networkSuite(context, server.port, tableAt, /commit\0/)
-  await context.test('a wrong login or database is named', () => assertLoginIsNamed(context, table))
+  await context.test('a wrong login or database is reported', () => assertLoginIsNamed(context, table))
 
-  await context.test('a server that does not sync is warned of, and one that is read-only is waited for', async () => {
+  await context.test('a server without fsync causes a warning, and writes wait for a read-only server', async () => {
     const archives = openArchives(context, { ...table, table: 'public.order', url: `${table.url}?options=-c synchronous_commit=off` })
     await storeOf(archives).put('a', [BYTES])
     assert.match(archives.warnings().join(), /archive 'cold'.*synchronous_commit = off/)
@@ -40,7 +40,7 @@ test('an archive in PostgreSQL', async (context) => {
     await assertHolds(readOnly, 'a', BYTES)
   })
 
-  await context.test('a write that the server takes back as the victim of a deadlock is made again', async () => {
+  await context.test('a write that is rolled back as a deadlock victim is retried', async () => {
     const once = "if new.chunk = 1 and nextval('attempts') = 1 then raise deadlock_detected; end if; return new;"
     await admin.query('create sequence attempts')
     await admin.query(`create function victim() returns trigger language plpgsql as $$ begin ${once} end $$`)
@@ -60,9 +60,9 @@ test('an archive in MariaDB', async (context) => {
   const admin = await connectAs(context, `mysql://root@127.0.0.1:${server.port}/users`)
   await packStoreSuite(context, table)
   await networkSuite(context, server.port, tableAt, /.commit$/)
-  await context.test('a wrong login or database is named in MariaDB', () => assertLoginIsNamed(context, table))
+  await context.test('a wrong login or database is reported in MariaDB', () => assertLoginIsNamed(context, table))
 
-  await context.test('a warning lasts as long as its reason, and a replica never says that an object is missing', async () => {
+  await context.test('a warning clears with its cause, and a replica never reports an object as missing', async () => {
     const archives = openArchives(context, table)
     const store = storeOf(archives)
     await store.put('a', [BYTES])

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages between brokers that are bridged: each is published at one of them and has to be seen at all. Tells what is missing, what came more than once, and where retained values differ.
+// Traffic between bridged brokers: each message is published at one and must reach all. Reports missing and duplicate messages, and
+// retained values that differ.
 import { connectAsync, type IClientOptions, type MqttClient } from 'mqtt'
 import { until } from '../eventually.ts'
 
@@ -14,16 +15,16 @@ export interface TrafficFigures {
   readonly missing: number
   /** Copies beyond the first. */
   readonly repeated: number
-  /** Seen, though nobody has published them. */
+  /** Messages that were received but never published. */
   readonly invented: number
 }
 
 const TOPICS = 8
-/** Messages of one publisher without an acknowledgement. Mosquitto takes 20, and the client does not count them. */
+/** Unacknowledged messages per publisher. Mosquitto allows 20, and the client does not enforce that. */
 const WINDOW = 15
 const SESSION = { clean: false, reconnectPeriod: 200, protocolVersion: 5, properties: { sessionExpiryInterval: 3_600 } } as const
 
-/** Publishes at one place, in turn at QoS 1 and 2; every fifth message is retained. */
+/** Publishes to one broker, alternating between QoS 1 and 2. Every fifth message is retained. */
 class Publisher {
   /** Messages so far, by topic. */
   readonly counts: number[] = Array.from({ length: TOPICS }, () => 0)
@@ -36,7 +37,7 @@ class Publisher {
     this.#client = client
   }
 
-  /** Resolves when there is room for the next one. */
+  /** Resolves when the window allows another message. */
   async publish(): Promise<void> {
     const total = this.counts.reduce((sum, count) => sum + count, 0)
     const topic = total % TOPICS
@@ -48,7 +49,7 @@ class Publisher {
     if (this.#open >= WINDOW) await until(() => this.#open < WINDOW)
   }
 
-  /** Resolves when all are acknowledged. */
+  /** Resolves when all messages are acknowledged. */
   async settled(): Promise<void> {
     await until(() => this.#open <= 0)
   }
@@ -58,7 +59,7 @@ class Publisher {
   }
 }
 
-/** Sees all messages at one place. */
+/** Subscribes to all messages of one broker. */
 class Observer {
   readonly place: Place
   readonly #client: MqttClient
@@ -118,7 +119,7 @@ export class BridgeTraffic {
     return new BridgeTraffic(await Promise.all(publishers), await Promise.all(observers))
   }
 
-  /** So many messages at each place. */
+  /** Publishes the given number of messages to each broker. */
   async publish(count: number): Promise<void> {
     await Promise.all(
       this.publishers.map(async (publisher) => {
@@ -127,19 +128,19 @@ export class BridgeTraffic {
     )
   }
 
-  /** By place. */
+  /** Delivery counts by broker. */
   figures(): ReadonlyMap<string, TrafficFigures> {
     return new Map(this.#observers.map((observer) => [observer.place.name, observer.compare(this.publishers)]))
   }
 
-  /** Resolves with true when every message has been seen everywhere, with false when that takes too long. */
+  /** Resolves with true once every message has reached every broker, or with false on timeout. */
   async arrived(msMax: number): Promise<boolean> {
     for (const publisher of this.publishers) await publisher.settled()
     const isComplete = (): boolean => [...this.figures().values()].every(({ missing }) => missing <= 0)
     return await until(isComplete, { timeoutMs: msMax, intervalMs: 200 }).catch(() => false)
   }
 
-  /** Topics whose retained values are not the same at all places: 'TOPIC: PLACE=VALUE PLACE=VALUE'. */
+  /** Topics whose retained values differ between brokers: 'TOPIC: PLACE=VALUE PLACE=VALUE'. */
   async differences(): Promise<readonly string[]> {
     const values = await Promise.all(this.#observers.map(({ place }) => retainedAt(place)))
     const topics = new Set(values.flatMap((retained) => [...retained.keys()]))
@@ -161,7 +162,7 @@ async function retainedAt(place: Place): Promise<ReadonlyMap<string, string>> {
   client.on('message', (topic, payload, { retain }) => {
     if (retain) values.set(topic, payload.toString())
   })
-  // What is retained comes before the message that is published afterwards.
+  // Retained messages arrive before a message that is published after the subscription.
   const end = new Promise<void>((resolve) => client.on('message', (topic) => topic === 'reader/end' && resolve()))
   await client.subscribeAsync('bridged/#', { qos: 1 })
   await client.subscribeAsync('reader/end', { qos: 1 })
@@ -173,7 +174,7 @@ async function retainedAt(place: Place): Promise<ReadonlyMap<string, string>> {
 
 async function connect({ name, port }: Place, role: string, options: IClientOptions): Promise<MqttClient> {
   const client = await connectAsync({ host: '127.0.0.1', port, clientId: `${role}-${name}`, ...options })
-  // It connects again by itself.
+  // The client reconnects automatically.
   client.on('error', () => undefined)
   return client
 }

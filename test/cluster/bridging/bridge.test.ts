@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A Mosquitto that is bridged to a real node with what Mosquitto does by default, topics in both directions.
+// Mosquitto bridged to a real node in both directions, with its default bridge settings.
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -27,7 +27,7 @@ for (const [protocol, name] of [
   ['mqttv31', '3.1'],
   ['mqttv50', '5'],
 ] as const) {
-  it(`a stock bridge of version ${name} connects, and what it passes on does not come back to it`, {
+  it(`a stock bridge of version ${name} connects, and its messages are not echoed back`, {
     skip: withoutMosquitto,
   }, async (context) => {
     const directory = temporaryDirectory(context)
@@ -44,11 +44,11 @@ for (const [protocol, name] of [
       mosquitto.kill()
       await once(mosquitto, 'exit')
     })
-    // '1' when it is connected; a node that was refused has no such message.
+    // The bridge state is '1' once connected. A refused bridge publishes no state.
     assert.equal((await here.receive()).payload, '1')
     const there = await connect(context, port, 'there')
     await there.subscribe('#', 1)
-    // Each answer comes over the bridge, so the subscriptions of both sides are there from the first on.
+    // Each reply crosses the bridge, so the first one proves that both sides have subscribed.
     await there.publish('up', 'from mosquitto', { qos: 1 })
     assert.equal((await here.receive()).payload, 'from mosquitto')
     assert.equal((await there.receive()).payload, 'from mosquitto')
@@ -67,7 +67,7 @@ for (const [protocol, name] of [
   })
 }
 
-/** Whether a message of the node comes to Mosquitto: the bridge may not have subscribed yet. */
+/** Whether a message from the node reaches Mosquitto: the bridge may not have subscribed yet. */
 async function hasArrived(here: Client, there: Client): Promise<boolean> {
   await here.publish('down', QUESTION, { qos: 1 })
   const packets = await there.drain()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A real Mosquitto in a process of its own, which keeps sessions and messages over a restart.
+// A real Mosquitto process that persists sessions and messages across restarts.
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
@@ -23,7 +23,7 @@ export class Mosquitto {
   static async start(directory: string, settings: readonly string[] = []): Promise<Mosquitto> {
     const port = await freePort()
     const config = join(directory, 'mosquitto.conf')
-    // Without `user` it would not be allowed to write there when the test runs as root.
+    // Without `user`, Mosquitto drops root privileges and cannot write to the directory.
     const kept = ['persistence true', `persistence_location ${directory}/`, 'max_queued_messages 0', 'user root']
     writeFileSync(config, [`listener ${port} 127.0.0.1`, 'allow_anonymous true', ...kept, ...settings, ''].join('\n'))
     return Mosquitto.startWith(config, port)
@@ -36,13 +36,13 @@ export class Mosquitto {
     return mosquitto
   }
 
-  /** Resolves when it listens. */
+  /** Resolves when Mosquitto is listening. */
   async start(): Promise<void> {
     this.#process = spawn('mosquitto', ['-c', this.#config], { stdio: 'ignore' })
     await until(() => isListenedOn(this.port))
   }
 
-  /** It saves what it has. */
+  /** Stops Mosquitto gracefully, so that it saves its state. */
   async stop(): Promise<void> {
     const running = this.#process
     this.#process = undefined

@@ -10,11 +10,11 @@ import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 import { BridgeTraffic } from './bridge-traffic.ts'
 import { Mosquitto, withoutMosquitto } from './mosquitto.ts'
 
-/** At each stage, at each side. */
+/** Messages per side in each phase of the test. */
 const MESSAGES = 1_000
 const PATIENCE_MS = 120_000
 
-test('a bridge in both directions loses nothing and makes no loop while Mosquitto restarts and the node is killed', {
+test('a two-way bridge neither loses nor loops messages while Mosquitto restarts and the node is killed', {
   skip: withoutMosquitto,
 }, async (context) => {
   const directory = temporaryDirectory(context)
@@ -59,7 +59,7 @@ test('a bridge in both directions loses nothing and makes no loop while Mosquitt
   context.diagnostic(`copies beyond the first: ${[...before].map(([place, { repeated }]) => `${place} ${repeated}`).join(', ')}`)
 })
 
-test('another node goes on when the one dies that fetches messages; those of QoS 2 are there once', {
+test('the source fails over when its node dies, without duplicating QoS 2 messages', {
   skip: withoutMosquitto,
 }, async (context) => {
   const mosquitto = await Mosquitto.start(temporaryDirectory(context))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a target has refused is sent again when the target has been mended, also after a crash.
+// Dead letters are replayed once the sink accepts them, even after a crash.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
@@ -19,7 +19,7 @@ interface Arrived {
   readonly qos: number
 }
 
-test('dead letters go through the connector again, and are none any more when the target has taken them', async (context) => {
+test('dead letters are replayed through the connector, and removed once the sink accepts them', async (context) => {
   const arrived: Arrived[] = []
   const refused = new Set<unknown>()
   let refuses = (payload: unknown): boolean => typeof payload !== 'number'
@@ -57,12 +57,12 @@ test('dead letters go through the connector again, and are none any more when th
   const userProperties = { unit: 'C' }
   for (const payload of ['1', 'a', 'b', 'c', '2']) await client.publishAsync('plant/1', payload, { qos: 2, properties: { userProperties } })
   await client.endAsync()
-  // The target must have taken the last message before it changes its mind, or that one becomes a dead letter too.
+  // The sink must accept the last message before its behaviour changes, or that message is dead-lettered too.
   const letters = await untilLetters(({ length }) => length === 3 && arrived.length === 2)
   assert.deepEqual(payloads(letters), ['c', 'b', 'a'])
   assert.equal(letters[0]?.reason, '422 no number: c')
 
-  // Refused again, they are what they were.
+  // Dead letters that are refused again stay unchanged.
   refuses = (payload) => payload !== 'b'
   refused.clear()
   assert.equal(await api.replay('hook'), 3)
@@ -79,7 +79,7 @@ test('dead letters go through the connector again, and are none any more when th
   assert.equal(await api.replay('hook'), 1)
   await untilLetters(({ length }) => length === 0)
 
-  // The crash may have repeated some.
+  // The crash may have caused duplicates.
   const ids = new Set(letters.map(({ id }) => id))
   const replayed = arrived.filter(({ id }) => ids.delete(id))
   assert.deepEqual(

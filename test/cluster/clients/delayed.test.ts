@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Delayed messages and the death of the process: what was acknowledged is published once, whenever the process is killed, and not before its time.
+// Delayed messages across crashes: each acknowledged message is published once and never early, whenever the process is killed.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { IPublishPacket } from 'mqtt-packet'
@@ -9,7 +9,7 @@ import { distinctReached, readAll, subscribeAndLeave } from '../publisher.ts'
 import { RawClient } from '../raw-client.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
-/** Lives of the process that end by a kill: the first at once, the others while messages are being published. */
+/** Incarnations that end in a kill: the first at once, the others while messages are being published. */
 const INCARNATIONS = 5
 const MESSAGES_PER_INCARNATION = 240
 const MESSAGES = INCARNATIONS * MESSAGES_PER_INCARNATION
@@ -20,7 +20,7 @@ const KILL_AFTER = 40
 
 const delayOf = (at: number): number => 1 + (at % SPREAD_SECONDS)
 
-/** Publishes the messages of a life; resolves when they are acknowledged. */
+/** Publishes one incarnation's messages, and resolves when they are acknowledged. */
 async function publishInIncarnation(port: number, qos: 1 | 2, incarnation: number): Promise<void> {
   const { client } = await RawClient.connect(port, 'publisher', { clean: false })
   for (let at = incarnation * MESSAGES_PER_INCARNATION; at < (incarnation + 1) * MESSAGES_PER_INCARNATION; at++) {
@@ -29,7 +29,7 @@ async function publishInIncarnation(port: number, qos: 1 | 2, incarnation: numbe
   }
   const last = qos === 1 ? 'puback' : 'pubcomp'
   client.onPacket = ({ cmd, messageId }) => {
-    // Answers of both kinds come as they are ready.
+    // The two kinds of acknowledgement may interleave.
     if (cmd === 'pubrec') client.send({ cmd: 'pubrel', messageId: messageId as number })
     return cmd === 'pubrec'
   }
@@ -40,7 +40,7 @@ async function publishInIncarnation(port: number, qos: 1 | 2, incarnation: numbe
 const sequenceOf = ({ payload }: IPublishPacket): number => Number(payload.toString().slice(2, -1))
 
 for (const qos of [1, 2] as const) {
-  test(`Q1 Q3 kill -9 before and while they are published: each acknowledged delayed QoS ${qos} message comes once, not early`, async (context) => {
+  test(`Q1 Q3 each acknowledged delayed QoS ${qos} message arrives once and never early, despite kill -9 before and during delivery`, async (context) => {
     const directory = temporaryDirectory(context)
     let server = await ServerProcess.start({ directory, context })
     await subscribeAndLeave(server.port, 'reader', 2)
@@ -53,7 +53,7 @@ for (const qos of [1, 2] as const) {
       const { client: watcher } = await RawClient.connect(server.port, `watcher${incarnation}`)
       watcher.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'load/#', qos: 0 }] })
       await watcher.next('suback')
-      // However long the start has taken, these are still to come due.
+      // These messages are not yet due, however long the start took.
       sentMs.push(Date.now())
       await publishInIncarnation(server.port, qos, incarnation)
       for (let count = 0; count < KILL_AFTER; count++) {
@@ -73,7 +73,7 @@ for (const qos of [1, 2] as const) {
   })
 }
 
-test('a stop keeps what waits; what has become due meanwhile is published at the next start', async (context) => {
+test('pending delayed messages survive a shutdown, and overdue ones are published at the next start', async (context) => {
   const directory = temporaryDirectory(context)
   let server = await ServerProcess.start({ directory, context })
   await subscribeAndLeave(server.port, 'reader', 2)
@@ -89,6 +89,6 @@ test('a stop keeps what waits; what has become due meanwhile is published at the
   server = await ServerProcess.start({ directory, context })
   const received = await readAll(server.port, 'reader', distinctReached(1))
   assert.deepEqual(received.map(sequenceOf), [0])
-  // A message is counted until its publication is noted.
+  // A message is counted until its publication is recorded.
   await eventually(async () => assert.equal(await metric(server, 'robustmq_delayed_messages'), 1))
 })

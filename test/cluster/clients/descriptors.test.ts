@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A process that has few descriptors and many clients: files have theirs, those who are connected stay, the others are turned away.
+// A node with more clients than file descriptors reserves some for files, keeps its connections and rejects new ones.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { metric } from '../process-figures.ts'
@@ -9,7 +9,7 @@ import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 const LIMIT = 1024
 const CLIENTS = 1100
 
-test('1,100 clients at a limit of 1,024 descriptors: the node says what it has room for, and serves those who fit', async (context) => {
+test('1,100 clients at a limit of 1,024 descriptors: the node reports its capacity and serves that many', async (context) => {
   const prefix = ['sh', '-c', `ulimit -n ${LIMIT} && exec "$@"`, 'sh']
   const server = await ServerProcess.start({ directory: temporaryDirectory(context), prefix, context })
   await server.untilWritten('possible=')

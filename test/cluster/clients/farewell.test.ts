@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A node of a cluster that is restarted: its clients learn where to go, and nobody waits for what it led.
+// Graceful restart of a cluster node: it redirects its clients and transfers its leaderships first.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MetaCluster } from '../meta-cluster.ts'
@@ -8,7 +8,7 @@ import { RawClient } from '../raw-client.ts'
 
 const SETTINGS = ['roles=meta,broker,engine', 'mqtt.server_reference=mqtt.example:1883']
 
-test('nodes are restarted one after the other under load: clients are sent to the others, and nothing is lost', async (context) => {
+test('a rolling restart under load redirects clients to other nodes and loses nothing', async (context) => {
   const cluster = await MetaCluster.start(context, { settings: SETTINGS })
   await subscribeAndLeave(cluster.process(1).port, 'reader', 1)
   const publisher = new Publisher('p', { qos: 1, window: 50 })

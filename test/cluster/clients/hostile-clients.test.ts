@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Clients that break the protocol, dawdle or flood: each loses its own connection and nobody else notices anything.
+// Clients that violate the protocol, stall or flood lose their own connection without affecting others.
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import type { IDisconnectPacket, Packet } from 'mqtt-packet'
@@ -18,7 +18,7 @@ async function serve(context: TestContext, ...settings: readonly string[]): Prom
   return { server, bystander: await Bystander.start(server.port) }
 }
 
-/** The bystanders go on after everything, and the server stops cleanly. */
+/** Asserts that the bystanders still make progress and that the server stops cleanly. */
 async function assertUntouched(context: TestContext, server: ServerProcess, bystander: Bystander): Promise<void> {
   await bystander.further(20)
   context.diagnostic(await bystander.stop())
@@ -49,9 +49,9 @@ test('[MQTT-4.13.1-1] a malformed packet of each kind ends its own connection wi
   await assertUntouched(context, server, bystander)
 })
 
-test('[MQTT-4.8.0-1] a 3.1.1 client that sends a malformed packet is closed without a word', async (context) => {
+test('[MQTT-4.8.0-1] a 3.1.1 client that sends a malformed packet is closed silently', async (context) => {
   const { server, bystander } = await serve(context)
-  // What is malformed in the common part of all versions.
+  // The packets that are malformed in every protocol version.
   for (const { bytes } of MALFORMED_PACKETS.filter(({ name }) => /flags|SUBACK|PINGRESP|reserved packet type later/.test(name))) {
     const { client } = await RawClient.connect(server.port, 'm')
     client.sendBytes(bytes)
@@ -60,7 +60,7 @@ test('[MQTT-4.8.0-1] a 3.1.1 client that sends a malformed packet is closed with
   await assertUntouched(context, server, bystander)
 })
 
-test('max_packet_size a packet over the limit is refused from its header alone, and nothing is buffered for it', async (context) => {
+test('max_packet_size: a packet over the limit is refused from its header alone, and nothing is buffered for it', async (context) => {
   const { server, bystander } = await serve(context, 'mqtt.max_packet_size=64KiB')
   const before = residentKiB(server).now
   const clients = await Promise.all(Array.from({ length: 200 }, (_, at) => RawClient.connect(server.port, `large${at}`, V5)))
@@ -78,7 +78,7 @@ test('max_packet_size a packet over the limit is refused from its header alone, 
   await assertUntouched(context, server, bystander)
 })
 
-test('max_packet_size a CONNECT that announces 256 MiB is not waited for', async (context) => {
+test('max_packet_size: a CONNECT that announces 256 MiB is refused immediately', async (context) => {
   const { server, bystander } = await serve(context)
   const client = await RawClient.open(server.port)
   client.sendBytes(Buffer.from([0x10, 0xff, 0xff, 0xff, 0x7f]))
@@ -86,9 +86,9 @@ test('max_packet_size a CONNECT that announces 256 MiB is not waited for', async
   await assertUntouched(context, server, bystander)
 })
 
-test('connect_timeout ends a connection that says nothing, and one that says CONNECT a byte at a time', async (context) => {
+test('connect_timeout closes a silent connection, and one that sends CONNECT a byte at a time', async (context) => {
   const { server, bystander } = await serve(context)
-  // Only now: on a busy machine it may take longer to let the bystanders in.
+  // Set only now, because on a busy machine the bystanders may need longer to connect.
   await server.reload('mqtt.connect_timeout = "1s"')
   const silent = await RawClient.open(server.port)
   const dripping = await RawClient.open(server.port)
@@ -101,7 +101,7 @@ test('connect_timeout ends a connection that says nothing, and one that says CON
   await assertUntouched(context, server, bystander)
 })
 
-test('[MQTT-3.1.2-22] half a PUBLISH and then silence: after one and a half keep alives the client is gone and its will is out', async (context) => {
+test('[MQTT-3.1.2-22] a client that stalls inside a PUBLISH is disconnected after 1.5 keep-alive periods, and its will is published', async (context) => {
   const { server, bystander } = await serve(context)
   const { client: heir } = await RawClient.connect(server.port, 'heir')
   heir.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'will', qos: 1 }] })
@@ -115,7 +115,7 @@ test('[MQTT-3.1.2-22] half a PUBLISH and then silence: after one and a half keep
   await assertUntouched(context, server, bystander)
 })
 
-test('connections_max a flood over the limit is turned away at once, and a place that becomes free is given again', async (context) => {
+test('connections_max: excess connections are rejected immediately, and a freed slot is reused', async (context) => {
   const { server, bystander } = await serve(context, 'mqtt.connections_max=52')
   const seated = await Promise.all(Array.from({ length: 50 }, (_, at) => RawClient.connect(server.port, `seated${at}`)))
   const flood = await Promise.all(Array.from({ length: 1_000 }, () => RawClient.open(server.port)))
@@ -131,13 +131,13 @@ test('connections_max a flood over the limit is turned away at once, and a place
   await assertUntouched(context, server, bystander)
 })
 
-test('a client that asks and asks and reads no answer is read no further: its answers do not gather in memory', async (context) => {
+test('a client that never reads its responses gets backpressure, so they do not accumulate in memory', async (context) => {
   const { server, bystander } = await serve(context)
   const before = residentKiB(server).now
   const { client } = await RawClient.connect(server.port, 'asking')
   client.stopReading()
   const questions = Buffer.alloc(MIB, Buffer.from([0xc0, 0]))
-  // The server may stop reading, which is when a write does not come back, or close; the talk of the others says when to look.
+  // The server may stop reading, which blocks the write, or close. The bystanders' progress serves as the timeout.
   let taken = 0
   let last = client.sendAndFlush(questions)
   for (let round = 0; round < 300 && !client.closed; round++) {
@@ -154,7 +154,7 @@ test('a client that asks and asks and reads no answer is read no further: its an
 })
 
 const V5 = { protocolVersion: 5 } as const
-/** A CONNECT of 3.1.1. Its client id is so long that it is never all there, one byte at a time. */
+/** The client id of the 3.1.1 CONNECT is long enough that sending it a byte at a time never finishes. */
 const CLIENT_ID_SIZE = 1000
 const CONNECT = Buffer.concat([
   Buffer.from([0x10, ((12 + CLIENT_ID_SIZE) & 0x7f) | 0x80, (12 + CLIENT_ID_SIZE) >> 7]),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// From the command line to the exit code: starts that are refused, stops under load, and what a node says of itself.
+// The process life cycle: refused starts, shutdown under load, exit codes and health reports.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
@@ -13,7 +13,7 @@ import { freePort, ServerProcess, temporaryDirectory } from '../server-process.t
 const SERVER_SHUTTING_DOWN = 0x8b
 
 for (const signal of ['SIGTERM', 'SIGINT'] as const) {
-  test(`${signal} under load: clients are told, the exit code is 0, nothing acknowledged is lost, sessions are there again`, async (context) => {
+  test(`${signal} under load: clients are notified, the exit code is 0, nothing acknowledged is lost, and sessions resume`, async (context) => {
     const directory = temporaryDirectory(context)
     let server = await ServerProcess.start({ directory, context })
     await subscribeAndLeave(server.port, 'reader', 1)
@@ -29,7 +29,7 @@ for (const signal of ['SIGTERM', 'SIGINT'] as const) {
     assert.deepEqual([goodbye.cmd, goodbye.reasonCode], ['disconnect', SERVER_SHUTTING_DOWN])
     for (const publisher of publishers) await publisher.untilClosed()
 
-    // `finish` and `readAll` ask for Session Present.
+    // `finish` and `readAll` require Session Present.
     server = await ServerProcess.start({ directory, context })
     for (const publisher of publishers) await publisher.finish(server.port)
     const sent = publishers.reduce((sum, publisher) => sum + publisher.sent, 0)
@@ -38,7 +38,7 @@ for (const signal of ['SIGTERM', 'SIGINT'] as const) {
   })
 }
 
-test('SIGTERM a client that reads nothing does not keep the server from stopping', async (context) => {
+test('SIGTERM: a client that does not read cannot block shutdown', async (context) => {
   const server = await ServerProcess.start({ directory: temporaryDirectory(context), context })
   const { client: deaf } = await RawClient.connect(server.port, 'deaf')
   deaf.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'load/#', qos: 0 }] })
@@ -51,9 +51,9 @@ test('SIGTERM a client that reads nothing does not keep the server from stopping
   deaf.destroy()
 })
 
-test('SIGTERM right behind clients that leave without a word: their wills and sessions are settled before the logs stop', async (context) => {
+test('SIGTERM right after clients drop their connections: their wills and sessions are stored before the logs stop', async (context) => {
   const directory = temporaryDirectory(context)
-  // Fewer than any machine has room for, so that the node has nothing to warn of.
+  // A limit that fits any machine, so that the node logs no warning.
   let server = await ServerProcess.start({ directory, settings: ['mqtt.connections_max=1000'], context })
   await subscribeAndLeave(server.port, 'heir', 1, 'will/#')
   const names = Array.from({ length: 40 }, (_, at) => `leaver${at}`)
@@ -73,7 +73,7 @@ test('SIGTERM right behind clients that leave without a word: their wills and se
   assert.equal(await server.stop(), 0)
 })
 
-test('SIGTERM while it is starting ends the process cleanly', async (context) => {
+test('SIGTERM during startup ends the process cleanly', async (context) => {
   const directory = temporaryDirectory(context)
   const first = await ServerProcess.start({ directory, context })
   assert.equal(await first.stop(), 0)
@@ -84,7 +84,7 @@ test('SIGTERM while it is starting ends the process cleanly', async (context) =>
   assert.equal(await again.stop(), 0)
 })
 
-test('a second process on the same data is refused by name, and the first one does not notice', async (context) => {
+test('a second process on the same data directory is refused without disturbing the first', async (context) => {
   const directory = temporaryDirectory(context)
   const first = await ServerProcess.start({ directory, context })
   const second = await ServerProcess.spawn({ directory, context })
@@ -99,7 +99,7 @@ test('a second process on the same data is refused by name, and the first one do
 })
 
 for (const port of ['mqtt.tcp_port', 'http_port']) {
-  test(`${port} of another program: the start is refused with the address, and the next one with a free port succeeds`, async (context) => {
+  test(`${port} in use: the start fails with the address, and succeeds on a free port`, async (context) => {
     const directory = temporaryDirectory(context)
     const squatter = createServer().listen(0, '127.0.0.1')
     await once(squatter, 'listening')
@@ -163,7 +163,7 @@ async function runOnce(
   return { code: await run.exited, stdout: run.stdout, stderr: run.stderr }
 }
 
-test('the command line: --version, --help, --check and --print-config say what they know and exit with 0', async (context) => {
+test('the command line: --version, --help, --check and --print-config print their output and exit with 0', async (context) => {
   const version = await runOnce(context, '--version')
   assert.equal(version.code, 0)
   assert.match(version.stdout, /^robustmq \d+\.\d+\.\d+\n$/)
@@ -178,7 +178,7 @@ test('the command line: --version, --help, --check and --print-config say what t
   assert.match(printed.stdout, /tcp_port.*2883/)
 })
 
-test('the command line: what is wrong is named, with exit code 2 and nothing on standard output', async (context) => {
+test('the command line: usage errors are reported, with exit code 2 and nothing on standard output', async (context) => {
   const cases: readonly (readonly [RegExp, ...string[]])[] = [
     [/--bogus/, '--bogus'],
     [/mqtt\.tcp_prot.*tcp_port/s, '--set', 'mqtt.tcp_prot=1'],
@@ -196,7 +196,7 @@ test('the command line: what is wrong is named, with exit code 2 and nothing on 
   }
 })
 
-test('/health says from the beginning what a node waits for that joins a cluster; SIGTERM ends the wait', async (context) => {
+test('/health reports what a joining node is waiting for, and SIGTERM ends the wait', async (context) => {
   const [own, member] = [await freePort(), await freePort()]
   const settings = ['join=true', 'node_id=2', `grpc_port=${own}`, `meta_addrs=1=127.0.0.1:${member},2=127.0.0.1:${own}`]
   const server = await ServerProcess.spawn({ directory: temporaryDirectory(context), settings, context })
@@ -208,7 +208,7 @@ test('/health says from the beginning what a node waits for that joins a cluster
   assert.equal(await server.stop(), 0)
 })
 
-test('/health and /metrics tell of a node that serves', async (context) => {
+test('/health and /metrics report a ready node', async (context) => {
   const server = await ServerProcess.start({ directory: temporaryDirectory(context), context })
   const { client } = await RawClient.connect(server.port, 'one')
   client.send({ cmd: 'publish', topic: 't', payload: 'x', qos: 1, dup: false, retain: false, messageId: 1 })

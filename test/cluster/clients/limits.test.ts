@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Each limit against overload is reached, does what it says, is counted, and spares the others.
+// Each overload limit is enforced and counted, and does not affect other clients.
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { generate } from 'mqtt-packet'
@@ -15,14 +15,14 @@ const publishOf = (topic: string, messageId: number, payload: string | Buffer = 
 
 const reached = (server: ServerProcess, limit: string): Promise<number> => metric(server, `robustmq_limits_reached_total{limit="${limit}"}`)
 
-test('a client that publishes faster than mqtt.max_message_rate is slowed down: it loses nothing, its keep alive does not end it, and others are not concerned', async (context) => {
+test('a client over mqtt.max_message_rate is throttled without message loss, a keep-alive timeout or any effect on others', async (context) => {
   const server = await serve(context, 'mqtt.max_message_rate=20')
   const { client: other } = await RawClient.connect(server.port, 'other')
   const { client } = await RawClient.connect(server.port, 'fast', { keepalive: 1 })
   const startMs = performance.now()
   client.sendBytes(Buffer.concat(Array.from({ length: 80 }, (_, at) => publishOf('a', at + 1))))
   for (let count = 0; count < 80; count++) await client.next('puback')
-  // Those were read, on credit; this one has to wait until they are paid for.
+  // The earlier messages overdrew the rate limit, so this one waits for it to refill.
   client.sendBytes(publishOf('a', 1000))
   other.sendBytes(publishOf('b', 1))
   await other.next('puback')
@@ -40,7 +40,7 @@ test('a client that sends more than mqtt.max_byte_rate is slowed down', async (c
   const startMs = performance.now()
   for (let at = 1; at <= 4; at++) client.sendBytes(publishOf('a', at, Buffer.alloc(48 * 1024)))
   for (let count = 0; count < 4; count++) await client.next('puback')
-  // Those may have been read at once, on credit; this one has to wait until they are paid for.
+  // The earlier messages may have overdrawn the rate limit, so this one waits for it to refill.
   client.sendBytes(publishOf('a', 5))
   await client.next('puback')
   // Of the 192 KiB one second's worth goes at once, the other 128 KiB at 64 KiB a second.
@@ -49,7 +49,7 @@ test('a client that sends more than mqtt.max_byte_rate is slowed down', async (c
   assert.ok((await reached(server, 'byte_rate')) >= 1)
 })
 
-test('connections beyond mqtt.max_connect_rate wait, and are served in the end', async (context) => {
+test('connections beyond mqtt.max_connect_rate are queued and eventually served', async (context) => {
   const server = await serve(context, 'mqtt.max_connect_rate=10')
   const startMs = performance.now()
   const connected = await Promise.all(Array.from({ length: 25 }, (_, at) => RawClient.connect(server.port, `c${at}`)))
@@ -57,14 +57,14 @@ test('connections beyond mqtt.max_connect_rate wait, and are served in the end',
   assert.ok(performance.now() - startMs >= 1400)
 })
 
-test('connections beyond what a client can wait for are turned away', async (context) => {
+test('connections that would be queued for too long are rejected', async (context) => {
   const server = await serve(context, 'mqtt.max_connect_rate=1')
   const clients = await Promise.all(Array.from({ length: 12 }, () => RawClient.open(server.port)))
   await Promise.all(clients.slice(6).map((client) => client.untilClosed()))
   assert.ok((await reached(server, 'connect_rate')) >= 1)
 })
 
-test('an address has no more connections than mqtt.connections_per_ip_max, and another one when one of them ends', async (context) => {
+test('mqtt.connections_per_ip_max limits each address, and a closed connection frees its slot', async (context) => {
   const server = await serve(context, 'mqtt.connections_per_ip_max=2')
   const { client } = await RawClient.connect(server.port, 'a')
   await RawClient.connect(server.port, 'b')
@@ -75,7 +75,7 @@ test('an address has no more connections than mqtt.connections_per_ip_max, and a
   await RawClient.connect(server.port, 'c')
 })
 
-test('filters beyond those of one SUBSCRIBE, and subscriptions beyond those of the node, are refused with 0x97', async (context) => {
+test('filters over the per-SUBSCRIBE limit and subscriptions over the node limit are refused with 0x97', async (context) => {
   const server = await serve(context, 'mqtt.subscribe_filters_max=3', 'mqtt.subscriptions_total_max=4')
   const granted = async (clientId: string): Promise<unknown> => {
     const { client } = await RawClient.connect(server.port, clientId, { protocolVersion: 5 })
@@ -84,7 +84,7 @@ test('filters beyond those of one SUBSCRIBE, and subscriptions beyond those of t
   }
   assert.deepEqual(await granted('one'), [0, 0, 0, 0x97])
   assert.equal(await reached(server, 'subscribe_filters'), 1)
-  // A packet counts when it is done.
+  // A packet's subscriptions count towards the limit only once it has been processed.
   await granted('two')
   assert.deepEqual(await granted('three'), [0x97, 0x97, 0x97, 0x97])
   assert.ok((await reached(server, 'subscriptions_total')) >= 3)
@@ -102,13 +102,13 @@ test('very deep filters beyond the budget of one SUBSCRIBE are refused with 0x97
   assert.equal((await client.next('disconnect')).reasonCode, 0x95)
 })
 
-test('while the disk is nearly full publishers wait and consumers go on; when there is room, nothing was lost', async (context) => {
+test('a nearly full disk blocks publishers but not consumers, and nothing is lost once space is freed', async (context) => {
   const server = await ServerProcess.start({ directory: temporaryDirectory(context), config: '', context })
   const { client: publisher } = await RawClient.connect(server.port, 'publisher')
   const { client: consumer } = await RawClient.connect(server.port, 'consumer')
   await server.reload('[limits]\ndisk_free_min = "1024TiB"')
   await server.untilWritten('the disk is nearly full')
-  // What shows the server that this is a publisher is still taken.
+  // The first PUBLISH, which marks the client as a publisher, is still accepted.
   publisher.sendBytes(publishOf('a', 1))
   await publisher.next('puback')
   publisher.sendBytes(publishOf('a', 2))
@@ -123,7 +123,7 @@ test('while the disk is nearly full publishers wait and consumers go on; when th
   assert.equal(await metric(server, 'robustmq_disk_alarm'), 0)
 })
 
-test('a client that takes nothing of what waits for it is disconnected; a session that is kept loses nothing', async (context) => {
+test('a client that does not read its backlog is disconnected, and its persistent session loses nothing', async (context) => {
   const config = 'mqtt.write_stall_timeout = "1s"'
   const server = await ServerProcess.start({ directory: temporaryDirectory(context), config, context })
   const { client: deaf } = await RawClient.connect(server.port, 'deaf', { clean: false })
@@ -139,7 +139,7 @@ test('a client that takes nothing of what waits for it is disconnected; a sessio
   await server.untilWritten('the client has stopped reading')
   assert.equal(await metric(server, 'robustmq_disconnects_total{cause="stalled"}'), 1)
   deaf.destroy()
-  // On a busy machine a client that reads may stand still for a second, too.
+  // On a busy machine even a reading client may stall for a second.
   await server.reload('')
   const { client: back, connack } = await RawClient.connect(server.port, 'deaf', { clean: false })
   assert.equal(connack.sessionPresent, true)
@@ -163,7 +163,7 @@ test('a client id that connects too often is banned for a time with 0x8A, 5 in 3
   await untilMetric(server, 'robustmq_banned_clients', (count) => count === 0)
   assert.equal(await connect('e', 5), 0)
 
-  // What holds during a ban is asked of one that outlasts the test.
+  // Uses a ban that outlasts the test to check the behaviour during a ban.
   await server.reload(banningFor('1h'))
   assert.deepEqual([await connect('c', 5), await connect('c', 4)], [0, 0])
   assert.deepEqual([await connect('c', 5), await connect('c', 4), await connect('d', 5)], [0x8a, 5, 0])

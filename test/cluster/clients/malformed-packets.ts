@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Packets that no client may send, one of each kind, and what an MQTT 5 server has to say to each.
+// One malformed packet of each kind, with the response that MQTT 5 requires.
 
 export interface MalformedPacket {
   readonly name: string
-  /** After a CONNECT that was accepted, or instead of it. */
+  /** Whether the packet follows an accepted CONNECT or replaces it. */
   readonly when: 'first' | 'connected'
   readonly bytes: Buffer
-  /** Reason code of DISCONNECT, or of CONNACK when it came first; undefined where silence is due. */
+  /** The reason code of DISCONNECT, or of CONNACK for a first packet. Undefined if the server must close silently. */
   readonly reasonCode: number | undefined
 }
 
@@ -16,7 +16,7 @@ const UNSUPPORTED_VERSION = 0x84
 const TOPIC_ALIAS_INVALID = 0x94
 const PACKET_TOO_LARGE = 0x95
 
-/** Bytes from numbers and texts; a text is preceded by its length, as in all of MQTT. */
+/** Encodes numbers as bytes, and strings with MQTT's length prefix. */
 function bytes(...parts: readonly (number | string)[]): Buffer {
   return Buffer.concat(
     parts.map((part) => {
@@ -27,7 +27,7 @@ function bytes(...parts: readonly (number | string)[]): Buffer {
   )
 }
 
-/** A packet of at most 127 bytes behind its fixed header. */
+/** A packet of at most 127 bytes after its fixed header. */
 const packet = (first: number, ...parts: readonly (number | string)[]): Buffer => {
   const body = bytes(...parts)
   return Buffer.concat([Buffer.from([first, body.length]), body])
@@ -48,7 +48,7 @@ const first = (name: string, reasonCode: number | undefined, content: Buffer): M
 
 const PUBLISH_QOS1 = 0x32
 
-/** All are of MQTT 5. None of them has a valid packet behind it. */
+/** MQTT 5 packets. None is followed by a valid packet. */
 export const MALFORMED_PACKETS: readonly MalformedPacket[] = [
   first('CONNECT of another protocol', undefined, packet(0x10, 'HTTP', 5, 2, 0, 0, 0, 'c')),
   first('CONNECT of version 9', UNSUPPORTED_VERSION, packet(0x10, 'MQTT', 9, 2, 0, 0, 0, 'c')),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The measurements of test/bench at a size that says nothing of speed: what they count must be right.
+// Runs the benchmarks of test/bench at a small size, to check their results rather than their speed.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { measureTopics } from '../../bench/storage/million-topics.ts'
@@ -9,7 +9,7 @@ import { temporaryDirectory } from '../server-process.ts'
 for (const storage of ['rocksdb', 'segment'] as const) {
   const settings = [`engine.default_storage=${storage}`, 'engine.tail_bytes=2MiB']
 
-  test(`D6: of many topics in a ${storage} log each session gets what its filter matches, after a kill too`, {
+  test(`D6: with many topics in a ${storage} log, each session gets what its filter matches, after a kill too`, {
     timeout: 240_000,
   }, async (context) => {
     const figures = await measureTopics({ topics: 2000, directory: temporaryDirectory(context), settings })

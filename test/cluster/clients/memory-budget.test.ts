@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Memory is a budget: what waits for all sockets together has a bound that spares clients who read, and the alarm ends when its cause is gone.
+// Memory budgets: the total of all write queues is bounded without harming clients that read, and the alarm clears with its cause.
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { generate } from 'mqtt-packet'
@@ -28,13 +28,13 @@ async function subscribeDeaf(server: ServerProcess, count: number): Promise<read
 
 const MESSAGE = generate({ cmd: 'publish', topic: 'f', payload: Buffer.alloc(PAYLOAD_BYTES), qos: 0, dup: false, retain: false })
 
-test('mqtt.write_queue_total clients that never read share it, and one that reads loses nothing', async (context) => {
+test('mqtt.write_queue_total is shared by clients that never read, and a reading client loses nothing', async (context) => {
   const totalBytes = 8 * MIB
   const server = await serve(context, `mqtt.write_queue_total=${totalBytes}`)
   const deaf = await subscribeDeaf(server, 20)
   const reader = await subscribe(server, 'reader')
   const { client: publisher } = await RawClient.connect(server.port, 'publisher')
-  // More than the kernel takes for each of them, and their share of the total.
+  // More than each client's kernel buffers plus its share of the total.
   const count = 1000
   for (let at = 0; at < count; at++) {
     publisher.sendBytes(MESSAGE)
@@ -48,7 +48,7 @@ test('mqtt.write_queue_total clients that never read share it, and one that read
   await untilMetric(server, 'robustmq_write_queue_bytes', (bytes) => bytes === 0)
 })
 
-test('limits.memory_high publishers go on when the clients that filled the memory are gone, although it stays resident', async (context) => {
+test('limits.memory_high: publishers resume once the clients that filled memory are gone, although RSS stays high', async (context) => {
   const server = await serve(context, 'limits.memory_high=320MiB', 'mqtt.write_queue_total=1GiB')
   const deaf = await subscribeDeaf(server, 40)
   const { client: publisher } = await RawClient.connect(server.port, 'publisher')
@@ -61,7 +61,7 @@ test('limits.memory_high publishers go on when the clients that filled the memor
   await server.untilWritten('memory alarm cleared: publishers resume')
 })
 
-test('subscriptions and clients are refused before the heap is full, and taken again when others have left', async (context) => {
+test('subscriptions and clients are refused before the heap is full, and accepted again when others have left', async (context) => {
   const environment = { NODE_OPTIONS: '--max-old-space-size=128' }
   const server = await ServerProcess.start({ directory: temporaryDirectory(context), environment, context })
   const { client: greedy } = await RawClient.connect(server.port, 'greedy', { protocolVersion: 5 })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What connections leave behind, which is nothing, and what an idle one costs.
+// Closed connections leak no memory, and idle ones cost little.
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { GarbageCollection, metric, residentKiB, sockets, untilMetric } from '../process-figures.ts'
@@ -7,14 +7,14 @@ import { RawClient } from '../raw-client.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 const MIB = 1024 * 1024
-/** For a machine that is slow and busy. */
+/** Allows for a slow, busy machine. */
 const TIMEOUT_MS = 400_000
 const CHURN_MS = 30_000
 const CHURNERS = 20
 const IDLE_COUNT = 10_000
 const IDLE_KIB_MAX = 16
 const OPENED_AT_ONCE = 200
-/** Recent records, and the places of the entries in the newest file, are kept on purpose, up to these bounds: with small ones, what else is kept shows. */
+/** Shrinks the caches of recent records and of entry offsets in the newest file, so that they do not mask a leak. */
 const SMALL_TAILS = ['mqtt.max_packet_size=1MiB', 'engine.tail_bytes=1MiB', 'engine.memory_bytes=1MiB', 'engine.segment_bytes=1MiB']
 
 interface Figures {
@@ -26,7 +26,7 @@ interface Figures {
 
 interface Measured {
   readonly server: ServerProcess
-  /** What is held once all garbage is collected. */
+  /** Resource usage after a full garbage collection. */
   readonly figures: () => Promise<Figures>
 }
 
@@ -44,7 +44,7 @@ async function serve(context: TestContext, ...settings: readonly string[]): Prom
 const describe = ({ heapBytes, externalBytes, residentMiB, sockets }: Figures): string =>
   `heap ${(heapBytes / MIB).toFixed(1)} MiB, external ${(externalBytes / MIB).toFixed(1)} MiB, resident ${residentMiB} MiB, ${sockets} sockets`
 
-/** One visit of each kind: clean or persistent, a new name or one of few, with a farewell or without. */
+/** Connects once in each way: clean or persistent, with a new or reused client id, with or without DISCONNECT. */
 async function visit(port: number, churner: number, round: number): Promise<void> {
   const persistent = round % 2 === 0
   const clientId = persistent ? `persistent-${churner}` : `clean-${churner}-${round}`
@@ -81,11 +81,11 @@ async function churn(server: ServerProcess, durationMs: number): Promise<number>
   return visits
 }
 
-test('30 s of clients that come, subscribe, publish and go leave no socket and no heap behind', {
+test('30 s of clients that connect, subscribe, publish and disconnect leak no sockets or heap', {
   timeout: TIMEOUT_MS,
 }, async (context) => {
   const { server, figures } = await serve(context, ...SMALL_TAILS)
-  // What is made once, and what is kept on purpose up to a bound, is there after the first of it.
+  // The warm-up covers one-time allocations and fills the bounded caches.
   await churn(server, CHURN_MS / 10)
   const before = await figures()
   const visits = await churn(server, CHURN_MS)
@@ -98,7 +98,7 @@ test('30 s of clients that come, subscribe, publish and go leave no socket and n
   assert.equal(await server.stop(), 0)
 })
 
-test('a persistent session whose client comes back again and again with a large will is remembered once', {
+test('a persistent session that reconnects repeatedly with a large will is held in memory only once', {
   timeout: TIMEOUT_MS,
 }, async (context) => {
   const { server, figures } = await serve(context)
@@ -127,7 +127,7 @@ test('a persistent session whose client comes back again and again with a large 
   assert.equal(await server.stop(), 0)
 })
 
-test('engine.tail_bytes bounds what recent messages really take, also when they are small and come one by one', {
+test('engine.tail_bytes bounds the real memory use of recent messages, even small unbatched ones', {
   timeout: TIMEOUT_MS,
 }, async (context) => {
   const tailBytes = 8 * MIB
@@ -159,9 +159,9 @@ async function openIdle(context: TestContext, server: ServerProcess): Promise<re
   return clients
 }
 
-test(`${IDLE_COUNT} idle connections cost a few KiB each, and are all still there`, { timeout: TIMEOUT_MS }, async (context) => {
+test(`${IDLE_COUNT} idle connections cost a few KiB each, and all stay open`, { timeout: TIMEOUT_MS }, async (context) => {
   const server = await ServerProcess.start({ directory: temporaryDirectory(context), context })
-  // What the code itself takes once it runs is not the connections'.
+  // Warms up first, so that compiled code is not attributed to the connections.
   for (let at = 0; at < 200; at++) await visit(server.port, 0, at)
   const before = residentKiB(server).now
   const clients = await openIdle(context, server)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Shared groups over the death of the process: what was with whom, and what nobody had yet (Q17, D11).
+// Shared subscriptions across a crash: in-flight and undelivered messages (Q17, D11).
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
@@ -34,11 +34,11 @@ async function publish(port: number, from: number, count: number, qos: 1 | 2): P
   return sent
 }
 
-/** What has come, unacknowledged. */
+/** The messages received so far. Does not acknowledge them. */
 const messagesOf = async (client: RawClient): Promise<readonly IPublishPacket[]> =>
   (await client.drain()).filter((packet): packet is IPublishPacket => packet.cmd === 'publish')
 
-/** The same for each client, once they have so many together: a message may be sent after its publisher has its answer. */
+/** Each client's messages, once their total reaches the count. Delivery may lag behind the publisher's acknowledgement. */
 async function dealtTo(clients: readonly RawClient[], count: number): Promise<readonly (readonly IPublishPacket[])[]> {
   const dealt = clients.map((): IPublishPacket[] => [])
   await eventually(async () => {
@@ -50,7 +50,7 @@ async function dealtTo(clients: readonly RawClient[], count: number): Promise<re
 
 const payloadsOf = (messages: readonly IPublishPacket[]): readonly string[] => messages.map(({ payload }) => payload.toString())
 
-/** Takes everything that comes, until a number of different messages is there. */
+/** Consumes until the given number of distinct messages has arrived. */
 async function collect(clients: readonly RawClient[], payloads: Set<string>, count: number): Promise<void> {
   while (payloads.size < count) {
     for (const client of clients) {
@@ -62,7 +62,7 @@ async function collect(clients: readonly RawClient[], payloads: Set<string>, cou
   }
 }
 
-test('Q17 kill -9: what was with a lost member, and what nobody had yet, goes to those who come back', async (context) => {
+test("Q17 kill -9: a lost member's in-flight messages and the backlog go to the members that reconnect", async (context) => {
   const directory = temporaryDirectory(context)
   const first = await ServerProcess.start({ directory, context })
   const keeper = await work(first.port, 'keeper', PERSISTENT, 1)
@@ -82,7 +82,7 @@ test('Q17 kill -9: what was with a lost member, and what nobody had yet, goes to
   assert.deepEqual([...got].toSorted(), [...sent, ...more].toSorted())
 })
 
-test('MQTT-4.8.2-4 kill -9: a QoS 2 message under way is completed to the client that has it, and given to nobody else', async (context) => {
+test('MQTT-4.8.2-4 kill -9: an in-flight QoS 2 message is completed with its original member and sent to no other', async (context) => {
   const directory = temporaryDirectory(context)
   const settings = ['mqtt.shared_redelivery_after=0s']
   const first = await ServerProcess.start({ directory, settings, context })
@@ -92,7 +92,7 @@ test('MQTT-4.8.2-4 kill -9: a QoS 2 message under way is completed to the client
   await publish(first.port, 0, 12, 2)
   const [ofA = [], ofB = [], ofPassing = []] = await dealtTo([a, b, passing], 12)
   assert.deepEqual([ofA.length, ofB.length, ofPassing.length], [4, 4, 4])
-  // One is completed: it must not come again, to anybody.
+  // Completes one message, which must not be redelivered to any member.
   const done = ofA[0] as IPublishPacket
   a.send({ cmd: 'pubrec', messageId: done.messageId ?? 0 })
   await a.next('pubrel')
@@ -104,7 +104,7 @@ test('MQTT-4.8.2-4 kill -9: a QoS 2 message under way is completed to the client
   const again = await RawClient.connect(second.port, 'a', PERSISTENT)
   const other = await RawClient.connect(second.port, 'b', PERSISTENT)
   const marker = await publish(second.port, 100, 2, 2)
-  // A PUBREL of what was completed may be sent again, if the completion was not saved; the message itself may not.
+  // The PUBREL of a completed message may be sent again, if the completion was not saved; the message itself may not.
   const [toA = [], toB = []] = await dealtTo([again.client, other.client], ofA.length - 1 + ofB.length + marker.length)
   const seen = { a: payloadsOf(toA), b: payloadsOf(toB) }
   assert.deepEqual(
@@ -117,7 +117,7 @@ test('MQTT-4.8.2-4 kill -9: a QoS 2 message under way is completed to the client
   )
 })
 
-test('mqtt.shared_persistent: a group without lasting sessions keeps its place over kill -9 and times without members', async (context) => {
+test('mqtt.shared_persistent: a group without persistent sessions keeps its position across kill -9 and while it is empty', async (context) => {
   const directory = temporaryDirectory(context)
   const settings = ['mqtt.shared_persistent=true']
   const first = await ServerProcess.start({ directory, settings, context })
@@ -134,7 +134,7 @@ test('mqtt.shared_persistent: a group without lasting sessions keeps its place o
   assert.deepEqual([...got].toSorted(), [...sent, ...missed].toSorted())
 })
 
-test('mqtt.shared_groups_max bounds the groups; one that ends makes room', async (context) => {
+test('mqtt.shared_groups_max limits the groups, and an ended group frees its slot', async (context) => {
   const settings = ['mqtt.shared_groups_max=2']
   const server = await ServerProcess.start({ directory: temporaryDirectory(context), settings, context })
   const { client } = await RawClient.connect(server.port, 'greedy', PASSING)

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Subscribers that do not read what is sent to them: they cost a cursor and not memory (D5), they get at QoS 1 everything when they
-// read again, and nobody waits for them.
+// Subscribers that do not read cost a cursor rather than memory (D5), block no other client, and get every QoS 1 message when they resume.
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
@@ -16,15 +15,15 @@ const PAYLOAD_BYTES = 16 * KIB
 const COUNT = FLOOD_BYTES / PAYLOAD_BYTES
 /** Messages sent with one write; at QoS 1 their acknowledgements are awaited before the next ones. */
 const BURST = 100
-/** The objects and buffers that all of it may cost while it is unread, beside those of an idle server. */
+/** The heap and buffer memory that the unread backlog may add to an idle server. */
 const HELD_KIB_MAX = 50 * KIB
-/** Resident memory while it streams through, with up to 128 MiB of garbage (D-837). Less than all of it together. */
+/** The RSS growth allowed while the backlog is delivered, including up to 128 MiB of garbage (D-837). Less than the backlog. */
 const STREAMING_GROWTH_KIB_MAX = 190 * KIB
-/** How the C library keeps memory, as `npm start` and the image set it. */
+/** The malloc settings that `npm start` and the image use. */
 const ALLOCATOR = { MALLOC_ARENA_MAX: '2', MALLOC_MMAP_THRESHOLD_: '131072', MALLOC_TRIM_THRESHOLD_: '262144' }
-/** For a machine that is slow and busy. */
+/** Allows for a slow, busy machine. */
 const TIMEOUT_MS = 400_000
-/** On such a machine a subscriber is without room for longer than servers usually put up with. */
+/** On a slow machine, a subscriber's socket stays full for longer than the default timeout. */
 const PATIENT = ['mqtt.write_stall_timeout=10m']
 
 async function serve(context: TestContext) {
@@ -47,7 +46,7 @@ async function serve(context: TestContext) {
   return { server, bystander, idleKiB, assertLittleHeld }
 }
 
-/** A session that goes away without having read anything. */
+/** Subscribes, and goes offline without reading anything. */
 async function subscribeAndLeave(port: number, clientId: string, topic: string): Promise<void> {
   const { client } = await RawClient.connect(port, clientId, { clean: false })
   client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic, qos: 1 }] })
@@ -88,7 +87,7 @@ async function flood(port: number, topic: string, qos: 0 | 1): Promise<void> {
   await client.disconnect()
 }
 
-/** The sequence numbers that a subscriber gets from here on, acknowledged, until the last one. */
+/** Receives and acknowledges messages up to the last one, and returns their sequence numbers. */
 async function readToEnd(client: RawClient): Promise<number[]> {
   const sequences: number[] = []
   while (sequences[sequences.length - 1] !== COUNT - 1) {
@@ -102,7 +101,7 @@ async function readToEnd(client: RawClient): Promise<number[]> {
 
 const ALL = Array.from({ length: COUNT }, (_, at) => at)
 
-test('D5 five subscribers at QoS 1 that read nothing of 200 MiB cost no memory, hold nobody up, and get everything when they read again', {
+test('D5 five stalled QoS 1 subscribers with a 200 MiB backlog cost no memory, block no one, and get everything when they resume', {
   timeout: TIMEOUT_MS,
 }, async (context) => {
   const { server, bystander, idleKiB, assertLittleHeld } = await serve(context)
@@ -138,7 +137,7 @@ test('D5 five subscribers at QoS 1 that read nothing of 200 MiB cost no memory, 
   assert.equal(await server.stop(), 0)
 })
 
-test('write_queue_bytes a subscriber at QoS 0 that reads nothing of 200 MiB loses messages, which are counted, and costs no memory', {
+test('write_queue_bytes: a stalled QoS 0 subscriber costs no memory under 200 MiB of traffic, and its drops are counted', {
   timeout: TIMEOUT_MS,
 }, async (context) => {
   const { server, bystander, idleKiB, assertLittleHeld } = await serve(context)
@@ -162,7 +161,7 @@ test('write_queue_bytes a subscriber at QoS 0 that reads nothing of 200 MiB lose
   assert.equal(await server.stop(), 0)
 })
 
-test('a client that subscribes, reads nothing and comes back again and again does not hold up the publishers of others for long', {
+test('a subscriber that never reads and keeps reconnecting does not block publishers for long', {
   timeout: TIMEOUT_MS,
 }, async (context) => {
   const { server, bystander } = await serve(context)
@@ -192,7 +191,7 @@ test('a client that subscribes, reads nothing and comes back again and again doe
   assert.equal(await server.stop(), 0)
 })
 
-test('D-578 slow devices wait with one copy of a large message, whether it comes live, from the log or as a retained one', {
+test('D-578 slow subscribers share one copy of a large message, whether live, stored or retained', {
   timeout: TIMEOUT_MS,
 }, async (context) => {
   const { server, assertLittleHeld } = await serve(context)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// TCP, TLS, WebSocket and WebSocket over TLS on a real node, with clients that others have written: MQTT.js and mosquitto_pub.
+// TCP, TLS, WebSocket and WebSocket over TLS on a real node, with third-party clients: MQTT.js and mosquitto_pub.
 import assert from 'node:assert/strict'
 import { execFile, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -19,7 +19,7 @@ import { freePort, ServerProcess, temporaryDirectory } from '../server-process.t
 const run = promisify(execFile)
 const withoutMosquitto = spawnSync('mosquitto_pub', ['--version']).error !== undefined && 'there is no mosquitto_pub command here'
 
-/** A client that is closed after the test and does not come back by itself. */
+/** A client that is closed after the test and does not reconnect. */
 async function connect(context: TestContext, url: string, options: IClientOptions = {}): Promise<MqttClient> {
   const client = await connectAsync(url, { reconnectPeriod: 0, protocolVersion: 5, ...options }, false)
   context.after(() => void client.end(true))
@@ -27,7 +27,7 @@ async function connect(context: TestContext, url: string, options: IClientOption
   return client
 }
 
-/** A message of some hundred kilobytes goes from one client to the other, unharmed. */
+/** Asserts that a message of several hundred kilobytes passes intact between two clients. */
 async function exchange(publisher: MqttClient, subscriber: MqttClient, topic: string): Promise<void> {
   const payload = Buffer.from(Array.from({ length: 300_000 }, (_, at) => (at * 7919) & 0xff))
   await subscriber.subscribeAsync(topic, { qos: 2 })
@@ -44,7 +44,7 @@ async function ports<N extends string>(...names: readonly N[]): Promise<Record<N
 }
 
 describe('WebSocket', () => {
-  it('MQTT.js over ws talks to a client over TCP, and the ready line tells both addresses', async (context) => {
+  it('MQTT.js over ws talks to a client over TCP, and the ready line lists both addresses', async (context) => {
     const { ws, tls } = await ports('ws', 'tls')
     const settings = [`mqtt.ws_port=${ws}`, `mqtt.tls_port=${tls}`]
     const server = await ServerProcess.start({ directory: temporaryDirectory(context), context, settings })
@@ -61,7 +61,7 @@ describe('WebSocket', () => {
     await closed
   })
 
-  it('path, and origins of a listener in a table', async (context) => {
+  it('a listener table sets the path and the allowed origins', async (context) => {
     const { ws, guarded } = await ports('ws', 'guarded')
     const config = `[[listener]]\nname = "pages"\ntransport = "ws"\nport = ${guarded}\npath = "/pages"\norigins = ["https://app.example"]\n`
     const settings = [`mqtt.ws_port=${ws}`, 'mqtt.ws_path=/broker']
@@ -84,7 +84,7 @@ describe('WebSocket', () => {
     assert.equal(await status(guarded, '/broker'), 404)
   })
 
-  it('packets split into frames of one byte, and the code with which the broker closes', async (context) => {
+  it('packets may be split into one-byte frames, and the broker sends a close code', async (context) => {
     const { ws } = await ports('ws')
     const server = await ServerProcess.start({ directory: temporaryDirectory(context), context, settings: [`mqtt.ws_port=${ws}`] })
     const socket = new WebSocket(`ws://127.0.0.1:${ws}/mqtt`, 'mqtt')
@@ -111,7 +111,7 @@ describe('WebSocket', () => {
     assert.equal((await stopped)[0], 1001)
   })
 
-  it('over the limit of a listener a client is told to try later, and the other listeners are not concerned', async (context) => {
+  it('a full listener tells clients to retry later, without affecting other listeners', async (context) => {
     const { few } = await ports('few')
     const config = `[[listener]]\nname = "few"\ntransport = "ws"\nport = ${few}\nconnections_max = 1\n`
     const server = await ServerProcess.start({ directory: temporaryDirectory(context), context, config })
@@ -168,7 +168,7 @@ describe('TLS', { skip: withoutOpenssl }, () => {
     await assert.rejects(run('mosquitto_pub', [...words, '-m', 'without']))
   })
 
-  it('certificates change on SIGHUP without a connection lost; broken files keep the old ones, and the log says so', async (context) => {
+  it('SIGHUP reloads certificates without dropping connections; invalid files are logged and the old certificates kept', async (context) => {
     const { tls } = await ports('tls')
     const directory = temporaryDirectory(context)
     const authority = new Authority(directory)
@@ -197,7 +197,7 @@ describe('TLS', { skip: withoutOpenssl }, () => {
     await exchange(old, old, 'still-here')
   })
 
-  it('files that are missing or wrong refuse the start with their path and exit code 2', async (context) => {
+  it('missing or invalid files fail the start with their path and exit code 2', async (context) => {
     const { tls } = await ports('tls')
     const directory = temporaryDirectory(context)
     const authority = new Authority(directory)

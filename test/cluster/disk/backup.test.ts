@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Backups of nodes under load, by the commands that people give, and nodes that are made of them.
+// Backup of nodes under load, and restore, with the operator's commands.
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
@@ -12,7 +12,7 @@ import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 const PASSWORD = 'password of the test'
 const ALL_ROLES = 'roles=meta,broker,engine'
 const SMALL_FILES = 'engine.segment_bytes=1MiB'
-/** Few, since this is about what is stored, not about load. */
+/** Small, because these tests check stored data rather than throughput. */
 const WINDOW = 20
 const BEFORE_BACKUP = 300
 
@@ -37,7 +37,7 @@ async function logIn({ httpPort }: ServerProcess): Promise<string> {
   return ((await login.json()) as { readonly token: string }).token
 }
 
-/** Runs `robustmq ctl` as somebody who is logged in at the node. */
+/** Runs `robustmq ctl` as a logged-in operator. */
 async function ctl(node: ServerProcess, ...words: readonly string[]): Promise<Outcome> {
   const environment = { ROBUSTMQ_URL: `127.0.0.1:${node.httpPort}`, ROBUSTMQ_TOKEN: await logIn(node) }
   const command = await ServerProcess.run(['ctl', ...words], undefined, environment)
@@ -45,7 +45,7 @@ async function ctl(node: ServerProcess, ...words: readonly string[]): Promise<Ou
   return { code, stdout: command.stdout, stderr: command.stderr }
 }
 
-/** What was acknowledged before the backup began comes to its reader, in order. */
+/** Asserts that every message acknowledged before the backup began is delivered in order. */
 async function assertHeld(port: number, publisher: Publisher, acknowledged: ReadonlySet<number>): Promise<void> {
   const last = Math.max(...acknowledged)
   const sequenceOf = (payload: Buffer | string): number => Number(/:(\d+)\./.exec(payload.toString('latin1'))?.[1])
@@ -62,7 +62,7 @@ async function assertHeld(port: number, publisher: Publisher, acknowledged: Read
   )
 }
 
-test('a backup of a node under load has all that was acknowledged; one that is not whole is refused', async (context: TestContext) => {
+test('a backup under load has every acknowledged message, and an incomplete backup is refused', async (context: TestContext) => {
   const files = temporaryDirectory(context)
   const options = { settings: [SMALL_FILES, `admin.password=${PASSWORD}`], config: topicTables(), context }
   const old = await ServerProcess.start({ ...options, directory: temporaryDirectory(context) })
@@ -85,7 +85,7 @@ test('a backup of a node under load has all that was acknowledged; one that is n
   assert.match((await ctl(old, 'backup', backup)).stderr, /exists already/)
   await old.kill()
 
-  await context.test('a backup that lacks its end, or has another byte, leaves an empty directory', async () => {
+  await context.test('restoring a truncated or corrupt backup leaves an empty directory', async () => {
     const bytes = readFileSync(backup)
     writeFileSync(`${files}/cut`, bytes)
     truncateSync(`${files}/cut`, bytes.length - 1)

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Bytes on the disk that are not what was written: the node refuses to start and says why, or it serves everything that was acknowledged.
-// Never less, and never something else (R45, E6).
+// Disk corruption: the node either refuses to start and says why, or serves exactly what was acknowledged (R45, E6).
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -27,19 +26,19 @@ import {
 const SEED = Number(process.env['DAMAGE_SEED'] ?? 1)
 const REACTION_MS_MAX = 30_000
 const RETAINED_COUNT = 50
-/** Retained messages come in the order of their topics, so when this one has come, nothing more can come before it. */
+/** A sentinel: retained messages arrive in topic order, and this topic sorts last. */
 const RETAINED_END = 'kept/end'
 
 interface Content {
   readonly directory: string
-  /** Of the node that wrote it. */
+  /** The settings of the node that wrote the data. */
   readonly settings: readonly string[]
   readonly publishers: readonly Publisher[]
 }
 
 interface Shape {
   readonly payloadBytes: number
-  /** Messages of each publisher, in each of two lives of the server. */
+  /** Messages per publisher in each of the server's two incarnations. */
   readonly messages: number
   readonly settings: readonly string[]
   readonly ending: 'killed' | 'stopped'
@@ -71,7 +70,7 @@ async function writeContent(
   for (const publisher of publishers) await publisher.finish(server.port)
   if (ending === 'stopped') assert.equal(await server.stop(), 0)
   else {
-    // Damage to the very last write can only be told from a write that was torn once the log has been marked, 100 ms later.
+    // Corruption of the last write looks like a torn write until the sync mark follows, 100 ms later.
     while (!logIsMarked(directory)) await fetch(`http://127.0.0.1:${server.httpPort}/health/live`)
     await server.kill()
   }
@@ -94,7 +93,7 @@ async function judge(context: TestContext, directory: string, { settings, publis
   } catch (error) {
     const words = (error as Error).message.split('\n')[0] ?? ''
     if (error instanceof assert.AssertionError) return { kind: 'WRONG', words }
-    // The connection was closed. That is an answer only if the process has ended for it, or says for whom it does not serve: a client would come back for ever.
+    // A closed connection is acceptable only if the process exits or reports the corruption. Otherwise a client would reconnect forever.
     const reaction = await reactionOf(server)
     if (reaction === 'quarantines') return { kind: 'quarantined', words: '' }
     if (reaction === 'none') return { kind: 'WRONG', words: `goes on without serving: ${words}; ${lastLine(server)}` }
@@ -104,7 +103,7 @@ async function judge(context: TestContext, directory: string, { settings, publis
   }
 }
 
-/** Whether it ends, or tells of damaged records while it is ready. They are looked for when a reader has met them. */
+/** Whether the node exits, or stays ready and reports corrupt records. It scans for them once a reader has hit one. */
 async function reactionOf(server: ServerProcess): Promise<'ends' | 'quarantines' | 'none'> {
   const ended = server.exited.then(() => true)
   for (const endMs = performance.now() + REACTION_MS_MAX; performance.now() < endMs; ) {
@@ -117,19 +116,19 @@ async function reactionOf(server: ServerProcess): Promise<'ends' | 'quarantines'
 
 const lastLine = ({ stderr }: ServerProcess): string => stderr.trimEnd().split('\n').at(-1) ?? ''
 
-/** A refusal names the file or the group, and what can be done. */
+/** Asserts that a refusal names the file or group, and a remedy. */
 function judgeEnd(server: ServerProcess, kind: 'refused' | 'ended', code: number | string): Outcome {
   const words = lastLine(server)
-  // RocksDB asserts what it reads of a block that iterators do not verify, before anybody else can: it serves nothing, but has no words for it.
+  // RocksDB may fail its own assertion on a block that iterators do not verify. The node then serves nothing, but cannot explain why.
   if (code === 'SIGABRT' && /rocksdb.*Assertion/.test(server.stderr)) return { kind, words }
-  // It ends itself so when its store takes long to close.
+  // The node kills itself when its store is slow to close.
   if (code !== 1 && code !== 'SIGKILL') return { kind: 'WRONG', words: `exit code ${code}: ${words}` }
   if (!/(\.log|\.sst|clean|MANIFEST|CURRENT|group \d+|\/kv\b)/.test(words)) return { kind: 'WRONG', words: `names nothing: ${words}` }
   if (!/restore|remove/i.test(words)) return { kind: 'WRONG', words: `gives no advice: ${words}` }
   return { kind, words }
 }
 
-/** The reader's backlog. Each publisher's topic is ordered, so when a last message has come of each, nothing more can come before it. */
+/** Checks the reader's backlog. Each topic is ordered, so the backlog is complete once every publisher's last message has arrived. */
 async function assertBacklog(server: ServerProcess, publishers: readonly Publisher[]): Promise<void> {
   const { client: ender } = await RawClient.connect(server.port, 'ender')
   for (const { name } of publishers) {
@@ -165,13 +164,13 @@ async function assertRetained(server: ServerProcess): Promise<void> {
   assert.deepEqual([...values].sort(), expected.sort(), `the retained messages are others: ${values.size} came`)
 }
 
-/** Damages each kind of file in each way, and judges what the node makes of it. */
+/** Applies each kind of corruption to each kind of file, and checks the node's reaction. */
 async function tryDamages(context: TestContext, content: Content, kinds?: readonly FileKind[]): Promise<void> {
   const random = new SeededRandom(SEED)
   context.diagnostic(`DAMAGE_SEED=${SEED}`)
   const root = temporaryDirectory(context)
   const wrong: string[] = []
-  // Without damage it is served: else all that follows would be refused for another reason.
+  // Control: the intact data must be served, or the refusals below would prove nothing.
   const whole = join(root, 'whole')
   copyData(content.directory, whole)
   const control = await judge(context, whole, content)
@@ -205,7 +204,7 @@ async function tryDamage(
 }
 
 for (const ending of ['killed', 'stopped'] as const) {
-  test(`E6 files of a node that was ${ending} are damaged in every way: it refuses with reason and advice, or serves everything`, {
+  test(`E6 after any corruption, a node that was ${ending} either serves everything or refuses with a reason and advice`, {
     timeout: 600_000,
   }, async (context) => {
     const shape = { payloadBytes: 500, messages: 500, settings: [], ending }
@@ -213,7 +212,7 @@ for (const ending of ['killed', 'stopped'] as const) {
   })
 }
 
-test('E6 the same when the log no longer reaches back to the beginning, so that the store alone has the older messages', {
+test('E6 corruption is handled when the log is truncated and only the store has the older messages', {
   timeout: 600_000,
 }, async (context) => {
   const shape = {
@@ -226,7 +225,7 @@ test('E6 the same when the log no longer reaches back to the beginning, so that 
   await tryDamages(context, content, ['table', 'store log', 'manifest'])
 })
 
-test('E6 the same when the messages are in segments', { timeout: 600_000 }, async (context) => {
+test('E6 corruption is handled when the messages are in segments', { timeout: 600_000 }, async (context) => {
   const settings = ['engine.default_storage=segment', 'engine.segment_bytes=1MiB']
   const shape = { payloadBytes: 2000, messages: 300, settings, ending: 'killed' } as const
   const content = await writeContent(context, temporaryDirectory(context), shape)

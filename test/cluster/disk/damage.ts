@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Damages data directories, from a seed: bits that flip, files that end early, files that are gone.
+// Seeded corruption of data directories: flipped bits, truncated files and missing files.
 import {
   closeSync,
   copyFileSync,
@@ -32,7 +32,7 @@ export interface Damage {
   readonly kind: DamageKind
   /** Path below the data directory. */
   readonly file: string
-  /** Byte of the flipped bit, or new size. */
+  /** The offset of the flipped bit's byte, or the truncated size. */
   readonly at: number
 }
 
@@ -53,7 +53,7 @@ export class SeededRandom {
   }
 }
 
-/** The files whose damage can matter, by kind, in a fixed order. */
+/** The files whose corruption can matter, by kind, in a fixed order. */
 export function filesByKind(directory: string): ReadonlyMap<FileKind, readonly string[]> {
   const byKind = new Map<FileKind, string[]>()
   const logs = readdirSync(join(directory, 'wal')).filter((name) => name.endsWith('.log'))
@@ -82,7 +82,7 @@ function storeKind(name: string): FileKind | undefined {
   return name === 'CURRENT' ? 'current' : undefined
 }
 
-/** A sample of damages of one kind of file: bits at the beginning, at the end and anywhere, cuts, and the file gone. */
+/** Sample corruptions for one kind of file: bit flips at the start, the end and random offsets, truncation and deletion. */
 export function sampleDamages(random: SeededRandom, directory: string, files: readonly string[]): readonly Damage[] {
   const pick = (): { readonly file: string; readonly size: number } => {
     const file = files[random.below(files.length)] as string
@@ -109,7 +109,7 @@ export function sampleDamages(random: SeededRandom, directory: string, files: re
   ]
 }
 
-/** A copy of a data directory. Tables never change once they are written, so they are shared, but for the one that is going to be damaged. */
+/** Copies a data directory. Tables are immutable, so all are shared except the one to be corrupted. */
 export function copyData(from: string, to: string, damaged?: string): void {
   mkdirSync(to, { recursive: true })
   for (const entry of readdirSync(from, { withFileTypes: true })) {

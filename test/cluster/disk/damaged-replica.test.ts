@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Bytes on the disk of one of several nodes that are not what was written: the other nodes have them, so its clients miss nothing, and its files are mended.
+// Disk corruption on one replica: its clients miss nothing, and its files are repaired from the other replicas.
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -31,7 +31,7 @@ function damageMessages(directory: string): ReadonlyMap<string, Buffer> {
   return files
 }
 
-/** Damage at the very end of a log can't be told from a lost disk, so messages of no interest come last there. Resolves when the node has them. */
+/** Appends filler messages and waits until the node has them, because corruption at the very end of a log looks like a lost disk. */
 async function writeOn(port: number): Promise<void> {
   await subscribeAndLeave(port, 'end-reader', 1, 'end/#')
   const last = new Publisher('end', { qos: 1, window: 10, topicOf: (sequence) => `end/${sequence}` })
@@ -47,7 +47,7 @@ for (const [ending, count] of [
   ['killed', 2],
   ['stopped', 40],
 ] as const) {
-  test(`E6 messages of ${count} publishers are damaged on a node that was ${ending}: its clients get all of them, and its files are mended`, async (context: TestContext) => {
+  test(`E6 messages of ${count} publishers are corrupted on a node that was ${ending}: its clients get all of them, and its files are repaired`, async (context: TestContext) => {
     const cluster = await MetaCluster.start(context, { settings: SETTINGS })
     for (const reader of ['reader', 'later']) await subscribeAndLeave(cluster.process(1).port, reader, 1)
     const publishers = Array.from({ length: count }, (_, at) => new Publisher(`p${at}`, { qos: 1, payloadBytes: 5000, window: 10 }))
@@ -73,7 +73,7 @@ for (const [ending, count] of [
     }
     assert.ok((await restoredFor('reader')) > 0)
     const isRepaired = ([path, bytes]: readonly [string, Buffer]): boolean => readFileSync(path).subarray(0, bytes.length).equals(bytes)
-    // An entry that was written anew in another place, as after a change of the leader, stays damaged where nobody reads it.
+    // An entry that was rewritten elsewhere, as after a leader change, leaves a corrupt copy that is never read.
     await eventually(() => assert.ok([...files].filter(isRepaired).length >= files.size - 1))
     assert.equal(await cluster.process(DAMAGED).stop(), 0)
     assert.equal(await restoredFor('later'), 0)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Disks that are full, that fail a sync, or lose what was not synced. A node waits for room (R49); a failed sync ends the process at once, which says why (R48). Nothing is acknowledged that is
-// not stored, and all that was is there.
+// Disks that fill up, fail an fsync or lose unsynced writes. A node waits for space (R49), and exits with the reason after a failed fsync
+// (R48). Every acknowledged message survives.
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { mkdirSync, rmSync } from 'node:fs'
@@ -15,7 +15,7 @@ import { FaultySync, SmallDisk } from './fault-disk.ts'
 
 const lastLine = ({ stderr }: ServerProcess): string => stderr.trimEnd().split('\n').at(-1) ?? ''
 
-/** The publishers send again what they owe, and the reader finds every message. */
+/** The publishers resend their unacknowledged messages, and the reader must get every message. */
 async function assertNothingLost(server: ServerProcess, publishers: readonly Publisher[]): Promise<void> {
   for (const publisher of publishers) await publisher.finish(server.port)
   const sent = publishers.reduce((sum, publisher) => sum + publisher.sent, 0)
@@ -33,7 +33,7 @@ async function connected(server: ServerProcess, payloadBytes: number): Promise<r
   return publishers
 }
 
-/** Each publisher gets so many more acknowledgements. */
+/** Waits until each publisher has received the given number of further acknowledgements. */
 const untilMore = async (publishers: readonly Publisher[], count: number): Promise<void> => {
   await Promise.all(publishers.map((publisher) => publisher.untilAcknowledged(publisher.acknowledged.size + count)))
 }
@@ -46,7 +46,7 @@ for (const { storage, model } of [
 ]) {
   const settings = [`engine.default_storage=${storage}`, `engine.default_model=${model}`]
 
-  test(`R49 somebody else fills the disk under messages of type ${storage}, model ${model}: they wait, go on as soon as space is freed, and nothing acknowledged is lost`, {
+  test(`R49 another program fills the disk (type ${storage}, model ${model}): publishers block, resume when space is freed, and lose nothing`, {
     timeout: 240_000,
   }, async (context) => {
     const disk = SmallDisk.mount(context, DISK_MIB)
@@ -69,7 +69,7 @@ for (const { storage, model } of [
     assert.equal(await server.stop(), 0)
   })
 
-  test(`R49 a start on a full disk with messages of type ${storage}, model ${model}, waits, says so and is not ready; it serves when there is room`, {
+  test(`R49 a node started on a full disk (type ${storage}, model ${model}) reports it, and becomes ready when space is freed`, {
     timeout: 240_000,
   }, async (context) => {
     const disk = SmallDisk.mount(context, DISK_MIB)
@@ -81,7 +81,7 @@ for (const { storage, model } of [
     await untilMore(publishers, 500)
     await server.kill()
     for (const publisher of publishers) await publisher.untilClosed()
-    // As after a first start, which the room of this file was enough for.
+    // Simulates an earlier start that has already used up the spare file.
     rmSync(join(directory, 'spare'), { force: true })
     disk.fill()
     server = await ServerProcess.spawn({ directory, settings, context })
@@ -95,14 +95,14 @@ for (const { storage, model } of [
   })
 }
 
-test('R49 on a full disk clients that connect are refused with a reason, who is connected stays, and all are served when there is room', {
+test('R49 a full disk refuses new clients with a reason and keeps existing ones; all are served once space is freed', {
   timeout: 240_000,
 }, async (context) => {
   const disk = SmallDisk.mount(context, DISK_MIB)
   if (disk === undefined) return context.skip('mounting a file system takes root')
   const server = await ServerProcess.start({ directory: join(disk.directory, 'data'), context })
   const { client: early } = await RawClient.connect(server.port, 'early')
-  // Whatever the node gives up of its own is taken too.
+  // Also fills any space that the node releases.
   const filling = setInterval(() => disk.fill(), 50)
   try {
     await untilReadyTells(server, /clients cannot connect/)
@@ -120,7 +120,7 @@ test('R49 on a full disk clients that connect are refused with a reason, who is 
   assert.equal(await server.stop(), 0)
 })
 
-test('R49 retained messages fill the disk: their publisher is blocked, a consumer goes on, and publishing resumes when there is space', {
+test('R49 retained messages fill the disk: their publisher is blocked, a consumer continues, and publishing resumes when there is space', {
   timeout: 240_000,
 }, async (context) => {
   const sizeMiB = 80
@@ -159,18 +159,18 @@ async function whileAlive(server: ServerProcess, work: Promise<unknown>): Promis
   assert.equal(code, undefined, `the node ended: ${lastLine(server)}`)
 }
 
-/** Somebody else fills the disk, and the node lives on and says so. */
+/** Fills the disk from outside. The node must stay up and report it. */
 async function holdOut(server: ServerProcess, disk: SmallDisk): Promise<void> {
   disk.fill()
   await untilReadyTells(server, /disk/)
-  // Whatever the node gives up of its own is taken too.
+  // Also fills any space that the node releases.
   disk.fill()
   await untilReadyTells(server, /the disk is nearly full/)
   const { status } = await fetchText(server, '/health/live')
   assert.equal(status, 200)
 }
 
-/** Asks until /health/ready answers so. */
+/** Polls /health/ready until it gives the expected answer. */
 async function untilReadyTells(server: ServerProcess, words: RegExp, wanted = 200): Promise<void> {
   const tells = async (): Promise<boolean> => {
     const answer = await fetchText(server, '/health/ready').catch(() => undefined)
@@ -194,7 +194,7 @@ for (const { storage, log } of [
 ]) {
   const settings = [`engine.default_storage=${storage}`]
 
-  test(`R48 a sync of the log of type ${storage} fails: nothing is acknowledged after it, the process ends at once, and nothing acknowledged is lost`, async (context) => {
+  test(`R48 a failed fsync of a ${storage} log stops acknowledgements and ends the process, and nothing acknowledged is lost`, async (context) => {
     const { faulty, directory } = faultySync(context) ?? {}
     if (faulty === undefined || directory === undefined) return
     let server = await ServerProcess.start({ directory, settings, environment: faulty.environment(`/${log}/`), context })
@@ -217,7 +217,7 @@ for (const { storage, log } of [
     assert.equal(await server.stop(), 0)
   })
 
-  test(`Q1 a power cut takes what was never synced, again and again: every acknowledged message of type ${storage} is there`, {
+  test(`Q1 every acknowledged ${storage} message survives repeated power cuts that discard unsynced writes`, {
     timeout: 240_000,
   }, async (context) => {
     const { faulty, directory } = faultySync(context) ?? {}
@@ -225,7 +225,7 @@ for (const { storage, log } of [
     const environment = faulty.environment('/none/')
     let server = await ServerProcess.start({ directory, settings, environment, context })
     await subscribeAndLeave(server.port, 'reader', 1)
-    // So much is under way that entries are written ahead of their sync (D-236).
+    // The window is so large that entries are written ahead of their sync (D-236).
     const publishers = ['p0', 'p1'].map((name) => new Publisher(name, { qos: 1, window: 400, payloadBytes: 1_000 }))
     for (let round = 1; round <= 4; round++) {
       for (const publisher of publishers) await publisher.connect(server.port)
@@ -274,7 +274,7 @@ test('R48 a sync of a table of the store fails under load: the process ends by i
   await publisher.connect(server.port)
   await assertFailed(server)
   context.diagnostic(`${publisher.acknowledged.size} acknowledged; ${lastLine(server)}`)
-  // RocksDB tries the flush again for ever and tells nobody: it is the deadline of calls that ends this.
+  // RocksDB silently retries the flush forever, so only the call deadline ends the process.
   assert.match(lastLine(server), /^robustmq: fatal: .*(EIO|Input\/output error|the store in .* has not answered)/i)
 
   await publisher.untilClosed()
@@ -283,7 +283,7 @@ test('R48 a sync of a table of the store fails under load: the process ends by i
   assert.equal(await server.stop(), 0)
 })
 
-/** Exit code 1; killed by itself where the store hangs, whose threads an exit would wait for. */
+/** Expects exit code 1, or a self-kill if the store hangs, because a normal exit would wait for its threads. */
 async function assertFailed(server: ServerProcess): Promise<void> {
   const end = await server.exited
   assert.ok(end === 1 || end === 'SIGKILL', `the process ended with ${end}`)

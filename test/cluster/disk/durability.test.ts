@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What an acknowledgement means: the process is killed again and again under load, and nothing that was acknowledged is missing.
+// Durability: the process is killed repeatedly under load, and no acknowledged message is lost.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
@@ -9,12 +9,12 @@ import { ServerProcess, type TestScope, temporaryDirectory } from '../server-pro
 
 const PUBLISHERS = 4
 const WINDOW = 200
-/** So that the segments are several files. */
+/** Large enough to fill several segment files. */
 const PAYLOAD_BYTES = 200
 const ROUNDS = 4
-/** Messages acknowledged, all publishers together, before the process is killed. */
+/** Total acknowledged messages before the process is killed. */
 const KILL_AFTER = 5_000
-/** Small enough for several files to be begun, and given up, in each life of the process. */
+/** Small enough that each incarnation creates and deletes several files. */
 const RETENTION = ['engine.retention.max_bytes=1MiB', 'engine.retention.check_interval=1s']
 
 const PLACES = (['rocksdb', 'segment'] as const).flatMap((storage) =>
@@ -28,13 +28,13 @@ const PLACES = (['rocksdb', 'segment'] as const).flatMap((storage) =>
 interface KillLoop {
   readonly qos: 1 | 2
   readonly settings: readonly string[]
-  /** Of the lives that are killed under load, but not of the one that is read from: what is being read must not be removed meanwhile. */
+  /** Settings for the incarnations under load only. The final one must not delete messages while they are being read. */
   readonly loadSettings?: readonly string[]
-  /** What must have happened in each of these lives, besides enough messages. */
+  /** A condition that each incarnation must reach before it is killed, besides the message count. */
   readonly until?: (server: ServerProcess) => Promise<unknown>
 }
 
-/** Publishes under one kill after the other, and ends with every message acknowledged. */
+/** Publishes through repeated kills, and ends with every message acknowledged. */
 async function publishAndKill(
   context: TestScope,
   { qos, settings, loadSettings = [], until }: KillLoop,
@@ -65,14 +65,14 @@ async function publishAndKill(
     target = count + KILL_AFTER
     server = await start()
   }
-  // The publishers come back and finish what they owe, so that every message has a known outcome.
+  // The publishers reconnect and complete their in-flight messages, so that every message has a known outcome.
   for (const publisher of publishers) await publisher.finish(server.port)
   await server.kill()
   return { server: await ServerProcess.start({ directory, settings, context }), publishers }
 }
 
 for (const { storage, where, settings } of PLACES) {
-  test(`Q1 kill -9 under load loses no acknowledged QoS 2 message of ${where}; the absent subscriber gets each exactly once, in order`, async (context) => {
+  test(`Q1 kill -9 under load loses no acknowledged QoS 2 message of ${where}; the offline subscriber gets each exactly once, in order`, async (context) => {
     const { server, publishers } = await publishAndKill(context, { qos: 2, settings })
     const sent = publishers.reduce((sum, publisher) => sum + publisher.sent, 0)
     const received = await readAll(server.port, 'reader', distinctReached(sent))

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Disks that fail: a file system of a few megabytes, and a layer between the process and the C library in which syncs can fail and which
-// knows what has been synced, so that a power cut can be played.
+// Failing disks: a file system of a few megabytes, and a libc shim that can fail fsync and tracks synced sizes to simulate a power cut.
 import { execFileSync, spawnSync } from 'node:child_process'
 import {
   appendFileSync,
@@ -18,7 +17,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestScope } from '../server-process.ts'
 
-/** A file system in memory, of which the size can be changed. */
+/** A resizable in-memory file system. */
 export class SmallDisk {
   readonly directory: string
 
@@ -26,12 +25,12 @@ export class SmallDisk {
     this.directory = directory
   }
 
-  /** Undefined where file systems cannot be mounted, which takes root. */
+  /** Returns undefined if mounting, which requires root, is not possible. */
   static mount(context: TestScope, sizeMiB: number): SmallDisk | undefined {
     const directory = mkdtempSync(join(tmpdir(), 'robustmq-disk-'))
     const outcome = spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${sizeMiB}m`, 'tmpfs', directory])
     if (outcome.status !== 0) return undefined
-    // Lazily: a process that is being killed may still hold it.
+    // Unmounts lazily, because a dying process may still have files open.
     context.after(() => {
       execFileSync('umount', ['-l', directory])
       rmdirSync(directory)
@@ -43,7 +42,7 @@ export class SmallDisk {
     execFileSync('mount', ['-o', `remount,size=${sizeMiB}m`, this.directory])
   }
 
-  /** Somebody else takes all the room there is. */
+  /** Fills all free space, as another program might. */
   fill(): void {
     const piece = Buffer.alloc(64 * 1024, 0xff)
     for (let size = piece.length; size >= 4096; size /= 2) {
@@ -55,7 +54,7 @@ export class SmallDisk {
     }
   }
 
-  /** And gives it back. */
+  /** Frees the space that `fill` took. */
   clear(): void {
     rmSync(this.#foreignFile, { force: true })
   }
@@ -66,8 +65,8 @@ export class SmallDisk {
 }
 
 /**
- * Loaded into the server. Remembers for each inode the size that was synced last. When the trigger file is there, a sync of a file whose path
- * contains FAULT_MATCH fails as on a dying disk: the bytes since the last sync are gone, the call says EIO.
+ * The shim that is preloaded into the server. It records each inode's last synced size. While the trigger file exists, syncing a file whose
+ * path contains FAULT_MATCH discards the unsynced bytes and returns EIO.
  */
 const SOURCE = `
 #define _GNU_SOURCE
@@ -144,7 +143,7 @@ export class FaultySync {
     this.#ledger = join(directory, 'ledger')
   }
 
-  /** Compiles the layer into `directory`, which must not be the data directory. Undefined where there is no C compiler for it. */
+  /** Compiles the shim into `directory`, which must not be the data directory. Undefined where there is no C compiler for it. */
   static build(directory: string): FaultySync | undefined {
     const source = join(directory, 'faulty-sync.c')
     const library = join(directory, 'faulty-sync.so')
@@ -154,7 +153,7 @@ export class FaultySync {
     return new FaultySync(library, directory)
   }
 
-  /** For the environment of a server. `match`: only files whose path contains it fail. */
+  /** Environment variables that load the shim. Only files whose path contains `match` fail. */
   environment(match = ''): Readonly<Record<string, string>> {
     return { LD_PRELOAD: this.#library, FAULT_TRIGGER: this.#trigger, FAULT_LEDGER: this.#ledger, FAULT_MATCH: match }
   }
@@ -165,8 +164,8 @@ export class FaultySync {
   }
 
   /**
-   * Takes from the files below `directory` what was never synced, as a power cut may. The process must be gone. Names of files are left as they
-   * are, and of an inode number that was used again the old size may count: so this is the mild form of a power cut.
+   * Discards the unsynced bytes of the files below `directory`. The process must have exited. This is a mild power cut: directory entries
+   * are kept, and a reused inode may keep its old synced size.
    */
   cutPower(directory: string): { readonly files: number; readonly bytesLost: number } {
     const sizes = new Map<bigint, number>()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// RocksDB on a file system that has no byte left, without anything that pauses writes earlier.
+// RocksDB on a completely full file system, with no disk alarm to pause writes first.
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
@@ -14,7 +14,7 @@ const pairOf = (number: number) => ({
   value: createHash('shake256', { outputLength: 100_000 }).update(String(number)).digest(),
 })
 
-test('writes that meet a full disk complete when there is space; reads go on, and iterators keep their snapshot', async (context) => {
+test('writes that hit a full disk complete when there is space; reads continue, and iterators keep their snapshot', async (context) => {
   const small = SmallDisk.mount(context, 64)
   if (small === undefined) return context.skip('mounting a file system takes root')
   const disk = await NodeDisk.open(small.directory)

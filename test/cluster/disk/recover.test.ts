@@ -85,7 +85,7 @@ test('one of three nodes survives', { timeout: 600_000 }, async (context) => {
   publisher.destroy()
   const survivor = await cluster.spawn(1)
 
-  await context.test('restarted without a quorum, it gives a backup with the logs of single topics', async (inner) => {
+  await context.test('the survivor, restarted without a quorum, serves a backup that includes per-topic logs', async (inner) => {
     const [file, target] = [`${temporaryDirectory(inner)}/last.backup`, temporaryDirectory(inner)]
     const local = [...settings, `http_port=${survivor.httpPort}`]
     await survivor.untilWritten('waiting for a')
@@ -117,7 +117,7 @@ test('one of three nodes survives', { timeout: 600_000 }, async (context) => {
     )
   })
 
-  await context.test('old members that return do not disturb it, even as a quorum', async () => {
+  await context.test('old members that return do not disturb the recovered node, even as a quorum', async () => {
     const old = await Promise.all([cluster.spawn(2), cluster.spawn(3)])
     for (const node of old) await node.untilReady()
     assert.equal(await cluster.process(1).stop(), 0)
@@ -127,7 +127,7 @@ test('one of three nodes survives', { timeout: 600_000 }, async (context) => {
     for (const node of old) await node.kill()
   })
 
-  await context.test('it grows again', async () => {
+  await context.test('the recovered cluster grows again', async () => {
     const joiner = await cluster.spawnJoiner(4, 1)
     await cluster.mustCtl('add', '4', cluster.addressOf(4))
     await joiner.untilReady()
@@ -135,7 +135,9 @@ test('one of three nodes survives', { timeout: 600_000 }, async (context) => {
   })
 })
 
-test('a stopped survivor of split roles gives what it has, and new messages are not skipped', { timeout: 600_000 }, async (context) => {
+test('a stopped survivor of split roles is recovered with its local data, and new messages are not skipped', {
+  timeout: 600_000,
+}, async (context) => {
   const layout = { founders: ['meta'], joiners: ['engine', 'meta,broker'] }
   const cluster = await MetaCluster.startLayout(context, layout, { settings: [ONE_STRIPE], config: OWN_LOGS })
   const broker = cluster.process(3)
@@ -151,7 +153,7 @@ test('a stopped survivor of split roles gives what it has, and new messages are 
   const rebuild = async (node: number, inner: TestContext): Promise<{ readonly report: string; readonly rebuilt: ServerProcess }> => {
     const settings = [...settingsOf(cluster, node), `admin.password=${PASSWORD}`]
     const directory = cluster.directoryOf(node)
-    // As a crash leaves it when the node has just begun to delete its replica of a data group.
+    // Simulates a crash just after the node began to delete its replica of a data group.
     writeFileSync(`${directory}/deleting-group-512`, '')
     const report = await done(run(['recover'], settings))
     return { report, rebuilt: await ServerProcess.start({ directory, settings, config: OWN_LOGS, context: inner }) }

@@ -9,7 +9,7 @@ import { MetaCluster } from '../meta-cluster.ts'
 import { fetchText } from '../process-figures.ts'
 import { subscribeAndLeave } from '../publisher.ts'
 
-test('a node that meets a second history keeps running, raises the alarm, and can be removed', async (context) => {
+test('a node that detects a conflicting history keeps running, raises the alarm, and can be removed', async (context) => {
   const cluster = await MetaCluster.start(context, { settings: ['roles=meta,broker,engine'] })
   await cluster.mustCtl('transfer', '1')
   await cluster.mustCtl('wait')

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// More engines than replicas: each has its part of the messages on its disk, and all of them serve every message.
+// More engines than replicas: each stores a share of the messages, and all serve every message.
 import assert from 'node:assert/strict'
 import { readdirSync, statSync } from 'node:fs'
 import { test } from 'node:test'
@@ -10,12 +10,12 @@ import { done, picture } from '../operator-command.ts'
 import { assertDelivery, lastReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
 
 const ALL_ROLES = 'roles=meta,broker,engine'
-/** Each topic has a log of its own, whose files go when nobody needs them. */
+/** Gives each topic its own log, whose files are deleted when no longer needed. */
 const OWN_LOGS = ['engine.default_model=independent', 'engine.segment_bytes=1MiB', 'engine.retention.check_interval=1s']
 const TOPICS = 8
 const STEP = 600
 
-test('a fourth engine joins under load and takes its part of the messages; another one is drained and removed, and every node still gives all of them', {
+test('a fourth engine joins under load and takes its share, another is drained and removed, and every node still serves all messages', {
   timeout: 600_000,
 }, async (context) => {
   const cluster = await MetaCluster.start(context, { settings: [ALL_ROLES, ...OWN_LOGS] })
@@ -57,7 +57,7 @@ test('a fourth engine joins under load and takes its part of the messages; anoth
     assertDelivery(publishers, await readAll(portOf(node), `reader ${node}`, lastReached(publishers)), { qos: 1 })
 })
 
-/** Those of the topics. */
+/** The Raft groups of the topics' logs. */
 const logsOf = async (cluster: MetaCluster): Promise<readonly GroupSummary[]> =>
   (await picture(cluster)).groups.filter(({ votesMax, commit }) => votesMax > 0 && commit > STEP / 10)
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// npm run cluster, as somebody uses it who tries out what happens when a node dies.
+// `npm run cluster`, as used to try out node failures.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
@@ -17,7 +17,7 @@ async function runIn(directory: string, words: readonly string[], code = 0): Pro
 }
 
 test('three nodes start, one is killed and started again, Ctrl-C stops all', async (context) => {
-  // Before the directory goes, in which the nodes are found.
+  // Must run before the directory is deleted, because the nodes are found through it.
   context.after(() => command('stop'))
   const directory = temporaryDirectory(context)
   const command = (...words: readonly string[]): Promise<string> => runIn(directory, words)
@@ -71,7 +71,7 @@ test('the split layout survives the loss of one node of each role, and keeps its
   await messages.verify(broker2)
 })
 
-test('help is there for those who ask, and for those who mistype', async () => {
+test('usage is printed on request and after a typo', async () => {
   const help = await ServerProcess.run(['help'], SCRIPT)
   assert.equal(await help.exited, 0)
   assert.match(help.stdout, /npm run cluster -- kill N/)

@@ -102,7 +102,7 @@ export class Containers {
     return this.#services[name.replace(/-\d+$/, '')] as Service
   }
 
-  /** With the volumes in a directory of the test. */
+  /** The service's environment, with its volumes mapped to the test's directory. */
   #environment(name: string): Readonly<Record<string, string>> {
     const all = Object.entries({ ...IMAGE_ENVIRONMENT, ...this.#serviceOf(name).environment })
     return Object.fromEntries(all.map(([variable, value]) => [variable, this.#hostPath(name, value)]))

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The files for docker compose without Docker: their services run with their environment, command and volumes, on hosts that have their names.
+// Tests the Compose files without Docker: each service runs with its environment, command, volumes and host name.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ServerProcess } from '../server-process.ts'
 import { Containers, servicesOf } from './compose-containers.ts'
 import { NamedHosts } from './named-hosts.ts'
 
-test('the three services form a cluster, whichever is there first, and find one that comes back with another address', async (context) => {
+test('the three services form a cluster in any start order, and find a node that returns at another address', async (context) => {
   const services = servicesOf('docker-compose.cluster.yml')
   const names = Object.keys(services)
   const hosts = NamedHosts.open(context, names)
@@ -33,12 +33,12 @@ test('the three services form a cluster, whichever is there first, and find one 
   containers.checkHealth(first)
 })
 
-test('no service waits for another, or none would begin', () => {
+test('no service depends on another, which would deadlock the start', () => {
   for (const file of ['docker-compose.cluster.yml', 'docker-compose.scaled.yml', 'docker-compose.split.yml'])
     for (const [name, service] of Object.entries(servicesOf(file))) assert.equal(service.depends_on, undefined, name)
 })
 
-test('of the service of brokers there may be several: each joins by itself, and they alone serve clients', async (context) => {
+test('the broker service scales: each replica joins automatically, and only brokers serve clients', async (context) => {
   const services = servicesOf('docker-compose.scaled.yml')
   const keepers = Object.keys(services).filter((name) => name !== 'broker')
   const brokers = ['broker-1', 'broker-2']

@@ -136,7 +136,7 @@ test('a configured RocketMQ port is reported, and its clients pass the callbacks
   assert.match(await send('other', 'secret'), /denies publishing/)
 })
 
-test('data_path outlives the node and its ports, and mistakes are named', async (context) => {
+test('data_path outlives the node and its ports, and invalid options are reported', async (context) => {
   const config = { data_path: temporaryDirectory(context), amqp: { port: 0 } }
   const first = await start(context, { config })
   assert.deepEqual([first.ports.amqp, first.ports.mqtts, first.ports.rocketmq], [0, 0, 0])
@@ -162,7 +162,7 @@ test('nodes with split roles form a cluster', async (context) => {
   for (const node of [broker, engine, meta]) await node.stop()
 })
 
-test('two nodes leave their host as it was', (context) => {
+test('two nodes leave the host process unchanged', (context) => {
   const code = `
     import assert from 'node:assert/strict'
     import { cachedDataVersionTag } from 'node:v8'

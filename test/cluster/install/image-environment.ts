@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the container image sets.
+// The environment variables of the container image.
 import { readFileSync } from 'node:fs'
 
 export const IMAGE_ENVIRONMENT: Readonly<Record<string, string>> = Object.fromEntries(

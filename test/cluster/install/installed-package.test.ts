@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What `npm pack` makes can be installed and run elsewhere, also where npm runs no install scripts.
+// The tarball of `npm pack` installs and runs elsewhere, even with install scripts disabled.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'

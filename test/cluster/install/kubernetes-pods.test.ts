@@ -14,7 +14,7 @@ import { NamedHosts } from './named-hosts.ts'
 const read = (name: string): string => readFileSync(new URL(`../../../../deploy/kubernetes/${name}`, import.meta.url), 'utf8')
 const objects = <T>(name: string): readonly T[] => parseAllDocuments(read(name)).map((document) => document.toJS() as T)
 
-test('three pods form a cluster, though their names come late and are still those of earlier pods, too', async (context) => {
+test('three pods form a cluster although their DNS names appear late and still have stale addresses', async (context) => {
   const [nodes] = objects<StatefulSet>('nodes.yaml') as [StatefulSet]
   const links = serviceLinks(objects<Service>('services.yaml'))
   const environments = [0, 1, 2].map((index) => ({ ...IMAGE_ENVIRONMENT, ...links, ...environmentOf(nodes, index) }))

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Hosts with names and addresses of their own, as containers have them: network namespaces on one bridge. Takes Linux, root and iproute2.
+// Hosts with names and addresses of their own, as containers have them: network namespaces on one bridge. Requires Linux, root and
+// iproute2.
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import type { TestScope } from '../server-process.ts'
@@ -13,10 +14,10 @@ export class NamedHosts {
   readonly #prefix = `robustmq-${process.pid}`
   readonly #names: readonly string[]
   readonly #addresses = new Map<string, string>()
-  /** Lines of the file with names, which stay when a host moves. */
+  /** Stale lines of the hosts file, which stay when a host moves. */
   readonly #former: string[] = []
 
-  /** Undefined where there can be none. */
+  /** Returns undefined if network namespaces are unavailable. */
   static open(context: TestScope, names: readonly string[]): NamedHosts | undefined {
     if (process.getuid?.() !== 0 || spawnSync('ip', ['netns', 'list']).status !== 0) return undefined
     return new NamedHosts(context, names)
@@ -45,7 +46,7 @@ export class NamedHosts {
     this.#writeNames()
   }
 
-  /** Gives a host an address, in place of the one that it had. From now on all hosts know it by its name. */
+  /** Assigns the host a new address, to which its name then resolves on all hosts. */
   join(name: string, address: string): void {
     const namespace = this.#namespace(name)
     if (this.#addresses.has(name)) {
@@ -58,13 +59,13 @@ export class NamedHosts {
     this.#writeNames()
   }
 
-  /** From now on all hosts also know this host by another name, first with an address where nobody is. */
+  /** Adds an alias for the host, which resolves to an unused address first. */
   addName(name: string, other: string, former: string): void {
     this.#former.push(`${former} ${other}`, `${this.#addresses.get(name)} ${other}`)
     this.#writeNames()
   }
 
-  /** What a command begins with that is to run on the host. */
+  /** The command prefix that runs a program on the host. */
   commandOn(name: string): readonly string[] {
     return ['ip', 'netns', 'exec', this.#namespace(name)]
   }
@@ -73,7 +74,7 @@ export class NamedHosts {
     return `${this.#prefix}-${name}`
   }
 
-  /** In place: processes that run have the file itself. */
+  /** Writes in place, because running processes hold the file's inode. */
   #writeNames(): void {
     const lines = ['127.0.0.1 localhost', ...this.#former, ...[...this.#addresses].map(([name, address]) => `${address} ${name}`)]
     for (const name of this.#names) writeFileSync(`${hostsDirectory(this.#namespace(name))}/hosts`, `${lines.join('\n')}\n`)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What `npm run package` makes serves where there is no Node.js, and does there all that an installation does.
+// The single binary of `npm run package` runs without Node.js and has every feature of an installation.
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -18,7 +18,7 @@ const PACKAGE = fileURLToPath(new URL('../../../scripts/package.js', import.meta
 /** Above the length from which a configuration is read again in a thread. */
 const LONG = `# ${'-'.repeat(100)}\n`.repeat(800)
 
-suite('one file', { skip: process.platform !== 'linux' && 'it is made for Linux' }, () => {
+suite('the single binary', { skip: process.platform !== 'linux' && 'it is made for Linux' }, () => {
   const endings: (() => Promise<void> | void)[] = []
   let made = ''
   let executable = ''
@@ -64,7 +64,7 @@ suite('one file', { skip: process.platform !== 'linux' && 'it is made for Linux'
     const file = join(directory, 'config.toml')
     const nodes = run(['ctl', 'nodes', '--config', file, '--set', `http_port=${server.httpPort}`])
     assert.match(nodes, /\b1\b/)
-    // The thread of searches is a script of its own, and loads the codec of properties when it is asked for them.
+    // The search thread is a separate script, which loads the property codec on demand.
     const search = ['messages', 'search', 'plant/#', 'payload == "hello" && size(properties) == 0']
     assert.match(run(['ctl', ...search, '--config', file, '--set', `http_port=${server.httpPort}`]), /plant\/line1/)
     const backup = join(directory, 'one.backup')
@@ -80,7 +80,7 @@ suite('one file', { skip: process.platform !== 'linux' && 'it is made for Linux'
     assert.match(run(['--hash-password'], 'secret\n'), /^password_hash = "scrypt/)
   })
 
-  test('the packages that know users of other servers are inside', async (context) => {
+  test('the drivers for external authentication are bundled', async (context) => {
     const redis = await startRedis(context)
     if (redis === undefined) return
     const url = `redis://:${encodeURIComponent(PASSWORD)}@127.0.0.1:${redis.port}/0`
@@ -121,7 +121,7 @@ base = "dc=example"
     assert.equal(await server.stop(), 0)
   })
 
-  test('the Debian package has the program, its service and a configuration that stays', (context) => {
+  test('the Debian package has the program, its service and a configuration that survives upgrades', (context) => {
     if (spawnSync('dpkg-deb', ['--version']).error !== undefined) return context.skip('there is no dpkg-deb here')
     const { version } = JSON.parse(readFileSync(new URL('../../../../package.json', import.meta.url), 'utf8')) as {
       readonly version: string

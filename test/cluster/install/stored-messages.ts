@@ -17,7 +17,7 @@ export async function runOn(prefix: readonly string[], words: readonly string[],
 }
 
 export interface Broker {
-  /** Of commands that run on its host. */
+  /** The command prefix for the node's host. */
   readonly prefix: readonly string[]
   readonly port: number
 }

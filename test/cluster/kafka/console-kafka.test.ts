@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The pages about Kafka, from an empty node to a group that reads again.
+// The console's Kafka pages, from an empty node to an offset reset.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import kafkajs from 'kafkajs'
@@ -11,7 +11,7 @@ import { WireProducer } from './wire-producer.ts'
 
 const { Kafka, logLevel, Partitioners } = kafkajs
 
-test('a topic is made and looked into, and the offsets of its group are reset, in the browser', async (context) => {
+test('a topic is created and browsed, and the offsets of its group are reset, in the browser', async (context) => {
   const node = await startKafkaNode(context, { settings: [`admin.password=${PASSWORD}`] })
   const browser = await launchChromium()
   context.after(() => browser.close())

@@ -22,7 +22,7 @@ import { WireClient } from './wire-client.ts'
 const PATIENT = { timeout: 120_000 }
 const PARTITIONS = [0, 1, 2, 3]
 
-/** Has created the topic 'orders'. */
+/** Connects an admin client and a producer, and creates the topic 'orders'. */
 async function operator(scope: TestScope, bootstrap: string) {
   const kafka = new kafkajs.Kafka({
     brokers: bootstrap.split(','),
@@ -36,7 +36,7 @@ async function operator(scope: TestScope, bootstrap: string) {
   return {
     kafka,
     admin,
-    /** To each partition. */
+    /** Produces to every partition. */
     send: (round: string) =>
       producer.send({ topic: 'orders', messages: PARTITIONS.map((partition) => ({ partition, value: `${round}${partition}` })) }),
     committed: async (groupId: string): Promise<string> =>
@@ -54,7 +54,7 @@ async function operator(scope: TestScope, bootstrap: string) {
 }
 
 describe('a consumer group', () => {
-  it('of kafkajs grows and shrinks, and goes on at its offsets after the node was killed', PATIENT, async (t) => {
+  it('of kafkajs grows and shrinks, and resumes at its offsets after the node was killed', PATIENT, async (t) => {
     const node = await startKafkaNode(t)
     const { kafka, admin, send, committed, shares } = await operator(t, node.bootstrap)
     const read: string[] = []
@@ -155,7 +155,7 @@ describe('a consumer group', () => {
     const clients = new Map<number, WireClient>()
     for (const node of cluster.nodes) clients.set(node, await WireClient.connect(t, kafkaPortOf(node)))
     let coordinator = 0
-    /** As clients do: looks for the coordinator, and again when that says that it is none. */
+    /** Finds the coordinator and retries on NOT_COORDINATOR, as clients do. */
     async function ask<T extends { readonly error: number }>(request: (client: WireClient) => Promise<T>): Promise<T> {
       return await until(async () => {
         const [any] = clients.values()

@@ -63,7 +63,7 @@ test('connectors to and from Kafka', { skip: withoutKcat, timeout: 300_000 }, as
     assert.deepEqual(recordsOf('readings', '%k|%p').sort(), recordsOf('late', '%k|%p').sort())
   })
 
-  await context.test('records of all codecs come in, and a key stays in its level', async () => {
+  await context.test('records of every codec are ingested, and a key stays within one topic level', async () => {
     const codecs = ['gzip', 'lz4', 'none', 'snappy', 'zstd']
     for (const codec of codecs) kcat(`-P -t commands -K: -z ${codec} -H kafka.key=forged -H by=kcat`, `${codec}:${'on '.repeat(100)}\n`)
     kcat('-P -t commands -K:', 'a/b:on\n')
@@ -79,7 +79,7 @@ test('connectors to and from Kafka', { skip: withoutKcat, timeout: 300_000 }, as
     await api.remove('in')
   })
 
-  await context.test('a source that starts at the end misses nothing of what comes while it is stopped', async () => {
+  await context.test('a source that starts at the end misses no record produced while it is stopped', async () => {
     const settings = { type: 'kafka-source', filter: 'late', group: 'late', start: 'latest', topic: 'in/late' }
     await start('late', settings)
     await api.remove('late')
@@ -94,10 +94,10 @@ test('connectors to and from Kafka', { skip: withoutKcat, timeout: 300_000 }, as
     await api.remove('later')
   })
 
-  await context.test('no message goes in a circle', async () => {
+  await context.test('no message loops', async () => {
     await start('there', { type: 'kafka', filter: 'both/#', topic: 'both', key: 'one' })
     await start('back', { type: 'kafka-source', filter: 'both', original_topic: true })
-    // Each follows what would have come back of the one before.
+    // Each message would arrive after any echo of the previous one.
     for (const round of [1, 2]) {
       await client.publishAsync('both/here', `here ${round}`, { qos: 1 })
       await api.until('there', () => recordsOf('both', '%s').includes(`here ${round}`))

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Nodes that serve Kafka clients, each on a port that stays its own over restarts.
+// Nodes that serve Kafka clients. Each keeps its port across restarts.
 import { MetaCluster, type MetaClusterOptions } from '../meta-cluster.ts'
 import { freePort, type ServerOptions, ServerProcess, type TestScope, temporaryDirectory } from '../server-process.ts'
 
-/** Groups begin at once, so that no test waits three seconds for members that will not come. */
+/** Disables the initial rebalance delay of three seconds. */
 const QUICK = 'kafka.initial_rebalance_delay=0s'
 
 export interface KafkaNode {
@@ -12,7 +12,7 @@ export interface KafkaNode {
   readonly directory: string
   /** '127.0.0.1:9092' */
   readonly bootstrap: string
-  /** Another process on the same data and ports; this one must have ended. */
+  /** Starts another process on the same data and ports. The previous one must have exited. */
   again(): Promise<KafkaNode>
 }
 
@@ -30,7 +30,7 @@ export async function startKafkaNode(context: TestScope, options: Partial<Server
 
 export interface KafkaCluster {
   readonly cluster: MetaCluster
-  /** Of all nodes, with commas between them. */
+  /** The comma-separated addresses of all nodes. */
   readonly bootstrap: string
   kafkaPortOf(node: number): number
 }

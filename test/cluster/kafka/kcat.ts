@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs kcat, and other clients that are programs of their own.
+// Runs kcat and other command-line clients.
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 
@@ -10,6 +10,6 @@ export async function linesOf(program: string, words: readonly string[], input =
   return (await running).stdout.split('\n').slice(0, -1)
 }
 
-/** `words`: its command line, with single blanks between the words. */
+/** `words` holds kcat's arguments, separated by single spaces. */
 export const runKcat = (bootstrap: string, words: string, input?: string): Promise<string[]> =>
   linesOf('kcat', ['-b', bootstrap, '-m', '60', '-X', 'check.crcs=true', '-X', 'fetch.wait.max.ms=20', ...words.split(' ')], input)

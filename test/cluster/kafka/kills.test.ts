@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Three nodes, each killed in turn, under an idempotent producer and a consumer group with the settings that librdkafka comes with.
+// Three nodes, each killed in turn, under an idempotent producer and a consumer group with librdkafka's defaults.
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'

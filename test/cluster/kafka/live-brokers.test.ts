@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which brokers clients are told of, while nodes stand still, die and come back.
+// The broker list in Metadata responses, while nodes are paused, killed and restarted.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FIND_COORDINATOR } from '../../../src/protocol/kafka/group/message/member-messages.ts'
@@ -11,7 +11,7 @@ import { freePortsFrom } from '../server-process.ts'
 import { startKafkaCluster, startKafkaNode } from './kafka-nodes.ts'
 import { WireClient } from './wire-client.ts'
 
-/** Asks until the node names these brokers. Resolves with the id of its cluster. */
+/** Polls until the node lists these brokers. Resolves with the cluster id. */
 async function untilNamed(client: WireClient, ports: readonly number[]): Promise<string | null> {
   return await until(async () => {
     const { brokers, clusterId } = await client.call(METADATA, { topics: [] })
@@ -19,7 +19,7 @@ async function untilNamed(client: WireClient, ports: readonly number[]): Promise
   })
 }
 
-test('a node that is paused or killed is not named any more, and is again when it is back', async (context) => {
+test('a paused or killed node leaves the broker list until it returns', async (context) => {
   const { cluster, kafkaPortOf } = await startKafkaCluster(context)
   const [one, two, three] = [kafkaPortOf(1), kafkaPortOf(2), kafkaPortOf(3)]
   const client = await WireClient.connect(context, one)

@@ -19,7 +19,7 @@ const run = promisify(execFile)
 const SECRET = 'a secret that is long enough for HS256'
 const MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const
 
-/** Each user sees one topic, which tells whom the node takes a client for. */
+/** Each user may see one topic, which reveals the identity that a client was given. */
 const CONFIG = `
 [security]
 acl_default = "deny"
@@ -85,7 +85,7 @@ test('logins of Kafka clients', { skip: withoutOpenssl }, async (context) => {
     return [brokers[0].name, ...topics.map(({ topic }: { topic: string }) => topic)]
   }
 
-  await context.test('kcat, by password and by certificate; each port names itself', async () => {
+  await context.test('kcat, by password and by certificate; each port advertises itself', async () => {
     for (const mechanism of MECHANISMS.slice(0, 3)) {
       const sasl = [`sasl.mechanism=${mechanism}`, 'sasl.username=ann', 'sasl.password=secret']
       assert.deepEqual(await kcat(bootstrap, 'security.protocol=SASL_PLAINTEXT', ...sasl), [bootstrap, 'of-ann'])
@@ -140,7 +140,7 @@ test('logins of Kafka clients', { skip: withoutOpenssl }, async (context) => {
     }
   })
 
-  await context.test('a new certificate is shown after a reload', async () => {
+  await context.test('a new certificate is served after a reload', async () => {
     replacePair(pair, authority.issue('renewed'))
     await server.reload(CONFIG)
     const socket = connect({ port: tlsPort, host: '127.0.0.1', ca })

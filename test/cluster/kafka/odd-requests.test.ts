@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Requests of every kind that is served, with odd values and damaged: the node lives, gives all memory back, and serves another client meanwhile.
-// SEED and ROUNDS in the environment make other and longer runs.
+// Fuzzes every supported API with unusual values and corrupt frames. The node must stay up, release all memory and keep serving another
+// client. Set SEED and ROUNDS for other or longer runs.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from 'node:net'
@@ -19,7 +19,7 @@ const SEED = Number(process.env['SEED'] ?? 1)
 const ROUNDS = Number(process.env['ROUNDS'] ?? 30)
 const GROWTH_KIB_MAX = 200 * 1024
 
-/** Sends the bytes, and leaves when a response begins or it has no more patience. Resolves with all that comes back. */
+/** Sends the bytes, and disconnects when a response starts or on timeout. Resolves with the bytes received. */
 async function exchange(port: number, bytes: Buffer, patienceMs: number): Promise<Buffer> {
   const socket = connect({ port, host: '127.0.0.1' })
   const chunks: Buffer[] = []
@@ -32,7 +32,7 @@ async function exchange(port: number, bytes: Buffer, patienceMs: number): Promis
   return Buffer.concat(chunks)
 }
 
-test(`odd and damaged requests of every kind, seed ${SEED}`, async (context) => {
+test(`unusual and corrupt requests of every kind, seed ${SEED}`, async (context) => {
   const config =
     '[[kafka.topic]]\nname = "view"\nfilter = "sensors/#"\n[[security.acl]]\npermission = "deny"\naction = "publish"\ntopics = ["range"]'
   const { process: server, kafkaPort } = await startKafkaNode(context, {
@@ -40,7 +40,7 @@ test(`odd and damaged requests of every kind, seed ${SEED}`, async (context) => 
     settings: ['mqtt.max_connect_rate=0', 'engine.independent_logs_max=32'],
   })
   const bystander = await WireClient.connect(context, kafkaPort)
-  // Whatever is stored is unpacked for it.
+  // This subscriber makes the node unpack every stored batch.
   const subscriber = await connectAsync({ port: server.port, host: '127.0.0.1', protocolVersion: 5, reconnectPeriod: 0 })
   context.after(() => void subscriber.end(true))
   await subscriber.subscribeAsync('#', { qos: 1 })
@@ -63,7 +63,7 @@ test(`odd and damaged requests of every kind, seed ${SEED}`, async (context) => 
     if (response.length === 0) return
     assert.equal(response.readInt32BE(0), response.length - 4, `${api.name} ${version} has one whole response`)
     answered.add(api)
-    // The reader of this client takes no more elements than a request may have.
+    // This client's decoder has the same element limit as requests.
     if (response.length < 100_000) requests.learn(readResponse(api, version, response.subarray(4)))
   }
   for (let round = 0; round < ROUNDS; round++) {

@@ -48,7 +48,7 @@ consumer.assign([confluent_kafka.TopicPartition(topic, 0, confluent_kafka.OFFSET
 for _ in range(count): print(consumer.poll().value().decode())
 `
 
-/** Resolves with the next so many messages. */
+/** Resolves with the given number of further messages. */
 const received = (client: MqttClient, count: number): Promise<IPublishPacket[]> =>
   new Promise((resolve) => {
     const packets: IPublishPacket[] = []
@@ -91,31 +91,34 @@ test('Kafka records', async (context) => {
       mixed.map((value, offset) => [value, 1, false, { h: 'v', 'kafka.key': 'k', 'kafka.partition': '0', 'kafka.offset': String(offset) }]),
     )
 
-  await context.test('what kcat and Python compress with any codec is stored so, and reaches each other and a subscriber', async () => {
-    await create('mixed')
-    const away = await mqtt(AWAY)
-    await away.subscribeAsync('mixed', { qos: 1 })
-    await away.endAsync()
-    const live = await mqtt()
-    await live.subscribeAsync('+', { qos: 1 })
-    const packets = received(live, mixed.length)
-    for (const codec of CODECS) {
-      const lines = valuesOf('kcat', codec).map((value) => `k:${value}\n`)
-      await kcat(`-P -t mixed -z ${codec} -K : -H h=v -X enable.idempotence=true -X linger.ms=100`, lines.join(''))
-    }
-    await python(PYTHON_PRODUCER)
-    assertMixed(await packets)
-    await live.endAsync()
-    const codecs = [...batchesIn((await fetchFrom({ name: 'mixed' }, 0))?.records ?? null)].map(codecOf)
-    assert.deepEqual(
-      codecs.filter((codec, at) => codec !== codecs[at - 1]),
-      [1, 2, 3, 4, 1, 2, 3, 4],
-    )
-    assert.deepEqual(await kcat('-C -t mixed -e'), mixed)
-    assert.deepEqual(await python(PYTHON_CONSUMER, 'mixed', String(mixed.length)), [...mixed, ...mixed])
-  })
+  await context.test(
+    'batches from kcat and Python stay compressed with every codec, and reach both clients and an MQTT subscriber',
+    async () => {
+      await create('mixed')
+      const away = await mqtt(AWAY)
+      await away.subscribeAsync('mixed', { qos: 1 })
+      await away.endAsync()
+      const live = await mqtt()
+      await live.subscribeAsync('+', { qos: 1 })
+      const packets = received(live, mixed.length)
+      for (const codec of CODECS) {
+        const lines = valuesOf('kcat', codec).map((value) => `k:${value}\n`)
+        await kcat(`-P -t mixed -z ${codec} -K : -H h=v -X enable.idempotence=true -X linger.ms=100`, lines.join(''))
+      }
+      await python(PYTHON_PRODUCER)
+      assertMixed(await packets)
+      await live.endAsync()
+      const codecs = [...batchesIn((await fetchFrom({ name: 'mixed' }, 0))?.records ?? null)].map(codecOf)
+      assert.deepEqual(
+        codecs.filter((codec, at) => codec !== codecs[at - 1]),
+        [1, 2, 3, 4, 1, 2, 3, 4],
+      )
+      assert.deepEqual(await kcat('-C -t mixed -e'), mixed)
+      assert.deepEqual(await python(PYTHON_CONSUMER, 'mixed', String(mixed.length)), [...mixed, ...mixed])
+    },
+  )
 
-  await context.test('kafkajs and @platformatic/kafka produce idempotently, and a fetch that waits gets it', async (inner) => {
+  await context.test('kafkajs and @platformatic/kafka produce idempotently, and a long poll gets the records', async (inner) => {
     await create('scripts')
     const waiting = fetchFrom({ name: 'scripts' }, 0, 12, await WireClient.connect(inner, node.kafkaPort))
     await untilMetric(node.process, 'robustmq_kafka_fetches_waiting', (count) => count === 1)
@@ -157,7 +160,7 @@ test('Kafka records', async (context) => {
     assert.equal((await fetchFrom({ name: '', id: 'f'.repeat(32) }, 0, 17))?.error, KAFKA_ERROR.unknownTopicId)
   })
 
-  await context.test('a consumer seeks to the first message that is not older than a time, in whatever order the times are', async () => {
+  await context.test('a seek by timestamp finds the first message at or after it, even with unordered timestamps', async () => {
     await create('timed', 2)
     for (const times of [[10, 30, 20], [25, 5], [40, 90, 90], [50]])
       await produce('timed', sentBatch(times.map((time) => ({ value: String(time), timeMs: SENT_MS + time }))))
@@ -195,7 +198,7 @@ test('Kafka records', async (context) => {
     'sensors/2/temp|19|mqtt.qos=0',
   ]
 
-  await context.test('MQTT messages are read through a view, to its end, among messages that it does not show', async () => {
+  await context.test('a view returns its MQTT messages up to the end offset, and skips those of other topics', async () => {
     const device = await mqtt()
     const others = (): Promise<unknown> =>
       Promise.all(Array.from({ length: 40 }, (_, n) => device.publishAsync(`sensors/${n}/other`, 'x', { qos: 1 })))
@@ -221,7 +224,7 @@ test('Kafka records', async (context) => {
   })
 
   await context.test(
-    'after kill -9 all is there, for Kafka and for a session that was away, and a batch that is sent again is stored once',
+    'after kill -9, Kafka consumers and an offline session get every record, and a retried batch is stored once',
     async () => {
       const newProducer = async (): Promise<number> =>
         (await wire.call(INIT_PRODUCER_ID, { transactionalId: null, transactionTimeoutMs: 0 })).producer

@@ -42,7 +42,7 @@ test('the schema registry', async (context) => {
   const clientOf = (node: number): SchemaRegistry =>
     new SchemaRegistry({ host: `${urlOf(node)}/registry`, auth: { username: 'admin', password: PASSWORD } })
 
-  await context.test('what one client encodes, with references, another decodes at another node, and it fits the schema', async () => {
+  await context.test('a value encoded with schema references is decoded through another node, and matches the schema', async () => {
     const cases = [
       [SchemaType.AVRO, 'plant.Unit', record('Unit', UNIT), record('Reading', { name: 'of', type: 'plant.Unit' })],
       [
@@ -73,7 +73,7 @@ test('the schema registry', async (context) => {
     }
   })
 
-  await context.test('a schema of the admin API is a subject, and keeps its id when it is written another way', async () => {
+  await context.test('a schema of the admin API is a subject, and keeps its id when it is reformatted', async () => {
     const { id } = await api('POST', '/schemas/made', { type: 'avro', schema: record('Made', TEMP) })
     const schema = JSON.stringify({ fields: [TEMP], namespace: 'plant', name: 'Made', type: 'record' }, undefined, 2)
     assert.equal(await clientOf(2).getRegistryIdBySchema('made', { type: SchemaType.AVRO, schema }), id)
@@ -83,7 +83,7 @@ test('the schema registry', async (context) => {
     assert.equal(await codeOf('GET /subjects/a%2Fb.proto/versions'), 40401)
   })
 
-  await context.test('nodes that register at once give one id to equal schemas, and another to each other one', async () => {
+  await context.test('concurrent registrations on several nodes give equal schemas one id, and distinct schemas distinct ids', async () => {
     const register = async (node: number, subject: string, name: string): Promise<unknown> =>
       (await ask(`POST /subjects/${subject}/versions`, { schema: record(name, TEMP) }, { node }))['id']
     const [equal, others] = await Promise.all([
@@ -110,7 +110,7 @@ test('the schema registry', async (context) => {
     assert.equal((await ask('POST /subjects/r/versions', { schema: record('R', TEMP) }))['version'], 1)
   })
 
-  await context.test('a deleted schema is found by its id until it is deleted permanently, and the id is not given again', async () => {
+  await context.test('a deleted schema is found by its id until it is deleted permanently, and the id is not reused', async () => {
     const schema = record('Gone', TEMP)
     const { id } = await ask('POST /subjects/gone/versions', { schema })
     assert.equal(await codeOf('DELETE /subjects/gone?permanent=true'), 40405)
@@ -154,7 +154,7 @@ test('the schema registry', async (context) => {
     assert.equal((await ask('POST /subjects/later/versions', { schema: '"long"' }))['id'], 100_002)
   })
 
-  await context.test('callers may do what their role allows, and strangers what is opened', async () => {
+  await context.test('callers are limited by their role, and anonymous callers to what is configured as public', async () => {
     const { secret } = await api('POST', '/api-keys', { name: 'reader', role: 'viewer' })
     const register = ['POST /subjects/new/versions', { schema: '"int"' }] as const
     assert.equal(await codeOf('GET /config', undefined, { as: '' }), 401)

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs a program in which a producer and a consumer group work under light load, and keeps what it tells. Each message is a number.
+// Runs a program in which a producer and a consumer group work under light load, and records its output. Each message is a number.
 //
-// The program is called with BOOTSTRAP TOPIC PARTITIONS ROUND_MS CODEC…, as in `Load`; the group has the name of the topic. It begins with two members, and
-// takes the lines `join` and `leave`. When its input ends it lets the group catch up and leave, and then reads each partition from its beginning and from `SEEK_OFFSET`.
+// The program is called with BOOTSTRAP TOPIC PARTITIONS ROUND_MS CODEC…, as in `Load`; the group has the name of the topic. It begins with
+// two members, and takes the lines `join` and `leave`. When its input ends it lets the group catch up and leave, and then reads each
+// partition from its beginning and from `SEEK_OFFSET`.
 import { spawn } from 'node:child_process'
 import { EventEmitter, once } from 'node:events'
 import { createInterface } from 'node:readline'
@@ -14,7 +15,7 @@ export const PARTITIONS = [0, 1, 2, 3, 4, 5]
 /** As in `steady.py`. */
 export const SEEK_OFFSET = 7
 
-/** -B: nothing is written beside the sources. */
+/** -B keeps Python from writing bytecode next to the sources. */
 const pythonProgram = (name: string): readonly string[] => [
   PYTHON,
   '-B',
@@ -40,9 +41,9 @@ export interface Line {
 export interface Load {
   readonly bootstrap: string
   readonly topic: string
-  /** In which each partition is sent one message. */
+  /** The duration of a round, which sends one message to each partition. */
   readonly roundMs: number
-  /** The partitions take them in turn. */
+  /** Compression codecs, assigned to the partitions round-robin. */
   readonly codecs: readonly string[]
 }
 
@@ -56,7 +57,7 @@ export class SteadyClients {
     const [command = '', ...words] = [...program, bootstrap, topic, String(PARTITIONS.length), String(roundMs), ...codecs]
     this.#child = spawn(command, words, { stdio: ['pipe', 'pipe', 'inherit'] })
     context.after(() => void this.#child.kill())
-    // That the program has ended is told below.
+    // The program's exit is reported below.
     this.#child.stdin.on('error', () => {})
     createInterface(this.#child.stdout).on('line', (text) => {
       const line: Line = JSON.parse(text)
@@ -81,7 +82,7 @@ export class SteadyClients {
     }
   }
 
-  /** Resolves when each partition has taken a message that is sent after the call, and the group has got it. */
+  /** Resolves when a new message has been produced to each partition and consumed by the group. */
   async goOn(): Promise<void> {
     const last = (this.lines('sent').at(-1)?.number ?? 0) + 2 * PARTITIONS.length
     for (const kind of ['acknowledged', 'consumed'])
@@ -104,7 +105,7 @@ export class SteadyClients {
     return this.#lines.at(-1)?.atMs ?? 0
   }
 
-  /** In which one of the partitions saw nothing of this kind. Only pauses that have ended after `sinceMs` count. */
+  /** The longest gap between events of this kind on any partition. Counts only gaps that ended after `sinceMs`. */
   longestPauseMs(kind: Line['kind'], sinceMs = 0): number {
     const pauses = PARTITIONS.flatMap((partition) =>
       this.lines(kind, partition).map(({ atMs }, at, all) => (atMs > sinceMs ? atMs - (all[at - 1]?.atMs ?? atMs) : 0)),

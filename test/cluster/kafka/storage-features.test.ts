@@ -101,7 +101,7 @@ keep_local = "1s"
     assert.deepEqual(await tableOf((await startKafkaNode(scope, { directory, config, settings })).bootstrap), expected)
   })
 
-  await context.test('a restored backup reads the packs, and goes on compacting', async (scope) => {
+  await context.test('a restored backup reads the packs, and continues compacting', async (scope) => {
     const directory = temporaryDirectory(scope)
     await ctl('backup', `${files}/backup`)
     await run('restore', `${files}/backup`, `${files}/node.toml`, '--set', `data_path=${directory}`)

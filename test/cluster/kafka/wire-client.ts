@@ -40,7 +40,7 @@ export class WireClient {
     return new WireClient(socket)
   }
 
-  /** In the highest version by default. Rejects when the connection ends before the response has come. */
+  /** Uses the highest version by default. Rejects when the connection ends before the response has come. */
   async call<Request extends Shape, Response extends Shape>(
     api: Api<Request, Response>,
     request: NoInfer<WrittenShape<Request>>,
@@ -63,7 +63,7 @@ export class WireClient {
   }
 }
 
-/** With its size. */
+/** Encodes a request with its size prefix. */
 export function requestFrame<Request extends Shape, Response extends Shape>(
   api: Api<Request, Response>,
   request: NoInfer<WrittenShape<Request>>,
@@ -84,7 +84,7 @@ export function requestFrame<Request extends Shape, Response extends Shape>(
   return frame
 }
 
-/** `frame`: without its size. */
+/** `frame` excludes the size prefix. */
 export function readResponse<Request extends Shape, Response extends Shape>(
   api: Api<Request, Response>,
   version: number,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Three nodes that serve MQTT clients together are killed under load, one after the other and then all at once.
+// A three-node MQTT cluster is killed under load, first node by node and then all at once.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Packet } from 'mqtt-packet'
@@ -11,7 +11,7 @@ import { RawClient } from '../raw-client.ts'
 const ALL_ROLES = 'roles=meta,broker,engine'
 const WINDOW = 50
 const SUBSCRIPTIONS = 300
-/** Messages acknowledged, all publishers together, between two kills. */
+/** Total acknowledged messages between two kills. */
 const KILL_AFTER = 1_500
 
 for (const { qos, storage } of [
@@ -41,7 +41,7 @@ for (const { qos, storage } of [
       await cluster.process(node).kill()
       const moved = publishers[node - 1] as Publisher
       moved.destroy()
-      // Its session goes on at the next node.
+      // The client resumes its session on the next node.
       await moved.connect(portOf(node + 1))
       await enough()
       await (await cluster.spawn(node)).untilReady()
@@ -61,12 +61,12 @@ for (const { qos, storage } of [
   })
 }
 
-test('Q16 what is published at one node as soon as another has sent SUBACK is delivered, also while leaders change', async (context) => {
+test('Q16 a message published on one node right after another sent SUBACK is delivered, even during leader changes', async (context) => {
   const cluster = await MetaCluster.start(context, { settings: [ALL_ROLES] })
   const clients = await Promise.all(
     cluster.nodes.map(async (node) => (await RawClient.connect(cluster.process(node).port, `client-${node}`)).client),
   )
-  // Why a connection was closed, should one be.
+  // Shows the reason if a connection is closed.
   context.after(() => {
     for (const node of cluster.nodes)
       for (const line of cluster.process(node).stderr.match(/.*closing a connection.*/g) ?? []) context.diagnostic(line)
@@ -102,7 +102,7 @@ test('Q16 what is published at one node as soon as another has sent SUBACK is de
   for (const client of clients) client.destroy()
 })
 
-/** Gives all groups to one node after the other. */
+/** Transfers the leadership of all groups to each node in turn. */
 async function moveLeaders(cluster: MetaCluster, isOver: () => boolean): Promise<void> {
   for (let round = 0; !isOver(); round++) {
     const { stderr, code } = await cluster.ctl('transfer', String(1 + (round % 3)))

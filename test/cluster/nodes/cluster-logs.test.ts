@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Logs of one topic each, on nodes that serve clients together (D2): they come into being while nodes die, and go on all nodes.
+// Per-topic logs in a cluster (D2): they are created while nodes die, and deleted on all nodes.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MetaCluster } from '../meta-cluster.ts'
 import { distinctReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
 
 const ALL_ROLES = 'roles=meta,broker,engine'
-/** Messages acknowledged, all publishers together, between two kills. */
+/** Total acknowledged messages between two kills. */
 const KILL_AFTER = 120
-/** Messages of a publisher to one topic, before it goes on to the next. */
+/** Messages that a publisher sends to each topic before moving to the next. */
 const EACH = 10
 
 for (const storage of ['segment', 'rocksdb'] as const) {
-  test(`D2 nodes are killed while they create ${storage} logs: every topic has one log, and who was away gets all of it once, in order`, async (context) => {
+  test(`D2 nodes are killed while they create ${storage} logs: every topic has one log, and an offline session gets each message once, in order`, async (context) => {
     const settings = [ALL_ROLES, `engine.default_storage=${storage}`, 'engine.default_model=independent']
     const cluster = await MetaCluster.start(context, { settings })
     const portOf = (node: number): number => cluster.process(((node - 1) % 3) + 1).port
@@ -29,7 +29,7 @@ for (const storage of ['segment', 'rocksdb'] as const) {
         reached = resolve
       })
     }
-    // All of them come to the same topics at about the same time, at different nodes.
+    // The publishers reach each topic at about the same time, through different nodes.
     const topicOf = (sequence: number): string => `load/${Math.floor(sequence / EACH)}`
     const publishers = [1, 2, 3].map((at) => new Publisher(`p${at}`, { qos: 2, window: 2, topicOf, onAck }))
     for (const [at, publisher] of publishers.entries()) await publisher.connect(portOf(at + 1))

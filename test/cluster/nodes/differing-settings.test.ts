@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One node of a cluster has a file that keeps less than the others'.
+// One node of a cluster is configured with a shorter retention than the others.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Kafka, logLevel, Partitioners } from 'kafkajs'

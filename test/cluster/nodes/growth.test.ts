@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// One node with data becomes a cluster of three while clients use it, and is killed then; a fourth node serves clients without a vote, until it is removed.
+// A standalone node grows into a three-node cluster under load and is then killed. A fourth, non-voting node serves clients until it is
+// removed.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { IDisconnectPacket, IPublishPacket } from 'mqtt-packet'
@@ -10,12 +11,12 @@ import { type ConnectOptions, RawClient } from '../raw-client.ts'
 import { storedStates, topicTables } from '../released/stored-states.ts'
 
 const ALL_ROLES = 'roles=meta,broker,engine'
-/** Few, since this is about what is stored, not about load. */
+/** Small, because these tests check stored data rather than throughput. */
 const WINDOW = 5
 const BETWEEN_STEPS = 100
 const PERSISTENT: ConnectOptions = { protocolVersion: 5, clean: false, properties: { sessionExpiryInterval: 600 } }
 
-test('a node that ran alone becomes one of three under load, without a moment in which two votes need each other; then it is killed, and nothing is lost', {
+test('a standalone node grows to three under load without a two-voter phase, and killing it then loses nothing', {
   timeout: 600_000,
 }, async (context) => {
   const cluster = await MetaCluster.start(context, {
@@ -67,7 +68,7 @@ test('a node that ran alone becomes one of three under load, without a moment in
   for (const [at, state] of states.entries()) await context.test(state.what, () => state.read(portOf(2 + (at % 2))))
 })
 
-test('a fourth node serves clients without a vote; when it is removed, it sends them to the others, where their sessions are', {
+test('a non-voting fourth node serves clients, and on removal redirects them to nodes where their sessions resume', {
   timeout: 600_000,
 }, async (context) => {
   const cluster = await MetaCluster.start(context, { settings: [ALL_ROLES, 'engine.stripes=2'] })
@@ -85,7 +86,7 @@ test('a fourth node serves clients without a vote; when it is removed, it sends 
   const { client: guest } = await RawClient.connect(portOf(4), 'guest', PERSISTENT)
   guest.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'news', qos: 1 }] })
   await guest.next('suback')
-  // Of what others publish elsewhere, too.
+  // The client also receives messages published on other nodes.
   const { client: writer } = await RawClient.connect(portOf(2), 'writer')
   writer.send({ cmd: 'publish', topic: 'news', payload: 'before', qos: 1, messageId: 1, dup: false, retain: false })
   const { payload, messageId = 0 } = (await guest.next('publish')) as IPublishPacket

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// New nodes that have a join token in place of the secret of the cluster.
+// New nodes that join with a token instead of the cluster secret.
 import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync, statSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
@@ -13,18 +13,18 @@ interface Newcomer {
   readonly address: string
 }
 
-/** A node that knows nothing but the token. */
+/** Starts a node that is configured with only the token. */
 async function come(context: TestContext, token: string, ...settings: readonly string[]): Promise<Newcomer> {
   const directory = `${temporaryDirectory(context)}/node`
   mkdirSync(directory)
   const [port, secretFile] = [await freePort(), `${directory}/secret`]
   const all = [`grpc_port=${port}`, `cluster.secret_file=${secretFile}`, ...settings]
-  // As other secrets: the command line can be read by everybody on the machine.
+  // Like any secret, the token stays off the command line, which every local user can read.
   const node = await ServerProcess.spawn({ directory, settings: all, environment: { ROBUSTMQ_CLUSTER__JOIN_TOKEN: token }, context })
   return { node, secretFile, address: `127.0.0.1:${port}` }
 }
 
-test('a token lets one new node in, which keeps the secret for its next start', async (context) => {
+test('a token admits one new node, which keeps the secret for its next start', async (context) => {
   const cluster = await MetaCluster.start(context, { nodes: 1, settings: ['roles=meta,broker,engine'] })
   const tokenOf = async (...words: readonly string[]): Promise<string> => (await done(cluster.ctl('token', ...words))).trim()
   const token = await tokenOf()

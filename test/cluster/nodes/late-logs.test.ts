@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Logs of one topic each that come into being between deaths of the process, while those who are owed their messages are away (D2, D5); and logs in memory, which
-// begin anew with every process.
+// Per-topic logs that are created between crashes while their subscribers are offline (D2, D5), and in-memory logs, which start empty after
+// every restart.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { IPublishPacket } from 'mqtt-packet'
@@ -19,7 +19,7 @@ async function subscribe(port: number, clientId: string, topic: string, qos: 1 |
   await client.disconnect()
 }
 
-/** Completes each flow. */
+/** Publishes and completes each acknowledgement flow. */
 async function publish(port: number, topic: string): Promise<readonly string[]> {
   const { client } = await RawClient.connect(port, 'publisher')
   const sent = Array.from({ length: EACH }, (_, at) => `${topic} ${at}`)
@@ -37,7 +37,7 @@ async function publish(port: number, topic: string): Promise<readonly string[]> 
 const messagesOf = async (client: RawClient): Promise<readonly IPublishPacket[]> =>
   (await client.drain()).filter((packet): packet is IPublishPacket => packet.cmd === 'publish')
 
-/** What a session is owed, with its flows completed: at least so many, and all that came with them. */
+/** Receives and acknowledges a session's backlog: at least the given count, plus any messages that arrive with it. */
 async function collect(port: number, clientId: string, count: number): Promise<readonly string[]> {
   const { client, connack } = await RawClient.connect(port, clientId, PERSISTENT)
   assert.equal(connack.sessionPresent, true)
@@ -63,7 +63,7 @@ async function collect(port: number, clientId: string, count: number): Promise<r
 }
 
 for (const storage of ['rocksdb', 'segment'] as const) {
-  test(`D5 kill -9: of ${storage} logs that came while they were away a session, a replay and a shared group get everything, once`, async (context) => {
+  test(`D5 kill -9: a session, a replay and a shared subscription get each message once from ${storage} logs created while they were offline`, async (context) => {
     const directory = temporaryDirectory(context)
     const settings = [`engine.default_storage=${storage}`, 'engine.default_model=independent']
     const start = (): Promise<ServerProcess> => ServerProcess.start({ directory, settings, context })
@@ -77,7 +77,7 @@ for (const storage of ['rocksdb', 'segment'] as const) {
       await server.kill()
       server = await start()
     }
-    // The last one reads at QoS 2, where nothing comes again after a kill. At QoS 1 that needs what was acknowledged to be saved, which takes a moment.
+    // The last reader uses QoS 2, which never redelivers after a kill. QoS 1 would, until its acknowledgements have been saved.
     for (const clientId of ['worker', 'replaying', 'reader']) {
       const got = await collect(server.port, clientId, sent.length)
       assert.deepEqual(got.toSorted(), sent.toSorted(), `${clientId} gets everything once`)
@@ -103,7 +103,7 @@ for (const storage of ['rocksdb', 'segment'] as const) {
   })
 }
 
-test('D10 a message that is retained in memory takes the place of one that was retained there before a restart', async (context) => {
+test('D10 a retained message in a memory log replaces one from before a restart', async (context) => {
   const directory = temporaryDirectory(context)
   const settings = ['engine.default_storage=memory']
   const retain = async (port: number, payload: string): Promise<void> => {

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// What an operator does with a cluster, by the real command: a lost node is replaced, and whoever was away meanwhile comes back.
+// Membership changes with the real `ctl`: a lost node is replaced, and a node that was down meanwhile rejoins.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { done, picture, refused } from '../operator-command.ts'
 
-test('a node that lost its disk is replaced by another one: removed, added, promoted; the data is complete, and the others find it again (R34, R35)', async (context) => {
+test('a node that lost its disk is replaced by remove, add and promote; the new node has all data, and its peers find it (R34, R35)', async (context) => {
   const cluster = await MetaCluster.start(context)
   const client = cluster.client(1)
   const keys = Array.from({ length: 100 }, (_, count) => Buffer.from(`key ${count}`))
@@ -39,7 +39,7 @@ test('a node that lost its disk is replaced by another one: removed, added, prom
   )
   for (const { voters, learners } of groups) assert.deepEqual([voters, learners], [[1, 2, 4], []])
 
-  // Of node 4, node 2 knows only what the metadata told it, and after a restart what it has remembered.
+  // Node 2 knows node 4's address only from the metadata, and after a restart from its saved copy.
   await cluster.process(1).kill()
   await cluster.process(2).kill()
   await (await cluster.spawn(2)).untilReady()
@@ -48,7 +48,7 @@ test('a node that lost its disk is replaced by another one: removed, added, prom
   await rest.put(Buffer.from('after'), Buffer.from('all'))
 })
 
-test('a node that was away while the others were replaced finds the cluster by a member that it has never heard of (R32, R46)', async (context) => {
+test('a node that was down while the others were replaced finds the cluster through a member unknown to it (R32, R46)', async (context) => {
   const cluster = await MetaCluster.start(context)
   await cluster.process(2).kill()
   const joiner = await cluster.spawnJoiner(4, 1)
@@ -62,7 +62,7 @@ test('a node that was away while the others were replaced finds the cluster by a
   const knows2 = async (): Promise<boolean> =>
     (await cluster.admin(4).members()).members.some(({ node, address }) => node === 2 && address !== '')
   await until(knows2)
-  // Node 2 knows the addresses of 1 and 3, and needs entries of node 4 to learn that one.
+  // Node 2 knows the addresses of 1 and 3, and needs entries from node 4 to learn node 4's address.
   await cluster.process(1).kill()
   await (await cluster.spawn(2)).untilReady()
   await cluster.client(4).put(Buffer.from('a'), Buffer.from('2'))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the operator's command refuses to do to a cluster, and what it hands over before it removes.
+// Membership changes that `ctl` refuses, and leadership transfer before a removal.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { until } from '../eventually.ts'
@@ -8,7 +8,7 @@ import { done, picture, refused } from '../operator-command.ts'
 import { fetchText } from '../process-figures.ts'
 import type { ServerProcess } from '../server-process.ts'
 
-test('what would cost the majority is refused, with what to do instead; leaders are handed over on demand (R34, R37)', async (context) => {
+test('a change that would lose the quorum is refused with advice, and leadership is transferred on demand (R34, R37)', async (context) => {
   const cluster = await MetaCluster.start(context)
   await done(cluster.ctl('transfer', '2'))
   const { groups } = await picture(cluster)
@@ -21,14 +21,14 @@ test('what would cost the majority is refused, with what to do instead; leaders 
   const table = await done(cluster.ctl('status', '--node', '1'))
   assert.match(table, /\n3 .* down /)
   assert.match(table, /! node 3 does not answer/)
-  // A leader that is removed hands over first.
+  // A leader that is removed transfers its leadership first.
   await (await cluster.spawn(3)).untilReady()
   await done(cluster.ctl('remove', '2'))
   for (const { voters } of (await picture(cluster)).groups) assert.deepEqual(voters, [1, 3])
   await cluster.client(1).put(Buffer.from('a'), Buffer.from('1'))
 })
 
-test('a command that has the wrong secret, or asks for what cannot be, fails and says why', async (context) => {
+test('a command with the wrong secret or an impossible request fails with the reason', async (context) => {
   const cluster = await MetaCluster.start(context, { nodes: 1 })
   await refused(cluster.ctl('status', '--set', 'cluster.secret=another_secret_than_it_has'), /secret/)
   const { code, stdout } = await cluster.ctl('remove', '1', '--json')
@@ -37,7 +37,7 @@ test('a command that has the wrong secret, or asks for what cannot be, fails and
   assert.match(String(answer['problem']), /the only voter/)
 })
 
-/** Asks until /health/ready is 503 and says so; the process may end meanwhile. */
+/** Polls until /health/ready returns 503 with the expected reason. The process may exit meanwhile. */
 async function untilUnready(server: ServerProcess, words: RegExp): Promise<void> {
   await until(
     async () => {
@@ -50,7 +50,7 @@ async function untilUnready(server: ServerProcess, words: RegExp): Promise<void>
   )
 }
 
-test('a member that was removed while it was away, or while it ran, says what to do about it and ends (R35)', {
+test('a member that was removed, whether down or running, exits with advice (R35)', {
   timeout: 240_000,
 }, async (context) => {
   const cluster = await MetaCluster.start(context, { nodes: 4 })
@@ -62,7 +62,7 @@ test('a member that was removed while it was away, or while it ran, says what to
   assert.match(away.stderr, /robustmq: fatal: node 3 was removed from the cluster.*ctl cluster add 3 HOST:PORT/)
 
   const running = cluster.process(4)
-  // It says so for two seconds, which may be over when the command ends.
+  // The node reports its removal for two seconds, which may be over when the command ends.
   await Promise.all([done(cluster.ctl('remove', '4')), untilUnready(running, /node 4 was removed from the cluster/)])
   assert.equal(await running.exited, 1)
   assert.match(running.stderr, /robustmq: fatal: node 4 was removed/)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// R55: a cluster is upgraded node by node while it works. What only the newer release knows is held back until the last node has it.
+// R55: a rolling upgrade under load. Features of the new release stay disabled until the last node is upgraded.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isPlatformError } from '#base/error'
@@ -9,9 +9,9 @@ import { until } from '../eventually.ts'
 import { MetaCluster, Registers } from '../meta-cluster.ts'
 import { PRETENDED_VERSIONS } from '../release.ts'
 
-test('R55 three nodes are upgraded one by one under load; then the gate opens for all, and the older release is not let in again', async (context) => {
+test('R55 after a rolling upgrade of three nodes under load, the version gate opens and the older release is refused', async (context) => {
   const cluster = await MetaCluster.start(context, { release: 'older' })
-  /** An entry with a command that it does not know would be the end of node 1, which is upgraded last. */
+  /** An entry with an unknown command would crash node 1, which is upgraded last. */
   const first = cluster.process(1)
   const ended = first.exited.then((code) => assert.fail(`node 1 ended with ${code}: ${first.stderr}`))
   const registers = new Registers()

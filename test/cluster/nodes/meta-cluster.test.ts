@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Three real processes, real RocksDB and real sockets: what is acknowledged stays, reads see it, and writes go on without one of three.
+// Three real processes, real RocksDB and real sockets: acknowledged writes are durable and visible, and one node may fail.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { KvClient } from '#contract/client/kv-client'
@@ -19,7 +19,7 @@ function startClients(cluster: MetaCluster): Registers {
 const storedValue = async (client: KvClient, key: string): Promise<string | undefined> =>
   (await client.get(Buffer.from(key))).item?.value.toString()
 
-test('a leader that is killed, again and again, costs no acknowledged write, and what clients see stays linearizable (R6, R12, R20)', async (context) => {
+test('repeated leader kills lose no acknowledged write, and the history stays linearizable (R6, R12, R20)', async (context) => {
   const cluster = await MetaCluster.start(context)
   const registers = startClients(cluster)
   await registers.progress(50)
@@ -34,7 +34,7 @@ test('a leader that is killed, again and again, costs no acknowledged write, and
   assert.ok(registers.check() > 200)
 })
 
-test('a leader that is paused is replaced, and its late answers deceive nobody (R14, R26, R28)', async (context) => {
+test('a paused leader is replaced, and serves no stale results when it resumes (R14, R26, R28)', async (context) => {
   const cluster = await MetaCluster.start(context)
   const registers = startClients(cluster)
   await registers.progress(50)
@@ -47,7 +47,7 @@ test('a leader that is paused is replaced, and its late answers deceive nobody (
   registers.check()
 })
 
-test('a leader that reaches nobody acknowledges nothing, and follows the others when it is back (R14)', async (context) => {
+test('an isolated leader acknowledges nothing, and becomes a follower when the partition heals (R14)', async (context) => {
   const gates = new Map<number, TcpGate>()
   const cluster = await MetaCluster.start(context, {
     reach: async (node, port) => {
@@ -59,7 +59,7 @@ test('a leader that reaches nobody acknowledges nothing, and follows the others 
   const registers = startClients(cluster)
   await registers.progress(50)
   const cut = await cluster.leader()
-  // What others send to it passes its own gate, and what it sends passes theirs, under the port that only it has to them.
+  // Closes the leader's own gate for inbound traffic, and the other gates for its outbound connections.
   gates.get(cut)?.close()
   for (const [node, gate] of gates) if (node !== cut) gate.closeTo(cluster.process(cut).pid)
   await registers.progress(50)
@@ -107,7 +107,7 @@ test('a node that lost its disk refuses to start under its old identity, and say
   assert.equal(await storedValue(client, 'a'), '1')
 })
 
-test('a node alone of three waits, says so, is not ready, and stops when it is told', async (context) => {
+test('one node of three reports that it is waiting, stays unready, and stops on request', async (context) => {
   const cluster = await MetaCluster.start(context)
   await Promise.all(cluster.nodes.map((node) => cluster.process(node).stop()))
   const alone = await cluster.spawn(1)
@@ -117,7 +117,7 @@ test('a node alone of three waits, says so, is not ready, and stops when it is t
   assert.equal(await alone.stop(), 0)
 })
 
-test('a leader that is stopped hands over first: it exits with 0 and another one leads', async (context) => {
+test('a stopping leader transfers its leadership and exits with 0', async (context) => {
   const cluster = await MetaCluster.start(context)
   const leader = await cluster.leader()
   assert.equal(await cluster.process(leader).stop(), 0)
@@ -126,7 +126,7 @@ test('a leader that is stopped hands over first: it exits with 0 and another one
   await cluster.client(others[0]).put(Buffer.from('a'), Buffer.from('1'))
 })
 
-test('the admin API of each member says how it stands in every group', async (context) => {
+test('the admin API of each member reports its status in every group', async (context) => {
   const password = 'password of the test'
   const cluster = await MetaCluster.start(context, { settings: [`admin.password=${password}`] })
   for (const node of cluster.nodes) {

@@ -96,7 +96,7 @@ test('the emptied first node of a grown cluster forms no second one, and rejoins
   await joining.untilWritten('waiting to join the cluster')
   await joining.kill()
 
-  // With only itself in meta_addrs it cannot know, and serves until the first member is back.
+  // With only itself in meta_addrs the node cannot know of the cluster, and serves until the first member is back.
   const unaware = await cluster.spawn(1)
   await unaware.untilReady()
   const second = await cluster.spawnJoiner(2, 1)

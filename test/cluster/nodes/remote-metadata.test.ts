@@ -18,7 +18,7 @@ const FIRST_LOG_GROUP = 0x1000
 const QUOTA_EXCEEDED = 0x97
 
 const stateOf = (device: number): string => String(device).padEnd(PAYLOAD_BYTES, '.')
-/** To files and sockets, since the process started. */
+/** Bytes written to files and sockets since the process started. */
 const bytesWritten = ({ pid }: ServerProcess): number => Number(/wchar: (\d+)/.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1])
 
 test('a broker-only node serves sessions and retained messages without storing them', async (context) => {

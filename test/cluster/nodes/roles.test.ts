@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Three nodes keep metadata and messages, and others, which have no data, serve the clients.
+// Three nodes store metadata and messages, and broker-only nodes serve the clients.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { MetaGroupStatus } from '#contract/client/meta-admin-client'
@@ -13,7 +13,7 @@ const KEEPERS = ['roles=meta,engine']
 const STEP = 2_000
 
 for (const qos of [1, 2] as const) {
-  test(`a broker without data is killed and another one added under load at QoS ${qos}: nothing acknowledged is lost`, async (context) => {
+  test(`a broker-only node is killed and another one added under load at QoS ${qos}: nothing acknowledged is lost`, async (context) => {
     const cluster = await MetaCluster.start(context, { settings: KEEPERS })
     const brokers = await Promise.all([cluster.spawnBroker('a'), cluster.spawnBroker('b')])
     await Promise.all(brokers.map((broker) => broker.untilReady()))
@@ -42,14 +42,14 @@ for (const qos of [1, 2] as const) {
   })
 }
 
-test('what is older than a broker without data, and than what it keeps in memory, is read from the nodes that keep it', async (context) => {
+test('a broker-only node fetches from the engines the messages that predate it or have left its cache', async (context) => {
   const cluster = await MetaCluster.start(context, { settings: KEEPERS })
   const first = await cluster.spawnBroker('a')
   await first.untilReady()
   await subscribeAndLeave(first.port, 'reader', 1)
   const publisher = new Publisher('p', { qos: 1, payloadBytes: 20_000 })
   await publisher.connect(first.port)
-  // More than the newest messages that are kept in memory.
+  // More than the in-memory cache of recent messages holds.
   await publisher.untilAcknowledged(3_000)
   publisher.destroy()
   await publisher.finish(first.port)
@@ -59,7 +59,7 @@ test('what is older than a broker without data, and than what it keeps in memory
   assertDelivery([publisher], received, { qos: 1 })
 })
 
-test('the will of a client is published once when its broker, which has no data, is killed', async (context) => {
+test("a will message is published once when its client's broker-only node is killed", async (context) => {
   const cluster = await MetaCluster.start(context, { settings: KEEPERS })
   const [first, second] = await Promise.all([cluster.spawnBroker('a'), cluster.spawnBroker('b')])
   await Promise.all([first.untilReady(), second.untilReady()])
@@ -103,10 +103,10 @@ test('a fourth engine joins under load and gets its share, and another one is dr
   assertDelivery(publishers, await readAll(broker.port, 'reader', lastReached(publishers)), { qos: 1 })
 })
 
-/** Stripes that are stored. */
+/** The number of stripes stored on disk. */
 const LOGS = 8
 
-/** As the leaders of the stored stripes say. */
+/** The status of the on-disk stripes, as their leaders report it. */
 async function logsOf(cluster: MetaCluster): Promise<readonly MetaGroupStatus[]> {
   const all = await Promise.all(cluster.nodes.map((node) => cluster.status(node).catch(() => [])))
   return all.flat().filter(({ votesMax, role }) => votesMax > 0 && role === 'leader')

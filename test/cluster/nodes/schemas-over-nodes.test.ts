@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Schemas and settings of topics that are made on one node hold on all, for clients and payloads that others have written.
+// Schemas and topic settings created on one node apply on all nodes, with third-party clients and payloads.
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
@@ -29,7 +29,7 @@ const PAYLOADS = {
 } as const
 const MISFIT = Buffer.from('21.5 degrees')
 
-/** By the API of one node. */
+/** Calls the admin API of one node. */
 async function apiOf(port: number): Promise<(method: string, path: string, body: unknown) => Promise<void>> {
   const ask = async (method: string, path: string, body: unknown, token?: string): Promise<string> => {
     const headers = { 'content-type': 'application/json', ...(token !== undefined && { authorization: `Bearer ${token}` }) }
@@ -48,7 +48,7 @@ const isTaken = (client: MqttClient, topic: string, payload: Buffer): Promise<bo
     () => false,
   )
 
-test('a schema holds on every node, for MQTT.js and mosquitto_pub', { skip: withoutMosquitto }, async (context) => {
+test('a schema is enforced on every node, for MQTT.js and mosquitto_pub', { skip: withoutMosquitto }, async (context) => {
   const cluster = await MetaCluster.start(context, { settings: ['roles=meta,broker,engine', `admin.password=${PASSWORD}`] })
   const change = await apiOf(cluster.process(2).httpPort)
   for (const [type, schema] of Object.entries(SCHEMAS)) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sessions of a cluster of real processes: clients change nodes, nodes are killed and paused, and what comes due comes once.
+// Sessions in a real cluster while clients change nodes and nodes are killed or paused. Wills and delayed messages are published once.
 import assert from 'node:assert/strict'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -43,7 +43,7 @@ async function watch(port: number): Promise<ReadonlyMap<string, number>> {
   return seen
 }
 
-test('Q9 Q13 clients change nodes, a node is paused and one is killed: sessions go on, and each will and delayed message comes once', async (context) => {
+test('Q9 Q13 clients change nodes, a node is paused and one is killed: sessions resume, and each will and delayed message arrives once', async (context) => {
   const [first, second, third] = (await startCluster(context)) as [ServerProcess, ServerProcess, ServerProcess]
   const seen = await watch(first.port)
 
@@ -59,7 +59,7 @@ test('Q9 Q13 clients change nodes, a node is paused and one is killed: sessions 
   await until(() => seen.has('will/paused'), { what: 'the sessions of a silent node are closed' })
   process.kill(third.pid, 'SIGCONT')
   await until(() => sleeper.closed, { what: 'a node that was taken for dead closes its connections' })
-  // It takes clients again as soon as it has begun another life.
+  // The node accepts clients again once it has registered a new incarnation.
   const again = await RawClient.connectPatiently(third.port, 'of the paused node', PERSISTENT)
   assert.deepEqual([again.connack.reasonCode, again.connack.sessionPresent], [0, true])
 
@@ -80,7 +80,7 @@ test('Q9 Q13 clients change nodes, a node is paused and one is killed: sessions 
   )
 })
 
-test('with disconnect_without_quorum = false clients stay, QoS 0 flows, and new clients are refused in the words of their version', async (context) => {
+test("with disconnect_without_quorum = false clients stay, QoS 0 flows, and new clients are refused with their version's reason code", async (context) => {
   const nodes = await startCluster(context, 'cluster.disconnect_without_quorum=false')
   const [first, second, third] = nodes as [ServerProcess, ServerProcess, ServerProcess]
   const seen = await watch(first.port)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One shared group with members on three nodes, that are clients of their own kinds: each message comes to one of them, also when the node dies that hands out.
+// A shared subscription with third-party clients on three nodes: each message reaches one member, even when the dispatching node dies.
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { createInterface } from 'node:readline'
@@ -20,7 +20,7 @@ const withoutMosquitto = spawnSync('stdbuf', ['-oL', 'mosquitto_sub', '--help'])
 
 type Qos = 0 | 1 | 2
 
-/** How often each message has come. */
+/** Counts the deliveries of each message. */
 class Account {
   readonly #counts = new Map<string, number>()
 
@@ -36,13 +36,13 @@ class Account {
     return [...this.#counts].filter(([, count]) => count > 1).map(([payload]) => payload)
   }
 
-  /** Resolves when so many different messages have come. */
+  /** Resolves when the given number of distinct messages has arrived. */
   async reaches(count: number): Promise<void> {
     await until(() => this.size >= count)
   }
 }
 
-/** A client whose session outlives its connection, and which goes to the next node when its own is gone. */
+/** A client with a persistent session that fails over to the next node. */
 async function connect(context: TestScope, ports: readonly number[], clientId: string): Promise<MqttClient> {
   const servers = ports.map((port) => ({ host: '127.0.0.1', port, protocol: 'mqtt' as const }))
   const client = await mqtt.connectAsync({
@@ -74,7 +74,7 @@ async function publish(client: MqttClient, topic: string, qos: Qos, from: number
       try {
         await client.publishAsync(topic, String(next++), { qos })
       } catch (error) {
-        // A release that comes again after a connection was lost: the message is stored.
+        // A PUBREL that is repeated after a reconnect means that the message is stored.
         assert.equal((error as { readonly code?: unknown }).code, PACKET_ID_NOT_FOUND)
       }
     }
@@ -85,7 +85,7 @@ async function publish(client: MqttClient, topic: string, qos: Qos, from: number
 async function start(context: TestScope) {
   const cluster = await MetaCluster.start(context, { settings: ['roles=meta,broker,engine'] })
   const ports = cluster.nodes.map((node) => cluster.process(node).port)
-  /** Beginning with that node. */
+  /** The nodes in rotation, starting at the given one. */
   const from = (node: number): readonly number[] => [...ports.slice(node - 1), ...ports.slice(0, node - 1)]
   return { cluster, from }
 }
@@ -103,10 +103,10 @@ test('members on three nodes get each message once, whatever its QoS', async (co
 })
 
 for (const qos of [1, 2] as const) {
-  test(`the node that hands out is killed under load at QoS ${qos}: the members go on, and nothing is lost`, async (context) => {
+  test(`the dispatching node is killed under load at QoS ${qos}: the members continue, and nothing is lost`, async (context) => {
     const { cluster, from } = await start(context)
     const account = new Account()
-    // The first one makes the group, and its broker hands out.
+    // The first member creates the group, so its broker becomes the dispatcher.
     for (const node of [1, 2, 3]) await join(context, from(node), '$share/g/work', qos, account)
     const publisher = await connect(context, from(2), 'publisher')
     const published = publish(publisher, 'work', qos, 0, MESSAGES)
@@ -143,7 +143,7 @@ test('a parked member gets the backlog of its group after the dispatching node i
   )
 })
 
-test('the node that hands out stands still for ten seconds under load: at QoS 2 nothing is lost, and nothing comes twice', async (context) => {
+test('the dispatching node is paused for ten seconds under load: no QoS 2 message is lost or duplicated', async (context) => {
   const { cluster, from } = await start(context)
   const account = new Account()
   for (const node of [1, 2, 3]) await join(context, from(node), '$share/g/work', 2, account)
@@ -159,7 +159,7 @@ test('the node that hands out stands still for ten seconds under load: at QoS 2 
   assert.deepEqual(account.repeated, [])
 })
 
-test('mosquitto_sub on each node: messages are shared out between the three', { skip: withoutMosquitto }, async (context) => {
+test('mosquitto_sub on each node: messages are distributed among the three', { skip: withoutMosquitto }, async (context) => {
   const { from } = await start(context)
   const account = new Account()
   const counts = [0, 0, 0]

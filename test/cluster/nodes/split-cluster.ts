@@ -10,13 +10,13 @@ export const ENGINES = [4, 5, 6] as const
 export interface SplitBroker {
   readonly id: number
   readonly process: ServerProcess
-  /** Of its Kafka listener. */
+  /** The address of the broker's Kafka listener. */
   readonly bootstrap: string
 }
 
 export interface SplitCluster {
   readonly cluster: MetaCluster
-  /** In the order of their ids. */
+  /** The brokers, ordered by id. */
   readonly brokers: readonly [SplitBroker, SplitBroker]
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Topics with different numbers of replicas on three nodes: what goes on when one is killed, and what waits for it.
+// Availability of topics with different replication factors when one of three nodes is killed.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MetaCluster } from '../meta-cluster.ts'
@@ -9,7 +9,7 @@ import { assertDelivery, distinctReached, Publisher, readAll, subscribeAndLeave 
 const WINDOW = 5
 const SOME = 50
 
-test('a node is killed: a topic with three replicas goes on, the one whose only voter it was waits for it; nothing acknowledged is lost', async (context) => {
+test('after a node is killed, a three-replica topic stays available and its single-replica topic waits for it; nothing acknowledged is lost', async (context) => {
   const cluster = await MetaCluster.start(context, {
     settings: ['roles=meta,broker,engine', 'engine.stripes=1'],
     config: '\n[[topic]]\nfilter = "load/one"\nreplicas = 1\n',

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A node whose clients are served by processes of their own ([broker] workers).
+// A node whose clients are served by worker processes ([broker] workers).
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
@@ -16,7 +16,7 @@ const STEP = 1_000
 const linuxOnly = process.platform === 'linux' ? false : 'the processes of a node are found by /proc'
 
 async function serve(context: TestContext, ...settings: readonly string[]): Promise<ServerProcess> {
-  // That of the node, and one for each worker.
+  // One port for the node and one for each worker.
   const port = await freePortsFrom(WORKERS.length + 1)
   const all = [`broker.workers=${WORKERS.length}`, `grpc_port=${port}`, ...settings]
   return await ServerProcess.start({ directory: temporaryDirectory(context), settings: all, context })
@@ -36,7 +36,7 @@ async function untilGone(pids: readonly number[]): Promise<void> {
   await until(() => !pids.some(lives))
 }
 
-/** The first so many whose connections are closed. */
+/** Resolves with the first `count` publishers whose connections close. */
 const closedOf = (publishers: readonly Publisher[], count: number): Promise<readonly Publisher[]> =>
   new Promise((resolve) => {
     const closed: Publisher[] = []
@@ -54,7 +54,7 @@ const connectionsOf = async (server: ServerProcess): Promise<readonly number[]> 
   )
 
 for (const qos of [1, 2] as const) {
-  test(`a worker is killed under load at QoS ${qos}: its clients connect anew, and nothing acknowledged is lost or made up`, {
+  test(`a worker is killed under load at QoS ${qos}: its clients reconnect, and no message is lost or fabricated`, {
     skip: linuxOnly,
   }, async (context) => {
     const server = await serve(context)
@@ -72,13 +72,13 @@ for (const qos of [1, 2] as const) {
     const sent = publishers.reduce((sum, publisher) => sum + publisher.sent, 0)
     const received = await readAll(server.port, 'reader', qos === 2 ? distinctReached(sent) : lastReached(publishers))
     assertDelivery(publishers, received, { qos })
-    // Another one has taken its place.
+    // A new worker has replaced the killed one.
     await until(async () => (await fetchText(server, '/metrics')).text.includes('robustmq_connections{worker="1"}'))
     assert.equal(await server.stop(), 0)
   })
 }
 
-test('a node that stops says goodbye to its clients, and leaves no process behind, killed or not', { skip: linuxOnly }, async (context) => {
+test('a stopping node sends DISCONNECT to its clients, and no worker outlives a stop or kill', { skip: linuxOnly }, async (context) => {
   const server = await serve(context)
   const { client } = await RawClient.connect(server.port, 'guest', { protocolVersion: 5 })
   const workers = workersOf(server)
@@ -93,14 +93,14 @@ test('a node that stops says goodbye to its clients, and leaves no process behin
   await untilGone(orphans)
 })
 
-test('limits hold for all workers together', async (context) => {
+test('limits apply to the total across workers', async (context) => {
   const server = await serve(context, 'mqtt.connections_max=3')
   const clients: RawClient[] = []
   for (let at = 0; at < 3; at++) clients.push((await RawClient.connect(server.port, `c${at}`)).client)
   await (await RawClient.open(server.port)).untilClosed()
   assert.equal(await metric(server, 'robustmq_connections_refused_total'), 1)
   clients[0]?.destroy()
-  // The node learns of it a moment later, and refuses others until then.
+  // The node learns of the close a moment later, and refuses new clients until then.
   for (let isIn = false; !isIn; ) {
     const client = await RawClient.open(server.port)
     isIn = await client.introduce('late').then(
@@ -110,7 +110,7 @@ test('limits hold for all workers together', async (context) => {
   }
 })
 
-test('the node answers for its workers', async (context) => {
+test('the node reports on behalf of its workers', async (context) => {
   const password = 'password-of-the-operator'
   const server = await serve(context, `admin.password=${password}`)
   for (const name of ['a', 'b']) await RawClient.connect(server.port, name)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The admin API of a real node as its users and clumsy callers use it. All requests are made of the OpenAPI document that the node itself gives.
+// Valid and invalid requests to a real node's admin API, all generated from the OpenAPI document that it serves.
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { connectAsync } from 'mqtt'
@@ -18,7 +18,7 @@ import {
 /** The same requests in every run; API_SEED=n tries others. */
 const SEED = Number(process.env['API_SEED'] ?? 1)
 const PASSWORD = 'password of the test'
-/** A request that takes longer has no answer. */
+/** A request that takes longer counts as unanswered. */
 const ANSWER_MS = 30_000
 const ROLES = ['viewer', 'operator', 'admin']
 
@@ -37,7 +37,7 @@ interface Problem {
 const endings: (() => Promise<void> | void)[] = []
 let node: ServerProcess
 let operations: readonly Operation[]
-/** Credentials by who has them. */
+/** Credentials by caller. */
 const credentials = new Map<string, string>()
 
 before(async () => {
@@ -90,7 +90,7 @@ const key = async (parts: { readonly name: string; readonly role: string; readon
 
 const NOT_FOR_OTHERS = /\n\s+at |node:internal|node_modules|\/dist\/|\.[jt]s:\d+|robustmq-\w{6}/
 
-/** What a request got that a caller must not get. */
+/** Describes what is wrong with a response, if anything. */
 function flawOf(
   statuses: readonly number[],
   { what, field, isWrong, ...request }: ClumsyRequest,
@@ -127,10 +127,10 @@ describe(`the admin API (seed ${SEED})`, () => {
     assert.deepEqual(wrong, [])
   })
 
-  it('gives the text of others as text, in JSON and in tables', async () => {
+  it('returns user-supplied strings as plain text, in JSON and in tables', async () => {
     const text = '<img src=x onerror=alert(1)>\x1b]0;title\x07\x1b[2J\x9b31m\u202eab\n\u2028😀'
     const client = await connectAsync(`mqtt://127.0.0.1:${node.port}`, { clientId: text, protocolVersion: 5 })
-    // MQTT lets nobody send some of it in a topic.
+    // MQTT forbids some of these characters in a topic.
     const topic = `<b>/${text.replace(/\p{Cc}/gu, '')}`
     await client.publishAsync(topic, text, { qos: 1, retain: true })
     await done('/bans', { kind: 'username', value: text, reason: text })
@@ -153,7 +153,7 @@ describe(`the admin API (seed ${SEED})`, () => {
     await client.endAsync()
   })
 
-  it('refuses what is wrong with a document that names the field, and never fails itself', async () => {
+  it('refuses invalid input with an error that names the field, and never with a server error', async () => {
     const random = new Seeded(SEED)
     const flaws: string[] = []
     for (const operation of operations) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The admin API of three nodes that serve clients together: each answers for all, and says so when one of them does not answer.
+// The admin API of a three-node cluster: each node answers for the whole cluster, and reports unreachable nodes.
 import assert from 'node:assert/strict'
 import { after, before, it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -47,7 +47,7 @@ async function change(node: number, path: string, method: string, body?: unknown
   assert.ok(response.ok, await response.text())
 }
 
-/** Asks until the answer is right: a busy machine may take more than a second for one, and some things are known on other nodes a moment later. */
+/** Polls until the response matches: a busy node may take over a second to answer, and changes take a moment to propagate. */
 async function untilAnswer<T>(ask: () => Promise<T>, isRight: (answer: T) => boolean): Promise<T> {
   return await eventually(async () => {
     const answer = await ask()
@@ -92,7 +92,7 @@ after(async () => {
   for (const end of ending.reverse()) await end()
 })
 
-it('a login at one node is good at all of them, and so is an API key', async () => {
+it('a login at one node is valid on all of them, and so is an API key', async () => {
   for (const node of NODES) {
     const response = await untilAnswer(
       () => call(node, '/me'),
@@ -106,7 +106,7 @@ it('a login at one node is good at all of them, and so is an API key', async () 
   await untilAnswer(asKey, ({ status }) => status === 200)
 })
 
-it('lists clients, sessions and subscriptions of all nodes at any, once each and in order, also by pages', async () => {
+it('any node lists the clients, sessions and subscriptions of all nodes, once each, ordered and paginated', async () => {
   const wanted: [string, number][] = []
   for (const [at, clientId] of ['e', 'a', 'd', 'c', 'b', 'f', 'g'].entries()) {
     const node = (at % 3) + 1
@@ -145,7 +145,7 @@ it('lists clients, sessions and subscriptions of all nodes at any, once each and
   })
 })
 
-it('a client is found, disconnected and its session ended at any node; its events are told at any node', async () => {
+it('any node can find a client, disconnect it, end its session and stream its events', async () => {
   const stopped = new AbortController()
   const stream = await fetch(`${urlOf(3)}/events?clientId=kicked`, {
     headers: { authorization: `Bearer ${token}` },
@@ -203,7 +203,7 @@ it('messages, topics, retained messages and shared groups are listed once, which
   assert.ok(bytes >= 10_000 && bytes % 10_000 > 0, `messages of both nodes are counted: ${bytes} bytes`)
 })
 
-it('a rule that is set at one node binds the clients of another', async () => {
+it('an ACL rule set on one node applies to the clients of another', async () => {
   const client = await connect(3, 'bound')
   await client.publishAsync('ruled/topic', 'x', { qos: 1 })
   await change(1, '/rules/no-more', 'PUT', { permission: 'deny', action: 'publish', topics: ['ruled/#'], clientIds: ['bound'] })
@@ -220,7 +220,7 @@ it('a rule that is set at one node binds the clients of another', async () => {
   )
 })
 
-it('one node is asked by another about its own matters', async () => {
+it('a request about a specific node is forwarded to that node', async () => {
   await change(1, '/log-level?node=3', 'PUT', { level: 'warn' })
   const levels = await Promise.all(NODES.map((node) => get<{ readonly level: string }>(2, `/log-level?node=${node}`)))
   assert.deepEqual(
@@ -235,7 +235,7 @@ it('one node is asked by another about its own matters', async () => {
   assert.match(await unknown.text(), /"query.node".*no node 9/)
 })
 
-it('a node that is killed is named in the answers, in a header and by the command, and the rest is shown', async () => {
+it("a killed node is reported in the response, in a header and by ctl, along with the other nodes' results", async () => {
   await connect(2, 'lost')
   await connect(3, 'left')
   await cluster.process(2).kill()

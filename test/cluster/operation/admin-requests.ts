@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Requests of the admin API, made of its OpenAPI document: for each route one as described, and many with one thing wrong or strange.
+// Generates admin API requests from the OpenAPI document: per route, one valid request and many with one invalid or unusual value.
 import type { Seeded } from '../../fuzz/seeded.ts'
 
 interface Schema {
@@ -56,11 +56,11 @@ export interface ApiRequest {
 }
 
 export interface ClumsyRequest extends ApiRequest {
-  /** For the messages of the test. */
+  /** Describes the request in failure messages. */
   readonly what: string
-  /** What is strange or wrong: a refusal has to name it. */
+  /** The invalid or unusual field, which a refusal must name. */
   readonly field: string
-  /** Otherwise the request may be carried out. */
+  /** Whether the request must be refused. Otherwise it may succeed. */
   readonly isWrong: boolean
 }
 
@@ -89,7 +89,7 @@ function resolve(schema: Schema, named: Readonly<Record<string, Schema>>): Schem
   }
 }
 
-/** A request as the document describes it. It names things that do not exist. */
+/** A valid request that refers to nonexistent resources. */
 export function properRequest(operation: Operation): ApiRequest {
   return requestOf(operation, new Map(), operation.body && JSON.stringify(sample(operation.body)))
 }
@@ -98,7 +98,7 @@ export function clumsyRequests(operation: Operation, random: Seeded): readonly C
   return [...clumsyPlaces(operation, random), ...(operation.body === undefined ? [] : clumsyBodies(operation, operation.body, random))]
 }
 
-/** `given`: texts of parameters as they stand in the URL. */
+/** `given` has the parameter values as they appear in the URL. */
 function requestOf({ method, path, parameters }: Operation, given: ReadonlyMap<string, string>, body: string | undefined): ApiRequest {
   const written = (place: 'path' | 'query') =>
     parameters
@@ -160,10 +160,10 @@ const PIECES = [
 const strangeText = (random: Seeded): string => random.list(4, () => random.pick(PIECES)).join('') || random.pick(PIECES)
 
 const LONG = 'x'.repeat(100_000)
-/** A URL with more would not be read at all. */
+/** The server would reject a longer URL before parsing it. */
 const URL_PART_LENGTH = 8000
 
-/** Wrong and strange parameters. */
+/** Requests with invalid or unusual parameters. */
 function clumsyPlaces(operation: Operation, random: Seeded): readonly ClumsyRequest[] {
   const body = properRequest(operation).body
   const make = (what: string, field: string, text: string, isWrong: boolean): ClumsyRequest => ({
@@ -193,7 +193,7 @@ function clumsyPlaces(operation: Operation, random: Seeded): readonly ClumsyRequ
   return found
 }
 
-/** Wrong and strange bodies. */
+/** Requests with invalid or unusual bodies. */
 function clumsyBodies(operation: Operation, schema: Schema, random: Seeded): readonly ClumsyRequest[] {
   const proper = JSON.stringify(sample(schema))
   const make = (what: string, body: string, field: string, isWrong: boolean): ClumsyRequest => ({
@@ -257,7 +257,7 @@ function mistakes(schema: Schema, random: Seeded, at: readonly string[] = []): r
 const NESTED = { toJSON: () => 'nested' }
 const NESTED_DEPTH = 50_000
 
-/** JSON of `whole` with `value` in the place `at`. */
+/** JSON of `whole` with `value` at the path `at`. */
 function written(whole: unknown, at: readonly string[], value: unknown): string {
   const text = JSON.stringify(put(whole, at, value))
   return value === NESTED ? text.replace('"nested"', '['.repeat(NESTED_DEPTH) + ']'.repeat(NESTED_DEPTH)) : text

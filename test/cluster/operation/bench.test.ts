@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// `robustmq bench` on a real node: nothing is lost between what it sends and what it counts, in each dialect, over TLS too.
+// `robustmq bench` against a real node: sent and received counts match in every MQTT version, also over TLS.
 import assert from 'node:assert/strict'
 import { after, before, it } from 'node:test'
 import { Authority, withoutOpenssl } from '../certificates.ts'
@@ -41,7 +41,7 @@ async function measured(port: number, ...words: readonly string[]): Promise<Resu
   return { ...(JSON.parse(stdout) as Result), code }
 }
 
-it('counts what it sends, in every dialect and QoS', async () => {
+it('counts what it sends, in every MQTT version and QoS', async () => {
   const dialects = [
     ['5', '2'],
     ['3.1.1', '1'],
@@ -62,7 +62,7 @@ it('counts what it sends, in every dialect and QoS', async () => {
   }
 })
 
-it('says what is refused, and that nobody answers', async () => {
+it('reports refusals and an unreachable broker', async () => {
   const refused = await measured(node.port, 'pub', '-c', '1', '-t', 'closed', '-r', '10')
   assert.equal(refused.code, 1)
   assert.ok(refused.acknowledged.refused > 0 && refused.acknowledged.count === 0)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// From a new node to rows in PostgreSQL, as somebody does it who sees the console for the first time, mistakes included.
+// A first-time user sets up a PostgreSQL sink in the console, including typical mistakes.
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,7 +10,7 @@ import { launchChromium, logIn, openPage, untilCarried } from '../console-browse
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 import { PASSWORD, startPostgresql } from '../sources/user-servers.ts'
 
-test('an address is enough to get rows into PostgreSQL, and a wrong one is told before there is a message', async (context) => {
+test('an address is enough to get rows into PostgreSQL, and a wrong one is reported before any message is sent', async (context) => {
   const database = await startPostgresql(context)
   if (database === undefined) return
   const urlWith = (password: string): string => `postgresql://robustmq:${encodeURIComponent(password)}@localhost:${database.port}/postgres`

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The pages about schemas, from an empty node to a message that is refused.
+// The console's schema pages, from an empty node to a rejected message.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connectAsync } from 'mqtt'
@@ -10,7 +10,7 @@ import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 const PASSWORD = 'correct horse'
 const schemaWith = (type: string): string => `{"type": "object", "required": ["temp"], "properties": {"temp": {"type": "${type}"}}}`
 
-test('a schema is made, tried, bound to topics, grown and deleted in the browser', async (context) => {
+test('a schema is created, tested, bound to topics, evolved and deleted in the browser', async (context) => {
   const server = await ServerProcess.start({
     directory: temporaryDirectory(context),
     settings: [`admin.password=${PASSWORD}`],
@@ -45,7 +45,7 @@ test('a schema is made, tried, bound to topics, grown and deleted in the browser
   await page.getByRole('button', { name: 'Check', exact: true }).click()
   await page.getByText('The payload is valid').waitFor()
 
-  // Settings that the topics have already stay in force.
+  // Existing topic settings are preserved.
   const api = await ConnectorApi.login(server.httpPort, PASSWORD)
   await api.ask('PUT', '/topic-settings/plant', { settings: { filter: 'plant/#', max_age: '1h' } })
   await page.reload()
@@ -83,7 +83,7 @@ test('a schema is made, tried, bound to topics, grown and deleted in the browser
   })
 })
 
-test('who may only look sees schemas and tries payloads, and changes nothing', async (context) => {
+test('a viewer can see schemas and test payloads, but change nothing', async (context) => {
   const server = await ServerProcess.start({ directory: temporaryDirectory(context), settings: [`admin.password=${PASSWORD}`], context })
   const api = await ConnectorApi.login(server.httpPort, PASSWORD)
   await api.ask('POST', '/schemas/reading', { type: 'protobuf', schema: 'syntax = "proto3"; message Reading { double temp = 1; }' })

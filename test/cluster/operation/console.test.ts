@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The pages of the admin port in a real browser, on three nodes: every page with real data, what operators do there, and the description of the API.
+// The console in a real browser against three nodes: every page with real data, operator actions and the API reference.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
@@ -16,11 +16,11 @@ import { freePort, ServerProcess, temporaryDirectory } from '../server-process.t
 const PASSWORD = 'correct horse'
 const MARKUP = '<img src=x onerror=alert(1)>'
 
-describe('the pages of the admin port', () => {
+describe('the console', () => {
   const ends: (() => Promise<void> | void)[] = []
   let browser: Browser
   let cluster: MetaCluster
-  /** Of the first node, whose pages are looked at. */
+  /** The HTTP address of the first node, whose console is tested. */
   let http: string
 
   before(async () => {
@@ -45,7 +45,7 @@ describe('the pages of the admin port', () => {
     return connected
   }
 
-  it('lets nobody in with a wrong password, and shows the node to who has the right one', async (context) => {
+  it('refuses a wrong password, and shows the node after a correct login', async (context) => {
     const page = await open(context, '/')
     await logIn(page, 'admin', 'wrong')
     await page.getByRole('alert').getByText('Unknown user name, or wrong password').waitFor()
@@ -63,13 +63,13 @@ describe('the pages of the admin port', () => {
     await page.getByLabel('Password').waitFor()
   })
 
-  it('shows how many messages go through', async (context) => {
+  it('shows the message rate', async (context) => {
     const publisher = await client(context, 'publisher')
     const page = await open(context, '/')
     await logIn(page)
     const figure = page.locator('dl.figures div', { hasText: 'Messages in' }).locator('dd')
     await figure.waitFor()
-    // Until a second look at the counts has come.
+    // A rate needs a second sample of the counters.
     while (!/[1-9]/.test((await figure.textContent()) ?? '')) await publisher.publishAsync('plant/line1', 'hello', { qos: 1 })
   })
 
@@ -99,7 +99,7 @@ describe('the pages of the admin port', () => {
     await page.getByText('No connected client matches').waitFor()
   })
 
-  it('has no button to disconnect for those who may only look', async (context) => {
+  it('hides the disconnect button from viewers', async (context) => {
     await client(context, 'meter-8')
     const token = await login(http)
     const created = await fetch(`${http}/api/v1/operators`, {
@@ -114,7 +114,7 @@ describe('the pages of the admin port', () => {
     assert.equal(await page.getByRole('button', { name: 'Disconnect' }).count(), 0)
   })
 
-  it('asks for a new login when the old one has ended, and the page goes on as it was', async (context) => {
+  it('asks for a new login after expiry, and keeps the page state', async (context) => {
     await client(context, 'late')
     const page = await open(context, '/#/clients')
     await logIn(page, 'guest')
@@ -146,7 +146,7 @@ describe('the pages of the admin port', () => {
     await page.getByText('Not connected').waitFor()
   })
 
-  it('turns the pages of a long list', async (context) => {
+  it('paginates a long list', async (context) => {
     for (let at = 10; at < 70; at++) await client(context, `many-${at}`)
     const page = await open(context, '/#/clients?by=clientId&text=many-')
     await logIn(page)
@@ -169,7 +169,7 @@ describe('the pages of the admin port', () => {
     await worker.publishAsync('$delayed/3600/plant/shift', 'over', { qos: 1 })
     const page = await open(context, '/')
     await logIn(page)
-    // By the name of the section: what must be there.
+    // The expected content, by section name.
     for (const [section, text] of [
       ['Sessions', 'archive'],
       ['Subscriptions', 'plant/#'],
@@ -189,7 +189,7 @@ describe('the pages of the admin port', () => {
 
     await page.getByRole('link', { name: 'Events', exact: true }).click()
     await page.getByRole('status').getByText('Live').waitFor()
-    // Other nodes tell their events from a moment later on.
+    // Events from other nodes start a moment later.
     await eventually(async () => {
       await (await client(context, 'comes-late', 3)).endAsync()
       assert.ok(await page.getByRole('link', { name: 'comes-late' }).first().isVisible())
@@ -206,7 +206,7 @@ describe('the pages of the admin port', () => {
     assert.equal(await page.locator('pre.payload').textContent(), lines.join('\n'))
   })
 
-  it('makes a connector, shows what a message would become, and what it has carried', async (context) => {
+  it('creates a connector, previews a message, and shows the sent count', async (context) => {
     const page = await open(context, '/#/connectors')
     await logIn(page)
     await page.getByRole('button', { name: 'Add a connector' }).click()
@@ -233,7 +233,7 @@ describe('the pages of the admin port', () => {
     await page.getByText('There are no connectors').waitFor()
   })
 
-  it('shows what the target of a connector has refused, and sends it again', async (context) => {
+  it("shows a connector's dead letters and replays them", async (context) => {
     let isClosed = true
     const service = createServer((_, response) => response.writeHead(isClosed ? 422 : 200).end('not today')).listen(0, '127.0.0.1')
     context.after(() => void service.close())
@@ -269,7 +269,7 @@ describe('the pages of the admin port', () => {
     await page.getByRole('button', { name: '7b226f6e22' }).waitFor()
   })
 
-  it('says why a client gets no messages of a topic, from whatever node', async (context) => {
+  it('explains on any node why a client gets no messages from a topic', async (context) => {
     const narrow = await client(context, 'narrow', 2)
     await narrow.subscribeAsync('Hall/door')
     await narrow.publishAsync('hall/door', 'open', { qos: 1 })
@@ -282,7 +282,7 @@ describe('the pages of the admin port', () => {
     await page.getByText("subscribed to 'Hall/door', which does not match the topic: it differs in upper and lower case").waitFor()
   })
 
-  it('creates a user and a rule, which bind at every node', async (context) => {
+  it('creates a user and an ACL rule, which apply on every node', async (context) => {
     const page = await open(context, '/#/access')
     await logIn(page)
     await page.getByRole('button', { name: 'Create user' }).click()
@@ -308,7 +308,7 @@ describe('the pages of the admin port', () => {
     await meter.subscribeAsync('open/a', { qos: 1 })
   })
 
-  it('makes an operator and an API key for admins, and lets others change their password only', async (context) => {
+  it('lets admins create operators and API keys, and others only change their password', async (context) => {
     const page = await open(context, '/#/operators')
     await logIn(page)
     await page.getByRole('button', { name: 'Create operator' }).click()
@@ -341,7 +341,7 @@ describe('the pages of the admin port', () => {
     await page.getByText('Your login has expired').waitFor()
   })
 
-  it('speaks MQTT to the node that serves it, past the content policy of no page', async (context) => {
+  it('connects to its node over MQTT without violating the Content Security Policy', async (context) => {
     const server = await ServerProcess.start({
       directory: temporaryDirectory(context),
       settings: [`admin.password=${PASSWORD}`, `mqtt.ws_port=${await freePort()}`],

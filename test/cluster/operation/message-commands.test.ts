@@ -60,7 +60,7 @@ async function done(running: { readonly outcome: Promise<Outcome> }): Promise<Bu
   return stdout
 }
 
-/** A session that is away gets what is published from now on. */
+/** Creates an offline session that receives everything published from now on. */
 async function subscribed(id: string, filter: string): Promise<(...words: string[]) => Promise<Buffer>> {
   const words = ['-i', id, '-c', '-q', '1', '-t', filter]
   await done(robustmq('sub', [...words, '-E']))
@@ -102,7 +102,7 @@ describe('robustmq pub and sub', () => {
     })
   })
 
-  it('leave a will with properties of its own, and say what they take', async () => {
+  it('set a will message with its own properties, and announce their limits', async () => {
     const read = await subscribed('heir', 'wills/#')
     await done(robustmq('pub', ['-t', 'alive', '-m', 'x', '-r']))
     const will = ['--will-topic', 'wills/a', '--will-payload', 'gone', '--will-qos', '1', '--will-content-type', 'text/plain']
@@ -114,7 +114,7 @@ describe('robustmq pub and sub', () => {
     assert.deepEqual([payload, properties], ['gone', { contentType: 'text/plain', userProperties: [['a', '1']] }])
   })
 
-  it('publish lines and files; what comes after the last message that was asked for stays with the broker', async () => {
+  it('publish lines and files, and leave messages beyond the requested count on the broker', async () => {
     const read = await subscribed('lines', 'lines')
     await done(robustmq('pub', ['-t', 'lines', '-q', '1', '-l'], 'one\ntwo\r\nthree'))
     const file = join(directory, 'payload')
@@ -124,7 +124,7 @@ describe('robustmq pub and sub', () => {
     assert.equal((await read('-C', '3', '-v', '--raw', '-N')).toString(), 'lines twolines threelines fo\0ur')
   })
 
-  it('show what would steer a terminal as escapes, unless bytes are asked for', async () => {
+  it('escape terminal control characters unless raw bytes are requested', async () => {
     const text = 'a\x1b[2J\x9b31m\u202eb\tc\nd\u{1f600}'
     await done(robustmq('pub', ['-t', 'steer', '-r', '-m', text]))
     assert.equal((await done(robustmq('sub', ['-t', 'steer', '-C', '1']))).toString(), 'a\\x1b[2J\\x9b31m\\u202eb\tc\nd\u{1f600}\n')
@@ -136,7 +136,7 @@ describe('robustmq pub and sub', () => {
     assert.equal((await done(robustmq('sub', ['-t', 'steer', '-C', '1']))).toString(), '\\xffA\\x1b\n')
   })
 
-  it('connect again when the node has been away', async () => {
+  it('reconnect after the node restarts', async () => {
     const own = join(directory, 'restarted')
     mkdirSync(own)
     const first = await ServerProcess.start({ directory: own })
@@ -161,11 +161,11 @@ describe('robustmq pub and sub', () => {
     })
     await publish('after')
     await isDone
-    // It may have subscribed again before the retained message was replaced.
+    // The client may have resubscribed before the retained message was replaced.
     assert.ok(texts.slice(0, -1).every((text) => text === 'before'))
   })
 
-  it('say what is wrong, and fail', async () => {
+  it('report errors and exit with a failure code', async () => {
     for (const [verb, words, code, problem] of [
       ['pub', ['-t', 'a'], 2, /pub takes one of -m TEXT, -f FILE, -s, -l, -n/],
       ['pub', ['-t', 'a/#', '-m', 'x'], 2, /not a valid topic/],
@@ -182,7 +182,7 @@ describe('robustmq pub and sub', () => {
     }
   })
 
-  it('understand mosquitto_pub and mosquitto_sub', { skip: withoutMosquitto }, async () => {
+  it('interoperate with mosquitto_pub and mosquitto_sub', { skip: withoutMosquitto }, async () => {
     const port = ['-p', String(node.port), '-V', '5']
     const read = await subscribed('from-mosquitto', 'm/#')
     const properties = ['-D', 'publish', 'content-type', 'x/y', '-D', 'publish', 'user-property', 'k', 'v']
@@ -199,7 +199,7 @@ describe('robustmq pub and sub', () => {
 })
 
 describe('robustmq pub and sub with enhanced authentication', () => {
-  it('prove the password by SCRAM, and say why they are refused', async (context) => {
+  it('authenticate with SCRAM, and report the reason for a refusal', async (context) => {
     const server = await ServerProcess.start({
       directory: temporaryDirectory(context),
       config: '[[security.users]]\nuser_name = "ann=1,a"\npassword = "of ann"\n',

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What monitoring gets of three nodes that serve clients together: metrics that dashboards and alert rules name, traces across nodes, alarms.
+// Monitoring a three-node cluster: the metrics that dashboards and alert rules use, traces across nodes, and alarms.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -46,7 +46,7 @@ const told: ToldAlarm[] = []
 let collector: Server
 let cluster: MetaCluster
 
-/** Takes spans and alarms. */
+/** An HTTP server that collects spans and alarms. */
 async function openCollector(): Promise<string> {
   collector = createServer((request, response) => {
     const chunks: Buffer[] = []
@@ -109,10 +109,10 @@ function expressions(): readonly string[] {
   return [...drawn, ...ruled]
 }
 
-/** Added by Prometheus. */
+/** Names that Prometheus adds itself. */
 const OF_PROMETHEUS: readonly string[] = ['instance', 'job']
 
-it('every metric and label that dashboard and alert rules name is there', async () => {
+it('every metric and label that the dashboard and alert rules use exists', async () => {
   const api = await ConnectorApi.login(cluster.process(1).httpPort, PASSWORD)
   await eventually(() => api.ask('POST', '/amqp/queues', { name: 'orders' }))
   // Only the queue's leader has its series.
@@ -137,7 +137,7 @@ it('every metric and label that dashboard and alert rules name is there', async 
   }
 })
 
-it('a trace goes on at the node of the subscriber, and the traceparent of a publisher stays as it is', async () => {
+it("a trace continues on the subscriber's node, and the publisher's traceparent is unchanged", async () => {
   const subscriber = await connect(2, 'subscriber')
   const received: IPublishPacket[] = []
   subscriber.on('message', (_topic, _payload, packet) => received.push(packet))
@@ -165,7 +165,7 @@ it('a trace goes on at the node of the subscriber, and the traceparent of a publ
   assert.equal(spans.filter(({ name }) => name.endsWith('unwanted')).length, 0)
 })
 
-it('missing copies raise an alarm that every node lists, which is a warning, and of which the webhook is told', async () => {
+it('missing replicas raise a warning alarm that every node lists and the webhook receives', async () => {
   const body = JSON.stringify({ username: 'admin', password: PASSWORD })
   const login = await fetch(`${httpOf(1)}/api/v1/login`, { method: 'POST', headers: { 'content-type': 'application/json' }, body })
   const { token } = (await login.json()) as { readonly token: string }
@@ -177,13 +177,13 @@ it('missing copies raise an alarm that every node lists, which is a warning, and
   const raised = await until(async () => {
     const answer = await fetch(`${httpOf(1)}/api/v1/alarms`, { headers: { authorization: `Bearer ${token}` } })
     const { data, meta } = (await answer.json()) as Answer
-    // Each node tells of the groups that it leads.
+    // Each node reports on the groups that it leads.
     const alarm = data.find(({ node, message }) => node === 2 && /^node 3 is unreachable or lagging/.test(message))
     return meta.missingNodes?.join() === '3' ? alarm : undefined
   })
   assert.equal(raised.name, 'replicas')
   await until(() => told.find(({ alarm, state, node }) => alarm === 'replicas' && state === 'raised' && node === 2))
-  // While the groups that node 3 led elect others, the alarm begins with them.
+  // The alarm starts with node 3's groups while they are electing new leaders.
   await eventually(async () => {
     const { warnings = [] } = (await (await fetch(`${httpOf(2)}/health/ready`)).json()) as { readonly warnings?: readonly string[] }
     assert.ok(

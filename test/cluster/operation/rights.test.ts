@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Rights after a wait, a reload or a reconnect: what was read before is not what holds now, and no way in or out goes past the rules.
+// Permissions are re-evaluated after a wait, a reload or a reconnect, and no publish or delivery path bypasses the ACL rules.
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { Client } from '../../conformance/harness/client.ts'
@@ -14,7 +14,7 @@ const METHOD = 'SCRAM-SHA-256'
 const [CONTINUE, REAUTHENTICATE] = [0x18, 0x19]
 const REFUSED = 0x87
 
-/** Each has the password "<name>'s own". */
+/** Configures users, each with the password "<name>'s own". */
 const users = (...names: readonly string[]): string =>
   names.map((name) => `[[security.users]]\nuser_name = "${name}"\npassword = "${name}'s own"\n`).join('')
 
@@ -42,8 +42,8 @@ async function connect(server: ServerProcess, clientId: string, fields: ConnectF
 const refusal = async (server: ServerProcess, clientId: string, fields: ConnectFields = {}): Promise<number | undefined> =>
   (await open(server, clientId, fields)).closeReason()
 
-suite('messages that wait', () => {
-  test('what a member of a shared group has not acknowledged goes to another member when it may not have it any more', async (context) => {
+suite('pending messages', () => {
+  test('unacknowledged messages of a shared subscription go to another member when the first loses its permission', async (context) => {
     const server = await start(context, users('ann', 'bob'))
     const name = '$share/g/jobs/#'
     const ann = await connect(server, 'ann', as('ann', PERSISTENT))
@@ -60,7 +60,7 @@ suite('messages that wait', () => {
     assert.deepEqual(await back.drain(), [])
   })
 
-  test('what was in flight of a topic that is still allowed by the filter of now comes again', async (context) => {
+  test('an in-flight message is redelivered if the current subscription still permits its topic', async (context) => {
     const server = await start(context, rule('allow', 'subscribe', 'a/#', 'qos = [2]') + rule('deny', 'subscribe', 'a/#'))
     const reader = await connect(server, 'reader', PERSISTENT)
     assert.deepEqual(await reader.subscribe('a/#', 2), [2])
@@ -73,7 +73,7 @@ suite('messages that wait', () => {
   })
 })
 
-suite('who somebody is', () => {
+suite('identity', () => {
   const properties = (data: Buffer): Properties => [
     ['authenticationMethod', METHOD],
     ['authenticationData', data],
@@ -85,7 +85,7 @@ suite('who somebody is', () => {
     return propertyOf(packet, 'authenticationData') as Buffer
   }
 
-  test('a superuser that was demoted does not get the role back by an authentication that began before', async (context) => {
+  test('a demoted superuser does not regain the role through an authentication that began earlier', async (context) => {
     const config = (superuser: boolean): string => `${users('root')}superuser = ${superuser}\n${rule('deny', 'publish', 'closed')}`
     const server = await start(context, config(true))
     const scram = new ScramClient(METHOD, 'root', "root's own")
@@ -103,7 +103,7 @@ suite('who somebody is', () => {
     assert.equal(await client.publish('closed', '', { qos: 1 }), REFUSED)
   })
 
-  test('a password that was changed while a client was proving that it knew the old one lets nobody in', async (context) => {
+  test('a password change during an authentication exchange invalidates the old password', async (context) => {
     const server = await start(context, users('ann'))
     const scram = new ScramClient(METHOD, 'ann', "ann's own")
     const client = await open(server, 'c', { properties: properties(scram.first()) })
@@ -113,7 +113,7 @@ suite('who somebody is', () => {
     assert.equal(await client.closeReason(), 0x86)
   })
 
-  /** Five may be looked at, and one more for each wait that ends meanwhile on a busy machine. */
+  /** Five attempts may be verified, plus one for each backoff that expires meanwhile on a busy machine. */
   function assertBounded(reasons: readonly (number | undefined)[]): void {
     assert.ok(
       reasons.every((reason) => reason === 0x86 || reason === 0x9f),
@@ -122,7 +122,7 @@ suite('who somebody is', () => {
     assert.ok(reasons.filter((reason) => reason === 0x86).length < 10, JSON.stringify(reasons))
   }
 
-  test('login_attempts_max bounds the guesses that come at once, too: as passwords, and as exchanges that are held open', async (context) => {
+  test('login_attempts_max also limits concurrent attempts, both passwords and open exchanges', async (context) => {
     const server = await start(context, users('ann', 'bob'))
     const clients = await Promise.all(Array.from({ length: 40 }, (_, at) => open(server, `c${at}`, as('ann', { password: `guess ${at}` }))))
     const reasons = await Promise.all(clients.map((client) => client.closeReason()))
@@ -137,18 +137,18 @@ suite('who somebody is', () => {
     assertBounded(answers)
   })
 
-  test('forty clients of one user that connect at once are all let in', async (context) => {
+  test('forty clients of one user that connect at once are all accepted', async (context) => {
     const server = await start(context, users('ann'))
     await Promise.all(Array.from({ length: 40 }, (_, at) => connect(server, `c${at}`, as('ann'))))
   })
 
-  test('logins that are refused do not get a client banned whose id they name', async (context) => {
+  test("failed logins with another client's id do not get that client banned", async (context) => {
     const server = await start(context, `[security]\nlogin_attempts_max = 0\n[security.flapping]\nenable = true\n${users('ann', 'bob')}`)
     for (let at = 0; at < 20; at++) assert.equal(await refusal(server, 'meter', as('ann', { password: 'wrong' })), 0x86)
     await connect(server, 'meter', as('ann'))
   })
 
-  test('a user name is the same however its characters are composed', async (context) => {
+  test('user names are compared after Unicode normalization', async (context) => {
     const [composed, decomposed] = ['J\u00fcrgen', 'Ju\u0308rgen']
     for (const [configured, given] of [
       [composed, decomposed],
@@ -162,8 +162,8 @@ suite('who somebody is', () => {
   })
 })
 
-suite('rules', () => {
-  test('a rule that denies holds for a client id with a slash, and # means all topics, those of the server too', async (context) => {
+suite('ACL rules', () => {
+  test('a deny rule applies to a client id with a slash, and # includes system topics', async (context) => {
     const server = await start(
       context,
       `${rule('deny', 'publish', 'locked/%c/#')}${rule('deny', 'subscribe', '#', 'client_ids = ["reader"]')}`,
@@ -175,7 +175,7 @@ suite('rules', () => {
     assert.deepEqual(await reader.subscribe([{ filter: '$SYS/events/#', options: 0 }]), [REFUSED])
   })
 
-  test('rules about $share/, $exclusive/ and $delayed/ are about those ways', async (context) => {
+  test('rules on $share/, $exclusive/ and $delayed/ govern the use of those prefixes', async (context) => {
     const config = [rule('deny', 'all', '$share/#'), rule('deny', 'all', '$exclusive/#'), rule('deny', 'all', '$delayed/#')]
     const server = await start(context, config.join(''))
     const client = await connect(server, 'c')
@@ -184,7 +184,7 @@ suite('rules', () => {
     assert.deepEqual([await client.publish('$delayed/1/a', '', { qos: 1 }), await client.publish('a', '', { qos: 1 })], [REFUSED, 0])
   })
 
-  test('an exclusive subscription is lost with the right to have one', async (context) => {
+  test('an exclusive subscription ends when its permission is revoked', async (context) => {
     const server = await start(context, '')
     const client = await connect(server, 'c', PERSISTENT)
     assert.deepEqual(await client.subscribe('$exclusive/a', 1), [1])
@@ -198,11 +198,11 @@ suite('rules', () => {
   })
 })
 
-suite('whose session it is', () => {
+suite('session ownership', () => {
   const EXPIRY: Properties = [['sessionExpiry', 600]]
   const FOREIGN = 0x85
 
-  test('no other user, and no client without a name, ends the connection or gets the session of a client id', async (context) => {
+  test('neither another user nor an anonymous client can take over a connection or session', async (context) => {
     const config = `[security]\nallow_anonymous = true\n${users('ann', 'bob')}`
     const server = await start(context, config)
     const ann = await connect(server, 'meter', as('ann', PERSISTENT))
@@ -222,7 +222,7 @@ suite('whose session it is', () => {
     await eventually(() => assert.match(server.stderr, /session of another user.*security\.bind_sessions/))
   })
 
-  test('whose it is survives a crash; a stranger with a clean start does not fire the will', async (context) => {
+  test("ownership survives a crash, and another user's clean start does not trigger the will", async (context) => {
     const directory = temporaryDirectory(context)
     const first = await ServerProcess.start({ directory, config: users('ann', 'bob'), context })
     const watcher = await connect(first, 'watcher', as('bob', PERSISTENT))
@@ -238,7 +238,7 @@ suite('whose session it is', () => {
     assert.equal((await own.next('connack')).sessionPresent, true)
   })
 
-  test('a session is free for others when it has ended, when its user has another name, and where nobody asks', async (context) => {
+  test('a client id is free once its session ends, its user is renamed, or ownership is not enforced', async (context) => {
     const server = await start(context, users('ann', 'bob'))
     const fleeting = await connect(server, 'fleeting', as('ann'))
     await fleeting.disconnect()
@@ -255,7 +255,7 @@ suite('whose session it is', () => {
     assert.equal(await renamed.closeReason(), 0x8e)
   })
 
-  test('a session that was begun without users becomes that of the first user who takes it up', async (context) => {
+  test('a session created before any user existed belongs to the first user who resumes it', async (context) => {
     const server = await start(context, '')
     const before = await connect(server, 'meter', PERSISTENT)
     await before.disconnect()
@@ -265,7 +265,7 @@ suite('whose session it is', () => {
     assert.equal(await refusal(server, 'meter', as('bob')), FOREIGN)
   })
 
-  test('a superuser takes over any session, and leaves it to its user', async (context) => {
+  test('a superuser can take over any session without changing its owner', async (context) => {
     const server = await start(context, `${users('ann', 'root')}superuser = true\n`)
     const ann = await connect(server, 'meter', as('ann', PERSISTENT))
     const root = await open(server, 'meter', as('root', PERSISTENT))
@@ -279,7 +279,7 @@ suite('whose session it is', () => {
     assert.equal((await anew.next('connack')).sessionPresent, false)
   })
 
-  test('the exclusive subscription of a user who was removed keeps nobody else from the filter', async (context) => {
+  test("a deleted user's exclusive subscription no longer blocks the filter", async (context) => {
     const server = await start(context, users('ann', 'bob', 'cid'))
     const ann = await connect(server, 'a', as('ann', PERSISTENT))
     assert.deepEqual(await ann.subscribe('$exclusive/a', 1), [1])

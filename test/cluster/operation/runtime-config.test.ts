@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The configuration that is set while the nodes of a cluster run: all of them take it over, keep it, and say who has changed it.
+// Runtime configuration in a cluster: every node applies it, persists it and records who changed it.
 import assert from 'node:assert/strict'
 import { after, before, it } from 'node:test'
 import { until } from '../eventually.ts'
@@ -48,7 +48,7 @@ async function set(node: number, values: Readonly<Record<string, unknown>>): Pro
 const get = async (node: number, key: string): Promise<Setting | undefined> =>
   (await call<{ readonly data: readonly Setting[] }>(node, `/config?key=${key}`)).reply.data[0]
 
-/** On the other nodes a change is in force a moment later. */
+/** Polls, because a change takes a moment to reach the other nodes. */
 async function untilValue(node: number, key: string, value: string): Promise<Setting> {
   return await until(async () => {
     const setting = await get(node, key)
@@ -76,7 +76,7 @@ after(async () => {
   for (const end of ending.reverse()) await end()
 })
 
-it('a value set at one node is in force on all, before that of their files, and after a restart', async () => {
+it('a value set on one node applies on all, overrides their files and survives a restart', async () => {
   assert.deepEqual(await set(2, { 'mqtt.keep_alive_max': '1h', 'mqtt.inflight_max': 7 }), {
     version: 1,
     changes: [
@@ -97,7 +97,7 @@ it('a value set at one node is in force on all, before that of their files, and 
   await untilValue(3, 'mqtt.inflight_max', '8')
 })
 
-it('a mistake in any of the values changes nothing, and is told for its field', async () => {
+it('one invalid value rejects the whole change, and the error names its field', async () => {
   const values = {
     'mqtt.inflight_max': 9,
     'mqtt.keep_alive_max': 'soon',
@@ -127,7 +127,7 @@ it('a mistake in any of the values changes nothing, and is told for its field', 
   assert.equal((await get(1, 'mqtt.inflight_max'))?.value, '8')
 })
 
-it('what needs a restart waits for it, and a version can be gone back to', async () => {
+it('a setting that needs a restart stays pending, and a version can be rolled back', async () => {
   assert.deepEqual((await set(1, { 'mqtt.max_packet_size': '3MiB', 'mqtt.keep_alive_max': null })).afterRestart, ['mqtt.max_packet_size'])
   const { value, next } = (await get(1, 'mqtt.max_packet_size')) ?? {}
   assert.deepEqual([value === '"3MiB"', next], [false, '3MiB'])

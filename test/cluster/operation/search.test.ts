@@ -20,10 +20,10 @@ interface Answer {
   readonly errors?: readonly { readonly field: string }[]
 }
 
-describe('asking the log', () => {
+describe('searching the log', () => {
   const ends: (() => Promise<void> | void)[] = []
   let http: string
-  /** An API key that may only look. */
+  /** A read-only API key. */
   let key: string
   let kafkaPort: number
 
@@ -79,14 +79,14 @@ describe('asking the log', () => {
     assert.deepEqual((await ask('messages', { topic: 'plant/#', to: 'now-1h' })).data, [])
   })
 
-  it('pages without an end, and takes a number for an offset, when nothing is searched for', async () => {
+  it('without a search condition, pages through messages and accepts a numeric offset', async () => {
     const newest = await ask('messages', { topic: 'plant/1', limit: 2 })
     assert.deepEqual([tempsOf(newest), Object.keys(newest.meta)], [[295, 298], ['next']])
     assert.deepEqual(tempsOf(await ask('messages', { topic: 'plant/1', from: newest.data[1]?.['offset'] })), [298])
     assert.deepEqual(await ask('messages', { topic: 'plant/1', after: newest.meta['next'] }), { data: [], meta: newest.meta })
   })
 
-  it('answers as the variables of Grafana ask', async () => {
+  it('accepts queries in the format of Grafana variables', async () => {
     const range = { topic: 'plant/+', from: Date.now() - 3_600_000, to: Date.now() + 1000 }
     const counts = await ask('series', { ...range, every: '500ms', where: '' })
     assert.deepEqual([total(counts), Object.keys(counts.data[0] ?? {})], [READINGS + ODD_PAYLOADS.length, ['time', 'value', 'count']])
@@ -97,14 +97,14 @@ describe('asking the log', () => {
     assert.equal((await ask('messages', { ...range, limit: 1000 })).data.length, READINGS + ODD_PAYLOADS.length)
   })
 
-  it('names the parameter that is wrong, and asks for a login', async () => {
+  it('names an invalid parameter, and requires a login', async () => {
     const wrong = { where: 'temp >', value: 'payload.a.matches("b")', every: '1ms', from: 'now+1h', to: 'today', fn: 'avg', after: 'x' }
     for (const [name, text] of Object.entries(wrong))
       assert.equal((await ask('series', { topic: '#', [name]: text }, 400)).errors?.[0]?.field, `query.${name}`)
     assert.equal((await fetch(`${http}/api/v1/series?topic=a`)).status, 401)
   })
 
-  it('looks into the partitions of a Kafka topic', async (context) => {
+  it('searches the partitions of a Kafka topic', async (context) => {
     const kafka = new Kafka({ brokers: [`127.0.0.1:${kafkaPort}`], logLevel: logLevel.NOTHING, retry: { retries: 10 } })
     const [admin, producer] = [kafka.admin(), kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner })]
     context.after(() => Promise.all([admin.disconnect(), producer.disconnect()]))
@@ -122,7 +122,7 @@ describe('asking the log', () => {
     assert.equal(total(await ask('series', { topic: 'orders', to: 'now+1m' })), 1200)
   })
 
-  it('has commands for the shell', async () => {
+  it('is available through ctl', async () => {
     const env = { ...process.env, ROBUSTMQ_URL: http, ROBUSTMQ_TOKEN: key }
     const ctl = (...words: string[]) => promisify(execFile)(process.execPath, [EXECUTABLE, 'ctl', 'messages', ...words], { env })
     const found = await ctl('search', 'plant/#', 'payload.temp == 7', '--from', 'now-1h')

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Users and access rules on a real node, and what a change of them does to those who are connected, were connected, or have something under way (Q22).
+// Users and ACL rules on a real node, and how changes affect connected clients, offline sessions and pending messages (Q22).
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -49,8 +49,8 @@ async function connect(server: ServerProcess, clientId: string, fields: ConnectF
 /** Logs in as the user whose password is "<name>'s own". */
 const as = (userName: string, fields: ConnectFields = {}): ConnectFields => ({ userName, password: `${userName}'s own`, ...fields })
 
-suite('access rules', () => {
-  test('a message that may not be published is dropped, and the client is told as well as its version can', async (context) => {
+suite('ACL rules', () => {
+  test('a denied publish is dropped, and the client is notified if its MQTT version allows', async (context) => {
     const server = await start(context, rule('deny', 'publish', 'closed/#'))
     const watcher = await connect(server, 'watcher')
     await watcher.subscribe('#', 0)
@@ -68,7 +68,7 @@ suite('access rules', () => {
     assert.equal(await v5.publish('closed/v5', 'no', { qos: 1 }), 0x87)
   })
 
-  test('a topic alias leads to no topic that may not be published', async (context) => {
+  test('a topic alias cannot bypass a deny rule', async (context) => {
     const server = await start(context, rule('deny', 'publish', 'closed/#'))
     const client = await connect(server, 'client')
     assert.equal(await client.publish('closed/a', 'no', { qos: 1, properties: [['topicAlias', 1]] }), 0x87)
@@ -85,7 +85,7 @@ suite('access rules', () => {
     assert.equal(await dying.closeReason(), 0x87)
   })
 
-  test('MQTT-3.9.3 a filter that may not be subscribed to gets 0x87, in 3.1.1 0x80; what is allowed beside it is granted', async (context) => {
+  test("MQTT-3.9.3 a denied filter gets 0x87, or 0x80 in 3.1.1, and the packet's allowed filters are granted", async (context) => {
     const server = await start(context, `${rule('deny', 'subscribe', 'closed/+')}${rule('allow', 'subscribe', '#')}`)
     const filters = ['open/#', 'closed/a', '+/a', '#', '$share/g/closed/a', '$share/g/open/a'].map((filter) => ({ filter, options: 1 }))
     const granted = await (await connect(server, 'v5')).subscribe(filters)
@@ -102,7 +102,7 @@ suite('access rules', () => {
     await connect(server, 'open', { will: { topic: 'open/will' } })
   })
 
-  test('%u is the name that was proven, and a name that nobody vouches for is none', async (context) => {
+  test('%u expands only to an authenticated user name', async (context) => {
     const acl = `${rule('allow', 'publish', 'of/%u')}${rule('deny', 'publish', '#')}`
     const server = await start(context, `${USERS}${acl}`)
     const ann = await connect(server, 'one', as('ann'))
@@ -114,7 +114,7 @@ suite('access rules', () => {
 })
 
 suite('a change while clients are connected', () => {
-  test('Q22 who loses a subscription is disconnected, and takes up its session without it: what waited for it is not delivered', async (context) => {
+  test('Q22 a client whose subscription is revoked is disconnected, and resumes without the subscription or its backlog', async (context) => {
     const server = await start(context, '')
     const fields: ConnectFields = { cleanStart: false, properties: PERSISTENT }
     const reader = await connect(server, 'reader', fields)
@@ -147,7 +147,7 @@ suite('a change while clients are connected', () => {
     assert.deepEqual(await back.subscribe('lost/#', 1), [0x87])
   })
 
-  test('Q22 the right to publish is lost, and given, with the next message', async (context) => {
+  test('Q22 revoking or granting publish permission takes effect with the next message', async (context) => {
     const server = await start(context, '')
     const writer = await connect(server, 'writer')
     assert.equal(await writer.publish('a', '', { qos: 1 }), 0)
@@ -173,14 +173,14 @@ suite('a change while clients are connected', () => {
     await connect(server, 'b', as('bob', { password: 'changed' }))
   })
 
-  test('Q22 clients without a name are disconnected when the first user is configured', async (context) => {
+  test('Q22 anonymous clients are disconnected when the first user is configured', async (context) => {
     const server = await start(context, '')
     const nameless = await connect(server, 'nameless')
     await server.reload(USERS)
     assert.equal(await nameless.closeReason(), 0x87)
   })
 
-  test('CVE-2017-7652 rules that cannot be read change nothing: the old ones stay in force', async (context) => {
+  test('CVE-2017-7652 invalid rules change nothing: the old ones stay in force', async (context) => {
     const server = await start(context, `${USERS}${rule('deny', 'all', 'closed')}`)
     const ann = await connect(server, 'a', as('ann'))
     const broken = [
@@ -217,7 +217,7 @@ suite('a change while clients are connected', () => {
     )
   })
 
-  test('Q22 who gave a will is known after a crash: it is fired by the rules of then', async (context) => {
+  test("Q22 a will's author survives a crash, and the will is authorized by the rules at publication", async (context) => {
     const directory = temporaryDirectory(context)
     const first = await ServerProcess.start({ directory, config: USERS, context })
     for (const name of ['ann', 'bob']) {
@@ -238,7 +238,7 @@ suite('a change while clients are connected', () => {
 })
 
 suite('client certificates', { skip: withoutOpenssl }, () => {
-  test('the common name of a verified certificate is the user name: no password, rules for it, its will, and no more when the setting goes', async (context) => {
+  test("a verified certificate's common name is the user name for login, rules and wills, until the setting is removed", async (context) => {
     const directory = temporaryDirectory(context)
     const authority = new Authority(directory)
     const [own, meter] = [authority.issue('server'), authority.issue('client', { subject: '/O=Example/CN=meter-7' })]
@@ -295,7 +295,7 @@ suite('passwords', () => {
     assert.equal(run(['--hash-password=md5'], 'x').status, 2)
   })
 
-  test('clients beyond those whose passwords may wait are told that the server is busy, and are let in later', async (context) => {
+  test('clients that overflow the password verification queue get Server Busy, and are accepted later', async (context) => {
     const { stdout } = run(['--hash-password'], "ann's own\n")
     const config = `[security]\npassword_queue_max = 1\n[[security.users]]\nuser_name = "ann"\n${stdout}`
     const server = await start(context, config)
@@ -306,7 +306,7 @@ suite('passwords', () => {
     await connect(server, 'later', as('ann'))
   })
 
-  test('no password is printed, logged or told: not by a node, not by the messages about a mistake', async (context) => {
+  test('no password appears in output, logs or error messages', async (context) => {
     const server = await start(context, USERS)
     await connect(server, 'a', as('ann'))
     await (await open(server, 'a', as('ann', { password: 'a wrong guess' }))).untilClosed()

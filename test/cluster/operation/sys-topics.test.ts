@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a node says of itself below $SYS, and the events of its clients.
+// A node's $SYS topics: statistics and client events.
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import type { IPublishPacket } from 'mqtt-packet'
@@ -18,7 +18,7 @@ async function subscribe(client: RawClient, ...topics: readonly string[]): Promi
   await client.next('suback')
 }
 
-/** What a subscription finds at once, as if it were retained. */
+/** The values that a new subscription receives immediately, like retained messages. */
 async function valuesNow(client: RawClient, topic: string, count: number): Promise<ReadonlyMap<string, string>> {
   await subscribe(client, topic)
   const found = new Map<string, string>()
@@ -39,7 +39,7 @@ const eventOf = ({ topic, payload }: IPublishPacket): Record<string, unknown> =>
   return { topic, ...rest }
 }
 
-test('a new subscriber finds the values of this moment, under the names of Mosquitto too, and nothing is stored for it', async (context) => {
+test("a new subscriber gets the current values, also under Mosquitto's names, and nothing is stored", async (context) => {
   const server = await serve(context)
   const worker = await join(server, 'worker')
   await subscribe(worker, 'a')
@@ -56,7 +56,7 @@ test('a new subscriber finds the values of this moment, under the names of Mosqu
     'messages/received': '1',
     'messages/sent': '1',
     'publish/messages/dropped': '0',
-    // Its own one is live by now.
+    // The count includes the reader's own subscription.
     'subscriptions/count': '2',
     'retained messages/count': '1',
     'messages/stored': '1',
@@ -76,7 +76,7 @@ test('a new subscriber finds the values of this moment, under the names of Mosqu
   assert.equal((await all.drain()).filter((packet) => packet.cmd === 'publish' && packet.topic.startsWith('$')).length, 0, 'MQTT-4.7.2-1')
 })
 
-test('values come again at the interval, and none when it is 0', async (context) => {
+test('values are republished at the interval, unless it is 0', async (context) => {
   const server = await serve(context, 'mqtt.sys_interval=1s')
   const client = await join(server, 'c')
   await subscribe(client, '$SYS/brokers/1/uptime')
@@ -89,7 +89,7 @@ test('values come again at the interval, and none when it is 0', async (context)
   assert.deepEqual(await other.drain(), [])
 })
 
-test('events tell of connections, subscriptions and takeovers', async (context) => {
+test('events report connections, subscriptions and takeovers', async (context) => {
   const on = ['client_connected', 'client_disconnected', 'session_subscribed', 'session_unsubscribed', 'session_taken_over']
   const server = await serve(context, ...on.map((kind) => `mqtt.events.${kind}=true`))
   const watcher = await join(server, 'watcher')
@@ -124,7 +124,7 @@ test('events tell of connections, subscriptions and takeovers', async (context) 
   ])
 })
 
-test('an event tells of a message that its subscriber did not get, and why', async (context) => {
+test('an event reports a dropped message and the reason', async (context) => {
   const server = await serve(context, 'mqtt.events.message_dropped=true')
   const watcher = await join(server, 'watcher')
   await subscribe(watcher, '$SYS/events/#')
@@ -136,7 +136,7 @@ test('an event tells of a message that its subscriber did not get, and why', asy
   assert.deepEqual(eventOf(await watcher.next('publish')), event)
 })
 
-test('an event tells of a session that expired, and none of what is not configured', async (context) => {
+test('an event reports an expired session, and disabled events are not published', async (context) => {
   const server = await serve(context, 'mqtt.events.session_expired=true')
   const watcher = await join(server, 'watcher')
   await subscribe(watcher, '$SYS/events/#')

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Settings of topics that are changed in meta while a node runs, and found there by the next start. The node runs in this process: what is called here is not reached from outside.
+// Topic settings that are changed in the metadata at runtime and survive a restart. The node runs in this process, because the test calls
+// internal interfaces.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { loadConfig } from '#base/config/load'
@@ -55,7 +56,7 @@ async function publish(port: number, topic: string): Promise<void> {
   await client.disconnect()
 }
 
-test('settings of topics hold from the call on, come before what follows in their order, and are in force before a start serves anything', async (context) => {
+test('topic settings apply immediately, take precedence by their order, and are loaded before a restarted node serves', async (context) => {
   const directory = temporaryDirectory(context)
   const first = await startNode(context, directory)
   await publish(first.port, 'own/a')

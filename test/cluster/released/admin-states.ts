@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What operators have set up through the admin API of an earlier version.
+// State created through the admin API of an earlier version.
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'

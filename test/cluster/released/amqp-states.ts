@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What AMQP clients find in the data of an earlier version.
+// The AMQP state that an earlier release stores and the current one must read.
 import assert from 'node:assert/strict'
 import type { ConfirmChannel, GetMessage } from 'amqplib'
 import { connectAmqp, endpointAt, openChannel } from '../amqp/amqp-nodes.ts'

@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-// Versions that users run. What each of them has stored must be read by every later one: released-versions.test.ts tries it.
+// The released versions. Every later version must read their data, which released-versions.test.ts checks.
 
 export interface ReleasedCommit {
-  /** Whole hash. */
+  /** The full commit hash. */
   readonly commit: string
-  /** Why its data must stay readable. */
+  /** Why the release's data must stay readable. */
   readonly reason: string
-  /** It serves Kafka clients, and stores what they bring. */
+  /** Whether the release stores Kafka data. */
   readonly hasKafka?: boolean
-  /** It keeps older messages in archives. */
+  /** Whether the release supports archives. */
   readonly hasArchives?: boolean
-  /** It stores AMQP queues and streams. */
+  /** Whether the release stores AMQP queues and streams. */
   readonly hasAmqp?: boolean
-  /** It stores Kafka transactions, share groups, ACLs and quotas. */
+  /** Whether the release stores Kafka transactions, share groups, ACLs and quotas. */
   readonly hasTransactions?: boolean
-  /** It stores RocketMQ transactions and groups, and the other state of format 8. */
+  /** Whether the release stores RocketMQ transactions and groups, and the other state of format 8. */
   readonly hasRocketmq?: boolean
 }
 

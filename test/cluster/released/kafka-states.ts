@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What Kafka clients find in the data of an earlier version: its MQTT messages through views, and what they have stored themselves.
+// The Kafka state that an earlier release stores and the current one must read, including MQTT messages through views.
 import assert from 'node:assert/strict'
 import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
 import { OFFSET_COMMIT } from '../../../src/protocol/kafka/group/message/offset-messages.ts'
@@ -24,7 +24,7 @@ export const VIEW_TABLES = STORAGES.map((storage) => `\n[[kafka.topic]]\nname = 
   '',
 )
 
-/** `port`: that for Kafka clients. */
+/** `port` is the Kafka port. */
 export async function readViews(port: number): Promise<void> {
   for (const storage of STORAGES) {
     const lines = await runKcat(`127.0.0.1:${port}`, `-C -e -q -t ${storage} -f %k,%h\n`)

@@ -7,13 +7,13 @@ import { fileURLToPath } from 'node:url'
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
 const CACHE = join(ROOT, '.released')
-/** What the program is made of; its tests are not needed. */
+/** The paths needed to build the program, without its tests. */
 const PARTS = ['package.json', 'package-lock.json', 'tsconfig.json', 'config.toml', 'src', 'roles']
 const COMPILER = join(ROOT, 'node_modules/typescript-native/bin/tsc')
 
 export interface ReleasedProgram {
   readonly executable: string
-  /** The configuration file that came with it. */
+  /** The configuration file shipped with the release. */
   readonly configFile: string
 }
 
@@ -25,13 +25,13 @@ export function buildReleased(commit: string): ReleasedProgram {
     const draft = mkdtempSync(join(CACHE, 'draft-'))
     try {
       build(commit, draft)
-      // Another test run may have been faster. Both have built the same.
+      // A concurrent test run may have finished the same build first.
       if (!existsSync(directory)) renameSync(draft, directory)
     } finally {
       rmSync(draft, { recursive: true, force: true })
     }
   }
-  // Not the command of the package: that of later versions runs a bundle, which is not built here.
+  // Avoids the package's own command, which in later versions runs a bundle that is not built here.
   return { executable: join(directory, 'dist/roles/main.js'), configFile: join(directory, 'config.toml') }
 }
 

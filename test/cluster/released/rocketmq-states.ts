@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What RocketMQ clients find in the data of an earlier version.
+// The RocketMQ state that an earlier release stores and the current one must read.
 import assert from 'node:assert/strict'
 import { EndTransactionRequest, type Message, RecallMessageRequest } from '#contract/proto/generated/rocketmq'
 import { MESSAGE_TYPE, RESOLUTION, timeOf } from '../../../src/protocol/rocketmq/wire.ts'

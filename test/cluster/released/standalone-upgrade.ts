@@ -13,7 +13,7 @@ import { topicTables } from './stored-states.ts'
 
 const TO_ARCHIVE = 'archive = "cold"\nkeep_local = "1s"\n'
 
-/** All topics on disk leave for an archive at once. */
+/** Settings that archive all on-disk topics immediately. */
 const archiveTables = (path: string): string =>
   `${topicTables(TO_ARCHIVE)}\n[[archive]]\nname = "cold"\ntype = "directory"\npath = "${path}"\npack_age = "1s"\n`
 
@@ -42,7 +42,7 @@ export function testStandaloneUpgrade(release: ReleasedCommit, end: Ending): voi
 
     const today = await ServerProcess.start({ ...withKafka, config: (getsArchive ? configWith(archived) : options.config) + VIEW_TABLES })
     if (getsArchive) await untilArchived(today)
-    await context.test('its MQTT messages, for Kafka clients', () => readViews(kafkaPort))
+    await context.test("Kafka clients read the release's MQTT messages", () => readViews(kafkaPort))
     for (const state of states) await context.test(state.what, () => state.read(today))
     if (getsArchive || hasArchives) await untilMetric(today, 'robustmq_archive_pieces_total{from="archive"}', (count) => count > 0)
     assert.equal(await today.stop(), 0)

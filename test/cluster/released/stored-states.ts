@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a user of a released version has in its data: written through MQTT by that version, and expected of today's.
+// The MQTT state that an earlier release stores and the current one must read.
 import assert from 'node:assert/strict'
 import { Client } from '../../conformance/harness/client.ts'
 import { type Publish, propertyOf } from '../../conformance/harness/decode.ts'
@@ -7,7 +7,7 @@ import { type ConnectFields, encodeAck, encodePublish, OPTION, type Properties }
 
 /** `Target` is the port of the state's protocol, unless the state needs the whole node. */
 export interface StoredState<Target = number> {
-  /** What is still there, in a few words. */
+  /** A short description of the state that must survive. */
   readonly what: string
   write(target: Target): Promise<void>
   read(target: Target): Promise<void>
@@ -15,13 +15,13 @@ export interface StoredState<Target = number> {
 
 const STORAGES = ['segment', 'rocksdb', 'memory']
 const MODELS = ['shared', 'independent']
-/** Topics begin with their place. */
+/** The storage variants. Each topic is prefixed with the name of its variant. */
 const PLACES: readonly string[] = STORAGES.flatMap((storage) => MODELS.map((model) => `${storage}/${model}`))
 /** Logs in memory end with the process. Retained messages and subscriptions of such topics do not. */
 const isPersistent = ({ topic }: Pick<Publish, 'topic'>): boolean => !topic.startsWith('memory/')
 const PERSISTENT: readonly string[] = PLACES.filter((place) => isPersistent({ topic: place }))
 
-/** Tables of a configuration file that keep the topics of each place there. `ofPersistent`: more keys for those on disk. */
+/** The topic tables that configure each storage variant. `ofPersistent` has extra keys for the on-disk ones. */
 export const topicTables = (ofPersistent = ''): string =>
   STORAGES.flatMap((storage) =>
     MODELS.map((model) => {
@@ -30,7 +30,7 @@ export const topicTables = (ofPersistent = ''): string =>
     }),
   ).join('')
 
-/** In the order in which they are written: what comes due by itself is last. */
+/** The states in write order. Those with timers come last. */
 export const storedStates = (): readonly StoredState[] => [
   backlog(),
   inFlightToSubscriber(),
@@ -65,7 +65,7 @@ async function passingClient(port: number): Promise<Client> {
   return client
 }
 
-/** For each place a publisher of its own, all at the same time. */
+/** Publishes concurrently, with one publisher per storage variant. */
 async function publishToEach(port: number, publish: (client: Client, place: string) => Promise<void>): Promise<void> {
   const toOne = async (place: string): Promise<void> => {
     const client = await passingClient(port)
@@ -75,7 +75,7 @@ async function publishToEach(port: number, publish: (client: Client, place: stri
   await Promise.all(PLACES.map(toOne))
 }
 
-/** Messages until one of each of the topics has come with the payload. */
+/** Receives messages until every topic has delivered the payload. */
 async function receiveUntilEach(client: Client, topics: readonly string[], payload: string): Promise<readonly Publish[]> {
   const missing = new Set(topics)
   const messages: Publish[] = []
@@ -92,7 +92,7 @@ const namesOf = (messages: readonly Publish[]): readonly string[] => messages.ma
 
 // ---- states
 
-/** Together several files of a log. */
+/** Enough messages to fill several log files. */
 export const BACKLOG_COUNT = 40
 const BACKLOG_BYTES = 32 * 1024
 
@@ -162,7 +162,7 @@ function inFlightToSubscriber(): StoredState {
           if (isPersistent(message)) unfinished.push(message.packetId)
         } else if (isPersistent(message)) unacknowledged.push(idOf(message))
       }
-      // What was acknowledged is written by the end of a connection.
+      // Acknowledgements are persisted when the connection closes.
       await client.disconnect()
       await sameSession(port, 'busy')
     },
@@ -198,7 +198,7 @@ function inFlightFromPublisher(): StoredState {
         await sender.publish(`${place}/once`, '', { qos: 2, packetId: 100 + at, dup: true })
       }
       const counter = await sameSession(port, 'counter')
-      // An end in each topic: there is no order between logs, and one that is read from an archive comes later.
+      // Each topic needs its own end marker: logs are not ordered relative to each other, and archived ones are slower.
       const marker = await passingClient(port)
       for (const topic of topicsOf(PERSISTENT, 'once')) await marker.publish(topic, 'end', { qos: 1 })
       const messages = await receiveUntilEach(counter, topicsOf(PERSISTENT, 'once'), 'end')
@@ -289,7 +289,7 @@ function sharedGroup(): StoredState {
   }
 }
 
-/** Long enough for the end of the old program, and no longer, because the test waits for it. */
+/** Long enough for the old program to exit, and no longer, because the test waits for it. */
 const DUE_SECONDS = 5
 
 function delayedMessages(): StoredState {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages are carried to a web service that is down for a while, by a node that is killed meanwhile: all of them arrive, those of a topic in their order.
+// An HTTP sink delivers every message, in order per topic, through an outage of the service and a kill of the node.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
@@ -11,7 +11,7 @@ import { MetaCluster } from '../meta-cluster.ts'
 import { freePort, type TestScope } from '../server-process.ts'
 
 const TOPICS = 20
-/** At each stage of the test. */
+/** Messages in each phase of the test. */
 const MESSAGES = 1_000
 
 interface Arrived {
@@ -20,7 +20,7 @@ interface Arrived {
   readonly payload: number
 }
 
-/** A web service that can be away. It refuses messages that are divisible by 250, and loses some of its answers. */
+/** A web service that can be taken down. It refuses messages that are divisible by 250, and loses some of its answers. */
 class Hook {
   readonly arrived: Arrived[] = []
   readonly refused = new Set<number>()
@@ -67,7 +67,7 @@ async function openHook(context: TestScope): Promise<{ readonly hook: Hook; read
   return { hook, url: `http://127.0.0.1:${port}/in` }
 }
 
-test('a service that is down and a node that is killed cost no message, and no order within a topic', async (context) => {
+test('a service outage and a killed node neither lose messages nor reorder a topic', async (context) => {
   const { hook, url } = await openHook(context)
   const cluster = await MetaCluster.start(context, { settings: ['roles=meta,broker,engine', `admin.password=${PASSWORD}`] })
   const api = await ConnectorApi.login(cluster.process(1).httpPort)

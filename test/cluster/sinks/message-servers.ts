@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Servers that only sinks talk to: each a process of the test's own, with its own directory and port.
+// Servers for sink tests. Each runs as a child process with its own directory and port.
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
@@ -9,13 +9,13 @@ import { until } from '../eventually.ts'
 import { freePort, temporaryDirectory } from '../server-process.ts'
 import { find, launch, type UserServer } from '../sources/user-servers.ts'
 
-/** Its user is guest, with that password. */
+/** The login is guest/guest. */
 export async function startRabbitmq(context: TestContext, settings: readonly string[] = []): Promise<UserServer | undefined> {
   const program = find(context, 'rabbitmq-server', '/usr/lib/rabbitmq/bin/rabbitmq-server')
   return program === undefined ? undefined : await launchRabbitmq(context, program, settings)
 }
 
-/** From conda-forge: the program is looked for on PATH. Anybody may log in until there is a user. */
+/** Uses conda-forge's MongoDB from PATH. It needs no login until a user exists. */
 export async function startMongodb(context: TestContext, options: readonly string[] = []): Promise<UserServer | undefined> {
   const program = findOnPath(context, 'mongod', 'mongodb')
   if (program === undefined) return undefined
@@ -24,7 +24,7 @@ export async function startMongodb(context: TestContext, options: readonly strin
   return await launch(context, directory, port, [program, ...all, ...options])
 }
 
-/** Undefined, and the test is skipped, when there is no such program. */
+/** Skips the test and returns undefined if the program is missing. */
 export function findOnPath(context: TestContext, program: string, condaPackage: string): string | undefined {
   const places = (process.env['PATH'] ?? '').split(':').map((directory) => join(directory, program))
   const found = places.find(existsSync)
@@ -32,7 +32,10 @@ export function findOnPath(context: TestContext, program: string, condaPackage: 
   return found
 }
 
-/** A server of S3 that checks signatures. From conda-forge, as above. `writer` has rights in the bucket 'plant', `admin` everywhere; the secret of both is 'secret'. */
+/**
+ * An S3 server that checks signatures. From conda-forge, as above. `writer` may access the bucket 'plant', `admin` every bucket; the secret
+ * of both is 'secret'.
+ */
 export async function startSeaweedfs(context: TestContext, volumeMiB = 16): Promise<UserServer | undefined> {
   const program = findOnPath(context, 'weed', 'seaweedfs')
   if (program === undefined) return undefined
@@ -46,7 +49,7 @@ export async function startSeaweedfs(context: TestContext, volumeMiB = 16): Prom
   writeFileSync(join(directory, 's3.json'), JSON.stringify({ identities }))
   const port = await freePort()
   const ports = [`-s3.port=${port}`, `-s3.port.grpc=${await freePort()}`, '-s3.port.iceberg=0']
-  // Without them it listens at fixed ports, and at ones that are 10,000 higher.
+  // Without these options, SeaweedFS listens on fixed ports and on ports 10,000 higher.
   for (const part of ['master', 'volume', 'filer'])
     ports.push(`-${part}.port=${await freePort()}`, `-${part}.port.grpc=${await freePort()}`)
   const options = [
@@ -66,14 +69,14 @@ export async function startSeaweedfs(context: TestContext, volumeMiB = 16): Prom
   return await launch(context, directory, port, [program, 'server', ...options, ...ports])
 }
 
-/** As `admin`, and signed by another program than ours. */
+/** Sends a request as `admin`, signed by an independent implementation. */
 export async function askS3({ port }: UserServer, method: string, path: string): Promise<Response> {
   const url = `http://127.0.0.1:${port}${path}`
   const { headers } = await new AwsV4Signer({ method, url, service: 's3', accessKeyId: 'admin', secretAccessKey: 'secret' }).sign()
   return await fetch(url, { method, headers })
 }
 
-/** Waits until the server can do that. */
+/** Retries until the server is ready to create the bucket. */
 export async function createBucket(server: UserServer, name: string): Promise<void> {
   await until(async () => (await askS3(server, 'PUT', `/${name}`)).ok)
 }

@@ -6,7 +6,7 @@ import { MONGODB_SINK } from '../../../src/connector/sink/mongodb/mongodb-sink.t
 import { startMongodb } from './message-servers.ts'
 import { openSink, recordAt, writePatiently } from './open-sink.ts'
 
-test('MongoDB gets messages once each, and its answers say what has to change', async (context) => {
+test('MongoDB gets messages once each, and its errors are actionable', async (context) => {
   const server = await startMongodb(context, ['--auth'])
   if (server === undefined) return
   const urlOf = (login: string): string => `mongodb://${login}127.0.0.1:${server.port}/plant?authSource=admin`
@@ -23,7 +23,7 @@ test('MongoDB gets messages once each, and its answers say what has to change', 
       await client.close()
     }
   }
-  // Whoever comes from this machine may make the first user.
+  // MongoDB's localhost exception allows creating the first user.
   await ask({ createUser: 'robustmq', pwd: 'secret', roles: ['root'] }, urlOf(''), 'admin')
   const documents = async (collection: string): Promise<readonly Readonly<Record<string, unknown>>[]> => {
     const { cursor } = await ask({ find: collection, sort: { _id: 1 } })
@@ -63,7 +63,7 @@ test('MongoDB gets messages once each, and its answers say what has to change', 
 
   await part('a server that is gone gets them later', async (at) => {
     const sink = await openSink(at, MONGODB_SINK, { url, collection: 'later', timeout: '1s' })
-    // On a busy machine the login may take longer than that.
+    // On a busy machine the login may take longer than this timeout.
     assert.equal((await writePatiently(sink, [recordAt(1)])).kind, 'done')
     server.process.kill('SIGKILL')
     assert.equal((await sink.write([recordAt(2)])).kind, 'retry')

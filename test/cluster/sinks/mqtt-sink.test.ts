@@ -6,7 +6,7 @@ import { Mosquitto, withoutMosquitto } from '../bridging/mosquitto.ts'
 import { temporaryDirectory } from '../server-process.ts'
 import { openSink, recordAt, writePatiently } from './open-sink.ts'
 
-test('a message that another broker takes for too large is refused, and the next one is taken', {
+test('a message that is too large for the remote broker is refused, and the next one is accepted', {
   skip: withoutMosquitto,
 }, async (context) => {
   const broker = await Mosquitto.start(temporaryDirectory(context), ['message_size_limit 200'])
@@ -20,7 +20,7 @@ test('a message that another broker takes for too large is refused, and the next
   assert.deepEqual(await sink.write([records[2]!]), { kind: 'done', refused: [] })
 })
 
-test('messages that are on their way beside one that is refused are not taken for it', { skip: withoutMosquitto }, async (context) => {
+test('a refusal is not attributed to other in-flight messages', { skip: withoutMosquitto }, async (context) => {
   const broker = await Mosquitto.start(temporaryDirectory(context), ['message_size_limit 200'])
   context.after(() => broker.stop())
   const sink = await openSink(context, MQTT_SINK, { url: `mqtt://127.0.0.1:${broker.port}` })

@@ -12,7 +12,7 @@ import { openSink, recordAt, refusedOf, writePatiently } from './open-sink.ts'
 const urlOf = (port: number, password = PASSWORD, database = 'users'): string =>
   `mysql://robustmq:${encodeURIComponent(password)}@127.0.0.1:${port}/${database}`
 
-test('messages reach MariaDB once each, and its answers say what has to change', async (context) => {
+test('messages reach MariaDB once each, and its errors are actionable', async (context) => {
   const directory = temporaryDirectory(context)
   const authority = new Authority(directory)
   const { cert, key } = authority.issue('server')
@@ -64,11 +64,11 @@ test('messages reach MariaDB once each, and its answers say what has to change',
       recordAt(5, { temp: 200 }),
       recordAt(6),
     ]
-    // The runtime writes fewer and fewer until the wrong ones are alone.
+    // The runtime splits the batch until the invalid records are isolated.
     assert.equal((await sink.write(records)).kind, 'refused')
     assert.equal((await ask('select count(*) as n from rooms'))[0]?.['n'], 0)
     assert.deepEqual(await refusedOf(sink, records), [1, 2, 3, 4])
-    // Without `on duplicate key`, the server tells by the id that it has them.
+    // Without `on duplicate key`, the server reports the repeated ids as duplicates.
     assert.deepEqual(await refusedOf(sink, [records[0]!, records[5]!, recordAt(7)]), [])
     assert.deepEqual(
       (await ask('select temp from rooms order by temp')).map(({ temp }) => temp),
@@ -109,7 +109,7 @@ test('messages reach MariaDB once each, and its answers say what has to change',
       { url, sql: 'insert into none values (${id})' },
       { url, sql: 'insert into rooms (nothing) values (${id})' },
       { url, sql: 'insert rooms' },
-      // Nobody trusts its certificate.
+      // The server's certificate is untrusted.
       { url, tls: true },
     ]
     for (const settings of wrong) {

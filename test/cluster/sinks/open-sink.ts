@@ -10,7 +10,7 @@ import { recordOf } from '../../unit/connector/sink-record.ts'
 import { until } from '../eventually.ts'
 import { temporaryDirectory } from '../server-process.ts'
 
-/** `settings` as they stand in a connector. */
+/** `settings` has the format of a connector's settings. */
 export async function openSink(
   context: TestContext,
   type: SinkType,
@@ -33,11 +33,11 @@ export async function openSink(
   return sink
 }
 
-/** A log of messages: the record at a position has its own id. */
+/** The test record at a log position. Each position has a distinct id. */
 export const recordAt = (position: number, payload: unknown = { temp: position }, parts: Partial<SinkRecord> = {}): SinkRecord =>
   recordOf(`plant/${position % 3}`, payload, { id: `7a7a7a7a-3-${position}`, ...parts })
 
-/** Until the target has taken the records, or wants something other than time. */
+/** Repeats the write until its outcome is not 'retry'. */
 export async function writePatiently(sink: Sink, records: readonly SinkRecord[]): Promise<WriteOutcome> {
   return await until(async () => {
     const outcome = await sink.write(records)
@@ -45,7 +45,7 @@ export async function writePatiently(sink: Sink, records: readonly SinkRecord[])
   })
 }
 
-/** Writes one record after the other. Resolves with the places of those that the target refuses. */
+/** Writes the records one at a time, and resolves with the indexes of the refused ones. */
 export async function refusedOf(sink: Sink, records: readonly SinkRecord[]): Promise<readonly number[]> {
   const refused: number[] = []
   for (const [index, record] of records.entries()) {

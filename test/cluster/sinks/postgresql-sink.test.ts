@@ -8,7 +8,7 @@ import { PASSWORD, startPostgresql } from '../sources/user-servers.ts'
 import { TcpGate } from '../tcp-gate.ts'
 import { openSink, recordAt, writePatiently } from './open-sink.ts'
 
-test('messages reach PostgreSQL once each, and its answers say what has to change', async (context) => {
+test('messages reach PostgreSQL once each, and its errors are actionable', async (context) => {
   const server = await startPostgresql(context)
   if (server === undefined) return
   const url = `postgresql://robustmq:${encodeURIComponent(PASSWORD)}@127.0.0.1:${server.port}/postgres`
@@ -142,7 +142,7 @@ test('messages reach PostgreSQL once each, and its answers say what has to chang
     assert.equal((await sink.write([recordAt(0)])).kind, 'done')
     gate.close()
     const broken = sink.write([recordAt(1)])
-    // The statement has left when the server has answered another client.
+    // A round trip on another connection ensures that the statement has been sent.
     await ask('select 1')
     gate.cut()
     gate.reopen()
@@ -157,7 +157,7 @@ test('messages reach PostgreSQL once each, and its answers say what has to chang
     const missing = await openSink(at, POSTGRESQL_SINK, { url, sql: sql.replace('rooms', 'none') })
     assert.equal((await missing.write([recordAt(30), recordAt(31)])).kind, 'blocked')
     assert.equal((await sink.write([recordAt(30), recordAt(31)])).kind, 'done')
-    // Killed without a word, it would leave processes behind that go on serving.
+    // SIGKILL would leave PostgreSQL's backend processes serving.
     server.process.kill('SIGQUIT')
     await once(server.process, 'exit')
     assert.equal((await sink.write([recordAt(32), recordAt(33)])).kind, 'retry')

@@ -6,7 +6,7 @@ import { RABBITMQ_SINK } from '../../../src/connector/sink/rabbitmq/rabbitmq-sin
 import { startRabbitmq } from './message-servers.ts'
 import { openSink, recordAt, writePatiently } from './open-sink.ts'
 
-test('RabbitMQ confirms messages, and its answers say what has to change', async (context) => {
+test('RabbitMQ confirms messages, and its errors are actionable', async (context) => {
   const server = await startRabbitmq(context)
   if (server === undefined) return
   const url = `amqp://guest:guest@127.0.0.1:${server.port}`

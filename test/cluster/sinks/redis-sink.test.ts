@@ -9,7 +9,7 @@ import { freePort, temporaryDirectory } from '../server-process.ts'
 import { PASSWORD, startRedis } from '../sources/user-servers.ts'
 import { openSink, recordAt, writePatiently } from './open-sink.ts'
 
-test('Redis gets messages once each, and its answers say what has to change', async (context) => {
+test('Redis gets messages once each, and its errors are actionable', async (context) => {
   const authority = new Authority(temporaryDirectory(context))
   const { cert, key } = authority.issue('server')
   const tlsPort = String(await freePort())

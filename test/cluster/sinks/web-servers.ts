@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Databases that sinks write to over HTTP: each a process of the test's own, with its own directory and port.
+// Databases that sinks write to over HTTP. Each runs as a child process with its own directory and port.
 import { chownSync, mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { TestContext } from 'node:test'
@@ -7,7 +7,7 @@ import { freePort, temporaryDirectory } from '../server-process.ts'
 import { find, launch, owned, type UserServer } from '../sources/user-servers.ts'
 import { findOnPath } from './message-servers.ts'
 
-/** It asks for a user as soon as there is one. */
+/** The server requires a login once a user exists. */
 export async function startInfluxdb(context: TestContext): Promise<UserServer | undefined> {
   const program = find(context, 'influxdb', '/usr/bin/influxd')
   if (program === undefined) return undefined
@@ -55,7 +55,7 @@ rootLogger.appenderRef.console.ref = console
 export async function startOpensearch(context: TestContext): Promise<UserServer | undefined> {
   const program = findOnPath(context, 'opensearch', 'opensearch and openjdk')
   if (program === undefined) return undefined
-  // It does not run as root, and writes into its home: this one has only links to the programs.
+  // OpenSearch refuses to run as root and writes to its home, so it gets a temporary home with links to the programs.
   const { directory, owner } = owned(context, 'nobody')
   const port = await freePort()
   const installed = dirname(dirname(realpathSync(program)))

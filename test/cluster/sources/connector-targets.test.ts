@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages are carried to the real servers of others.
+// Connectors forward messages to real third-party servers.
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -14,7 +14,7 @@ import { freePort, ServerProcess, temporaryDirectory } from '../server-process.t
 import { PASSWORD as DATABASE_PASSWORD, startPostgresql } from './user-servers.ts'
 
 const MESSAGES = 5_000
-/** Published at the same time. */
+/** The number of concurrent publishes. */
 const WINDOW = 500
 
 async function startNode(context: TestContext, environment: Readonly<Record<string, string>> = {}) {
@@ -29,14 +29,14 @@ async function connectTo(context: TestContext, port: number): Promise<MqttClient
   return client
 }
 
-suite('targets of connectors', () => {
-  test('PostgreSQL: every message is a row, once; what the table refuses is a dead letter; a missing table is waited for', async (context) => {
+suite('connector sinks', () => {
+  test('PostgreSQL: each message becomes one row, rejected rows become dead letters, and a missing table is retried', async (context) => {
     const server = await startPostgresql(context)
     if (server === undefined) return
     const url = `postgresql://robustmq:${encodeURIComponent(DATABASE_PASSWORD)}@127.0.0.1:${server.port}/postgres`
     const database = new pg.Client(url)
     await database.connect()
-    // The server is killed before anybody can say goodbye to it.
+    // The server is killed while the client is still connected.
     database.on('error', () => undefined)
     const { api, client } = await startNode(context, { CONNECTOR_PG: url })
     await api.set('rows', {
@@ -58,7 +58,7 @@ suite('targets of connectors', () => {
     assert.match(blocked.lastError?.message ?? '', /readings/)
     assert.equal(blocked.deadLetters, 0)
     await database.query('create table readings (id text primary key, at timestamptz, topic text, n int, payload jsonb)')
-    // Set again, it goes on at once.
+    // Updating the connector makes it retry immediately.
     await api.set('rows', {
       type: 'postgresql',
       filter: 'plant/#',
@@ -68,7 +68,7 @@ suite('targets of connectors', () => {
     const startedAtMs = performance.now()
     await publishSome(MESSAGES + 1)
     const expected = (2 * MESSAGES * 999) / 1000
-    // What was under way when the connector was set again is written twice, and counts twice.
+    // Records in flight during the update are written and counted twice.
     await api.until('rows', ({ written, lag }) => written >= expected && lag?.records === 0)
     context.diagnostic(`${Math.round((expected * 1000) / (performance.now() - startedAtMs))} rows a second, published meanwhile`)
     const { rows } = await database.query('select count(*)::int as count, sum(n)::int as sum from readings')
@@ -78,7 +78,7 @@ suite('targets of connectors', () => {
     await eventually(async () => assert.equal((await api.deadLetters('rows')).length, (2 * MESSAGES) / 1000))
   })
 
-  test('Mosquitto: messages are published there with their properties, also after it was away', async (context) => {
+  test('Mosquitto: messages are forwarded with their properties, also after an outage', async (context) => {
     if (!existsSync('/usr/sbin/mosquitto')) return context.skip('it needs the Debian package mosquitto')
     const port = await freePort()
     const start = async () => {
@@ -94,7 +94,7 @@ suite('targets of connectors', () => {
     }
     const { api, client } = await startNode(context)
     const first = await start()
-    // Keeps the connector from the second server until that has its subscriber.
+    // Blocks the connector until the second server has its subscriber.
     const way = await FaultProxy.open(context, port)
     await api.set('bridge', { type: 'mqtt', filter: 'plant/#', url: `mqtt://127.0.0.1:${way.port}`, topic: 'site/${topic}' })
     await api.until('bridge', ({ state }) => state === 'running')
@@ -121,7 +121,7 @@ suite('targets of connectors', () => {
     client.on('message', (topic) => topics.push(topic))
     await client.subscribeAsync('#', { qos: 1 })
     await client.publishAsync('a', 'x', { qos: 1 })
-    // Its copy is left out, and counts as carried.
+    // The copy is skipped, but counts as sent.
     await api.until('copy', ({ written }) => written === 2)
     await eventually(() => assert.deepEqual(topics, ['a', 'copy/a']))
   })

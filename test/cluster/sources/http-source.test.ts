@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages by HTTP at every node of a cluster, one of which is killed: what was answered with 204 is there.
+// HTTP ingestion on every node of a cluster while one is killed. Every message acknowledged with 204 survives.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connectAsync } from 'mqtt'
@@ -9,7 +9,7 @@ import { MetaCluster } from '../meta-cluster.ts'
 
 const MESSAGES = 600
 
-test('every node takes messages by HTTP, and what it has answered survives its death', async (context) => {
+test('every node ingests messages over HTTP, and acknowledged ones survive its death', async (context) => {
   const cluster = await MetaCluster.start(context, { settings: ['roles=meta,broker,engine', `admin.password=${PASSWORD}`] })
   const api = await ConnectorApi.login(cluster.process(1).httpPort)
   const authorization = `Bearer meters:${await api.createKey('meters', 'ingest')}`
@@ -38,7 +38,7 @@ test('every node takes messages by HTTP, and what it has answered survives its d
   await killing
   assert.ok(stored.length >= MESSAGES / 2, `${stored.length} of ${MESSAGES} were stored`)
   await until(() => stored.every((body) => seen.has(body)))
-  // What the killed node had counted in its last second is not in the sum.
+  // The total lacks the killed node's counts from its last second.
   await api.until('meters', ({ state, written }) => state === 'running' && written >= storedBySurvivors)
   context.diagnostic(`${stored.length} of ${MESSAGES} were answered with 204`)
 })

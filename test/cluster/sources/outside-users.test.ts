@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Users from outside on a real node: each listener has its sources, a token ends, sources change while the node runs, and nobody reads their secrets.
+// External authentication on a real node: per-listener sources, token expiry, runtime changes and redaction of secrets.
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { createHmac } from 'node:crypto'
@@ -27,7 +27,7 @@ async function connect(port: number, clientId: string, fields: ConnectFields): P
   return { client, code: (await client.connect({ clientId, ...fields })).reasonCode }
 }
 
-/** Never answers while `isSilent`; resolves with its address. */
+/** Starts an authentication service that hangs while `isSilent`. Resolves with its address. */
 async function service(context: TestContext): Promise<{ url: string; isSilent: boolean; authorization: unknown }> {
   const state = { url: '', isSilent: false, authorization: undefined as unknown }
   const server = createServer((request, response) => {
@@ -45,8 +45,8 @@ async function service(context: TestContext): Promise<{ url: string; isSilent: b
   return state
 }
 
-suite('users from outside', () => {
-  test('a client that cannot be let in within connect_timeout is told that the server is not available', async (context) => {
+suite('external authentication', () => {
+  test('a client that cannot be authenticated within connect_timeout gets Server Unavailable', async (context) => {
     const slow = await service(context)
     slow.isSilent = true
     const config = `[mqtt]\nconnect_timeout = "1s"\n[[authentication.http]]\nname = "slow"\nurl = "${slow.url}"\ntimeout = "1m"\n`
@@ -55,7 +55,7 @@ suite('users from outside', () => {
     assert.deepEqual(await Promise.all(codes), [3, 0x88])
   })
 
-  test('a listener asks its own sources, and one that hangs holds up nobody else', async (context) => {
+  test('each listener uses its own sources, and a hung source blocks no other', async (context) => {
     const staff = await service(context)
     const port = await freePort()
     const config = (secret: string): string => `
@@ -90,7 +90,7 @@ sources = ["devices"]
     assert.equal(root.code, 0)
     await root.client.subscribe('#', 1)
 
-    // The will and the delayed message come due when the rights of the connection are gone.
+    // The will and the delayed message come due after the connection's permissions are gone.
     const ann = await connect(server.port, 'ann', { userName: 'ann', password: 'any', will: { topic: 'will/ann', payload: 'gone' } })
     assert.deepEqual([ann.code, staff.authorization], [0, BEARER])
     assert.deepEqual(
@@ -140,7 +140,7 @@ sources = ["devices"]
     assert.doesNotMatch(shown + server.stderr + server.stdout, /secret of the issuer|only-for-the-service/)
   })
 
-  test('--print-config hides secrets, and names what is wrong without them', () => {
+  test('--print-config redacts secrets, also in error messages', () => {
     const row = { name: 'a', url: 'postgresql://u:hidden@h/d', query: 'SELECT * FROM t WHERE name = %u' }
     const run = (rows: object): string => {
       const { stdout, stderr } = spawnSync(process.execPath, [

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whichever way a client takes to a topic, a real node decides as a plain evaluator of the rules does: it knows nothing of indexes, caches and coverings,
-// but tries all topics of a small world. RIGHTS_SEED=n tries other rules.
+// On every path to a topic, a real node must agree with a naive ACL evaluator that has no indexes, caches or filter comparison and
+// enumerates a small topic space. RIGHTS_SEED=n tries other rules.
 import assert from 'node:assert/strict'
 import { createHmac } from 'node:crypto'
 import { test } from 'node:test'
@@ -24,7 +24,7 @@ interface Rule {
   readonly retain?: boolean
 }
 
-/** What a token says. */
+/** The permissions in a token. */
 interface Rights {
   readonly publish?: readonly string[]
   readonly subscribe?: readonly string[]
@@ -50,7 +50,7 @@ class Evaluator {
   readonly #rules: readonly Rule[]
   readonly #default: boolean
 
-  /** Rules of the file, then those of the token, then nothing more for what the token lists. */
+  /** Evaluates the file's rules, then the token's, then denies by default the actions that the token lists. */
   constructor(userName: string, rules: readonly Rule[], aclDefault: boolean, rights: Rights = {}) {
     const given = (['publish', 'subscribe'] as const).flatMap((action): readonly Rule[] => {
       const topics = rights[action]
@@ -92,7 +92,7 @@ class Evaluator {
   }
 }
 
-// ---- what is tried
+// ---- test cases
 
 const random = new Seeded(SEED)
 const randomTopic = (levels: readonly string[]): string => [random.pick(levels), ...random.list(2, () => random.pick(levels))].join('/')
@@ -144,7 +144,7 @@ function tokenOf(claims: object): string {
   return `${head}.${body}.${createHmac('sha256', SECRET).update(`${head}.${body}`).digest('base64url')}`
 }
 
-test(`every way to a topic is judged alike (seed ${SEED})`, async (context) => {
+test(`every path to a topic is authorized alike (seed ${SEED})`, async (context) => {
   const settings = ['engine.stripes=1', "admin.password=the admin's own"]
   const server = await ServerProcess.start({ directory: temporaryDirectory(context), config: configOf([], true), settings, context })
   const call = async (path: string, body: object, token = ''): Promise<string> => {

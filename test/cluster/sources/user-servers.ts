@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Servers of others that know users, from Debian's packages: each a process of the test's own, with its own directory and port.
+// Authentication backends from Debian's packages. Each runs as a child process with its own directory and port.
 import { type ChildProcess, execFileSync, type SpawnOptions, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { chownSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
@@ -13,15 +13,15 @@ export interface UserServer {
   readonly port: number
   readonly directory: string
   readonly process: ChildProcess
-  /** Starts the server once more when this process has ended, with what it has on disk. */
+  /** Restarts the server on the same data, once this process has exited. */
   readonly restart: () => Promise<UserServer>
 }
 
-/** Everything of the processes but their own errors is of no interest. */
+/** Discards all output except errors. */
 const QUIET = ['ignore', 'ignore', 'inherit'] as const
 export const PASSWORD = 'of the database'
 
-/** Undefined, and the test is skipped, when the package is not installed. */
+/** Skips the test and returns undefined if the package is not installed. */
 export function find(context: TestContext, debianPackage: string, ...places: readonly string[]): string | undefined {
   const found = places.find(existsSync)
   if (found === undefined) context.skip(`it needs the Debian package ${debianPackage}`)
@@ -86,13 +86,13 @@ export async function startPostgresql(context: TestContext): Promise<UserServer 
   const port = await freePort()
   const options = ['-D', join(directory, 'data'), '-p', String(port), '-h', '127.0.0.1', '-k', directory, '-F']
   const server = await launch(context, directory, port, [join(programs, 'postgres'), ...options], owner)
-  // It answers before it lets anybody in.
+  // The server accepts connections before it accepts logins.
   const isReady = (): boolean => spawnSync(join(programs, 'pg_isready'), ['-q', '-h', '127.0.0.1', '-p', String(port)]).status === 0
   await until(isReady)
   return server
 }
 
-/** `options`: further ones of its command line. */
+/** `options` are extra command-line arguments. */
 export async function startMariadb(context: TestContext, options: readonly string[] = []): Promise<UserServer | undefined> {
   const program = find(context, 'mariadb-server', '/usr/sbin/mariadbd')
   if (program === undefined) return undefined
@@ -104,7 +104,7 @@ export async function startMariadb(context: TestContext, options: readonly strin
     `CREATE USER IF NOT EXISTS robustmq@'127.0.0.1' IDENTIFIED BY '${PASSWORD}'`,
     "GRANT ALL ON users.* TO robustmq@'127.0.0.1'",
   ]
-  // One on each line.
+  // The init file needs one statement per line.
   writeFileSync(first, statements.map((statement) => `${statement};\n`).join(''))
   const initialize = ['--no-defaults', `--datadir=${data}`, '--auth-root-authentication-method=normal', '--skip-test-db']
   assertDone(spawnSync('mariadb-install-db', initialize, { cwd: directory, stdio: [...QUIET], ...owner }).status, 'mariadb-install-db')
@@ -121,7 +121,7 @@ export async function startMariadb(context: TestContext, options: readonly strin
   return launch(context, directory, port, [program, '--no-defaults', ...all], owner)
 }
 
-/** `further`: options of its command line. */
+/** `further` has extra command-line arguments. */
 export async function startRedis(context: TestContext, further: readonly string[] = []): Promise<UserServer | undefined> {
   const program = find(context, 'redis-server', '/usr/bin/redis-server')
   if (program === undefined) return undefined

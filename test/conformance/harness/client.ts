@@ -187,7 +187,7 @@ export class Client {
     this.#socket.end()
   }
 
-  /** Closes without a word. */
+  /** Closes the socket without DISCONNECT. */
   destroy(): void {
     this.#socket.destroy()
   }

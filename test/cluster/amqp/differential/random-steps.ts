@@ -85,7 +85,7 @@ export class RandomSteps {
     }
   }
 
-  /** Each field, with probability `ratio`, with one of its values. */
+  /** Includes each field with probability `ratio`, with a random one of its values. */
   #some(ratio: number, choices: Readonly<Record<string, readonly unknown[]>>): Fields {
     const chosen = Object.entries(choices).filter(() => this.#random.chance(ratio))
     return Object.fromEntries(chosen.map(([name, values]) => [name, values[this.#random.range(0, values.length - 1)]]))

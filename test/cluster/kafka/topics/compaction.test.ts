@@ -28,7 +28,7 @@ async function readAll(kafka: kafkajs.Kafka, groupId: string): Promise<string[]>
   }
 }
 
-test('of each key the latest message stays at its offset, and tombstones go in their time', async (context) => {
+test('the latest record of each key keeps its offset, and tombstones expire', async (context) => {
   const node = await startKafkaNode(context, { settings: ['engine.retention.check_interval=1s'] })
   const kafka = new kafkajs.Kafka({ brokers: [node.bootstrap], logLevel: kafkajs.logLevel.NOTHING, retry: { retries: 10 } })
   const admin = kafka.admin()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The partitions of a topic among the other logs of a node: MQTT sessions that are away get all of them, and a backup holds them.
+// Partition logs behave like other logs: offline MQTT sessions get their messages, and backups include them.
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { test } from 'node:test'
@@ -21,7 +21,7 @@ async function backUp({ httpPort }: ServerProcess, file: string): Promise<void> 
   writeFileSync(file, Buffer.from(await backup.arrayBuffer()))
 }
 
-test('sessions and a shared group that were away get what was produced to all partitions, from a node that is restored from a backup', async (context) => {
+test('after a restore, offline sessions and a shared subscription get the records of all partitions', async (context) => {
   const node = await startKafkaNode(context, { settings: [`admin.password=${PASSWORD}`] })
   for (const [at, filter] of FILTERS.entries()) await subscribeAndLeave(node.process.port, `away-${at}`, 1, filter)
   const kafka = new Kafka({ brokers: [node.bootstrap], logLevel: logLevel.NOTHING, connectionTimeout: 30_000 })

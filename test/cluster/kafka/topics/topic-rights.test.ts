@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The access rules on every way to a topic or group, and what becomes of connections when rules and users change or the node stops.
+// ACL rules on every request for a topic or group, and the effect of rule changes, user changes and shutdown on connections.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -55,7 +55,7 @@ const commitOf = (groupId: string, name: string) => ({
 
 const has = (response: unknown, error: number): boolean => new RegExp(`"error":${error}\\b`).test(JSON.stringify(response))
 
-test('rights of Kafka clients', async (context) => {
+test('permissions of Kafka clients', async (context) => {
   const { process: server, kafkaPort, bootstrap } = await startKafkaNode(context, { config: configOf() })
   const loggedIn = async (userName: string): Promise<WireClient> => {
     const client = await WireClient.connect(context, kafkaPort)
@@ -109,7 +109,7 @@ test('rights of Kafka clients', async (context) => {
     }
   })
 
-  await context.test('every request asks for the right that it needs', async () => {
+  await context.test('every request checks the permission that it needs', async () => {
     const all = (await root.call(METADATA, { topics: null })).topics.map(({ name, id }) => ({ name: name ?? '', id }))
     const allowed = async (ask: (name: string, id: string) => Promise<unknown>): Promise<string> => {
       const names: string[] = []
@@ -142,7 +142,7 @@ test('rights of Kafka clients', async (context) => {
     await server.untilWritten('the ACL rules do not let its client use the consumer group')
   })
 
-  await context.test('what a producer without acknowledgements sends before it closes is stored', async () => {
+  await context.test('records sent with acks=0 just before a close are stored', async () => {
     const hasty = await loggedIn('root')
     for (let count = 0; count < 500; count++) hasty.send(PRODUCE, produceTo('other', 0))
     hasty.socket.end()
@@ -150,7 +150,7 @@ test('rights of Kafka clients', async (context) => {
     assert.equal((await root.call(FETCH, fetchOf({ name: 'other' }), 12)).topics[0]?.partitions[0]?.highWatermark, 501)
   })
 
-  await context.test('a fetch that waits gets nothing after its right was taken, and ends with its user', async () => {
+  await context.test('a long poll returns nothing after its permission is revoked, and ends when its user is deleted', async () => {
     const waiting = ann.call(FETCH, fetchOf({ name: 'in' }, 1, 60_000), 12)
     await untilWaiting(1)
     await server.reload(configOf({ reads: '"other"' }))
@@ -163,7 +163,7 @@ test('rights of Kafka clients', async (context) => {
     await untilWaiting(0)
   })
 
-  await context.test('a node that stops answers the fetch that waits', async () => {
+  await context.test('shutdown answers a pending long poll', async () => {
     const waiting = root.call(FETCH, fetchOf({ name: 'other' }, 501, 60_000), 12)
     await untilWaiting(1)
     assert.equal(await server.stop(), 0)

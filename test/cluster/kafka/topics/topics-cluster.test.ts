@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Topics and consumer groups of three nodes, of which one has Kafka off: what clients and operators are told by each.
+// Topics and consumer groups as each of three nodes reports them, with Kafka disabled on one.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import kafkajs from 'kafkajs'
@@ -13,14 +13,14 @@ import { WireClient } from '../wire-client.ts'
 
 const { Kafka, logLevel, Partitioners } = kafkajs
 
-test('a topic is made once, managed from a node without Kafka, and removed from all nodes', async (context) => {
+test('a topic is created once, managed from a node without Kafka, and removed from all nodes', async (context) => {
   const { cluster, kafkaPortOf } = await startKafkaCluster(context, {
     settings: [`admin.password=${PASSWORD}`],
     settingsOf: (node) => (node === 3 ? ['kafka.port=0'] : []),
   })
   for (const node of cluster.nodes) {
     const server = cluster.process(node)
-    // The end of the test kills them all; a node that ends by itself says why.
+    // Cleanup kills all nodes. A node that exits unexpectedly prints its reason.
     void server.exited.then((code) => code === 'SIGKILL' || console.error(`node ${node} ended with ${code}: ${server.stderr.slice(-3000)}`))
   }
   const wires = await Promise.all([1, 2].map((node) => WireClient.connect(context, kafkaPortOf(node))))
@@ -43,7 +43,7 @@ test('a topic is made once, managed from a node without Kafka, and removed from 
   }
 
   const { httpPort } = cluster.process(3)
-  /** Asks again, as an operator would while leaders or coordinators change. */
+  /** Retries, as an operator would while leaders or coordinators change. */
   const ctl = async (words: string, wanted: RegExp): Promise<void> => {
     const settings = [`http_port=${httpPort}`, `admin.password=${PASSWORD}`].flatMap((setting) => ['--set', setting])
     await eventually(async () => {

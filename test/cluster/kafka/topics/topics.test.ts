@@ -73,7 +73,7 @@ describe('topics on one node', () => {
     )
   }
 
-  it('creates a topic that is asked for, in every version of Metadata, if the request allows it', async () => {
+  it('auto-creates a topic in every version of Metadata, if the request allows it', async () => {
     for (let version = 0; version <= METADATA.versions[1]; version++) {
       const { topics, brokers } = await wire.call(METADATA, { topics: [{ name: `auto-${version}` }] }, version)
       assert.deepEqual([topics[0]?.error, topics[0]?.partitions.map(({ leader }) => leader), brokers[0]?.port], [0, [1], node.kafkaPort])
@@ -110,7 +110,7 @@ describe('topics on one node', () => {
     assert.deepEqual(await shown(), { 'cleanup.policy': ['delete', 5], 'retention.ms': ['6', 1] })
   })
 
-  it('tells the settings of the broker, and changes none', async () => {
+  it('describes the broker configs and refuses to alter them', async () => {
     assert.deepEqual(await settingsOf(BROKER, '1', 'default.replication.factor', 'log.retention.check.interval.ms'), {
       'default.replication.factor': ['1', 5],
       'log.retention.check.interval.ms': ['1000', 4],
@@ -123,7 +123,7 @@ describe('topics on one node', () => {
     assert.deepEqual(errorsOf(altered.resources), [KAFKA_ERROR.policyViolation])
   })
 
-  it('tells where the broker is reached, and the settings of groups', async () => {
+  it("describes the broker's address and the group configs", async () => {
     assert.equal((await settingsOf(BROKER, '1', 'advertised.listeners'))['advertised.listeners']?.[0], `PLAINTEXT://${node.bootstrap}`)
     const group = { type: 32, name: 'billing' }
     const { resources } = await wire.call(DESCRIBE_CONFIGS, { resources: [group] })
@@ -178,7 +178,7 @@ describe('topics on one node', () => {
     await assert.rejects(api.ask('DELETE', '/kafka/connections/1-99999'), /no Kafka connection/)
   })
 
-  it("refuses each topic of a request by itself, with Kafka's code", async () => {
+  it("refuses each topic of a request individually, with Kafka's error code", async () => {
     const at = (partition: number, ...brokers: number[]) => ({ partition, brokers })
     const cases = [
       [KAFKA_ERROR.none, { name: 'assigned', assignments: [at(1, 1), at(0, 1)] }],
@@ -208,7 +208,7 @@ describe('topics on one node', () => {
     ])
   })
 
-  it('hides and guards topics by the access rules', async () => {
+  it('hides and protects topics according to ACL rules', async () => {
     const asked = { topics: [{ name: 'secret' }, { name: 'read-only' }], wantsTopicOperations: true }
     // Read, describe, describe configs.
     const reading = (1 << 3) | (1 << 8) | (1 << 10)
@@ -245,7 +245,7 @@ describe('topics on one node', () => {
     assert.deepEqual(await trim(0, 'telemetry'), [KAFKA_ERROR.policyViolation, -1])
   })
 
-  it('lets messages go by retention.ms, but not those of a compacted topic', async () => {
+  it('expires messages by retention.ms, except in a compacted topic', async () => {
     const topic = (policy: string) => ({
       topic: policy,
       configEntries: [
@@ -266,7 +266,7 @@ describe('topics on one node', () => {
     assert.deepEqual([error, quotas, listed.error, listed.transactions], [0, [], 0, []])
   })
 
-  it('removes the logs of a deleted topic, and begins anew under its name', async () => {
+  it('removes the logs of a deleted topic, and recreates it empty', async () => {
     await send('short-lived', 5)
     const { directories } = await wire.call(DESCRIBE_LOG_DIRS, { topics: [{ name: 'short-lived', partitions: [0] }] })
     assert.ok((directories[0]?.topics[0]?.partitions[0]?.bytes ?? 0) > 0)
@@ -279,7 +279,7 @@ describe('topics on one node', () => {
     assert.equal((await send('short-lived', 1))[0]?.baseOffset, '0')
   })
 
-  it('stores QoS 0 for a view, also for one that a reload brings, and tells of a view that a topic hides', async (context) => {
+  it('stores QoS 0 messages for a view, even one added by a reload, and reports a view that a topic shadows', async (context) => {
     await admin.createTopics({ topics: [{ topic: 'taken' }] })
     const views = [
       ['alarms', 'alarms/#'],

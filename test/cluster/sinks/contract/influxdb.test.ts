@@ -12,7 +12,7 @@ import { parseDigits } from './record-files.ts'
 import { sinkContract } from './sink-contract.ts'
 
 const digits = (number: string) => ({ number })
-/** By the template of the field. */
+/** Test cases by field template. */
 const FIELDS: ColumnCases = {
   '${payload.v}': [
     ['21', digits('21')],
@@ -38,7 +38,7 @@ const FIELDS: ColumnCases = {
 
 const ROOM = { measurement: 'rooms', tags: { room: '${payload.room}' }, fields: { temp: '${payload.temp}', note: '${payload.note}' } }
 
-test('InfluxDB has a point for each message, and its answers say what has to change', async (context) => {
+test('InfluxDB has a point for each message, and its errors are actionable', async (context) => {
   const server = await startInfluxdb(context)
   if (server === undefined) return
   const address = `http://root:secret@127.0.0.1:${server.port}`

@@ -36,7 +36,7 @@ interface Hit {
   readonly fields: Readonly<Record<string, readonly unknown[]>>
 }
 
-test('OpenSearch has each message once, and its answers say what has to change', async (context) => {
+test('OpenSearch has each message once, and its errors are actionable', async (context) => {
   const server = await startOpensearch(context)
   if (server === undefined) return
   const url = `http://127.0.0.1:${server.port}`

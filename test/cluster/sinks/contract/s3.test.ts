@@ -9,7 +9,7 @@ import { behindRateLimiter } from './rate-limiter.ts'
 import { FORMATS } from './record-files.ts'
 import { sinkContract } from './sink-contract.ts'
 
-test('a bucket gets each batch as one object, and its answers say what has to change', async (context) => {
+test('a bucket gets each batch as one object, and its errors are actionable', async (context) => {
   const server = await startSeaweedfs(context)
   if (server === undefined) return
   const host = `http://127.0.0.1:${server.port}`

@@ -211,7 +211,7 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
       const subscriptions = [{ filter: group.name, qos: 2 }] as const
       const options = { group, acknowledgeDelayMs: stage.random.pick([0, 50, 500]), keepAliveSeconds: 60 }
       const nodes = [owner, ...stage.others(owner)]
-      // The first one makes the group, and its broker hands out.
+      // The first member creates the group, so its broker becomes the dispatcher.
       for (const [at, { id }] of nodes.entries()) {
         stage.player(`worker-${at + 1}`, { subscriptions }, { ...options, at: () => id })
         await stage.ready()
