@@ -84,7 +84,7 @@ export function composeMessaging(
     decompress: (codec, bytes) => slicer.run(decompress(ports.compression, codec, bytes)),
     storeWhole: (filters) => broker.shared.router.forceDurable('connectors', filters),
     storeAuthors: (filters) => broker.shared.router.storeAuthors(filters),
-    publish: (message, owner, tag) => broker.publish(message, owner, tag),
+    scopes: broker.shared.scopes,
   })
   const connecting = [...connectorRoutes(new ConnectorService(connectors, ports.clock, nodes)), ...connectorTypeRoutes()]
   const routes = [...broker.routes, ...engineRoutes(nodes, stored, engine), ...connecting]

@@ -6,7 +6,6 @@ import { inTurns } from '#base/async/turns'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
-import type { LogId } from '#contract/client/engine-client'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { ApiRoute } from '#contract/http/route'
 import type { BrokerIdentity } from '#contract/record/session'
@@ -14,8 +13,6 @@ import {
   DeferredReads,
   DeferredReleases,
   Delivery,
-  type OutgoingMessage,
-  type PublishOwner,
   SEQUENCE_SERVICE,
   SequenceTransfer,
   sequenceTransferService,
@@ -101,6 +98,7 @@ export class Broker implements Component {
   async reload(config: Config): Promise<void> {
     this.shared.delayed.setLimits(config.mqtt)
     this.#operation.reload(config)
+    this.#warnOfMissedRules()
     await this.shared.managedSecurity.applyNow()
   }
 
@@ -126,17 +124,12 @@ export class Broker implements Component {
     this.shared.guards.setTopics(topics)
     this.shared.router.setTopics(topics)
     for (const protocol of this.protocols) protocol.setTopics?.(topics)
+    this.#warnOfMissedRules()
   }
 
   /** Returns an error message if the topic settings refer to an unknown schema. */
   validateTopic({ schema }: TopicPolicy): string | undefined {
     return schema === undefined || this.shared.schemas.subjects.has(schema) ? undefined : `there is no schema '${schema}'`
-  }
-
-  /** Publishes a message that has no client connection, and returns its log. `owner` receives the outcome under `tag`. */
-  publish(message: OutgoingMessage, owner: PublishOwner, tag: number): LogId {
-    const { publisher, router } = this.shared
-    return publisher.publishMessage(router.shard(message.topic), message, owner, tag)
   }
 
   /** Reports the records that shared subscriptions and the consumers of each protocol still need. */
@@ -149,6 +142,7 @@ export class Broker implements Component {
   #configuration(): Component {
     const reload = (config: Config): void => {
       this.#config = config
+      this.shared.scopes.reload(config)
     }
     return { name: 'broker configuration', start: async () => {}, stop: async () => {}, reload }
   }
@@ -169,6 +163,11 @@ export class Broker implements Component {
     const connections = affected.flatMap(({ name }) => this.shared.connections.list(name))
     await inTurns(ports.clock, connections, (connection) => connection.evict('failover'))
     engine.abandonAppends()
+  }
+
+  #warnOfMissedRules(): void {
+    const open = this.protocols.flatMap(({ name, frontend }) => (frontend === undefined || frontend.endpoints.length === 0 ? [] : name))
+    this.shared.scopes.warnOfMissedRules(open, this.shared.guards.isInUse)
   }
 
   #countSessions(state: keyof SessionCounts): number {

@@ -20,9 +20,9 @@ import type { SearchClient } from '#contract/client/search-client'
 import type { ShareClient } from '#contract/client/share-client'
 import { type BrokerIdentity, TENANT } from '#contract/record/session'
 import { composeMessaging, type Messaging, type Shard, type ShardSequences, type ShardStore } from '#messaging'
-import type { DiskAlarm } from './alarm/disk-alarm.ts'
+import type { FullDisk } from './alarm/full-disk.ts'
 import type { HeapBudget } from './alarm/heap-budget.ts'
-import type { MemoryAlarm } from './alarm/memory-alarm.ts'
+import { ClientScopes } from './client/client-scopes.ts'
 import { ConnectionRegistry } from './connection/connection-registry.ts'
 import type { ClusterDeps, Membership } from './membership.ts'
 import { type BrokerGauges, type BrokerMetrics, createBrokerMetrics } from './metric/broker-metrics.ts'
@@ -38,7 +38,6 @@ import type { OutputBudget } from './network/output-budget.ts'
 import type { WriteStalls } from './network/write-stall.ts'
 import { SchemaGuards } from './schema/schema-guards.ts'
 import { SchemaRegistry } from './schema/schema-registry.ts'
-import type { Flapping } from './security/flapping.ts'
 import type { ManagedSecurity } from './security/managed-security.ts'
 import { Security, securitySettings } from './security/security.ts'
 import { AllClients } from './service/all-clients.ts'
@@ -119,14 +118,13 @@ export interface SharedServices extends Messaging, BrokerState {
   readonly traces: PacketTraces
   /** Undefined while messages are not traced. */
   readonly spans: MessageSpans | undefined
-  readonly diskAlarm: DiskAlarm
-  readonly memoryAlarm: MemoryAlarm
+  readonly scopes: ClientScopes
+  readonly fullDisk: FullDisk
   readonly heapRoom: HeapBudget
   readonly memoryBudget: MemoryBudget
   readonly output: OutputBudget
   readonly slowSubscriptions: SlowSubscriptions
   readonly stalls: WriteStalls
-  readonly flapping: Flapping
   readonly events: BrokerEvents
   readonly systemTopics: SystemTopics
   readonly systemValues: SystemValues
@@ -153,7 +151,7 @@ export function composeShared(
   const schemas = new SchemaRegistry(meta.tables, clock)
   const shard = (topic: string): Shard => messaging.router.shard(topic)
   const guards = new SchemaGuards(schemas, { refusals, metrics: ports.metrics, shard })
-  const messaging = composeMessaging(ports, config, meta, store, {
+  const messaging: Messaging = composeMessaging(ports, config, meta, store, {
     sequences: state.producerSequences,
     shareDeps: cluster,
     settings: () => currentConfig().mqtt,
@@ -165,6 +163,7 @@ export function composeShared(
       tell: (kind, clientId, fields) => operation.events.emit(kind, clientId, fields),
     },
     mayPublishDelayed: (message) => security.mayPublishLater('delayed', message),
+    submitDelayed: (message, owner, tag) => shared.scopes.deferred.submit(message, owner, tag),
     guardOf: guards.guardOf,
     flush: () => flushQueue.flush(),
   })
@@ -174,7 +173,7 @@ export function composeShared(
   const operation = new Operation(ports, logger, config, { publisher, store, metrics, alarms }, stats, isWatched)
   refusals.listener = operation.events
   const clients = new ConnectedClients(clock)
-  const shared: SharedServices = {
+  const services = {
     ...messaging,
     ...state,
     clock,
@@ -195,12 +194,43 @@ export function composeShared(
     traces: new PacketTraces(clock),
     ...servicesOf(operation),
   }
+  const shared: SharedServices = { ...services, scopes: composeScopes(services, operation, config) }
   return { shared, operation }
 }
 
+function composeScopes(
+  services: Omit<SharedServices, 'scopes'>,
+  { diskAlarm, memoryAlarm, flapping }: Operation,
+  config: Config,
+): ClientScopes {
+  const { clock, logger, router, publisher, retainedQuota, security, refusals, deadlines, backpressure, spans, events, metrics } = services
+  const { limits, traffic } = metrics
+  const alarms = { disk: diskAlarm, memory: memoryAlarm }
+  return new ClientScopes(
+    {
+      clock,
+      logger,
+      router,
+      publisher,
+      retainedQuota,
+      security,
+      refusals,
+      deadlines,
+      backpressure,
+      spans,
+      history: events.history,
+      limits,
+      traffic,
+      alarms,
+      flapping,
+    },
+    config,
+  )
+}
+
 function servicesOf(operation: Operation) {
-  const { diskAlarm, memoryAlarm, heapRoom, memoryBudget, stalls, flapping, events, systemTopics, systemValues } = operation
-  const limits = { diskAlarm, memoryAlarm, heapRoom, memoryBudget, output: memoryBudget.output, stalls, flapping }
+  const { diskAlarm, heapRoom, memoryBudget, stalls, events, systemTopics, systemValues } = operation
+  const limits = { fullDisk: diskAlarm.full, heapRoom, memoryBudget, output: memoryBudget.output, stalls }
   return {
     ...limits,
     events,

@@ -16,6 +16,7 @@ import { durableLogsOf, type LogSet } from './directory/durable-logs.ts'
 import type { GuardOf } from './directory/shard.ts'
 import { ShardRouter } from './directory/shard-router.ts'
 import type { ShardStore } from './directory/shard-store.ts'
+import type { SubmitMessage } from './producer/draft.ts'
 import { LagTracker } from './producer/lag-tracker.ts'
 import { type AckLatencyMeter, Publisher } from './producer/publisher.ts'
 import { type RetainedLimits, RetainedQuota, type RetainedQuotaCounters } from './producer/retained-quota.ts'
@@ -59,6 +60,7 @@ export interface MessagingHost {
   /** How long an empty shared subscription may be kept. */
   readonly retentionMs: () => number
   readonly mayPublishDelayed: DelayedPermission
+  readonly submitDelayed: SubmitMessage
   readonly guardOf: GuardOf
   /** Flushes buffered output to subscribers. */
   flush(): void
@@ -88,7 +90,7 @@ export function composeMessaging(
   const lagTracker = new LagTracker(config.metaAddrs.length > 0)
   const publisher = new Publisher(store, clock, () => router.invalidate(), retainedQuota, lagTracker, metrics.answered, ports.memory)
   const { mqtt } = config
-  const delayed = new DelayedMessages(meta, publisher, router, sequences, ports, logger, mqtt, mayPublishDelayed)
+  const delayed = new DelayedMessages(meta, host.submitDelayed, sequences, ports, logger, mqtt, mayPublishDelayed)
   const durableLogs = durableLogsOf(store)
   const saver = new CursorSaver(meta, clock, logger)
   const services = { clock, logger, metrics, events, saver, durableLogs }

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The open client connections of this process, of all protocols, in the order in which they were accepted.
+
 import { must } from '#base/assert'
 import { LoopShare } from '#base/async/loop-share'
 import type { ListenerSettings } from '#base/config/listener'
 import type { Clock } from '#base/port/clock'
 import type { Channel } from '#base/port/network'
+import type { ClientScope } from '../client/client-scope.ts'
 
 /** What the broker needs from a connection of any protocol. Every method may also be called after the connection has closed. */
 export interface ClientConnection {
@@ -12,6 +14,8 @@ export interface ClientConnection {
   readonly clientId: string | undefined
   /** Undefined before authentication and for an anonymous client. */
   readonly userName: string | undefined
+  /** Undefined before authentication. The latest one, if the connection serves several logins. */
+  readonly scope: ClientScope | undefined
   /** Users, ACL rules or bans have changed: disconnects a client that has lost its access. */
   reauthorize(): void
   /** Disconnects now, at an operator's request or because the client should fail over to another broker. */

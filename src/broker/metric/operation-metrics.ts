@@ -22,6 +22,7 @@ export type DisconnectCause = (typeof DISCONNECT_CAUSES)[number]
 export const LIMITS = Object.freeze([
   'message_rate',
   'byte_rate',
+  'payload_bytes',
   'listener_rate',
   'connect_rate',
   'connections_per_ip',

@@ -41,7 +41,7 @@ export class Backpressure {
   readonly #clock: Clock
   readonly #pendingBytes: () => number
   readonly #backlog: FanOutBacklog
-  #paused: Pausable[] = []
+  #paused = new Set<Pausable>()
   readonly #congested = new Map<Congestible, Congestion>()
   #checking = false
 
@@ -56,10 +56,11 @@ export class Backpressure {
     return this.#isBlockedBySubscribers(publisher) || this.#pendingBytes() > BACKPRESSURE_BYTES
   }
 
-  /** Registers a paused connection, which resumes when both it and the node have capacity. */
-  wait(connection: Pausable): void {
-    this.#paused.push(connection)
+  /** Registers a paused connection, which resumes when both it and the node have capacity. Returns a function that removes it. */
+  wait(connection: Pausable): () => void {
+    this.#paused.add(connection)
     this.#arm()
+    return () => this.#paused.delete(connection)
   }
 
   /** Makes `publisher` wait, for at most the grace period, for a congested subscriber that received its message. */
@@ -97,12 +98,12 @@ export class Backpressure {
     this.#reviewCongested()
     const nodeRelieved = this.#pendingBytes() < BACKPRESSURE_BYTES / 2
     const waiting = this.#paused
-    this.#paused = []
+    this.#paused = new Set()
     for (const connection of waiting) {
       if (nodeRelieved && connection.relieved && !this.#isBlockedBySubscribers(connection.publisher)) connection.resumeReading()
-      else this.#paused.push(connection)
+      else this.#paused.add(connection)
     }
-    if (this.#paused.length > 0 || this.#congested.size > 0) this.#arm()
+    if (this.#paused.size > 0 || this.#congested.size > 0) this.#arm()
   }
 
   #reviewCongested(): void {

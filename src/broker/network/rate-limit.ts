@@ -33,3 +33,25 @@ export class RateLimit {
     return this.#tokens >= 0 ? 0 : Math.ceil((-this.#tokens * SECOND_MS) / ratePerSecond)
   }
 }
+
+/** Clients choose the keys, so the least recently used buckets are dropped. */
+const BUCKETS_MAX = 50_000
+
+/** Rate limits that several clients share by key. */
+export class RateBuckets {
+  readonly #clock: Clock
+  readonly #buckets = new Map<string, RateLimit>()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** See `RateLimit.take`. */
+  take(key: string, count: number, ratePerSecond: number): number {
+    const rate = this.#buckets.get(key) ?? new RateLimit(this.#clock)
+    this.#buckets.delete(key)
+    this.#buckets.set(key, rate)
+    if (this.#buckets.size > BUCKETS_MAX) this.#buckets.delete(this.#buckets.keys().next().value ?? '')
+    return rate.take(count, ratePerSecond)
+  }
+}

@@ -41,6 +41,10 @@ export class SchemaGuards {
     this.#registry.setInUse(topics.flatMap(({ schema }) => schema ?? []))
   }
 
+  get isInUse(): boolean {
+    return this.#topics.length > 0
+  }
+
   /** The settings of the topics that use a schema. */
   usersOf(schema: string): readonly TopicPolicy[] {
     return this.#topics.filter((topic) => topic.schema === schema)

@@ -140,6 +140,11 @@ export class Security {
     return this.#settings.aclDefault === 'allow'
   }
 
+  /** Whether a group or transactional id that no rule names may be used. */
+  get allowsGroupsByDefault(): boolean {
+    return this.allowsByDefault || !this.#settings.aclDefaultForGroups
+  }
+
   /** Whether a denial holds until `version` changes. An application's callback may answer differently next time. */
   get areDenialsCacheable(): boolean {
     return this.#ports.authorizer === undefined

@@ -43,8 +43,8 @@ export function brokerRoutes(
   { ports, nodes, topics, searches, shared, config }: BrokerServices,
   protocols: readonly string[],
 ): readonly ApiRoute[] {
-  const { publisher, router, store, clock, meta, delayed, shares, allClients, managedSecurity: managed } = shared
-  const messages = new OperatorMessages(publisher, router, store, clock, () => config().mqtt.topicLevelsMax)
+  const { publisher, scopes, store, clock, meta, delayed, shares, allClients, managedSecurity: managed } = shared
+  const messages = new OperatorMessages(scopes.http, store, clock, () => config().mqtt.topicLevelsMax)
   const file = () => securitySettings(config())
   return [
     ...statsRoutes(new ClusterStats(nodes, shared.systemValues.stats, () => shared.metrics.traffic.split(shared.connections))),

@@ -10,7 +10,8 @@ import type { AppendOutcome, LogId, Position } from '#contract/client/engine-cli
 import type { MessageClient, MessagePage, NewMessage, ReadStart } from '#contract/client/message-client'
 import { encodeMessageProperties } from '#contract/record/message-properties'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { type Publisher, type ShardRouter, type ShardStore, SYSTEM_UID } from '#messaging'
+import { type OutgoingMessage, type ShardStore, SYSTEM_UID } from '#messaging'
+import type { ClientScope } from '../client/client-scope.ts'
 import { byStoredTime, decodePositions, type Entry, encodePositions, entryOf, fittingCount, type Positions } from './message-page.ts'
 
 /** Maximum bytes read per log for one page. */
@@ -32,44 +33,30 @@ interface Reading {
 }
 
 export class OperatorMessages implements MessageClient {
-  readonly #publisher: Pick<Publisher, 'publishMessage'>
-  readonly #router: Pick<ShardRouter, 'shard'>
+  readonly #scope: ClientScope
   readonly #store: ShardStore
   readonly #clock: Clock
   readonly #share: LoopShare
   readonly #levelsMax: () => number
 
-  constructor(
-    publisher: Pick<Publisher, 'publishMessage'>,
-    router: Pick<ShardRouter, 'shard'>,
-    store: ShardStore,
-    clock: Clock,
-    levelsMax: () => number,
-  ) {
-    this.#publisher = publisher
-    this.#router = router
+  constructor(scope: ClientScope, store: ShardStore, clock: Clock, levelsMax: () => number) {
+    this.#scope = scope
     this.#store = store
     this.#clock = clock
     this.#share = new LoopShare(clock)
     this.#levelsMax = levelsMax
   }
 
-  async publish({ topic, qos, retain, payload, expirySeconds, properties }: NewMessage): Promise<void> {
+  async publish(message: NewMessage): Promise<void> {
+    const { topic, retain, payload } = message
     const problem = this.#validateTopic(topic)
     if (problem !== undefined) throw new PlatformError(ERROR_CODES.invalid, problem)
-    const message = {
-      topic,
-      qos,
-      retain,
-      publisher: SYSTEM_UID,
-      expiryMs: expirySeconds === undefined ? 0 : this.#clock.realtime() + expirySeconds * 1000,
-      sequence: -1,
-      headers: encodeMessageProperties(properties),
-      payload,
-      author: AUTHOR,
-    }
+    // Deleting a retained message frees space, so an alarm does not prevent it.
+    const refusal = retain && payload.length === 0 ? undefined : this.#scope.refusal()
+    if (refusal !== undefined) throw new PlatformError(ERROR_CODES.quotaExceeded, `the message was not stored: ${refusal}; try again`)
+    this.#scope.charge(1, payload.length)
     const outcome = await new Promise<AppendOutcome>((resolve) => {
-      this.#publisher.publishMessage(this.#router.shard(topic), message, { published: (_tag, how) => resolve(how) }, 0)
+      this.#scope.submit(this.#outgoing(message), { published: (_tag, how) => resolve(how) }, 0)
     })
     if (outcome.kind === 'rejected' && outcome.reason === 'invalid') throw new PlatformError(ERROR_CODES.invalid, outcome.problem)
     if (outcome.kind === 'rejected')
@@ -77,12 +64,14 @@ export class OperatorMessages implements MessageClient {
     if (outcome.kind === 'unknown') throw new PlatformError(ERROR_CODES.outcomeUnknown, 'the message may or may not be stored')
   }
 
-  validate({ topic, retain, payload }: NewMessage): string | undefined {
-    const problem = this.#validateTopic(topic)
-    if (problem !== undefined) return problem
-    const { guard } = this.#router.shard(topic)
-    if (guard === undefined || guard.onInvalid === 'count' || guard.onInvalid === 'dead-letter') return undefined
-    return guard.validate(topic, retain, payload, 0, payload.length, AUTHOR)
+  validate(message: NewMessage): string | undefined {
+    return this.#validateTopic(message.topic) ?? this.#scope.precheck(this.#outgoing(message))
+  }
+
+  #outgoing({ topic, qos, retain, payload, expirySeconds, properties }: NewMessage): OutgoingMessage {
+    const expiryMs = expirySeconds === undefined ? 0 : this.#clock.realtime() + expirySeconds * 1000
+    const headers = encodeMessageProperties(properties)
+    return { topic, qos, retain, publisher: SYSTEM_UID, expiryMs, sequence: -1, headers, payload, author: AUTHOR }
   }
 
   #validateTopic(topic: string): string | undefined {

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Creates OpenTelemetry spans for individual messages. The trace context travels in the `traceparent` user property, so it reaches
 // other nodes, offline sessions and subscribers.
+
 import type { Clock } from '#base/port/clock'
 import type { Random } from '#base/port/random'
 import type { AppendOutcome } from '#contract/client/engine-client'
+import type { Draft, PublishOwner } from '#messaging'
 import type { Span } from './span-exporter.ts'
 import { formatTraceparent, parseTraceparent, type TraceContext } from './trace-context.ts'
+import { traceparentIn, withTraceparent } from './trace-property.ts'
 
 export interface SpanSettings {
   /** Samples one in this many messages; 0 traces only those that their publisher marked as sampled. */
@@ -15,6 +18,8 @@ export interface SpanSettings {
 }
 
 export interface TracedMessage {
+  /** The protocol or other entry point; MQTT by default. */
+  readonly system?: string
   readonly clientId: string
   readonly topic: string
   readonly qos: number
@@ -52,6 +57,22 @@ export class MessageSpans {
     this.#exporter = exporter
     this.#settings = settings
     this.#untilNext = settings.oneIn
+  }
+
+  /** If the message is sampled, adds the trace context to its headers, and returns an owner that also ends the span. */
+  trace(system: string, topic: string, draft: Draft, owner: PublishOwner | undefined): PublishOwner | undefined {
+    const { qos, headers, start, end, author } = draft
+    const message = { system, clientId: author.clientId ?? '', topic, qos, payloadBytes: end - start }
+    const span = this.arrive(message, traceparentIn(headers, 0, headers.length))
+    if (span === undefined) return owner
+    if (span.traceparent !== undefined) draft.headers = withTraceparent(headers, span.traceparent)
+    return {
+      publishEpoch: owner?.publishEpoch ?? 0,
+      published: (tag, outcome) => {
+        span.end(outcome)
+        owner?.published(tag, outcome)
+      },
+    }
   }
 
   /** Starts a span, or returns undefined if the message is not sampled. `traceparent` is the publisher's. */
@@ -122,8 +143,8 @@ export class MessageSpans {
 }
 
 /** Names of the semantic conventions for messaging. */
-const attributesOf = ({ clientId, topic, qos, payloadBytes }: TracedMessage, operation: 'receive' | 'send') => ({
-  'messaging.system': 'mqtt',
+const attributesOf = ({ system = 'mqtt', clientId, topic, qos, payloadBytes }: TracedMessage, operation: 'receive' | 'send') => ({
+  'messaging.system': system,
   'messaging.operation.type': operation,
   'messaging.destination.name': topic,
   'messaging.client.id': clientId,

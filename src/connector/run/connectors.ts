@@ -27,7 +27,7 @@ import { configurationProblems, deliveryProblems, lagProblems } from './connecto
 import { ConnectorSupervisor, type SupervisorDeps } from './connector-supervisor.ts'
 import { DeadLetterReader } from './dead-letter-reader.ts'
 import { NO_TOTALS, ProgressStore } from './progress-store.ts'
-import type { PublishMessage, RunCounters } from './sink-run.ts'
+import type { RunCounters, RunServices } from './sink-run.ts'
 import { startOffsets } from './start-offsets.ts'
 
 /** A connector's entry in the cluster metadata. */
@@ -60,7 +60,7 @@ export interface ConnectorHost {
   storeWhole(filters: readonly string[]): void
   /** Messages that match one of these filters are stored with their publisher's client id and user name. */
   storeAuthors(filters: readonly string[]): void
-  readonly publish: PublishMessage
+  readonly scopes: RunServices['scopes']
   readonly decompress: SourceServices['decompress']
 }
 
@@ -257,7 +257,7 @@ export class Connectors implements Component {
   }
 
   #supervisorDeps(): SupervisorDeps {
-    const { store, liveness, properties, publish } = this.#host
+    const { store, liveness, properties, scopes } = this.#host
     const cluster = (): string => this.#cluster
     const frame = {
       ...properties,
@@ -282,7 +282,7 @@ export class Connectors implements Component {
         fileAppends: this.#fileAppends,
         counters: this.#counters,
         frame,
-        publish,
+        scopes,
         decompress: this.#host.decompress,
         messageBytesMax: this.#messageBytesMax,
         bufferBytes: () => Math.min(BUFFER_BYTES_MAX, BUFFERS_BYTES / Math.max(1, this.#runningCount)),

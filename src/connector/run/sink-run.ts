@@ -7,7 +7,7 @@ import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
-import type { OutgoingMessage, PublishOwner, ShardSequences, ShardStore } from '#messaging'
+import type { ShardSequences, ShardStore, SubmitMessage } from '#messaging'
 import type { SinkDefinition } from '../definition/definition.ts'
 import { RecordError } from '../sink/record-error.ts'
 import { fillTemplate, textOf } from '../sink/template.ts'
@@ -36,8 +36,13 @@ export interface RunCounters {
   readonly lost: Counter
 }
 
-/** Publishes like a client and notifies `owner` with `tag` once the message is stored. Returns the destination log. */
-export type PublishMessage = (message: OutgoingMessage, owner: PublishOwner, tag: number) => LogId
+/** How a source's messages enter the broker: the part of a `ClientScope` that sources use. */
+export interface SourceScope {
+  /** Why no message can be stored now, such as a disk alarm. */
+  refusal(): string | undefined
+  charge(messages: number, bytes: number): void
+  readonly submit: SubmitMessage
+}
 
 export interface RunServices {
   readonly ports: Pick<Ports, 'clock' | 'random' | 'hashing' | 'disk' | 'sources' | 'backends'>
@@ -53,7 +58,7 @@ export interface RunServices {
   /** Memory for records that each connector may have now. */
   readonly bufferBytes: () => number
   readonly fileAppends: Semaphore
-  readonly publish: PublishMessage
+  readonly scopes: Readonly<Record<'http' | 'connector', SourceScope>>
   readonly decompress: SourceServices['decompress']
   /** A larger message can't be stored. */
   readonly messageBytesMax: number

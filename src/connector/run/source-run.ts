@@ -12,7 +12,7 @@ import { ConnectorStatus } from './connector-status.ts'
 import { DeadLetters } from './dead-letters.ts'
 import { BLOCKED_MS, classifyThrown, RetryWaits } from './retry-waits.ts'
 import type { Run, RunStats } from './run.ts'
-import type { RunServices } from './sink-run.ts'
+import type { RunServices, SourceScope } from './sink-run.ts'
 
 /** Append rejections that a retry may overcome. */
 const TRANSIENT_REASONS: readonly string[] = ['busy', 'stopping', 'removed']
@@ -90,9 +90,14 @@ export class SourceRun implements Run {
     return { trouble, lastError, written, deadLetters, lost, buffered, unread: 0, oldestMs: undefined, isAtRisk: false }
   }
 
+  get #scope(): SourceScope {
+    return this.#services.scopes[this.ingest === undefined ? 'connector' : 'http']
+  }
+
   async #work(): Promise<void> {
     for (let attempt = 0; !this.#waits.isStopped; attempt++) {
       if (!(await this.#waits.until(this.#services.mayWrite))) return
+      if (this.ingest === undefined && !(await this.#waitOutAlarm())) return
       let hasWorked = false
       const { kind, reason } = await this.#receive(() => {
         hasWorked = true
@@ -103,6 +108,14 @@ export class SourceRun implements Run {
       if (kind === 'blocked') await this.#waits.sleep(BLOCKED_MS)
       else await this.#waits.backOff(attempt)
     }
+  }
+
+  /** Stays disconnected during an alarm, so that the remote system keeps the backlog. Returns false if the run has stopped. */
+  async #waitOutAlarm(): Promise<boolean> {
+    const refusal = this.#scope.refusal()
+    if (refusal === undefined) return true
+    this.#status.failed('retrying', refusal)
+    return await this.#waits.until(() => this.#scope.refusal() === undefined && this.#services.mayWrite())
   }
 
   async #receive(worked: () => void): Promise<SourceEnd> {
@@ -147,10 +160,11 @@ export class SourceRun implements Run {
 
   /** The log that the message goes to; undefined when it is not published. */
   #take(message: ReceivedMessage, sequence: number, receiver: Receiver, owner: PublishOwner, tag: number): LogId | undefined {
-    const { ports, mayWrite, frame, publish, messageBytesMax } = this.#services
+    const { ports, mayWrite, frame, messageBytesMax } = this.#services
     const { source, settings, accepts, compute } = this.#definition
-    if (!mayWrite()) {
-      receiver.settled(tag, false)
+    const refusal = this.#scope.refusal()
+    if (refusal !== undefined || !mayWrite()) {
+      receiver.settled(tag, false, refusal)
       return undefined
     }
     try {
@@ -168,7 +182,8 @@ export class SourceRun implements Run {
       const { publisher } = this.#identity
       this.#waiting++
       const author = { clientId: undefined, address: `connector ${this.#definition.name}` }
-      return publish({ topic, qos, retain, publisher, expiryMs, sequence, headers, payload, author }, owner, tag)
+      this.#scope.charge(1, payload.length)
+      return this.#scope.submit({ topic, qos, retain, publisher, expiryMs, sequence, headers, payload, author }, owner, tag)
     } catch (error) {
       if (!isPlatformError(error)) throw error
       if (receiver.refused !== undefined) receiver.refused(tag, error)

@@ -16,8 +16,8 @@ import type { ReceivedMessage } from './received-message.ts'
 
 /** Receives the storage outcome of each message of a connection. */
 export interface Receiver {
-  /** `isSafe` is false when the message must be redelivered. Called in any order, possibly before `take` returns. */
-  settled(tag: number, isSafe: boolean): void
+  /** `isSafe` is false when the message must be redelivered, for the given `reason`. Called in any order, possibly before `take` returns. */
+  settled(tag: number, isSafe: boolean, reason?: string): void
   /** The message is permanently rejected. Without this method it is dead-lettered. */
   refused?(tag: number, error: PlatformError): void
 }

@@ -19,11 +19,10 @@ import type { DelayedClient, DelayedEntry, DelayedKey, DelayedMessage } from '#c
 import type { DutyClient } from '#contract/client/duty-client'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
-import type { ShardRouter } from '../directory/shard-router.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
 import { Duty } from '../nodes/duty.ts'
 import type { PublishOwner } from '../producer/batch-owners.ts'
-import type { Publisher } from '../producer/publisher.ts'
+import type { SubmitMessage } from '../producer/draft.ts'
 import { DelayedReceipts } from './delayed-receipts.ts'
 
 export interface DelayedLimits {
@@ -60,8 +59,7 @@ const rejected = (reason: 'busy' | 'stopping' | 'limit'): ScheduleOutcome => ({ 
 
 export class DelayedMessages {
   readonly #meta: DelayedClient
-  readonly #publisher: Publisher
-  readonly #router: ShardRouter
+  readonly #submit: SubmitMessage
   readonly #store: Pick<ShardStore, 'release'>
   readonly #clock: Clock
   readonly #probe: Probe
@@ -80,8 +78,7 @@ export class DelayedMessages {
 
   constructor(
     { delayed: meta, duties }: Pick<MetaClient, 'delayed' | 'duties'>,
-    publisher: Publisher,
-    router: ShardRouter,
+    submit: SubmitMessage,
     store: Pick<ShardStore, 'release'>,
     { clock, probe }: Pick<Ports, 'clock' | 'probe'>,
     logger: Logger,
@@ -89,8 +86,7 @@ export class DelayedMessages {
     mayPublish: DelayedPermission,
   ) {
     this.#meta = meta
-    this.#publisher = publisher
-    this.#router = router
+    this.#submit = submit
     this.#store = store
     this.#clock = clock
     this.#probe = probe
@@ -295,12 +291,7 @@ export class DelayedMessages {
     const author = { clientId, address: '', ...message.author }
     // The Message Expiry Interval starts now.
     const expiryMs = messageExpirySeconds === undefined ? 0 : this.#clock.realtime() + messageExpirySeconds * 1000
-    return this.#publisher.publishMessage(
-      this.#router.shard(topic),
-      { topic, qos, retain, publisher, expiryMs, sequence, headers, payload, author },
-      owner,
-      tag,
-    )
+    return this.#submit({ topic, qos, retain, publisher, expiryMs, sequence, headers, payload, author }, owner, tag)
   }
 }
 

@@ -11,9 +11,8 @@ import { ATTRIBUTE } from '#contract/record/record-batch'
 import { type MessageAuthor, NO_LOG, type Shard } from '../directory/shard.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
 import { BatchOwners, type PublishOwner } from './batch-owners.ts'
-import { deadLetterOf } from './dead-letter.ts'
+import type { Draft } from './draft.ts'
 import { LagTracker } from './lag-tracker.ts'
-import type { OutgoingMessage } from './outgoing-message.ts'
 import type { RetainedQuota } from './retained-quota.ts'
 import { RetainedWrites } from './retained-writes.ts'
 import { TopicTraffic } from './topic-traffic.ts'
@@ -25,7 +24,6 @@ export interface AckLatencyMeter {
 
 /** A batch is appended at this size, however many appends are in flight. */
 const BATCH_BYTES_MAX = 64 * 1024
-const UNKNOWN_AUTHOR: MessageAuthor = Object.freeze({ clientId: undefined, address: '' })
 const BUSY: AppendOutcome = Object.freeze({ kind: 'rejected', reason: 'busy' })
 /** In-flight appends per log before the next batch is held back. */
 const APPENDS_MAX = 2
@@ -103,7 +101,7 @@ export class Publisher {
     return this.#pendingBytes
   }
 
-  /** The distance of a shard's next message from its batch's base position. Like `publish`, it follows an uncommitted predecessor. */
+  /** The distance of a shard's next message from its batch's base position. Like `append`, it follows an uncommitted predecessor. */
   nextIndexOf(shard: Shard, qos: number): number {
     const last = shard.lastLog === shard.transient ? undefined : this.#laneOf(shard.lastLog)
     const lane = last !== undefined && shard.lastBatch > last.settled ? last : this.#laneOf(shard.logFor(qos))
@@ -111,41 +109,27 @@ export class Publisher {
   }
 
   /**
-   * Copies a message with the payload `source[start, end)` into a batch, and later reports the outcome to `owner` under `tag`. The
-   * record `attributes` select which optional fields are read. Topic settings may shorten the expiry. A non-zero `willEpoch` prevents
-   * the message from being stored after that connection's will message. `author` is stored only if the shard asks for it.
+   * Copies a message into a batch, and later reports the outcome to `owner` under `tag`. Validates nothing: that is the job of the
+   * broker's `ClientScope`. Topic settings may shorten the expiry, and decide whether the author is stored.
    */
-  publish(
-    shard: Shard,
-    attributes: number,
-    publisher: number,
-    expiryMs: number,
-    sequence: number,
-    headers: Buffer,
-    source: Buffer,
-    start: number,
-    end: number,
-    owner: PublishOwner | undefined,
-    tag: number,
-    willEpoch = 0,
-    author?: MessageAuthor,
-  ): LogId {
+  append(shard: Shard, draft: Draft, owner: PublishOwner | undefined, tag: number): LogId {
+    const { attributes, publisher, expiryMs, sequence, willEpoch, headers, bytes, start, end } = draft
     let log = (attributes & ATTRIBUTE.retain) !== 0 ? shard.retained : shard.logFor(attributes & ATTRIBUTE.qosMask)
     if (log !== shard.lastLog || this.#lagTracker.any) log = this.#logInOrder(shard, log)
     const lane = this.#laneOf(log) ?? this.#newLane(log)
     let topic = lane.builder.topic(shard.topic)
     if (topic < 0) {
-      this.#append(lane)
+      this.#submit(lane)
       topic = lane.builder.topic(shard.topic)
     }
     const { messageExpiryMs } = shard
     const expires = messageExpiryMs !== undefined
     const epoch = (attributes & ATTRIBUTE.sequence) === 0 || willEpoch !== 0 ? willEpoch : (owner?.publishEpoch ?? 0)
     const epochFlags = (epoch === 0 ? 0 : ATTRIBUTE.epoch) | (willEpoch === 0 ? 0 : ATTRIBUTE.beforeWill)
-    const key = shard.storesAuthor === true ? this.#encodeAuthor(author) : undefined
+    const key = shard.storesAuthor === true ? this.#encodeAuthor(draft.author) : undefined
     const stamped = attributes | (expires ? ATTRIBUTE.expiry : 0) | epochFlags | (key === undefined ? 0 : AUTHOR_ATTRIBUTES)
     const endsMs = expires ? this.#cappedExpiry(messageExpiryMs, attributes, expiryMs) : expiryMs
-    lane.builder.append(topic, stamped, publisher, endsMs, sequence, headers, source, start, end, undefined, key, epoch)
+    lane.builder.append(topic, stamped, publisher, endsMs, sequence, headers, bytes, start, end, undefined, key, epoch)
     shard.lastBatch = lane.batch
     if ((attributes & ATTRIBUTE.retain) !== 0) {
       if (lane.retainedWrite === 0) lane.retainedWrite = this.retainedWrites.begin()
@@ -154,51 +138,12 @@ export class Publisher {
       this.#quota?.started(end - start)
     }
     if (owner !== undefined) lane.owners.add(owner, tag)
-    if (lane.builder.size >= BATCH_BYTES_MAX) this.#append(lane)
+    if (lane.builder.size >= BATCH_BYTES_MAX) this.#submit(lane)
     else if (!lane.queued) this.#queue(lane)
     return log
   }
 
-  /** Validates and publishes a message off the hot path. A message over the retained quota is published without the retain flag. */
-  publishMessage(shard: Shard, message: OutgoingMessage, owner: PublishOwner | undefined, tag: number): LogId {
-    const { guard } = shard
-    if (guard !== undefined) {
-      const { retain, payload, author = UNKNOWN_AUTHOR } = message
-      const problem = guard.validate(shard.topic, retain, payload, 0, payload.length, author)
-      if (problem !== undefined && guard.onInvalid === 'dead-letter') {
-        const dead = deadLetterOf(guard, message, problem, author)
-        return this.publishMessage(dead.shard, dead.message, owner, tag)
-      }
-      if (problem !== undefined) {
-        queueMicrotask(() => owner?.published(tag, { kind: 'rejected', reason: 'invalid', problem }))
-        return shard.transient
-      }
-    }
-    const attributes =
-      message.qos |
-      (message.retain && (this.#quota?.admits(shard, message.payload.length) ?? true) ? ATTRIBUTE.retain : 0) |
-      (message.expiryMs === 0 ? 0 : ATTRIBUTE.expiry) |
-      (message.sequence < 0 ? 0 : ATTRIBUTE.sequence) |
-      (message.headers.length === 0 ? 0 : ATTRIBUTE.headers)
-    const { publisher, expiryMs, sequence, headers, payload } = message
-    return this.publish(
-      shard,
-      attributes,
-      publisher,
-      expiryMs,
-      sequence,
-      headers,
-      payload,
-      0,
-      payload.length,
-      owner,
-      tag,
-      0,
-      message.author,
-    )
-  }
-
-  #encodeAuthor(author = UNKNOWN_AUTHOR): Buffer<ArrayBuffer> {
+  #encodeAuthor(author: MessageAuthor): Buffer<ArrayBuffer> {
     let encoded = this.#encodedAuthors.get(author)
     if (encoded === undefined) {
       encoded = encodeAuthor(author.isIdLabel === true ? { ...author, clientId: undefined } : author)
@@ -239,12 +184,12 @@ export class Publisher {
     this.#open = []
     for (const lane of open) {
       lane.queued = false
-      if (lane.appends < APPENDS_MAX && lane.builder.recordCount > 0) this.#append(lane)
+      if (lane.appends < APPENDS_MAX && lane.builder.recordCount > 0) this.#submit(lane)
     }
   }
 
   /** Appends the open batch, or fails it with `refusal`. */
-  #append(lane: Lane, refusal?: AppendOutcome): void {
+  #submit(lane: Lane, refusal?: AppendOutcome): void {
     const { owners, retained, retainedBytes, retainedWrite, switched } = lane
     if (this.#lagTracker.any && this.#lagTracker.has(lane.log)) lane.builder.keep()
     lane.builder.followsForwarded = switched !== undefined
@@ -280,8 +225,8 @@ export class Publisher {
       // Flush what accumulated meanwhile, unless the lane is already queued. After a failed batch, refuse the next one too: the
       // publishers resend both, and the second must not overtake the first.
       const isOvertaking = outcome.kind === 'unknown' || (outcome.kind === 'rejected' && outcome.reason === 'busy')
-      if (isOvertaking && lane.builder.recordCount > 0) this.#append(lane, BUSY)
-      else if (!lane.queued && lane.builder.recordCount > 0) this.#append(lane)
+      if (isOvertaking && lane.builder.recordCount > 0) this.#submit(lane, BUSY)
+      else if (!lane.queued && lane.builder.recordCount > 0) this.#submit(lane)
       else if (isRemoved && lane.appends === 0 && !lane.queued) this.#forget(lane.log)
     }
     if (refusal === undefined) this.#store.append(lane.log, batch, settle)
@@ -305,7 +250,7 @@ export class Publisher {
     if (isStored && lastBatch > last.settled) return lastLog
     const next = log === transient && shard.storedLog !== NO_LOG && this.#lagTracker.mayBeOvertaken(shard.storedLog) ? shard.storedLog : log
     // Flush the open memory batch now, so that it is delivered before the durable log syncs.
-    if (next !== lastLog && last !== undefined && lastBatch === last.batch) this.#append(last)
+    if (next !== lastLog && last !== undefined && lastBatch === last.batch) this.#submit(last)
     // For other nodes the memory path may be the slower one (D-467).
     if ((lastLog === transient || lastLog === SWITCH_FAILED) && next !== transient && this.#lagTracker.isClustered) {
       const lane = this.#laneOf(next) ?? this.#newLane(next)

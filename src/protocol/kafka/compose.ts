@@ -16,12 +16,12 @@ import { Dispatcher } from './connection/dispatcher.ts'
 import { FramePool } from './connection/frame-pool.ts'
 import type { KafkaContext } from './context.ts'
 import { composeGroups } from './group/compose-groups.ts'
-import { AlarmGate } from './produce/alarm-gate.ts'
 import { PRODUCE } from './produce/produce-api.ts'
 import { ProduceService } from './produce/produce-service.ts'
 import { ClientQuotas } from './quota/client-quotas.ts'
 import { quotaServices } from './quota/quota-services.ts'
 import { KafkaFormat } from './record/kafka-format.ts'
+import { resourceKindsOf } from './security/acl-permissions.ts'
 import { aclServices } from './security/acl-services.ts'
 import { delegationTokenServices } from './security/delegation-tokens.ts'
 import { scramServices } from './security/scram-services.ts'
@@ -90,7 +90,6 @@ export function kafkaProtocol({ ports, config, shared, meta, engine, nodes, clus
 }
 
 function produceService({ ports, shared, liveness }: KafkaContext, topics: Topics, cluster: ClusterTransactions): Service {
-  const alarms = new AlarmGate([shared.diskAlarm, shared.memoryAlarm])
   const transactions = { addPartitions: cluster.addPartitions.bind(cluster) }
   const produce = new ProduceService({
     ports,
@@ -98,7 +97,6 @@ function produceService({ ports, shared, liveness }: KafkaContext, topics: Topic
     topics,
     traffic: shared.publisher.traffic,
     liveness,
-    alarms,
     transactions,
   })
   return serve(PRODUCE, (request, call) => produce.answer(request, call), { overlaps: true })
@@ -111,7 +109,7 @@ function createFrontend(
   quotas: ClientQuotas,
 ): Frontend {
   const { clock, crash } = ports
-  const { security, refusals, deadlines, connections, memoryBudget } = shared
+  const { scopes, security, refusals, deadlines, connections, memoryBudget } = shared
   const accept: Endpoint['accept'] = (channel) => {
     const connection: KafkaConnection = new KafkaConnection(deps, channel, () => connections.remove(connection))
     if (liveness?.isIsolated === true) clock.endOfJob(() => connection.evict('failover'))
@@ -131,7 +129,10 @@ function createFrontend(
   const deps: KafkaConnectionDeps = {
     clock,
     crash,
+    scopes,
+    protocol: NAME,
     security,
+    resourceKinds: resourceKindsOf(security),
     refusals,
     deadlines,
     metrics,

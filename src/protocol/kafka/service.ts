@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The interface of a request handler, and its view of the client.
-import type { AclOperation, AclResourceType } from '#broker'
+import type { AclOperation, AclResourceType, ClientScope } from '#broker'
 import type { Api } from './codec/api.ts'
 import type { ReadShape, Shape, WrittenShape } from './codec/field.ts'
 
@@ -38,6 +38,8 @@ export interface Caller {
   readonly address: string
   /** Undefined for an anonymous client. */
   readonly userName: string | undefined
+  /** Undefined until the client is admitted, which only ApiVersions and the SASL requests precede. */
+  readonly scope: ClientScope | undefined
   readonly permissions: KafkaPermissions
   /** Selects which listener is advertised to the client. */
   readonly isTls: boolean
@@ -47,6 +49,8 @@ export interface Caller {
   readonly isClosed: boolean
   /** `closed` is called when `isClosed` becomes true, or soon if it is, unless the returned function is called before. */
   whenClosed(closed: () => void): () => void
+  /** Starts no further request for this long, up to a maximum, and returns the duration. */
+  throttle(durationMs: number): number
   /** Ends the connection once all earlier answers have left, and logs why. */
   close(why: string): void
   /** Logs a rejection, at most once a minute per client and message. */

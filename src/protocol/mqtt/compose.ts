@@ -16,10 +16,10 @@ import {
   sessionAdminRoutes,
 } from '#broker'
 import { EXPIRY_NEVER } from '#contract/record/session'
-import { SESSION_SERVICE, SessionTakeovers, takeoverService } from '#messaging'
+import { Draft, SESSION_SERVICE, SessionTakeovers, takeoverService } from '#messaging'
 import { LargePayloads, OutgoingPublish, PACKET_SIZE_MAX, PropertyCursor, prepareReplies, READER_LIMITS } from './codec/index.ts'
 import { Connection } from './connection/connection.ts'
-import type { MqttContext, MqttSettings } from './context.ts'
+import { type MqttContext, type MqttSettings, PROTOCOL_NAME } from './context.ts'
 import { missedTakeovers } from './presence/missed-takeovers.ts'
 import { OfflineSessions } from './presence/offline-sessions.ts'
 import { SessionRegistry } from './presence/session-registry.ts'
@@ -28,8 +28,6 @@ import { FeedScheduler } from './retained/feed-scheduler.ts'
 import { reportSessionHolds } from './session/retention-holds.ts'
 import { AutoSubscriber } from './topic/auto-subscribe.ts'
 import { TopicRewriter } from './topic/rewrite.ts'
-
-const NAME = 'mqtt'
 
 /** Only this file may replace the settings. */
 type OwnedContext = Omit<MqttContext, 'config'> & { config: MqttSettings }
@@ -44,10 +42,10 @@ export function mqttProtocol(services: BrokerServices): Protocol {
     SESSION_SERVICE,
     takeoverService(({ clientId }, epoch) => sessions.displace(clientId, epoch)),
   )
-  ports.metrics.gauge('robustmq_connections', 'Open MQTT connections.', () => connections.count(NAME))
+  ports.metrics.gauge('robustmq_connections', 'Open MQTT connections.', () => connections.count(PROTOCOL_NAME))
 
   const lifecycle: Component = {
-    name: NAME,
+    name: PROTOCOL_NAME,
     start: () => {
       const { meta, identity } = context
       if (cluster !== undefined) meta.duties.follow('takeover', identity().node, missedTakeovers(sessions, meta))
@@ -65,25 +63,24 @@ export function mqttProtocol(services: BrokerServices): Protocol {
       yields?.stop()
     },
   }
-  const traced = () => connections.list(NAME).map((connection) => (connection as Connection).traced)
+  const traced = () => connections.list(PROTOCOL_NAME).map((connection) => (connection as Connection).traced)
   return {
-    name: NAME,
+    name: PROTOCOL_NAME,
     components: [lifecycle],
     routes: sessionAdminRoutes(services, { sessions, expiry: offlineSessions, traced }),
     // A node without the broker role still publishes will messages and expires sessions.
     frontend: services.config().roles.includes('broker') ? createFrontend(services, context) : undefined,
     sessions: { connected: () => sessions.connected, offline: () => offlineSessions.size },
-    setTopics: () => rewriter.invalidate(),
     reportRetentionHolds: (sink) => reportSessionHolds(context, sink),
   }
 }
 
 function createContext({ ports, shared, cluster, config }: BrokerServices, yields: SessionTakeovers | undefined): OwnedContext {
-  const { clock, logger, meta, publisher, router, producerSequences, durableLogs, delayed, shares, events, security } = shared
+  const { clock, logger, meta, scopes, producerSequences, durableLogs, delayed, shares, events, security } = shared
   const settings = settingsOf(config())
   const { topicLevelsMax } = settings
   const sessions = new SessionRegistry()
-  const wills = new WillPublisher(publisher, router, producerSequences, durableLogs, meta, clock, ({ clientId }, will) =>
+  const wills = new WillPublisher(scopes.deferred, producerSequences, durableLogs, meta, clock, ({ clientId }, will) =>
     security.mayPublishLater('will', { ...will, clientId }),
   )
   // A session's sequences outlive the session while one of its delayed messages is being published.
@@ -106,6 +103,7 @@ function createContext({ ports, shared, cluster, config }: BrokerServices, yield
     autoSubscriber: new AutoSubscriber(settings.autoSubscribe),
     readerLimits: { ...READER_LIMITS, packetSizeMax: settings.maxPacketSize, topicLevelsMax },
     propertyCursor: new PropertyCursor(READER_LIMITS.userPropertiesMax),
+    draft: new Draft(),
     outgoingPublish: new OutgoingPublish(),
     bufferPool: new BufferPool(),
     largePayloads: new LargePayloads(),

@@ -7,7 +7,7 @@ import type { Random } from '#base/port/random'
 import type { SharedServices } from '#broker'
 import type { Displace } from '#contract/client/meta-client'
 import type { ExpirySeconds } from '#contract/record/session'
-import type { OfflineLimit, ShardSequences } from '#messaging'
+import type { Draft, OfflineLimit, ShardSequences } from '#messaging'
 import type { LargePayloads, OutgoingPublish, PropertyCursor, ReaderLimits } from './codec/index.ts'
 import type { OfflineSessions } from './presence/offline-sessions.ts'
 import type { SessionRegistry } from './presence/session-registry.ts'
@@ -15,6 +15,8 @@ import type { WillPublisher } from './presence/will.ts'
 import type { FeedScheduler } from './retained/feed-scheduler.ts'
 import type { AutoSubscriber } from './topic/auto-subscribe.ts'
 import type { TopicRewriter } from './topic/rewrite.ts'
+
+export const PROTOCOL_NAME = 'mqtt'
 
 /** The `[mqtt]` settings, plus derived ones and those of related sections. */
 export type MqttSettings = Config['mqtt'] & {
@@ -41,6 +43,8 @@ export interface MqttContext extends SharedServices {
   readonly readerLimits: ReaderLimits
   /** Reused for every incoming packet. */
   readonly propertyCursor: PropertyCursor
+  /** Reused for every incoming message. */
+  readonly draft: Draft
   /** Reused for every outgoing message. */
   readonly outgoingPublish: OutgoingPublish
   readonly bufferPool: BufferPool

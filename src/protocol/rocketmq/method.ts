@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a handler of a MessagingService method sees. It fails by throwing a StatusError or a PlatformError.
-import type { Access } from '#broker'
+import type { Access, ClientScope } from '#broker'
 import type { Settings } from '#contract/proto/generated/rocketmq'
 import type { MessageCodec, MessageInit } from '#contract/proto/message-codec'
 import { decodeRequest } from './request-limits.ts'
@@ -8,6 +8,8 @@ import { decodeRequest } from './request-limits.ts'
 /** One authenticated call. */
 export interface Caller {
   readonly clientId: string
+  /** Like `access`, throws a StatusError once the login is revoked. */
+  readonly scope: ClientScope
   readonly access: Access
   /** The call's gRPC deadline on the wall clock; Infinity for none. */
   readonly deadlineMs: number

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Appends messages to stored topics, and turns the outcomes into RocketMQ statuses.
-import { IMPLIED_QOS } from '#broker'
+import { type ClientScope, IMPLIED_QOS } from '#broker'
 import type { AppendOutcome } from '#contract/client/engine-client'
 import type { OutgoingMessage, Shard } from '#messaging'
 import type { RocketmqContext } from './context.ts'
@@ -13,6 +13,18 @@ const FORCED_TOPICS_MAX = 1000
 
 export type NewMessage = Pick<OutgoingMessage, 'topic' | 'headers' | 'payload' | 'author'>
 
+export const outgoingOf = ({ topic, headers, payload, author }: NewMessage): OutgoingMessage => ({
+  topic,
+  qos: IMPLIED_QOS,
+  retain: false,
+  publisher: ROCKETMQ_PUBLISHER,
+  expiryMs: 0,
+  sequence: -1,
+  headers,
+  payload,
+  author,
+})
+
 export class TopicWriter {
   readonly #shared: RocketmqContext['shared']
   /** Recently written topics whose settings would keep them in memory. */
@@ -23,27 +35,14 @@ export class TopicWriter {
   }
 
   /** Resolves with the message's position once a quorum has it on disk. Messages of one topic are stored in call order. */
-  append({ topic, headers, payload, author }: NewMessage): Promise<number> {
-    const { publisher } = this.#shared
-    const shard = this.#durableShard(topic)
-    const message = {
-      topic,
-      qos: IMPLIED_QOS,
-      retain: false,
-      publisher: ROCKETMQ_PUBLISHER,
-      expiryMs: 0,
-      sequence: -1,
-      headers,
-      payload,
-      author,
-    }
+  append(message: NewMessage, scope: ClientScope = this.#shared.scopes.deferred): Promise<number> {
+    const index = this.#shared.publisher.nextIndexOf(this.#durableShard(message.topic), IMPLIED_QOS)
     return new Promise((resolve, reject) => {
-      const published = (index: number, outcome: AppendOutcome): void => {
+      const published = (_tag: number, outcome: AppendOutcome): void => {
         if (outcome.kind === 'appended') resolve(outcome.basePosition + index)
-        else if (outcome.kind === 'rejected' && outcome.reason === 'invalid' && shard.guard?.onInvalid === 'drop') resolve(0)
         else reject(failureOf(outcome))
       }
-      publisher.publishMessage(shard, message, { published }, publisher.nextIndexOf(shard, IMPLIED_QOS))
+      scope.submit(outgoingOf(message), { published }, 0)
     })
   }
 

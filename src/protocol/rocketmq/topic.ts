@@ -4,7 +4,7 @@
 import type { Config } from '#base/config/schema'
 import { ROCKETMQ_TOPIC_NAME } from '#base/config/section/rocketmq-schema'
 import { hasWildcard } from '#base/topic-filter'
-import { type Access, IMPLIED_QOS } from '#broker'
+import { type ClientScope, IMPLIED_QOS, type ResourceKind } from '#broker'
 import type { MessageQueue, Resource } from '#contract/proto/generated/rocketmq'
 import { StatusError } from './status.ts'
 import { MESSAGE_TYPE, PERMISSION_READ_WRITE } from './wire.ts'
@@ -16,24 +16,38 @@ export interface Topic {
   readonly filter: string
 }
 
+type Action = 'publish' | 'subscribe'
+
+/** A topic, or a group by its name in ACL rules. */
+const RESOURCE: ResourceKind<Action> = {
+  decide: (access, action, name) =>
+    action === 'publish' ? access.mayPublish(name, IMPLIED_QOS, false) : access.maySubscribe(name, IMPLIED_QOS),
+}
+
+export function requirePermission(scope: ClientScope, action: Action, name: string): void {
+  if (scope.may(action, RESOURCE, name)) return
+  scope.countDenial(action)
+  throw new StatusError('FORBIDDEN', `the ACL denies ${action === 'publish' ? 'publishing' : 'subscribing'} to '${name}'`)
+}
+
 export function resolveTopic({ rocketmq }: Config, name: string): Topic {
   if (!ROCKETMQ_TOPIC_NAME.pattern.test(name))
     throw new StatusError('ILLEGAL_TOPIC', `a topic name has ${ROCKETMQ_TOPIC_NAME.expected}; name other topics in [[rocketmq.topic]]`)
   return rocketmq.topic.find((view) => view.name === name) ?? { name, filter: name }
 }
 
-export function readableTopic(config: Config, access: Access, { name }: Resource): Topic {
+export function readableTopic(config: Config, scope: ClientScope, { name }: Resource): Topic {
   const topic = resolveTopic(config, name)
-  if (!access.maySubscribe(topic.filter, IMPLIED_QOS)) throw new StatusError('FORBIDDEN', `the ACL denies subscribing to '${topic.filter}'`)
+  requirePermission(scope, 'subscribe', topic.filter)
   return topic
 }
 
 /** The result's filter is a single topic. */
-export function writableTopic(config: Config, access: Access, { name }: Resource): Topic {
+export function writableTopic(config: Config, scope: ClientScope, { name }: Resource): Topic {
   const topic = resolveTopic(config, name)
   const { filter } = topic
   if (hasWildcard(filter)) throw new StatusError('FORBIDDEN', `'${name}' is read-only, because its filter has wildcards`)
-  if (!access.mayPublish(filter, IMPLIED_QOS, false)) throw new StatusError('FORBIDDEN', `the ACL denies publishing to '${filter}'`)
+  requirePermission(scope, 'publish', filter)
   return topic
 }
 

@@ -31,6 +31,11 @@ export const KAFKA = section('Kafka protocol access to the stored messages. Off 
     reload: true,
     text: 'Allow remote clients to use SASL PLAIN and OAUTHBEARER without TLS. SCRAM is always offered.',
   }),
+  validateSchemas: boolean({
+    default: false,
+    reload: true,
+    text: 'Validate the values of produced records against the schema of their topic, as for the other protocols.',
+  }),
   clusterAdmins: texts({
     default: [],
     pattern: /^(?!User:|\*$).{1,1024}$/su,

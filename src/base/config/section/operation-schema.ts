@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Operational keys: $SYS topics, events, rate limits, workers and overload protection.
-import { boolean, duration, integer, section, size } from '../key.ts'
+import { boolean, duration, integer, list, section, size } from '../key.ts'
 
 const event = (text: string) => boolean({ default: false, reload: true, text })
 
@@ -115,7 +115,7 @@ export const BROKER = section('How a node serves its clients.', {
 })
 
 export const LIMITS = section(
-  'Resource thresholds that apply backpressure to publishers. Consumers continue, and the node recovers automatically.',
+  'Limits on publishers of every protocol. At a resource threshold, publishers get backpressure. Consumers continue, and the node recovers automatically.',
   {
     diskFreeMin: size({
       default: 'auto',
@@ -141,12 +141,39 @@ export const LIMITS = section(
       reload: true,
       text: 'Memory use above which publishers are paused; 0 turns it off. "auto": 80% of the machine or container, capped at the heap limit.',
     }),
+    clientMessageRate: integer({
+      default: 0,
+      min: 0,
+      max: 10_000_000,
+      reload: true,
+      text: 'Maximum messages per second from each client connection; 0 for no limit. For MQTT, the lower of this and mqtt.max_message_rate applies.',
+    }),
+    clientByteRate: size({
+      default: '0',
+      min: '0',
+      max: '1024TiB',
+      reload: true,
+      text: 'Maximum bytes per second from each client connection; 0 for no limit. For MQTT, the lower of this and mqtt.max_byte_rate applies.',
+    }),
+    payloadBytesMax: size({
+      default: '0',
+      min: '0',
+      max: '1GiB',
+      reload: true,
+      text: 'Maximum uncompressed payload of one message, from any protocol, HTTP or a source connector; 0 leaves only the size limit of each protocol.',
+    }),
   },
 )
 
 /** Section [security.flapping]. */
 export const FLAPPING = section('Temporarily bans clients that reconnect too often.', {
   enable: boolean({ default: false, reload: true, text: 'Enable flapping detection.' }),
+  protocols: list({
+    default: ['mqtt'],
+    values: ['mqtt', 'kafka', 'amqp', 'rocketmq'],
+    reload: true,
+    text: 'Protocols whose connects are counted. Outside MQTT, where clients often share an id, a client is its user, id and address together.',
+  }),
   maxConnects: integer({
     default: 15,
     min: 1,

@@ -99,6 +99,11 @@ export const SECURITY = section('Client authentication and authorization.', {
     reload: true,
     text: 'Result when no ACL rule matches.',
   }),
+  aclDefaultForGroups: boolean({
+    default: false,
+    reload: true,
+    text: 'Also apply acl_default to Kafka groups, transactional ids and the groups of MQTT shared subscriptions, which are otherwise open by default.',
+  }),
   deniedPublish: choice({
     default: 'ignore',
     values: ['ignore', 'disconnect'],

@@ -167,11 +167,11 @@ class HttpSource implements Source, Ingest, Receiver {
 
   // ---- Receiver
 
-  settled(tag: number, isSafe: boolean): void {
+  settled(tag: number, isSafe: boolean, reason = 'some messages may not be stored'): void {
     const waiting = this.#waiting.get(tag)
     this.#waiting.delete(tag)
     if (isSafe) waiting?.resolve()
-    else waiting?.reject(new PlatformError(ERROR_CODES.notReady, 'some messages may not be stored: send the request again'))
+    else waiting?.reject(new PlatformError(ERROR_CODES.notReady, `${reason}: send the request again`))
   }
 
   refused(tag: number, error: PlatformError): void {

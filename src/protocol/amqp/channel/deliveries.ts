@@ -241,6 +241,7 @@ export class Deliveries implements ConsumerOwner {
     if (noAck) this.#holderOf(queue)?.settle(queue.id, message, 'accept')
     else this.unacked.add({ position, attempt, tag, queue, queueId: queue.id, consumer })
     metrics.sent.add(1)
+    this.#host.authorizer.scope.sent(1, message.payload.length)
     if (attempt > 1) metrics.redelivered.add(1)
     return tag
   }

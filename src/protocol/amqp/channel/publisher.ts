@@ -64,9 +64,12 @@ export class Publisher implements EnqueueListener {
   /** `replyAddress` is that of the channel's reply consumer. */
   publish(publication: Publication, replyAddress: string | undefined): void {
     const { deps, vhost, authorizer } = this.#host
-    const { exchange, properties, isMandatory } = publication
+    const { exchange, properties, body, isMandatory } = publication
     deps.metrics.received.add(1)
+    authorizer.scope.charge(1, body.length)
     authorizer.requirePublish(exchange, peekUserId(properties))
+    const problem = authorizer.scope.checkSize(body.length)
+    if (problem !== undefined) throw new AmqpError('PRECONDITION_FAILED', problem)
     // Refuses an invalid expiration even if the message is unroutable or is never committed.
     peekExpirationMs(properties)
     const message = withReplyAddress(withExtraKeys(this.#mode === 'tx' ? withOwnBuffers(publication) : publication), replyAddress)

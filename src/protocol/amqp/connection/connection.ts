@@ -8,7 +8,7 @@ import { getUint32 } from '#base/binary/bytes'
 import { errorOf, isPlatformError } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import type { Channel, ChannelHandler } from '#base/port/network'
-import type { ClientConnection, ConnectionRegistry, Expiring } from '#broker'
+import type { ClientConnection, ClientScope, ConnectionRegistry, Expiring } from '#broker'
 import { Authorizer } from '../channel/authorizer.ts'
 import { AmqpChannel } from '../channel/channel.ts'
 import type { ChannelHost } from '../channel/host.ts'
@@ -61,6 +61,8 @@ export class AmqpConnection
   readonly id: ConnectionId
   readonly input: Input
   readonly output: Output
+  /** For the handshake. */
+  readonly deadlineMs: number
   /** Empty until the connection is open. */
   vhost = ''
   client = readClientProperties(EMPTY_TABLE)
@@ -70,7 +72,6 @@ export class AmqpConnection
   readonly #login: Login
   readonly #decoder = new FrameDecoder(this)
   readonly #channels = new Map<number, AmqpChannel>()
-  readonly #acceptedMs: number
   readonly #offer: Method<'connection.tune'>
   #state: State = 'header'
   #header = EMPTY
@@ -89,11 +90,11 @@ export class AmqpConnection
     this.deps = deps
     this.id = id
     this.#socket = socket
-    this.#login = new Login(deps, socket)
+    this.#login = new Login(deps, socket, this)
     this.input = new Input(deps, socket, this)
     this.output = new Output(deps, socket, this)
     this.#offer = tuneMethod(deps.config())
-    this.#acceptedMs = deps.ports.clock.monotonic()
+    this.deadlineMs = deps.ports.clock.monotonic() + HANDSHAKE_MS_MAX
     deps.shared.deadlines.add(this)
   }
 
@@ -103,6 +104,10 @@ export class AmqpConnection
 
   get userName(): string | undefined {
     return this.#login.sasl.account?.userName
+  }
+
+  get scope(): ClientScope | undefined {
+    return this.#login.sasl.scope
   }
 
   get channels(): ReadonlyMap<number, AmqpChannel> {
@@ -117,15 +122,12 @@ export class AmqpConnection
     return must(this.#authorizer, 'channels exist only on an open connection')
   }
 
-  get deadlineMs(): number {
-    const { clock } = this.deps.ports
-    if (this.#authorizer === undefined) return this.#acceptedMs + HANDSHAKE_MS_MAX
-    return clock.monotonic() + this.#login.sasl.expiresAtMs - clock.realtime()
+  onDeadline(): void {
+    this.#drop('its client has not completed the handshake within 30 seconds')
   }
 
-  onDeadline(): void {
-    if (this.#authorizer === undefined) this.#drop('its client has not completed the handshake within 30 seconds')
-    else this.reauthorize()
+  chargeValidation(elapsedMs: number): void {
+    this.input.chargeValidation(elapsedMs)
   }
 
   onData(chunk: Buffer): void {
@@ -307,15 +309,16 @@ export class AmqpConnection
   #onOpen({ virtualHost }: Method<'connection.open'>): void {
     checkAvailability(this.deps)
     this.#authorize(virtualHost)
+    this.deps.shared.deadlines.remove(this)
     this.vhost = virtualHost
     this.#state = 'running'
     this.output.send(0, { name: 'connection.open-ok', knownHosts: '' })
   }
 
   async #onUpdateSecret({ newSecret }: Method<'connection.update-secret'>): Promise<void> {
-    const { access } = this.#login
+    const access = this.scope?.access
     await this.#login.updateSecret(newSecret, this.clientId ?? '')
-    if (this.#login.access !== access) this.reauthorize()
+    if (this.scope?.access !== access) this.reauthorize()
     if (this.#state === 'running') this.output.send(0, { name: 'connection.update-secret-ok' })
   }
 
@@ -326,16 +329,12 @@ export class AmqpConnection
     this.#confirmClose()
   }
 
-  /** Applies the current login to the virtual host, and watches its expiry. */
+  /** Applies the current login to the virtual host. */
   #authorize(vhost: string): void {
-    const { security, deadlines } = this.deps.shared
-    const access = must(this.#login.access, 'a connection closes when its access is revoked')
+    const scope = must(this.#login.sasl.authorizedScope, 'a connection closes when its access is revoked')
     const userName = this.#login.sasl.name ?? ''
-    checkVirtualHost(this.deps.config(), vhost, access, userName)
-    this.#authorizer ??= new Authorizer(security, access, userName, vhost)
-    this.#authorizer.renew(access)
-    deadlines.remove(this)
-    if (Number.isFinite(this.deadlineMs)) deadlines.add(this)
+    checkVirtualHost(this.deps.config(), vhost, scope.access, userName)
+    this.#authorizer ??= new Authorizer(scope, userName, vhost)
   }
 
   #openChannel(number: number, methodId: number): void {
@@ -380,6 +379,7 @@ export class AmqpConnection
     const { shared, topology, ports } = this.deps
     this.#state = 'closed'
     this.#heartbeats?.stop()
+    this.#login.sasl.close()
     shared.deadlines.remove(this)
     this.#released = Promise.all(Array.from(this.#channels.values(), (channel) => channel.abort()))
       .then(() => topology.releaseConnection(this.id))

@@ -1,16 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decides whether a connection's publishes may run, and whether its socket is read. During a disk or memory alarm, publishes wait in their
-// channel's backlog and reading continues, so consumers on other channels can still acknowledge and free the space.
+// Holds back a connection's publishes while its scope is paused, and decides whether its socket is read. During an alarm or a rate limit,
+// publishes wait in their channel's backlog and reading continues, so consumers on other channels can still acknowledge.
 import { BACKPRESSURE_BYTES } from '#base/async/write-budget'
 import { formatSize } from '#base/config/text/size'
 import type { Timer } from '#base/port/clock'
 import type { Channel } from '#base/port/network'
-import type { PoolUser } from '#broker'
+import type { ClientScope, PoolUser } from '#broker'
 import type { ChannelInput, ChannelOutput } from '../channel/host.ts'
 import { AmqpError } from '../codec/amqp-error.ts'
 import type { ConnectionDeps } from './deps.ts'
 
 export interface InputListener {
+  readonly authorizer: { readonly scope: ClientScope }
   readonly output: Pick<ChannelOutput, 'isFull'>
   /** `reason` is undefined when the alarm has cleared. */
   onBlocked(reason: string | undefined): void
@@ -29,8 +30,8 @@ const ALARM_CHECK_MS = 100
 const IN_FLIGHT_CHECK_MS = 250
 /** Shorter backpressure is ordinary flow control, and is not logged. */
 const LOGGED_WAIT_MS = 1_000
-/** AMQP clients have no session, by which the node's backpressure identifies a publisher. */
-const NO_SESSION = -1
+/** Schema validation yields to other connections after this long. */
+const VALIDATION_SLICE_MS = 10
 
 export class Input implements ChannelInput, PoolUser {
   backlogBytes = 0
@@ -48,6 +49,7 @@ export class Input implements ChannelInput, PoolUser {
   #reservedBytes = 0
   /** When the reservation began, shrank considerably, or last waited for this node. */
   #progressMs = 0
+  #validationMs = 0
   #waitsForNode = false
   #isBlocked = false
   #isPaused = false
@@ -79,12 +81,17 @@ export class Input implements ChannelInput, PoolUser {
     this.#reserve(this.#reservedBytes - bodyBytes > UNRESERVED_BYTES_MAX ? this.#reservedBytes - bodyBytes : 0)
   }
 
+  chargeValidation(elapsedMs: number): void {
+    this.#validationMs += elapsedMs
+  }
+
   admitPublish(): boolean {
     return this.#timer === undefined && this.#checkLimits()
   }
 
   update(): void {
     if (this.#isClosed) return
+    this.#validationMs = 0
     const { inputPool, ports } = this.#deps
     const bytes = this.backlogBytes + this.incompleteBytes
     if (bytes > inputPool.bytesMax) {
@@ -98,7 +105,7 @@ export class Input implements ChannelInput, PoolUser {
     if (!hasMemory) this.#listener.logRefusal('an AMQP connection waits for memory for a large message or transaction')
     if (this.#listener.output.isFull)
       this.#listener.logRefusal('an AMQP connection is not read, because its client does not read the replies')
-    const isThrottled = this.#timer !== undefined && !this.#isBlocked
+    const isThrottled = this.#timer !== undefined && this.#busySinceMs !== undefined
     this.#setPaused(!hasMemory || isThrottled || this.backlogBytes > BACKLOG_BYTES_MAX || this.#listener.output.isFull)
   }
 
@@ -122,22 +129,24 @@ export class Input implements ChannelInput, PoolUser {
 
   /** Returns whether publishing may continue. If not, schedules the next check. */
   #checkLimits(): boolean {
-    const { shared, engine, ports } = this.#deps
-    const isDiskLow = shared.diskAlarm.raised || engine.queues.isBlocked
-    const isBlocked = isDiskLow || shared.memoryAlarm.raised
+    const { engine, streams, ports } = this.#deps
+    const { scope } = this.#listener.authorizer
+    const pause = scope.gate(engine.queues.isBlocked)
+    const isBlocked = pause === 'disk' || pause === 'memory'
     if (isBlocked !== this.#isBlocked) {
       this.#isBlocked = isBlocked
-      if (isBlocked) shared.metrics.limits[isDiskLow ? 'disk_free' : 'memory_high'].add(1)
-      this.#listener.onBlocked(isBlocked ? `low on ${isDiskLow ? 'disk' : 'memory'}` : undefined)
+      this.#listener.onBlocked(isBlocked ? `low on ${pause}` : undefined)
     }
     const isBusy =
+      pause === 'backlog' ||
       this.inFlight >= IN_FLIGHT_MAX ||
-      engine.queues.pendingBytes + this.#deps.streams.pendingBytes > BACKPRESSURE_BYTES ||
-      shared.backpressure.holds(NO_SESSION)
+      this.#validationMs >= VALIDATION_SLICE_MS ||
+      engine.queues.pendingBytes + streams.pendingBytes > BACKPRESSURE_BYTES
     if (isBusy && !isBlocked) this.#onBusy()
     else this.#busySinceMs = undefined
-    if (!isBlocked && !isBusy) return true
-    this.#timer = ports.clock.after(isBlocked ? ALARM_CHECK_MS : BACKPRESSURE_CHECK_MS, this.#recheck)
+    if (pause === 'none' && !isBusy) return true
+    this.#validationMs = 0
+    this.#timer = ports.clock.after(isBlocked ? ALARM_CHECK_MS : scope.throttleMs || BACKPRESSURE_CHECK_MS, this.#recheck)
     return false
   }
 

@@ -3,10 +3,12 @@
 import { hostOf, unmapped } from '#base/address'
 import { DEFAULT_ADMISSION } from '#base/config/listener'
 import type { Channel, ClientCertificate } from '#base/port/network'
-import { type Access, SaslLogin, type SaslPeer, type Security } from '#broker'
+import { SaslLogin, type SaslPeer, type ScopeClient, type Security } from '#broker'
 import { AmqpError } from '../codec/amqp-error.ts'
 import { decodeTable, stringOf } from '../codec/field-table.ts'
-import type { AmqpContext } from '../context.ts'
+import { type AmqpContext, PROTOCOL_NAME } from '../context.ts'
+
+type LoginClient = Required<Pick<ScopeClient, 'reauthorize' | 'chargeValidation'>>
 
 export class Login implements SaslPeer {
   readonly address: string
@@ -14,19 +16,15 @@ export class Login implements SaslPeer {
   readonly certificate: ClientCertificate | undefined
   readonly sasl: SaslLogin
   readonly #security: Security
-  #access: Access | undefined
+  readonly #client: LoginClient
 
-  constructor({ shared: { security }, config }: AmqpContext, socket: Channel) {
+  constructor({ shared: { scopes }, config }: AmqpContext, socket: Channel, client: LoginClient) {
     this.address = unmapped(hostOf(socket.remote))
     this.isTls = socket.transport === 'tls'
     this.certificate = socket.certificate
-    this.#security = security
-    this.sasl = new SaslLogin({ security, allowsPlaintextSecrets: () => config().amqp.plainWithoutTls }, this)
-  }
-
-  /** Undefined before authentication and after revocation. */
-  get access(): Access | undefined {
-    return this.#access
+    this.#security = scopes.security
+    this.#client = client
+    this.sasl = new SaslLogin({ scopes, protocol: PROTOCOL_NAME, allowsPlaintextSecrets: () => config().amqp.plainWithoutTls }, this)
   }
 
   get mechanisms(): readonly string[] {
@@ -37,8 +35,12 @@ export class Login implements SaslPeer {
     ]
   }
 
-  onAccessChanged(access: Access | undefined): void {
-    this.#access = access
+  reauthorize(): void {
+    this.#client.reauthorize()
+  }
+
+  chargeValidation(elapsedMs: number): void {
+    this.#client.chargeValidation(elapsedMs)
   }
 
   /** Rejects with ACCESS_REFUSED, or with CONNECTION_FORCED if the cause is temporary, since clients give up after a 403. */

@@ -3,9 +3,8 @@
 // topic. Queues get that message from the router, with all its properties; the forwarder skips the topic's copy (D-1160).
 
 import { isValidTopic } from '#base/topic-filter'
-import { type Access, IMPLIED_QOS } from '#broker'
-import { ATTRIBUTE } from '#contract/record/record-batch'
-import { deadLetterOf, type OutgoingMessage, type PayloadGuard } from '#messaging'
+import { type ClientScope, IMPLIED_QOS } from '#broker'
+import { Draft, type Shard } from '#messaging'
 import { AmqpError } from '../codec/amqp-error.ts'
 import { peekDeliveryMode } from '../codec/properties.ts'
 import type { AmqpContext } from '../context.ts'
@@ -20,19 +19,18 @@ const ACKNOWLEDGED = discarding('stored')
 
 /** The part of a connection's authorizer that topic permissions need. */
 export interface TopicClient {
-  readonly access: Access
+  readonly scope: ClientScope
   topicRefusal(permission: 'read' | 'write', exchange: string, key: string): AmqpError
 }
 
 /** A binding needs the same permission as a subscription. Throws ACCESS_REFUSED. */
 export function authorizeTopicBinding(client: TopicClient, { vhost, source, routingKey }: BindingDeclaration): void {
-  if (source === TOPIC_EXCHANGE && vhost === TOPIC_VHOST && !client.access.maySubscribe(coveringFilter(routingKey), IMPLIED_QOS))
+  if (source === TOPIC_EXCHANGE && vhost === TOPIC_VHOST && !client.scope.access.maySubscribe(coveringFilter(routingKey), IMPLIED_QOS))
     throw client.topicRefusal('read', source, routingKey)
 }
 
 export class TopicSpace {
   readonly #context: AmqpContext
-  readonly #topic = this.#appending((message) => message)
 
   constructor(context: AmqpContext) {
     this.#context = context
@@ -44,52 +42,33 @@ export class TopicSpace {
    */
   targetsOf(client: TopicClient, vhost: string, message: AmqpMessage, routed: readonly Target[], isMandatory: boolean): readonly Target[] {
     if (message.exchange !== TOPIC_EXCHANGE || vhost !== TOPIC_VHOST) return routed
-    const { shared, engine, config } = this.#context
-    const { access } = client
-    const { routingKey, properties, body } = message
+    const { ports, engine, config } = this.#context
+    const { scope } = client
+    const { routingKey, properties } = message
     const qos = qosOf(peekDeliveryMode(properties))
     for (const key of routingKeysOf(message))
-      if (!access.mayPublish(swapSeparators(key), qos, false)) throw client.topicRefusal('write', TOPIC_EXCHANGE, key)
+      if (!scope.access.mayPublish(swapSeparators(key), qos, false)) throw client.topicRefusal('write', TOPIC_EXCHANGE, key)
     const topic = swapSeparators(routingKey)
     if (topic.startsWith('$') || !isValidTopic(topic, config().mqtt.topicLevelsMax)) return routed
-    const { guard, storesAuthor } = shared.router.shard(topic)
-    const problem = guard?.validate(topic, false, body, 0, body.length, access.principal)
-    if (guard !== undefined && problem !== undefined) return [this.#destinationOfInvalid(guard, problem, access)]
+    const nowMs = ports.clock.realtime()
+    const target = scope.target(topic)
+    const draft = Draft.of(toTopicMessage(message, nowMs))
+    const verdict = scope.validate(target, draft)
+    if (verdict === 'disconnect') throw new AmqpError('PRECONDITION_FAILED', `invalid message: ${draft.problem}`)
+    if (verdict === 'drop') return [ACKNOWLEDGED]
+    if (verdict === 'dead-letter') return [this.#appending(scope, target, draft, nowMs)]
+    if (verdict !== 'accept') return [{ ...discarding('full'), refusal: `invalid message: ${draft.problem}` }]
     if (isMandatory && routed.length === 0 && !engine.hasSubscribers(topic)) return routed
-    return [...routed, storesAuthor === true ? this.#appending((outgoing) => ({ ...outgoing, author: access.principal })) : this.#topic]
+    return [...routed, this.#appending(scope, target, draft, nowMs)]
   }
 
-  #destinationOfInvalid(guard: PayloadGuard, problem: string, { principal }: Access): Destination {
-    if (guard.onInvalid === 'disconnect') throw new AmqpError('PRECONDITION_FAILED', `invalid message: ${problem}`)
-    if (guard.onInvalid === 'dead-letter') return this.#appending((message) => deadLetterOf(guard, message, problem, principal).message)
-    return guard.onInvalid === 'drop' ? ACKNOWLEDGED : { ...discarding('full'), refusal: `invalid message: ${problem}` }
-  }
-
-  /** Does not use `publishMessage`, which would validate the payload again. */
-  #appending(transform: (message: OutgoingMessage) => OutgoingMessage): Destination {
+  #appending(scope: ClientScope, target: Shard, draft: Draft, draftedMs: number): Destination {
     return {
       kind: 'destination',
-      deliver: (message, _record, listener, tag) => {
-        const { clock, router, publisher } = this.#context.shared
-        const outgoing = transform(toTopicMessage(message, clock.realtime()))
-        const { topic, qos, publisher: id, expiryMs, sequence, headers, payload, author } = outgoing
-        const attributes = qos | (expiryMs === 0 ? 0 : ATTRIBUTE.expiry) | (headers.length === 0 ? 0 : ATTRIBUTE.headers)
-        const owner = publishOwnerOf(listener)
-        publisher.publish(
-          router.shard(topic),
-          attributes,
-          id,
-          expiryMs,
-          sequence,
-          headers,
-          payload,
-          0,
-          payload.length,
-          owner,
-          tag,
-          0,
-          author,
-        )
+      deliver: (_message, _record, listener, tag) => {
+        // In a transaction, the time to live starts at the commit.
+        if (draft.expiryMs !== 0) draft.expiryMs += this.#context.ports.clock.realtime() - draftedMs
+        scope.publish(target, draft, publishOwnerOf(listener), tag)
       },
     }
   }

@@ -8,8 +8,8 @@ import { errorOf, isPlatformError } from '#base/error'
 import type { Channel, ChannelHandler, ClientCertificate } from '#base/port/network'
 import { resemblesProxyHeader } from '#base/proxy/proxy-header'
 import {
-  type Access,
   type ClientConnection,
+  type ClientScope,
   type DeadlineWheel,
   type Expiring,
   type RefusalLog,
@@ -18,7 +18,7 @@ import {
   type SaslPeer,
 } from '#broker'
 import { readHeader } from '../codec/api.ts'
-import { AclPermissions, NO_PERMISSIONS, type PermissionDeps } from '../security/acl-permissions.ts'
+import { AclPermissions, type PermissionDeps } from '../security/acl-permissions.ts'
 import { respondRaw, type SaslCaller } from '../security/sasl.ts'
 import type { KafkaPermissions } from '../service.ts'
 import type { ConnectionMetrics } from './connection-metrics.ts'
@@ -53,6 +53,8 @@ export const IDLE_MS_MAX = 10 * 60_000
 const DRAIN_MS_MAX = 30_000
 /** How long requests in flight may take when the node stops. */
 const SHUTDOWN_MS_MAX = 2_000
+/** Stays below the idle timeout. The rest of the debt delays the following requests. */
+const THROTTLE_MS_MAX = 5 * 60_000
 /** The only request whose response is commonly megabytes. */
 const FETCH_KEY = 1
 /** Limit on client-supplied strings in log lines. */
@@ -65,6 +67,7 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
   readonly localHost: string
   readonly certificate: ClientCertificate | undefined
   readonly login: SaslLogin
+  readonly permissions: KafkaPermissions
   usesRawSasl = false
   readonly #cadence = new InputCadence()
   readonly #deps: KafkaConnectionDeps
@@ -81,7 +84,6 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
   #eofMs = Number.POSITIVE_INFINITY
   #watchedMs = Number.POSITIVE_INFINITY
   #clientId: string | undefined
-  #permissions = NO_PERMISSIONS
   #onShutDown: (() => void) | undefined
   #isSizeChecked = false
   #isYielding = false
@@ -100,6 +102,7 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
     this.localHost = unmapped(channel.localHost?.() ?? '127.0.0.1')
     this.certificate = channel.certificate
     this.login = new SaslLogin(deps, this)
+    this.permissions = new AclPermissions(deps, this.login, this)
     this.#receiver = new RequestReceiver(deps, channel, this)
     this.#sender = new ResponseSender(deps, channel, this)
     this.#acceptedMs = this.#activeMs = deps.clock.monotonic()
@@ -115,8 +118,8 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
     return this.#clientId
   }
 
-  get permissions(): KafkaPermissions {
-    return this.#permissions
+  get scope(): ClientScope | undefined {
+    return this.login.scope
   }
 
   get isClosed(): boolean {
@@ -151,12 +154,10 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
     this.#deps.refusals.refused({ clientId, address: this.address }, message, Object.fromEntries(cut), `${this.address} ${clientId}`)
   }
 
-  throttle(durationMs: number): void {
-    if (!this.#isEnding) this.#deps.metrics.throttledSeconds.add(this.#receiver.throttle(durationMs) / 1000)
-  }
-
-  onAccessChanged(access: Access | undefined): void {
-    this.#permissions = access === undefined ? NO_PERMISSIONS : new AclPermissions(this.#deps, access, this)
+  throttle(durationMs: number): number {
+    const pauseMs = Math.min(durationMs, THROTTLE_MS_MAX)
+    if (pauseMs > 0 && !this.#isEnding) this.#deps.metrics.throttledSeconds.add(this.#receiver.throttle(pauseMs) / 1000)
+    return pauseMs
   }
 
   /** Changed ACL rules need no action here, because every request is authorized. */
@@ -194,18 +195,15 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
   }
 
   get deadlineMs(): number {
-    const { clock } = this.#deps
-    const nowMs = clock.monotonic()
+    const nowMs = this.#deps.clock.monotonic()
     // A connection with a pending request, such as JoinGroup, is not idle.
     const idleMs = (this.#inFlight.length > 0 ? nowMs : this.#activeMs) + IDLE_MS_MAX
-    const loginMs = this.login.isAdmissible ? nowMs + this.login.expiresAtMs - clock.realtime() : this.#acceptedMs + LOGIN_MS_MAX
+    const loginMs = this.login.isAdmissible ? Number.POSITIVE_INFINITY : this.#acceptedMs + LOGIN_MS_MAX
     return Math.min(idleMs, loginMs, this.#eofMs + DRAIN_MS_MAX)
   }
 
   onDeadline(): void {
-    const refusal = this.login.reauthorize()
-    if (refusal !== undefined) this.expel(refusal.why)
-    else if (!this.login.isAdmissible) this.expel('its client has not logged in within 30 seconds')
+    if (!this.login.isAdmissible) this.expel('its client has not logged in within 30 seconds')
     else if (this.#receiver.frames.bytes > 0 || this.#sender.unreadBytes > 0)
       this.expel('its client has stopped in the middle of a request or response')
     // Closing an idle connection is routine and not logged.
@@ -358,6 +356,7 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
   #releaseIfOver(): void {
     if (!this.#isEnding || !this.#isChannelClosed) return
     this.#deps.deadlines.remove(this)
+    this.login.close()
     this.#released()
     this.#onShutDown?.()
   }

@@ -10,7 +10,7 @@ import type { ReadShape, Shape, WrittenShape } from '../codec/field.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import type { WireReader } from '../codec/wire-reader.ts'
 import type { ClientQuotas } from '../quota/client-quotas.ts'
-import { RequestMeter, type Throttled } from '../quota/request-meter.ts'
+import { RequestMeter } from '../quota/request-meter.ts'
 import { type SaslCaller, saslServices } from '../security/sasl.ts'
 import { type Answer, type Call, type Caller, type Service, serve } from '../service.ts'
 import { API_VERSIONS, apiVersionsOf, withFeatures } from './api-versions.ts'
@@ -65,12 +65,7 @@ export class Dispatcher {
   }
 
   /** `reader` is positioned after the header. Propagates handler errors, and throws invalid or tooLarge for an undecodable request. */
-  respond(
-    caller: SaslCaller & Throttled,
-    header: RequestHeader,
-    reader: WireReader,
-    releaseBytes: Call['releaseBytes'],
-  ): Response | Promise<Response> {
+  respond(caller: SaslCaller, header: RequestHeader, reader: WireReader, releaseBytes: Call['releaseBytes']): Response | Promise<Response> {
     const { key, version, clientId } = header
     const entry = this.#entries.get(key)
     if (entry === undefined || version < entry.service.api.versions[0] || version > entry.service.api.versions[1])
@@ -99,7 +94,7 @@ export class Dispatcher {
     return answer instanceof Promise ? answer.then(written) : written(answer)
   }
 
-  #meterOf(caller: Caller & Throttled, { key, clientId }: RequestHeader): RequestMeter | undefined {
+  #meterOf(caller: Caller, { key, clientId }: RequestHeader): RequestMeter | undefined {
     const limits = this.#quotas.limitsOf(caller, clientId)
     return limits && new RequestMeter(this.#quotas, limits, caller, key)
   }

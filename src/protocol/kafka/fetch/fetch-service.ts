@@ -106,7 +106,8 @@ export class FetchService {
   }
 
   /** Counts records for a consumer of any kind. */
-  readonly onSent = (messages: number, bytes: number): void => {
+  readonly onSent = ({ scope }: Caller, messages: number, bytes: number): void => {
+    scope?.sent(messages, bytes)
     this.#messages.add(messages)
     this.#bytes.add(bytes)
   }
@@ -212,7 +213,7 @@ export class FetchService {
       const isUnknownCode = ends === KAFKA_ERROR.storageError && version < STORAGE_ERROR_FROM
       return { index, error: isUnknownCode ? KAFKA_ERROR.notLeaderOrFollower : ends, records: [] }
     }
-    this.onSent(fetch.messages, fetch.bytes)
+    this.onSent(caller, fetch.messages, fetch.bytes)
     const { first, stableEnd, end } = ends
     return {
       index,

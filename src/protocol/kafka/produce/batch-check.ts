@@ -31,7 +31,7 @@ const MESSAGES_MAX = 1_000_000
 /** Consumers that know no later version of Produce may not know zstd. */
 const ZSTD_VERSION_MIN = 7
 /** Limit on reported record errors: a small compressed batch must not cause a large response. */
-const RECORD_ERRORS_MAX = 100
+export const RECORD_ERRORS_MAX = 100
 /** Above the default batch limit, so that uncompressed batches are checked synchronously. */
 const CHECK_SLICE_BYTES = 1280 * 1024
 const STRICT = Object.freeze({ isStrict: true })
@@ -127,9 +127,14 @@ function* checkRecords({ compression }: CheckPorts, batch: Buffer, { isCompacted
       while (records.nextHeader())
     }
   } catch (error) {
-    if (!isPlatformError(error)) throw error
-    return new BatchRefusal(error.code === ERROR_CODES.tooLarge ? KAFKA_ERROR.messageTooLarge : KAFKA_ERROR.invalidRecord, messageOf(error))
+    return unreadableRefusal(error)
   }
   if (keyless === undefined) return newestMs
   return new BatchRefusal(KAFKA_ERROR.invalidRecord, 'a compacted topic takes no message without a key', keyless)
+}
+
+/** Maps a failure to decompress or parse the records. */
+export function unreadableRefusal(error: unknown): BatchRefusal {
+  if (!isPlatformError(error)) throw error
+  return new BatchRefusal(error.code === ERROR_CODES.tooLarge ? KAFKA_ERROR.messageTooLarge : KAFKA_ERROR.invalidRecord, messageOf(error))
 }

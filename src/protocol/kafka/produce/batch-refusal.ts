@@ -6,12 +6,15 @@ import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 
 export class BatchRefusal {
   readonly error: KafkaError
-  /** For the client and the log of the node. */
+  /** For the log of the node, which limits its rate by this text. */
   readonly why: string
+  /** For the client. */
+  readonly message: string
   /** Indexes of the invalid records, so that the application can resend the others (KIP-467). */
   readonly invalidRecords: readonly number[]
 
-  constructor(error: KafkaError, why: string, invalidRecords: readonly number[] = []) {
+  constructor(error: KafkaError, why: string, invalidRecords: readonly number[] = [], message = why) {
+    this.message = message
     this.error = error
     this.why = why
     this.invalidRecords = invalidRecords
@@ -41,6 +44,7 @@ export const VIEW = new BatchRefusal(
 )
 export const CUT_OFF = new BatchRefusal(KAFKA_ERROR.notLeaderOrFollower, 'this node is cut off from its cluster')
 export const RESOURCE_ALARM = retriable('the disk or the memory of this node is nearly full')
+export const DEAD_LETTER_FAILED = retriable('the dead letter of an invalid record could not be stored')
 export const NO_LOG = retriable('the log of the partition is not ready')
 export const EARLIER_BATCH_MISSING = retriable('an earlier batch of the producer was not stored, and has to come first')
 export const OUT_OF_ORDER = new BatchRefusal(

@@ -2,12 +2,14 @@
 // Produce: validates each batch and appends it unchanged to its partition's log. Batches are acknowledged on commit, regardless of
 // `acks`. A connection's requests are appended in order, even when one waits for a topic, a log or an alarm.
 
+import { must } from '#base/assert'
 import { sleep } from '#base/async/sleep'
-import { Slicer } from '#base/async/slicer'
+import { type Sliced, Slicer } from '#base/async/slicer'
 import { inTurns } from '#base/async/turns'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
+import type { ClientScope } from '#broker'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { EngineClient, LogId } from '#contract/client/engine-client'
 import { packedBatch } from '#contract/record/packed-batch'
@@ -18,7 +20,6 @@ import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { BATCH_AT, NONE } from '../record/kafka-batch.ts'
 import type { Call, Caller } from '../service.ts'
 import { hasPartition, type KafkaTopic, type KafkaTopics } from '../topic/topic.ts'
-import type { AlarmGate } from './alarm-gate.ts'
 import { admitBatch, isTransactional, producerSequenceOf } from './batch-check.ts'
 import {
   BatchRefusal,
@@ -36,6 +37,7 @@ import {
   UNKNOWN_PARTITION,
   VIEW,
 } from './batch-refusal.ts'
+import { screenBatch } from './batch-screen.ts'
 import type { PRODUCE } from './produce-api.ts'
 import { SequenceGuard } from './sequence-guard.ts'
 import { AddedPartitions, IMPLICIT_ADD_VERSION, type ProduceTransactions, refusalOfTransaction } from './transaction-gate.ts'
@@ -51,7 +53,6 @@ export interface ProduceDeps {
   readonly topics: Pick<KafkaTopics, 'byName' | 'upToDate' | 'logOf' | 'createLog'>
   readonly traffic: Pick<TopicTraffic, 'note'>
   readonly liveness: Pick<ClusterLiveness, 'hasMetadata'> | undefined
-  readonly alarms: AlarmGate
   readonly transactions: ProduceTransactions
 }
 
@@ -126,8 +127,9 @@ export class ProduceService {
     this.#store(entries, request.transactionalId, call, completion)
     await completion.reached
     timer.cancel()
+    const throttleMs = call.caller.throttle(scopeOf(call.caller).throttleMs)
     if (request.acks !== 0)
-      return { topics: byTopic.map(({ name, entries }) => ({ name, partitions: entries.map(({ result }) => result) })) }
+      return { topics: byTopic.map(({ name, entries }) => ({ name, partitions: entries.map(({ result }) => result) })), throttleMs }
     // With acks=0, closing the connection is the only way to signal an error.
     if (entries.some(({ result }) => result.error !== KAFKA_ERROR.none)) call.caller.close('a batch with acks=0 was not stored')
     return undefined
@@ -141,7 +143,7 @@ export class ProduceService {
       transactionalId === null || call.version < IMPLICIT_ADD_VERSION ? undefined : this.#addedOf(connection, transactionalId, entries)
     const isReady =
       (added === undefined || this.#notAdded(entries, added).length === 0) &&
-      !this.#deps.alarms.isRaised &&
+      !isBlocked(call.caller) &&
       entries.every((entry) => entry.refusal !== undefined || this.#logOf(entry) !== undefined)
     const prepared = isReady ? undefined : Promise.race([this.#prepare(entries, added, call.caller, reached), reached])
     const due = isReady && connection.unappended === 0 ? undefined : Promise.all([connection.last, prepared])
@@ -150,10 +152,10 @@ export class ProduceService {
 
   /** Waits out alarms, resolves topics, creates logs and adds partitions to the transaction. Failures are recorded on the entries. */
   async #prepare(entries: readonly Entry[], added: AddedPartitions | undefined, caller: Caller, expired: Promise<void>): Promise<void> {
-    const { ports, topics, alarms } = this.#deps
+    const { ports, topics } = this.#deps
     const open = entries.filter(({ refusal }) => refusal === undefined)
-    await alarms.lifted(caller, expired)
-    if (alarms.isRaised) {
+    if (isBlocked(caller)) await unblocked(caller, expired)
+    if (isBlocked(caller)) {
       for (const entry of open) entry.refusal = RESOURCE_ALARM
       return
     }
@@ -213,7 +215,7 @@ export class ProduceService {
         await sleep(clock, 0)
         startMs = clock.monotonic()
       }
-      const checking = entry.refusal ?? this.#check(entry, call.version)
+      const checking = entry.refusal ?? this.#check(entry, call)
       const checked = checking instanceof Promise ? await checking : checking
       const isInOrder = connection.guard.admits(entry.name, entry.index, producerSequenceOf(entry.batch))
       const refusal = entry.refusal ?? (isInOrder ? this.#append(entry, checked, call.caller, settle) : EARLIER_BATCH_MISSING)
@@ -226,12 +228,26 @@ export class ProduceService {
     settle()
   }
 
-  #check(entry: Entry, version: number): Checked | Promise<Checked> {
-    const { ports, alarms } = this.#deps
+  #check(entry: Entry, call: Call): Checked | Promise<Checked> {
     const topic = this.#topicOf(entry)
     if (topic?.filter !== undefined) return VIEW
-    if (alarms.isRaised) return RESOURCE_ALARM
-    return topic === undefined ? NO_LOG : this.#slicer.run(admitBatch(ports, entry.batch, topic.rules, version))
+    if (isBlocked(call.caller)) return RESOURCE_ALARM
+    return topic === undefined ? NO_LOG : this.#slicer.run(this.#admit(entry, topic, call))
+  }
+
+  *#admit(entry: Entry, { name, rules }: KafkaTopic, { caller, version }: Call): Sliced<Checked> {
+    const { ports } = this.#deps
+    const fields = yield* admitBatch(ports, entry.batch, rules, version)
+    if (fields instanceof BatchRefusal) return fields
+    const scope = scopeOf(caller)
+    if (scope.charge(fields.count, entry.batch.length) === 'rate') caller.throttle(scope.throttleMs)
+    const target = scope.target(name)
+    if (!scope.inspectsPayloads(target)) return fields
+    const screened = yield* screenBatch(ports.compression, entry.batch, { scope, target, caller, partition: entry.index })
+    if (screened instanceof BatchRefusal) return screened
+    if (screened === undefined) return fields
+    entry.batch = screened.payload
+    return { ...fields, newestMs: screened.newestMs }
   }
 
   /** Calls `done` when the entry has its result, unless it returns a refusal. */
@@ -273,8 +289,8 @@ export class ProduceService {
     const { guard } = this.#connectionOf(caller)
     // OUT_OF_ORDER_SEQUENCE_NUMBER is fatal to librdkafka if it considers the previous batch possibly persisted (D-870).
     const refusal = reason === OUT_OF_ORDER && guard.followsRefusal(name, index, producerSequenceOf(batch)) ? EARLIER_BATCH_MISSING : reason
-    const recordErrors = refusal.invalidRecords.map((culprit, at) => ({ index: culprit, message: at === 0 ? refusal.why : null }))
-    entry.result = { index, error: refusal.error, message: refusal.why, recordErrors }
+    const recordErrors = refusal.invalidRecords.map((culprit, at) => ({ index: culprit, message: at === 0 ? refusal.message : null }))
+    entry.result = { index, error: refusal.error, message: refusal.message, recordErrors }
     this.#refused.add(1)
     // Authorization failures are already logged.
     if (refusal !== NOT_ALLOWED)
@@ -311,6 +327,22 @@ class Completion {
     this.reach = resolve
     this.fail = reject
   })
+}
+
+const scopeOf = ({ scope }: Caller): ClientScope => must(scope, 'only an admitted client produces')
+
+/** A rate limit is reported as a throttle time instead, and the limit on requests in flight is the backpressure. */
+function isBlocked(caller: Caller): boolean {
+  const pause = scopeOf(caller).gate()
+  return pause === 'disk' || pause === 'memory'
+}
+
+/** Resolves when the pause has ended, the client has left, or `expired` resolves. */
+async function unblocked(caller: Caller, expired: Promise<void>): Promise<void> {
+  const closed = new Completion()
+  const forget = caller.whenClosed(closed.reach)
+  await Promise.race([scopeOf(caller).resumed(), closed.reached, expired])
+  forget()
 }
 
 function refusalOfTopic(name: string, acks: number, { permissions }: Caller): BatchRefusal | undefined {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The cluster's client quotas, and this node's usage of them (D-1233).
 import type { Clock } from '#base/port/clock'
-import { ANONYMOUS_USER, RateLimit } from '#broker'
+import { ANONYMOUS_USER, RateBuckets } from '#broker'
 import type { ClusterTables, SerialTable } from '#contract/client/cluster/cluster-table'
 
 export const QUOTA_KINDS = ['producer_byte_rate', 'consumer_byte_rate', 'request_percentage', 'controller_mutation_rate'] as const
@@ -25,8 +25,7 @@ function readQuota(value: unknown): Quota | undefined {
 /** The key of a quota in its table, and so part of the stored format. */
 export const keyOf = (entity: Entity): string => JSON.stringify({ user: entity.user, 'client-id': entity['client-id'] })
 
-/** Clients choose their ids, so the least recently used buckets are dropped, and long ids share a bucket with their prefix. */
-const BUCKETS_MAX = 50_000
+/** Clients choose their ids, so long ids share a bucket with their prefix. */
 const CLIENT_ID_LENGTH_MAX = 256
 
 export interface Limit {
@@ -44,12 +43,11 @@ interface Client {
 export class ClientQuotas {
   readonly name = 'kafka quotas'
   readonly table: SerialTable<Quota>
-  readonly #clock: Clock
-  readonly #buckets = new Map<string, RateLimit>()
+  readonly #buckets: RateBuckets
   #resolved = new WeakMap<Client, { readonly clientId: string; readonly limits: Limits }>()
 
   constructor(clock: Clock, tables: Pick<ClusterTables, 'serialTable'>) {
-    this.#clock = clock
+    this.#buckets = new RateBuckets(clock)
     this.table = tables.serialTable('kafka-quotas', readQuota)
   }
 
@@ -59,9 +57,7 @@ export class ClientQuotas {
     })
   }
 
-  async stop(): Promise<void> {
-    this.#buckets.clear()
-  }
+  async stop(): Promise<void> {}
 
   /** Undefined if no quota applies to the client. */
   limitsOf(client: Client, clientId: string): Limits | undefined {
@@ -76,11 +72,7 @@ export class ClientQuotas {
 
   /** Records usage, and returns how long the client must pause, in ms. */
   charge({ bucket, perSecond }: Limit, amount: number): number {
-    const rate = this.#buckets.get(bucket) ?? new RateLimit(this.#clock)
-    this.#buckets.delete(bucket)
-    this.#buckets.set(bucket, rate)
-    if (this.#buckets.size > BUCKETS_MAX) this.#buckets.delete(this.#buckets.keys().next().value ?? '')
-    return rate.take(amount, perSecond)
+    return this.#buckets.take(bucket, amount, perSecond)
   }
 
   /** For each kind, the most specific entity wins, and the user counts before the client id. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Charges one request to its client's quotas, and throttles the connection when a quota is exceeded.
-import type { RequestQuota } from '../service.ts'
+import type { Caller, RequestQuota } from '../service.ts'
 import type { ClientQuotas, Limits, QuotaKind } from './client-quotas.ts'
 
 const PRODUCE_KEY = 0
@@ -8,22 +8,15 @@ const PRODUCE_KEY = 0
 const FETCH_KEYS: readonly number[] = [1, 78]
 /** One percent of a second. */
 const PERCENT_MS = 10
-/** Stays below the idle timeout. The rest of the debt delays the following requests. */
-const THROTTLE_MS_MAX = 5 * 60_000
-
-export interface Throttled {
-  /** Starts no further request for this long. */
-  throttle(durationMs: number): void
-}
 
 export class RequestMeter implements RequestQuota {
   readonly #quotas: ClientQuotas
   readonly #limits: Limits
-  readonly #connection: Throttled
+  readonly #connection: Pick<Caller, 'throttle'>
   readonly #apiKey: number
   #throttleMs = 0
 
-  constructor(quotas: ClientQuotas, limits: Limits, connection: Throttled, apiKey: number) {
+  constructor(quotas: ClientQuotas, limits: Limits, connection: Pick<Caller, 'throttle'>, apiKey: number) {
     this.#quotas = quotas
     this.#limits = limits
     this.#connection = connection
@@ -61,8 +54,7 @@ export class RequestMeter implements RequestQuota {
 
   #charge(kind: QuotaKind, amount: number): number {
     const limit = this.#limits.get(kind)
-    const pauseMs = limit === undefined ? 0 : Math.min(this.#quotas.charge(limit, amount), THROTTLE_MS_MAX)
-    if (pauseMs > 0) this.#connection.throttle(pauseMs)
+    const pauseMs = limit === undefined ? 0 : this.#connection.throttle(this.#quotas.charge(limit, amount))
     this.#throttleMs = Math.max(this.#throttleMs, pauseMs)
     return pauseMs
   }

@@ -8,7 +8,7 @@ import { isPlatformError } from '#base/error'
 import type { Compression } from '#base/port/compression'
 import type { KeepsMessage, Remainder } from '#contract/client/partition-client'
 import { CODEC } from './compression/decompress.ts'
-import { attributesOf, BATCH_AT, BATCH_ATTRIBUTE, codecOf, KAFKA_HEADER_BYTES, NONE, seal, writeInt64 } from './kafka-batch.ts'
+import { attributesOf, BATCH_AT, BATCH_ATTRIBUTE, codecOf, KAFKA_HEADER_BYTES, NONE, readInt64, seal, writeInt64 } from './kafka-batch.ts'
 import { openRecords } from './kafka-record-cursor.ts'
 
 /** The records that stay. */
@@ -28,9 +28,19 @@ export function* compactBatch(compression: Compression, batch: Buffer, keeps: Ke
   const plain = yield* joined(kept)
   const zipped = codecOf(batch) === CODEC.none ? undefined : yield* gzip(compression, plain)
   const isZipped = zipped !== undefined && zipped.length < plain.length
-  const payload = Buffer.concat([batch.subarray(0, KAFKA_HEADER_BYTES), isZipped ? zipped : plain])
+  return withRecords(batch, isZipped ? zipped : plain, isZipped ? CODEC.gzip : CODEC.none, kept)
+}
+
+export type ReducedBatch = Exclude<Remainder, string>
+
+/** A batch without records, which still takes its offsets and its producer's sequence numbers. */
+export const emptiedBatch = (batch: Buffer): ReducedBatch =>
+  withRecords(batch, Buffer.alloc(0), CODEC.none, { count: 0, newestMs: readInt64(batch, BATCH_AT.newestTime) })
+
+function withRecords(batch: Buffer, records: Buffer, codec: number, kept: Pick<Kept, 'count' | 'newestMs'>): ReducedBatch {
+  const payload = Buffer.concat([batch.subarray(0, KAFKA_HEADER_BYTES), records])
   payload.writeInt32BE(payload.length - BATCH_AT.leaderEpoch, BATCH_AT.length)
-  payload.writeUInt16BE((attributesOf(batch) & ~BATCH_ATTRIBUTE.codecMask) | (isZipped ? CODEC.gzip : CODEC.none), BATCH_AT.attributes)
+  payload.writeUInt16BE((attributesOf(batch) & ~BATCH_ATTRIBUTE.codecMask) | codec, BATCH_AT.attributes)
   writeInt64(payload, kept.newestMs, BATCH_AT.newestTime)
   payload.writeInt32BE(kept.count, BATCH_AT.count)
   seal(payload)

@@ -28,7 +28,10 @@ export function headersOf(properties: MessageProperties, qos: number, isRetained
  * Consumes the current record's headers, omitting what MQTT cannot represent. The caller verifies `isText` with `isUtf8`. Throws
  * invalid.
  */
-export function propertiesOf(cursor: KafkaRecordCursor, place: { readonly partition: string; readonly offset: number }): MessageProperties {
+export function propertiesOf(
+  cursor: KafkaRecordCursor,
+  place: { readonly partition: string; readonly offset?: number },
+): MessageProperties {
   const { bytes, key, value, headerName, headerValue } = cursor
   const userProperties: (readonly [string, string])[] = []
   const found: { -readonly [Name in keyof MessageProperties]: MessageProperties[Name] } = { userProperties }
@@ -53,7 +56,8 @@ export function propertiesOf(cursor: KafkaRecordCursor, place: { readonly partit
     else if (sizeOf(key) <= 3 * Math.floor(PROPERTY_BYTES_MAX / 4))
       userProperties.push(['kafka.key_base64', bytes.toString('base64', key.start, key.end)])
   }
-  userProperties.push(['kafka.partition', place.partition], ['kafka.offset', String(place.offset)])
+  userProperties.push(['kafka.partition', place.partition])
+  if (place.offset !== undefined) userProperties.push(['kafka.offset', String(place.offset)])
   return found
 }
 

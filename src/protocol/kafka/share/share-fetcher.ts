@@ -40,7 +40,7 @@ export interface FetcherDeps extends ShareDeps {
   readonly lastAttempts: LastAttempts
   /** Asks the group's coordinator for the topics that it has stored. */
   topicsOf(groupId: string): Promise<readonly TrackedTopic[]>
-  onSent(messages: number, bytes: number): void
+  onSent(caller: Caller, messages: number, bytes: number): void
 }
 
 /** One request. */
@@ -208,6 +208,7 @@ export class ShareFetcher {
       session.queues.set(keyOf(partition), queue)
       fetch.results.push({ ...partition, records: piecesOf(batches), acquired })
       this.#deps.onSent(
+        fetch.caller,
         acquired.reduce((sum, { first, last }) => sum + last - first + 1, 0),
         batches.reduce((sum, { bytes }) => sum + bytes.length, 0),
       )

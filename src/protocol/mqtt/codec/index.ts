@@ -35,6 +35,5 @@ export {
   prepareReplies,
   type ReplyNotes,
 } from './reply.ts'
-export { traceparentIn, withTraceparent } from './trace-property.ts'
 export { ProtocolViolation, VIOLATION } from './violation.ts'
 export { type EncodedPublish, encodePublish, encodePublishHead, OutgoingPublish, PacketWriter } from './writer.ts'

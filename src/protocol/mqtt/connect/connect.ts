@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Handles CONNECT (MQTT 5 section 3.1): checks the packet, then opens or takes over the session in the meta service and resumes it.
 
-import type { Access } from '#broker'
+import type { Access, ClientScope, ScopeClient } from '#broker'
 import type { OpenedSession } from '#contract/client/meta-client'
 import { type ExpirySeconds, type SessionKey, TENANT } from '#contract/record/session'
 import { type ConnectPacket, REASON } from '../codec/index.ts'
-import type { MqttContext } from '../context.ts'
+import { type MqttContext, PROTOCOL_NAME } from '../context.ts'
 import { willTopicOf } from '../session/destination.ts'
 import type { Link } from '../session/link.ts'
 import type { SessionCore } from '../session/session-core.ts'
@@ -29,9 +29,10 @@ const CLIENT_BYTES = 16 * 1024
 /** The checks before authentication. Returns REASON.success or the reason for refusal. */
 export function checkConnect(context: MqttContext, address: string, packet: ConnectPacket): number {
   const { config } = context
-  if (!context.flapping.receive(address, packet.clientId, packet.userName)) return refuseFlapping(context, address, packet)
+  const { clientId, userName } = packet
+  if (!context.scopes.screen(PROTOCOL_NAME, { clientId, userName, address })) return refuseFlapping(context, address, packet)
   if (context.membership?.canOpenSessions === false) return REASON.serverUnavailable
-  if (context.diskAlarm.full.refuses()) return REASON.serverUnavailable
+  if (context.fullDisk.refuses()) return REASON.serverUnavailable
   if (!context.heapRoom.take(CLIENT_BYTES)) return refuseForHeap(context, address, packet)
   if (Buffer.byteLength(packet.clientId) > config.clientIdBytesMax) return REASON.clientIdentifierNotValid
   // A persistent session needs a client id (3.1.1 [MQTT-3.1.3-8]); in 3.1 every session does.
@@ -53,42 +54,36 @@ function refuseForHeap({ metrics, refusals }: MqttContext, address: string, { us
   return REASON.quotaExceeded
 }
 
-function refuseFlapping({ metrics, refusals }: MqttContext, address: string, { clientId, userName }: ConnectPacket): number {
-  metrics.limits.flapping.add(1)
+function refuseFlapping({ refusals }: MqttContext, address: string, { clientId, userName }: ConnectPacket): number {
   const what = 'a client is refused: it, or its address, has connected too often (security.flapping)'
   refusals.refused({ clientId: clientId === '' ? undefined : clientId, address }, what, { user: userName })
   return REASON.banned
 }
 
-/** The checks after authentication: bans, will message and flapping. Returns REASON.success or the reason for refusal. */
-export function checkAuthenticated(context: MqttContext, packet: ConnectPacket, access: Access): number {
-  const ban = context.security.banOf(access.principal)
-  if (ban !== undefined) {
-    const { clientId, userName: user, address: from } = access.principal
-    context.refusals.refused({ clientId, address: from }, 'a client is refused: an operator has banned it', {
-      user,
-      kind: ban.kind,
-      reason: ban.reason,
-    })
+/** The checks after authentication: bans, flapping and the will message. Returns the client's scope, or the reason for refusal. */
+export function openScope(context: MqttContext, packet: ConnectPacket, access: Access, client: ScopeClient): ClientScope | number {
+  const { principal } = access
+  const opened = context.scopes.open(PROTOCOL_NAME, access, client, packet.clientId === '')
+  if (opened.kind === 'flapping') return refuseFlapping(context, principal.address, packet)
+  if (opened.kind === 'banned') {
+    const { kind, reason } = opened.ban
+    context.refusals.refused(principal, 'a client is refused: an operator has banned it', { user: principal.userName, kind, reason })
     return REASON.banned
   }
-  const refusal = checkWill(context, packet, access)
-  if (refusal !== REASON.success) return refusal
-  const { userName, address } = access.principal
-  return context.flapping.admit(packet.clientId, userName) ? REASON.success : refuseFlapping(context, address, packet)
+  const refusal = checkWill(context, packet, opened.scope)
+  if (refusal === REASON.success) return opened.scope
+  opened.scope.close()
+  return refusal
 }
 
-function checkWill(context: MqttContext, { will }: ConnectPacket, access: Access): number {
+function checkWill(context: MqttContext, { will }: ConnectPacket, scope: ClientScope): number {
   if (will === undefined) return REASON.success
-  const topic = willTopicOf(context, will.topic, access.principal)
+  const topic = willTopicOf(context, will.topic, scope.principal)
   if (topic === undefined) return REASON.topicNameInvalid
-  if (access.mayPublish(topic, will.qos, will.retain)) return REASON.success
-  context.security.metrics.denied.will.add(1)
-  const { clientId, userName, address } = access.principal
-  context.refusals.refused({ clientId, address }, 'a client is refused: the rules do not let it publish its will', {
-    user: userName,
-    topic,
-  })
+  if (scope.checkSize(will.payload.length, topic) !== undefined) return REASON.packetTooLarge
+  if (scope.access.mayPublish(topic, will.qos, will.retain)) return REASON.success
+  scope.countDenial('will')
+  scope.logRefusal('a client is refused: the rules do not let it publish its will', topic)
   return REASON.notAuthorized
 }
 
@@ -100,7 +95,13 @@ export const clientIdOf = (context: MqttContext, packet: ConnectPacket): string 
  * Returns undefined if the session belongs to another user. The session registry serializes opens and closes of one session on this
  * node.
  */
-export async function openSession(context: MqttContext, link: Link, packet: ConnectPacket, access: Access): Promise<Accepted | undefined> {
+export async function openSession(
+  context: MqttContext,
+  link: Link,
+  packet: ConnectPacket,
+  scope: ClientScope,
+): Promise<Accepted | undefined> {
+  const { access } = scope
   const { config } = context
   const { clientId, userName, address } = access.principal
   const key: SessionKey = { tenant: TENANT, clientId }
@@ -127,7 +128,7 @@ export async function openSession(context: MqttContext, link: Link, packet: Conn
   if (opened === undefined) return undefined
   try {
     opened = await settlePrevious(context, opened)
-    const session = await resumeSession(context, link, opened, access, Math.min(packet.receiveMaximum, config.inflightMax))
+    const session = await resumeSession(context, link, opened, scope, Math.min(packet.receiveMaximum, config.inflightMax))
     return { session, present: opened.present, expirySeconds }
   } catch (error) {
     // The meta service already records the client as connected.

@@ -5,7 +5,7 @@
 // goes live in one step, and reads what it missed from the logs (D-577).
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Access } from '#broker'
+import type { Access, ClientScope } from '#broker'
 import type { OpenedSession } from '#contract/client/meta-client'
 import type { Subscription } from '#contract/record/session'
 import { DELAYED_LOG, isShared, MatchingLogs } from '#messaging'
@@ -23,13 +23,13 @@ export async function resumeSession(
   context: MqttContext,
   link: Link,
   opened: OpenedSession,
-  access: Access,
+  scope: ClientScope,
   windowLimit: number,
 ): Promise<SessionCore> {
   const { present, previous } = opened
-  const allowed = await keepAllowed(context, opened, access)
+  const allowed = await keepAllowed(context, opened, scope.access)
   const own = allowed.filter(({ filter }) => !isShared(filter))
-  const session = new SessionCore(context, link, opened.session, access, windowLimit)
+  const session = new SessionCore(context, link, opened.session, scope, windowLimit)
   const concerned = new MatchingLogs(context.store)
   try {
     if (present) {

@@ -8,7 +8,7 @@ import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Channel, ChannelHandler } from '#base/port/network'
 import { resemblesProxyHeader, UNEXPECTED_PROXY_HEADER } from '#base/proxy/proxy-header'
-import type { ClientConnection, DisconnectCause, ListenerTraffic, Pausable, TracedConnection } from '#broker'
+import type { ClientConnection, ClientScope, DisconnectCause, ListenerTraffic, ScopeClient, TracedConnection } from '#broker'
 import { PUBLISHER_NONE } from '#contract/record/record-batch'
 import {
   type AckType,
@@ -25,7 +25,7 @@ import {
   type UnsubscribePacket,
 } from '../codec/index.ts'
 import { type Admission, type AuthChannel, Authentication, type ServerProof } from '../connect/authenticate.ts'
-import { type Accepted, checkAuthenticated, checkConnect, clientIdOf, openSession } from '../connect/connect.ts'
+import { type Accepted, checkConnect, clientIdOf, openScope, openSession } from '../connect/connect.ts'
 import { admitsToSession, refusedSession } from '../connect/session-ownership.ts'
 import type { MqttContext } from '../context.ts'
 import { handleAcknowledgement } from '../publish/acknowledge.ts'
@@ -37,10 +37,9 @@ import { queueSubscribe } from '../subscribe/subscribe.ts'
 import { queueUnsubscribe } from '../subscribe/unsubscribe.ts'
 import { closeReasonOf } from './close-reason.ts'
 import { causeOf, reportTakeover } from './disconnect-cause.ts'
-import { InboundLimits } from './inbound-limits.ts'
+import { Inbound } from './inbound.ts'
 import { grantedKeepAlive, KeepAlive, type KeepAliveClient } from './keep-alive.ts'
 import { type ConnectInfo, ListedClient } from './listed-client.ts'
-import { LoginExpiry } from './login-expiry.ts'
 import { Outgoing } from './outgoing.ts'
 import { PublishHold } from './publish-hold.ts'
 import { refusalMessage } from './refusal.ts'
@@ -61,12 +60,13 @@ interface MqttListener {
   readonly traffic: ListenerTraffic
 }
 
-export class Connection implements ClientConnection, ChannelHandler, PacketHandler, KeepAliveClient, Pausable, AuthChannel {
+export class Connection implements ClientConnection, ChannelHandler, PacketHandler, KeepAliveClient, ScopeClient, AuthChannel {
+  scope: ClientScope | undefined
   readonly #context: MqttContext
   readonly #channel: Channel
   readonly #reader: PacketReader
   readonly #out: Outgoing
-  readonly #inbound: InboundLimits
+  readonly #inbound: Inbound
   readonly #listener: MqttListener
   #session: SessionCore | undefined
   /** Set once CONNECT is accepted. */
@@ -78,7 +78,6 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   readonly #cadence = new InputCadence()
   /** Packets of the current chunk that acknowledge a delivery and that no further delivery is waiting for. */
   #passiveAcks = 0
-  #expiry: LoginExpiry | undefined
   #hold: PublishHold | undefined
   #pacer: ValidationPacer | undefined
   #ended = false
@@ -98,7 +97,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     this.#listener = listener
     this.#reader = new PacketReader(this, context.readerLimits, context.propertyCursor)
     this.#out = new Outgoing(context, channel, listener.traffic, this)
-    this.#inbound = new InboundLimits(context, channel, listener.traffic, this)
+    this.#inbound = new Inbound(channel, this)
     this.#keepAlive = new KeepAlive(context.clock, context.deadlines, context.config.connectTimeout, this)
     if (context.traces.size > 0) context.traces.tapIfMatching(this.traced)
   }
@@ -131,7 +130,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     const packets = this.#reader.packetCount - packetsBefore
     this.#keepAlive.onReceived(chunk.length, packets > 0, nowMs)
     if (packets === 0 || packets > this.#passiveAcks) clock.coalescer?.noteInput(this.#cadence, nowMs)
-    if (this.#session !== undefined && !this.#ended) this.#inbound.review(chunk.length)
+    if (this.#session !== undefined) this.#charge(chunk.length)
     else if (this.#reader.keptBytes > AHEAD_BYTES_MAX) this.#channel.pause()
     if (isLone) clock.fastPath?.end()
   }
@@ -166,6 +165,10 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
 
   get publisher(): number {
     return this.#session?.uid ?? PUBLISHER_NONE
+  }
+
+  get listenerTraffic(): ListenerTraffic {
+    return this.#listener.traffic
   }
 
   resumeReading(): void {
@@ -214,7 +217,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     }
     // Packets pipelined behind CONNECT wait for the session.
     this.#reader.pause()
-    this.#opening = this.#context.diskAlarm.full.during(this, this.#open(packet))
+    this.#opening = this.#context.fullDisk.during(this, this.#open(packet))
   }
 
   onPublish(publish: PublishView): void {
@@ -234,7 +237,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     this.#pacer ??= new ValidationPacer(this.#context, this.#reader, this.#inbound, () => {
       if (this.#ended) return
       this.#keepAlive.extend()
-      this.#inbound.review(0)
+      this.#charge(0)
       this.#finishInput()
     })
     this.#pacer.charge(elapsedMs)
@@ -266,6 +269,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     if (!isTaken) this.disconnect(REASON.quotaExceeded)
     this.#hold ??= new PublishHold(this.#context.clock, this.#reader, changes, (isOver) => {
       if (isOver) this.#hold = undefined
+      this.#charge(0)
       this.#finishInput()
     })
     this.#hold.changed()
@@ -413,13 +417,14 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
       await context.changes.enter()
       if (this.#ended) return
       const admission = await this.#admit(packet, clientId)
-      if (admission === undefined) return
+      const { scope } = this
+      if (admission === undefined || scope === undefined) return
       this.#waitsFor = clientId
       this.#finishInput()
       const open = async (): Promise<SessionCore | undefined> => {
         this.#waitsFor = undefined
         if (this.#ended) return undefined
-        const accepted = await openSession(context, this.#out, packet, admission.access)
+        const accepted = await openSession(context, this.#out, packet, scope)
         if (accepted === undefined) this.#refuseConnect(REASON.clientIdentifierNotValid)
         else this.#accept(accepted, packet, clientId, admission.proof)
         return accepted?.session
@@ -442,8 +447,10 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     const authentication = new Authentication(this.#context, this, this.#channel, this.#listener.admission)
     this.#authentication = authentication
     const admission = await authentication.admit(packet, clientId)
-    const reasonCode = admission.kind === 'refused' ? admission.reasonCode : checkAuthenticated(this.#context, packet, admission.access)
-    if (reasonCode !== REASON.success) this.#refuseConnect(reasonCode)
+    if (this.#ended) return undefined
+    const opened = admission.kind === 'refused' ? admission.reasonCode : openScope(this.#context, packet, admission.access, this)
+    if (typeof opened === 'number') this.#refuseConnect(opened)
+    else this.scope = opened
     if (admission.kind === 'refused' || this.#ended) return undefined
     if (admission.proof === undefined) this.#authentication = undefined
     return admission
@@ -455,15 +462,13 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     if (this.#ended) return
     const granted = grantedKeepAlive(packet, config.keepAliveMax)
     this.#keepAlive.begin(granted)
-    const expiresAtMs = session.access.account?.outside?.expiresAtMs ?? Number.POSITIVE_INFINITY
-    if (Number.isFinite(expiresAtMs)) this.#expiry = new LoginExpiry(clock, this.#context.deadlines, expiresAtMs, () => this.reauthorize())
     const arrived = {
       remote: this.#channel.remote,
       listener: this.#listener.name,
       connectedMs: clock.realtime(),
       keepAliveSeconds: granted,
     }
-    this.#listed = new ListedClient(session, connectInfoOf(packet, arrived), this.#out, this.#inbound)
+    this.#listed = new ListedClient(session, connectInfoOf(packet, arrived), this.#out)
     clients.add(this.#listed)
     metrics.connectionsAccepted.add(1)
     reportConnected(session, this.#channel.remote, packet, present)
@@ -486,9 +491,13 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     this.#channel.resume()
     this.#reader.resume()
     this.#finishInput()
-    if (this.#ended) return
-    this.#inbound.review(keptBytes)
-    session.resume()
+    this.#charge(keptBytes)
+    if (!this.#ended) session.resume()
+  }
+
+  #charge(bytes: number): void {
+    this.#context.draft.release()
+    if (this.scope !== undefined) this.#inbound.charge(this.scope, bytes)
   }
 
   /** After end of input, closes the connection once all packets are handled and, if the client still reads, acknowledged. */
@@ -534,12 +543,12 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   #end(): void {
     if (this.#ended) return
     this.#ended = true
-    this.#inbound.end()
+    this.#inbound.end(this.scope)
     if (this.#session !== undefined) reportDisconnected(this.#session, this.#cause, this.#channel.remote)
     this.#authentication?.end()
     this.#reader.stop()
     this.#keepAlive.end()
-    this.#expiry?.end()
+    this.scope?.close()
     if (this.#listed !== undefined) this.#context.clients.remove(this.#listed)
     if (this.#waitsFor !== undefined) this.#context.sessions.leave(this.#waitsFor, this)
     if (this.#closed) this.#out.discard()

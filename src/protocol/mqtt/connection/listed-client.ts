@@ -25,14 +25,12 @@ export class ListedClient implements SessionClient {
   readonly #session: SessionCore
   readonly #info: ConnectInfo
   readonly #sent: Direction
-  readonly #received: Direction
   readonly #rate: TrafficRate
 
-  constructor(session: SessionCore, info: ConnectInfo, sent: Direction, received: Direction) {
+  constructor(session: SessionCore, info: ConnectInfo, sent: Direction) {
     this.#session = session
     this.#info = info
     this.#sent = sent
-    this.#received = received
     this.#rate = new TrafficRate(this.#now())
   }
 
@@ -41,12 +39,12 @@ export class ListedClient implements SessionClient {
   }
 
   noteTraffic(): void {
-    this.#rate.snapshot(this.#now(), this.#sent.total, this.#received.total)
+    this.#rate.snapshot(this.#now(), this.#sent.total, this.#received)
   }
 
   describe(): ConnectedClient {
     const session = this.#session
-    const [sent, received] = [this.#sent.total, this.#received.total]
+    const [sent, received] = [this.#sent.total, this.#received]
     return {
       clientId: session.clientId,
       userName: session.access.principal.userName,
@@ -80,6 +78,11 @@ export class ListedClient implements SessionClient {
   async expel(): Promise<void> {
     this.#session.link.refuse(REASON.administrativeAction)
     await this.#session.close(true)
+  }
+
+  get #received(): ClientTraffic {
+    const { messagesIn, bytesIn } = this.#session.scope
+    return { messages: messagesIn, bytes: bytesIn }
   }
 
   #now(): number {

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The sending half of a connection: packets gather in one buffer and leave with one write at the end of the loop turn.
+
 import { expiryTime } from '#base/port/clock'
 import type { Channel } from '#base/port/network'
-import type { Congestible, Flushable, ListenerTraffic, Stallable } from '#broker'
+import type { ClientScope, Congestible, Flushable, ListenerTraffic, Stallable } from '#broker'
 import type { RetainedMessage } from '#contract/client/meta-client'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import {
@@ -29,8 +30,8 @@ import { OutboundAliases } from './outbound-aliases.ts'
 
 /** The connection's callbacks for failures and shutdown. */
 interface ConnectionCallbacks {
+  readonly scope: ClientScope | undefined
   disconnect(reasonCode: number): void
-  chargeValidation(elapsedMs: number): void
   takenOver(): void
   /** Handles no more packets. */
   pauseReading(): void
@@ -168,6 +169,8 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     if (!(isLarge ? this.#sendLarge(publish) : this.#writer.publish(this.#version, publish, this.#sizeMax))) return this.#tooLarge()
     this.#context.metrics.messagesSent.add(publish.qos, payloadBytes)
     this.#messages++
+    // The other messages are counted when the buffer is written.
+    if (isLarge) this.#connection.scope?.sent(1, 0)
     this.#schedule()
     return true
   }
@@ -377,6 +380,8 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   #onWritten(bytes: number): void {
     this.#context.metrics.bytesSent.add(bytes)
     this.#traffic.sent(bytes)
+    const { scope } = this.#connection
+    scope?.sent(this.#messages - scope.messagesOut, bytes)
     this.#writtenBytes += bytes
     this.#setQueued(this.#channel.queuedBytes())
     if (this.#queuedBytes > HIGH_WATER_BYTES) this.#context.stalls.watch(this)
@@ -446,10 +451,6 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   pauseReading(): void {
     this.#channel.pause()
     this.#connection.pauseReading()
-  }
-
-  chargeValidation(elapsedMs: number): void {
-    this.#connection.chargeValidation(elapsedMs)
   }
 
   takenOver(): void {

@@ -2,22 +2,22 @@
 // Time-slices a connection's input validation: the schema checks of pipelined payloads, and the filters of a very large packet.
 import type { PacketReader } from '../codec/index.ts'
 import type { MqttContext } from '../context.ts'
-import type { InboundLimits } from './inbound-limits.ts'
+import type { Inbound } from './inbound.ts'
 
 const SLICE_MS = 10
 
 export class ValidationPacer {
   readonly #context: MqttContext
   readonly #reader: PacketReader
-  readonly #inbound: InboundLimits
+  readonly #inbound: Inbound
   readonly #afterSlice: () => void
   /** Since the connection last yielded. */
   #spentMs = 0
 
-  constructor(context: MqttContext, reader: PacketReader, intake: InboundLimits, afterSlice: () => void) {
+  constructor(context: MqttContext, reader: PacketReader, inbound: Inbound, afterSlice: () => void) {
     this.#context = context
     this.#reader = reader
-    this.#inbound = intake
+    this.#inbound = inbound
     this.#afterSlice = afterSlice
   }
 

@@ -2,18 +2,19 @@
 // Publishes each will message once. For a durable log it is appended with a sequence number, then removed from the session, and then
 // the sequence is released; after a crash in between, the repeated append is deduplicated. An in-memory log cannot deduplicate across
 // a crash, so there the message is removed first, and is delivered at most once.
+
 import type { Clock } from '#base/port/clock'
+import type { ClientScope } from '#broker'
 import { type AppendOutcome, type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import { type Session, type SessionKey, type Will, willSequenceOf } from '#contract/record/session'
-import type { LogSet, Publisher, Shard, ShardRouter, ShardStore } from '#messaging'
+import type { LogSet, Shard, ShardStore } from '#messaging'
 
 /** Checks the ACL again when a will message is published. */
 export type WillPermission = (session: SessionKey, will: Will) => boolean
 
 export class WillPublisher {
-  readonly #publisher: Publisher
-  readonly #router: ShardRouter
+  readonly #scope: Pick<ClientScope, 'target' | 'submit'>
   readonly #store: Pick<ShardStore, 'release'>
   readonly #durableLogs: LogSet
   readonly #meta: Pick<MetaClient, 'takeWill'>
@@ -21,16 +22,14 @@ export class WillPublisher {
   readonly #mayFire: WillPermission
 
   constructor(
-    publisher: Publisher,
-    router: ShardRouter,
+    scope: Pick<ClientScope, 'target' | 'submit'>,
     store: Pick<ShardStore, 'release'>,
     durableLogs: LogSet,
     meta: Pick<MetaClient, 'takeWill'>,
     clock: Clock,
     mayFire: WillPermission,
   ) {
-    this.#publisher = publisher
-    this.#router = router
+    this.#scope = scope
     this.#store = store
     this.#durableLogs = durableLogs
     this.#meta = meta
@@ -40,13 +39,12 @@ export class WillPublisher {
 
   /** Publishes and removes the will message stored in `session`. Resolves when both are committed. */
   async publishHeld(session: Session, will: Will): Promise<void> {
-    const shard = this.#router.shard(will.topic)
     if (!this.#mayFire(session, will)) await this.#take(session)
-    else if (this.#isDurable(shard, will)) {
-      const log = await this.#append(shard, session, will)
+    else if (this.#isDurable(this.#scope.target(will.topic), will)) {
+      const log = await this.#append(session, will)
       if (await this.#take(session)) await this.#release(session, log)
     } else if (await this.#take(session)) {
-      await this.#release(session, await this.#append(shard, session, will))
+      await this.#release(session, await this.#append(session, will))
     }
   }
 
@@ -56,7 +54,7 @@ export class WillPublisher {
    */
   async publishTaken(session: Session, will: Will): Promise<void> {
     if (!this.#mayFire(session, will)) return
-    await this.#release(session, await this.#append(this.#router.shard(will.topic), session, will))
+    await this.#release(session, await this.#append(session, will))
   }
 
   /** Returns false if it was already removed. */
@@ -75,7 +73,7 @@ export class WillPublisher {
   }
 
   /** Resolves with the log that stores the message. */
-  #append(shard: Shard, session: Session, will: Will): Promise<LogId> {
+  #append(session: Session, will: Will): Promise<LogId> {
     const { topic, qos, retain, headers, payload, messageExpirySeconds } = will
     const expiryMs = messageExpirySeconds === undefined ? 0 : this.#clock.realtime() + messageExpirySeconds * 1000
     return new Promise((resolve, reject) => {
@@ -86,7 +84,7 @@ export class WillPublisher {
       }
       const author = { clientId: session.clientId, address: '', ...will.author }
       const message = { topic, qos, retain, publisher: session.uid, expiryMs, sequence: sequenceOf(session), headers, payload, author }
-      const log = this.#publisher.publishMessage(shard, message, { published }, 0)
+      const log = this.#scope.submit(message, { published }, 0)
     })
   }
 }

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Resolves the topic name of a PUBLISH to its destination, applying aliases, the '$delayed/' prefix and rewrite rules. The last result
 // is cached per connection.
+
 import type { LazyMap } from '#base/collection/lazy-map'
-import type { PayloadGuard, Shard } from '#messaging'
+import type { ClientScope } from '#broker'
+import type { Shard } from '#messaging'
 import { type PublishView, REASON } from '../codec/index.ts'
 import type { MqttContext } from '../context.ts'
 import { isDelayedName, parseDelayedName } from '../topic/delayed-name.ts'
@@ -14,8 +16,6 @@ export interface Destination {
   readonly name: string
   /** The effective topic, which is authorized, stored and delivered. */
   readonly shard: Shard
-  /** The topic's schema validator, if any. */
-  readonly guard: PayloadGuard | undefined
   /** 0: published at once. */
   readonly delaySeconds: number
   /** Why nothing can be published; REASON.success when it can. */
@@ -34,7 +34,7 @@ export interface DestinationCache {
 interface Sender {
   readonly context: MqttContext
   readonly destinations: DestinationCache
-  readonly access: { readonly principal: ClientNames }
+  readonly scope: ClientScope
 }
 
 /** The alias, if any, must be in range (MQTT 5 section 3.3.2.3.4). Returns undefined for an alias that was never set. */
@@ -45,29 +45,28 @@ export function destinationOf(sender: Sender, publish: PublishView): Destination
   if (publish.topicStart === publish.topicEnd) {
     const known = destinations.aliases.get(alias)
     if (known === undefined || known.rules === rules) return known
-    const renewed = findDestination(context, known.name, sender.access.principal)
+    const renewed = findDestination(context, known.name, sender.scope)
     destinations.aliases.set(alias, renewed)
     return renewed
   }
   const { topic } = publish
   let destination = destinations.last
   if (destination === undefined || destination.name !== topic || destination.rules !== rules) {
-    destination = findDestination(context, topic, sender.access.principal)
+    destination = findDestination(context, topic, sender.scope)
     destinations.last = destination
   }
   if (alias !== 0) destinations.aliases.set(alias, destination)
   return destination
 }
 
-function findDestination({ rewriter, router }: MqttContext, name: string, names: ClientNames): Destination {
+function findDestination({ rewriter }: MqttContext, name: string, scope: ClientScope): Destination {
   const { rules } = rewriter
   const delayed = isDelayedName(name) ? parseDelayedName(name) : { delaySeconds: 0, topic: name }
-  const topic = delayed && rewriter.topic(delayed.topic, names)
+  const topic = delayed && rewriter.topic(delayed.topic, scope.principal)
   if (delayed === undefined || topic === undefined) {
-    return { name, shard: router.shard(name), guard: undefined, delaySeconds: 0, refusal: REASON.topicNameInvalid, rules }
+    return { name, shard: scope.target(name), delaySeconds: 0, refusal: REASON.topicNameInvalid, rules }
   }
-  const shard = router.shard(topic)
-  return { name, shard, guard: shard.guard, delaySeconds: delayed.delaySeconds, refusal: REASON.success, rules }
+  return { name, shard: scope.target(topic), delaySeconds: delayed.delaySeconds, refusal: REASON.success, rules }
 }
 
 /** The effective topic of a will message; undefined if it is invalid. '$delayed/' is refused, since a will message has its own delay. */

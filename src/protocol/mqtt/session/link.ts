@@ -54,6 +54,4 @@ export interface Link {
   refuse(reasonCode: number): void
   /** Disconnects after an internal failure, without acknowledging anything more. */
   fail(error: unknown): void
-  /** Reports time spent on schema validation. The connection may yield before its next packet. */
-  chargeValidation(elapsedMs: number): void
 }

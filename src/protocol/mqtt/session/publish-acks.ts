@@ -1,18 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Acknowledges a client's publishes once their appends have an outcome.
-import type { Access } from '#broker'
+import type { ClientScope } from '#broker'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import { DELAYED_LOG } from '#messaging'
-import { PACKET, REASON } from '../codec/index.ts'
+import { PACKET, type PublishView, REASON } from '../codec/index.ts'
 import type { MqttContext } from '../context.ts'
 import type { InboundReleases } from '../window/inbound-releases.ts'
 import type { InboundWindow } from '../window/inbound-window.ts'
 import type { Link } from './link.ts'
-import { logRefusedMessage } from './refused-message.ts'
 
 interface PublishingSession {
-  readonly context: Pick<MqttContext, 'store' | 'delayed' | 'refusals'>
-  readonly access: Access
+  readonly context: Pick<MqttContext, 'store' | 'delayed'>
+  readonly scope: ClientScope
   readonly link: Link
   readonly uid: number
   readonly publishEpoch: number
@@ -27,12 +26,20 @@ export function acknowledgePublish(session: PublishingSession, tag: number, outc
     link.fail(new Error('a message may or may not have been stored'))
     return
   }
-  if (outcome.kind === 'rejected') logRefusedMessage(session, `a message is refused: it could not be stored (${outcome.reason})`)
+  if (outcome.kind === 'rejected') session.scope.logRefusal(`a message is refused: it could not be stored (${outcome.reason})`)
   // An MQTT 3.x client is disconnected after the earlier acknowledgements, and then resends the message. Later messages must not be
   // stored before it.
   if (outcome.kind === 'rejected' && !link.hasReasonCodes) link.pauseReading()
   inbound.settle(tag, outcome.kind === 'appended' ? REASON.success : REASON.quotaExceeded)
   drainInbound(session)
+}
+
+/** Acknowledges a PUBLISH without storing it. QoS 0 gets no reply. */
+export function refusePublish(session: PublishingSession, { qos, packetId }: PublishView, reasonCode: number): number {
+  if (qos === 0) return REASON.success
+  session.inbound.settle(session.inbound.push(packetId, qos === 1 ? PACKET.puback : PACKET.pubrec), reasonCode)
+  drainInbound(session)
+  return REASON.success
 }
 
 /** Sends all acknowledgements that are ready, in publish order. */

@@ -5,7 +5,7 @@
 import { sleep } from '#base/async/sleep'
 import { LazyMap } from '#base/collection/lazy-map'
 import { expiryTime } from '#base/port/clock'
-import { type Access, DeliverySample, type MessageSpans } from '#broker'
+import { type Access, type ClientScope, DeliverySample, type MessageSpans, traceparentIn } from '#broker'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
 import { exactly, type Loss } from '#contract/client/loss'
 import type { RetainedValue } from '#contract/client/meta-client'
@@ -26,7 +26,6 @@ import {
   type Target,
   type UnsavedCursors,
 } from '#messaging'
-import { traceparentIn } from '../codec/index.ts'
 import type { MqttContext } from '../context.ts'
 import type { RegisteredSession } from '../presence/session-registry.ts'
 import type { RetainedFeed, RetainedOutlet } from '../retained/retained-feed.ts'
@@ -59,6 +58,7 @@ const READ_BYTES_EACH = 512
 export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, PublishOwner, CursorSource, RegisteredSession {
   readonly context: MqttContext
   readonly link: Link
+  readonly scope: ClientScope
   readonly access: Access
   readonly uid: number
   readonly epoch: number
@@ -84,10 +84,11 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   /** True from `goLive` until close. Outside that time the session may be in the subscription table, but receives nothing. */
   #isLive = false
 
-  constructor(context: MqttContext, link: Link, record: Session, access: Access, windowLimit: number) {
+  constructor(context: MqttContext, link: Link, record: Session, scope: ClientScope, windowLimit: number) {
     this.context = context
     this.link = link
-    this.access = access
+    this.scope = scope
+    this.access = scope.access
     this.uid = record.uid
     this.epoch = record.epoch
     this.#record = record

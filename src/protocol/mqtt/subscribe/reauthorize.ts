@@ -6,8 +6,7 @@ import type { SessionCore } from '../session/session-core.ts'
 
 /** Disconnects the session unless the current users and ACL rules allow it. */
 export function reauthorizeSession(session: SessionCore): void {
-  const { security } = session.context
-  const status = security.review(session.access)
+  const status = session.scope.review()
   // The old password may have been compromised.
   if (status === 'changed')
     disconnect(
@@ -20,8 +19,9 @@ export function reauthorizeSession(session: SessionCore): void {
   else if (status === 'removed') disconnect(session, REASON.notAuthorized, 'a client is disconnected: its user may not connect any more')
   else {
     const lost = deniedFilter(session)
-    if (lost !== undefined)
-      disconnect(session, REASON.notAuthorized, 'a client is disconnected: the ACL rules do not allow one of its subscriptions', lost)
+    if (lost === undefined) return
+    session.scope.countDenial('session')
+    disconnect(session, REASON.notAuthorized, 'a client is disconnected: the ACL rules do not allow one of its subscriptions', lost)
   }
 }
 
@@ -34,7 +34,6 @@ function deniedFilter({ access, subscriptions, shared, replays }: SessionCore): 
 
 function disconnect({ context, access, link }: SessionCore, reasonCode: number, what: string, filter?: string): void {
   const { clientId, userName, address } = access.principal
-  context.security.metrics.denied.session.add(1)
   context.refusals.refused({ clientId, address }, what, { user: userName, filter })
   link.refuse(reasonCode)
 }

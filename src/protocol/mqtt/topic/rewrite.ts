@@ -46,11 +46,6 @@ export class TopicRewriter {
     return this.#rules
   }
 
-  /** Invalidates cached destinations after a change of topic settings. */
-  invalidate(): void {
-    this.#rules = { ...this.#rules }
-  }
-
   setRules(settings: readonly RewriteSetting[]): void {
     const rulesFor = (action: RewriteSetting['action']): readonly Rule[] =>
       settings

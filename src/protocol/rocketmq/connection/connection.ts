@@ -9,7 +9,7 @@ import type { Timer } from '#base/port/clock'
 import type { GrpcCall, GrpcHandler, GrpcSession } from '#base/port/grpc'
 import type { Counter } from '#base/port/metrics'
 import type { Channel, ChannelHandler } from '#base/port/network'
-import type { ClientConnection, MemoryPool, PoolUser } from '#broker'
+import type { ClientConnection, ClientScope, MemoryPool, PoolUser } from '#broker'
 import { StatusResponse } from '#contract/proto/generated/rocketmq'
 import type { RocketmqContext } from '../context.ts'
 import type { Method } from '../method.ts'
@@ -38,9 +38,10 @@ const CALL_BYTES = 4 * 1024
 const STREAM_BYTES_MAX = 1024 * 1024
 
 export class RocketmqConnection implements ClientConnection, ChannelHandler, GrpcHandler, PoolUser {
-  /** Taken from the latest authenticated call, like `userName`. */
+  /** Taken from the latest authenticated call, like `userName` and `scope`. */
   clientId: string | undefined
   userName: string | undefined
+  scope: ClientScope | undefined
   readonly #deps: ConnectionDeps
   readonly #channel: Channel
   readonly #session: GrpcSession
@@ -86,6 +87,7 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
     this.#loginTimer.cancel()
     this.#session.onClose(error)
     for (const call of this.#calls) call.close()
+    this.#retireLogins()
     this.#deps.pool.unregister(this)
     this.#deps.shared.connections.remove(this)
     this.#onClosed?.()
@@ -99,12 +101,7 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
   }
 
   onStream(method: string, call: GrpcCall, requests: AsyncIterable<Buffer>): void {
-    const { telemetry, ports } = this.#deps
-    this.#dispatch(method, call, undefined, (caller) => {
-      // A stream presents its token only once, and must not outlive it.
-      const expiry = ports.clock.after(caller.login.sasl.expiresAtMs - ports.clock.realtime(), () => caller.close())
-      return telemetry.serve(call, requests, caller).finally(() => expiry.cancel())
-    })
+    this.#dispatch(method, call, undefined, (caller) => this.#deps.telemetry.serve(call, requests, caller))
   }
 
   onBuffered(change: number): void {
@@ -128,7 +125,7 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
 
   reauthorize(): void {
     for (const login of new Set([...this.#logins.values(), ...Array.from(this.#calls, ({ login }) => login)])) {
-      const refusal = login.sasl.reauthorize()
+      const refusal = login.sasl.scope?.isExpired === true ? undefined : login.sasl.reauthorize()
       if (refusal === undefined) continue
       this.#logRefusal(`a connection was closed: ${refusal.why}`, { user: login.sasl.name })
       this.evict()
@@ -168,10 +165,12 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
       const credentials = credentialsOf(call)
       caller = new OpenCall(call, credentials.clientId, this.#loginFor(credentials), this, charge)
       this.#calls.add(caller)
+      caller.login.addCall(caller)
       await caller.login.verified
       if (this.clientId === undefined) this.#loginTimer.cancel()
       this.clientId = caller.clientId
-      this.userName = caller.access.principal.userName
+      this.scope = caller.scope
+      this.userName = this.scope.principal.userName
       await handle(caller)
     } catch (error) {
       const status = statusOf(error)
@@ -181,6 +180,7 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
       this.#logRefusal(`a RocketMQ ${method} call failed`, { code: status.code, reason: status.message, user: caller?.login.sasl.name })
     } finally {
       if (caller !== undefined) this.#calls.delete(caller)
+      caller?.login.removeCall(caller)
       charge(-heldBytes)
       call.end()
     }
@@ -190,11 +190,18 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
     const { clientId } = credentials
     const cached = this.#logins.get(clientId)
     if (cached?.covers(credentials)) return cached
-    if (this.#logins.size >= CACHED_LOGINS_MAX) this.#logins.clear()
+    cached?.retire()
+    if (this.#logins.size >= CACHED_LOGINS_MAX) this.#retireLogins()
     const login = new Login(this.#deps, this.#channel, credentials)
     this.#logins.set(clientId, login)
-    login.verified.catch(() => this.#logins.delete(clientId))
+    login.verified.catch(() => this.#logins.get(clientId) === login && this.#logins.delete(clientId))
+    if (this.#isClosed) login.retire()
     return login
+  }
+
+  #retireLogins(): void {
+    for (const login of this.#logins.values()) login.retire()
+    this.#logins.clear()
   }
 
   /** A charge may overfill the pool, so that the largest request can be served, but none is added to a full pool. */

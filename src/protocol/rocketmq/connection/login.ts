@@ -4,8 +4,8 @@ import { hostOf, unmapped } from '#base/address'
 import type { GrpcCall } from '#base/port/grpc'
 import type { Channel, ClientCertificate } from '#base/port/network'
 import { parseRfc3339 } from '#base/text/rfc3339'
-import { type Access, SaslLogin, type SaslPeer } from '#broker'
-import type { RocketmqContext } from '../context.ts'
+import { SaslLogin, type SaslPeer } from '#broker'
+import { PROTOCOL_NAME, type RocketmqContext } from '../context.ts'
 import { StatusError } from '../status.ts'
 
 const CLIENT_ID_LENGTH_MAX = 512
@@ -54,10 +54,10 @@ export class Login implements SaslPeer {
   readonly sasl: SaslLogin
   /** Rejects with a StatusError if the client is refused. */
   readonly verified: Promise<void>
-  /** Undefined before authentication and after revocation. */
-  access: Access | undefined
+  readonly #calls = new Set<{ close(): void }>()
   readonly #context: RocketmqContext
   #credentials: Credentials
+  #isRetired = false
 
   constructor(context: RocketmqContext, channel: Channel, credentials: Credentials) {
     this.address = unmapped(hostOf(channel.remote))
@@ -66,21 +66,37 @@ export class Login implements SaslPeer {
     this.#context = context
     this.#credentials = credentials
     const allowsPlaintextSecrets = (): boolean => context.config().rocketmq.plainWithoutTls
-    this.sasl = new SaslLogin({ security: context.shared.security, allowsPlaintextSecrets }, this)
+    this.sasl = new SaslLogin({ scopes: context.shared.scopes, protocol: PROTOCOL_NAME, allowsPlaintextSecrets }, this)
     this.verified = this.#verify(credentials)
   }
 
-  onAccessChanged(access: Access | undefined): void {
-    this.access = access
+  /** A call presents its token only once, and must not outlive it. The connection stays, because the client may have a new token. */
+  reauthorize(): void {
+    if (this.sasl.reauthorize() !== undefined) for (const call of this.#calls) call.close()
+  }
+
+  addCall(call: { close(): void }): void {
+    this.#calls.add(call)
+  }
+
+  removeCall(call: { close(): void }): void {
+    this.#calls.delete(call)
+    if (this.#isRetired) this.retire()
+  }
+
+  /** No new call will use this login, so it closes with its last open call. */
+  retire(): void {
+    this.#isRetired = true
+    if (this.#calls.size === 0) this.sasl.close()
   }
 
   /** Whether this login also holds for a later call. A client's signature changes once a second, and is then verified again. */
   covers(next: Credentials): boolean {
     const { userName, token, signature, dateTime } = this.#credentials
-    if (next.userName !== userName || next.token !== token || this.#context.ports.clock.realtime() >= this.sasl.expiresAtMs) return false
+    if (next.userName !== userName || next.token !== token || this.sasl.scope?.isExpired === true) return false
     if (token !== undefined || (next.signature === signature && next.dateTime === dateTime)) return true
     const { account } = this.sasl
-    if (account?.source !== 'users') return this.access !== undefined
+    if (account?.source !== 'users') return this.sasl.authorizedScope !== undefined
     if (!this.#isRecent(next) || !this.#isSignedWith(account.revision, next)) return false
     this.#credentials = next
     return true

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A call from its arrival until its handler has finished.
 import type { GrpcCall } from '#base/port/grpc'
-import type { Access } from '#broker'
+import type { Access, ClientScope } from '#broker'
 import type { Caller } from '../method.ts'
 import { StatusError } from '../status.ts'
 import type { Login } from './login.ts'
@@ -28,10 +28,14 @@ export class OpenCall implements Caller {
     return this.#connection.isOverBudget
   }
 
+  get scope(): ClientScope {
+    const scope = this.login.sasl.authorizedScope
+    if (scope === undefined) throw new StatusError('UNAUTHORIZED', 'the login was revoked or has expired')
+    return scope
+  }
+
   get access(): Access {
-    const { access } = this.login
-    if (access === undefined) throw new StatusError('UNAUTHORIZED', 'the login was revoked')
-    return access
+    return this.scope.access
   }
 
   whenClosed(listener: () => void): () => void {

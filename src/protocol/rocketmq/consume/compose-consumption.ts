@@ -53,9 +53,11 @@ export function composeConsumption(context: RocketmqContext, writer: TopicWriter
       return { status: OK, assignments: [{ messageQueue: messageQueueOf(request.topic, request.endpoints) }] }
     }),
     streaming('ReceiveMessage', ReceiveMessageRequest, ReceiveMessageResponse, async (request, caller) => {
+      const { scope } = caller
       const messages = await new LongPoll(deps, request, caller).run().catch(refuseAtLimit)
       if (messages.length === 0) return [{ status: { code: CODE.MESSAGE_NOT_FOUND, message: 'no new message' } }]
       metrics.delivered.add(messages.length)
+      for (const { body } of messages) scope.sent(1, body?.length ?? 0)
       return [{ status: OK }, ...messages.map((message) => ({ message })), { deliveryTimestamp: timeOf(context.ports.clock.realtime()) }]
     }),
     ...settleMethods(deps),
@@ -70,7 +72,7 @@ async function answerSettings(
 ): ReturnType<ConsumerSettings> {
   if (subscription === undefined) throw new StatusError('BAD_REQUEST', "a consumer's settings need a subscription")
   const group = groupOf(caller, subscription.group)
-  const topics = subscription.subscriptions.map(({ topic }) => readableTopic(config(), caller.access, topic))
+  const topics = subscription.subscriptions.map(({ topic }) => readableTopic(config(), caller.scope, topic))
   for (const { expression } of subscription.subscriptions) tagsOf(expression)
   members.join(group, clientType === CLIENT_TYPE.pushConsumer ? 'push' : 'simple', caller)
   // If the metadata is unavailable, the first poll subscribes.

@@ -2,12 +2,11 @@
 // Validates and authorizes the fields that the requests of consumers share.
 import type { Config } from '#base/config/schema'
 import { formatDuration } from '#base/config/text/duration'
-import { IMPLIED_QOS } from '#broker'
 import type { FilterExpression, Resource, Time } from '#contract/proto/generated/rocketmq'
 import { GROUP_NAME, INVISIBLE_MS_MAX, type Subscription } from '../group/group.ts'
 import type { Caller } from '../method.ts'
 import { StatusError } from '../status.ts'
-import { readableTopic } from '../topic.ts'
+import { readableTopic, requirePermission } from '../topic.ts'
 import { msOf } from '../wire.ts'
 
 const FILTER_TYPE = Object.freeze({ unspecified: 0, tag: 1 })
@@ -15,10 +14,9 @@ const EXPRESSION_LENGTH_MAX = 4096
 
 export const BATCH_SIZE_MAX = 1024
 
-export function groupOf({ access }: Caller, { name }: Resource): string {
+export function groupOf({ scope }: Caller, { name }: Resource): string {
   if (!GROUP_NAME.pattern.test(name)) throw new StatusError('ILLEGAL_CONSUMER_GROUP', `a group name has ${GROUP_NAME.expected}`)
-  const resource = `$rocketmq/group/${name}`
-  if (!access.maySubscribe(resource, IMPLIED_QOS)) throw new StatusError('FORBIDDEN', `the ACL denies subscribing to '${resource}'`)
+  requirePermission(scope, 'subscribe', `$rocketmq/group/${name}`)
   return name
 }
 
@@ -28,7 +26,7 @@ export const subscriptionOf = (
   { group, topic }: Readonly<Record<'group' | 'topic', Resource>>,
 ): Subscription => ({
   group: groupOf(caller, group),
-  topic: readableTopic(config, caller.access, topic),
+  topic: readableTopic(config, caller.scope, topic),
 })
 
 /** Undefined selects all messages. */

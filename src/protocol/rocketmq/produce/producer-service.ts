@@ -16,7 +16,7 @@ import type { RocketmqContext } from '../context.ts'
 import { type Caller, type Method, unary } from '../method.ts'
 import { combinedStatus, OK, StatusError, statusOf } from '../status.ts'
 import { type Topic, writableTopic } from '../topic.ts'
-import type { NewMessage, TopicWriter } from '../topic-writer.ts'
+import { failureOf, type NewMessage, outgoingOf, type TopicWriter } from '../topic-writer.ts'
 import { ENCODING, MESSAGE_TYPE, msOf, RESOLUTION } from '../wire.ts'
 import { recall, schedule } from './delays.ts'
 import type { Transactions } from './transactions.ts'
@@ -48,29 +48,30 @@ export class ProducerService {
     this.#received = ports.metrics.counter('robustmq_rocketmq_messages_received_total', 'Messages accepted from RocketMQ producers.')
     this.methods = [
       unary('SendMessage', SendMessageRequest, SendMessageResponse, (request, caller) => this.#send(request, caller)),
-      unary('EndTransaction', EndTransactionRequest, StatusResponse, async ({ topic, transactionId, resolution }, { access }) => {
+      unary('EndTransaction', EndTransactionRequest, StatusResponse, async ({ topic, transactionId, resolution }, { scope }) => {
         if (resolution !== RESOLUTION.commit && resolution !== RESOLUTION.rollback)
           throw new StatusError('BAD_REQUEST', 'the resolution must be COMMIT or ROLLBACK')
         await transactions.end(
-          writableTopic(config(), access, topic),
+          writableTopic(config(), scope, topic),
           transactionId,
           resolution === RESOLUTION.commit ? 'committed' : 'aborted',
         )
         return { status: OK }
       }),
-      unary('RecallMessage', RecallMessageRequest, RecallMessageResponse, async ({ topic, recallHandle }, { access }) => ({
+      unary('RecallMessage', RecallMessageRequest, RecallMessageResponse, async ({ topic, recallHandle }, { scope }) => ({
         status: OK,
-        messageId: await recall(context, writableTopic(config(), access, topic).filter, recallHandle),
+        messageId: await recall(context, writableTopic(config(), scope, topic).filter, recallHandle),
       })),
     ]
   }
 
   async #send(request: SendMessageRequest, caller: Caller): Promise<MessageInit<SendMessageResponse>> {
-    const { diskAlarm, memoryAlarm, metrics } = this.#context.shared
-    if (diskAlarm.raised || memoryAlarm.raised) {
-      metrics.limits[diskAlarm.raised ? 'disk_free' : 'memory_high'].add(1)
-      throw new StatusError('TOO_MANY_REQUESTS', `the broker is low on ${diskAlarm.raised ? 'disk space' : 'memory'}`)
-    }
+    const refusal = caller.scope.refusal()
+    if (refusal !== undefined) throw new StatusError('TOO_MANY_REQUESTS', refusal)
+    caller.scope.charge(
+      request.messages.length,
+      request.messages.reduce((sum, { body }) => sum + body.length, 0),
+    )
     const entries = await Promise.all(
       this.#validate(request, caller).map(async (message) => {
         const { messageId } = message.system
@@ -91,21 +92,23 @@ export class ProducerService {
   }
 
   /** One malformed or forbidden message fails the request before anything is stored. */
-  #validate({ messages }: SendMessageRequest, { access }: Caller): readonly ValidMessage[] {
+  #validate({ messages }: SendMessageRequest, { scope }: Caller): readonly ValidMessage[] {
     if (messages.length === 0) throw new StatusError('BAD_REQUEST', 'the request has no messages')
     const config = this.#context.config()
     let bytesLeft = config.rocketmq.messageBytesMax
     return messages.map((message) => {
-      const topic = writableTopic(config, access, message.topic)
+      const topic = writableTopic(config, scope, message.topic)
       validateType(message.systemProperties)
       if (message.systemProperties.bodyEncoding === ENCODING.gzip && this.#inflatedBytes > INFLATED_BYTES_MAX)
         throw new StatusError('TOO_MANY_REQUESTS', 'too many bytes of decompressed bodies are in flight')
       const payload = payloadOf(this.#context.ports.compression, message, bytesLeft)
+      const problem = scope.checkSize(payload.length, topic.filter)
+      if (problem !== undefined) throw new StatusError('MESSAGE_BODY_TOO_LARGE', problem)
       bytesLeft -= payload.length
       return {
         topic,
         system: message.systemProperties,
-        stored: { topic: topic.filter, headers: headersOf(message), payload, author: access.principal },
+        stored: { topic: topic.filter, headers: headersOf(message), payload, author: scope.principal },
         inflatedBytes: payload.length - message.body.length,
       }
     })
@@ -114,17 +117,11 @@ export class ProducerService {
   async #store({ topic, system, stored }: ValidMessage, caller: Caller): Promise<Partial<Omit<SendResultEntry, 'status' | 'messageId'>>> {
     const { messageId, messageType, deliveryTimestamp, orphanedTransactionRecoveryDuration: firstCheck } = system
     const delayMs = deliveryTimestamp === undefined ? 0 : msOf(deliveryTimestamp) - this.#context.ports.clock.realtime()
-    if (messageType !== MESSAGE_TYPE.transaction && delayMs <= 0) return { offset: await this.#writer.append(stored) }
-    this.#checkSchema(stored, caller)
+    if (messageType !== MESSAGE_TYPE.transaction && delayMs <= 0) return { offset: await this.#writer.append(stored, caller.scope) }
+    // A message that is appended later must be refused now, while its producer is waiting.
+    const problem = caller.scope.precheck(outgoingOf(stored))
+    if (problem !== undefined) throw failureOf({ kind: 'rejected', reason: 'invalid', problem })
     if (delayMs > 0) return { recallHandle: await schedule(this.#context, stored, messageId, delayMs, caller) }
     return { transactionId: await this.#transactions.begin(topic, stored, firstCheck && msOf(firstCheck), caller) }
-  }
-
-  /** A message that is appended later must be refused now, while its producer is waiting. */
-  #checkSchema({ topic, payload }: NewMessage, { access }: Caller): void {
-    const { guard } = this.#context.shared.router.shard(topic)
-    if (guard === undefined || guard.onInvalid === 'drop' || guard.onInvalid === 'dead-letter') return
-    const problem = guard.validate(topic, false, payload, 0, payload.length, access.principal)
-    if (problem !== undefined) throw new StatusError('BAD_REQUEST', `invalid message: ${problem}`)
   }
 }

@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Delayed publish over a real meta node and a log whose commits the test makes.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { AppendOutcome } from '#contract/client/engine-client'
 import { ATTRIBUTE, RecordCursor } from '#contract/record/record-batch'
-import { ShardRouter } from '#messaging'
+import type { ShardStore, SubmitMessage } from '#messaging'
 import { DelayedMessages, type DelayedPermission, type DelayedPublish } from '../../../../src/messaging/delayed/delayed.ts'
-import { Publisher } from '../../../../src/messaging/producer/publisher.ts'
+import { scopeRig } from '../../broker/client/scope-rig.ts'
 import { createMetaNode, type MetaNode, opening } from '../../meta/meta-node.ts'
 import { ManualClock } from '../../raft/log/manual-clock.ts'
 import { FakeShardStore, PASSING, payloadOf } from '../shard-store-fake.ts'
@@ -28,16 +30,19 @@ class SequencedStore extends FakeShardStore {
   }
 }
 
+function submitOf(clock: Clock, store: ShardStore): SubmitMessage {
+  const { deferred } = scopeRig(clock, {}, store).scopes
+  return (message, owner, tag) => deferred.submit(message, owner, tag)
+}
+
 async function setUp(meta?: MetaNode, limits = LIMITS, mayPublish: DelayedPermission = () => true) {
   const node = meta ?? (await createMetaNode({ dataGroups: 2 }))
   const clock = new ManualClock()
   const probe = { reached: () => undefined, fault: () => false }
   const store = new SequencedStore()
-  const router = new ShardRouter(store, { storage: 'rocksdb', model: 'shared', offline: true, storeQos0: false }, [])
-  const publisher = new Publisher(store, clock, () => {})
   const service = node.another(() => true, clock)
   await service.duties.start()
-  const delayed = new DelayedMessages(service, publisher, router, store, { clock, probe }, SILENT, limits, mayPublish)
+  const delayed = new DelayedMessages(service, submitOf(clock, store), store, { clock, probe }, SILENT, limits, mayPublish)
   const outcomes: string[] = []
   const accept = async (text: string, delaySeconds: number, changes: Partial<DelayedPublish> = {}): Promise<void> => {
     const message = { topic: 't', qos: 1, retain: false, publisher: 7, clientId: 'c', messageExpirySeconds: undefined, headers: NONE }
@@ -336,11 +341,9 @@ async function setUpCluster() {
     }
     const store = new SharedLog()
     const meta = node.another(() => state.leader === id, clock)
-    const router = new ShardRouter(store, { storage: 'rocksdb', model: 'shared', offline: true, storeQos0: false }, [])
     const ports = { clock, probe: { reached: () => undefined, fault: () => false } }
-    const publisher = new Publisher(store, clock, () => {})
     await meta.duties.start()
-    const delayed = new DelayedMessages(meta, publisher, router, store, ports, SILENT, LIMITS, () => true)
+    const delayed = new DelayedMessages(meta, submitOf(clock, store), store, ports, SILENT, LIMITS, () => true)
     await delayed.start()
     return { delayed, broker, meta }
   }

@@ -4,8 +4,8 @@ import { test } from 'node:test'
 import type { AppendOutcome } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { ShardRouter } from '#messaging'
+import { Draft, type OutgoingMessage } from '../../../../src/messaging/producer/draft.ts'
 import { LagTracker } from '../../../../src/messaging/producer/lag-tracker.ts'
-import type { OutgoingMessage } from '../../../../src/messaging/producer/outgoing-message.ts'
 import { Publisher } from '../../../../src/messaging/producer/publisher.ts'
 import { DURABLE, FakeShardStore, PASSING, payloadOf } from '../shard-store-fake.ts'
 
@@ -38,7 +38,7 @@ function setUp(laggards = new LagTracker()) {
       payload: Buffer.from(text),
       ...options,
     }
-    publisher.publishMessage(router.shard(message.topic), message, { published: (_tag, { kind }) => settled.push(`${text} ${kind}`) }, 0)
+    publisher.append(router.shard(message.topic), Draft.of(message), { published: (_tag, { kind }) => settled.push(`${text} ${kind}`) }, 0)
   }
   const endTurn = (): void => {
     for (const fire of turns.splice(0)) fire()

@@ -34,7 +34,7 @@ describe('the effective configuration', () => {
 
   it('setting by setting, a list that is longer than a thousand tables ends with how many there are more', () => {
     const { settings } = load('[[security.acl]]\npermission = "deny"\naction = "all"\n'.repeat(1002))
-    const rules = listEffective(settings).filter(({ path }) => path.startsWith('security.acl') && path !== 'security.acl_default')
+    const rules = listEffective(settings).filter(({ path }) => path.startsWith('security.acl') && !path.startsWith('security.acl_default'))
     assert.equal(rules.length, 2001)
     assert.deepEqual(rules.at(0), {
       path: 'security.acl[0].permission',

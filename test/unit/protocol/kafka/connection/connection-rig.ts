@@ -4,13 +4,10 @@
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 import { LoopShare } from '#base/async/loop-share'
-import { loadConfig } from '#base/config/load'
 import type { Metrics } from '#base/port/metrics'
 import type { Channel } from '#base/port/network'
-import { DeadlineWheel, MemoryPool, RefusalLog, Security, type SecuritySettings, securitySettings } from '#broker'
+import { MemoryPool, type SecuritySettings, securitySettings } from '#broker'
 import type { SerialTable } from '#contract/client/cluster/cluster-table'
-import { CryptoRandom, NodeHashing, NodeSources } from '#runtime'
-import { createSecurityMetrics } from '../../../../../src/broker/metric/security-metrics.ts'
 import { type Api, api } from '../../../../../src/protocol/kafka/codec/api.ts'
 import { bytes, int32, type ReadShape, type Shape, type WrittenShape } from '../../../../../src/protocol/kafka/codec/field.ts'
 import { KafkaConnection, type KafkaConnectionDeps } from '../../../../../src/protocol/kafka/connection/connection.ts'
@@ -19,10 +16,11 @@ import { Dispatcher } from '../../../../../src/protocol/kafka/connection/dispatc
 import { FrameDecoder } from '../../../../../src/protocol/kafka/connection/frame-decoder.ts'
 import { FramePool } from '../../../../../src/protocol/kafka/connection/frame-pool.ts'
 import { ClientQuotas, keyOf, type Quota } from '../../../../../src/protocol/kafka/quota/client-quotas.ts'
+import { resourceKindsOf } from '../../../../../src/protocol/kafka/security/acl-permissions.ts'
 import { describeAcls } from '../../../../../src/protocol/kafka/security/acl-services.ts'
 import { serve } from '../../../../../src/protocol/kafka/service.ts'
 import { readResponse, requestFrame } from '../../../../cluster/kafka/wire-client.ts'
-import { NO_FILES } from '../../../../sim/port/no-files.ts'
+import { configOf, scopeRig } from '../../../broker/client/scope-rig.ts'
 import { HandClock } from '../../../hand-clock.ts'
 
 /** A Produce-like request: pipelined, and answered when the test takes it from `stores`. */
@@ -36,9 +34,7 @@ export const MIB = 1024 * 1024
 const NO_METRICS: Metrics = { counter: () => ({ add: () => {} }), gauge: () => {}, histogram: () => ({ observe: () => {} }) }
 
 export function settingsOf(table: Readonly<Record<string, unknown>>): SecuritySettings {
-  const outcome = loadConfig({ file: { name: 'test.toml', text: '', table } })
-  assert.ok(outcome.kind === 'loaded', JSON.stringify(outcome))
-  return securitySettings(outcome.config)
+  return securitySettings(configOf(table))
 }
 
 const fixedTable = <Entry>(entries: readonly (readonly [string, Entry])[]): SerialTable<Entry> => ({
@@ -59,10 +55,7 @@ export class ConnectionRig {
   /** `table`: the configuration file. */
   constructor(table: Readonly<Record<string, unknown>> = {}, quotas: readonly Quota[] = []) {
     const { clock } = this
-    const logger = { log: (_level: string, line: string) => void this.lines.push(line), scope: () => logger }
-    const refusals = new RefusalLog(clock, logger)
-    const ports = { clock, logger, random: new CryptoRandom(), hashing: new NodeHashing(16), files: NO_FILES, sources: new NodeSources() }
-    const security = new Security(ports, createSecurityMetrics(NO_METRICS), settingsOf(table), refusals)
+    const { scopes, security, refusals, deadlines } = scopeRig(clock, table, undefined, this.lines)
     const services = [
       serve(STORE, () => new Promise((resolve) => this.stores.push(() => resolve({}))), { overlaps: true }),
       serve(READ, ({ count }, { caller }) =>
@@ -84,7 +77,10 @@ export class ConnectionRig {
       refusals,
       dispatcher: new Dispatcher({ clock, metrics: NO_METRICS }, services, new ClientQuotas(clock, { serialTable })),
       clusterAdmins: () => [],
-      deadlines: new DeadlineWheel(clock),
+      deadlines,
+      scopes,
+      protocol: 'kafka',
+      resourceKinds: resourceKindsOf(security),
       share: new LoopShare(clock),
       requestPool: new MemoryPool(clock, 3 * MIB),
       responsePool: new MemoryPool(clock, 3 * MIB),

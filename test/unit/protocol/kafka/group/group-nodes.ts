@@ -163,7 +163,15 @@ export class GroupNode {
     const may = (_operation: string, _type: string, name: string): boolean => !this.denied.has(name)
     const permissions = { can: may, may }
     const connection = { address: '10.0.0.1', userName: undefined, isTls: false, localHost: 'h', isClosed: false }
-    this.#caller = { ...connection, permissions, whenClosed: () => () => {}, close: () => {}, refused: () => {} }
+    this.#caller = {
+      ...connection,
+      permissions,
+      scope: undefined,
+      throttle: () => 0,
+      whenClosed: () => () => {},
+      close: () => {},
+      refused: () => {},
+    }
   }
 
   /** The live nodes, of which the first is picked for all groups. */

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PlatformError } from '#base/error'
@@ -6,25 +7,28 @@ import { ERROR_CODES } from '#base/error-code'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { NodeCompression } from '#runtime'
-import { PublisherHold } from '../../../../../src/broker/alarm/publisher-hold.ts'
 import { KAFKA_ERROR } from '../../../../../src/protocol/kafka/codec/kafka-error.ts'
-import { AlarmGate } from '../../../../../src/protocol/kafka/produce/alarm-gate.ts'
 import { ProduceService } from '../../../../../src/protocol/kafka/produce/produce-service.ts'
 import { BATCH_AT, BATCH_ATTRIBUTE } from '../../../../../src/protocol/kafka/record/kafka-batch.ts'
 import { ENOUGH_MEMORY } from '../../../../sim/port/memory.ts'
 import { SimMetrics } from '../../../../sim/port/metrics.ts'
+import { scopeRig } from '../../../broker/client/scope-rig.ts'
 import { HandClock } from '../../../hand-clock.ts'
+import { FakeShardStore } from '../../../messaging/shard-store-fake.ts'
 import { FakeCaller, FakeLogs, settled } from '../record/fake-logs.ts'
 import { changed, messagesIn, sentBatch } from '../record/sent-batch.ts'
 
 const { none, notEnoughReplicas, requestTimedOut } = KAFKA_ERROR
 const TIMEOUT_MS = 30_000
 
-function rig(filter?: string) {
+function rig(filter?: string, table = {}) {
   const clock = new HandClock()
   const logs = new FakeLogs(filter)
   const caller = new FakeCaller()
-  const alarm = new PublisherHold()
+  const topicLogs = new FakeShardStore()
+  const { open, alarms } = scopeRig(clock, table, topicLogs)
+  const alarm = alarms.disk
+  caller.scope = open('kafka')
   /** What each append takes. */
   const cost = { ms: 0 }
   const liveness = { hasMetadata: true }
@@ -54,7 +58,6 @@ function rig(filter?: string) {
     topics: { ...logs, upToDate: wait, createLog: (_topic, index) => wait().then(() => makeLog(index)) },
     traffic: { note: () => undefined },
     liveness,
-    alarms: new AlarmGate([alarm]),
     transactions: { addPartitions: () => assert.fail('no transaction is admitted') },
   })
   /** Resolves with the error code. */
@@ -69,7 +72,23 @@ function rig(filter?: string) {
     await settled(clock)
     for (const done of answers.splice(0)) done(outcome)
   }
-  return { service, cost, clock, logs, caller, alarm, standing: liveness, appended, answers, timeoutsMs, waits, makeLog, send, answerAll }
+  return {
+    topicLogs,
+    service,
+    cost,
+    clock,
+    logs,
+    caller,
+    alarm,
+    standing: liveness,
+    appended,
+    answers,
+    timeoutsMs,
+    waits,
+    makeLog,
+    send,
+    answerAll,
+  }
 }
 
 const numbered = (sequence: number, epoch = 0): Buffer => sentBatch([String(sequence)], { producer: 5, epoch, sequence })
@@ -230,4 +249,36 @@ test('a log is told how much of the timeout of its request is left', async () =>
   alarm.clear()
   await answerAll()
   assert.deepEqual(timeoutsMs, [TIMEOUT_MS - 4_000])
+})
+
+const validating = (action: string) => ({
+  kafka: { validate_schemas: true },
+  topic: [{ filter: 'orders', schema: 's', on_invalid: action }],
+})
+
+for (const [action, error, stored] of [
+  ['reject', KAFKA_ERROR.invalidRecord, []],
+  ['drop', none, ['a', null]],
+  ['count', none, ['a', 'bad', null]],
+] as const)
+  test(`on_invalid = ${action} applies to one bad record among good ones and tombstones`, async () => {
+    const { send, appended, answerAll } = rig(undefined, validating(action))
+    const sent = send(sentBatch(['a', 'bad', { key: 'k', value: null }]))
+    await answerAll()
+    assert.deepEqual([await sent, appended], [error, stored])
+  })
+
+test('a batch is not stored unless its dead letters are', async () => {
+  const { clock, send, appended, answerAll, topicLogs } = rig(undefined, validating('dead-letter'))
+  const attempt = async (outcome: AppendOutcome) => {
+    const sent = send(sentBatch(['bad', 'a']))
+    await settled(clock)
+    const letter = topicLogs.appends.shift()
+    assert.deepEqual([letter?.batch.topics, appended], [['$dlq/schema/s'], []])
+    letter?.done(outcome)
+    await answerAll()
+    return [await sent, appended]
+  }
+  assert.deepEqual(await attempt({ kind: 'unknown' }), [notEnoughReplicas, []])
+  assert.deepEqual(await attempt({ kind: 'appended', basePosition: 0 }), [none, ['a']])
 })

@@ -33,6 +33,7 @@ export class FakeCaller implements Caller {
   readonly isTls = false
   readonly permissions: KafkaPermissions
   readonly onClosed = new Set<() => void>()
+  scope: Caller['scope']
   isAllowed = true
   isClosed = false
 
@@ -56,6 +57,10 @@ export class FakeCaller implements Caller {
   }
 
   refused(): void {}
+
+  throttle(durationMs: number): number {
+    return durationMs
+  }
 }
 
 /** The log of a partition has its index as its number, so a test has one topic. */

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // How Kafka's ACL bindings combine with the ACL rules, for Kafka and MQTT clients.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { AclBinding } from '#broker'
-import { AclPermissions } from '../../../../../src/protocol/kafka/security/acl-permissions.ts'
+import { AclPermissions, resourceKindsOf } from '../../../../../src/protocol/kafka/security/acl-permissions.ts'
 import { CLUSTER_NAME } from '../../../../../src/protocol/kafka/service.ts'
-import { ConnectionRig, settingsOf } from '../connection/connection-rig.ts'
+import { scopeRig } from '../../../broker/client/scope-rig.ts'
+import { HandClock } from '../../../hand-clock.ts'
+import { settingsOf } from '../connection/connection-rig.ts'
 
 const BASE: AclBinding = {
   resourceType: 'topic',
@@ -21,11 +24,16 @@ const CLOSED = { acl_default: 'deny' }
 const rule = (permission: string, topic: string) => ({ acl: [{ permission, action: 'subscribe', topics: [topic] }] })
 
 async function annWith(bindings: readonly Partial<AclBinding>[], settings: object = {}, superuser = false) {
-  const { security } = new ConnectionRig().deps
+  const { security, open } = scopeRig(new HandClock())
   await security.reload({ ...settingsOf({ security: settings }), bindings: bindings.map((binding) => ({ ...BASE, ...binding })) })
   const account = { userName: 'ann', source: 'users', superuser, revision: '', stored: undefined } as const
-  const mqtt = security.accessOf({ clientId: 'c', userName: 'ann', address: '10.0.0.1' }, account)
-  const kafka = new AclPermissions({ security, clusterAdmins: () => [] }, mqtt, { refused: () => {} })
+  const scope = open('kafka', {}, account)
+  const mqtt = scope.access
+  const kafka = new AclPermissions(
+    { security, clusterAdmins: () => [], resourceKinds: resourceKindsOf(security) },
+    { authorizedScope: scope },
+    { refused: () => {} },
+  )
   const on = (name: string, type: AclBinding['resourceType'] = 'topic') =>
     OPERATIONS.filter((operation) => kafka.can(operation, type, name)).join(' ')
   return { mqtt, kafka, on }
@@ -79,4 +87,17 @@ test('a superuser ignores denials, but needs a grant to change the cluster', asy
   assert.ok(root.mqtt.maySubscribe('#', 0) && root.mqtt.mayPublish('orders', 0, false))
   assert.doesNotMatch(root.on(CLUSTER_NAME, 'cluster'), /alter/)
   assert.equal((await annWith([], rule('allow', '$kafka/#'))).on(CLUSTER_NAME, 'cluster'), 'describeConfigs')
+})
+
+test('acl_default_for_groups closes groups and transactional ids that no rule or binding allows', async () => {
+  const usable = async (settings: object) => {
+    const { kafka } = await annWith([{ resourceType: 'group', name: 'bound' }], {
+      ...CLOSED,
+      ...rule('allow', '$kafka/group/ruled'),
+      ...settings,
+    })
+    return [...['bound', 'ruled', 'other'].map((name) => kafka.can('read', 'group', name)), kafka.can('write', 'transactionalId', 'tx')]
+  }
+  assert.deepEqual(await usable({}), [true, true, true, true])
+  assert.deepEqual(await usable({ acl_default_for_groups: true }), [true, true, false, false])
 })

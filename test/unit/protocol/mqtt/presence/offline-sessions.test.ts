@@ -7,11 +7,10 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
 import { EXPIRY_NEVER, type Session, type Will } from '#contract/record/session'
-import { ShardRouter } from '#messaging'
 import { durableLogsOf } from '../../../../../src/messaging/directory/durable-logs.ts'
-import { Publisher } from '../../../../../src/messaging/producer/publisher.ts'
 import { OfflineSessions } from '../../../../../src/protocol/mqtt/presence/offline-sessions.ts'
 import { WillPublisher } from '../../../../../src/protocol/mqtt/presence/will.ts'
+import { scopeRig } from '../../../broker/client/scope-rig.ts'
 import { DURABLE, FakeShardStore } from '../../../messaging/shard-store-fake.ts'
 import { A, client, createMetaNode, type MetaNode, NOW_MS, opening } from '../../../meta/meta-node.ts'
 import { ManualClock } from '../../../raft/log/manual-clock.ts'
@@ -73,8 +72,7 @@ async function setUp({ earlier, wallMs = NOW_MS, inCluster = false }: Options = 
       return call(...request)
     })
   }
-  const router = new ShardRouter(store, { storage: 'rocksdb', model: 'shared', offline: true, storeQos0: false }, [])
-  const wills = new WillPublisher(new Publisher(store, clock, () => {}), router, store, durableLogsOf(store), meta, clock, () => true)
+  const wills = new WillPublisher(scopeRig(clock, {}, store).scopes.deferred, store, durableLogsOf(store), meta, clock, () => true)
   const shares = { ending: async () => undefined, ended: () => undefined }
   const away = new OfflineSessions(
     meta,

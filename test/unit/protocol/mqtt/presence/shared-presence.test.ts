@@ -1,23 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Wills and ends of sessions when several brokers share them: three brokers over one state of the metadata, and logs that remember sequences.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Logger } from '#base/port/logger'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import { RecordCursor } from '#contract/record/record-batch'
 import type { BrokerIdentity, Session } from '#contract/record/session'
-import {
-  DeferredReleases,
-  durableLogsOf,
-  Publisher,
-  SEQUENCE_SERVICE,
-  SequenceTransfer,
-  ShardRouter,
-  sequenceTransferService,
-} from '#messaging'
+import { DeferredReleases, durableLogsOf, SEQUENCE_SERVICE, SequenceTransfer, sequenceTransferService } from '#messaging'
 import type { MetaService } from '#meta'
 import { OfflineSessions } from '../../../../../src/protocol/mqtt/presence/offline-sessions.ts'
 import { WillPublisher } from '../../../../../src/protocol/mqtt/presence/will.ts'
+import { scopeRig } from '../../../broker/client/scope-rig.ts'
 import { FakeShardStore, payloadOf } from '../../../messaging/shard-store-fake.ts'
 import { createMetaNode, opening, will } from '../../../meta/meta-node.ts'
 import { RpcMesh } from '../../../meta/rpc-mesh.ts'
@@ -81,10 +75,8 @@ async function createCluster() {
     const store = logs.endFor(broker)
     const meta: MetaService = node.another(() => state.leader === id, clock, { seesWrites: false })
     await meta.duties.start()
-    const router = new ShardRouter(store, { storage: 'rocksdb', model: 'shared', offline: true, storeQos0: false }, [])
     const sequences = sequencesOf(id, store, mesh, clock)
-    const publisher = new Publisher(store, clock, () => {})
-    const wills = new WillPublisher(publisher, router, sequences, durableLogsOf(store), meta, clock, () => true)
+    const wills = new WillPublisher(scopeRig(clock, {}, store).scopes.deferred, sequences, durableLogsOf(store), meta, clock, () => true)
     const shares = { ending: async () => undefined, ended: () => undefined }
     const away = new OfflineSessions(meta, sequences, wills, shares, { emit: () => undefined }, clock, SILENT, liveness)
     await away.start({ node: id, bootEpoch: 1 })

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads and appends the W3C `traceparent` user property of a message.
-import { PROPERTY } from './property.ts'
 
+/** Stored headers are MQTT 5 properties, in every protocol. */
+const USER_PROPERTY = 0x26
 const NAME = 'traceparent'
 /** The length of a version 00 value. */
 const VALUE_BYTES = 55
-const HEAD = Buffer.concat([Buffer.of(PROPERTY.userProperty, 0, NAME.length), Buffer.from(NAME), Buffer.of(0, VALUE_BYTES)])
+const HEAD = Buffer.concat([Buffer.of(USER_PROPERTY, 0, NAME.length), Buffer.from(NAME), Buffer.of(0, VALUE_BYTES)])
 
 /** The value within the properties `bytes[start, end)`. Undefined unless one of the expected length is present. */
 export function traceparentIn(bytes: Buffer, start: number, end: number): string | undefined {

@@ -1,30 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 // The authentication state of one connection, for protocols that use SASL. A client authenticates with PLAIN, SCRAM or OAUTHBEARER, with
 // its certificate, or not at all; one port serves all of these (D-852). The protocol only frames the messages.
+
 import { isLoopback } from '#base/address'
 import { DEFAULT_ADMISSION } from '#base/config/listener'
 import type { ClientCertificate } from '#base/port/network'
 import { userNameOf } from '#base/text/saslprep'
-import type { Access } from '../access.ts'
-import type { Credentials, Exchange } from '../authenticator.ts'
-import type { AccountStatus, LoginStep, LoginVerdict, Security } from '../security.ts'
-import type { Account } from '../user-table.ts'
-import { readBearer, readPlain, type Secret } from './sasl-message.ts'
+import type { Credentials, Exchange } from '../security/authenticator.ts'
+import { readBearer, readPlain, type Secret } from '../security/sasl/sasl-message.ts'
+import type { AccountStatus, LoginStep, LoginVerdict } from '../security/security.ts'
+import type { Account } from '../security/user-table.ts'
+import type { ClientScope, ScopeClient } from './client-scope.ts'
+import type { ClientScopes } from './client-scopes.ts'
 
 export interface SaslDeps {
-  readonly security: Security
+  readonly scopes: ClientScopes
+  readonly protocol: string
   /** Whether remote clients may currently send passwords and tokens without TLS. */
   readonly allowsPlaintextSecrets: () => boolean
 }
 
 /** The connection that is being authenticated. */
-export interface SaslPeer {
+export interface SaslPeer extends ScopeClient {
   /** The remote IP address. */
   readonly address: string
   readonly isTls: boolean
   readonly certificate: ClientCertificate | undefined
-  /** Called when the client is admitted or reauthenticates, and with undefined when its access is revoked. */
-  onAccessChanged(access: Access | undefined): void
 }
 
 export interface LoginRefusal {
@@ -52,7 +53,9 @@ export class SaslLogin {
   readonly #deps: SaslDeps
   readonly #peer: SaslPeer
   #choice: Choice | undefined
-  #access: Access | undefined
+  #scope: ClientScope | undefined
+  #isRevoked = false
+  #isClosed = false
   #claimedName: string | undefined
 
   constructor(deps: SaslDeps, peer: SaslPeer) {
@@ -60,8 +63,18 @@ export class SaslLogin {
     this.#peer = peer
   }
 
+  /** Undefined until the client is admitted. */
+  get scope(): ClientScope | undefined {
+    return this.#scope
+  }
+
+  /** Like `scope`, but also undefined once access is revoked. */
+  get authorizedScope(): ClientScope | undefined {
+    return this.#isRevoked ? undefined : this.#scope
+  }
+
   get account(): Account | undefined {
-    return this.#access?.account
+    return this.#scope?.access.account
   }
 
   /** The authenticated or claimed user name, for log lines. */
@@ -71,8 +84,8 @@ export class SaslLogin {
 
   /** Whether the client is admitted, or would be with its next request. */
   get isAdmissible(): boolean {
-    if (this.#access !== undefined) return true
-    return this.#choice === undefined && (this.#deps.security.allowsAnonymous(DEFAULT_ADMISSION) || this.#certified !== undefined)
+    if (this.#scope !== undefined) return true
+    return this.#choice === undefined && (this.#deps.scopes.security.allowsAnonymous(DEFAULT_ADMISSION) || this.#certified !== undefined)
   }
 
   /** Whether a mechanism is chosen and its exchange not over. */
@@ -82,11 +95,11 @@ export class SaslLogin {
 
   /** When the client must reauthenticate, in ms since 1970; Infinity for never. */
   get expiresAtMs(): number {
-    return this.account?.outside?.expiresAtMs ?? Number.POSITIVE_INFINITY
+    return this.#scope?.expiresAtMs ?? Number.POSITIVE_INFINITY
   }
 
   get mechanisms(): readonly string[] {
-    const { security } = this.#deps
+    const { security } = this.#deps.scopes
     const scram = SCRAM.filter((mechanism) => security.begin(mechanism, DEFAULT_ADMISSION) !== undefined)
     if (!this.#isPrivate) return scram
     return ['PLAIN', ...scram, ...(security.takesTokens(DEFAULT_ADMISSION) ? ['OAUTHBEARER'] : [])]
@@ -95,7 +108,7 @@ export class SaslLogin {
   /** Called before each request that needs authentication. Returns undefined if the request may proceed. */
   admit(clientId: string): LoginRefusal | undefined {
     if (this.#choice !== undefined) return refused('its client has sent another request in the middle of SASL')
-    if (this.#access !== undefined) return undefined
+    if (this.#scope !== undefined) return undefined
     if (!this.isAdmissible)
       return refused('its client has not logged in by SASL, and others than users may not connect (security.allow_anonymous)')
     return this.#grant(this.#certified, clientId)
@@ -104,7 +117,7 @@ export class SaslLogin {
   /** Starts an exchange. An authenticated client may start another one, to reauthenticate before its token expires. */
   select(mechanism: string, clientId: string): 'selected' | 'needsTls' | 'unsupported' {
     if (this.mechanisms.includes(mechanism)) {
-      this.#choice = { mechanism, exchange: this.#deps.security.begin(mechanism, DEFAULT_ADMISSION), clientId }
+      this.#choice = { mechanism, exchange: this.#deps.scopes.security.begin(mechanism, DEFAULT_ADMISSION), clientId }
       return 'selected'
     }
     return !this.#isPrivate && (mechanism === 'PLAIN' || mechanism === 'OAUTHBEARER') ? 'needsTls' : 'unsupported'
@@ -125,15 +138,21 @@ export class SaslLogin {
 
   /** Called after users or bans have changed, or the token has expired. Returns undefined if the client may stay. */
   reauthorize(): LoginRefusal | undefined {
-    const standing = this.#access === undefined ? 'good' : this.#deps.security.review(this.#access)
-    if (standing === 'good') return undefined
-    this.#deps.security.metrics.denied.session.add(1)
-    this.#peer.onAccessChanged(undefined)
-    return refused(REVOCATIONS[standing])
+    const status = this.#scope?.review() ?? 'good'
+    if (status === 'good') return undefined
+    this.#isRevoked = true
+    this.#scope?.close('denied')
+    return refused(REVOCATIONS[status])
+  }
+
+  /** The client has left. If a login is still being checked, its scope is closed as soon as it opens. */
+  close(): void {
+    this.#isClosed = true
+    this.#scope?.close()
   }
 
   get #certified(): Account | undefined {
-    return this.#deps.security.accountOf(this.#peer.certificate, DEFAULT_ADMISSION)
+    return this.#deps.scopes.security.accountOf(this.#peer.certificate, DEFAULT_ADMISSION)
   }
 
   /** Whether the client may send a password or token. */
@@ -144,7 +163,7 @@ export class SaslLogin {
   /** Authenticates in one step. A protocol without SASL framing calls this directly. */
   async check(secret: (Secret & Pick<Credentials, 'proves'>) | undefined, clientId: string): Promise<SaslOutcome> {
     if (secret === undefined) return refusalOf({ kind: 'invalid', why: '' })
-    const { security } = this.#deps
+    const { security } = this.#deps.scopes
     const { userName, password, proves, onBehalfOf } = secret
     this.#claimedName = userName === '' ? undefined : userName
     // Without any users a name cannot be verified, so the client is treated as anonymous.
@@ -157,7 +176,7 @@ export class SaslLogin {
   }
 
   async #step(exchange: Exchange, message: Buffer, clientId: string): Promise<SaslOutcome> {
-    const step = await this.#deps.security.step(exchange, message, this.#peer.address)
+    const step = await this.#deps.scopes.security.step(exchange, message, this.#peer.address)
     this.#claimedName = exchange.userName
     if (step.kind === 'challenge') return { kind: 'challenge', data: step.data ?? NOTHING }
     if (step.kind !== 'accepted') return refusalOf(step)
@@ -165,13 +184,19 @@ export class SaslLogin {
   }
 
   #grant(account: Account | undefined, clientId: string): LoginRefusal | undefined {
-    const { security } = this.#deps
-    const userName = account?.userName
-    if (this.#access !== undefined && userName !== this.account?.userName) return refused('its client has logged in again as another user')
-    const access = security.accessOf({ clientId, isIdLabel: true, userName, address: this.#peer.address }, account)
-    if (security.banOf(access.principal) !== undefined) return refused(REVOCATIONS.banned)
-    this.#access = access
-    this.#peer.onAccessChanged(access)
+    const { scopes, protocol } = this.#deps
+    const principal = { clientId, isIdLabel: true, userName: account?.userName, address: this.#peer.address }
+    const access = scopes.security.accessOf(principal, account)
+    if (this.#scope !== undefined) {
+      if (principal.userName !== this.account?.userName) return refused('its client has logged in again as another user')
+      this.#scope.renew(access)
+      return this.reauthorize()
+    }
+    const opened = scopes.screen(protocol, principal) ? scopes.open(protocol, access, this.#peer) : undefined
+    if (opened?.kind === 'banned') return refused(REVOCATIONS.banned)
+    if (opened?.kind !== 'opened') return { ...refused('its client has connected too often (security.flapping)'), isRetriable: true }
+    this.#scope = opened.scope
+    if (this.#isClosed) this.close()
     return undefined
   }
 }

@@ -1,0 +1,298 @@
+// SPDX-License-Identifier: Apache-2.0
+// One client's identity, permissions and limits, and the only way for its messages to enter. The scope decides, and the protocol
+// translates the verdict or pause into its own reply (D-1780). Calls are synchronous, and `admit` and `publish` allocate nothing for a
+// valid message.
+import { must } from '#base/assert'
+import type { AppendOutcome, LogId } from '#contract/client/engine-client'
+import { Draft, type Messaging, type OnInvalid, type OutgoingMessage, type PayloadGuard, type PublishOwner, type Shard } from '#messaging'
+import type { ClientHistory } from '../metric/client-history.ts'
+import type { RefusalLog } from '../metric/refusal-log.ts'
+import type { DeadlineWheel, Expiring } from '../network/deadline-wheel.ts'
+import type { Access } from '../security/access.ts'
+import type { Principal } from '../security/access-rule.ts'
+import type { AccountStatus, Security } from '../security/security.ts'
+import type { MessageSpans } from '../telemetry/message-spans.ts'
+import type { EntryPoint } from './entry-point.ts'
+import { type FlowClient, FlowControl, type FlowDeps, type Pause } from './flow-control.ts'
+import { PermissionCache, type ResourceKind } from './permission-cache.ts'
+
+/** The schema's action for an invalid payload. After 'dead-letter', the draft is the dead letter, and the caller publishes it. */
+export type PayloadVerdict = 'accept' | 'too-large' | Exclude<OnInvalid, 'count'>
+
+/** After 'quota', the draft has lost its retain flag and may still be published. */
+export type Verdict = PayloadVerdict | 'denied' | 'quota'
+
+/** What a scope needs from the connection that it serves. */
+export interface ScopeClient extends FlowClient {
+  /** The client's token has expired. Repeated every second until the scope is closed or renewed. */
+  reauthorize(): void
+  /** Reports time spent on schema validation, so that the connection can yield to others. */
+  chargeValidation?(elapsedMs: number): void
+}
+
+export interface ScopeDeps extends FlowDeps, Pick<Messaging, 'router' | 'publisher'> {
+  readonly retainedQuota: Pick<Messaging['retainedQuota'], 'admits'>
+  readonly security: Security
+  readonly refusals: RefusalLog
+  readonly history: ClientHistory
+  readonly deadlines: DeadlineWheel
+  readonly spans: MessageSpans | undefined
+}
+
+const DROPPED: AppendOutcome = Object.freeze({ kind: 'appended', basePosition: 0 })
+
+const REFUSALS: Readonly<Partial<Record<Pause, string>>> = Object.freeze({
+  disk: 'the broker is low on disk space',
+  memory: 'the broker is low on memory',
+  rate: 'the client exceeds limits.client_message_rate or limits.client_byte_rate',
+})
+
+export class ClientScope implements Expiring {
+  /** Totals since the login. Bytes are packets for MQTT, batches for Kafka, and payloads otherwise. */
+  messagesIn = 0
+  bytesIn = 0
+  messagesOut = 0
+  bytesOut = 0
+  readonly #deps: ScopeDeps
+  readonly #entry: EntryPoint
+  readonly #client: ScopeClient
+  readonly #flow: FlowControl
+  /** Undefined for operators, connectors and deferred messages, to which client ACLs do not apply. */
+  #access: Access | undefined
+  #permissions: PermissionCache | undefined
+  #isClosed = false
+
+  constructor(deps: ScopeDeps, entry: EntryPoint, client: ScopeClient, access?: Access) {
+    this.#deps = deps
+    this.#entry = entry
+    this.#client = client
+    this.#flow = new FlowControl(deps, client)
+    this.#access = access
+    if (Number.isFinite(this.expiresAtMs)) deps.deadlines.add(this)
+  }
+
+  // ---- identity and permissions
+
+  get access(): Access {
+    return must(this.#access, 'only the scope of a client is asked for permissions')
+  }
+
+  get principal(): Principal {
+    return this.access.principal
+  }
+
+  /** When the client must reauthenticate, in ms since 1970; Infinity for never. */
+  get expiresAtMs(): number {
+    return this.#access?.account?.outside?.expiresAtMs ?? Number.POSITIVE_INFINITY
+  }
+
+  get isExpired(): boolean {
+    return this.#deps.clock.realtime() >= this.expiresAtMs
+  }
+
+  /** Computed on every read, because the wall clock may be adjusted. */
+  get deadlineMs(): number {
+    const { clock } = this.#deps
+    return clock.monotonic() + this.expiresAtMs - clock.realtime()
+  }
+
+  onDeadline(): void {
+    this.#client.reauthorize()
+    this.#watchExpiry()
+  }
+
+  /** The client has reauthenticated. Its totals and its debt to the rate limits carry over. */
+  renew(access: Access): void {
+    this.#access = access
+    this.#permissions = undefined
+    this.#watchExpiry()
+  }
+
+  /** Checks the account against the current users, bans and time. The caller disconnects the client unless the result is 'good'. */
+  review(): AccountStatus {
+    const status = this.#deps.security.review(this.access)
+    if (status !== 'good') this.countDenial('session')
+    return status
+  }
+
+  may<Action extends string>(action: Action, kind: ResourceKind<Action>, name: string, qualifier?: string): boolean {
+    this.#permissions ??= new PermissionCache(this.#deps.security, this.access)
+    return this.#permissions.may(action, kind, name, qualifier)
+  }
+
+  countDenial(action: keyof Security['metrics']['denied']): void {
+    this.#deps.security.metrics.denied[action].add(1)
+  }
+
+  /** `what` must be a constant, by which the log limits its rate. */
+  logRefusal(what: string, topic?: string): void {
+    const client = this.#access?.principal ?? { clientId: undefined, userName: undefined, address: this.#entry.name }
+    this.#deps.refusals.refused(client, what, { user: client.userName, topic })
+  }
+
+  /** `reason` is kept for diagnosis. An MQTT session reports its own end, as an event. */
+  close(reason?: string): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#flow.close()
+    this.#watchExpiry()
+    const { clientId, isIdLabel } = this.principal
+    if (isIdLabel === true && clientId !== '')
+      this.#deps.history.ended(this.#deps.clock.realtime(), clientId, false, reason, this.#entry.name)
+  }
+
+  // ---- messages
+
+  /** The stored topic behind one of the client's topic names. The result may be cached. */
+  target(topic: string): Shard {
+    return this.#deps.router.shard(topic)
+  }
+
+  /** Applies the ACL, the size limit, the schema and the retained quota. `delayedName` is the '$delayed/…' name of a delayed publish. */
+  admit(target: Shard, draft: Draft, delayedName?: string): Verdict {
+    if (this.#access?.mayPublish(target.topic, draft.qos, draft.retain, delayedName) === false) return this.#deny(target, draft)
+    // When a delayed message is due, it is counted if invalid, and checked against the quota.
+    if (delayedName !== undefined) return this.#validate(target, draft, target.guard?.onInvalid === 'count' ? undefined : target.guard)
+    const verdict = this.validate(target, draft)
+    if (verdict !== 'accept' || !draft.retain || this.#deps.retainedQuota.admits(target, draft.end - draft.start)) return verdict
+    draft.retain = false
+    this.logRefusal('a message is not retained: a limit on retained messages (mqtt.retained_max_…) is reached', target.topic)
+    return 'quota'
+  }
+
+  /** The part of `admit` that reads the payload, for a protocol that authorizes a whole batch with `may`. */
+  validate(target: Shard, draft: Draft): PayloadVerdict {
+    return this.#validate(target, draft, this.#entry.validatesSchemas ? target.guard : undefined)
+  }
+
+  /** Whether `validate` can refuse anything. If not, a batch need not be unpacked. */
+  inspectsPayloads(target: Shard): boolean {
+    return this.#entry.payloadBytesMax > 0 || (this.#entry.validatesSchemas && target.guard !== undefined)
+  }
+
+  /** The part of `validate` that also applies to a message without a topic. Returns the problem, if any. */
+  checkSize(payloadBytes: number, topic?: string): string | undefined {
+    const { payloadBytesMax } = this.#entry
+    if (payloadBytesMax === 0 || payloadBytes <= payloadBytesMax) return undefined
+    this.#deps.limits.payload_bytes.add(1)
+    this.logRefusal('a message is refused: its payload exceeds limits.payload_bytes_max', topic)
+    return `the payload has more than ${payloadBytesMax} bytes (limits.payload_bytes_max)`
+  }
+
+  /** Appends an admitted message, and returns its log. `owner` receives the outcome under `tag`. */
+  publish(target: Shard, draft: Draft, owner: PublishOwner | undefined, tag: number): LogId {
+    const { publisher, spans } = this.#deps
+    const shard = draft.deadLetterShard ?? target
+    const isTraced = spans !== undefined && this.#entry.kind !== 'deferred'
+    return publisher.append(shard, draft, isTraced ? spans.trace(this.#entry.name, shard.topic, draft, owner) : owner, tag)
+  }
+
+  /** `admit` and `publish` in one step, off the hot path. A refusal becomes the outcome 'invalid'. */
+  submit(message: OutgoingMessage, owner: PublishOwner | undefined, tag: number): LogId {
+    const target = this.target(message.topic)
+    const draft = Draft.of(message)
+    const verdict = this.admit(target, draft)
+    if (verdict === 'accept' || verdict === 'dead-letter' || verdict === 'quota') return this.publish(target, draft, owner, tag)
+    const outcome: AppendOutcome = this.#reports(verdict) ? { kind: 'rejected', reason: 'invalid', problem: draft.problem } : DROPPED
+    queueMicrotask(() => owner?.published(tag, outcome))
+    return target.transient
+  }
+
+  /** What `submit` would report about the payload, for a publisher that must be answered before its message is submitted. */
+  precheck(message: OutgoingMessage): string | undefined {
+    const target = this.target(message.topic)
+    const draft = Draft.of(message)
+    const { guard } = target
+    return this.#validate(target, draft, guard && this.#reports(guard.onInvalid) ? guard : undefined) === 'accept'
+      ? undefined
+      : draft.problem
+  }
+
+  // ---- flow control
+
+  /** The result of the last `charge` or `gate`. */
+  get pause(): Pause {
+    return this.#flow.pause
+  }
+
+  /** How much longer the rate limits pause the client. */
+  get throttleMs(): number {
+    return this.#flow.throttleMs
+  }
+
+  /** Accounts for a chunk or request that has been received, and returns whether the next one must wait. */
+  charge(messages: number, bytes: number): Pause {
+    this.messagesIn += messages
+    this.bytesIn += bytes
+    this.#entry.traffic.received(messages, bytes)
+    if (this.#flow.take(this.#entry, messages, bytes))
+      this.#deps.refusals.log(this.principal, 'a client is throttled by a limit on its message rate or byte rate')
+    return this.#flow.check(messages > 0, false)
+  }
+
+  /** Whether a new message must wait. `isStorageFull`: the protocol's own store, such as the queues, has used up its disk budget. */
+  gate(isStorageFull = false): Pause {
+    return this.#flow.check(true, isStorageFull)
+  }
+
+  /** `gate` for a request that is refused instead of paused. Such a caller bounds its own backlog. Returns the reason, if any. */
+  refusal(): string | undefined {
+    // Each refused request counts as a limit reached.
+    this.#flow.pause = 'none'
+    return REFUSALS[this.gate()]
+  }
+
+  /** Resolves when the pause has ended, or the scope is closed. */
+  resumed(): Promise<void> {
+    return this.#flow.resumed()
+  }
+
+  /** Accounts for deliveries to the client. */
+  sent(messages: number, bytes: number): void {
+    this.messagesOut += messages
+    this.bytesOut += bytes
+    this.#entry.traffic.sent(messages, bytes)
+  }
+
+  #deny({ topic }: Shard, draft: Draft): Verdict {
+    draft.problem = 'the ACL rules do not let the client publish to its topic'
+    this.countDenial('publish')
+    this.logRefusal(`a message is refused: ${draft.problem}`, topic)
+    return 'denied'
+  }
+
+  #validate({ topic }: Shard, draft: Draft, guard: PayloadGuard | undefined): PayloadVerdict {
+    draft.deadLetterShard = undefined
+    if (this.#access !== undefined) draft.author = this.#access.principal
+    const problem = this.checkSize(draft.end - draft.start, topic)
+    if (problem === undefined) return guard === undefined ? 'accept' : this.#applySchema(topic, draft, guard)
+    draft.problem = problem
+    return 'too-large'
+  }
+
+  #applySchema(topic: string, draft: Draft, guard: PayloadGuard): PayloadVerdict {
+    const { clock } = this.#deps
+    const startMs = clock.monotonic()
+    const problem = guard.validate(topic, draft.retain, draft.bytes, draft.start, draft.end, draft.author)
+    this.#client.chargeValidation?.(clock.monotonic() - startMs)
+    if (problem === undefined || guard.onInvalid === 'count') return 'accept'
+    draft.problem = problem
+    if (guard.onInvalid === 'dead-letter') {
+      const { shard, headers } = guard.deadLetter(topic, draft.headers, problem, draft.author)
+      // A dead letter has at least QoS 1, so that it is stored, and no expiry of its own.
+      Object.assign(draft, { deadLetterShard: shard, headers, qos: Math.max(1, draft.qos), retain: false, expiryMs: 0, willEpoch: 0 })
+    }
+    return guard.onInvalid
+  }
+
+  /** Whether the publisher is told of a refusal. Only operators and connectors learn that a message was dropped. */
+  #reports(verdict: Verdict | OnInvalid): boolean {
+    return verdict === 'drop' ? this.#entry.kind === 'trusted' : verdict !== 'count' && verdict !== 'dead-letter'
+  }
+
+  #watchExpiry(): void {
+    const { deadlines } = this.#deps
+    deadlines.remove(this)
+    if (!this.#isClosed && Number.isFinite(this.expiresAtMs)) deadlines.add(this)
+  }
+}

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+// A message on its way into a log.
+import type { LogId } from '#contract/client/engine-client'
+import { ATTRIBUTE } from '#contract/record/record-batch'
+import type { MessageAuthor, Shard } from '../directory/shard.ts'
+import type { PublishOwner } from './batch-owners.ts'
+
+/** A message published off the hot path, such as a will, delayed or connector message. */
+export interface OutgoingMessage {
+  readonly topic: string
+  readonly qos: number
+  readonly retain: boolean
+  readonly publisher: number
+  /** Absolute, ms since 1970; 0 for none. */
+  readonly expiryMs: number
+  /** Deduplication sequence; -1 for none. */
+  readonly sequence: number
+  readonly headers: Buffer
+  readonly payload: Buffer
+  /** Reported if the payload fails schema validation, and stored if a connector needs it. */
+  readonly author?: MessageAuthor | undefined
+}
+
+/** Validates and publishes a message, and returns its log. `owner` receives the outcome under `tag`. */
+export type SubmitMessage = (message: OutgoingMessage, owner: PublishOwner | undefined, tag: number) => LogId
+
+const EMPTY: Buffer = Buffer.alloc(0)
+const UNKNOWN_AUTHOR: MessageAuthor = Object.freeze({ clientId: undefined, address: '' })
+
+/** The mutable form of an `OutgoingMessage`. No callee retains a draft, so a hot path can reuse one for all its messages. */
+export class Draft {
+  qos = 0
+  retain = false
+  publisher = 0
+  expiryMs = 0
+  sequence = -1
+  /** If not 0, the log drops the message once it has the will message of the connection with this epoch. */
+  willEpoch = 0
+  headers = EMPTY
+  /** The payload is `bytes[start, end)`. */
+  bytes = EMPTY
+  start = 0
+  end = 0
+  author = UNKNOWN_AUTHOR
+  /** Set by validation: why the message was not accepted. */
+  problem = ''
+  /** Set by validation when it has turned the message into a dead letter for this shard. */
+  deadLetterShard: Shard | undefined = undefined
+
+  static of({ qos, retain, publisher, expiryMs, sequence, headers, payload, author = UNKNOWN_AUTHOR }: OutgoingMessage): Draft {
+    const draft = new Draft()
+    draft.qos = qos
+    draft.retain = retain
+    draft.publisher = publisher
+    draft.expiryMs = expiryMs
+    draft.sequence = sequence
+    draft.headers = headers
+    draft.bytes = payload
+    draft.end = payload.length
+    draft.author = author
+    return draft
+  }
+
+  /** The record attributes that follow from the fields. */
+  get attributes(): number {
+    return (
+      this.qos |
+      (this.retain ? ATTRIBUTE.retain : 0) |
+      (this.expiryMs === 0 ? 0 : ATTRIBUTE.expiry) |
+      (this.sequence < 0 ? 0 : ATTRIBUTE.sequence) |
+      (this.headers.length === 0 ? 0 : ATTRIBUTE.headers)
+    )
+  }
+
+  /** Lets go of the last message's buffers, which may be large. */
+  release(): void {
+    this.headers = this.bytes = EMPTY
+  }
+}
