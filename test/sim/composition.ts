@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a simulated node consists of: production's composition, with settings drawn by the seed.
+// A simulated node: production's composition with seeded settings.
 import { loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import { fitToDisk } from '#base/disk-limits'

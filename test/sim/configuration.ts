@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What one seed runs: everything that may vary is drawn (swarm testing, T7). About a quarter of the seeds have no faults at all; in the others each
-// kind of fault is there or not, at a drawn rate.
+// The configuration of one seed, in which every parameter is randomized (swarm testing, T7). About a quarter of the seeds have no faults at
+// all; in the others each kind of fault is either off or has a random rate.
 
 import type { NodeConditions } from './node.ts'
 import type { NetworkConditions } from './port/network.ts'
@@ -14,11 +14,11 @@ export interface FaultPeriods {
   readonly stopMs: number | undefined
   readonly pauseMs: number | undefined
   readonly syncFailureMs: number | undefined
-  /** A disk that runs full, and has room again soon after. */
+  /** The disk fills up, and space is freed soon after. */
   readonly fullDiskMs?: number | undefined
 }
 
-/** Relative frequencies of what a client does when it acts. 0 leaves it out. */
+/** The relative frequencies of client actions. 0 disables an action. */
 export interface ActionWeights {
   readonly publish: number
   readonly subscribe: number
@@ -36,7 +36,7 @@ export interface WorkloadConfiguration {
   /** Mean time between two actions of a client. */
   readonly actionMs: number
   readonly burstMax: number
-  /** Each client publishes at most so many. */
+  /** The maximum number of messages that each client publishes. */
   readonly messagesPerClient: number
   readonly payloadBytesMax: number
   readonly retainRatio: number
@@ -45,11 +45,11 @@ export interface WorkloadConfiguration {
   readonly willRatio: number
   readonly cleanStartRatio: number
   readonly weights: ActionWeights
-  /** Members of a shared group, next to the other clients. */
+  /** The number of shared subscription members, in addition to the other clients. */
   readonly workers: number
   /** Mean time between two departures of a worker; undefined when they stay. */
   readonly workerLeavesMs: number | undefined
-  /** How long faults and actions go on. */
+  /** The duration of the fault and workload phase. */
   readonly durationMs: number
 }
 
@@ -63,7 +63,7 @@ export interface SimConfiguration {
   readonly settings: readonly string[]
 }
 
-/** A client that acts less often would also come back less often. */
+/** A client that acts less often would also reconnect less often. */
 const ACTION_MS_MAX = 3_000
 
 export function drawConfiguration(random: SimRandom): SimConfiguration {
@@ -94,7 +94,7 @@ function drawNetwork(random: SimRandom, faulty: boolean): NetworkConditions {
     splitRatio: random.pick([0, 0.05, 0.5]),
     stallRatio: faulty ? random.pick([0, 0, 0.001, 0.01]) : 0,
     stallMsMax: random.pick([200, 3_000]),
-    // A small window on a long way would carry too little to finish in time.
+    // A small window on a high-latency link would be too slow to finish in time.
     windowBytes: random.pick(delayMs > 1 ? [16_384, 65_536] : [600, 16_384, 65_536]),
     halfOpenRatio: random.pick([0, 0.5, 1]),
   }
@@ -118,7 +118,7 @@ function drawWorkload(random: SimRandom, faulty: boolean): Omit<WorkloadConfigur
     clients: random.range(2, 12),
     topics: random.range(1, 16),
     messagesPerClient,
-    // About so often that the messages last for the whole run.
+    // Spreads the messages over the whole run.
     actionMs: Math.min((durationMs * (burstMax + 1)) / 2 / messagesPerClient, ACTION_MS_MAX),
     burstMax,
     payloadBytesMax: random.pick(messagesPerClient > 60 ? [32, 400] : [32, 400, 20_000]),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The test of determinism itself (T5): one seed, two processes, different surroundings, the same hash.
+// The test of determinism itself (T5): one seed, two processes, different environments, the same hash.
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { it } from 'node:test'
@@ -12,7 +12,7 @@ function hashOf(seed: number, target: readonly string[], timeZone: string, flags
   return new Promise((resolve) => {
     const options = { env: { ...process.env, TZ: timeZone, LANG: 'tr_TR.UTF-8' } }
     const parameters = [...flags, MAIN, '--seed', String(seed), '--hash', ...target]
-    // A seed that fails has a hash like any other: whether it passes is the concern of the smoke test. What follows the first line tells of time.
+    // A failing seed has a hash too, and the smoke test checks whether seeds pass. The lines after the first contain timings.
     execFile(process.execPath, parameters, options, (_error, stdout, stderr) => resolve(stdout.split('\n', 1)[0] || stderr))
   })
 }

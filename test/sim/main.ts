@@ -196,7 +196,7 @@ async function runSingle(given: Arguments): Promise<number> {
   return 0
 }
 
-/** Undefined after a failure, which has been told. */
+/** Reports a failure and then returns undefined. */
 async function runSeed(seed: number, compose: ComposeConfigured, given: Arguments): Promise<SimulationResult | undefined> {
   const simulation = new Simulation({ seed, compose, shares: !given.reference })
   try {

@@ -133,12 +133,12 @@ export class SimNode implements ServerHistory {
     })
   }
 
-  /** The process dies. What it wrote is with the operating system. */
+  /** Kills the process. Its writes survive in the page cache. */
   kill(): void {
     this.#end('kill')
   }
 
-  /** The power goes: what was not synced may be lost in part. */
+  /** Cuts the power. Unsynced writes may be partly lost. */
   crash(): void {
     this.#end('crash')
   }

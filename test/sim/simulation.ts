@@ -67,7 +67,7 @@ export class Simulation {
     this.#crowd = new ClientPool({ world, network, workload, oracle, server, portOf: () => MQTT_PORT })
   }
 
-  /** Throws what went wrong. */
+  /** Throws on the first violation. */
   async run(): Promise<SimulationResult> {
     const { world, configuration } = this
     this.#node.start()
@@ -96,7 +96,7 @@ export class Simulation {
     }
   }
 
-  /** What happened so far in one word, and the next random number (T5). */
+  /** A hash of the trace so far, and the next random number (T5). */
   hash(): string {
     return `${this.world.trace.hash()}-${this.world.random.uint32().toString(16)}`
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Users in databases and directories of others, asked as a node asks them.
+// Authentication against external databases and LDAP directories.
 
 import assert from 'node:assert/strict'
 import { createHash, pbkdf2Sync } from 'node:crypto'
@@ -19,11 +19,11 @@ import { PASSWORD, startLdap, startMariadb, startPostgresql, startRedis } from '
 const digest = (text: string, encoding: 'hex' | 'base64' = 'hex'): string => createHash('sha256').update(text).digest(encoding)
 const secret = encodeURIComponent(PASSWORD)
 const QUERY = 'SELECT name AS user_name, password_hash, salt, superuser, publish FROM mqtt_users WHERE name = %u'
-/** Text that ends a string, and goes on as a query. */
+/** SQL injection attempts. */
 const INJECTIONS = ["x' OR '1'='1", "ann' --", "ann\\' OR 1=1 #", '%u', '$1', '?']
 
 suite('databases', () => {
-  test('PostgreSQL: hashes that say what they are, rights, and names that are no part of the query', async (context) => {
+  test('PostgreSQL: self-describing hashes, permissions, and no injection through user names', async (context) => {
     const server = await startPostgresql(context)
     if (server === undefined) return
     const url = `postgresql://robustmq:${secret}@127.0.0.1:${server.port}/postgres`
@@ -69,7 +69,7 @@ suite('databases', () => {
     assert.equal(lines.join('\n').includes(PASSWORD) || lines.join('\n').includes(secret), false)
   })
 
-  test('MariaDB: hashes with a salt beside them, and names that differ from others in their letter case', async (context) => {
+  test('MariaDB: hashes with a separate salt, and user names that differ only in case', async (context) => {
     const server = await startMariadb(context)
     if (server === undefined) return
     const url = `mysql://robustmq:${secret}@127.0.0.1:${server.port}/users`
@@ -124,12 +124,12 @@ suite('databases', () => {
     const slow = newSecurity(context, { redis: [{ ...redis, timeout: '300ms' }] })
     assert.equal(await slow.kind('right'), 'failed')
     server.process.kill('SIGCONT')
-    // On a busy machine even a server that goes on may need more than these 300 ms.
+    // On a busy machine even a running server may need more than these 300 ms.
     await eventually(async () => assert.equal(await slow.kind('right'), 'accepted', 'it is asked again once it answers'))
     assert.equal(lines.join('\n').includes(PASSWORD), false)
   })
 
-  test('LDAP: a bind decides, and a name is no part of the filter', async (context) => {
+  test('LDAP: a bind authenticates, and user names cannot alter the filter', async (context) => {
     const person = (name: string, place = 'people'): string =>
       `dn: uid=${name},ou=${place},dc=example\nobjectClass: inetOrgPerson\nuid: ${name}\ncn: ${name}\nsn: x\nuserPassword: right\n\n`
     const units = ['people', 'others'].map((name) => `dn: ou=${name},dc=example\nobjectClass: organizationalUnit\nou: ${name}\n\n`)

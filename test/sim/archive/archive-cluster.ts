@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whole nodes that share simulated archives, and what a checker may look at in them.
+// Full nodes that share simulated archives, with accessors for the checkers.
 import { must } from '#base/assert'
 import type { Config } from '#base/config/schema'
 import { readTopicTable, type TopicRow } from '#base/config/topic-table'
@@ -27,7 +27,7 @@ const MEASURE_MS = 500
 const POLL_MS = 500
 const PATIENCE_MS = 150_000
 
-/** Tells of the steps of archiving that have a probe, and of logs that start to move. */
+/** Reports the archiving steps that have a probe, and logs that start to move. */
 class StepProbe extends SimProbe {
   onStep: () => void = () => {}
   onMove: () => void = () => {}
@@ -49,7 +49,7 @@ export class ArchiveCluster {
   readonly backends: ReadonlyMap<string, SimBackend>
   readonly packs: PackChecker
   onCall: BackendObserver['onCall'] = () => 0
-  /** The most that any node has had on its disk, the key-value store included. Measured only where the disk is small. */
+  /** The peak disk usage of any node, the key-value store included. Measured only where the disk is small. */
   usedBytesMax = 0
   #diskBytes: number | undefined
 
@@ -79,12 +79,12 @@ export class ArchiveCluster {
     this.#limitDisks()
   }
 
-  /** What the wall clocks of all nodes show. */
+  /** The wall-clock time, which all nodes share. */
   get realtimeMs(): number {
     return EPOCH_MS + Math.floor(this.world.nowMs + must(this.nodes.nodes()[0], 'a cluster has a node').time.realtimeOffsetMs)
   }
 
-  /** Those without data too. */
+  /** The nodes that are serving, including broker-only ones. */
   serving(): readonly BrokerNode[] {
     return this.nodes.servers().filter(({ serving }) => serving)
   }
@@ -95,14 +95,14 @@ export class ArchiveCluster {
     for (const backend of this.backends.values()) backend.conditions = this.configuration.backend
   }
 
-  /** Disks become large too: what no archive takes may have filled them. */
+  /** Also enlarges the disks, which unarchived topics may have filled. */
   heal(): void {
     this.#diskBytes = undefined
     this.nodes.heal()
     for (const backend of this.backends.values()) backend.heal()
   }
 
-  /** Runs the world until `left` names nothing. */
+  /** Runs the world until `left` returns no pending work. */
   async until(what: string, left: () => readonly string[]): Promise<void> {
     if (await this.world.reaches(PATIENCE_MS, POLL_MS, () => left().length === 0)) return
     throw new LivenessBroken([`not within ${PATIENCE_MS} ms: ${what}`, ...left().slice(0, 10), this.nodes.describe()].join('\n  '))
@@ -112,7 +112,7 @@ export class ArchiveCluster {
     return this.until('all nodes serve', () => (this.nodes.isServing ? [] : ['some do not']))
   }
 
-  /** The simulated key-value store takes no room of the simulated disk by itself. */
+  /** The simulated key-value store does not count against the simulated disk by default. */
   #limitDisks(): void {
     if (this.#diskBytes === undefined) return
     for (const node of this.nodes.nodes()) {
@@ -168,7 +168,7 @@ export function storeBytesOf({ stored }: BrokerNode): number {
   return bytes
 }
 
-/** The replicas of which a node stores more than the newest records in memory. */
+/** The state machines of a node's full replicas, excluding those that only cache recent records. */
 export const machinesOf = ({ engine }: BrokerProgram): readonly StripeMachine[] =>
   engine.machines().flatMap(({ machine }) => (machine instanceof StripeMachine && machine.stored !== undefined ? [machine] : []))
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a seed draws for a run with archives: nodes, machines and their faults as for any cluster of brokers; archives, topics and the faults of the backend on top.
+// The seeded configuration of an archive run: that of a broker cluster, plus archives, topics and backend faults.
 import type { StorageModel } from '#contract/client/engine-client'
 import type { TopicTable } from '#contract/client/topic-settings-client'
 import { type BrokerConfiguration, drawBrokerConfiguration, withSettings } from '../cluster/broker/broker-configuration.ts'
@@ -13,7 +13,7 @@ export interface PlacedTopic {
   readonly model: StorageModel
 }
 
-/** What the nodes are set up with. Sizes are far below what a configuration file may say, so that a short run has many packs and files. */
+/** Node settings. The sizes are far below the configurable minimums, so that a short run has many packs and files. */
 export interface NodeSizes {
   readonly packBytes: number
   readonly packAgeMs: number
@@ -24,18 +24,18 @@ export interface NodeSizes {
   readonly cacheBytes: number
   /** `engine.retention.max_age`; 0 for none. */
   readonly retentionMs: number
-  /** Files and key-value store together; undefined for more than any run fills. */
+  /** The capacity for files and the key-value store together. Undefined means ample. */
   readonly diskBytes: number | undefined
-  /** Of the last node, where that has a smaller disk than the others. */
+  /** The disk size of the last node, if it is smaller than the others'. */
   readonly lastDiskBytes?: number
 }
 
 export interface ArchiveFaultRates {
-  /** Mean time between two spells in which a backend is slow, down or read-only; undefined for none. */
+  /** Mean time between two periods in which a backend is slow, down or read-only; undefined for none. */
   readonly spellMs: number | undefined
-  /** Of the steps of archiving, those at which the node dies. */
+  /** The probability that a node dies at an archiving step. */
   readonly deathRatio: number
-  /** Of puts, those during which the node is cut off from the others, so that the next leader packs the same records. */
+  /** The probability that a node is isolated during a put, so that the next leader packs the same records. */
   readonly rivalRatio: number
 }
 
@@ -48,7 +48,7 @@ export interface ArchiveConfiguration {
   readonly topics: readonly PlacedTopic[]
   readonly backend: BackendConditions
   readonly faults: ArchiveFaultRates
-  /** Mean time between two orders of the operator; undefined for none. */
+  /** Mean time between two operator commands; undefined for none. */
   readonly orderMs: number | undefined
   /** Mean time between two appends. */
   readonly appendMs: number
@@ -59,7 +59,7 @@ export interface ArchiveConfiguration {
 const KIB = 1024
 const SESSIONS_RATIO = 0.2
 
-/** Retention or a small disk removes what no archive has. */
+/** Whether retention or a small disk removes unarchived records. */
 export const isPressed = ({ retentionMs, diskBytes }: NodeSizes): boolean => retentionMs > 0 || diskBytes !== undefined
 
 export function drawArchiveConfiguration(random: SimRandom): ArchiveConfiguration {
@@ -109,7 +109,7 @@ function drawSizes(random: SimRandom, hasSessions: boolean): NodeSizes {
   }
 }
 
-/** Where retention or the disk presses, copies may be left to those. */
+/** Under retention or disk pressure, local copies may be kept until that pressure removes them. */
 function drawTables(random: SimRandom, sizes: NodeSizes): readonly TopicTable[] {
   const archived = (): TopicTable => {
     const keepLocal = random.pick(['1s', '1s', '3s', ...(isPressed(sizes) ? ['never', 'never'] : [])])

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The faults that archives bring: spells of a backend, a node that dies at a step of archiving, and a leader that is cut off while its pack is on its way.
+// Archive faults: backend outages, a node that dies at an archiving step, and a leader that is isolated during an upload.
 import type { Incarnation } from '../world/incarnation.ts'
 import type { SimRandom } from '../world/random.ts'
 import type { ArchiveCluster } from './archive-cluster.ts'
 import type { BackendCall } from './backend.ts'
 
 const SPELL_MS_MEAN = 3_000
-/** Long enough for the others to elect a leader, and for that to pack. */
+/** Long enough for the others to elect a leader, and for the new leader to write a pack. */
 const RIVAL_MS = 4_000
 
 export class ArchiveFaults {
@@ -23,7 +23,7 @@ export class ArchiveFaults {
     this.#spellLater()
   }
 
-  /** No fault begins any more. What has been done is undone by the cluster. */
+  /** Stops injecting faults. The cluster heals the active ones. */
   stop(): void {
     this.#isStopped = true
   }
@@ -42,7 +42,7 @@ export class ArchiveFaults {
       this.#hasRival = false
       for (const [from, to] of ways) peers.restore(from, to)
     })
-    // Its proposal comes before that of the next leader, or after it.
+    // The old leader's proposal may arrive before or after the new leader's.
     return this.#random.fraction() * 2 * RIVAL_MS
   }
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs seeds of nodes with archives, and tells of a failure so that it can be repeated.
+// Runs seeds of the archive simulation, and reports how to reproduce a failure.
 import type { ClusterArguments } from '../cluster/cluster-main.ts'
 import { explain, kindOf } from '../failure.ts'
 import { addReached, type Reached, reachedLine } from '../reached.ts'
 import { ArchiveSimulation } from './archive-simulation.ts'
 import { type HistoryResult, LongHistory } from './long-history.ts'
 
-/** The exit code of the command. */
+/** Resolves with the exit code. */
 export async function runArchives({ from, count, hash, brief, tailLines }: ClusterArguments): Promise<number> {
   const totals = { events: 0, records: 0, reads: 0 }
   const reached: Reached = new Map()
@@ -33,7 +33,7 @@ export async function runArchives({ from, count, hash, brief, tailLines }: Clust
   return 0
 }
 
-/** The exit code of the command. */
+/** Resolves with the exit code. */
 export async function runLongHistory({ from, count, brief, tailLines }: ClusterArguments): Promise<number> {
   for (let seed = from; seed < from + count; seed++) {
     try {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One run of nodes with archives: under fire, then healed until all is packed, read back and swept.
+// One run of nodes with archives: under faults, then healed until everything is packed, read back and swept.
 import { DeliveryOracle } from '../checker/delivery-oracle.ts'
 import { portOf } from '../cluster/broker/broker-program.ts'
 import { compareReplicas } from '../cluster/broker/replica-checker.ts'
@@ -19,9 +19,9 @@ import { Workload } from './workload.ts'
 export interface ArchiveResult {
   readonly hash: string
   readonly events: number
-  /** Records whose place is known, or messages that clients have published. */
+  /** Records whose position is known, or messages that clients have published. */
   readonly records: number
-  /** Records that readers have got, or deliveries. */
+  /** The number of records read or messages delivered. */
   readonly reads: number
   /** Faults and rare paths. */
   readonly reached: ReadonlyMap<string, number>
@@ -44,7 +44,7 @@ export class ArchiveSimulation {
     this.#ledger = new Ledger(() => this.#cluster.realtimeMs, isPressed(this.configuration.sizes))
   }
 
-  /** Throws what went wrong. */
+  /** Throws on the first violation. */
   async run(): Promise<ArchiveResult> {
     const { world, configuration } = this
     const cluster = this.#cluster

@@ -10,7 +10,7 @@ import { SmallFollower } from './small-follower.ts'
 const SEEDS = [
   // One node that dies at the steps of archiving; puts land late.
   30,
-  // Three nodes, and leaders that are cut off while their pack is on its way.
+  // Three nodes, and leaders that are isolated during an upload.
   36,
   // MQTT clients.
   35,
@@ -24,24 +24,24 @@ it('nodes with archives lose and repeat nothing under faults, and every step of 
   assert.deepEqual(missed, [])
 })
 
-it('4082: a search by time that ends inside a chunk does not pass the rest of that chunk', async () => {
+it('4082: a search by time that ends inside a chunk does not skip the rest of that chunk', async () => {
   await new ArchiveSimulation({ seed: 4082 }).run()
 })
 
-it('2060: a late opening takes a session over while it owes a will, and the connection whose will is dropped by that is accepted', async () => {
+it('2060: a late open takes over a session with a pending will, and the connection whose will it drops is accepted', async () => {
   await new ArchiveSimulation({ seed: 2060 }).run()
 })
 
-it('a leader makes packs before they are due when a follower runs short of room', async () => {
+it('a leader writes packs early when a follower runs low on disk space', async () => {
   await new SmallFollower(1, Number.POSITIVE_INFINITY).outgrowDisk()
 })
 
-it('a follower that an outage of the archive has filled starts again, and gets its room back', async () => {
+it('a follower whose disk filled during an archive outage restarts and reclaims its space', async () => {
   // The small node leads the log at first, so the next leader must hold publishers from its first moment.
   await new SmallFollower(8).restartInOutage()
 })
 
-it('a follower that lacks more than its disk has free starts, makes room and catches up', async () => {
+it('a follower whose lag exceeds its free space starts, frees space and catches up', async () => {
   await new SmallFollower(1).comeBackBehind()
 })
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// One archive that all nodes share. Its faults: it is slow, down for all or for one node, or read-only; it loses answers; a put that it has given up lands later; its lists lag.
+// One archive backend that all nodes share. It can be slow, read-only, or down for some or all nodes. It can also lose responses, complete
+// a failed put later, and return stale listings.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
@@ -13,18 +14,18 @@ export type BackendCall = 'put' | 'read' | 'list' | 'remove'
 
 export interface BackendConditions {
   readonly delayMs: number
-  /** Of calls, those that are done and rejected all the same. */
+  /** The probability that a call takes effect but reports failure. */
   readonly lossRatio: number
-  /** Of puts, those that are rejected and land later. */
+  /** The probability that a put reports failure and takes effect later. */
   readonly lateRatio: number
-  /** Lists show a change after up to this time. */
+  /** The maximum delay until listings show a change. */
   readonly listLagMs: number
 }
 
 export interface BackendObserver {
-  /** A process begins a call. Returns how much longer than usual the call is on its way. */
+  /** Called when a process starts a call. Returns the extra latency. */
   onCall(call: BackendCall, incarnation: Incarnation): number
-  /** A process asks that these be deleted. */
+  /** Called when a process requests the deletion of objects. */
   onRemove(names: readonly string[]): void
   reached(name: string): void
 }
@@ -40,12 +41,12 @@ export class SimBackend {
   readonly objects = new Map<string, Buffer>()
   conditions: BackendConditions
   state: 'up' | 'slow' | 'down' | 'read-only' = 'up'
-  /** It is down for these alone. */
+  /** The nodes that cannot reach the backend. */
   readonly cutOff = new Set<NodeId>()
   readonly #world: World
   readonly #random: SimRandom
   readonly #observer: BackendObserver
-  /** What lists show. */
+  /** The objects that listings currently show. */
   readonly #listed = new Map<string, number>()
   #latePuts = 0
 
@@ -56,7 +57,7 @@ export class SimBackend {
     this.#observer = observer
   }
 
-  /** No put that was given up is still on its way. */
+  /** Whether no failed put can still take effect. */
   get isSettled(): boolean {
     return this.#latePuts === 0
   }
@@ -67,7 +68,7 @@ export class SimBackend {
     this.cutOff.clear()
   }
 
-  /** The store as one process has it. A call that the process has begun goes on when it dies. */
+  /** One process's handle on the store. A call in flight continues after the process dies. */
   storeFor(incarnation: Incarnation): PackStore & { close(): void } {
     const waiting = new Set<(error: unknown) => void>()
     let isClosed = false

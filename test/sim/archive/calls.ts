@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Calls into the processes of a cluster, as their own parts would make them. A call may be refused for now, or end with its process; it must not hang, or report damage.
+// Internal calls into the processes of a cluster. A call may fail transiently or die with its process, but must not hang or report
+// corruption.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
@@ -27,7 +28,7 @@ export class Calls {
     this.#cluster = cluster
   }
 
-  /** Calls that wait in processes that run. */
+  /** The pending calls of live processes. */
   get waiting(): readonly string[] {
     for (const call of this.#underWay) if (!call.incarnation.alive) this.#underWay.delete(call)
     return [...this.#underWay].map(({ incarnation, what }) => `node ${incarnation.node}: ${what}`)

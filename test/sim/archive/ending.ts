@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The end of a run with archives, when nothing is wrong any more: packing catches up, local copies go, every node reads all that is owed, and the backends keep the listed packs only.
+// The final phase of an archive run, after healing: packing catches up, local copies are deleted, every node reads all required records,
+// and the backends keep only listed packs.
 import { matches } from '#base/topic-filter'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { EngineService } from '#engine'
@@ -29,7 +30,7 @@ export class Ending {
     this.#calls = calls
   }
 
-  /** Until the archives have everything, and no node has a copy that `keep_local` does not let it keep. */
+  /** Waits until everything is archived, and no node has a local copy beyond `keep_local`. */
   async catchUp(): Promise<void> {
     const cluster = this.#cluster
     await cluster.allServe()
@@ -41,7 +42,7 @@ export class Ending {
       ({ archive }: StripeMachine): IsLeaving =>
       (topic, base) => {
         const row = rows.find(({ filter }) => matches(filter, topic))
-        // What the leader had given up before the topic got its archive is in no pack, and other replicas keep it as long as they can.
+        // Records that the leader dropped before the topic had an archive are in no pack, and other replicas keep them as long as they can.
         const from = isPressed(cluster.configuration.sizes) ? (archive.openSeries(row?.archive ?? '')?.from ?? 0) : 0
         return row?.keepLocal !== undefined && base >= from
       }
@@ -50,7 +51,7 @@ export class Ending {
     await cluster.world.runFor(GRACE_MS)
   }
 
-  /** On every node. */
+  /** Reads all records on every node. */
   async readAll(ledger: Ledger): Promise<void> {
     for (const { id, program } of this.#cluster.serving())
       for (const log of ledger.logs) {
@@ -61,7 +62,7 @@ export class Ending {
       }
   }
 
-  /** Until the backends have the listed packs and no others. */
+  /** Waits until the backends hold exactly the listed packs. */
   async sweep(): Promise<void> {
     const { packs, backends, nodes } = this.#cluster
     const logs = (): readonly LogId[] =>
@@ -89,7 +90,7 @@ function unpackedOf({ archive, end }: StripeMachine): string | undefined {
   return archive.unarchivedFrom >= end ? undefined : `it ends at ${end}, and archives are awaited from ${archive.unarchivedFrom}`
 }
 
-/** By the index in the store of the node. */
+/** Looks for a local copy in the index of the node's store. */
 function copyIn(node: BrokerNode, { stored, start, end, entries }: StripeMachine, isLeaving: IsLeaving): string | undefined {
   if (stored === undefined) return undefined
   const { gte, lt } = stored.log.keys.chunks(start, end)
@@ -114,13 +115,13 @@ async function readLog(engine: EngineService, who: string, log: LogId, ledger: L
   for (const filter of ['#', 'kept/#'])
     for (let from = 0; from < end; ) {
       const request = { log, from, filters: [filter], bytesMax: READ_BYTES }
-      // The replica may be told to let go of its records while it is read: then another node is asked.
+      // The replica may drop its records during the read, which is then served by another node.
       const result = await engine.read(request).catch((error: unknown) => {
         if (!engine.partialLogs().includes(log)) throw error
         return engine.read(request)
       })
       const gone = ledger.checkRead(who, request, result, engine.describe(log)?.topic).find((record) => ledger.isGone(record, GRACE_MS))
-      // A replica that has only the newest records keeps them in memory until newer ones take their place.
+      // A caching replica keeps recent records in memory until newer ones evict them.
       if (gone !== undefined && !engine.partialLogs().includes(log)) throw new ArchiveViolation('removal', `${who} reads ${describe(gone)}`)
       if (result.next === from) throw new SimFailure(`${who} gets no further than ${from} in log ${log}, which ends at ${end}`)
       from = result.next

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What was appended, where it is known to be, and what a reader must find therefore. A record is known by the number that its payload begins with.
+// Tracks appended records and their positions, and so what a reader must find. A record is identified by the number that starts its
+// payload.
 import { matches } from '#base/topic-filter'
 import type { LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
@@ -14,17 +15,17 @@ export interface LedgerRecord {
   readonly id: number
   readonly topic: string
   readonly bytes: number
-  /** By the wall clock of the nodes. It was appended then or later. */
+  /** The send time on the nodes' wall clock: a lower bound of the append time. */
   readonly sentMs: number
-  /** Where it was acknowledged, or first read, and when. */
+  /** The position and time at which the record was acknowledged or first read. */
   place?: { readonly log: LogId; readonly position: Position; readonly knownMs: number }
 }
 
-/** Of a topic, by the wall clock. */
+/** The wall-clock times of a topic's deletions. */
 interface Removals {
-  /** What was sent before may be gone. */
+  /** Records sent before this time may have been deleted. */
   mayReachMs: number
-  /** What was known before must go. */
+  /** Records known to be stored before this time must be deleted. */
   doneMs: number
   underWay: number
 }
@@ -36,18 +37,18 @@ export const payloadOf = ({ id, bytes }: LedgerRecord): Buffer => {
 }
 
 export class Ledger {
-  /** Records that readers have got. */
+  /** The number of records read. */
   reads = 0
-  /** Series have ended and begun. Of what was removed before a series, a node may no longer know whose it was. */
+  /** Whether a settings change has ended one series and begun another. A node may then not know the topic of records removed earlier. */
   hasOtherSettings = false
   readonly #nowMs: () => number
   readonly #isPressed: boolean
   readonly #records: LedgerRecord[] = []
-  /** By log and position. */
+  /** Records by log and position. */
   readonly #logs = new Map<LogId, (LedgerRecord | undefined)[]>()
   readonly #removals = new Map<string, Removals>()
 
-  /** `isPressed`: retention, or want of room, may remove whatever no archive has. */
+  /** `isPressed`: retention, or lack of space, may remove unarchived records. */
   constructor(nowMs: () => number, isPressed: boolean) {
     this.#nowMs = nowMs
     this.#isPressed = isPressed
@@ -71,7 +72,7 @@ export class Ledger {
     return record
   }
 
-  /** It was acknowledged there, or read. */
+  /** Records the position at which a record was acknowledged or read. */
   place(record: LedgerRecord, log: LogId, position: Position): void {
     const records = this.#logs.get(log) ?? []
     this.#logs.set(log, records)
@@ -96,7 +97,7 @@ export class Ledger {
     }
   }
 
-  /** Whether nothing has happened that may have removed it. */
+  /** Whether the record must still exist. */
   isOwed({ topic, sentMs }: LedgerRecord): boolean {
     const kind = kindOfTopic(topic)
     if (kind === 'brief') return this.#nowMs() - sentMs < BRIEF_MS - CHUNK_MS
@@ -105,14 +106,14 @@ export class Ledger {
     return removals === undefined || (removals.underWay === 0 && sentMs > removals.mayReachMs + CHUNK_MS)
   }
 
-  /** Once all nodes have had time to follow: whether it was removed, or has expired. */
+  /** Whether the record must be gone, by deletion or expiry, once all nodes have caught up. */
   isGone({ topic, place }: LedgerRecord, graceMs: number): boolean {
     if (place === undefined) return false
     if (kindOfTopic(topic) === 'brief') return this.#nowMs() - place.knownMs > BRIEF_MS + graceMs
     return place.knownMs < (this.#removals.get(topic)?.doneMs ?? 0)
   }
 
-  /** Returns the records that were read. `who`: for the report. `topic`: of a log that has only this one. */
+  /** Returns the records that were read. `who` names the reader in failures. `topic` is set for a per-topic log. */
   checkRead(who: string, { log, from, filters }: ReadRequest, result: ReadResult, topic: string | undefined): readonly LedgerRecord[] {
     const isWanted = (name: string): boolean => filters.some((filter) => matches(filter, name))
     const what = `${who} reads ${filters} in log ${log} from ${from} to ${result.next}`
@@ -134,7 +135,7 @@ export class Ledger {
     this.#requireAll(what, found, asked, () => true)
   }
 
-  /** `end`: of the log on that node, when it was asked. */
+  /** `end` is the end of the log on that node at the time of the request. */
   checkPositionAt(who: string, log: LogId, timeMs: number, position: Position, end: Position): void {
     const before = this.recordsOf(log).slice(0, Math.min(position, end))
     const missed = before.find((record) => record !== undefined && record.sentMs >= timeMs && this.isOwed(record))

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A long history behind a small disk, at a thousandth of the real sizes: 50 MB go through one node with 2 MB. On the way the backend is down for an hour while publishers go on.
+// A long history behind a small disk, at a thousandth of the real sizes: 50 MB go through one node with 2 MB. Midway, the backend is down
+// for an hour while publishers continue.
 import { must } from '#base/assert'
 import { ArchiveKeys } from '../../../src/engine/log/archived/archive-keys.ts'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
@@ -17,7 +18,7 @@ import { ArchiveViolation } from './violation.ts'
 import { append } from './workload.ts'
 
 const DISK_BYTES = 2_000_000
-/** Between two looks of the keeper of room, a second apart, publishers must not fill what it holds in reserve: a sixteenth of the disk. */
+/** Between two disk space checks, a second apart, publishers must not exhaust the reserve of a sixteenth of the disk. */
 const BYTES_PER_SECOND = 40_000
 const TOPICS = 20
 const APPENDS_AT_ONCE = 4
@@ -39,11 +40,11 @@ export interface HistoryResult {
   readonly historyBytes: number
   readonly diskBytes: number
   readonly usedBytesMax: number
-  /** Acknowledged while the backend was down, and the time for which publishers waited then. */
+  /** The bytes acknowledged during the backend outage, and how long publishers were blocked. */
   readonly outageBytes: number
   readonly waitedMs: number
   readonly packs: number
-  /** In the key-value store at the end: the lists of packs, and all the rest. */
+  /** The final size of the key-value store: the pack lists, and everything else. */
   readonly listBytes: number
   readonly tablesBytes: number
 }
@@ -71,7 +72,7 @@ export class LongHistory {
     this.#ledger = new Ledger(() => this.#cluster.realtimeMs, true)
   }
 
-  /** Throws what went wrong. */
+  /** Throws on the first violation. */
   async run(): Promise<HistoryResult> {
     const cluster = this.#cluster
     const node = must(cluster.nodes.nodes()[0], 'a cluster has a node')
@@ -118,7 +119,7 @@ export class LongHistory {
     })
   }
 
-  /** Runs until so many bytes are acknowledged, at a quarter of the pace of the publishers at least. */
+  /** Runs until the given number of bytes is acknowledged, requiring at least a quarter of the publishers' rate. */
   async #acknowledge(bytes: number): Promise<void> {
     const limitMs = 30_000 + (4 * 1000 * (bytes - this.#acknowledgedBytes)) / BYTES_PER_SECOND
     if (!(await this.world.reaches(limitMs, POLL_MS, () => this.#acknowledgedBytes >= bytes)))
@@ -126,7 +127,10 @@ export class LongHistory {
   }
 }
 
-/** Files, log and cache take the parts of the disk that they take of a real one. Packs are larger in proportion, since an entry of their list does not shrink. */
+/**
+ * Files, log and cache get the same share of the disk as in production. Packs are larger in proportion, since an entry of their list does
+ * not shrink.
+ */
 function configurationOf(random: SimRandom, storage: 'segment' | 'rocksdb'): ArchiveConfiguration {
   const drawn = drawArchiveConfiguration(random)
   const settings = withSettings(drawn.cluster.settings, ['engine.stripes=2', 'engine.default_replicas=1'])

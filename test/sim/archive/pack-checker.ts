@@ -24,13 +24,13 @@ export class PackChecker {
   readonly #nodes: () => readonly BrokerNode[]
   readonly #backends: readonly SimBackend[]
   readonly #probe: Probe
-  /** The latest that any node has stored. */
+  /** The most recent listing that any node has stored. */
   readonly #listings = new Map<LogId, Listing>()
-  /** Somebody has begun to remove these topics. A log that belongs to one goes with all that it lists. */
+  /** Topics whose deletion has started. A per-topic log is deleted with all its packs. */
   readonly #doomed = new Set<string>()
-  /** Of the logs that belong to one topic. */
+  /** The topic of each per-topic log. */
   readonly #topics = new Map<LogId, string>()
-  /** Stretches that several objects begin with. */
+  /** Ranges at which more than one object starts. */
   readonly #contested = new Set<string>()
 
   constructor(world: World, nodes: () => readonly BrokerNode[], backends: readonly SimBackend[], probe: Probe) {
@@ -51,7 +51,7 @@ export class PackChecker {
       for (const { id, topic } of program?.engine.logs() ?? []) if (topic !== undefined) this.#topics.set(id, topic)
   }
 
-  /** A node asks that these be deleted. */
+  /** Checks a node's request to delete objects. */
   checkRemoval(names: readonly string[]): void {
     for (const name of names) {
       const log = parsePackName(name)?.log
@@ -88,7 +88,7 @@ export class PackChecker {
   }
 
   #lookLater(): void {
-    // One node alone has a long history, and no rival.
+    // A standalone node has a long history and no competing leader.
     const everyMs = this.#nodes().length === 1 ? 10 * LOOK_MS : LOOK_MS
     this.#world.schedule('check', undefined, everyMs, () => {
       const logs = new Set(this.#listings.keys())
@@ -113,7 +113,7 @@ export class PackChecker {
       const head = node.stored.get(keys.head.toString('latin1'))
       const index = head === undefined ? 0 : parseJson<{ readonly index: number }>(head).index
       if (index < latest.index || head === undefined) continue
-      // A store that is being given a snapshot has a part of the list only.
+      // A store that is installing a snapshot has only part of the list.
       const names = namesIn(node, keys.all)
       if (index > latest.index || names.size > latest.names.size) latest = { index, names }
     }

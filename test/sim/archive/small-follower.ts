@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Three nodes of which the last has half the disk of the others, and nobody enlarges it. Its room comes from the archive alone: through an outage of the backend, through a
-// restart while the disk is short, and when it comes back behind the others.
+// Three nodes, the last with half the disk space, which only archiving can free. Covers a backend outage, a restart on a nearly full disk,
+// and catching up after downtime.
 import { must } from '#base/assert'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
 import { withSettings } from '../cluster/broker/broker-configuration.ts'
@@ -53,7 +53,7 @@ export class SmallFollower {
     })
   }
 
-  /** The small node is away while the others take more than it has free, and is sent that as soon as it starts. */
+  /** The small node is down while the others accept more than its free space, and must catch up when it starts. */
   comeBackBehind(): Promise<void> {
     return this.#play(async () => {
       await this.#acknowledge(1.25 * SMALL_DISK_BYTES)
@@ -64,7 +64,7 @@ export class SmallFollower {
     })
   }
 
-  /** Throws what went wrong. In the end every node has every record, on its disk or in the archive. */
+  /** Throws on a violation. In the end every node has every record, on its disk or in the archive. */
   async #play(scenario: () => Promise<void>): Promise<void> {
     await this.#cluster.allServe()
     this.#calls.repeat('an append', this.#world.random.stream('workload'), { everyMs: APPEND_MS, atOnce: 2 }, async ({ engine }) => {
@@ -90,7 +90,7 @@ export class SmallFollower {
     await this.#cluster.allServe()
   }
 
-  /** Runs until so many bytes more are acknowledged. */
+  /** Runs until the given number of further bytes is acknowledged. */
   #acknowledge(bytes: number): Promise<void> {
     const goalBytes = this.#acknowledgedBytes + bytes
     const left = (): readonly string[] => (this.#acknowledgedBytes < goalBytes ? [`only ${this.#acknowledgedBytes} are`] : [])

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a checker of archives says when a promise is broken.
+// The failure that the archive checkers throw.
 
 export type ArchivePromise =
-  /** A reader passes a record that it is owed. */
+  /** A reader skipped a record that it must receive. */
   | 'lost'
   /** A record comes twice, out of order, or outside of what was asked for. */
   | 'order'

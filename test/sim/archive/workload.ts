@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is done with the engines of a run with archives: appends, readers that begin anywhere and move between nodes, and an operator who changes settings and removes topics.
+// The engine workload of an archive run: appends, readers that begin anywhere and move between nodes, and an operator who changes settings
+// and removes topics.
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import type { TopicTable } from '#contract/client/topic-settings-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
@@ -130,7 +131,7 @@ export class Workload {
     const [order, filter] = random.pick([...(hasSessions ? ['t/0/#', 't/#'] : ['kept/0', 'kept/#', 'late/#', 'late/#']).entries()])
     const name = filter.replace(/\W/g, '-')
     const archived: TopicTable = { filter, archive: random.pick(ARCHIVE_NAMES), keep_local: random.pick(['1s', '2s']) }
-    // Where retention or the disk presses, a topic without an archive loses its records.
+    // Under retention or disk pressure, a topic without an archive loses its records.
     const table = !isPressed(sizes) && random.chance(0.25) ? { filter } : archived
     this.#ledger.hasOtherSettings = true
     if (random.chance(0.2)) await settingsOf(program).remove(name)

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// The delivery oracle (T16): knows what every client has sent, asked for and got, and says what is lost, doubled, out of order or invented.
+// The delivery oracle (T16) tracks what every client sent, subscribed to and received, and detects lost, duplicated, reordered and
+// fabricated messages.
 //
-//   must arrive      acknowledged, QoS 1 or 2 on both sides, and the subscription was effective before the publish began and has lasted
-//   exactly once     QoS 2 on both sides: one copy for each matching filter and session
-//   in order         first arrivals of one publisher, topic and QoS, within a session; delayed ones have no order, and `flow-order.ts` has the exception of a cluster
-//   never            what was not sent, what was refused, the will of a client that said goodbye or is back in time, a will or a delayed message before its
-//                    time, a message after its lifetime, a lifetime longer than what is left of it
+//   must arrive    acknowledged, QoS 1 or 2 on both sides, and the subscription has been in effect since before the publish
+//   exactly once   QoS 2 on both sides: one copy per matching filter and session
+//   in order       first arrivals per publisher, topic and QoS within a session, except delayed messages and the cases in `flow-order.ts`
+//   never          an unsent, refused or expired message, a cancelled will, an early will or delayed message, or an overstated expiry
 import type { ClientObserver, ConnectionEnd, DeliveredMessage, Qos, ServerHistory, TestMessage } from '../client/client-observer.ts'
 import { SimFailure } from '../world/world.ts'
 import { FlowOrder, type OrderedPublish } from './flow-order.ts'
@@ -20,22 +20,22 @@ interface Tracked extends OrderedPublish {
   mayComeLate: boolean
   outcome: 'unknown' | 'acknowledged' | 'refused'
   repeats: number
-  /** Who must get it, if it is acknowledged and the subscription lasts. */
+  /** The subscriptions that must receive the message, if it is acknowledged and they stay active. */
   wanted: readonly SubscriptionLifetime[]
-  /** Of a delayed message: it must not come before. */
+  /** The earliest time at which a delayed message may arrive. */
   readonly dueMs: number | undefined
 }
 
-/** What one client got of one message in one session. */
+/** The deliveries of one message to one session. */
 interface Receipt {
   live: number
-  /** Of these, at QoS 2. */
+  /** The copies received at QoS 2. */
   exact: number
-  /** Of these, without DUP. */
+  /** The copies received without DUP. */
   fresh: number
-  /** The server's deaths at the first one. */
+  /** The server's crash count at the first delivery. */
   readonly deaths: number
-  /** Connections that its receiver had opened by then. */
+  /** The receiver's connection count at the first delivery. */
   readonly connections: number
 }
 
@@ -53,16 +53,16 @@ export class DeliveryOracle implements ClientObserver {
   readonly #nowMs: () => number
   readonly #subscriptions = new SubscriptionModel()
   readonly #messages = new Map<string, Tracked>()
-  /** By client, then by payload. Of the present session. */
+  /** The receipts of the current session, by client and payload. */
   readonly #receipts = new Map<string, Map<string, Receipt>>()
-  /** Who has ever got what, by client. */
+  /** Every payload that each client has ever received. */
   readonly #arrived = new Map<string, Set<string>>()
-  /** By receiver. Of its present session. */
+  /** The order checker of each receiver's current session. */
   readonly #orders = new Map<string, FlowOrder>()
-  /** Begun so far, by client. */
+  /** The number of sessions started, by client. */
   readonly #sessions = new Map<string, number>()
   readonly #removedTopics = new Set<string>()
-  /** Opened so far, by client. */
+  /** The number of connections opened, by client. */
   readonly #connections = new Map<string, number>()
   #now = 0
   #lastDueMs = 0
@@ -136,7 +136,7 @@ export class DeliveryOracle implements ClientObserver {
   }
 
   publishRefused(message: TestMessage): void {
-    // That a repetition was not stored says nothing of the first sending.
+    // A refused retransmission does not mean that the original was not stored.
     if ((this.#messages.get(message.payload)?.repeats ?? 0) > 0) return
     if (message.retain) this.retained.refused(message)
     this.#settle(message, 'refused')
@@ -207,14 +207,14 @@ export class DeliveryOracle implements ClientObserver {
     return this.#arrived.get(client)?.has(payload) ?? false
   }
 
-  /** How many deliveries are still owed. */
+  /** How many deliveries are outstanding. */
   get missingCount(): number {
     let count = 0
     this.#eachMissing(() => count++)
     return this.shares.reduce((sum, share) => sum + share.missingCount, count)
   }
 
-  /** The first so many of them, as sentences. */
+  /** Describes the first few outstanding deliveries. */
   missing(countMax: number): readonly string[] {
     const sentences: string[] = []
     this.#eachMissing(({ payload, qos, topic }, { client, filter }) => {
@@ -237,7 +237,7 @@ export class DeliveryOracle implements ClientObserver {
     return this.#lastDueMs
   }
 
-  /** `isSentOnce`: the next connection does not send it again. */
+  /** With `isSentOnce`, the message is not retransmitted after a reconnect. */
   #track(message: TestMessage, wanted: readonly SubscriptionLifetime[], isSentOnce: boolean): void {
     if (this.#messages.has(message.payload)) throw new SimFailure(`the workload sent ${message.payload} twice as a new message`)
     const dueMs = message.delaySeconds === undefined ? undefined : this.#nowMs() + message.delaySeconds * 1000 - CLOCK_MS
@@ -248,7 +248,7 @@ export class DeliveryOracle implements ClientObserver {
     this.#messages.set(message.payload, { message, span, mayComeLate, outcome: 'unknown', repeats: 0, wanted, dueMs })
   }
 
-  /** Of QoS 1 the server may store a repetition too, which is due later. */
+  /** At QoS 1 the server may also store the retransmission, which is due later. */
   #noteDue({ delaySeconds }: TestMessage): void {
     if (delaySeconds !== undefined) this.#lastDueMs = Math.max(this.#lastDueMs, this.#nowMs() + delaySeconds * 1000)
   }
@@ -275,7 +275,7 @@ export class DeliveryOracle implements ClientObserver {
     const wasElsewhere = mayLag && receipt.deaths !== deaths && receipt.connections < connections
     if (copies > copiesMax + (atMostOnce && wasElsewhere ? 1 : 0))
       this.#violated(client, delivered, `copy ${copies}, but ${copiesMax} can match`)
-    // QoS 1: a repeated publish, or a server that lost its process, may double it; anything else that is sent again has DUP.
+    // At QoS 1, a repeated publish or a server crash may duplicate a message. Any other redelivery must have DUP.
     const doubled = message.qos === 1 && tracked.repeats > 0
     if (!doubled && receipt.deaths === deaths && receipt.fresh > copiesMax) {
       this.#violated(client, delivered, `copy ${receipt.fresh} without DUP, but ${copiesMax} can match`)
@@ -290,13 +290,16 @@ export class DeliveryOracle implements ClientObserver {
     return this.#sessions.get(client) ?? 0
   }
 
-  /** First arrivals come in the order of sending [MQTT-4.6.0-5]. Of a repeated publish, the first may have been before the subscription, or may have expired. */
+  /**
+   * First arrivals come in the order of sending [MQTT-4.6.0-5]. The original of a retransmitted publish may predate the subscription, or
+   * may have expired.
+   */
   #checkOrder(client: string, delivered: DeliveredMessage, tracked: Tracked): void {
     const { message, repeats, wanted } = tracked
     if (message.delaySeconds !== undefined) return
     const wasWanted = wanted.some((lifetime) => lifetime.client === client && !lifetime.ended)
     if (repeats > 0 && (!wasWanted || this.#lifetimes.mayBeOver(message, this.#nowMs()))) return
-    // What nobody stores may still be under way from a node that its publisher has left.
+    // An unstored message may still be in flight from the publisher's previous node.
     const lifetime = message.qos === 0 ? this.#server.deaths : 0
     const flow = `${message.publisher} ${message.topic} ${message.qos} ${delivered.qos} ${lifetime}`
     const overtaker = within(this.#orders, client, () => new FlowOrder()).note(flow, tracked)

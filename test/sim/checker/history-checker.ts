@@ -1,20 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether the stored history is what the publishes of the run can have left behind (D8, Q1, Q3, Q13): each acknowledged message of QoS 1 and 2 is there, once
-// for each time it was sent at QoS 1 and once otherwise, wills included, in the order of sending, at offsets that rise within a topic.
+// Checks the stored history against the run's publishes (D8, Q1, Q3, Q13). Every acknowledged QoS 1 or 2 message, wills included, is stored
+// in send order at rising offsets per topic. Only QoS 1 retransmissions may add copies.
 import type { HistoryEntry } from '../client/history-reader.ts'
 import { SimFailure } from '../world/world.ts'
 import { FlowOrder, type OrderedPublish } from './flow-order.ts'
 import type { Lifetimes } from './lifetimes.ts'
 import { within } from './subscription-model.ts'
 
-/** What is known of a publish. */
 export interface KnownPublish extends OrderedPublish {
   readonly outcome: 'unknown' | 'acknowledged' | 'refused'
   readonly repeats: number
 }
 
 export class HistoryChecker {
-  /** By payload. */
+  /** Publishes by payload. */
   readonly #publishes: ReadonlyMap<string, KnownPublish>
   readonly #lifetimes: Lifetimes
 
@@ -35,7 +34,7 @@ export class HistoryChecker {
     }
   }
 
-  /** `entries`: what was read from `offset` on; `whole`: what was read from the beginning. */
+  /** `entries` was read from `offset` on, and `whole` from the beginning. */
   checkFrom(offset: number, entries: readonly HistoryEntry[], whole: readonly HistoryEntry[], toMs: number): void {
     this.#checkOffsets(entries)
     const early = entries.find((entry) => entry.offset < offset)

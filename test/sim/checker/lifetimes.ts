@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Message expiry: what is over is not delivered, and what is left of a lifetime is told (Q19). The server counts from when it got the message: after the
-// first sending, and before the acknowledgement was seen. It wrote a packet after its receiver had sent CONNECT, and before it came.
+// Checks message expiry (Q19): expired messages are not delivered, and the remaining interval is forwarded. The server's countdown starts
+// between the first send and the acknowledgement. It wrote each delivery between the receiver's CONNECT and the arrival.
 import type { DeliveredMessage, TestMessage } from '../client/client-observer.ts'
 
 interface Lifetime {
   readonly lifetimeMs: number
   readonly sentMs: number
-  /** Infinity while it is not known to be with the server. */
+  /** Infinity until the message is acknowledged. */
   acknowledgedMs: number
 }
 
@@ -15,7 +15,7 @@ const CLOCK_MS = 1
 const UNIT_MS = 1_000
 
 export class Lifetimes {
-  /** By payload. */
+  /** Lifetimes by payload. */
   readonly #lifetimes = new Map<string, Lifetime>()
 
   began({ payload, expirySeconds }: TestMessage, nowMs: number): void {
@@ -28,19 +28,19 @@ export class Lifetimes {
     if (lifetime !== undefined) lifetime.acknowledgedMs = nowMs
   }
 
-  /** Nobody needs to get it any more. */
+  /** Whether the message may have expired, so that delivery is optional. */
   mayBeOver({ payload }: TestMessage, nowMs: number): boolean {
     const lifetime = this.#lifetimes.get(payload)
     return lifetime !== undefined && nowMs >= lifetime.sentMs + lifetime.lifetimeMs - CLOCK_MS
   }
 
-  /** Whoever begins to read at `nowMs` must not get it. */
+  /** Whether the message has certainly expired for a reader that starts at `nowMs`. */
   isOver({ payload }: TestMessage, nowMs: number): boolean {
     const lifetime = this.#lifetimes.get(payload)
     return lifetime !== undefined && nowMs > lifetime.acknowledgedMs + lifetime.lifetimeMs + CLOCK_MS
   }
 
-  /** Which rule a delivery breaks, if any. What had been sent before its end may be sent again after it. */
+  /** The rule that a delivery violates, if any. A message first sent before its expiry may be retransmitted after it. */
   violation(message: TestMessage, delivered: DeliveredMessage, nowMs: number): string | undefined {
     const { lifetimeSeconds, tellsLifetime, duplicate, connectingSinceMs } = delivered
     const lifetime = this.#lifetimes.get(message.payload)

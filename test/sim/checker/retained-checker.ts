@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether the retained values are ones that the publishes of the run can have left behind (Q14).
+// Checks that the final retained values are consistent with the run's publishes (Q14).
 import type { TestMessage } from '../client/client-observer.ts'
 import { SimFailure } from '../world/world.ts'
 import { within } from './subscription-model.ts'
 
-/** Times are positions in the order of all observed happenings. */
+/** Times are logical: indexes in the sequence of observed events. */
 interface RetainedPublish {
   readonly message: TestMessage
   readonly began: number
   readonly beganMs: number
   lastSent: number
-  /** Undefined while its outcome is unknown. */
+  /** Undefined while the outcome is unknown. */
   acknowledged: number | undefined
   acknowledgedMs: number
 }
@@ -41,7 +41,7 @@ export class RetainedChecker {
     publish.acknowledgedMs = nowMs
   }
 
-  /** It may be stored at any time from now on: what its publisher sends later need not replace it. */
+  /** An abandoned publish may be stored at any later time, even after its publisher's later messages. */
   abandoned(message: TestMessage): void {
     const publish = this.#find(message)
     if (publish !== undefined) publish.lastSent = Number.POSITIVE_INFINITY
@@ -53,7 +53,7 @@ export class RetainedChecker {
     if (at >= 0) publishes.splice(at, 1)
   }
 
-  /** `values`: retained payload by topic, as a new subscriber gets them after all is quiet, between two moments. */
+  /** `values` has the retained payload of each topic, as a new subscriber read it in a time interval after traffic ended. */
   check(values: ReadonlyMap<string, string>, fromMs: number, toMs: number): void {
     for (const [topic, payload] of values) {
       if (!this.#byTopic.has(topic)) throw new SimFailure(`retained value ${payload} of ${topic}, which nobody published`)
@@ -77,8 +77,8 @@ export class RetainedChecker {
 }
 
 /**
- * Whether `later` has certainly replaced `earlier`: it is stored, and it was published after the other was acknowledged, or it came from the same
- * publisher at the same QoS and after everything that was sent of the other.
+ * Whether `later` has certainly replaced `earlier`: it is stored, and was sent either after `earlier` was acknowledged, or by the same
+ * publisher at the same QoS after the last transmission of `earlier`.
  */
 function supersedes(later: RetainedPublish, earlier: RetainedPublish): boolean {
   if (later === earlier || later.acknowledged === undefined) return false

@@ -1,16 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether a shared group gets what it is owed (Q17): each acknowledged message of QoS 1 or 2 reaches some member, over crashes, takeovers and leaves.
+// Checks that each acknowledged QoS 1 or 2 message reaches a member of a shared subscription, despite crashes, takeovers and departures
+// (Q17).
 //
-//   must arrive      acknowledged, QoS 1 or 2, and since the publish began the group has had the session of one member, which is to last
-//   exactly once     at QoS 2: one member in all, whatever happens; at QoS 0: one member, or none
-//   only once        at QoS 1 in a run without faults, unless the publish was repeated
+//   must arrive    acknowledged, QoS 1 or 2, and one member's persistent session has been subscribed since before the publish
+//   exactly once   QoS 2 reaches exactly one member under any fault, and QoS 0 at most one
+//   only once      QoS 1 in a run without faults, unless the publish was retransmitted
 import { matches } from '#base/topic-filter'
 import type { ClientObserver, DeliveredMessage, Qos, ServerHistory, TestMessage } from '../client/client-observer.ts'
 import { SimFailure } from '../world/world.ts'
 
 interface Tracked {
   readonly message: TestMessage
-  /** It must reach somebody, once it is acknowledged. */
+  /** Whether the message must reach a member once it is acknowledged. */
   wanted: boolean
   acknowledged: boolean
   repeats: number
@@ -19,14 +20,14 @@ interface Tracked {
 }
 
 export class ShareChecker implements ClientObserver {
-  /** What members subscribe to. */
+  /** The filter that members subscribe to. */
   readonly name: string
   readonly #filter: string
-  /** The member whose session and subscription last, unless a clean start that was not answered makes it begin another one. */
+  /** The member that keeps its session and subscription, unless an unanswered clean start forces a new session. */
   readonly #keeper: string
   readonly #server: ServerHistory
   readonly #messages = new Map<string, Tracked>()
-  /** Granted at most, by member. */
+  /** The highest granted QoS, by member. */
   readonly #qos = new Map<string, Qos>()
   /** No member leaves, and nothing fails. */
   readonly #calm: boolean
@@ -42,7 +43,7 @@ export class ShareChecker implements ClientObserver {
 
   // ---- publishers
 
-  /** `isCertain`: once acknowledged, it is published. Of a will, that is not known. */
+  /** `isCertain` means that an acknowledgement guarantees publication, which is not so for a will. */
   began(message: TestMessage, isCertain: boolean): void {
     if (message.payload === '' || !matches(this.#filter, message.topic)) return
     const wanted = this.#effective && isCertain && message.qos > 0 && message.expirySeconds === undefined
@@ -105,7 +106,7 @@ export class ShareChecker implements ClientObserver {
       .map(({ message: { payload, qos, topic } }) => `${payload} (QoS ${qos}, ${topic}) never reached a member of ${this.name}`)
   }
 
-  // ---- of no concern to a group
+  // ---- events that do not affect a group
 
   connectSent(): void {}
   sessionResumed(): void {}
@@ -119,7 +120,7 @@ export class ShareChecker implements ClientObserver {
   willArmed(): void {}
   willReleased(): void {}
 
-  /** What nobody has taken yet may have gone with the last session of the group. */
+  /** Undelivered messages may be discarded with the group's last session. */
   #ended(client: string): void {
     if (client !== this.#keeper) return
     this.#effective = false

@@ -3,23 +3,23 @@
 import { matches } from '#base/topic-filter'
 import type { Qos } from '../client/client-observer.ts'
 
-/** One uninterrupted life of a subscription. A second SUBSCRIBE of its filter goes on with it. */
+/** One uninterrupted subscription. Resubscribing to the same filter continues it. */
 export interface SubscriptionLifetime {
   readonly client: string
   readonly filter: string
-  /** SUBACK was seen: a publish that begins from now on is for it (Q16). */
+  /** Set on SUBACK: every later publish must reach the subscription (Q16). */
   effective: boolean
   /** Bounds of the granted QoS while a change is under way, and after it. */
   qosMin: Qos
   qosMax: Qos
-  /** UNSUBSCRIBE was sent, or the session may have ended: nothing must be delivered any more. */
+  /** UNSUBSCRIBE was sent, or the session may have ended: delivery is no longer required. */
   ended: boolean
 }
 
 export class SubscriptionModel {
-  /** By client, then by filter. */
+  /** Active subscriptions by client and filter. */
   readonly #active = new Map<string, Map<string, SubscriptionLifetime>>()
-  /** Every filter a client has ever asked for: what may be delivered. */
+  /** Every filter that a client has ever subscribed to. Deliveries must match one of them. */
   readonly #everAsked = new Map<string, Set<string>>()
 
   sent(client: string, filter: string, qos: Qos): void {
@@ -69,7 +69,7 @@ export class SubscriptionModel {
   }
 }
 
-/** The value of a key, made when missing. */
+/** Returns the key's value, creating it if missing. */
 export function within<K, V>(map: Map<K, V>, key: K, make: () => V): V {
   let value = map.get(key)
   if (value === undefined) {

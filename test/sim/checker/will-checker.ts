@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which wills are due, not yet due, or cancelled, as far as their clients can know (Q12, Q13).
+// Tracks from the clients' view which wills are due, pending or cancelled (Q12, Q13).
 //
-// The server counts a delay from when it has seen the connection end, which is after the client sent CONNECT. So a client that is back before its delay has
-// passed since that CONNECT has cancelled the will, and no delivery can have come before. A client that is given a new session instead has ended
-// the earlier one, and its will is due whatever its delay [MQTT-3.1.2-8].
+// The server starts the will delay when it sees the connection end, which is after the client's CONNECT. A client that resumes within the
+// delay, counted from that CONNECT, has therefore certainly cancelled the will. If it gets a new session instead, the will is due
+// immediately [MQTT-3.1.2-8].
 import type { ConnectionEnd, ServerHistory, TestMessage } from '../client/client-observer.ts'
 
 interface TrackedWill {
@@ -13,7 +13,7 @@ interface TrackedWill {
   readonly sentMs: number
   /** How many CONNECTs the client had sent, this one included. */
   readonly connects: number
-  /** Which life of the server confirmed the connection; undefined when none is known to have. */
+  /** The server incarnation that accepted the connection, if any is known to have. */
   armed: number | undefined
   released: ConnectionEnd | undefined
   cancelled: boolean
@@ -25,9 +25,9 @@ const CLOCK_MS = 1
 export class WillChecker {
   readonly #server: ServerHistory
   readonly #nowMs: () => number
-  /** By payload. */
+  /** Wills by payload. */
   readonly #wills = new Map<string, TrackedWill>()
-  /** By client: its delayed will, when the connection that carried it is lost. */
+  /** Each client's delayed will whose connection was lost. */
   readonly #waiting = new Map<string, TrackedWill>()
   readonly #connects = new Map<string, number>()
 
@@ -58,7 +58,7 @@ export class WillChecker {
     if (will !== undefined) will.armed = this.#server.incarnations
   }
 
-  /** The connection is over. True when the will must be published now. */
+  /** Called when the connection ends. Returns whether the will is due now. */
   released(client: string, message: TestMessage, how: ConnectionEnd): boolean {
     const will = this.#wills.get(message.payload)
     if (will === undefined) return false
@@ -68,18 +68,18 @@ export class WillChecker {
     return will.delayMs === 0
   }
 
-  /** The client has its session again. */
+  /** Called when the client resumes its session. */
   resumed(client: string): void {
     const will = this.#takeWaiting(client)
     if (will !== undefined && this.#nowMs() < will.sentMs + will.delayMs - CLOCK_MS) will.cancelled = true
   }
 
-  /** The client has a new session. The will of the earlier one, when it is due by that. */
+  /** Called when the client gets a new session. Returns the previous session's will if that makes it due. */
   ended(client: string): TestMessage | undefined {
     return this.#takeWaiting(client)?.message
   }
 
-  /** Which rule it breaks that this will is delivered, if any. */
+  /** The rule that delivering this will violates, if any. */
   violation(message: TestMessage): string | undefined {
     const will = this.#wills.get(message.payload)
     if (will === undefined) return undefined
@@ -92,7 +92,7 @@ export class WillChecker {
     return undefined
   }
 
-  /** The will that waits, unless a CONNECT without an answer has come between: what that has done is unknown. */
+  /** Takes the pending will, unless an unanswered CONNECT has made its state unknown. */
   #takeWaiting(client: string): TrackedWill | undefined {
     const will = this.#waiting.get(client)
     this.#waiting.delete(client)

@@ -8,11 +8,11 @@ import { SimFailure } from '../world/world.ts'
 export class ClientAliases {
   readonly #client: string
   readonly #random: SimRandom
-  /** Most aliases that the server may give. */
+  /** The maximum number of aliases that the server may assign. */
   readonly #inboundMax: number
   readonly #topics = new Map<number, string>()
   readonly #aliases = new Map<string, number>()
-  /** Most aliases that this side gives: 0 before CONNACK. */
+  /** The maximum number of aliases that the client may assign. 0 before CONNACK. */
   #outboundMax = 0
 
   constructor(client: string, random: SimRandom, inboundMax: number) {
@@ -21,7 +21,7 @@ export class ClientAliases {
     this.#inboundMax = inboundMax
   }
 
-  /** CONNACK has told what the server allows. */
+  /** Applies the server's limit from CONNACK. */
   begin(outboundMax: number): void {
     this.#outboundMax = outboundMax
   }
@@ -38,7 +38,7 @@ export class ClientAliases {
     return { ...packet, properties: { ...properties, topicAlias: alias } }
   }
 
-  /** The topic that a PUBLISH of the server means. */
+  /** Resolves the topic of an incoming PUBLISH. */
   incoming({ topic, properties }: IPublishPacket): string {
     const alias = properties?.topicAlias
     if (alias === undefined) return topic

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One connection of a simulated client: packets over bytes, keep-alive, and ends of every kind.
+// One connection of a simulated client: framing, keep-alive, and every way of closing.
 import { generate, type Packet, type Parser, parser } from 'mqtt-packet'
 import { must } from '#base/assert'
 import { messageOf } from '#base/error'
@@ -8,23 +8,23 @@ import type { SimNetwork } from '../port/network.ts'
 import type { SimRandom } from '../world/random.ts'
 import { SimFailure, type World } from '../world/world.ts'
 
-/** A client that hears nothing of the answer to its PINGREQ or CONNECT for so long gives the connection up. */
+/** The client drops the connection if PINGREQ or CONNECT is unanswered for this long. */
 const ANSWER_MS_MAX = 20_000
-/** What a farewell may take until it is cut off: longer than any stall. */
+/** The timeout of a graceful disconnect, longer than any network stall. */
 const FAREWELL_MS = 120_000
 
 export interface ConnectionOptions {
   readonly client: string
   readonly port: number
   readonly version: 4 | 5
-  /** 0 for none. */
+  /** 0 disables keep-alive. */
   readonly keepAliveMs: number
 }
 
 export interface ConnectionOwner {
   opened(): void
   packet(packet: Packet): void
-  /** The end, once. After `drop` it is not told, after `farewell` nothing else is. */
+  /** Called once when the connection ends, except after `drop`. It is the only callback after `farewell`. */
   lost(reason: string): void
 }
 
@@ -35,7 +35,7 @@ export class ClientConnection {
   readonly #owner: ConnectionOwner
   readonly #parser: Parser
   #endpoint: Endpoint | undefined
-  /** Nothing is sent or taken in any more. */
+  /** Set once nothing more is sent or received. */
   #over = false
   #leaving = false
   #lastSentMs: number
@@ -58,12 +58,12 @@ export class ClientConnection {
     })
   }
 
-  /** Virtual time after which the server certainly had the connection: an answer that was read late may have been written long before. */
+  /** The latest virtual time at which the server certainly had the connection. A response may be read long after it was written. */
   get confirmedMs(): number {
     return this.#confirmedMs
   }
 
-  /** The node that takes part in this connection, whatever has become of the client's end. */
+  /** The node that still holds this connection, regardless of the client's end. */
   get servedBy(): number | undefined {
     return this.#endpoint?.peer.holder?.node
   }
@@ -83,7 +83,7 @@ export class ClientConnection {
     this.#world.schedule('client', undefined, durationMs, () => endpoint.resume())
   }
 
-  /** Ends without a DISCONNECT: with a reset, or silently, so that the server goes on believing in the connection. */
+  /** Ends without a DISCONNECT: with a reset, or silently, which leaves the server half-open. */
   drop(how: 'reset' | 'vanish'): void {
     if (this.#over) return
     this.#over = true

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The receiving half of a client's session: QoS 1 and 2 state, acknowledgements in legal order, and whether the server's conduct is legal.
+// The receiving half of a client's session: QoS 1 and 2 state, acknowledgements in legal order, and checks of the server's behaviour.
 import type { IPublishPacket, Packet } from 'mqtt-packet'
 import { must } from '#base/assert'
 import type { SimRandom } from '../world/random.ts'
@@ -14,26 +14,26 @@ interface Unfinished {
   readonly qos: 1 | 2
   readonly retain: boolean
   phase: Phase
-  /** Of the connection on which it last came. */
+  /** The connection on which the message last arrived. */
   connection: number
 }
 
 export class ClientInbound {
   readonly #client: string
   readonly #receiveMaximum: number
-  /** In the server's order of sending. Outlives connections; QoS 1 entries serve the checks only. */
+  /** Incomplete flows in the server's send order, kept across connections. QoS 1 entries are only for the checks. */
   readonly #unfinished = new Map<number, Unfinished>()
-  /** Owed acknowledgements by kind. PUBACK and PUBREC go out in order of arrival [MQTT-4.6.0-2] [MQTT-4.6.0-3]. */
+  /** Pending acknowledgements by kind. PUBACK and PUBREC go out in order of arrival [MQTT-4.6.0-2] [MQTT-4.6.0-3]. */
   readonly #acks: number[] = []
   readonly #records: number[] = []
   readonly #completions: number[] = []
   #connection = 0
   #present = false
-  /** The server lost its process since the last connection: what it knew about QoS 1 flows may be gone. */
+  /** The server crashed since the last connection, so it may have lost its QoS 1 state. */
   #serverDied = false
-  /** A first transmission has come on this connection: no repeated one may follow. */
+  /** Set once a new message has arrived on this connection, after which no retransmission may follow. */
   #freshSeen = false
-  /** What must be sent again on this connection before anything new, in order. */
+  /** The retransmissions that must precede any new message on this connection, in order. */
   #expected: Unfinished[] = []
   readonly #releasedHere = new Set<number>()
 
@@ -42,7 +42,7 @@ export class ClientInbound {
     this.#receiveMaximum = receiveMaximum
   }
 
-  /** A connection begins. `givesAway`: QoS 1 messages that were not acknowledged may be with another client by now. */
+  /** Starts a connection. With `givesAway`, unacknowledged QoS 1 messages may have been reassigned to another client. */
   begin(present: boolean, serverDied: boolean, givesAway = false): void {
     this.#restoreOrder()
     this.#connection++
@@ -56,7 +56,7 @@ export class ClientInbound {
     this.#expected = [...this.#unfinished.values()].filter((entry) => entry.phase === 'received')
   }
 
-  /** Takes a PUBLISH of QoS 1 or 2. Whether the application gets it. */
+  /** Handles a QoS 1 or 2 PUBLISH. Returns whether to deliver it to the application. */
   accept(packet: IPublishPacket, payload: string): boolean {
     const id = packet.messageId ?? 0
     const qos = packet.qos === 2 ? 2 : 1
@@ -83,7 +83,7 @@ export class ClientInbound {
     return qos === 1 || known === undefined
   }
 
-  /** Takes a PUBREL. */
+  /** Handles a PUBREL. */
   release(id: number): void {
     const entry = this.#unfinished.get(id)
     if (entry?.phase === 'received') this.#violated('PUBREL comes after PUBREC', id)
@@ -114,7 +114,7 @@ export class ClientInbound {
     return { cmd: 'pubrec', messageId: id }
   }
 
-  /** What came on the last connection is in order; what the server had not repeated when it ended comes after that. */
+  /** Orders the flows seen on the last connection before those that the server had not yet retransmitted. */
   #restoreOrder(): void {
     const entries = [...this.#unfinished.values()]
     const seen = entries.filter((entry) => entry.connection === this.#connection)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a simulated client tells the oracle about its life, in the order in which it happens.
+// The events that a simulated client reports to the oracle, in order.
 
 export type Qos = 0 | 1 | 2
 
@@ -12,7 +12,7 @@ export interface TestMessage {
   readonly qos: Qos
   readonly retain: boolean
   readonly payload: string
-  /** Published through the delayed topic: to come so much later. */
+  /** The delay of a message that is published through `$delayed`. */
   readonly delaySeconds?: number
   /** Message Expiry Interval; absent for none. */
   readonly expirySeconds?: number
@@ -26,19 +26,19 @@ export interface DeliveredMessage {
   readonly retain: boolean
   /** The Message Expiry Interval of the packet: what is left of the lifetime. Undefined when it has none. */
   readonly lifetimeSeconds: number | undefined
-  /** The receiver's protocol version can tell a lifetime. */
+  /** Whether the receiver's MQTT version has a Message Expiry Interval. */
   readonly tellsLifetime: boolean
   /** When the receiver sent the CONNECT of this connection: the packet was written after it. */
   readonly connectingSinceMs: number
 }
 
-/** What a client may forgive depends on what has happened to the server. */
+/** The server's restarts and crashes, which determine the anomalies that a client tolerates. */
 export interface ServerHistory {
   /** Processes that have run so far. */
   readonly incarnations: number
-  /** How many of them ended without a stop. */
+  /** The number of processes that ended without a graceful stop. */
   readonly deaths: number
-  /** A node may serve a client while its replica of a log that has no leader lacks what the client got elsewhere. */
+  /** Whether a node's replica of a leaderless log may lack messages that the client received elsewhere. */
   readonly mayLag: boolean
 }
 
@@ -57,17 +57,17 @@ export interface ClientObserver {
   publishAcknowledged(message: TestMessage): void
   /** The server said that it has not stored the message. */
   publishRefused(message: TestMessage): void
-  /** Its session has ended before PUBACK or PUBREC came: it is not sent again. Told before `sessionBegan`. */
+  /** The session ended before PUBACK or PUBREC, so the message is not retransmitted. Called before `sessionBegan`. */
   publishAbandoned(message: TestMessage): void
-  /** `qos` enters the bounds of what may be delivered at once. */
+  /** Deliveries at `qos` are allowed from this moment. */
   subscribeSent(client: string, filter: string, qos: Qos): void
   subscribed(client: string, filter: string): void
   unsubscribeSent(client: string, filter: string): void
-  /** The application got a message. A QoS 2 message that the protocol recognised as repeated is not told. */
+  /** The application received a message. Not called for deduplicated QoS 2 retransmissions. */
   delivered(client: string, message: DeliveredMessage): void
   /** CONNECT with a will was sent. With a delay of 0 nothing can cancel it, once the connection is lost. */
   willSent(client: string, will: TestMessage, delaySeconds: number): void
-  /** The connection with that will is known to stand. */
+  /** The server has accepted the connection with this will. */
   willArmed(will: TestMessage): void
   /** The connection that carried the will ended. */
   willReleased(client: string, will: TestMessage, how: ConnectionEnd): void

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The sending half of a client's session: packet ids, what is not acknowledged, and what is sent again after a reconnect.
+// The sending half of a client's session: packet ids, unacknowledged messages, and retransmission after a reconnect.
 import type { IPublishPacket, Packet } from 'mqtt-packet'
 import { SimFailure } from '../world/world.ts'
 import type { TestMessage } from './client-observer.ts'
@@ -7,20 +7,20 @@ import type { TestMessage } from './client-observer.ts'
 const PACKET_ID_MAX = 65_535
 
 export interface OutboundOptions {
-  /** Most messages in flight, if the server allows them. */
+  /** The maximum number of in-flight messages, if the server allows that many. */
   readonly window: number
-  /** Give the lowest free packet id, so that ids are used again at once (Q5), instead of going round. */
+  /** Uses the lowest free packet id instead of cycling, so that ids are reused immediately (Q5). */
   readonly reuseIds: boolean
 }
 
 export class ClientOutbound {
   readonly #client: string
   readonly #options: OutboundOptions
-  /** Not yet acknowledged or recorded, in order of first sending. */
+  /** Messages awaiting PUBACK or PUBREC, in order of first transmission. */
   readonly #publishes = new Map<number, TestMessage>()
   /** PUBREC received, PUBCOMP not, in order of PUBREC [MQTT-4.6.0-4]. */
   readonly #releases = new Map<number, TestMessage>()
-  /** SUBSCRIBE and UNSUBSCRIBE under way. */
+  /** SUBSCRIBE and UNSUBSCRIBE requests in flight. */
   readonly #requests = new Set<number>()
   #lastId = 0
   #window: number
@@ -31,7 +31,7 @@ export class ClientOutbound {
     this.#window = options.window
   }
 
-  /** A connection begins. The packets to send first. */
+  /** Starts a connection, and returns the packets to retransmit. */
   begin(serverReceiveMaximum: number): { readonly packets: readonly Packet[]; readonly repeated: readonly TestMessage[] } {
     this.#requests.clear()
     this.#window = Math.min(this.#options.window, serverReceiveMaximum)
@@ -41,7 +41,7 @@ export class ClientOutbound {
     return { packets, repeated: [...this.#publishes.values()] }
   }
 
-  /** The session is gone: what becomes of the messages in flight is unknown. Returns those that had no answer at all. */
+  /** Discards the session, leaving the outcome of in-flight messages unknown. Returns those that had no response. */
   discard(): readonly TestMessage[] {
     const unanswered = [...this.#publishes.values()]
     this.#publishes.clear()
@@ -70,7 +70,7 @@ export class ClientOutbound {
     return id
   }
 
-  /** SUBACK or UNSUBACK. */
+  /** Handles SUBACK or UNSUBACK. */
   answered(id: number): void {
     if (!this.#requests.delete(id)) this.#violated('an answer to a request that is not under way', id)
   }
@@ -82,7 +82,7 @@ export class ClientOutbound {
     return message
   }
 
-  /** PUBREC. With a failure the flow is over. */
+  /** Handles PUBREC. An error code ends the flow. */
   recorded(id: number, failed: boolean): TestMessage {
     const message = this.#publishes.get(id)
     if (message?.qos !== 2) this.#violated('PUBREC answers a QoS 2 message in flight', id)

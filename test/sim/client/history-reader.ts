@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// A client that reads what is stored, from a place on, with a subscription that replays (D8).
+// A client that reads stored messages from an offset with a replay subscription (D8).
 
 import type { SimNetwork } from '../port/network.ts'
 import type { SimRandom } from '../world/random.ts'
 import { SimFailure, type World } from '../world/world.ts'
 import { ClientConnection } from './client-connection.ts'
 
-/** A message with its place. What passes by without being stored has none, and is left out. */
+/** A message with its offset. Unstored messages have none and are omitted. */
 export interface HistoryEntry {
   readonly topic: string
   readonly payload: string
@@ -22,9 +22,9 @@ export interface HistoryReaderOptions {
 const CLIENT = 'history-reader'
 
 export class HistoryReader {
-  /** In the order of arrival. */
+  /** The messages in arrival order. */
   readonly entries: HistoryEntry[] = []
-  /** Whatever is read was sent after this. */
+  /** A lower bound on when the server sent the messages. */
   readonly connectingSinceMs: number
   readonly #connection: ClientConnection
   #quietSinceMs: number | undefined

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A simulated MQTT client (3.1.1 or 5.0) that follows the specification strictly, keeps its session across connections, and holds the server to
-// its side: Session Present, packet ids, DUP flags, order, receive maximum.
+// A simulated MQTT client (3.1.1 or 5.0) that follows the specification strictly, keeps its session across connections, and checks the
+// server's compliance: Session Present, packet ids, DUP flags, order, receive maximum.
 import type { IConnackPacket, IConnectPacket, IPublishPacket, ISubackPacket, Packet } from 'mqtt-packet'
 import { must } from '#base/assert'
 import type { SimNetwork } from '../port/network.ts'
@@ -17,18 +17,18 @@ export const EXPIRY_NEVER_SECONDS = 0xffffffff
 export interface MqttClientOptions extends OutboundOptions {
   readonly id: string
   readonly version: 4 | 5
-  /** Where to connect to. Asked for each connection. */
+  /** Called for each connection to choose the port. */
   readonly port: () => number
   /** 0: the session ends with the connection. With version 4 anything else is for ever. */
   readonly sessionExpirySeconds: number
   readonly keepAliveSeconds: number
-  /** Most QoS 1 and 2 messages that the server may have in flight to this client. Version 4 cannot say it. */
+  /** The maximum number of QoS 1 and 2 messages in flight to this client. MQTT 5 only. */
   readonly receiveMaximum: number
-  /** Topic aliases that the server may give. Version 4 has none. */
+  /** The number of topic aliases that the server may assign. MQTT 5 only. */
   readonly topicAliasMaximum: number
-  /** Gives topic aliases itself, if the server allows them. */
+  /** Whether the client assigns topic aliases, if the server allows them. */
   readonly givesAliases: boolean
-  /** All its subscriptions are shared. */
+  /** Whether all of the client's subscriptions are shared. */
   readonly shares?: boolean
   /** Mean time after which a received message is acknowledged. */
   readonly acknowledgeDelayMs: number
@@ -47,7 +47,9 @@ export interface ClientSubscription {
 /** 'leaving': DISCONNECT was sent, the connection has not ended. */
 export type ClientState = 'offline' | 'connecting' | 'online' | 'leaving'
 
-/** What the server must hold for this client: 'maybe' after a CONNECT without an answer, or when the session may have expired. */
+/**
+ * Whether the server must have a session for this client: 'maybe' after a CONNECT without an answer, or when the session may have expired.
+ */
 type ServerSession = 'none' | 'maybe' | 'there'
 
 interface Request {
@@ -78,12 +80,12 @@ export class MqttClient {
   #connectingSinceMs = 0
   #state: ClientState = 'offline'
   #serverSession: ServerSession = 'none'
-  /** The same, should this connection end before its CONNACK. */
+  /** The expected server session if this connection ends before CONNACK. */
   #serverSessionUnanswered: ServerSession = 'none'
   #cleanStart = true
   /** A CONNECT that may have begun another session was sent and not answered. */
   #cleanStartOwed = false
-  /** Until then a CONNECT that had no answer may still begin a lasting session, after a later one at another node. */
+  /** Until this time, an unanswered CONNECT may still create a persistent session, even after a later CONNECT to another node. */
   #lateConnectUntilMs = 0
   #will: Will | undefined
   #deathsSeen = 0
@@ -113,7 +115,7 @@ export class MqttClient {
     return this.#state
   }
 
-  /** The latest one, whatever its state. */
+  /** The latest connection, in any state. */
   get connection(): ClientConnection | undefined {
     return this.#connection
   }
@@ -122,7 +124,7 @@ export class MqttClient {
     return this.options.sessionExpirySeconds > 0
   }
 
-  /** Messages handed over and not yet acknowledged. */
+  /** The number of queued or unacknowledged messages. */
   get backlog(): number {
     return this.#pending.length + this.#outbound.inFlight
   }
@@ -136,12 +138,12 @@ export class MqttClient {
     return this.#subscribed.has(filter)
   }
 
-  /** Opens a connection; one that exists is left to itself, and the server has to take the session over. */
+  /** Opens a connection and abandons any existing one, which forces a session takeover. */
   connect(cleanStart: boolean, will: Will | undefined): void {
     if (this.#state !== 'offline') this.drop('vanish')
     const { id, version, port, keepAliveSeconds } = this.options
-    // MQTT 3.1.1 has one flag: a session that is not to be kept begins clean, too [MQTT-3.1.2-6]. After a CONNECT without an answer the session of the server may be
-    // another than that of which this client knows what is in flight; that it is present would not tell.
+    // MQTT 3.1.1 has one flag, so a non-persistent session also starts clean [MQTT-3.1.2-6]. After an unanswered CONNECT, the server's
+    // session may not match the client's in-flight state, and Session Present would not reveal that.
     this.#cleanStart = cleanStart || this.#cleanStartOwed || (version === 4 && !this.persistent)
     this.#will = will
     this.#serverSessionUnanswered = this.#serverSession
@@ -161,7 +163,7 @@ export class MqttClient {
     this.#aliases = this.#newAliases()
   }
 
-  /** Says goodbye: the will is cancelled. */
+  /** Sends DISCONNECT, which cancels the will. */
   disconnect(): void {
     if (this.#state !== 'online') return
     const packet: Packet = this.options.version === 5 ? { cmd: 'disconnect', reasonCode: 0 } : { cmd: 'disconnect' }
@@ -242,7 +244,7 @@ export class MqttClient {
     connection.send(packet)
   }
 
-  /** Counted from when the server certainly had the connection, it may have seen it end right after, to now, when it has decided. */
+  /** Assumes the longest possible offline time: from when the server certainly had the connection until now. */
   #mayHaveExpired(): boolean {
     const { version, sessionExpirySeconds } = this.options
     if (version === 4 || sessionExpirySeconds === EXPIRY_NEVER_SECONDS) return false
@@ -298,7 +300,7 @@ export class MqttClient {
       this.#sessionEnded()
     }
     if (packet.sessionPresent && !this.#cleanStart && this.#serverSession === 'none' && this.#world.nowMs < this.#lateConnectUntilMs) {
-      // It knows nothing of that session, and begins clean.
+      // The client has no state for that session, so it reconnects with a clean start.
       this.drop('reset')
       this.#lateConnectUntilMs = 0
       return
@@ -393,7 +395,7 @@ export class MqttClient {
     return request
   }
 
-  /** Sends what the window has room for. */
+  /** Sends as many messages as the window allows. */
   #flush(): void {
     while (this.#state === 'online' && this.#pending.length > 0) {
       const next = this.#pending[0] as TestMessage

@@ -9,13 +9,13 @@ import { ClientConnection } from './client-connection.ts'
 export interface RetainedRequest {
   readonly port: number
   readonly filter: string
-  /** The node may learn of a message long after it was stored, and sends it as a live one then. */
+  /** Whether the node may learn of a message long after it was stored, and then deliver it as live. */
   readonly mayLag: boolean
 }
 
 export class RetainedReader {
   readonly values = new Map<string, string>()
-  /** Whatever is read was sent after this. */
+  /** A lower bound on when the server sent the messages. */
   readonly connectingSinceMs: number
   readonly #connection: ClientConnection
   /** Virtual time at which the last value came; undefined before SUBACK. */

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a seed draws for a cluster before anything happens (T7): its size, its settings, how its machines and the ways between them are, and which
-// faults there are and how often. A quarter of all seeds is without faults; the others have a random subset of them.
+// The seeded configuration of a cluster (T7): size, settings, machines, network and fault rates. A quarter of the seeds have no faults, and
+// the others a random subset.
 import type { RaftTiming } from '#raft'
 import type { SimRandom } from '../world/random.ts'
 import type { MachineConditions } from './cluster-node.ts'
 import type { PeerConditions } from './network/conditions.ts'
 
-/** Everything that can go wrong, each to be turned off by itself when a failure is made small. */
+/** All fault kinds. The minimizer disables them one by one. */
 export const FAULT_KINDS = [
   'kill',
   'crash',
@@ -60,11 +60,11 @@ export interface ClusterWorkload {
   readonly thinkMs: number
   readonly readRatio: number
   readonly compareRatio: number
-  /** Of calls that touch two keys. */
+  /** The share of calls that touch two keys. */
   readonly pairRatio: number
-  /** A client gives up a call after this time, and does not know then what became of it. */
+  /** The client's timeout, after which a call's outcome is unknown. */
   readonly patienceMs: number
-  /** Calls at the same moment, now and then. */
+  /** The maximum size of an occasional burst of concurrent calls. */
   readonly burstMax: number
   readonly durationMs: number
 }
@@ -77,7 +77,9 @@ export interface ClusterConfiguration {
   /** Largest deviation of a machine's clock from the true rate. */
   readonly driftMax: number
   readonly turnMsMax: number
-  /** Nodes look at each other's identity (R35). Only where disks are lost under their old identity: it costs writes of its own. */
+  /**
+   * Whether nodes verify each other's identity (R35). It costs extra writes, so it is on only where a node loses its disk and keeps its id.
+   */
   readonly identified: boolean
   /** Register nodes restrict their votes after a torn tail, as whole nodes always do. Off under random faults, where it would hide bugs in elections. */
   readonly guardsVotes?: boolean
@@ -133,7 +135,7 @@ function drawHost(random: SimRandom): HostSettings {
   }
 }
 
-/** Behind megabytes that clients have given up, a disk that syncs for each entry and is slow at it gets to nothing in bounded time. */
+/** Limits the backlog: a slow disk that syncs each entry could not work through megabytes of abandoned calls in time. */
 function bounded(host: HostSettings, machine: MachineConditions): HostSettings {
   return host.writeBytesMax === 1 && isSlow(machine) ? { ...host, uncommittedBytesMax: 1024 } : host
 }

@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// What happens to a cluster: each kind of fault comes at random times from a stream of its own, so that a kind can be left out without moving the others.
+// Injects cluster faults. Each kind has its own random stream, so disabling one does not shift the others.
 import type { SimRandom } from '../world/random.ts'
 import type { World } from '../world/world.ts'
 import type { FaultKind, FaultPeriods, HostSettings } from './cluster-configuration.ts'
 import type { ClusterNode, Program } from './cluster-node.ts'
 import type { PeerNetwork } from './network/peer-network.ts'
 
-/** The least time between the last fault and the end of the phase in which there are any. */
+/** The mean duration of a partition, slow link, slow disk or full disk. */
 const CUT_MS_MEAN = 2_500
 const PAUSE_MS_MAX = 8_000
 const CLOCK_STEP_MS_MAX = 3_600_000
 
 type FaultyNode = ClusterNode<Program>
 
-/** What faults may happen to. */
+/** The cluster into which faults are injected. */
 export interface FaultTarget {
   readonly world: World
   readonly peers: PeerNetwork
@@ -45,7 +45,7 @@ export class ClusterFaults {
     return this.#counts
   }
 
-  /** No fault begins any more. What has been done is undone by the cluster. */
+  /** Stops injecting faults. The cluster heals the active ones. */
   stop(): void {
     this.#stopped = true
   }
@@ -88,7 +88,7 @@ export class ClusterFaults {
     return (random.chance(0.5) ? this.#cluster.leader() : undefined) ?? this.#any(random)
   }
 
-  /** Now and then the next one too, as soon as there is one. */
+  /** Sometimes also crashes the next leader, as soon as it is elected. */
   #crashLeader(random: SimRandom): void {
     this.#cluster.leader()?.crash()
     if (random.chance(0.5)) this.#later(random.fraction() * 3 * this.#electionMs, () => this.#cluster.leader()?.crash())
@@ -98,13 +98,13 @@ export class ClusterFaults {
     for (const node of this.#cluster.running()) node.crash()
   }
 
-  /** Shorter or longer than an election. */
+  /** Pauses a node for less or more than an election timeout. */
   #pause(random: SimRandom): void {
     const mostMs = random.pick([0.5 * this.#electionMs, 3 * this.#electionMs, PAUSE_MS_MAX])
     this.#leaderOr(random)?.pause(random.fraction() * mostMs)
   }
 
-  /** By halves or by one, both ways or one, for some time. */
+  /** Temporarily splits the cluster or isolates one node, in one or both directions. */
   #partition(random: SimRandom): void {
     const ids = this.#cluster.nodes().map(({ id }) => id)
     const lonely = random.chance(0.5) ? (this.#leaderOr(random)?.id ?? ids[0]) : undefined
@@ -150,7 +150,7 @@ export class ClusterFaults {
     this.#later(random.delayMs(CUT_MS_MEAN), () => node?.limitDisk(undefined))
   }
 
-  /** A node goes down, and its disk is not as it left it. */
+  /** Takes a node down and corrupts its disk. */
   #bitFlip(random: SimRandom): void {
     const node = this.#any(random)
     if (node === undefined || !this.#cluster.canSpare(node)) return

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs seeds of the cluster simulation, and tells of a failure so that it can be repeated and made small.
+// Runs seeds of the cluster simulation, and reports how to reproduce and minimize a failure.
 import { inspect } from 'node:util'
 import { explain, failureOf, kindOf, messageOf } from '../failure.ts'
 import { addReached, type Reached, reachedLine } from '../reached.ts'
@@ -27,12 +27,12 @@ interface Totals {
   elections: number
   membershipChanges: number
   readonly reached: Reached
-  /** Of clusters of three: virtual time, and what it cost. */
+  /** The virtual time simulated for three-node clusters, and its cost. */
   threeVirtualMs: number
   threeCpuMs: number
 }
 
-/** The exit code of the command. */
+/** Resolves with the exit code. */
 export async function runClusters(given: ClusterArguments): Promise<number> {
   const totals: Totals = {
     runs: 0,
@@ -66,7 +66,7 @@ export async function runClusters(given: ClusterArguments): Promise<number> {
   return 0
 }
 
-/** Runs of each topology that lasts for ever (T11), and of each story. The seed varies the rest. */
+/** Runs each permanent partial failure (T11) and each scenario. The seed varies everything else. */
 export async function runTopologies({ from, count, brief }: ClusterArguments): Promise<number> {
   for (let seed = from; seed < from + count; seed++) {
     for (const part of [...TOPOLOGIES.map((topology) => ({ topology })), ...SCENARIOS.map((scenario) => ({ scenario }))]) {
@@ -82,7 +82,7 @@ export async function runTopologies({ from, count, brief }: ClusterArguments): P
   return 0
 }
 
-/** Undefined after a failure, which has been told. */
+/** Reports a failure and then returns undefined. */
 async function runSeed(seed: number, given: ClusterArguments): Promise<ClusterResult | undefined> {
   const simulation = new ClusterSimulation({ seed })
   try {
@@ -127,7 +127,7 @@ function report(what: string, totals: Totals, startedMs: number): void {
   const speed = `${Math.round(totals.events / seconds)} events/s, ${Math.round(totals.virtualMs / 1000 / seconds)} x real time`
   const counts = `${totals.calls} calls, ${totals.elections} elections, ${totals.membershipChanges} changes of the membership`
   process.stdout.write(`${what}: ${totals.events} events, ${counts} in ${seconds.toFixed(1)} s (${speed})\n`)
-  // The time of the processor, unlike that of the clock, is the same on a busy machine.
+  // Unlike wall time, CPU time is unaffected by other load.
   if (totals.threeCpuMs > 0)
     process.stdout.write(
       `  clusters of three: ${Math.round(totals.threeVirtualMs / totals.threeCpuMs)} virtual s in a second of processor time\n`,

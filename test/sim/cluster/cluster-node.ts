@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One machine of a simulated cluster: what it keeps across restarts, and the process that runs on it now, if any.
+// One machine of a simulated cluster: its durable state and its current process, if any.
 import { assert } from '#base/assert'
 import type { Component } from '#base/component'
 import { isPlatformError, messageOf } from '#base/error'
@@ -27,7 +27,7 @@ import { SimFailure, type World } from '../world/world.ts'
 import type { PeerNetwork } from './network/peer-network.ts'
 import type { NodeTime } from './node-time.ts'
 
-/** What runs on a node, as its composition made it. */
+/** The composed program that runs on a node. */
 export interface Program {
   readonly components: readonly Component[]
 }
@@ -42,15 +42,15 @@ export interface MachineConditions {
 export interface ClusterSurroundings {
   readonly world: World
   readonly peers: PeerNetwork
-  /** What clients would come by. */
+  /** The client-facing network. */
   readonly network: SimNetwork
   readonly log: LogCollector
   readonly probe: SimProbe
-  /** The node is being removed from the cluster, or was: it may find that out, and end. */
+  /** Whether the node is being or has been removed, and may therefore exit. */
   readonly isLeaving?: (node: number) => boolean
 }
 
-/** What a machine had stored at some moment. */
+/** A point-in-time copy of a machine's data. */
 export interface DataCopy {
   readonly disk: SimDisk
   readonly stored: SortedMap
@@ -68,10 +68,10 @@ export function withTornTails({ disk, stored }: DataCopy): DataCopy {
   return { disk: torn, stored }
 }
 
-/** 'crash' takes the power too; 'exit' is by its own decision, after a fault that was injected. */
+/** 'crash' includes a power loss. 'exit' is the process's own reaction to an injected fault. */
 export type NodeEnding = 'kill' | 'crash' | 'exit' | 'stop'
 
-/** Of an operation of a slow disk: it may have begun right before the disk is as quick again as it was. */
+/** The longest operation on a slow disk, which may start just before the disk recovers. */
 const OPERATION_MS_MAX = 30_000
 
 export class ClusterNode<P extends Program> {
@@ -127,17 +127,17 @@ export class ClusterNode<P extends Program> {
     return this.#incarnation.pausedUntilUs > this.#surroundings.world.nowUs
   }
 
-  /** Its process has started, and does not stand still. */
+  /** Whether the process has started and is not paused. */
   get serving(): boolean {
     return this.#serving && this.#incarnation.alive && !this.paused
   }
 
-  /** Of the process that runs now. */
+  /** The program of the current process. */
   get program(): P | undefined {
     return this.#incarnation.alive ? this.#program : undefined
   }
 
-  /** What its key-value store shows to a reader, whether a process runs or not. */
+  /** The contents of the key-value store, whether or not a process is running. */
   get stored(): SortedMap {
     return this.#kv.view()
   }
@@ -146,22 +146,22 @@ export class ClusterNode<P extends Program> {
     return this.#disk.paths()
   }
 
-  /** The reasons in its response to `/health/ready`. */
+  /** The reasons in the node's response to `/health/ready`. */
   get unready(): readonly string[] {
     return this.#process?.unready() ?? []
   }
 
-  /** Includes its alarms. */
+  /** The node's warnings, including alarms. */
   get warnings(): readonly string[] {
     return this.#process?.warnings() ?? []
   }
 
-  /** It must not be started again: it has lost what it had promised to keep. */
+  /** Whether the node has lost durable state and must never restart. */
   get ruined(): boolean {
     return this.#ruined
   }
 
-  /** Nothing was done to its data. */
+  /** Whether the node's data is untouched by faults. */
   get sound(): boolean {
     return !this.#ruined && !this.#damaged
   }
@@ -193,30 +193,30 @@ export class ClusterNode<P extends Program> {
     this.#run(incarnation, async () => {
       const outcome = await process.stop()
       if (!incarnation.alive) return
-      // Without a majority it may have to give up what it owes.
+      // Without a quorum, a stopping node may have to abandon pending work.
       if (outcome.kind === 'unclean') this.note(`stopped unclean: ${outcome.problems.join('; ')}`)
       this.#end('stop')
     })
   }
 
-  /** The process dies. What it wrote is with the operating system. */
+  /** Kills the process. Its writes survive in the page cache. */
   kill(): void {
     this.#end('kill')
   }
 
-  /** The power goes: what was not synced may be lost in part. */
+  /** Cuts the power. Unsynced writes may be partly lost. */
   crash(): void {
     this.#end('crash')
   }
 
-  /** Infinite: until `resume`. */
+  /** Pauses the process. An infinite pause lasts until `resume`. */
   pause(durationMs: number): void {
     if (!this.alive) return
     this.note(`pause ${durationMs.toFixed(0)} ms`)
     this.#incarnation.pauseUntil(this.#surroundings.world.nowUs + Math.ceil(durationMs * 1000))
   }
 
-  /** Ends a pause that has no end of its own. */
+  /** Ends an infinite pause. */
   resume(): void {
     if (this.#incarnation.pausedUntilUs === Number.POSITIVE_INFINITY) this.#surroundings.world.resume(this.#incarnation)
   }
@@ -228,13 +228,13 @@ export class ClusterNode<P extends Program> {
     this.#disk.fail('sync')
   }
 
-  /** No more than so many bytes fit on the disk. Undefined: as many as are wanted again. The process waits for that, and does not end (R49). */
+  /** Limits the disk's capacity, or lifts the limit if undefined. The process must wait for space rather than exit (R49). */
   limitDisk(bytes: number | undefined): void {
     this.note(bytes === undefined ? 'disk has room again' : 'disk is full')
     this.#disk.setCapacity(bytes ?? Number.MAX_SAFE_INTEGER)
   }
 
-  /** Files and the key-value store, which has so many bytes now, share a device of that size. */
+  /** Makes files and the key-value store, at its given current size, share one device. */
   shareDisk(sizeBytes: number, storeBytes: number): void {
     this.#disk.setCapacity(Math.max(0, sizeBytes - storeBytes), storeBytes)
   }
@@ -254,19 +254,19 @@ export class ClusterNode<P extends Program> {
     this.#stall = { ...stall, endMs: this.#surroundings.world.nowMs + durationMs }
   }
 
-  /** Its key-value store is slow, and so is what applies entries to it. */
+  /** Slows down the key-value store, and with it the applying of entries. */
   slowStore(factor: number): void {
     this.note(`its store is ${factor} times as slow`)
     this.#storeSlowness = factor
   }
 
-  /** Of a machine whose process is down. */
+  /** Copies the machine's data. The process must be down. */
   copyData(): DataCopy {
     assert(!this.alive, 'a copy is taken of data that nobody writes')
     return { disk: this.#disk.clone(), stored: this.stored.fork() }
   }
 
-  /** While the process is down, an earlier copy takes the place of the data; or nothing does, as on a new disk. It may start only to find that out. */
+  /** Replaces a stopped node's data with an earlier copy or an empty disk. The node may detect that and exit at its next start. */
   replaceData(copy: DataCopy | undefined): void {
     assert(!this.alive, 'the data of a running process is not replaced')
     this.#disk = copy?.disk.clone() ?? new SimDisk()
@@ -275,7 +275,7 @@ export class ClusterNode<P extends Program> {
     this.note(copy === undefined ? 'its disk is empty' : 'its disk is as it was earlier')
   }
 
-  /** While the process is down, one bit of what it had written changes. It may start only to find that out. */
+  /** Flips one stored bit of a stopped node. The node may detect that and exit at its next start. */
   flipBit(random: SimRandom): void {
     const paths = this.#disk.paths().filter((path) => this.#disk.bytes(path).length > 0)
     if (paths.length === 0) return
@@ -286,7 +286,7 @@ export class ClusterNode<P extends Program> {
     this.note(`a bit of ${path} at ${offset} has flipped`)
   }
 
-  /** Its data is gone, or not to be trusted: it never runs again, and its place must be given to another. */
+  /** Marks the node's data as lost. It never runs again and must be replaced. */
   ruin(): void {
     this.#end('crash')
     if (this.#ruined) return
@@ -294,7 +294,7 @@ export class ClusterNode<P extends Program> {
     this.note('ruined')
   }
 
-  /** No injected disk fault outlives this. */
+  /** Clears all injected disk faults. */
   heal(): void {
     this.#slowness = 1
     this.#storeSlowness = 1
@@ -333,7 +333,7 @@ export class ClusterNode<P extends Program> {
     })
   }
 
-  /** Whether the process had a reason that was given to it. */
+  /** Checks that an injected fault explains the process's failure. */
   #failed(error: unknown): void {
     this.note(`failed: ${messageOf(error)}`)
     const damageFound = this.#damaged && isPlatformError(error) && error.code === ERROR_CODES.dataDamaged

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// One run of a cluster: under fire, then healed except for a minority that stays as broken as it is for ever, then whole again (T9). Whatever was
-// answered must fit one order (T12), and in the end all members must hold the same.
+// One run of a cluster: under faults, then with only a quorum healed, then fully healed (T9). The history must be linearizable (T12), and
+// all members must converge.
 import type { NodeId } from '#raft'
 import { LogCollector } from '../port/logger.ts'
 import { SimProbe } from '../port/probe.ts'
@@ -26,9 +26,9 @@ const CALLS_OWED = 5
 export interface ClusterOptions extends Partial<Reduction> {
   readonly seed: number
   readonly recording?: boolean
-  /** In place of random faults. */
+  /** A permanent partial failure to use instead of random faults. */
   readonly topology?: Topology
-  /** Likewise. */
+  /** A scenario to run instead of random faults. */
   readonly scenario?: Scenario
 }
 
@@ -53,7 +53,7 @@ export class ClusterSimulation {
   readonly #cluster: Cluster
   readonly #history: RegisterHistory
   readonly #clients: RegisterClient[] = []
-  /** Whom clients may ask; undefined for all. */
+  /** The nodes that clients may call. Undefined means all. */
   #core: ReadonlySet<NodeId> | undefined
 
   constructor(options: ClusterOptions) {
@@ -70,7 +70,7 @@ export class ClusterSimulation {
     this.#history = new RegisterHistory(this.configuration.workload.keys)
   }
 
-  /** Throws what went wrong. */
+  /** Throws on the first violation. */
   async run(): Promise<ClusterResult> {
     const { world, configuration } = this
     const { faults, workload } = configuration
@@ -104,12 +104,12 @@ export class ClusterSimulation {
     }
   }
 
-  /** What happened so far in one word, and the next random number (T5). */
+  /** A hash of the trace so far, and the next random number (T5). */
   hash(): string {
     return `${this.world.trace.hash()}-${this.world.random.uint32().toString(16)}`
   }
 
-  /** A majority is healed, the rest is left as it is or made worse, for ever: the majority must serve. */
+  /** Liveness check: a healed quorum must serve while the other nodes stay broken or get worse. */
   async #prove(operator: MembershipActor, random: SimRandom): Promise<void> {
     const { faults } = this.configuration
     const changing = faults.membership !== undefined || this.#cluster.nodes().some((node) => !node.sound)
@@ -126,7 +126,7 @@ export class ClusterSimulation {
     this.#cluster.heal()
   }
 
-  /** What is outside of the core stays down, stands still, is cut off, or is heard and does not hear. */
+  /** Each node outside the healed quorum stays down, paused, isolated, or able to send but not receive. */
   #freeze(random: SimRandom): void {
     const conf = this.#cluster.conf()
     if (conf === undefined) return
@@ -164,7 +164,7 @@ export class ClusterSimulation {
     this.#core = undefined
   }
 
-  /** Nobody repairs what the story breaks. */
+  /** Runs the scenario without automatic repairs. */
   async #play(scenario: Scenario, operator: MembershipActor): Promise<void> {
     operator.stop()
     await scenario.play({
@@ -179,13 +179,13 @@ export class ClusterSimulation {
     })
   }
 
-  /** Every client is answered some more times. */
+  /** Waits until every client has completed several more calls. */
   #served(): Promise<void> {
     const owed = this.#clients.map((client) => client.done + CALLS_OWED)
     return this.#until('every client is served', () => this.#clients.every((client, at) => client.done >= (owed[at] as number)))
   }
 
-  /** Clients end, every member is up again, and all of them hold the same. */
+  /** Stops the clients, restarts every member, and waits for the replicas to converge. */
   async #agree(): Promise<void> {
     for (const client of this.#clients) client.stop()
     await this.#until('all calls have ended', () => this.#clients.every((client) => client.idle))
@@ -208,7 +208,7 @@ export class ClusterSimulation {
   #members(): readonly NodeId[] {
     const conf = this.#cluster.conf()
     if (conf === undefined) return []
-    // Damage may be found only at the last start, when nobody gives its place to another any more.
+    // Corruption may be detected only at the last start, when nodes are no longer replaced.
     return [...conf.voters, ...conf.learners].filter((id) => this.#cluster.node(id)?.ruined === false)
   }
 
@@ -238,7 +238,7 @@ function calmConfiguration(drawn: ClusterConfiguration, { voters, settings }: Pi
   return { ...drawn, voters, host: { ...drawn.host, ...settings }, faults: {}, driftMax: 0, peers: calm(drawn.peers), workload }
 }
 
-/** What is told step by step keeps its own time: a start takes a small part of an election. */
+/** Scenarios depend on timing, so a start must take only a fraction of an election timeout. */
 function scenarioConfiguration(drawn: ClusterConfiguration, scenario: Scenario): ClusterConfiguration {
   const calmed = calmConfiguration(drawn, scenario)
   const times = { delayMs: 0.1, syncDelayMs: 1 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Some fixed seeds of a cluster under faults, the partial failures that last for ever, and the stories of disks. A seed that has once found a bug is
-// in FOUND with what it found.
+// Fixed seeds of a cluster under random faults, permanent partial failures and disk scenarios. FOUND lists regression seeds with their
+// bugs.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { ClusterSimulation } from './cluster-simulation.ts'
@@ -23,7 +23,7 @@ const run = async (seed: number): Promise<void> => {
 }
 
 for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++)
-  it(`cluster ${seed}: every invariant holds, and a majority serves`, () => run(seed))
+  it(`cluster ${seed}: every invariant holds, and a quorum serves`, () => run(seed))
 for (const [seed, what] of FOUND) it(`cluster ${seed}: ${what}`, () => run(seed))
 
 for (const topology of TOPOLOGIES) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The nodes of one group, those that came later included: who runs, who is a member, who leads, and the checkers that are told everything.
+// The nodes of one Raft group, including later additions: their processes, membership, leader and checkers.
 import { must } from '#base/assert'
 import type { ConfState, GroupStatus, NodeId } from '#raft'
 import type { LogCollector } from '../port/logger.ts'
@@ -16,7 +16,7 @@ import { composeRegisters, GROUP, type RegisterObservers, type RegisterProgram }
 
 export type RegisterNode = ClusterNode<RegisterProgram>
 
-/** How long a process is down before somebody starts it again. */
+/** The mean downtime before a process is restarted. */
 const RESTART_MS_MEAN = 1_500
 const SUPERVISE_MS = 200
 const HOUR_MS = 3_600_000
@@ -32,12 +32,12 @@ export class Cluster {
   readonly #network: SimNetwork
   readonly #initial: readonly NodeId[]
   readonly #nodes = new Map<NodeId, RegisterNode>()
-  /** No longer members, or never to run again. */
+  /** Nodes that were removed or will never run again. */
   readonly #retired = new Set<NodeId>()
-  /** Left as they are, whatever that is. */
+  /** Nodes that are neither restarted nor healed. */
   readonly #frozen = new Set<NodeId>()
   readonly #restarting = new Set<NodeId>()
-  /** A change of the membership was asked for, and may yet be made: until what is in the logs is decided. */
+  /** Set while a requested membership change may still commit. */
   #membershipOpen: 'asked' | number | undefined
 
   constructor(world: World, configuration: ClusterConfiguration, log: LogCollector, probe: SimProbe) {
@@ -55,7 +55,7 @@ export class Cluster {
     this.#supervise()
   }
 
-  /** In the order of their ids. */
+  /** The nodes, ordered by id. */
   nodes(): readonly RegisterNode[] {
     return [...this.#nodes.values()]
   }
@@ -87,13 +87,13 @@ export class Cluster {
     return this.nodes().filter((node) => node.program !== undefined && !this.#frozen.has(node.id))
   }
 
-  /** The node that leads by its own account, in the latest term that anybody leads. */
+  /** The node that claims leadership in the highest term. */
   leader(): RegisterNode | undefined {
     const leading = this.nodes().filter((node) => this.statusOf(node)?.role === 'leader')
     return leading.sort((a, b) => termOf(b) - termOf(a))[0]
   }
 
-  /** Undefined while it knows nothing of the group: before its log is read, or before it is told of its membership. */
+  /** Undefined until the node has loaded the group's log or learned of its membership. */
   statusOf(node: RegisterNode): GroupStatus | undefined {
     const group = node.program?.group
     return group === undefined || group.term === 0 ? undefined : group.status()
@@ -126,19 +126,19 @@ export class Cluster {
     this.#membershipOpen = this.checker.lastIndex
   }
 
-  /** The data of a node is gone. */
+  /** Marks a node's data as lost. */
   ruin(node: RegisterNode): void {
     node.ruin()
     this.checker.lost(node.id)
   }
 
-  /** The data of a node that is down gives way to an earlier copy of it, or to an empty disk. */
+  /** Replaces a stopped node's data with an earlier copy or an empty disk. */
   turnBack(node: RegisterNode, copy: DataCopy | undefined): void {
     node.replaceData(copy)
     this.checker.lost(node.id)
   }
 
-  /** Nobody starts, heals or asks these again until they are thawed. */
+  /** Excludes the nodes from restarts, healing and requests until they are thawed. */
   freeze(ids: readonly NodeId[]): void {
     for (const id of ids) this.#frozen.add(id)
   }
@@ -152,7 +152,7 @@ export class Cluster {
     return this.#frozen.has(id)
   }
 
-  /** Whether most of the members could do with the loss of one more for good. */
+  /** Whether a quorum would survive the permanent loss of another member. */
   canSpare(node: RegisterNode): boolean {
     const conf = this.conf()
     if (conf === undefined || this.membershipOpen || conf.outgoing.length > 0) return false
@@ -160,14 +160,14 @@ export class Cluster {
     return isQuorum(conf, new Set(sound))
   }
 
-  /** Whether a node runs with that membership. One that does not know of the last change still needs the voters of before. */
+  /** Whether a node runs with this membership. A node that missed the last change still needs the previous voters. */
   knows(id: NodeId, conf: ConfState): boolean {
     const node = this.#nodes.get(id)
     const status = node === undefined || node.ruined ? undefined : this.statusOf(node)
     return status !== undefined && JSON.stringify(status.conf) === JSON.stringify(conf)
   }
 
-  /** Everything that was done to the nodes and the ways between them is undone. */
+  /** Clears all node and network faults. */
   heal(): void {
     this.peers.heal()
     for (const node of this.nodes()) node.heal()
@@ -226,7 +226,7 @@ export class Cluster {
     }
   }
 
-  /** Only the process whose event it was can have changed. */
+  /** Checks only the process that ran the last event, because no other can have changed. */
   #look(): void {
     const incarnation = this.world.eventIncarnation
     const node = incarnation === undefined ? undefined : this.#nodes.get(incarnation.node)
@@ -236,7 +236,7 @@ export class Cluster {
     if (status !== undefined) this.checker.status(node.id, node.incarnation.number, status)
   }
 
-  /** Starts again, some time later, what is down and should not be. */
+  /** Restarts failed nodes after a delay. */
   #supervise(): void {
     for (const node of this.nodes()) {
       if (node.alive || node.ruined || this.#retired.has(node.id) || this.#frozen.has(node.id) || this.#restarting.has(node.id)) continue

@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-// Waiting for what must happen in bounded virtual time, in whatever phase of a run of a cluster.
+// Liveness checks: waits with a deadline in virtual time.
 import { SimFailure, type World } from '../world/world.ts'
 import type { HostSettings } from './cluster-configuration.ts'
 
-/** In election timeouts: a healed majority must have served every client again by then. */
+/** The number of election timeouts within which a healed quorum must serve every client. */
 const SERVED_ELECTIONS_MAX = 100
 const SERVED_MS_MIN = 60_000
 const POLL_MS = 50
 
-/** What must happen in bounded virtual time has not. */
+/** Thrown when a liveness deadline passes. */
 export class LivenessBroken extends SimFailure {
   readonly checker = 'liveness'
 }
 
 export const electionMsOf = ({ tickMs, timing }: HostSettings): number => tickMs * timing.electionTicks
 
-/** Runs the world until `holds`. Throws when that takes longer than it may, with what `describe` tells. */
+/** Runs the world until `holds`. On timeout, throws with the output of `describe`. */
 export async function waitUntil(
   world: World,
   host: HostSettings,

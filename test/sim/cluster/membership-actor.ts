@@ -1,22 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
-// The operator of a cluster: gives the places of ruined nodes to new ones, changes the membership and moves leadership meanwhile, one thing at a time.
+// Simulates an operator who replaces lost nodes, changes the membership and transfers leadership, one operation at a time.
 import { must } from '#base/assert'
 import type { ConfChange, ConfState, NodeId } from '#raft'
 import type { SimRandom } from '../world/random.ts'
 import type { Cluster, RegisterNode } from './cluster.ts'
 
-/** More than so many machines have never been members of one cluster. */
+/** The maximum number of machines over a cluster's lifetime. */
 const MACHINES_MAX = 24
 const MEMBERS_MAX = 7
 
 export interface MembershipPeriods {
-  /** Absent: only what is ruined is replaced. */
+  /** Mean time between membership changes. If absent, only lost nodes are replaced. */
   readonly membershipMs: number | undefined
   readonly transferMs: number | undefined
 }
 
 const REPAIR_MS = 1_000
-/** Of changes that are asked for twice at once. */
+/** The probability that a second change is requested concurrently. */
 const HASTY_RATIO = 0.3
 
 export class MembershipActor {
@@ -28,7 +28,7 @@ export class MembershipActor {
   #changes = 0
   #settling = false
   #stopped = false
-  /** Started for a place that it does not have yet. */
+  /** A started node that is not yet a member. */
   #spare: RegisterNode | undefined
 
   constructor(cluster: Cluster, random: SimRandom, periods: MembershipPeriods) {
@@ -40,24 +40,26 @@ export class MembershipActor {
     if (periods.transferMs !== undefined) this.#transferLater(periods.transferMs)
   }
 
-  /** Changes that were made. */
+  /** The number of completed changes. */
   get changes(): number {
     return this.#changes
   }
 
-  /** Makes no changes but those that are necessary. */
+  /** From now on, makes only necessary changes. */
   settle(): void {
     this.#settling = true
-    // What it had in mind to do may be far away.
+    // The next scheduled action may be far in the future.
     this.#again(REPAIR_MS)
   }
 
-  /** Changes nothing any more. */
+  /** Stops making changes. */
   stop(): void {
     this.#stopped = true
   }
 
-  /** No change is under way, no member is ruined, and all know it: one that does not still needs the voters of before to be elected. */
+  /**
+   * Whether no change is pending, no member is lost, and all nodes know the membership. One that does not still needs the previous voters.
+   */
   get settled(): boolean {
     const { conf, commit } = this.#view() ?? {}
     if (conf === undefined || this.#cluster.membershipOpen || commit !== this.#cluster.checker.commit) return false
@@ -101,7 +103,7 @@ export class MembershipActor {
     })
   }
 
-  /** What is ruined goes first; else something that leaves most of the members sound. */
+  /** Chooses the next change: replaces a lost node first, and otherwise keeps a quorum of intact members. */
   #draw(conf: ConfState): ConfChange | undefined {
     const members = this.#members(conf)
     const ruined = members.find((id) => this.#cluster.node(id)?.ruined)
@@ -117,7 +119,7 @@ export class MembershipActor {
       return learner === undefined ? this.#addLearner(members) : [{ kind: 'addVoter', node: learner }]
     }
     if (this.#settling || this.#periods.membershipMs === undefined) {
-      // With fewer voters than it began with, a cluster stands less.
+      // Fewer voters than at the start would tolerate fewer failures.
       if (conf.voters.length >= this.#cluster.configuration.voters) return undefined
       return learner === undefined ? this.#addLearner(members) : [{ kind: 'addVoter', node: learner }]
     }
@@ -126,7 +128,7 @@ export class MembershipActor {
 
   #drawFreely(conf: ConfState, members: readonly NodeId[], learner: NodeId | undefined): ConfChange | undefined {
     const { voters } = conf
-    // One of them may be found damaged when it starts: the others are needed then.
+    // One node may turn out to be corrupt when it starts, so the others must remain.
     if (!voters.every((id) => this.#cluster.node(id)?.sound)) return undefined
     const voter = this.#random.pick(voters)
     const canLeave = voters.length > 2
@@ -157,7 +159,7 @@ export class MembershipActor {
     }
   }
 
-  /** A second change before the first is made: it must be refused (R32), or wait its turn. A learner is no danger to anybody, however that ends. */
+  /** Requests a concurrent change, which must be refused (R32) or queued. It concerns a learner, so either outcome is safe. */
   #changeToo(leader: RegisterNode, conf: ConfState): void {
     const second = this.#addLearner(this.#members(conf))
     if (second !== undefined) this.#change(leader, second)
@@ -195,10 +197,10 @@ export class MembershipActor {
     })
   }
 
-  /** A node that was a member and is none any more is switched off. One that may yet become a member is left alone. */
+  /** Shuts down former members, but not nodes that may still join. */
   #retireRemoved(): void {
     const view = this.#view()
-    // A leader that has lost its place without knowing shows an old membership.
+    // A deposed leader may report a stale membership.
     if (view === undefined || view.commit !== this.#cluster.checker.commit || this.#cluster.membershipOpen) return
     const members = new Set(this.#members(view.conf))
     if (this.#spare !== undefined && members.has(this.#spare.id)) this.#spare = undefined

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes a failing run of a cluster small: leaves out what is not needed for a failure of the same kind, first whole kinds of faults, then the end of their phase.
+// Minimizes a failing cluster run while the same kind of failure persists: first disables fault kinds, then shortens the fault phase.
 import { FAULT_KINDS, type FaultKind, type FaultPeriods } from './cluster-configuration.ts'
 
 const STEP_MS_MIN = 200
@@ -7,13 +7,13 @@ const STEP_MS_MIN = 200
 /** What can be left out of a run. */
 export interface Reduction {
   readonly without: ReadonlySet<FaultKind>
-  /** The part of the phase of faults in which there are any. */
+  /** How long faults are injected within the fault phase. */
   readonly faultsForMs: number
 }
 
 export const kindsOf = (periods: FaultPeriods): readonly FaultKind[] => FAULT_KINDS.filter((kind) => kind in periods)
 
-/** `fails` runs it again, and tells whether it fails in the same way. Tells on standard error what is left. */
+/** `fails` repeats the run and returns whether it fails in the same way. The result is printed to standard error. */
 export async function minimized(
   drawn: readonly FaultKind[],
   durationMs: number,
@@ -21,7 +21,7 @@ export async function minimized(
 ): Promise<Reduction> {
   const without = new Set<FaultKind>()
   let faultsForMs = durationMs
-  // What could not be left out may turn out to be superfluous once something else is.
+  // Removing one fault kind may make another one removable.
   for (let before = -1; before < without.size; ) {
     before = without.size
     for (const candidate of drawn) {

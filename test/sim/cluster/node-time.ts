@@ -7,7 +7,7 @@ import type { SimRandom } from '../world/random.ts'
 import type { World } from '../world/world.ts'
 
 export class NodeTime {
-  /** Seconds of this machine in a second of the world. */
+  /** The clock rate relative to virtual time. */
   readonly rate: number
   readonly turnMsMax: number
   realtimeOffsetMs: number
@@ -18,7 +18,7 @@ export class NodeTime {
     this.turnMsMax = turnMsMax
   }
 
-  /** The wall clock is set, forward or back. The monotonic clock does not notice. */
+  /** Steps the wall clock forward or back, without affecting the monotonic clock. */
   step(byMs: number): void {
     this.realtimeOffsetMs += byMs
   }

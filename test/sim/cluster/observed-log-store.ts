@@ -5,7 +5,7 @@ import type { Entry, EntryPiece, GroupId, GroupWrite, LogIndex, LogPressure, Log
 export interface LogObserver {
   opened(recovered: readonly RecoveredGroup[], termOf: (group: GroupId, index: LogIndex) => Term | undefined): void
   written(batch: readonly GroupWrite[]): void
-  /** Written, and not to be durable before something depends on it. */
+  /** Called for a write whose sync is deferred until something depends on it. */
   deferred(batch: readonly GroupWrite[]): void
 }
 
@@ -13,7 +13,7 @@ export class ObservedLogStore implements LogStore {
   readonly #store: LogStore
   readonly #observer: LogObserver
   readonly #reportsTornTail: boolean
-  /** Written and not yet synced: they are durable with the next sync. */
+  /** Writes that become durable with the next sync. */
   #unsynced: GroupWrite[] = []
 
   constructor(store: LogStore, observer: LogObserver, reportsTornTail = false) {

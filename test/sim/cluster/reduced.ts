@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What was drawn for a cluster, without some of its faults: what else was drawn stays as it is.
+// Removes some fault kinds from a generated configuration, leaving the rest unchanged.
 import type { ClusterConfiguration, FaultKind } from './cluster-configuration.ts'
 import { calm } from './network/conditions.ts'
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Disks that come back old or empty under their old identity (R25, R35, R46), told step by step: what must be found out can be found out only in a
-// certain order of things. Three voters: A leads; B is cut off and behind; X has acknowledged, with A, what B does not have. Then X loses it and A
-// is cut off. B and X are a majority, and if X gave B its vote, what was acknowledged would be lost.
+// Scripted scenarios in which a node returns under its old identity with a stale or empty disk (R25, R35, R46). Detection depends on the
+// order of events. Of three voters, A leads, B is isolated and lagging, and X has acknowledged entries that B lacks. X then loses them and
+// A is isolated. B and X form a quorum, so a vote from X for B would lose acknowledged writes.
 import { must } from '#base/assert'
 import type { NodeId } from '#raft'
 import { GRACE_TIMEOUTS } from '../../../src/raft/core/vote/vote-guard.ts'
@@ -9,24 +9,24 @@ import type { Cluster, RegisterNode } from './cluster.ts'
 import { type DataCopy, withTornTails } from './cluster-node.ts'
 import { LivenessBroken } from './liveness.ts'
 
-/** What a story can do beside what the cluster offers. */
+/** The operations available to a scenario, besides the cluster's own. */
 export interface Stage {
   readonly cluster: Cluster
   /** The timeout of an election. */
   readonly electionMs: number
   runFor(durationMs: number): Promise<void>
-  /** Fails when it is not so in time. */
+  /** Waits for a condition, and fails on timeout. */
   until(what: string, holds: () => boolean): Promise<void>
-  /** Clients ask only these from now on. */
+  /** Restricts clients to these nodes. */
   ask(nodes: readonly NodeId[]): void
-  /** Resolves when every client was answered some more times. */
+  /** Resolves when every client has completed several more calls. */
   served(): Promise<void>
 }
 
 export interface Scenario {
   readonly name: string
   readonly voters: number
-  /** Nodes look at each other's identity. */
+  /** Whether nodes verify each other's identity. */
   readonly identified: boolean
   readonly play: (stage: Stage) => Promise<void>
 }
@@ -46,7 +46,7 @@ export const SCENARIOS: readonly Scenario[] = [
     },
   },
   {
-    // It needs a snapshot, so that it stays as old as it is for a while.
+    // The node needs a snapshot, so it stays stale for a while.
     name: 'an old disk, told by a leader who has it from an earlier term',
     voters: 3,
     identified: false,
@@ -151,7 +151,7 @@ interface Cast {
   readonly a: RegisterNode
   readonly b: RegisterNode
   readonly x: RegisterNode
-  /** Of the data of X, before it acknowledged what B lacks. */
+  /** A copy of X's data from before it acknowledged the entries that B lacks. */
   readonly copy: DataCopy
 }
 
@@ -178,7 +178,7 @@ function comeBack({ cluster }: Stage, { x }: Cast, data: DataCopy | undefined): 
   x.start()
 }
 
-/** B meets X without A, long enough for any number of elections. Then all hear all again, and those that are left must serve. */
+/** Connects B and X without A for many election timeouts. Then heals the network, and the remaining nodes must serve. */
 async function tempt(stage: Stage, { a, b, x }: Cast): Promise<void> {
   const { cluster } = stage
   isolate(cluster, a.id)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Partial failures that last for ever and leave a majority that could work (T11): each of them has kept some system from electing a leader.
+// Permanent partial failures that leave a working quorum (T11). Each has kept some other system from electing a leader.
 import type { NodeId } from '#raft'
 import type { Cluster } from './cluster.ts'
 import type { HostSettings } from './cluster-configuration.ts'
@@ -7,20 +7,20 @@ import type { HostSettings } from './cluster-configuration.ts'
 export interface Topology {
   readonly name: string
   readonly voters: number
-  /** In place of what is drawn. */
+  /** Overrides the generated settings. */
   readonly settings?: Partial<HostSettings>
-  /** Done once there is a leader. Returns who must still be able to serve: clients ask only these. */
+  /** Called once a leader exists. Returns the nodes that must keep serving, which are the only ones that clients call. */
   readonly apply: (cluster: Cluster, leader: NodeId) => readonly NodeId[]
-  /** Leaders that may come and go before one stays. */
+  /** The number of elections allowed before leadership stabilizes. */
   readonly electionsMax: number
 }
 
-/** Who was away for a moment needs a snapshot. */
+/** So small that a node needs a snapshot after a brief outage. */
 export const SMALL_LOG: Partial<HostSettings> = { segmentBytes: 1024, walBytesMax: 2048, trailingBytes: 0 }
 
 const FLAP_MS = 700
 const SLOW_SYNC_MS = 500
-/** Of an election: how late a slow link or a slow store is. */
+/** The delay of a slow link or store, as a fraction of the election timeout. */
 const LATE_RATIO = 0.3
 
 export const TOPOLOGIES: readonly Topology[] = [
@@ -74,7 +74,7 @@ export const TOPOLOGIES: readonly Topology[] = [
     name: 'a leader with a slow disk',
     voters: 3,
     apply: (cluster, leader) => {
-      // Where each write took longer than the patience of clients, nobody would be served.
+      // If every write took longer than the client timeout, no call would succeed.
       cluster.node(leader)?.slowDisk(Math.min(100, SLOW_SYNC_MS / cluster.configuration.machine.disk.syncDelayMs))
       return cluster.nodes().map(({ id }) => id)
     },
@@ -101,7 +101,7 @@ export const TOPOLOGIES: readonly Topology[] = [
     electionsMax: 4,
   },
   {
-    // A follower applies and answers what its leader has committed and not applied: reads of the leader must wait for it (R27).
+    // A follower may apply and acknowledge an entry before its leader applies it, so the leader's reads must wait for it (R27).
     name: 'a leader that applies late and is answered late',
     voters: 3,
     settings: { applyBytesMax: 1 << 22 },
@@ -114,7 +114,7 @@ export const TOPOLOGIES: readonly Topology[] = [
     electionsMax: 4,
   },
   {
-    // Between a snapshot and its repetition the receiver has gone on, and has given up the log of the time of the snapshot (R41).
+    // The receiver advances and compacts its log between a snapshot and its duplicate (R41).
     name: 'a follower that comes and goes, and is sent every snapshot once more, late',
     voters: 3,
     settings: SMALL_LOG,

@@ -74,7 +74,7 @@ export class EngineSimulation {
     this.#plan = new TopicPlan(this.#node, this.configuration.workload, this.configuration.engine.independentLogsMax > 0)
   }
 
-  /** Throws what went wrong. */
+  /** Throws on the first violation. */
   async run(): Promise<EngineResult> {
     const { world, configuration } = this
     const { machine } = this.#node
@@ -96,7 +96,7 @@ export class EngineSimulation {
     return this.#result(faults.faults)
   }
 
-  /** What happened so far in one word, and the next random number (T5). */
+  /** A hash of the trace so far, and the next random number (T5). */
   hash(): string {
     return `${this.world.trace.hash()}-${this.world.random.uint32().toString(16)}`
   }

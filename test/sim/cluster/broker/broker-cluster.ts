@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The nodes of a cluster that serves MQTT clients: who runs, who leads, where clients connect, and since when nothing has disturbed them.
+// A simulated MQTT cluster: its running nodes, its leaders, client routing, and the time of the last fault.
 import { isBrokerNode } from '#base/node-kind'
 import type { NodeId, PeerTransport } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
@@ -40,10 +40,10 @@ const ORDER_MS = 60_000
 /** No node has this id. */
 const OPERATOR = 999
 const CLOCK_OFFSET_MS_MAX = 3_600_000
-/** What a fault leaves behind, such as a node that has not noticed it, is over after this time. */
+/** The time after which the effects of a fault, such as a node's stale view, have passed. */
 const AFTERMATH_US = 15_000_000
 const LOOK_MS = 50
-/** A client comes back to the node that it had this often, if that is there. */
+/** The probability that a client reconnects to its previous node, if that node is up. */
 const LOYAL_RATIO = 0.5
 
 export class BrokerCluster implements FaultTarget, ServerHistory {
@@ -61,7 +61,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
   readonly placement: PlacementChecker | undefined
   readonly #statuses: GroupStatuses
   readonly #frozen = new Set<NodeId>()
-  /** Nodes that were told to leave: they end when they find that out. */
+  /** Removed nodes, which exit when they learn of their removal. */
   readonly #removed = new Set<NodeId>()
   /** The node that each client has connected to last. */
   readonly #homes = new Map<string, BrokerNode>()
@@ -76,7 +76,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     this.rpc = new RpcNetwork(world, world.random.stream('rpc'), calmRpc(configuration.rpc), this.peers)
     this.#statuses = new GroupStatuses(world, this.rpc)
     const realtimeOffsetMs = this.#random.range(-CLOCK_OFFSET_MS_MAX, CLOCK_OFFSET_MS_MAX)
-    // One that was away for long may find that the others have let it go.
+    // A broker-only node that was unreachable for long may find that it has been removed.
     const isLeaving = (id: NodeId): boolean => isBrokerNode(id) || this.#removed.has(id)
     const surroundings = { world, peers: this.peers, network, log, probe, isLeaving }
     this.#createNode = (id) => this.#create(id, surroundings, realtimeOffsetMs)
@@ -110,7 +110,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     return this.#nodes
   }
 
-  /** A machine that knows the cluster, and that the cluster does not know yet. */
+  /** Creates a machine that is configured to join, but is not yet a member. */
   add(): BrokerNode {
     const node = this.#createNode(this.#nodes.length + 1)
     this.#nodes.push(node)
@@ -121,17 +121,17 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     return this.#isUnderFire
   }
 
-  /** All that are not lost for good. */
+  /** Whether all nodes are serving, except permanently lost ones. */
   get isServing(): boolean {
     return this.#nodes.every(({ serving, ruined }) => serving || ruined) && this.#brokers.isServing
   }
 
-  /** Nodes that clients connect to, and whose process runs. */
+  /** The running nodes that accept clients. */
   servers(): readonly BrokerNode[] {
     return [...this.withRole('broker').filter(({ alive }) => alive), ...this.#brokers.running]
   }
 
-  /** Among the nodes with data. */
+  /** The nodes with a role, excluding broker-only nodes. */
   withRole(role: string): readonly BrokerNode[] {
     return this.#nodes.filter(({ id }) => rolesOf(id, this.configuration).includes(role))
   }
@@ -140,7 +140,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     return this.#nodes.filter(({ alive }) => alive)
   }
 
-  /** Of any group: each log has a leader of its own. */
+  /** The leader of an arbitrary group. Each log has its own. */
   leader(): BrokerNode | undefined {
     const running = this.running()
     const groups = running.flatMap(({ id }) => this.#statuses.groupsOf(id))
@@ -164,7 +164,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     return portOf(next.id)
   }
 
-  /** Down until they are thawed. */
+  /** Keeps the nodes down until they are thawed. */
   freeze(nodes: readonly BrokerNode[]): void {
     for (const node of nodes) {
       this.#frozen.add(node.id)
@@ -176,7 +176,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     this.#frozen.clear()
   }
 
-  /** From now on the ways are as bad as they were drawn. */
+  /** Enables the configured network faults. */
   disturb(): void {
     const { peers, rpc, faults, scaling } = this.configuration
     this.peers.conditions = peers
@@ -184,12 +184,12 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     this.#isUnderFire = Object.keys(faults).length > 0 || scaling !== undefined
   }
 
-  /** What clients forgive after a disturbance, they forgive at any time until all is healed. */
+  /** Makes clients tolerate the effects of faults at all times, until the cluster is healed. */
   beginTrouble(): void {
     this.#isUnderFire = true
   }
 
-  /** It cannot know what the others know: it stands still, a way between it and another one is cut or slow, or there is no majority. */
+  /** Whether the node may have a stale view: it is paused, one of its links is cut or slow, or there is no quorum. */
   isHeldUp(node: NodeId): boolean {
     const isFree = (from: NodeId, to: NodeId): boolean => this.peers.passes(from, to) && this.peers.extraDelayMs(from, to) === 0
     const serving = this.#nodes.filter((one) => one.serving)
@@ -203,18 +203,18 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     return this.#brokers.running.filter(({ serving }) => serving)
   }
 
-  /** Asks any node. */
+  /** An admin client that may ask any node. */
   #operator(): RpcAdminClient {
     const client = this.rpc.clientFor({ nodeId: OPERATOR, bootEpoch: 1 }, new Incarnation(OPERATOR, 1))
     return new RpcAdminClient(client, this.#random.pick(this.#nodes.filter(({ ruined }) => !ruined)).id, ASK_MS * 10)
   }
 
-  /** The node that leads a Raft group, as of the last time anybody was asked. */
+  /** The node that leads a Raft group, as of the last status poll. */
   leaderOf(group: number): BrokerNode | undefined {
     return this.#statuses.leader(this.running(), group)
   }
 
-  /** Lets a node lead a group, as an operator would. */
+  /** Transfers a group's leadership to a node, as an operator would. */
   async transfer(group: number, to: BrokerNode): Promise<void> {
     const leader = this.leaderOf(group)
     if (leader === undefined || leader === to) return
@@ -222,7 +222,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     await new RpcAdminClient(client, leader.id).transferLeadership(group, to.id)
   }
 
-  /** What an operator tells `robustmq ctl cluster`. Resolves with whether it was done. */
+  /** Runs a `robustmq ctl cluster` command. Resolves with whether it succeeded. */
   order(order: ClusterOrder): Promise<boolean> {
     if (order.action === 'remove') this.#removed.add(order.node)
     const incarnation = new Incarnation(OPERATOR, 1)
@@ -235,7 +235,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     return runCtl({ kind: 'ctl', order, options }, addresses, { admin, setPeers: () => {} }, clock, { out: note, err: note })
   }
 
-  /** Nothing is wrong from now on, but for what the faults have left behind. */
+  /** Ends all faults. Their effects may linger. */
   heal(): void {
     this.peers.conditions = calm(this.configuration.peers)
     this.rpc.conditions = calmRpc(this.configuration.rpc)
@@ -245,7 +245,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     this.#isUnderFire = false
   }
 
-  // What clients forgive: after a disturbance, that they are told again what they had. Each moment of a disturbance counts as a new one.
+  // Clients tolerate redeliveries when these counters change, so they advance continuously during a disturbance.
 
   get incarnations(): number {
     return this.deaths

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a seed draws for a cluster that serves MQTT clients: clients as those of a single node, machines, ways and faults as those of any cluster.
+// The seeded configuration of an MQTT cluster: the clients of a single-node run, with the machines, network and faults of a cluster run.
 
 import type { Config } from '#base/config/schema'
 import type { ProtocolFactory } from '#broker'
@@ -23,19 +23,19 @@ export interface BrokerConfiguration extends Omit<ClusterConfiguration, 'workloa
   readonly workload: WorkloadConfiguration
   /** Settings of config.toml that all nodes have: 'section.key=value'. */
   readonly settings: readonly string[]
-  /** Nodes without data, which serve clients. */
+  /** The number of broker-only nodes. */
   readonly brokers: number
   /** Broker-only nodes suffer no random faults. */
   readonly sparesBrokers?: boolean
-  /** Without it only those without data do. */
+  /** Whether voters also serve clients. Otherwise only broker-only nodes do. */
   readonly votersServe: boolean
   /** The roles of nodes 1, 2, ..., in place of `votersServe`. The first `voters` of them are the founders, and the others join. */
   readonly layout?: readonly (readonly string[])[]
-  /** There are more nodes than replicas of a log, and these move between them. */
+  /** Whether there are more nodes than replicas per log, so that replicas move. */
   readonly moves: boolean
-  /** By default all. */
+  /** The enabled protocols. Defaults to all. */
   readonly protocols?: readonly ProtocolFactory[]
-  /** Absent where the nodes that keep data stay the same. */
+  /** Absent if the set of storage nodes stays fixed. */
   readonly scaling?: Scaling
   /** Absent where no topic has an archive. */
   readonly archivesOf?: (incarnation: Incarnation) => NodeArchives
@@ -43,15 +43,15 @@ export interface BrokerConfiguration extends Omit<ClusterConfiguration, 'workloa
   readonly adjust?: (config: Config) => Config
 }
 
-/** What an operator does to three nodes with metadata and logs, and two brokers. */
+/** The scaling operations on a cluster of three storage nodes and two brokers. */
 export interface Scaling {
-  /** The fourth node takes the place of one of the three. Otherwise it is an engine alone, and leaves again. */
+  /** Whether the fourth node replaces one of the three. Otherwise it joins as an engine and leaves again. */
   readonly replaces: boolean
   /** One disk has less free than `limits.disk_free_min`. Otherwise there is no such limit, and disks run full to their last byte. */
   readonly reachesLimit: boolean
 }
 
-/** Disks are lost and clocks are off only where no client has promises to check by them. */
+/** Excludes lost disks and wrong clocks, which would invalidate the clients' checks. */
 const KINDS: readonly FaultKind[] = [
   'kill',
   'crash',
@@ -70,7 +70,7 @@ const KINDS: readonly FaultKind[] = [
   'frozen',
 ]
 
-/** A run is to take a few seconds of processor time. */
+/** Keeps a run to a few seconds of CPU time. */
 const CLIENTS_MAX = 6
 const WORKERS_MAX = 3
 const MESSAGES_MAX = 60
@@ -78,9 +78,9 @@ const DURATION_MS_MAX = 20_000
 const PAYLOAD_BYTES_MAX = 400
 const DISCONNECTS_RATIO = 0.7
 const MOVES_RATIO = 0.35
-/** Nodes with all roles take longer to start than those that only have a register: with a fault each second none would ever serve. */
+/** Full nodes start more slowly than register nodes, and would never become ready with a fault every second. */
 const FAULTS_APART = 4
-/** Faults and clients go on for about as long as the operator takes. */
+/** Faults and traffic last about as long as the scaling operations. */
 const SCALING_MS = 30_000
 const FULL_DISK_MS = 8_000
 export const DISK_FREE_MIN_BYTES = 8 * 1024 ** 3
@@ -95,7 +95,7 @@ export function drawBrokerConfiguration(random: SimRandom): BrokerConfiguration 
   )
   const moves = random.stream('moves').chance(MOVES_RATIO)
   const voters = moves ? random.stream('more nodes').pick([4, 5]) : random.stream('nodes').pick([3, 3, 3, 3, 5])
-  // Of the three that vote in a log, two may be down at once.
+  // Two of a log's three voters may be down at once.
   if (moves) delete faults.frozen
   const brokers = random.stream('brokers').pick([0, 0, 0, 1, 2])
   return {
@@ -117,13 +117,13 @@ export function drawBrokerConfiguration(random: SimRandom): BrokerConfiguration 
       ...drawSettings(random.stream('settings')),
       ...(moves ? drawMoving(random.stream('moving')) : drawLogs(random.stream('model'), voters)),
       ...drawSharedSettings(random.stream('shared settings')),
-      // Stories and recorded seeds rely on clients that stay at an isolated node.
+      // Scenarios and recorded seeds rely on clients that stay at an isolated node.
       'cluster.disconnect_without_quorum=false',
     ],
   }
 }
 
-/** Machines, ways, faults and clients as in any other run. */
+/** Machines, network, faults and clients as in any other run. */
 export function drawScalingConfiguration(random: SimRandom): BrokerConfiguration {
   const drawn = drawBrokerConfiguration(random)
   const own = random.stream('scaling')
@@ -156,7 +156,7 @@ export const withQuorumPolicy = (drawn: BrokerConfiguration, random: SimRandom):
   settings: withSettings(drawn.settings, [`cluster.disconnect_without_quorum=${random.chance(DISCONNECTS_RATIO)}`]),
 })
 
-/** `own` in the place of drawn settings with the same keys. */
+/** Overrides the generated settings with `own`. */
 export const withSettings = (drawn: readonly string[], own: readonly string[]): readonly string[] => [
   ...drawn.filter((setting) => !own.some((other) => keyOf(other) === keyOf(setting))),
   ...own,
@@ -164,7 +164,7 @@ export const withSettings = (drawn: readonly string[], own: readonly string[]): 
 
 const keyOf = (setting: string): string => setting.slice(0, setting.indexOf('='))
 
-/** Fewer than many runs of a single node have, as each costs several times as much here. */
+/** Caps the workload, because a client costs several times more in a cluster than on a single node. */
 function bounded(drawn: WorkloadConfiguration): WorkloadConfiguration {
   return {
     ...drawn,
@@ -176,13 +176,13 @@ function bounded(drawn: WorkloadConfiguration): WorkloadConfiguration {
   }
 }
 
-/** Elections as production has them, or somewhat quicker. */
+/** Uses production's election timeouts, or somewhat shorter ones. */
 function drawHost(random: SimRandom): HostSettings {
   return {
     tickMs: random.pick([50, 80]),
     timing: { electionTicks: random.pick([10, 15]), heartbeatTicks: 1 },
     segmentBytes: random.pick([16_384, 1 << 20]),
-    // Small ones are cut soon, and whoever is behind then is sent the state.
+    // Small logs are compacted soon, so lagging nodes need snapshots.
     walBytesMax: random.pick([32_768, 1 << 29]),
     messageBytesMax: random.pick([4096, 1 << 20]),
     inflightMessagesMax: random.pick([2, 64]),
@@ -213,7 +213,7 @@ const drawMoving = (random: SimRandom): readonly string[] => [
   'engine.retention.check_interval=1s',
 ]
 
-/** Of five nodes two may be lost, so all of them vote. */
+/** Two of five nodes may be lost, so all five must vote. */
 const drawLogs = (random: SimRandom, voters: number): readonly string[] => [
   `engine.default_model=${random.pick(['shared', 'shared', 'independent'])}`,
   `engine.default_replicas=${voters === 5 ? 5 : random.stream('replicas').pick([3, 3, 3, 1, 5])}`,

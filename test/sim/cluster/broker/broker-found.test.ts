@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Seeds of a cluster that serves MQTT clients that have once found a bug, with what they found.
+// Regression seeds of the MQTT cluster simulation, each with the bug that it found.
 import { it } from 'node:test'
 import { BrokerSimulation } from './broker-simulation.ts'
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs seeds of clusters that serve MQTT clients, and tells of a failure so that it can be repeated.
+// Runs seeds of the MQTT cluster simulation, and reports how to reproduce a failure.
 import { explain, failureOf, kindOf } from '../../failure.ts'
 import { addReached, type Reached, reachedLine } from '../../reached.ts'
 import type { ClusterArguments } from '../cluster-main.ts'
@@ -9,18 +9,18 @@ import type { BrokerScenario } from './scenario/scenario.ts'
 import { ScenarioSimulation } from './scenario/scenario-simulation.ts'
 import { BROKER_SCENARIOS } from './scenario/scenarios.ts'
 
-/** Of so many seeds one plays a story as well. */
+/** One in this many seeds also runs a scenario. */
 const SCENARIO_SHARE = 3
 
 export interface BrokerArguments extends ClusterArguments {
-  /** Nothing but the stories with this in their names, all with each seed. */
+  /** Runs only the scenarios whose names contain this string, each with every seed. */
   readonly scenario: string | undefined
-  /** Runs in which an operator changes the cluster, and no stories. */
+  /** Runs only scaling simulations, without scenarios. */
   readonly scales: boolean
   readonly drawsRoles: boolean
 }
 
-/** The exit code of the command. */
+/** Resolves with the exit code. */
 export async function runBrokerClusters(given: BrokerArguments): Promise<number> {
   const { from, count, hash, minimize, brief, tailLines, scenario: named, scales, drawsRoles } = given
   if (named !== undefined) return runScenarios(named, given)
@@ -70,7 +70,7 @@ async function runScenarios(named: string, { from, count, brief, tailLines }: Cl
   return scenarios.length === 0 ? 2 : 0
 }
 
-/** False after a failure, which has been told. */
+/** Reports any failure, and returns whether the scenario passed. */
 async function play(seed: number, scenario: BrokerScenario, brief: boolean, tailLines: number): Promise<boolean> {
   const failure = await failureOf(new ScenarioSimulation({ seed, scenario }))
   if (failure === undefined) return true
@@ -96,7 +96,7 @@ async function smallest(whole: BrokerOptions, failure: unknown): Promise<BrokerO
   return { ...whole, ...(await minimized(kindsOf(faults), workload.durationMs, isSame)) }
 }
 
-/** The same run again, with its trace. */
+/** Repeats the failed run and prints its trace. */
 const tell = (options: BrokerOptions, tailLines: number, error: unknown): Promise<void> =>
   explain(error, {
     again: new BrokerSimulation({ ...options, recording: true }),

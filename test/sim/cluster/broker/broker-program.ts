@@ -30,10 +30,10 @@ const DISK_BYTES = 1024 ** 4
 const FIRST_PORT = 10_000
 const FIRST_BROKER_PORT = 20_000
 
-/** Where the clients of a node connect to. */
+/** A node's MQTT port. */
 export const portOf = (node: NodeId): number => (isBrokerNode(node) ? FIRST_BROKER_PORT + node - BROKER_NODES_FROM : FIRST_PORT + node)
 
-/** Those that a node shares with others: a log in memory is a group of one node. */
+/** A node's replicated groups. Excludes in-memory logs, which are single-node groups. */
 export const sharedGroupsOf = (program: BrokerProgram): readonly GroupStatus[] =>
   program.host.groups().filter(({ id }) => id < GROUP.log || program.engine.describe(id - GROUP.log)?.storage !== 'memory')
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One run of a cluster that serves MQTT clients: under fire, then with a minority that stays down, then whole until everything that was promised has been kept (T9).
+// One run of an MQTT cluster: under faults, then with a minority down, then healed until every delivery guarantee is met (T9).
 import { DeliveryOracle } from '../../checker/delivery-oracle.ts'
 import { LastLook } from '../../last-look.ts'
 import { LogCollector } from '../../port/logger.ts'
@@ -22,7 +22,7 @@ import { checkBeginnings, compareReplicas } from './replica-checker.ts'
 import { withRoleLayout } from './role-layout.ts'
 import { ScalingOperator } from './scaling-operator.ts'
 
-/** How long clients go on with a minority down. */
+/** How long clients keep running with a minority down. */
 const MINORITY_MS = 4_000
 
 export interface BrokerOptions extends Partial<Reduction> {
@@ -94,7 +94,7 @@ export class BrokerSimulation {
     )
   }
 
-  /** Throws what went wrong. */
+  /** Throws on the first violation. */
   async run(): Promise<BrokerResult> {
     const { world, configuration } = this
     if (configuration.layout !== undefined) await assembleLayout(this.#cluster)
@@ -149,12 +149,12 @@ export class BrokerSimulation {
     }
   }
 
-  /** What happened so far in one word, and the next random number (T5). */
+  /** A hash of the trace so far, and the next random number (T5). */
   hash(): string {
     return `${this.world.trace.hash()}-${this.world.random.uint32().toString(16)}`
   }
 
-  /** As many as the rest can do without are down, and do not come back before the clients have gone on for a while and got answers to all they sent. */
+  /** Keeps the largest possible minority down until the clients have run for a while and all their messages are acknowledged. */
   async #proveMajority(random: SimRandom): Promise<void> {
     const left: BrokerNode[] = [...this.#cluster.nodes()]
     const down: BrokerNode[] = []

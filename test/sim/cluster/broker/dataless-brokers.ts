@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Nodes of a cluster that only serve clients: each process is a new node, which the cluster lets in. While the world is disturbed they die, stop and stand still, and others take their place.
+// Broker-only nodes. Each process joins as a new node. During the fault phase they are killed, stopped, paused and replaced.
 import type { NodeId } from '#base/port/peer-transport'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
@@ -13,7 +13,7 @@ const FAULT_MS_MEAN = 5_000
 const PAUSE_MS_MEAN = 3_000
 
 export interface DatalessOptions {
-  /** So many run at a time. */
+  /** The number of brokers that run at a time. */
   readonly count: number
   /** Asks the cluster for an id. Rejects when it does not answer. */
   readonly admit: () => Promise<NodeId>
@@ -37,7 +37,7 @@ export class DatalessBrokers {
     this.#harm()
   }
 
-  /** Those whose process runs. */
+  /** The brokers that have a live process. */
   get running(): readonly BrokerNode[] {
     return this.#nodes.filter(({ alive }) => alive)
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// While replicas move between nodes, nobody may vote in a log without having all of it, and enough nodes must vote.
+// Checks during replica moves that every voter is a full replica, and that each log has enough voters.
 import { GROUP } from '../../../../roles/wiring/group-ids.ts'
 import { SimFailure, type World } from '../../world/world.ts'
 import type { ClusterNode } from '../cluster-node.ts'
@@ -14,11 +14,11 @@ export class HoldingChecker {
   readonly #world: World
   readonly #nodes: () => readonly BrokerNode[]
   readonly #placement: PlacementChecker
-  /** Each stored log has so many voters at all times, on machines that are not switched off for good. */
+  /** The minimum number of voters of each stored log, not counting retired machines. */
   votersMin = 1
   /** Replicas that were seen without all records, by group and node. */
   readonly #partial = new Set<string>()
-  /** Of these, those that were seen with all of them later. */
+  /** The partial replicas that were later seen as full replicas. */
   readonly #filled = new Set<string>()
 
   constructor(world: World, nodes: () => readonly BrokerNode[], placement: PlacementChecker) {

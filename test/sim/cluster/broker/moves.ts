@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Has the replicas of logs move between nodes that are more than the replicas of a log: an operator drains nodes and takes them back.
+// Moves log replicas in a cluster with spare nodes, by draining and undraining nodes.
 import { isPlatformError } from '#base/error'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether each client id has one owner (Q9): a node that still serves a connection whose client has long been taken in by another one must find that out within six seconds. Time in which the
-// node could not find it out does not count: while it stands still, or does not reach all the others.
+// Checks that each client id has one owner (Q9): after a takeover on another node, the old node must close its connection within six
+// seconds. Time during which it is paused or partitioned does not count.
 import type { ClientConnection } from '../../client/client-connection.ts'
 import type { MqttClient } from '../../client/mqtt-client.ts'
 import { SimFailure, type World } from '../../world/world.ts'
 
 /** After this time a broker that does not answer is fenced. */
 const FENCED_MS = 6_000
-/** Between two turns of whoever judges, tells or asks, and what a disk and a way take. */
+/** Slack for the periodic checks and notifications, and for disk and network latency. */
 const TURNS_MS = 3_000
 const LOOK_MS = 100
 
-/** A connection that a node has taken, and since when it must know better than to serve it. */
+/** An accepted connection, and the time since which its node should know that it was taken over. */
 interface Taken {
   readonly connection: ClientConnection
   owedSinceMs: number
@@ -25,10 +25,10 @@ export class OwnerChecker {
   readonly #world: World
   readonly #clients: () => readonly MqttClient[]
   readonly #isHeldUp: (node: number) => boolean
-  /** By client, the latest connection last. */
+  /** Accepted connections by client, oldest first. */
   readonly #taken = new Map<MqttClient, Taken[]>()
 
-  /** `isHeldUp`: the node cannot know what the others know. */
+  /** `isHeldUp` returns whether a node may have a stale view of the cluster. */
   constructor(world: World, clients: () => readonly MqttClient[], isHeldUp: (node: number) => boolean) {
     this.#world = world
     this.#clients = clients

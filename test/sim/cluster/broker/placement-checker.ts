@@ -10,7 +10,7 @@ import type { BrokerProgram } from './broker-program.ts'
 const LOOK_MS = 50
 
 interface SeenReplica {
-  /** The last term in which it followed a leader as a voter. */
+  /** The last term in which the replica followed a leader as a voter. */
   readonly term: number
   readonly isDeleted: boolean
 }
@@ -21,7 +21,7 @@ export class PlacementChecker {
   readonly #nodes: () => readonly ClusterNode<BrokerProgram>[]
   /** By group: the status with the highest applied index so far, whose configuration is committed. */
   readonly #latest = new Map<number, GroupStatus>()
-  /** By node and group. */
+  /** The last observed state, by node and group. */
   readonly #seen = new Map<number, Map<number, SeenReplica>>()
 
   constructor(world: World, nodes: () => readonly ClusterNode<BrokerProgram>[]) {
@@ -74,7 +74,7 @@ export class PlacementChecker {
     }
   }
 
-  /** According to the latest committed configuration. */
+  /** Whether the node votes in the latest committed configuration. */
   isVoter(node: number, group: number): boolean {
     const { voters = [], outgoing = [] } = this.#latest.get(group)?.conf ?? {}
     return voters.includes(node) || outgoing.includes(node)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether all nodes have the same bytes at each position of each stored log.
+// Checks that all nodes have the same bytes at each position of each stored log.
 import type { EngineClient, LogId } from '#contract/client/engine-client'
 import { RecordCursor } from '#contract/record/record-batch'
 import { SimFailure } from '../../world/world.ts'
@@ -11,7 +11,7 @@ interface Replica {
   readonly engine: EngineClient
 }
 
-/** Where nothing is old enough to be removed, all logs begin with their first record, whoever has had to let go of it. */
+/** If nothing has expired, every log must be readable from its first record, even on a node that dropped its replica. */
 export function checkBeginnings(replicas: readonly Replica[]): void {
   for (const { node, engine } of replicas)
     for (const { id, storage } of engine.logs()) {
@@ -32,7 +32,7 @@ export async function compareReplicas(replicas: readonly Replica[]): Promise<num
     count += expected.size
     for (const { node, engine } of others) {
       const found = await recordsOf(engine, id)
-      // Each node removes what is old when it gets to it.
+      // Nodes apply retention at different times.
       const first = Math.max(reference.engine.extent(id).first, engine.extent(id).first)
       for (const position of new Set([...expected.keys(), ...found.keys()])) {
         const [one, other] = [expected.get(position), found.get(position)]
@@ -48,7 +48,7 @@ export async function compareReplicas(replicas: readonly Replica[]): Promise<num
   return count
 }
 
-/** By position: the topic and all bytes of a record, but for how its batch stores it. */
+/** Each record's topic and bytes by position, independent of its batch encoding. */
 async function recordsOf(engine: EngineClient, log: LogId): Promise<ReadonlyMap<number, string>> {
   const records = new Map<number, string>()
   const cursor = new RecordCursor()

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The operator of a cluster under load and faults: adds an engine, waits until it votes in logs, then drains and removes a node, all by the commands that a person would give, and gives
-// a command again when it has failed. Meanwhile the disk of a leader reaches its limit, and stays there until others lead.
+// Simulates an operator under load and faults: adds an engine, waits until it votes, then drains and removes a node, retrying failed
+// commands. Meanwhile a leader's disk stays at its limit until leadership moves.
 import type { GroupStatus } from '#raft'
 import { GROUP } from '../../../../roles/wiring/group-ids.ts'
 import type { SimRandom } from '../../world/random.ts'
@@ -12,13 +12,13 @@ import { sharedGroupsOf } from './broker-program.ts'
 const PAUSE_MS_MEAN = 1_000
 const FILL_MS_MAX = 10_000
 const LOOK_MS = 100
-/** Less than must be free, and most of it is free: so the node makes no room, which would remove unread messages. */
+/** Below the required free space, yet mostly empty, so the node does not drop unread messages to free space. */
 const LIMITED_DISK_BYTES = DISK_FREE_MIN_BYTES / 2
 
 export class ScalingOperator {
   readonly #cluster: BrokerCluster
   readonly #random: SimRandom
-  /** The step that each of its tasks is at. */
+  /** The current step of each task. */
   readonly #steps = new Map<'nodes' | 'disk', string>()
   readonly #counts = new Map<string, number>()
 
@@ -31,12 +31,12 @@ export class ScalingOperator {
     if (reachesLimit) this.#begin('disk', () => this.#fillDisk(cluster.withRole('engine').filter((node) => node !== replaced)))
   }
 
-  /** What it waits for, as sentences. */
+  /** Describes the unfinished steps. */
   get left(): readonly string[] {
     return [...this.#steps.values()].map((step) => `the operator waits for: ${step}`)
   }
 
-  /** Steps that were done, and those of them that were done while faults went on. */
+  /** The number of completed steps, in total and during faults. */
   get counts(): ReadonlyMap<string, number> {
     return this.#counts
   }
@@ -70,7 +70,7 @@ export class ScalingOperator {
     this.#steps.set('disk', `other leaders than node ${node.id}, whose disk is at its limit`)
     const follows = (): boolean => node.serving && groupsOf(node).every(({ leader }) => leader !== 0 && leader !== node.id)
     for (let wasUnderFire: boolean | undefined; wasUnderFire === undefined || !follows(); await this.#wait(LOOK_MS)) {
-      // The end of the faults gives every disk its room back.
+      // Healing restores every disk's capacity.
       if (wasUnderFire !== this.#cluster.isUnderFire) node.limitDisk(LIMITED_DISK_BYTES)
       wasUnderFire = this.#cluster.isUnderFire
     }

@@ -1,28 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether a history of calls could have happened one at a time, each between its call and its return (T12): the search of Wing and Gong with Lowe's
-// memory of (what is linearised, state), in the layout of Porcupine: calls and returns in a list by time, from which a call is lifted when its
-// step succeeds, and into which it is put back when the search has come to a dead end. Written anew from the algorithm.
+// A linearizability checker (T12): Wing and Gong's search with Lowe's memoization of (linearized set, state), in Porcupine's layout. Calls
+// and returns form a time-ordered list. A call is lifted out when its step succeeds, and put back on backtracking. Implemented from the
+// algorithm's description.
 
-/** What an object is. States are values: equal keys are equal states. */
+/** The sequential specification of an object. States with equal keys are equal. */
 export interface Model<State, Input, Output> {
   readonly initial: State
-  /** The state after the call, or undefined when it cannot give that output in this state. An output of undefined is one that nobody saw. */
+  /** Returns the state after the call, or undefined if this state cannot produce the output. An undefined output means unknown. */
   step(state: State, input: Input, output: Output | undefined): State | undefined
   keyOf(state: State): string
-  /** Whether a call that gave this output changed nothing, whatever the state was. Where not given, no call is known for that. */
+  /** Whether a call with this output leaves every state unchanged. If omitted, no call counts as a read. */
   isRead?(input: Input, output: Output): boolean
 }
 
 export interface Operation<Input, Output> {
   readonly input: Input
-  /** Undefined when the outcome is not known: it may happen at any time from the call on, or never be seen. */
+  /** Undefined if the outcome is unknown: the call may take effect at any later time, or never. */
   readonly output: Output | undefined
-  /** Any clock that does not go back. An operation that returns when another is called came before it only if it returned earlier. */
+  /** A time on any monotonic clock. An operation precedes another only if it returned strictly before the other was called. */
   readonly called: number
   readonly returned: number
 }
 
-/** 'unknown': the search was given up after so many steps. It counts as a failure. */
+/** 'unknown' means that the search hit its step limit, and counts as a failure. */
 export type Verdict = 'linearizable' | 'not linearizable' | 'unknown'
 
 const STEPS_MAX = 2_000_000
@@ -30,14 +30,14 @@ const STEPS_MAX = 2_000_000
 interface Lifted<State> {
   readonly call: Node
   readonly state: State
-  /** A read that fits may come first: whatever order there is with it later, there is one with it here. Nothing else need be tried in its place. */
+  /** A matching read can be linearized immediately without excluding any valid order, so it needs no backtracking. */
   readonly isRead: boolean
 }
 
 interface Node {
   readonly id: number
   readonly isCall: boolean
-  /** Of a call. */
+  /** A call's return entry. */
   partner: Node | undefined
   previous: Node | undefined
   next: Node | undefined
@@ -67,7 +67,7 @@ export function checkLinearizable<State, Input, Output>(
         entry = head.next
       } else entry = entry.next
     } else {
-      // A return whose call is not linearised: of what was lifted last, try something else.
+      // Reached a return whose call is not linearized: backtrack from the last lifted call.
       let last: Lifted<State> | undefined
       do {
         last = lifted.pop()
@@ -82,7 +82,7 @@ export function checkLinearizable<State, Input, Output>(
   return 'linearizable'
 }
 
-/** Calls and returns by time; at one time calls come first, for they may then have met. Returns of unknown outcomes come last. */
+/** Orders calls and returns by time. On a tie calls come first, because the operations may overlap. Unknown outcomes return last. */
 function listOf<Input, Output>(operations: readonly Operation<Input, Output>[]): Node {
   const events: { readonly time: number; readonly node: Node }[] = []
   operations.forEach(({ output, called, returned }, id) => {

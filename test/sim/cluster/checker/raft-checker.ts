@@ -1,18 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-// The invariants of one Raft group, over all its replicas and all their lives, judged by what the log stores made durable, what the
-// state machines were given, and what the replicas say of themselves after each event. What is checked costs as much as what has happened.
+// Checks the invariants of one Raft group across all replicas and restarts, from durable writes, applied entries and each replica's status
+// after every event. The checks are incremental.
 //
-//   election safety        a term has one leader                     state machine safety   every index is applied with one entry and gives one state
-//   monotonic              term, vote, commit; across restarts too   commit                 only with the current term's entry durable on a quorum (R20)
-//   log matching           index and term name entry and prefix      membership             a leader has one change not committed at most (R32), and
-//   leader completeness    a new leader has what was committed                              makes it after an entry of its term is committed (R33)
-//   durability             a restart finds what was synced
+//   election safety        each term has at most one leader
+//   monotonic              term, vote and commit never regress, even across restarts
+//   log matching           index and term determine an entry and its prefix
+//   leader completeness    a new leader has every committed entry
+//   durability             a restart recovers every synced write
+//   state machine safety   each index applies one entry and yields one state
+//   commit                 requires an entry of the current term to be durable on a quorum (R20)
+//   membership             at most one uncommitted change (R32), proposed after a commit in the leader's term (R33)
 import { crc32c } from '#base/binary/crc32c'
 import type { ConfState, Entry, GroupStatus, GroupWrite, LogIndex, NodeId, RecoveredGroup, Term } from '#raft'
 import { SimFailure } from '../../world/world.ts'
 import { ReplicaLog } from './replica-log.ts'
 
-/** What is checked, by the name under which a failure tells of it. */
+/** The invariant names used in failure messages. */
 export type Invariant =
   | 'election safety'
   | 'monotonic'
@@ -32,7 +35,7 @@ export class InvariantBroken extends SimFailure {
   }
 }
 
-/** What a replica said after the last event. */
+/** A replica's status after the last event. */
 interface Seen {
   readonly incarnation: number
   readonly term: Term
@@ -41,7 +44,7 @@ interface Seen {
 }
 
 interface CommitStep {
-  /** Of whoever showed that it was committed: no earlier leader did it later. */
+  /** The term of the replica that reported the commit: an upper bound on the term in which it happened. */
   readonly term: Term
   readonly index: LogIndex
 }
@@ -51,16 +54,16 @@ const INDEX_SPAN = 2 ** 32
 export class RaftChecker {
   readonly #group: number
   readonly #logs = new Map<NodeId, ReplicaLog>()
-  /** Of nodes that have lost their disks: what they had acknowledged before may still be counted. */
+  /** The logs of nodes that lost their disks. Their earlier acknowledgements may still count towards a quorum. */
   readonly #lostLogs = new Map<NodeId, ReplicaLog>()
   readonly #seen = new Map<NodeId, Seen>()
   readonly #leaders = new Map<Term, NodeId>()
-  /** Terms whose leader was seen to have all that was committed before. */
+  /** Terms whose leader has passed the leader completeness check. */
   readonly #complete = new Set<Term>()
   /** By (term, index): checksum of the entry, and the term of the one before it. */
   readonly #sums = new Map<number, number>()
   readonly #previousTerms = new Map<number, Term>()
-  /** Of committed entries, by index, once one replica has applied them; and of the state after them. */
+  /** The checksums of applied entries by index, and of the resulting states. */
   readonly #committed: Term[] = []
   readonly #states: (number | undefined)[] = []
   readonly #commits: CommitStep[] = []
@@ -125,7 +128,7 @@ export class RaftChecker {
     }
   }
 
-  /** A write is not waited for: only a commit index may be in it (R5). Anything else is a promise that a crash would break. */
+  /** Called for an unsynced write, which may contain only a commit index (R5). Anything else must survive a crash. */
   deferred(node: NodeId, { entries, hardState, start }: GroupWrite): void {
     const before = this.#logs.get(node)?.hardState
     const promises = hardState !== undefined && before !== undefined && (hardState.term !== before.term || hardState.vote !== before.vote)
@@ -133,7 +136,7 @@ export class RaftChecker {
       this.#broken('durability', `node ${node} does not wait until its entries, its term or its vote are durable`)
   }
 
-  /** An entry was given to the state machine, which is worth `state` after it, if it can tell. */
+  /** Called when an entry is applied. `state` is the resulting state's hash, if available. */
   applied(node: NodeId, entry: Entry, state: number | undefined): void {
     const { index, term } = entry
     const before = this.#committed[index]
@@ -158,7 +161,7 @@ export class RaftChecker {
     this.#states[index] = state
   }
 
-  /** The disk of a node is gone, and what it had promised with it. */
+  /** Called when a node loses its disk, and with it its durable state. */
   lost(node: NodeId): void {
     const log = this.#logs.get(node)
     if (log !== undefined) this.#lostLogs.set(node, log)
@@ -166,7 +169,7 @@ export class RaftChecker {
     this.#seen.delete(node)
   }
 
-  /** To be told after each event of a node what its replica says of itself. */
+  /** Call with a replica's status after each event of its node. */
   status(node: NodeId, incarnation: number, status: GroupStatus): void {
     const before = this.#seen.get(node)
     const { term, commit, applied, conf } = status
@@ -237,8 +240,8 @@ export class RaftChecker {
   }
 
   /**
-   * The first entry of a leader's own term is durable there, and so is the log before it. Earlier it may be durable only on those who elected it: a
-   * candidate asks for votes while its last entries are being written.
+   * Runs once the first entry of the leader's term, and so its whole log, is durable on the leader. Before that, entries may be durable
+   * only on its voters, because a candidate requests votes while still writing.
    */
   #checkComplete(node: NodeId, log: ReplicaLog, term: Term): void {
     if (this.#leaders.get(term) !== node || this.#complete.has(term)) return
@@ -253,7 +256,10 @@ export class RaftChecker {
     }
   }
 
-  /** A leader commits by counting only what is of its own term (R20). Whoever shows it first, it must be durable on a quorum by then (R6). */
+  /**
+   * A leader commits only entries of its own term by counting (R20). An entry must be durable on a quorum before any replica reports it as
+   * committed (R6).
+   */
   #checkCommit(node: NodeId, { commit, conf, term, role }: GroupStatus): void {
     const entryTerm = role === 'leader' ? term : this.#termOnMost(commit)
     for (const half of [conf.voters, conf.outgoing]) {
@@ -286,7 +292,7 @@ export class RaftChecker {
       this.#broken('membership', `node ${node}, leader of term ${term}, has ${open} changes of the membership that are not committed`)
   }
 
-  /** A leader that does not know yet what was committed before it does not know the membership either. */
+  /** Until a leader commits in its own term, it cannot know the committed membership. */
   #checkEstablished(node: NodeId, { index, term }: Entry): void {
     if (this.#leaders.get(term) === node && !this.#established.has(term))
       this.#broken(
@@ -300,7 +306,7 @@ export class RaftChecker {
   }
 }
 
-/** Whether most of both halves of a configuration are in a set of nodes. */
+/** Whether the nodes include a majority of both halves of a joint configuration. */
 export function isQuorum({ voters, outgoing }: ConfState, nodes: ReadonlySet<NodeId>): boolean {
   return [voters, outgoing].every((half) => half.length === 0 || half.filter((voter) => nodes.has(voter)).length * 2 > half.length)
 }

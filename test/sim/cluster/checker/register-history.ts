@@ -47,8 +47,8 @@ export function checkRegisters(operations: readonly RegisterOperation[]): void {
 }
 
 /**
- * Drops writes of unknown outcome whose values nobody saw. Every reply names what it found, so that if such a write happened, nothing
- * that was seen depends on it.
+ * Drops writes with an unknown outcome whose values were never observed. Every reply includes the values it found, so no observed result
+ * can depend on such a write.
  */
 function withoutUnseen(operations: readonly RegisterOperation[]): readonly RegisterOperation[] {
   const seen = new Set<RegisterValue>()

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the log store of one node has durably, of one group, as its writes have told: terms and places of membership changes, and the hard state.
+// A model of one replica's durable log, built from its writes: entry terms, indexes of membership changes, and the hard state.
 import { must } from '#base/assert'
 import type { Entry, GroupWrite, HardState, LogIndex, LogStart, RecoveredGroup, Term } from '#raft'
 
 export class ReplicaLog {
   hardState: HardState
   start: LogStart
-  /** Of the entries after `start`, in order. */
+  /** The terms of the entries after `start`. */
   #terms: Term[] = []
-  /** Ascending. */
+  /** The indexes of membership changes, ascending. */
   #confIndexes: LogIndex[] = []
 
   constructor(hardState: HardState, start: LogStart) {
@@ -16,7 +16,7 @@ export class ReplicaLog {
     this.start = start
   }
 
-  /** As a store that was just opened has it. */
+  /** Reads the state of a store that was just opened. */
   static recovered(recovered: RecoveredGroup, termOf: (index: LogIndex) => Term | undefined): ReplicaLog {
     const log = new ReplicaLog(recovered.hardState, recovered.start)
     for (let index = recovered.start.index + 1; index <= recovered.lastIndex; index++) {
@@ -34,12 +34,12 @@ export class ReplicaLog {
     return this.#terms.at(-1) ?? this.start.term
   }
 
-  /** Undefined outside of the log; its start is inside. */
+  /** The term at an index, including the start index. Undefined outside the log. */
   term(index: LogIndex): Term | undefined {
     return index === this.start.index ? this.start.term : this.#terms[index - this.start.index - 1]
   }
 
-  /** Whether the entry, or a state that it is in, is here. */
+  /** Whether the entry is in the log or covered by its snapshot. */
   holds(index: LogIndex, term: Term): boolean {
     return index < this.start.index || this.term(index) === term
   }
@@ -58,7 +58,7 @@ export class ReplicaLog {
   }
 
   #begin(start: LogStart): void {
-    // What follows the new start stays only if it continues it.
+    // Entries after the new start are kept only if they continue from it.
     this.#terms = this.term(start.index) === start.term ? this.#terms.slice(start.index - this.start.index) : []
     this.start = start
     const last = this.lastIndex

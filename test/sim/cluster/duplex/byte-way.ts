@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// One direction of a connection between two processes, as TCP has it: in order, late by any delay, and sent again until the way is free.
+// One direction of a TCP-like connection between processes: ordered, arbitrarily delayed, and retransmitted until the link works.
 import type { Incarnation } from '../../world/incarnation.ts'
 import type { World } from '../../world/world.ts'
 
-/** What carries it. */
+/** The underlying network. */
 export interface WaySurroundings {
   readonly world: World
   delayMs(from: Incarnation, to: Incarnation): number
@@ -33,12 +33,12 @@ export class ByteWay {
     this.#carry((this.#lastUs - world.nowUs) / 1000)
   }
 
-  /** What is under way is lost. */
+  /** Discards everything in flight. */
   cut(): void {
     this.#underWay = []
   }
 
-  /** Whatever order these events run in, each brings the oldest of what is under way. */
+  /** Each event delivers the oldest item in flight, so the order of events does not matter. */
   #carry(delayMs: number): void {
     this.#surroundings.world.schedule('network', this.#to, delayMs, () => {
       if (this.#surroundings.passes(this.#from, this.#to)) this.#underWay.shift()?.()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Two-way streams between simulated processes: how they are opened, and what becomes of them when a process ends.
+// Opens bidirectional streams between simulated processes, and breaks them when a process ends.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
@@ -10,7 +10,7 @@ import type { World } from '../../world/world.ts'
 import { ByteWay, type WaySurroundings } from './byte-way.ts'
 import { DuplexSide } from './duplex-side.ts'
 
-/** What is done to the ways between nodes. */
+/** The fault state of the links between nodes. */
 export interface Ways {
   passes(from: NodeId, to: NodeId): boolean
   extraDelayMs(from: NodeId, to: NodeId): number
@@ -20,7 +20,7 @@ export const FREE_WAYS: Ways = { passes: () => true, extraDelayMs: () => 0 }
 
 export interface DuplexConditions {
   readonly delayMsMean: number
-  /** For each frame. */
+  /** The probability, per frame, that the connection breaks. */
   readonly breakRatio: number
   readonly windowMessages: number
 }
@@ -43,7 +43,7 @@ interface Opening {
   readonly call: string
 }
 
-/** Until a connection that does not come about is given up, and between its attempts. */
+/** The connect timeout, and the interval between attempts. */
 const HANDSHAKE_MS = 5000
 const ATTEMPT_MS = 200
 const SPLIT_RATIO = 0.1
@@ -53,7 +53,7 @@ export class DuplexNetwork implements WaySurroundings {
   readonly #random: SimRandom
   readonly #ways: Ways
   readonly #surroundings: DuplexSurroundings
-  /** Both sides of each connection: the caller, and who serves it. */
+  /** The client and server side of each connection. */
   readonly #connections = new Set<readonly [DuplexSide, DuplexSide]>()
 
   constructor(world: World, random: SimRandom, ways: Ways, surroundings: DuplexSurroundings) {
@@ -71,12 +71,12 @@ export class DuplexNetwork implements WaySurroundings {
     return caller
   }
 
-  /** The process serves nobody any more. */
+  /** Stops serving the process's streams. */
   stop(incarnation: Incarnation): void {
     for (const [, served] of this.#connections) if (served.incarnation === incarnation) served.break('the node is stopping')
   }
 
-  /** How many frames wait for a node, in the stream where most do. */
+  /** The largest frame backlog of any stream to a node. */
   framesFor(node: NodeId): number {
     const sides = [...this.#connections].flatMap(([caller, served]) => [
       ...(served.incarnation.node === node ? [caller] : []),
@@ -91,7 +91,7 @@ export class DuplexNetwork implements WaySurroundings {
       const [caller, served] = connection
       if (caller.incarnation.alive && served.incarnation.alive && !(caller.isClosed && served.isClosed)) continue
       this.#connections.delete(connection)
-      // After a power loss nobody is there to tell: the other side finds out by itself.
+      // A power loss sends no reset, so the peer has to time out.
       for (const side of connection) if (!side.incarnation.alive && !side.isClosed && this.#random.chance(0.5)) side.hangUp()
     }
   }
@@ -131,7 +131,7 @@ export class DuplexNetwork implements WaySurroundings {
     })
   }
 
-  /** In the process that is called. */
+  /** Runs in the server's process. */
   #serve({ caller, peer, to, call }: Opening, { incarnation, services }: Serving): void {
     if (caller.isClosed) return
     const back = new ByteWay(this, incarnation, caller.incarnation)

@@ -8,24 +8,24 @@ import type { Incarnation } from '../../world/incarnation.ts'
 import type { World } from '../../world/world.ts'
 import type { ByteWay } from './byte-way.ts'
 
-/** As production has them: a ping after a second of the last answer, and three more until it is given up. */
+/** Production's keepalive: a ping one second after the last response, with a three-second timeout. */
 const PING_MS = 1000
 const PONG_MS = 3000
 
 export interface SideOptions {
   readonly world: World
   readonly incarnation: Incarnation
-  /** Frames that this side may be ahead of the listener of the other one. */
+  /** The flow control window: frames written but not yet delivered to the peer's listener. */
   readonly windowFrames: () => number
-  /** Asked for each frame: whether the connection breaks instead. */
+  /** Decides for each frame whether the connection breaks. */
   readonly breaks: () => boolean
-  /** Asked when it breaks: whether what this side has sent is lost with it. */
+  /** Decides whether a break loses the frames that this side has sent. */
   readonly loses: () => boolean
-  /** Asked for each frame: whether it travels apart from the one before it. */
+  /** Decides for each frame whether it starts a new batch. */
   readonly splits: () => boolean
 }
 
-/** What comes in: a frame, or the end. */
+/** An incoming frame or the end of the stream. */
 type Arrival = Buffer | { readonly error: PlatformError | undefined }
 
 export class DuplexSide implements RpcDuplex {
@@ -34,13 +34,13 @@ export class DuplexSide implements RpcDuplex {
   #listener: DuplexListener | undefined
   #way: ByteWay | undefined
   #other: DuplexSide | undefined
-  /** Written before the connection stands. */
+  /** Frames written before the connection was established. */
   #early: Arrival[] = []
-  /** What was sent last, and the event in which that began. */
+  /** The last batch sent, and the event in which it was started. */
   #pack: Arrival[] = []
   #packedInEvent = -1
   #inbox: Arrival[] = []
-  /** Written here, and not yet told over there. */
+  /** The number of frames written but not yet delivered. */
   #ahead = 0
   #isFull = false
   #isPaused = false
@@ -54,7 +54,7 @@ export class DuplexSide implements RpcDuplex {
     this.#options = options
   }
 
-  /** Frames that this side has written, and the listener of the other one has not been told yet. */
+  /** The number of frames written but not yet delivered to the peer's listener. */
   get framesAhead(): number {
     return this.#isClosed ? 0 : this.#ahead
   }
@@ -71,7 +71,7 @@ export class DuplexSide implements RpcDuplex {
     this.#listener = listener
   }
 
-  /** The connection stands. */
+  /** Called when the connection is established. */
   begin(other: DuplexSide, way: ByteWay): void {
     if (this.#isClosed) return
     this.#other = other
@@ -109,7 +109,7 @@ export class DuplexSide implements RpcDuplex {
     this.#options.world.schedule('network', this.incarnation, 0, () => this.#tell())
   }
 
-  /** The connection is no more. To be called in the process of this side. */
+  /** Breaks the connection. Must run in this side's process. */
   break(text: string): void {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -118,7 +118,7 @@ export class DuplexSide implements RpcDuplex {
     this.#tellEnd(new PlatformError(ERROR_CODES.unreachable, text))
   }
 
-  /** What the system of this side does when its process lets go of the connection, or ends: the other side hears of it if the way is free. */
+  /** Closes the socket as the kernel does on close or exit. The peer notices only if the link works. */
   hangUp(): void {
     const other = this.#other
     if (other === undefined) return
@@ -133,7 +133,7 @@ export class DuplexSide implements RpcDuplex {
     this.#tellEnd(new PlatformError(error.code, error.message))
   }
 
-  /** What is written in one event mostly travels together, as production packs what is written in a turn. */
+  /** Frames written in one event usually form one batch, as those of one event-loop turn do in production. */
   #send(arrival: Arrival): void {
     const { world, splits } = this.#options
     const other = this.#other
@@ -156,7 +156,7 @@ export class DuplexSide implements RpcDuplex {
       else this.#inbox.push(arrival)
     } else if (!this.#isOver) {
       this.#options.world.trace.mixBytes(arrival)
-      // The listener may do with it what it likes; and what the writer has changed since is a bug that is to be seen.
+      // Copies at delivery: the listener owns the frame, and a writer that has modified it since is exposed.
       this.#inbox.push(Buffer.from(arrival))
     } else this.#taken()
     this.#tell()
@@ -187,7 +187,7 @@ export class DuplexSide implements RpcDuplex {
     }
   }
 
-  /** A frame of the other side waits no more. When that side is held up, it hears of it. */
+  /** Returns one frame of credit to the peer, and notifies it if it is blocked. */
   #taken(): void {
     const other = this.#other
     if (other === undefined) return
@@ -207,7 +207,7 @@ export class DuplexSide implements RpcDuplex {
     this.#listener?.onEnd(error)
   }
 
-  /** The stream has come to its regular end: both sides let go of the connection. */
+  /** Closes both sides after a normal end of the stream. */
   #close(): void {
     const other = this.#other
     this.#isClosed = true
@@ -216,12 +216,12 @@ export class DuplexSide implements RpcDuplex {
     })
   }
 
-  /** The other side learns of it by itself. */
+  /** The peer detects the reset independently. */
   #reset(): void {
     this.#options.world.schedule('network', this.incarnation, 0, () => this.break('the connection broke'))
   }
 
-  /** Any answer of the other process will do, whether its listener reads or not. */
+  /** Any response from the peer's process counts, even if its listener is paused. */
   #ping(): void {
     const { world } = this.#options
     const other = this.#other

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the nodes of a cluster say of their Raft groups, as of the last time they were asked.
+// The Raft group statuses that each node reported at the last poll.
 import type { NodeId } from '#base/port/peer-transport'
 import type { MetaGroupStatus } from '#contract/client/meta-admin-client'
 import { ADMIN_SERVICE, RpcAdminClient } from '#meta'
@@ -18,7 +18,7 @@ export class GroupStatuses {
     this.#rpc = rpc
   }
 
-  /** In the process of the node, past the network. What the node has said holds until it answers again, fails to, or is asked once more without having answered. */
+  /** Polls a node in-process, bypassing the network. Its previous status stays valid until it answers, fails, or misses a poll. */
   ask(node: ClusterNode<Program>): void {
     const status = this.#rpc.endpoint(node.id)?.services.get(ADMIN_SERVICE)?.unary.get('status')
     const isThere = status !== undefined && node.serving
@@ -45,12 +45,12 @@ export class GroupStatuses {
     return this.#byNode.get(node)?.find((status) => status.group === group)
   }
 
-  /** Of one group, from all nodes that have told of it. */
+  /** One group's status on every node that reported it. */
   ofGroup(group: number): readonly MetaGroupStatus[] {
     return [...this.#byNode.values()].flatMap((groups) => groups.filter((status) => status.group === group))
   }
 
-  /** The groups that a node has told of. */
+  /** The groups that a node has reported. */
   groupsOf(node: NodeId): readonly number[] {
     return (this.#byNode.get(node) ?? []).map(({ group }) => group)
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A client of the key-value store with a session of its own: gets, puts, deletes, compares and transactions on few keys, some at the same time, tried again by the
-// client that production has. What it cannot know it records as unknown.
+// A key-value client with its own session. It runs concurrent gets, puts, deletes, compares and transactions on a few keys, with
+// production's retries, and records uncertain outcomes as unknown.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvAction, KvClient, KvCompare, KvItem, KvRevision } from '#contract/client/kv-client'
@@ -11,10 +11,10 @@ import { RegisterHistory } from '../register/register-client.ts'
 import { KvLedger } from './kv-ledger.ts'
 import type { MetaWorkload } from './meta-configuration.ts'
 
-/** What a call came to. */
+/** The outcome of a call. */
 interface Answer {
   readonly revision: KvRevision
-  /** What the keys are known to have held. */
+  /** The values that the call observed. */
   readonly found: RegisterReply
   readonly isWritten: boolean
 }
@@ -32,7 +32,7 @@ const NOT_DONE: readonly unknown[] = [
   ERROR_CODES.proposalDropped,
 ]
 
-/** What the clients of a run share. */
+/** The state shared by all clients of a run. */
 export class KvRecord {
   readonly history: RegisterHistory
   readonly ledger = new KvLedger()
@@ -42,7 +42,7 @@ export class KvRecord {
     this.history = new RegisterHistory(keys)
   }
 
-  /** What some client saw last: the best guess for a compare. */
+  /** The last value that any client observed, used as the expected value of a compare. */
   guess(key: string): KvItem | undefined {
     return this.#items.get(key)
   }
@@ -192,7 +192,7 @@ export class KvActor {
     return { call: { expected, set: new Map([[key, value]]), read: [] }, run }
   }
 
-  /** Sets all keys if they are as they were seen last; shows them if not. */
+  /** Sets all keys if they still have their last observed values, and otherwise reads them. */
   #transaction(keys: readonly string[]): KvCall {
     const guesses = new Map(keys.map((key) => [key, this.#record.guess(key)]))
     const expected = new Map([...guesses].map(([key, guess]) => [key, numberOf(guess)]))

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// What clients of the key-value store have done and seen, and whether it agrees with the history that watches tell: each write is there once or never, whole, at the
-// revision that its client was told (R54), and revisions are in the order of real time.
+// Checks the key-value clients' operations against the history from watches: each write is applied atomically, at most once and at its
+// reported revision (R54), and revisions follow real time.
 import type { KvEvent, KvRevision } from '#contract/client/kv-client'
 import { SimFailure } from '../../world/world.ts'
 import type { KvChanges } from './watch-checker.ts'
 
-/** 'refused': it was not done and will not be, or its compare failed. */
+/** 'refused' means that the write never takes effect, for example because its compare failed. */
 export type WriteOutcome =
   | { readonly kind: 'done'; readonly revision: KvRevision }
   | { readonly kind: 'refused' }
@@ -40,7 +40,7 @@ export class KvLedger {
     return this.#writes.length
   }
 
-  /** `changes`: everything that has happened, by revision. Throws what does not fit. */
+  /** `changes` is the complete history by revision. Throws on an inconsistency. */
   check(changes: KvChanges): void {
     this.#checkOnce(changes)
     this.#checkOrder()
@@ -71,7 +71,7 @@ export class KvLedger {
     for (const [value, revision] of revisions) throw new WriteBroken(`nobody has written ${value}, which came at revision ${revision}`)
   }
 
-  /** What is called after a write has returned sees it, and comes later when it writes. */
+  /** A call that starts after a write has returned must observe it, and must get a higher revision if it writes. */
   #checkOrder(): void {
     const done = this.#writes.flatMap(({ values, called, returned, outcome }) =>
       outcome.kind === 'done' ? [{ called, returned, revision: outcome.revision, writes: values.size > 0 }] : [],
@@ -91,7 +91,7 @@ export class KvLedger {
   }
 }
 
-/** Nodes keep tables of their own in the same store, such as the brokers that are dead. Only their keys have a folder. */
+/** Whether a key is internal, such as the list of dead brokers. Only internal keys have a path prefix. */
 const isOfTheNodes = ({ item }: KvEvent): boolean => item.key.includes('/')
 
 const writtenValue = ({ item }: KvEvent): number => Number(item.value.toString())

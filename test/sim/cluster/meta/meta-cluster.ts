@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The nodes of a cluster that share metadata: who runs, who leads, and the checker of their states, which sees every change of what they store.
+// A simulated metadata cluster: its running nodes, its leaders, and a checker that sees every change to their stores.
 import { must } from '#base/assert'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogCollector } from '../../port/logger.ts'
@@ -23,9 +23,9 @@ export type MetaNode = ClusterNode<Program>
 
 const [METADATA] = META_GROUPS
 
-/** How often contents are compared, and leaders are asked for. */
+/** The interval at which replicas are compared and leaders are polled. */
 const COMPARE_MS = 500
-/** Nodes that a cluster may get in the course of time, beyond those it began with. */
+/** The maximum number of nodes added during a run. */
 const ADDED_MAX = 5
 /** Sessions of clients last for an hour: clocks that differ by more end them early. */
 const CLOCK_OFFSET_MS_MAX = 600_000
@@ -42,9 +42,9 @@ export class MetaCluster implements FaultTarget {
   /** The voters of all groups, as of the last change that is finished. */
   #members: readonly NodeId[]
   readonly #retired = new Set<NodeId>()
-  /** Its removal has begun. */
+  /** Tracks removals that have started. */
   readonly #leaving = new Set<NodeId>()
-  /** Until then a change of the membership is under way, or what was asked for late may still be done. */
+  /** Until this time, a membership change is in progress or a delayed request may still apply. */
   #membershipOpenUntilMs = 0
   readonly #frozen = new Set<NodeId>()
   readonly #checker = new StateChecker(META_GROUPS)
@@ -81,12 +81,12 @@ export class MetaCluster implements FaultTarget {
     return this.nodes().filter(({ id, alive }) => alive && !this.#frozen.has(id))
   }
 
-  /** That of the metadata, as of the last time somebody was asked. */
+  /** The metadata leader as of the last poll. */
   leader(): MetaNode | undefined {
     return this.#statuses.leader(this.running(), METADATA)
   }
 
-  /** Ids of all nodes there are and may ever be. */
+  /** The ids of all current and future nodes. */
   ids(): readonly NodeId[] {
     return Array.from({ length: this.configuration.voters + ADDED_MAX }, (_, at) => at + 1)
   }
@@ -101,7 +101,7 @@ export class MetaCluster implements FaultTarget {
     return this.configuration.voters + ADDED_MAX - this.#nodes.size
   }
 
-  /** A machine that the cluster does not know yet, and that knows the cluster. */
+  /** Creates a machine that is configured to join, but is not yet a member. */
   add(): MetaNode {
     return this.#create(Math.max(...this.#nodes.keys()) + 1, { founders: this.#members, joins: true })
   }
@@ -110,13 +110,13 @@ export class MetaCluster implements FaultTarget {
     this.#membershipOpenUntilMs = Number.POSITIVE_INFINITY
   }
 
-  /** The place of `old` is that of `fresh`. A request that was given up may yet arrive. */
+  /** Records that `fresh` has replaced `old`. An abandoned request may still arrive. */
   closeMembership(old: NodeId, fresh: NodeId): void {
     this.#members = [...this.#members.filter((id) => id !== old), fresh].sort((a, b) => a - b)
     this.#membershipOpenUntilMs = this.world.nowMs + this.configuration.rpc.tailMs + 2 * COMPARE_MS
   }
 
-  /** No change is under way, and whoever knows most of a group knows the same members of it. */
+  /** Whether no change is in progress and each group's most advanced replica has the expected members. */
   get isSettled(): boolean {
     if (this.world.nowMs < this.#membershipOpenUntilMs) return false
     return META_GROUPS.every((group) => {
@@ -125,18 +125,18 @@ export class MetaCluster implements FaultTarget {
     })
   }
 
-  /** From now on the node may be no member any more. */
+  /** Records that the node's removal may take effect from now on. */
   leave(id: NodeId): void {
     this.#leaving.add(id)
   }
 
-  /** It is no member any more, and is switched off for good. */
+  /** Permanently shuts down a removed node. */
   retire(id: NodeId): void {
     this.#retired.add(id)
     must(this.#nodes.get(id), 'only a known node is retired').kill()
   }
 
-  /** Whether most of the members could do with the loss of one more for good (T10), and others can take the places of all that are lost or may be. */
+  /** Whether a quorum would survive the permanent loss of another member (T10), with enough spare nodes to replace all losses. */
   canSpare(node: MetaNode): boolean {
     const members = this.members()
     const sound = members.filter((member) => member !== node && member.sound).length
@@ -152,7 +152,7 @@ export class MetaCluster implements FaultTarget {
     if (trace.recording) trace.line(`${nowMs.toFixed(3).padStart(12)} ${text.trimEnd()}`)
   }
 
-  /** Down until they are thawed. */
+  /** Keeps the nodes down until they are thawed. */
   freeze(ids: readonly NodeId[]): void {
     for (const id of ids) {
       this.#frozen.add(id)
@@ -169,9 +169,9 @@ export class MetaCluster implements FaultTarget {
     for (const node of this.nodes()) node.heal()
   }
 
-  /** Every node serves, and all of them hold the same. */
+  /** Whether every node is serving and all replicas are equal. */
   agreed(): boolean {
-    // Damage may be found only at the last start, when nobody gives its place to another any more.
+    // Corruption may be detected only at the last start, when nodes are no longer replaced.
     return this.members().every(({ serving, ruined }) => serving || ruined) && this.#compare()
   }
 
@@ -185,7 +185,7 @@ export class MetaCluster implements FaultTarget {
       .join('\n  ')
   }
 
-  /** Only the process whose event it was can have changed what it stores. */
+  /** Checks only the process that ran the last event, because no other store can have changed. */
   #look(): void {
     const { eventIncarnation } = this.world
     const node = eventIncarnation === undefined ? undefined : this.#nodes.get(eventIncarnation.node)
@@ -196,7 +196,7 @@ export class MetaCluster implements FaultTarget {
     return this.#checker.compare(new Map(this.#standing().map(({ id, stored }) => [id, stored])))
   }
 
-  /** Members that are not lost. One that is on its way in or out is not compared: it may stand where nothing is added any more. */
+  /** The members to compare. Excludes lost, joining and leaving nodes, which may never catch up. */
   #standing(): readonly MetaNode[] {
     return this.members().filter(({ ruined }) => !ruined)
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a seed draws for a cluster that shares metadata: the machines, ways and faults of any cluster, and how clients reach it.
+// The seeded configuration of a metadata cluster: that of any cluster, plus its clients and their network.
 import type { SimRandom } from '../../world/random.ts'
 import { type ClusterConfiguration, drawClusterConfiguration, type HostSettings, isSlow } from '../cluster-configuration.ts'
 import type { RpcConditions } from './rpc/rpc-conditions.ts'
@@ -8,21 +8,21 @@ export interface MetaWorkload {
   readonly clients: number
   readonly keys: number
   readonly thinkMs: number
-  /** Calls of one client, in one session, at the same time. */
+  /** The number of concurrent calls per client session. */
   readonly lanes: number
   readonly readRatio: number
-  /** Bytes by which values are longer than they need be, at most: logs grow, and are cut. */
+  /** The maximum padding of a value, which makes logs grow and get compacted. */
   readonly paddingMax: number
   readonly watches: number
   readonly durationMs: number
 }
 
 export interface SessionHabits {
-  /** Ids that all brokers contend for. */
+  /** The client ids that all brokers contend for. */
   readonly clients: number
   /** Mean time between two takeovers by one broker. */
   readonly visitMs: number
-  /** Of visits: the broker looks through all sessions instead of taking one over. */
+  /** The probability that a broker lists all sessions instead of taking one over. */
   readonly listRatio: number
   /** Mean time between the writes of an owner. */
   readonly pauseMs: number
@@ -36,15 +36,15 @@ export interface MetaConfiguration extends Omit<ClusterConfiguration, 'workload'
 
 /** A transaction with its padding must fit in. */
 const UNCOMMITTED_BYTES_MIN = 1 << 17
-/** As few as production may be given. */
+/** The minimum that production allows. */
 const ELECTION_TICKS_MIN = 10
-/** A sync may take so many times as long as it does on average, and an election must not come of that (R16). */
+/** The ratio of the slowest sync to the mean. A slow sync must not trigger an election (R16). */
 const SYNC_TAIL = 10
-/** Where one message is under way at a time. With one entry in each, fewer are replicated than brokers ask for: several of the largest must fit. */
+/** With one message in flight, each must hold several of the largest entries, or replication falls behind the brokers. */
 const MESSAGE_BYTES_MIN = 1 << 16
-/** On slow disks. With a sync for each entry they do fewer than brokers ask for, so that soon nothing is answered in time. */
+/** The minimum write batch on slow disks. With one sync per entry they would fall behind until every call times out. */
 const WRITE_BYTES_MIN = 1 << 16
-/** A broker comes no sooner than after so many syncs: slow disks would not get done with what is asked of them, and answer nobody in time. */
+/** The minimum interval between a broker's takeovers, in syncs, so that slow disks keep up. */
 const VISIT_SYNCS_MIN = 20
 
 export function drawMetaConfiguration(random: SimRandom): MetaConfiguration {
@@ -62,7 +62,7 @@ export function drawMetaConfiguration(random: SimRandom): MetaConfiguration {
   }
 }
 
-/** The settings with which what is asked for is done in time. */
+/** Adjusts the settings so that the cluster can keep up with the workload. */
 function relieved({ host: drawn, machine }: ClusterConfiguration): HostSettings {
   const host = { ...drawn, uncommittedBytesMax: Math.max(drawn.uncommittedBytesMax, UNCOMMITTED_BYTES_MIN) }
   if (drawn.inflightMessagesMax === 1 || drawn.inflightBytesMax < MESSAGE_BYTES_MIN)
@@ -104,5 +104,5 @@ function drawSessions(random: SimRandom, visitMsMin: number): SessionHabits {
   return { clients, listRatio, visitMs: Math.max(visitMs, visitMsMin), pauseMs: random.pick([20, 100, 400]) }
 }
 
-/** Calls are not lost and not late: what remains once faults are over. */
+/** The RPC conditions after healing: no loss and no tail latency. */
 export const calmRpc = (conditions: RpcConditions): RpcConditions => ({ ...conditions, tailRatio: 0, lossRatio: 0, breakRatio: 0 })

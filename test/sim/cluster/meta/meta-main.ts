@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs seeds of clusters that share metadata, and tells of a failure so that it can be repeated.
+// Runs seeds of the metadata simulation, and reports how to reproduce a failure.
 import { explain, failureOf, kindOf } from '../../failure.ts'
 import { addReached, type Reached, reachedLine } from '../../reached.ts'
 import type { ClusterArguments } from '../cluster-main.ts'
 import { kindsOf, minimized, type Reduction } from '../minimize.ts'
 import { type MetaOptions, type MetaResult, MetaSimulation } from './meta-simulation.ts'
 
-/** The exit code of the command. */
+/** Resolves with the exit code. */
 export async function runMetaClusters({ from, count, hash, minimize, brief, tailLines }: ClusterArguments): Promise<number> {
   const totals = { events: 0, calls: 0, revisions: 0, takeovers: 0, replaced: 0, virtualMs: 0 }
   const reached: Reached = new Map()
@@ -46,7 +46,7 @@ async function smallest(seed: number, failure: unknown): Promise<MetaOptions> {
   return { seed, ...(await minimized(kindsOf(faults), workload.durationMs, isSame)) }
 }
 
-/** The same run again, with its trace. */
+/** Repeats the failed run and prints its trace. */
 const tell = (options: MetaOptions, tailLines: number, error: unknown): Promise<void> =>
   explain(error, {
     again: new MetaSimulation({ ...options, recording: true }),

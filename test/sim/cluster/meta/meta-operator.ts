@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The operator of a cluster that shares metadata: gives the places of lost nodes to new ones with new ids and empty disks (R35), now and then that of a sound one too, and moves
-// leadership. All by the commands that a person would give, over the same ways that lose and break.
+// Simulates an operator who replaces lost nodes, and sometimes healthy ones, with new ids and empty disks (R35), and transfers leadership.
+// It sends the real commands over the faulty network.
 import { type ClusterAccess, runCtl } from '#cli'
 import { RpcAdminClient } from '#meta'
 import { Incarnation } from '../../world/incarnation.ts'
@@ -16,10 +16,10 @@ const REPAIR_MS = 1_000
 const ORDER_MS = 20_000
 const REMOVE_FIRST_RATIO = 0.3
 const ALL_GROUPS_RATIO = 0.3
-/** The operator is no node. */
+/** An id that no node has. */
 const OPERATOR = 999
 
-/** A place that is being given to another node. What is done of it stays done. */
+/** A node replacement in progress. Completed steps are not repeated. */
 interface Replacement {
   readonly old: MetaNode
   readonly fresh: MetaNode
@@ -51,15 +51,15 @@ export class MetaOperator {
     if (periods.transferMs !== undefined) this.#transferLater(periods.transferMs)
   }
 
-  /** Places that have another node now. */
+  /** The number of nodes replaced. */
   get replaced(): number {
     return this.#replaced
   }
 
-  /** Begins nothing but what is necessary. */
+  /** From now on, starts only necessary replacements. */
   settle(): void {
     this.#settling = true
-    // What it had in mind to do may be far away.
+    // The next scheduled action may be far in the future.
     if (!this.#acting) this.#again()
   }
 
@@ -104,7 +104,7 @@ export class MetaOperator {
     return { old, fresh: this.#cluster.add(), removesFirst: members.length > 2 && this.#random.chance(REMOVE_FIRST_RATIO) }
   }
 
-  /** Until something cannot be done yet. */
+  /** Continues the replacement until a step fails. */
   async #carryOn(replacement: Replacement): Promise<void> {
     const { old, fresh, removesFirst } = replacement
     const removes: Order = { action: 'remove', node: old.id }
@@ -115,7 +115,7 @@ export class MetaOperator {
     for (const order of removesFirst ? [removes, ...adds] : [...adds, removes]) {
       if (order === removes) this.#cluster.leave(old.id)
       if (this.#stopped || !(await this.#give(order))) return
-      // Nobody may take it for a member that is only down: it does not know that it is none.
+      // The removed node does not know of its removal, and must not be treated as a member that is merely down.
       if (order === removes) this.#cluster.retire(old.id)
     }
     this.#replacement = undefined
@@ -136,7 +136,7 @@ export class MetaOperator {
     })
   }
 
-  /** Whether it was done. */
+  /** Sends a command, and resolves with whether it succeeded. */
   #give(order: Order): Promise<boolean> {
     const { note } = this.#cluster
     note(`order: ${Object.values(order).join(' ')}`)

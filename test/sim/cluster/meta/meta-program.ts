@@ -18,25 +18,25 @@ import type { SessionWorkload } from './session/session-workload.ts'
 /** Ids of the groups of metadata, cursors and sessions, as production numbers them. */
 export const META_GROUPS = [1, 0x100, 0x200] as const
 
-/** How a node begins: with others, or as one that is added to those later. */
+/** Whether a node founds the cluster or joins it later. */
 export interface ClusterPlace {
   readonly founders: readonly NodeId[]
   readonly joins: boolean
 }
 
-/** How a process meets those of other nodes. */
+/** What a process needs for handshakes with its peers. */
 export interface HandshakeWorld {
   readonly transport: PeerTransport
   readonly book: AddressBook
   readonly rpc: RpcNetwork
 }
 
-/** What a node is given of the world. */
+/** The simulated dependencies of a node. */
 export interface MetaWorld extends HandshakeWorld {
   readonly sessions: SessionWorkload
 }
 
-/** Kept by the machine, whatever becomes of its processes. */
+/** An address book that survives restarts. */
 export class SimAddressBook implements AddressBook {
   addresses: ReadonlyMap<NodeId, string> = new Map()
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// One run of a cluster that shares metadata: under fire, then with a minority that stays down, then whole again (T9). What clients were answered must fit one order,
-// what watches told must be one history, each write must be in it once, sessions must have had one owner at a time, and replicas must be equal.
+// One run of a metadata cluster: under faults, then with a minority down, then healed (T9). Calls must be linearizable, watches must agree
+// on one history that has each write once, sessions must have one owner at a time, and replicas must be equal.
 import { must } from '#base/assert'
 import type { KvClient } from '#contract/client/kv-client'
 import { ClusterKvClient, RpcKvClient } from '#meta'
@@ -28,7 +28,7 @@ import { WatchChecker } from './watch-checker.ts'
 
 /** Calls of each client that must be answered. */
 const CALLS_OWED = 3
-/** Clients are no nodes of the cluster. */
+/** Client ids start above all node ids. */
 const FIRST_CLIENT = 1000
 
 export interface MetaOptions extends Partial<Reduction> {
@@ -43,7 +43,7 @@ export interface MetaResult {
   readonly calls: number
   readonly revisions: number
   readonly takeovers: number
-  /** Places that another node was given. */
+  /** The number of nodes replaced. */
   readonly replaced: number
   readonly faults: ReadonlyMap<FaultKind, number>
   readonly probes: ReadonlyMap<string, number>
@@ -74,7 +74,7 @@ export class MetaSimulation {
     this.#record = new KvRecord(this.configuration.workload.keys)
   }
 
-  /** Throws what went wrong. */
+  /** Throws on the first violation. */
   async run(): Promise<MetaResult> {
     const { world, configuration } = this
     const { faults, peers, rpc } = configuration
@@ -120,12 +120,12 @@ export class MetaSimulation {
     }
   }
 
-  /** What happened so far in one word, and the next random number (T5). */
+  /** A hash of the trace so far, and the next random number (T5). */
   hash(): string {
     return `${this.world.trace.hash()}-${this.world.random.uint32().toString(16)}`
   }
 
-  /** As many as the rest can do without are down, and do not come back before the rest has served. */
+  /** Keeps the largest possible minority down until the quorum has served the clients. */
   async #proveMajority(random: SimRandom): Promise<void> {
     const nodes = this.#cluster.members().map(({ id }) => id)
     const down: number[] = []
@@ -167,7 +167,7 @@ export class MetaSimulation {
     }
   }
 
-  /** With a process of its own, and a session. */
+  /** Creates a client with its own process and session. */
   #client(random: SimRandom): KvClient {
     const incarnation = new Incarnation(FIRST_CLIENT + this.#clients++, 1)
     const clock = new NodeTime(1, 0, 0).clock(this.world, incarnation, random.stream('turns'))

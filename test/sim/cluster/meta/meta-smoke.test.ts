@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Some fixed seeds of a cluster that shares metadata. A seed that has once found a bug is in FOUND with what it found.
+// Fixed seeds of the metadata simulation. FOUND lists regression seeds with their bugs.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { MetaSimulation } from './meta-simulation.ts'
@@ -19,7 +19,7 @@ const run = async (seed: number): Promise<void> => {
 }
 
 for (const seed of SEEDS)
-  it(`T13: metadata cluster ${seed}: watches tell one history, each write is in it once, sessions have one owner, and replicas are equal`, () =>
+  it(`T13: metadata cluster ${seed}: watches agree on one history, each write is in it once, sessions have one owner, and replicas are equal`, () =>
     run(seed))
 for (const [seed, what] of FOUND) it(`metadata cluster ${seed}: ${what}`, () => run(seed))
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Replicas that have applied the same entries hold the same: equal hashes at each index (R51), and equal bytes of all keys of a group (R41).
+// Checks that replicas at the same applied index have equal hashes (R51) and byte-identical keys and values (R41).
 import type { SortedMap } from '../../port/sorted-map.ts'
 import { SimFailure } from '../../world/world.ts'
 
@@ -7,13 +7,13 @@ export class StateBroken extends SimFailure {
   readonly checker = 'state'
 }
 
-/** As `src/meta/codec/key.ts`, `index-codec.ts` and `applied-codec.ts` have them. */
+/** Must match `src/meta/codec/key.ts`, `index-codec.ts` and `applied-codec.ts`. */
 const TABLE = { applied: 1, barrier: 2, sessionCounter: 3, summary: 0x80, notices: 0x85 } as const
 const INDEX_AT = 6
 
 export class StateChecker {
   readonly #groups: readonly number[]
-  /** The record of how far a state has come, hash included, by group and index. */
+  /** The applied-index records, including their hashes, by group and index. */
   readonly #records = new Map<string, string>()
   readonly #seen = new Map<string, Buffer>()
 
@@ -21,7 +21,7 @@ export class StateChecker {
     this.#groups = groups
   }
 
-  /** What a node has stored, whenever it may have changed. */
+  /** Call whenever a node's store may have changed. */
   look(node: number, stored: SortedMap): void {
     for (const group of this.#groups) {
       const record = stored.get(keyOf(group, TABLE.applied))
@@ -36,7 +36,7 @@ export class StateChecker {
     }
   }
 
-  /** Compares the contents of replicas that stand at the same index. True when all of them do. */
+  /** Compares the replicas that are at the same index. Returns whether all are. */
   compare(replicas: ReadonlyMap<number, SortedMap>): boolean {
     let agreed = true
     for (const group of this.#groups) {

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// A reader of a watch: quick or slow, and now and then it closes the watch and takes up another one where it stood, perhaps at another node.
+// A fast or slow watch consumer that sometimes closes its watch and resumes from the same revision, possibly on another node.
 import type { KvClient, KvWatch, KvWatchMessage } from '#contract/client/kv-client'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
 import type { WatchObserver } from './watch-checker.ts'
 
 export interface WatchHabits {
-  /** Mean time that it takes over a message. */
+  /** The mean processing time per message. */
   readonly readMs: number
-  /** After a message. */
+  /** The probability of closing the watch after a message. */
   readonly leaveRatio: number
 }
 
@@ -33,7 +33,7 @@ export class WatchActor {
     this.#openLater()
   }
 
-  /** Reads without a rest: more may have been written than it would ever read at its own pace. */
+  /** Reads at full speed from now on, because a slow consumer might never catch up. */
   hurry(): void {
     this.#habits = { readMs: HURRY_MS, leaveRatio: 0 }
   }
@@ -60,7 +60,7 @@ export class WatchActor {
       (message) => {
         if (!this.#stopped && watch === this.#watch) this.#took(watch, message)
       },
-      // It finds another node by itself.
+      // The client fails over automatically.
       (error: unknown) => this.#world.fail(error),
     )
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What watches promise (T13): ordered, unique, atomic, without a gap, resumable from any revision told, with the true value of before. Watches of all keys from the
-// first revision define the history, each revision by whoever is told of it first; every other watch must show its part of the same.
+// Checks the watch guarantees (T13): events are ordered, unique, atomic, gapless, resumable and carry the correct previous value. Watches
+// of all keys from the first revision define the history, and every other watch must match its part of it.
 import type { KvEvent, KvItem, KvRevision, KvWatchMessage } from '#contract/client/kv-client'
 import { SimFailure } from '../../world/world.ts'
 
@@ -12,7 +12,7 @@ export class WatchBroken extends SimFailure {
 export type KvChanges = ReadonlyMap<KvRevision, readonly KvEvent[]>
 
 export interface WatchScope {
-  /** Keys that begin with it; undefined for all of them. */
+  /** The key prefix to watch. Undefined means all keys. */
   readonly prefix: string | undefined
   readonly previousValues: boolean
 }
@@ -22,7 +22,7 @@ export class WatchChecker {
   readonly #items = new Map<string, KvItem>()
   readonly #watches: WatchObserver[] = []
 
-  /** `from`: the first revision that it is to tell of; undefined when it begins where its first message says. */
+  /** `from` is the first revision to report. If undefined, the watch's first message determines it. */
   watch(name: string, scope: WatchScope, from: KvRevision | undefined): WatchObserver {
     const watch = new WatchObserver(name, scope, from, (revision, events) => this.#extend(name, revision, events))
     this.#watches.push(watch)
@@ -33,7 +33,7 @@ export class WatchChecker {
     return this.#changes
   }
 
-  /** Whether every watch has told of all that concerns it, up to the latest revision. */
+  /** Whether every watch has caught up to the latest revision. */
   isComplete(latest: KvRevision): boolean {
     if (this.#changes.size < latest) return false
     return this.#watches.every((watch) => {
@@ -71,7 +71,7 @@ export class WatchChecker {
     this.#changes.set(revision, events)
   }
 
-  /** Every event says what its key held before it, and follows from that. */
+  /** Checks that each event's previous value matches the history, and that the event follows from it. */
   #apply(place: string, revision: KvRevision, event: KvEvent): void {
     const { kind, item, previous } = event
     const key = item.key.toString()
@@ -90,7 +90,7 @@ export class WatchChecker {
   }
 }
 
-/** What one reader is told, over all nodes that serve it. */
+/** The events that one consumer receives, across all nodes that serve it. */
 export class WatchObserver {
   readonly name: string
   readonly scope: WatchScope
@@ -112,12 +112,12 @@ export class WatchObserver {
     this.#told = from === undefined ? undefined : from - 1
   }
 
-  /** Everything up to here has been told. */
+  /** The revision up to which all events have been received. */
   get told(): KvRevision | undefined {
     return this.#told
   }
 
-  /** The first revision that it had to tell of. */
+  /** The first revision that the watch must report. */
   get begin(): KvRevision {
     return this.#begin ?? 1
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the network between the nodes of a cluster is like. Rates are probabilities for each frame; a rate of 0 leaves the fault out.
+// Network conditions between cluster nodes. Rates are probabilities for each frame; a rate of 0 leaves the fault out.
 import type { TrafficClass } from '#base/port/peer-transport'
 
 export interface PeerConditions {
@@ -8,31 +8,31 @@ export interface PeerConditions {
   /** How often a frame is late by up to `tailMs`. */
   readonly tailRatio: number
   readonly tailMs: number
-  /** A connection breaks and loses what is under way on it. */
+  /** The probability that a connection breaks and loses its in-flight frames. */
   readonly resetRatio: Readonly<Record<TrafficClass, number>>
-  /** A frame comes again, up to `repeatMs` later. */
+  /** The probability that a frame is duplicated up to `repeatMs` later. */
   readonly repeatRatio: number
   readonly repeatMs: number
-  /** Frames under way on one connection; more are dropped. */
+  /** The limit on in-flight frames per connection. Excess frames are dropped. */
   readonly framesMax: number
-  /** Until a connection that broke is made again. */
+  /** The delay before a broken connection is re-established. */
   readonly reconnectMs: number
-  /** Until a side notices that nothing gets through: the keep-alive of the connection. */
+  /** The keepalive timeout, after which a side notices a dead link. */
   readonly noticeMs: number
   readonly snapshot: SnapshotConditions
 }
 
 export interface SnapshotConditions {
   readonly chunkMs: number
-  /** For each chunk. */
+  /** The probability, per chunk, that the transfer breaks. */
   readonly breakRatio: number
-  /** A snapshot that has arrived arrives again. */
+  /** The probability that a snapshot is delivered twice. */
   readonly repeatRatio: number
-  /** It has arrived, and the sender is told that it has not. */
+  /** The probability that a delivered snapshot is reported as failed. */
   readonly denyRatio: number
 }
 
-/** Nothing is lost and nothing is late: what remains of the conditions once faults are over. */
+/** The conditions after healing: no loss and no tail latency. */
 export function calm(conditions: PeerConditions): PeerConditions {
   return {
     ...conditions,

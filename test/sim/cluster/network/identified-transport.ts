@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Nodes that look at each other's identity before they talk (R35): production's identity file, its book of known disks and its registry decide, on the
-// simulated network. A hello goes before every frame, in the place of the handshake of a connection; who proves it, is left out.
+// Peer identity checks (R35) on the simulated network, with production's identity file, known disks and registry. A hello before every
+// frame replaces the connection handshake. Authentication is omitted.
 
 import { must } from '#base/assert'
 import { asOneBuffer, type Gathered } from '#base/binary/gathered'
@@ -16,7 +16,7 @@ import { isDiskLost, PeerRegistry, type RefusalReason, refusal } from '../../../
 import { decodeHello, encodeHello } from '../../../../src/server/grpc/wire/peer-codec.ts'
 import { SimFailure } from '../../world/world.ts'
 
-/** What follows is a hello and a frame; or, as JSON, why the receiver is not talked to. */
+/** The message tag: a hello and a frame follow, or else the reason for a refusal as JSON. */
 const HELLO = 0
 const REFUSAL = 1
 const HEAD_BYTES = 3
@@ -27,7 +27,7 @@ export class IdentifiedTransport implements PeerTransport {
   readonly #node: NodeId
   readonly #ports: Ports
   readonly #inner: PeerTransport
-  /** Hellos of peers that were taken in, as they came last. */
+  /** The latest hello of each admitted peer. */
   readonly #admitted = new Map<NodeId, string>()
   #opened: PeerRegistry | undefined
 
@@ -37,7 +37,7 @@ export class IdentifiedTransport implements PeerTransport {
     this.#inner = inner
   }
 
-  /** To be started before all else of the node. */
+  /** Must start before the node's other components. */
   get identity(): Component {
     return { name: 'identity', start: () => this.#open(), stop: async () => {} }
   }
@@ -95,7 +95,7 @@ export class IdentifiedTransport implements PeerTransport {
     this.#opened = new PeerRegistry({ ...self, observer }, known)
   }
 
-  /** Whether the peer is taken in; if not, it is told why. */
+  /** Returns whether the peer is admitted, and otherwise sends it the reason. */
   async #handshake(from: NodeId, head: Buffer): Promise<boolean> {
     const hello = decodeHello(head)
     try {
@@ -111,7 +111,7 @@ export class IdentifiedTransport implements PeerTransport {
     }
   }
 
-  /** The same end as production's pool of connections makes of it. */
+  /** Handles a refusal as production's connection pool does. */
   #refused({ reason, node }: { readonly reason: RefusalReason; readonly node: NodeId }): void {
     const cause = refusal(reason, `node ${node} is refused by a peer: ${reason}`, node)
     if (isDiskLost(cause, this.#node)) this.#ports.crash(new PlatformError(ERROR_CODES.dataDamaged, cause.message, { cause }))

@@ -7,17 +7,17 @@ import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
 import type { PeerConditions } from './conditions.ts'
 
-/** What a link asks the network that it belongs to. */
+/** What a link needs from its network. */
 export interface LinkSurroundings {
   readonly world: World
   readonly random: SimRandom
   currentConditions(): PeerConditions
   /** Whether bytes get through in this direction now. */
   passes(from: NodeId, to: NodeId): boolean
-  /** How much longer the way is than usual, in milliseconds. */
+  /** The link's extra latency in milliseconds. */
   extraDelayMs(from: NodeId, to: NodeId): number
   receiver(node: NodeId): Incarnation | undefined
-  /** To the process that runs at `to` now. */
+  /** Delivers to the current process of node `to`. */
   hand(from: Incarnation, to: NodeId, frame: Buffer): void
   unreachable(incarnation: Incarnation, peer: NodeId): void
 }
@@ -29,10 +29,10 @@ export class PeerLink {
   readonly #network: LinkSurroundings
   /** The process whose connection this is. */
   #sender: Incarnation | undefined
-  /** Counts connections: what was under way on an earlier one is lost. */
+  /** The connection's generation. Frames in flight on an earlier one are lost. */
   #connection = 0
   #underWay: Buffer[] = []
-  /** Stopped on a way that is cut; they go on when it is not, unless the connection is given up first. */
+  /** Frames stalled on a cut link. They continue when it heals, unless the connection times out first. */
   #held: Buffer[] = []
   #lastUs = 0
   #brokenUntilUs = 0
@@ -56,7 +56,7 @@ export class PeerLink {
     else this.#carry(frame)
   }
 
-  /** The connection is gone with all that is under way; its sender hears of it after `noticeMs`, and has another one some time later. */
+  /** Drops the connection and its in-flight frames. The sender notices after `noticeMs`, and reconnects later. */
   break(noticeMs: number): void {
     const { world } = this.#network
     this.#drop()
@@ -65,14 +65,14 @@ export class PeerLink {
     this.#notice(noticeMs)
   }
 
-  /** The way is free again: what was held goes on. */
+  /** Sends the stalled frames after the link has healed. */
   release(): void {
     const held = this.#held
     this.#held = []
     for (const frame of held) this.#carry(frame)
   }
 
-  /** The sending process has ended. What the system had taken from it may still arrive. */
+  /** Called when the sending process ends. Frames already in the kernel may still arrive. */
   senderEnded(): void {
     this.#held = []
     if (this.#network.random.chance(0.5)) this.#drop()
@@ -101,7 +101,7 @@ export class PeerLink {
     this.#underWay.push(frame)
     const connection = this.#connection
     const sender = this.#sender as Incarnation
-    // A process that stands still takes its input later: the event waits with it, and takes the oldest frame.
+    // The event is deferred while the receiver is paused, and then delivers the oldest frame.
     world.schedule('network', this.#network.receiver(this.#to), (atUs - world.nowUs) / 1000, () => {
       if (connection === this.#connection) this.#arrive(sender)
     })
@@ -138,7 +138,7 @@ export class PeerLink {
     })
   }
 
-  /** Once for all frames that were lost until then. */
+  /** Notifies the sender once for all frames lost so far. */
   #notice(delayMs: number): void {
     const sender = this.#sender
     if (sender === undefined || this.#noticePending) return

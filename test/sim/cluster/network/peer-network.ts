@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The network between the nodes of a cluster: the PeerTransport port of each process, and what is done to the ways between them.
+// The network between the nodes of a cluster: the PeerTransport port of each process, and fault injection on their links.
 import { asOneBuffer } from '#base/binary/gathered'
 import type { NodeId, PeerTransport, TrafficClass, TransportHandler } from '#base/port/peer-transport'
 import type { Incarnation } from '../../world/incarnation.ts'
@@ -9,14 +9,14 @@ import type { PeerConditions } from './conditions.ts'
 import { type LinkSurroundings, PeerLink } from './peer-link.ts'
 import { SnapshotStream } from './snapshot-stream.ts'
 
-/** Above the ids of broker nodes, too. */
+/** An upper bound on node ids, including those of broker-only nodes. */
 const NODES_MAX = 2 ** 20
 const CLASSES: readonly TrafficClass[] = ['control', 'append']
 
 interface Endpoint {
   readonly incarnation: Incarnation
   readonly handler: TransportHandler
-  /** The latest process of each node that was heard: earlier ones are not listened to any more (M4). */
+  /** The latest incarnation seen of each node. Frames from earlier ones are ignored (M4). */
   readonly heard: Map<NodeId, Incarnation>
 }
 
@@ -27,7 +27,7 @@ export class PeerNetwork implements LinkSurroundings {
   readonly #endpoints = new Map<NodeId, Endpoint>()
   readonly #links = new Map<number, PeerLink>()
   readonly #streams = new Set<SnapshotStream>()
-  /** Ways that are cut, one direction each. */
+  /** The cut links, one entry per direction. */
   readonly #cut = new Set<number>()
   /** Machines that have lost their power. */
   readonly #dark = new Set<NodeId>()
@@ -44,7 +44,7 @@ export class PeerNetwork implements LinkSurroundings {
   forIncarnation(incarnation: Incarnation): PeerTransport {
     let peers: ReadonlyMap<NodeId, string> | undefined
     let stopped = false
-    // As in production, a process that sends here is answered where it says it is.
+    // As in production, replies go to the address that the sender advertises.
     const isKnown = (node: NodeId): boolean =>
       peers === undefined || peers.has(node) || this.#endpoints.get(incarnation.node)?.heard.get(node)?.alive === true
     return {
@@ -66,7 +66,7 @@ export class PeerNetwork implements LinkSurroundings {
     }
   }
 
-  /** The process is gone. Whether its peers hear of it at once depends on who is left to tell them: after a power loss nobody is. */
+  /** Called when a process ends. Its peers notice immediately, except after a power loss. */
   end(incarnation: Incarnation, powerLost: boolean): void {
     if (this.#endpoints.get(incarnation.node)?.incarnation === incarnation) this.#endpoints.delete(incarnation.node)
     if (powerLost) this.#dark.add(incarnation.node)
@@ -79,7 +79,7 @@ export class PeerNetwork implements LinkSurroundings {
       if (stream.from === incarnation.node || stream.to === incarnation.node) stream.abort('its process has ended')
   }
 
-  // What is done to the ways.
+  // ---- fault injection
 
   set conditions(conditions: PeerConditions) {
     this.#conditions = conditions
@@ -94,7 +94,7 @@ export class PeerNetwork implements LinkSurroundings {
     for (const traffic of CLASSES) this.#links.get(key(from, to, traffic))?.release()
   }
 
-  /** Everything that is sent on this way is late by so much more; 0 ends it. */
+  /** Adds latency to a link. 0 removes it. */
   slow(from: NodeId, to: NodeId, extraMs: number): void {
     if (extraMs === 0) this.#slow.delete(pair(from, to))
     else this.#slow.set(pair(from, to), extraMs)
@@ -109,13 +109,13 @@ export class PeerNetwork implements LinkSurroundings {
     for (const stream of this.#streams) if (stream.isBetween(a, b)) stream.abort('the connection was reset')
   }
 
-  /** Every way is as good as the conditions say. */
+  /** Clears all link faults, leaving only the base conditions. */
   heal(): void {
     for (const cut of [...this.#cut]) this.restore(Math.floor(cut / NODES_MAX), cut % NODES_MAX)
     this.#slow.clear()
   }
 
-  // For relay routers.
+  // ---- used by relay routers
 
   get relays(): readonly NodeId[] {
     return [...this.#relays.values()]
@@ -138,7 +138,7 @@ export class PeerNetwork implements LinkSurroundings {
     return relay === undefined ? this.connects(from, to) : this.connects(from, relay) && this.connects(relay, to)
   }
 
-  // For links and streams.
+  // ---- used by links and streams
 
   currentConditions(): PeerConditions {
     return this.#conditions
@@ -167,7 +167,7 @@ export class PeerNetwork implements LinkSurroundings {
     const endpoint = this.#endpoints.get(incarnation.node)
     if (endpoint?.incarnation !== incarnation) return
     endpoint.handler.onUnreachable(peer)
-    // A machine without power refuses nothing.
+    // A machine without power sends no reset.
     if (!this.#endpoints.has(peer) && !this.#dark.has(peer) && this.passes(incarnation.node, peer)) endpoint.handler.onGone(peer)
   }
 

@@ -7,7 +7,7 @@ import type { PeerNetwork } from './peer-network.ts'
 
 const ANSWER_MS = 10
 const TIMEOUT_MS = 5_000
-/** Until missing keepalives are noticed. */
+/** The keepalive timeout. */
 const SILENCE_MS = 2_000
 
 /** The router ends with the process that owns `clock`. */

@@ -41,7 +41,7 @@ export class SnapshotStream {
     for (const tell of this.#onBroken) tell(this.#broken)
   }
 
-  /** Resolves when the receiver has taken it; rejects when it has not, or the sender cannot know. */
+  /** Resolves when the receiver has accepted the snapshot. Rejects on failure or an unknown outcome. */
   async carry(header: Buffer, chunks: AsyncIterable<Buffer>, handler: TransportHandler): Promise<void> {
     const received: Buffer[] = []
     const inbox = new ChunkQueue(this.#receiver)
@@ -65,7 +65,7 @@ export class SnapshotStream {
     if (this.#network.random.chance(this.#conditions.denyRatio)) throw new Error('the answer to a snapshot was lost')
   }
 
-  /** One step of the way, at the end of which `incarnation` acts. */
+  /** Simulates one network hop, and continues in `incarnation`. */
   async #pass(incarnation: Incarnation): Promise<void> {
     const { world, random } = this.#network
     const step = new Promise<void>((resolve) => {
@@ -77,7 +77,7 @@ export class SnapshotStream {
     if (this.#broken !== undefined) throw this.#broken
   }
 
-  /** The receiver works while chunks come. Settles in the sender's process. */
+  /** Streams the chunks to the receiver. The promise settles in the sender's process. */
   #handOver(handler: TransportHandler, header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void> {
     const { world } = this.#network
     const taken = new Promise<void>((resolve, reject) => {
@@ -107,7 +107,7 @@ export class SnapshotStream {
     const { world, random } = this.#network
     if (!random.chance(this.#conditions.repeatRatio)) return
     world.schedule('network', this.#receiver, random.fraction() * 5_000, () => {
-      // Nobody waits for what becomes of it.
+      // The outcome is ignored.
       handler.onSnapshot(this.from, header, again(received)).catch(() => {})
     })
   }

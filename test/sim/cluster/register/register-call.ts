@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// What clients ask of registers, and its bytes in the log.
+// Register operations and their encoding in the log.
 
 /** Absent registers hold 0. Every written value is written once in a history. */
 export type RegisterValue = number
 
-/** Compares every register of `expected`; if all are so, sets every one of `set`. Returns what all that it names held before. */
+/** A compare-and-set: writes `set` if every register matches `expected`. Returns the previous values of all named registers. */
 export interface RegisterCall {
   readonly expected: ReadonlyMap<string, RegisterValue>
   readonly set: ReadonlyMap<string, RegisterValue>
   readonly read: readonly string[]
 }
 
-/** What the registers held, by name. */
+/** The registers' previous values, by name. */
 export type RegisterReply = ReadonlyMap<string, RegisterValue>
 
 interface Encoded {
@@ -28,5 +28,5 @@ export function decodeCall(bytes: Buffer): RegisterCall {
   return { expected: new Map(expected), set: new Map(set), read }
 }
 
-/** Without a write the call may be answered from what a replica has applied. */
+/** A call without writes can be served from a replica's applied state. */
 export const isRead = ({ set }: RegisterCall): boolean => set.size === 0

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A client of the registers: one call at a time, or a few, to a node that it changes when it is not served. What it cannot know it records as unknown.
+// A register client that makes one or a few calls at a time, switches nodes on failure, and records uncertain outcomes as unknown.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { SimRandom } from '../../world/random.ts'
@@ -10,13 +10,13 @@ import type { ClusterNode } from '../cluster-node.ts'
 import { encodeCall, isRead, type RegisterCall, type RegisterReply, type RegisterValue } from './register-call.ts'
 import type { RegisterProgram } from './register-program.ts'
 
-/** 'refused': it was not done and will not be. */
+/** A 'refused' call never takes effect. */
 type Answer = { readonly kind: 'done'; readonly reply: RegisterReply } | { readonly kind: 'refused' } | { readonly kind: 'unknown' }
 
-/** After so many unknown outcomes on a key, another key takes its place: each of them makes the search for an order harder. */
+/** A key is retired after this many unknown outcomes, because each one slows the linearizability search. */
 const UNKNOWN_MAX = 6
 
-/** What the clients of a run share. */
+/** The state shared by all clients of a run. */
 export class RegisterHistory {
   readonly operations: RegisterOperation[] = []
   #lastValue = 0
@@ -37,7 +37,7 @@ export class RegisterHistory {
     return `${String.fromCharCode(97 + slot)}${this.#generations[slot]}`
   }
 
-  /** What some client saw last: the best guess for a compare. */
+  /** The last value that any client observed, used as the expected value of a compare. */
   lastSeen(key: string): RegisterValue {
     return this.#seen.get(key) ?? 0
   }
@@ -65,7 +65,7 @@ export class RegisterClient {
   readonly #random: SimRandom
   readonly #workload: ClusterWorkload
   readonly #history: RegisterHistory
-  /** The nodes that it may ask, as of now. */
+  /** The nodes that the client may currently call. */
   readonly #nodes: () => readonly ClusterNode<RegisterProgram>[]
   #node: ClusterNode<RegisterProgram> | undefined
   #open = 0
@@ -92,7 +92,7 @@ export class RegisterClient {
     return this.#done
   }
 
-  /** Calls nothing new; what is open comes to an end. */
+  /** Starts no more calls, and lets pending ones finish. */
   stop(): void {
     this.#stopped = true
   }
@@ -122,7 +122,7 @@ export class RegisterClient {
     this.#world.schedule('client', undefined, this.#random.delayMs(0.5), () => {
       const program = node?.program
       if (node === undefined || program === undefined) return end({ kind: 'refused' })
-      // In the process of the node, which may stand still or die before it answers.
+      // Runs in the node's process, which may be paused or die before it answers.
       this.#world.schedule('client', node.incarnation, 0, () => {
         serve(program, call, (answer) => this.#world.schedule('client', undefined, this.#random.delayMs(0.5), () => end(answer)))
       })

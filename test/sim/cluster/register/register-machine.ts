@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The plainest state machine that a group can replicate: named registers, kept in the key-value store with the applied index in the same write (R8).
-// With it the consensus layer is judged by itself.
+// The simplest state machine that a group can replicate: named registers, kept in the key-value store with the applied index in the same
+// write (R8). It lets the consensus layer be tested in isolation.
 import { crc32c } from '#base/binary/crc32c'
 import type { Kv, KvOperation } from '#base/port/kv'
 import type { Entry, InstalledSnapshot, LogIndex, StateMachine, StateSnapshot } from '#raft'
 import { decodeCall, type RegisterCall, type RegisterReply, type RegisterValue } from './register-call.ts'
 
-/** Hashes are kept at multiples of it, for as many as this. */
+/** The index interval at which hashes are kept, and how many are kept. */
 const HASHED_EVERY = 64
 const HASHES_MAX = 16
 const PAIRS_OF_CHUNK = 8
@@ -16,7 +16,7 @@ const APPLIED = Buffer.from('applied')
 const FIRST = Buffer.from('r/')
 const END = Buffer.from('r0')
 
-/** What a checker is told, entry by entry. */
+/** Notifies a checker of each applied entry. */
 export interface MachineObserver {
   applied(entry: Entry, state: number): void
   installed(index: LogIndex, state: number): void
@@ -27,7 +27,7 @@ export class RegisterMachine implements StateMachine {
   readonly #observer: MachineObserver
   #registers = new Map<string, RegisterValue>()
   #applied: LogIndex = 0
-  /** Of all changes up to `#applied`, in order. */
+  /** The running hash of all changes up to `#applied`. */
   #hash = 0
   readonly #hashes = new Map<LogIndex, number>()
   #writing: Promise<void> = Promise.resolve()
@@ -91,7 +91,7 @@ export class RegisterMachine implements StateMachine {
     return this.#hashes.get(index)
   }
 
-  /** What the registers hold here and now. */
+  /** Reads the local register values. */
   read(names: readonly string[]): RegisterReply {
     return new Map(names.map((name) => [name, this.#registers.get(name) ?? 0]))
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A node that replicates registers: production's host, log and core, with the plainest state machine above them.
+// A node that replicates registers: production's host, log and core, with the simplest state machine above them.
 import type { PeerTransport } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import { FileLogStore, type NodeId, type RaftGroup, RaftHost, RetryingDisk } from '#raft'

@@ -9,7 +9,7 @@ import type { Stage } from './stage.ts'
 const MONTH_MS = 30 * 86_400_000
 const TOPICS = Array.from({ length: 8 }, (_, at) => `t/${at % 2}/${at}`)
 const RETENTION = ['engine.retention.max_age=7d', 'engine.retention.max_bytes=1GiB', 'engine.retention.check_interval=1s']
-/** Shorter than the stories that use it, so that only the vote protects the data. */
+/** Shorter than the scenarios that use it, so that only the vote protects the data. */
 const SHORT_HOLD = 'meta.clock_jump_hold=3s'
 const WRONG_FOR_MS = 15_000
 

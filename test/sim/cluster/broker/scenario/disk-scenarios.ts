@@ -81,7 +81,7 @@ function drawCast(stage: Stage): Readonly<Record<'healthy' | 'lagging' | 'odd', 
   return { healthy, odd, lagging: stage.random.pick(stage.others(healthy).filter((node) => node !== odd)) }
 }
 
-/** A publisher that goes on, and a persistent session that is offline until the story ends. */
+/** Starts a continuous publisher, and a persistent session that stays offline until the scenario ends. */
 async function startTraffic(stage: Stage, node: BrokerNode): Promise<void> {
   const at = (): number => node.id
   const listener = stage.player('listener', { subscriptions: [{ filter: '#', qos: 2 }] }, { at })
@@ -90,7 +90,7 @@ async function startTraffic(stage: Stage, node: BrokerNode): Promise<void> {
   await stage.act(() => listener.leave('farewell'))
 }
 
-/** Some messages are acknowledged that no subscriber is owed. */
+/** Publishes some acknowledged messages that have no subscriber. */
 async function publishAt(stage: Stage, node: BrokerNode, client: string, count: number): Promise<void> {
   const at = (): number => (node.ruined ? stage.random.pick(stage.others(node)) : node).id
   const source = stage.player(client, { topics: TOPICS, qos: [1], everyMs: 50 }, { at, sessionExpirySeconds: 0 })
@@ -100,7 +100,7 @@ async function publishAt(stage: Stage, node: BrokerNode, client: string, count: 
   await stage.act(() => source.leave('farewell'))
 }
 
-/** Stops the node, and lets those start that were kept down before. */
+/** Stops the node, and lets the previously stopped nodes restart. */
 function keepDown(stage: Stage, node: BrokerNode): Promise<void> {
   return stage.act(() => {
     node.kill()
@@ -109,7 +109,7 @@ function keepDown(stage: Stage, node: BrokerNode): Promise<void> {
   })
 }
 
-/** The supervisor starts the node again. */
+/** Copies the node's data while it is down. The supervisor restarts it. */
 async function copyOf(stage: Stage, node: BrokerNode): Promise<DataCopy> {
   await stage.act(() => node.kill())
   return node.copyData()

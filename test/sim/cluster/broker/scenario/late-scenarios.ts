@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What comes to a log late or for the second time: batches, releases of packet ids, wills. Each must be stored once.
+// Batches, packet id releases and wills that reach a log late or twice. Each must be stored once.
 import { must } from '#base/assert'
 import type { StorageType } from '#contract/client/engine-client'
 import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
@@ -9,7 +9,7 @@ import { ScriptedClient } from './scripted-client.ts'
 import { ScenarioFailure, type Stage } from './stage.ts'
 
 const TOPIC = 'once'
-/** Longer than a client takes to go on at another node. */
+/** Longer than a client takes to fail over to another node. */
 const LATE_MS = 2_000
 
 /** All topics are in one log. */
@@ -40,7 +40,7 @@ export const LATE_SCENARIOS: readonly BrokerScenario[] = [
       await source.gets('pubcomp')
       source.publish(TOPIC, 'second', 2)
       await stage.runFor(2 * LATE_MS)
-      // Its PUBREC was lost with the connection.
+      // The message's PUBREC was lost with the connection.
       await source.connect(meta)
       source.publish(TOPIC, 'second', 2, true)
       await source.gets('pubrec')
@@ -123,7 +123,7 @@ export const LATE_SCENARIOS: readonly BrokerScenario[] = [
     (storage): BrokerScenario => ({
       name: `a replica of type ${storage} begins anew, and leads when a batch comes again`,
       nodes: 4,
-      // The Raft log is cut behind the replica: for its size, or where it holds the records, by their retention.
+      // The Raft log is compacted past the replica: by size, or by retention if it holds the records.
       host: { segmentBytes: 16_384, walBytesMax: 32_768, trailingBytes: 4096 },
       settings: [...oneLog(storage), 'engine.segment_bytes=1MiB', 'engine.retention.max_age=3s', 'engine.retention.check_interval=1s'],
       play: async (stage) => {
@@ -135,7 +135,7 @@ export const LATE_SCENARIOS: readonly BrokerScenario[] = [
         await source.connect(deaf)
         const fillers = Array.from({ length: 3 }, (_, at) => stage.player(`filler-${at}`, { topics: ['t'] }, { at: () => leader.id }))
         await stage.act(() => stage.isolate(behind))
-        // Retention gives up whole files.
+        // Retention deletes whole files.
         for (let count = 0; count < 3; count++) {
           source.publish('t', 'x'.repeat(600_000), 1)
           await source.gets('puback')
@@ -150,7 +150,7 @@ export const LATE_SCENARIOS: readonly BrokerScenario[] = [
         await stage.until('it is stored', () => listener.has('unanswered'))
         await stage.act(() => stage.rejoin(behind))
         await stage.until('the replica has caught up', () => endAt(behind) === endAt(leader))
-        // Until the leader knows that too.
+        // Lets the leader learn of the replica's progress.
         await stage.runFor(500)
         await stage.world.runUntil(stage.cluster.transfer(GROUP.log + log, behind))
         await source.gets('puback')
@@ -186,17 +186,17 @@ export const LATE_SCENARIOS: readonly BrokerScenario[] = [
 
 interface Cast {
   readonly log: number
-  /** Leads all of the metadata. */
+  /** The leader of all metadata groups. */
   readonly meta: BrokerNode
-  /** Leads the log. */
+  /** The leader of the log. */
   readonly leader: BrokerNode
-  /** The third one that votes in the log. */
+  /** The log's third voter. */
   readonly follower: BrokerNode
-  /** Those without a vote in it. */
+  /** The nodes that do not vote in the log. */
   readonly learners: readonly BrokerNode[]
 }
 
-/** So that the way to the log can be bad while that to the metadata is good. */
+/** Separates the leaders, so that the link to the log can fail while the metadata stays reachable. */
 async function leadApart(stage: Stage, storage: StorageType): Promise<Cast> {
   const nodes = stage.cluster.nodes()
   const { engine, host } = must(nodes[0]?.program, 'all nodes serve')
@@ -212,7 +212,7 @@ async function leadApart(stage: Stage, storage: StorageType): Promise<Cast> {
   return { log, meta, leader, follower, learners: nodes.filter(({ id }) => !voters.includes(id)) }
 }
 
-/** The way from the publisher's node to the listener's is hindered for a while, and the way through the leader of the log is free. */
+/** Impairs the direct link from the publisher's node to the subscriber's, while the path through the log's leader works. */
 async function passThenStore(stage: Stage, hinder: (from: BrokerNode, to: BrokerNode) => void): Promise<ScriptedClient> {
   const { meta, follower } = await leadApart(stage, 'segment')
   const listener = await listen(stage, meta)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What subscribers get when logs change their leaders, come into being or lose what is old, and when clocks are wrong.
+// Delivery while logs change leaders, are created or expire records, and while clocks are wrong.
 import { must } from '#base/assert'
 import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
@@ -12,7 +12,7 @@ const DAY_MS = 86_400_000
 const TOPICS = Array.from({ length: 8 }, (_, at) => `t/${at % 2}/${at}`)
 const ALL = [{ filter: '#', qos: 2 }] as const
 const SUBACK_MS_MAX = 4_000
-/** Between two messages of QoS 0 that pass through nodes to which nothing happens. */
+/** The longest allowed gap between QoS 0 messages that pass through healthy nodes. */
 const PASSING_MS_MAX = 2_000
 
 export const LOG_SCENARIOS: readonly BrokerScenario[] = [
@@ -32,7 +32,7 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
   },
   {
     name: 'a node does not reach the leader of a log: only that log waits there',
-    // With a small window the guest would fall behind by itself.
+    // With a small window, the subscriber would lag even without a fault.
     settings: ['engine.default_storage=rocksdb', 'engine.default_model=shared', 'engine.stripes=3', 'mqtt.inflight_max=100'],
     play: async (stage) => {
       const [leader, node] = await besideMetadata(stage)
@@ -64,7 +64,7 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
         let home = leader.id
         const play = (id: string): Player => stage.player(id, { topics: TOPICS, everyMs: 20 }, { at: () => leader.id })
         const sources = stage.random.chance(0.5) ? [play('early')] : []
-        // What is in flight is not known there either.
+        // The lagging node does not have the in-flight messages either.
         const acknowledgeDelayMs = stage.random.pick([0, 3_000])
         const mover = stage.player('mover', { subscriptions: ALL }, { at: () => home, receiveMaximum: 1000, acknowledgeDelayMs })
         await stage.ready()
@@ -130,7 +130,7 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
       await stage.ready()
       listener.leave('farewell')
       await stage.runFor(2_000)
-      // What the other two have acknowledged with it is on two disks, and one of them is cut off while it comes back.
+      // Acknowledged records are on two disks. One is wiped, and the other is unreachable while the wiped node restarts.
       await stage.act(() => {
         stage.isolate(one)
         victim.kill()
@@ -267,18 +267,18 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
           await stage.act(() => one.kill())
           await stage.until('it serves again', () => one.serving)
         }
-        // It leads some groups again after a while.
+        // The node leads some groups again after a while.
         await stage.runFor(75_000)
         source.silence()
         await stage.act(() => node.time.step(-direction * DAY_MS))
-        // Each finds its session: a strict client does not forgive its loss.
+        // Every client must find its session, or its own checks fail.
         await comeBackOneByOne(stage, away)
       },
     }),
   ),
 ]
 
-/** The two nodes beside the one that leads all of the metadata. */
+/** The two nodes other than the metadata leader. */
 async function besideMetadata(stage: Stage): Promise<readonly [BrokerNode, BrokerNode]> {
   const meta = stage.cluster.leaderOf(GROUP.metadata) ?? stage.random.pick(stage.cluster.nodes())
   for (const group of [GROUP.offset, GROUP.data]) await stage.world.runUntil(stage.cluster.transfer(group, meta))

@@ -1,23 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a node costs the others that is slow, and what is left of the logs when nodes leave and die at the same time.
+// The effect of a slow node on its peers, and the logs' survival when one node leaves while another dies.
 
 import type { BrokerScenario } from './scenario.ts'
 import { ScenarioFailure } from './stage.ts'
 
 const ALL = [{ filter: '#', qos: 2 }] as const
 const TOPICS = Array.from({ length: 8 }, (_, at) => `t/${at}`)
-/** Short enough for its streams to outlive it: what waits is let go with them. */
+/** Short enough that the slow node's streams stay open. Closing them would discard their backlog. */
 const SLOW_MS = 2_500
 const LOOK_MS = 50
-/** Frames that are written though the other side is behind: answers, and filters. */
+/** The frames that are exempt from backpressure: responses and filters. */
 const ANSWERS_MAX = 40
-/** Slower than a client, and quick enough to be waited for. */
+/** A link delay that is longer than a client's, but within the timeouts. */
 const SLOW_WAY_MS = 200
 const ARRIVAL_MS_MAX = 2_000
 
 export const NODE_SCENARIOS: readonly BrokerScenario[] = [
   {
-    // Stored messages come to a broker from the replica in its own process, which has a place for it and no queue. What others may have for it is on its way through streams.
+    // A broker reads stored messages from its local replica with a cursor, so only the streams from other nodes can build a backlog.
     name: 'a node reads slowly: what the others have for it does not pile up',
     settings: ['engine.default_replicas=3'],
     play: async (stage) => {
@@ -64,7 +64,7 @@ export const NODE_SCENARIOS: readonly BrokerScenario[] = [
       const removal = stage.cluster.order({ action: 'remove', node: leaving.id })
       await stage.runFor(stage.random.fraction() * 4_000)
       await stage.act(() => dying.ruin())
-      // The leaving node keeps its vote in a log whose only heir has died before it had the records, until that one is removed.
+      // The leaving node keeps its vote in a log whose only replacement died before catching up, until the dead node is removed.
       const toRemove = (await stage.world.runUntil(removal)) ? [] : [dying, leaving]
       for (const { id } of toRemove) {
         const isRemoved = await stage.world.runUntil(stage.cluster.order({ action: 'remove', node: id }))

@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// What happens to one node, told by itself, so that the pause of the others can be measured: clients that are not its own must be served again within a bound.
+// Single-node faults in isolation, to measure failover: clients of the other nodes must be served again within a bound.
 import { SimFailure } from '../../../world/world.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
 import type { BrokerScenario } from './scenario.ts'
 import type { Stage } from './stage.ts'
 
 const KILLED_MS_MAX = 2_000
-/** An election begins when the leader was silent for some time, and now and then votes are split. */
+/** Allows for the election timeout and occasional split votes. */
 const SILENT_MS_MAX = 4_000
-/** More than there are logs, so that each log has some. */
+/** More topics than logs, so that every log gets traffic. */
 const TOPICS = 12
 const PULSING_MS = 500
 const SCENARIO_MS = 8_000
 
-/** A pause was longer than it may be. */
+/** Thrown when service was interrupted for too long. */
 class PauseFailure extends SimFailure {
   readonly checker = 'pause'
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A strict client that does what a story tells it: it is at a node or away, and publishes until it is told to be silent.
+// A checked client that a scenario controls. It is connected to a node or offline, and publishes until told to stop.
 import type { Qos, TestMessage } from '../../../client/client-observer.ts'
 import type { ClientSubscription, MqttClient, Will } from '../../../client/mqtt-client.ts'
 import type { SimRandom } from '../../../world/random.ts'
@@ -7,7 +7,7 @@ import type { World } from '../../../world/world.ts'
 
 export interface Part {
   readonly subscriptions?: readonly ClientSubscription[]
-  /** Publishes to these topics in turn, at each of these levels in turn. */
+  /** The client cycles through these topics and QoS levels. */
   readonly topics?: readonly string[]
   readonly qos?: readonly Qos[]
   readonly everyMs?: number
@@ -37,7 +37,7 @@ export class Player {
     this.#again()
   }
 
-  /** Is there, with all its subscriptions. */
+  /** Whether the client is connected and fully subscribed. */
   get isReady(): boolean {
     const { client } = this
     const subscriptions = this.#part.subscriptions ?? []
@@ -48,29 +48,29 @@ export class Player {
     return this.#isPresent ? this.isReady && this.client.backlog === 0 : this.client.state === 'offline'
   }
 
-  /** Of its latest CONNECT. */
+  /** The will of the latest CONNECT. */
   get will(): TestMessage | undefined {
     return this.#will
   }
 
-  /** Messages that it has published so far. */
+  /** The number of messages published so far. */
   get published(): number {
     return this.#sequence
   }
 
-  /** 'vanish': no packet says so, and the node goes on believing in the connection. */
+  /** 'vanish' sends nothing, which leaves the node with a half-open connection. */
   leave(how: 'farewell' | 'reset' | 'vanish'): void {
     this.#isPresent = false
     if (how === 'farewell') this.client.disconnect()
     else this.client.drop(how)
   }
 
-  /** It comes back whenever its connection ends, as it does from the beginning. */
+  /** Re-enables automatic reconnects, which are on initially. */
   comeBack(): void {
     this.#isPresent = true
   }
 
-  /** Opens another connection, and leaves the earlier one to itself. */
+  /** Opens a new connection without closing the previous one. */
   move(): void {
     this.client.connect(false, this.#nextWill())
   }

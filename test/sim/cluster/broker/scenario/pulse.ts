@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A publisher that sends one message of QoS 1 after the other to a topic, and knows how long it had to wait for an acknowledgement at most.
+// A publisher of sequential QoS 1 messages that measures the longest gap between acknowledgements.
 import { ClientConnection } from '../../../client/client-connection.ts'
 import type { SimNetwork } from '../../../port/network.ts'
 import type { SimRandom } from '../../../world/random.ts'
@@ -42,12 +42,12 @@ export class Pulse {
     return this.#lastMs > 0
   }
 
-  /** From now on the longest pause is looked for. */
+  /** Starts measuring. */
   begin(): void {
     this.#longestMs = 0
   }
 
-  /** Between two acknowledgements, or since the last one. */
+  /** The longest gap between acknowledgements, including the current one. */
   get longestMs(): number {
     return Math.max(this.#longestMs, this.#world.nowMs - this.#lastMs)
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Devices that have the same client id by mistake, one at each node: each comes back whenever another one has driven it out.
+// One device per node, all with the same client id. Each reconnects whenever another takes over its session.
 import type { Packet } from 'mqtt-packet'
 import type { ClientConnection } from '../../../client/client-connection.ts'
 import type { Stage } from './stage.ts'
@@ -8,12 +8,12 @@ const CLIENT = 'rival'
 const AGAIN_MS_MAX = 300
 
 export class Rivals {
-  /** Payloads that any of them was given. */
+  /** The payloads that any of the devices received. */
   readonly got = new Set<string>()
   readonly #stage: Stage
   readonly #filter: string
   readonly #connections = new Map<number, ClientConnection>()
-  /** None but this one comes back. */
+  /** Once set, only this device reconnects. */
   #last: number | undefined
   #isOver = false
   #isSubscribed = false

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One run of a story. When it is told, all is healed, every promise to its clients must be kept, and the replicas of the logs must be equal.
+// Runs one scenario. Afterwards the cluster is healed, every delivery guarantee must be met, and all log replicas must be equal.
 import { DeliveryOracle } from '../../../checker/delivery-oracle.ts'
 import { LastLook } from '../../../last-look.ts'
 import { LogCollector } from '../../../port/logger.ts'
@@ -13,9 +13,9 @@ import { compareReplicas } from '../replica-checker.ts'
 import type { BrokerScenario } from './scenario.ts'
 import { Stage } from './stage.ts'
 
-/** Leaders are spread over the nodes some time after these have started. */
+/** Allows for leader rebalancing after startup. */
 const CALM_MS = 12_000
-/** With fewer, what is stored would wait for a node that a story takes away. */
+/** With fewer replicas, writes would block when a scenario takes a node down. */
 const REPLICAS = 'engine.default_replicas=3'
 
 export class ScenarioSimulation {
@@ -53,7 +53,7 @@ export class ScenarioSimulation {
     )
   }
 
-  /** Throws what went wrong. */
+  /** Throws on the first violation. */
   async run(): Promise<void> {
     await this.#allServe()
     await this.world.runFor(CALM_MS)
@@ -73,7 +73,7 @@ export class ScenarioSimulation {
   }
 }
 
-/** Nothing but the story happens, on quick disks and ways, with the elections of production. */
+/** A configuration without random faults: fast disks and network, and production's election timeouts. */
 const settled = (
   drawn: BrokerConfiguration,
   { settings = [], nodes = 3, brokers = 0, identified = false, host }: BrokerScenario,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A story: something that happens to a cluster, told step by step, because what it may break is met by chance too seldom.
+// A scenario is a scripted sequence of faults that random runs rarely produce.
 import type { HostSettings } from '../../cluster-configuration.ts'
 import type { Stage } from './stage.ts'
 
@@ -7,16 +7,16 @@ export interface BrokerScenario {
   readonly name: string
   /** Settings of config.toml besides those that were drawn: 'section.key=value'. */
   readonly settings?: readonly string[]
-  /** Sizes of the Raft host in the place of those that were drawn. */
+  /** Overrides the generated settings of the Raft host. */
   readonly host?: Partial<HostSettings>
-  /** Three, unless it needs more. */
+  /** The number of nodes. Defaults to three. */
   readonly nodes?: number
   /** Additional broker-only nodes; none by default. */
   readonly brokers?: number
-  /** Nodes look at each other's identity. */
+  /** Whether nodes verify each other's identity. */
   readonly identified?: boolean
-  /** The story destroys all evidence of a stale disk, so nodes may report conflicting histories. */
+  /** The scenario destroys all evidence of a stale disk, so nodes may report conflicting histories. */
   readonly allowsSecondHistory?: boolean
-  /** Afterwards all is healed, and what is owed to the players must arrive. */
+  /** Runs the script. Afterwards the cluster is healed, and all outstanding messages must arrive. */
   readonly play: (stage: Stage) => Promise<void>
 }

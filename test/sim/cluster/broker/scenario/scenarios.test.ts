@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Each story once, on a fixed seed.
+// Runs each scenario once, on a fixed seed.
 import { it } from 'node:test'
 import { must } from '#base/assert'
 import { ScenarioSimulation } from './scenario-simulation.ts'
 import { BROKER_SCENARIOS } from './scenarios.ts'
 
 for (const scenario of BROKER_SCENARIOS)
-  it(`story: ${scenario.name}`, async () => {
+  it(`scenario: ${scenario.name}`, async () => {
     await new ScenarioSimulation({ seed: 2, scenario }).run()
   })
 
@@ -22,7 +22,7 @@ const FOUND: readonly (readonly [seed: number, name: string, what: string])[] = 
 ]
 
 for (const [seed, name, what] of FOUND)
-  it(`story ${seed}: ${what}`, async () => {
+  it(`scenario ${seed}: ${what}`, async () => {
     await new ScenarioSimulation({
       seed,
       scenario: must(

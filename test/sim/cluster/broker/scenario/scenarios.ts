@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// All stories of clusters that serve MQTT clients.
+// All scenarios of clusters that serve MQTT clients.
 import { CLOCK_SCENARIOS } from './clock-scenarios.ts'
 import { DISK_SCENARIOS } from './disk-scenarios.ts'
 import { FEED_SCENARIOS } from './feed-scenarios.ts'

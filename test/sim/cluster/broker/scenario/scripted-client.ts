@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A client whose every packet a story chooses, for what hangs on the moment at which one of them is sent. The oracle knows nothing of it: the story counts what it gets.
+// A client whose packets a scenario sends one by one, for timing-dependent cases. The oracle ignores it, so the scenario checks its
+// deliveries.
 import type { IConnectPacket, Packet } from 'mqtt-packet'
 import type { ClientConnection } from '../../../client/client-connection.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
@@ -12,7 +13,7 @@ export class ScriptedClient {
   readonly #stage: Stage
   readonly #id: string
   readonly #payloads: string[] = []
-  /** Of its latest connection, those that nobody has waited for yet. */
+  /** The unconsumed responses of the latest connection. */
   #answers: Packet['cmd'][] = []
   #connection: ClientConnection | undefined
   #lost: ClientConnection | undefined
@@ -23,7 +24,7 @@ export class ScriptedClient {
     this.#id = id
   }
 
-  /** Goes on with its session there. An earlier connection is left to itself. */
+  /** Resumes the session on a node, without closing the previous connection. */
   async connect(node: BrokerNode, will?: IConnectPacket['will']): Promise<void> {
     this.startConnecting(node, will)
     await this.gets('connack')
@@ -60,13 +61,13 @@ export class ScriptedClient {
     this.#connection?.send({ cmd: 'disconnect', reasonCode: DISCONNECT_WITH_WILL })
   }
 
-  /** By default at QoS 0, so that it gets each record of a log once. */
+  /** Defaults to QoS 0, so that each log record is delivered once. */
   async subscribe(topic: string, qos: 0 | 1 = 0): Promise<void> {
     this.#connection?.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic, qos }] })
     await this.gets('suback')
   }
 
-  /** Always with the same packet id, as clients do that take the lowest free one. */
+  /** Always uses the same packet id, like a client that takes the lowest free one. */
   publish(topic: string, payload: string, qos: 0 | 1 | 2, dup = false): void {
     this.#connection?.send({ cmd: 'publish', topic, payload, qos, dup, retain: false, messageId: 1 })
   }
@@ -79,7 +80,7 @@ export class ScriptedClient {
     this.#connection?.send({ cmd: 'pubrel', messageId: 1 })
   }
 
-  /** Its latest connection has ended. */
+  /** Whether the latest connection has ended. */
   get isLost(): boolean {
     return this.#lost === this.#connection
   }

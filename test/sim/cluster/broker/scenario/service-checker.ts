@@ -4,9 +4,9 @@ import type { BrokerNode } from '../broker-cluster.ts'
 import { ScriptedClient } from './scripted-client.ts'
 import { ScenarioFailure, type Stage } from './stage.ts'
 
-/** For the whole check. */
+/** The deadline of the whole check. */
 const CHECK_MS_MAX = 15_000
-/** At each node and QoS, to spread over the logs. */
+/** Topics per node and QoS, to spread messages over the logs. */
 const TOPICS = 3
 
 /** `round` keeps the topics and clients of several checks apart. */

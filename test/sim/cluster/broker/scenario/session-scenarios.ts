@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What becomes of sessions and wills when nodes die, or cannot reach each other.
+// Sessions and wills when nodes die or are partitioned.
 import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
 import { Rivals } from './rivals.ts'
@@ -9,7 +9,7 @@ import { ScenarioFailure, type Stage } from './stage.ts'
 const TOPICS = ['t/0/0', 't/1/1', 't/0/2'] as const
 const ALL = [{ filter: 't/#', qos: 2 }] as const
 const WILLS = [{ filter: 'will/#', qos: 2 }] as const
-/** After five seconds without metadata a node refuses clients. It looks each second, and its calls take up to one. */
+/** After five seconds without metadata a node refuses clients. It checks every second, and a check takes up to a second. */
 const LOST_MS_MAX = 8_000
 
 export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
@@ -31,10 +31,10 @@ export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
       const node = stage.random.pick(stage.cluster.nodes())
       stage.player('source', { topics: TOPICS, everyMs: 60 }, { at: () => stage.others(node)[0]?.id ?? 1 })
       let home = node.id
-      // The node hears nothing of the earlier connection any more, neither its end nor its silence.
+      // The node sees neither a close nor a keep-alive timeout on the earlier connection.
       const options = { at: (): number => home, keepAliveSeconds: 0 }
       const mover = stage.player('mover', { subscriptions: ALL, topics: TOPICS, everyMs: 60 }, options)
-      // Nothing of it is ever saved, which would be refused.
+      // This client never saves state, so no refused write reveals the takeover.
       const idler = stage.player('idler', {}, options)
       await stage.ready()
       await stage.runFor(1_000)
@@ -60,7 +60,7 @@ export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
       await stage.ready()
       await stage.runFor(1_000)
       let home = node.id
-      // What is published while a subscription is being committed must not come after what they have got since.
+      // Messages published while a subscription is being committed must not arrive after later ones.
       const options = { at: (): number => home, receiveMaximum: 1000 }
       const latecomers = Array.from({ length: 6 }, (_, at) => stage.player(`latecomer-${at}`, { subscriptions: ALL }, options))
       await stage.until('one of them has subscribed', () => latecomers.some(({ isReady }) => isReady))
@@ -120,7 +120,7 @@ export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
     name: 'a node reaches neither of the others: it keeps its clients, and takes no new ones',
     play: async (stage) => {
       const node = stage.random.pick(stage.cluster.nodes())
-      // Whoever waits for an acknowledgement loses its connection after a while.
+      // A publisher that waits for an acknowledgement is eventually disconnected.
       stage.player('publisher', { topics: TOPICS, everyMs: 200 }, { at: () => node.id })
       const guest = stage.player('guest', { subscriptions: ALL }, { at: () => node.id })
       stage.player('source', { topics: TOPICS, everyMs: 60 }, { at: () => stage.random.pick(stage.others(node)).id })
@@ -168,7 +168,7 @@ export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
   },
 ]
 
-/** A client that comes now is not taken in. */
+/** Checks that the node refuses a new client. */
 async function refuses(stage: Stage, node: BrokerNode): Promise<void> {
   const late = stage.player('late', {}, { at: () => node.id })
   await stage.runFor(2_000)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a shared group makes of nodes that fail at a bad moment: no message of QoS 2 may come twice.
+// Shared subscriptions when nodes fail at critical moments: no QoS 2 message may be duplicated.
 import { must } from '#base/assert'
 import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
@@ -14,7 +14,7 @@ export const SHARE_SCENARIOS: readonly BrokerScenario[] = [
       const { random } = stage
       const nodes = stage.cluster.nodes()
       const group = stage.group('t/#', 'worker')
-      // The broker of the first node goes on handing the group out.
+      // The first node's broker remains the group's dispatcher.
       let home = random.pick(nodes)
       const worker = stage.player(
         'worker',
@@ -50,7 +50,7 @@ export const SHARE_SCENARIOS: readonly BrokerScenario[] = [
       const group = stage.group('t/#', 'keeper')
       const subscriptions = [{ filter: group.name, qos: 2 }] as const
       const quick = { group, acknowledgeDelayMs: 0, receiveMaximum: 1000 }
-      // The broker of the first member hands the group out.
+      // The first member's broker becomes the group's dispatcher.
       stage.player('first', { subscriptions }, { ...quick, at: () => owner.id })
       await stage.ready()
       stage.player('keeper', { subscriptions }, { ...quick, at: () => meta.id })
@@ -58,7 +58,7 @@ export const SHARE_SCENARIOS: readonly BrokerScenario[] = [
       await stage.ready()
       await stage.act(() => cluster.peers.slow(meta.id, owner.id, 200))
       await stage.runFor(1_000 + random.fraction() * 500)
-      // What the owner saves is stored, and it does not hear of that. The takeover is slow, so that the owner may be back in time to answer.
+      // The owner's write is stored, but the response is lost. The takeover is slow, so that the owner may be back in time to answer.
       await stage.act(() => {
         for (const node of [meta, third]) stage.cut(node, owner)
         cluster.peers.slow(third.id, meta.id, 400)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a story plays on: a cluster whose nodes all serve, clients, and time.
+// The environment of a scenario: a ready cluster, its clients and virtual time.
 import type { NodeId } from '#base/port/peer-transport'
 import type { DeliveryOracle } from '../../../checker/delivery-oracle.ts'
 import { ShareChecker } from '../../../checker/share-checker.ts'
@@ -18,15 +18,15 @@ import { Pulse } from './pulse.ts'
 const UNTIL_MS_MAX = 60_000
 const POLL_MS = 20
 
-/** What a story says must be so is not. */
+/** Thrown when a scenario's expectation fails. */
 export class ScenarioFailure extends SimFailure {
   readonly checker = 'story'
 }
 
 export interface PlayerOptions extends Partial<MqttClientOptions> {
-  /** Where it connects to, asked for each connection. By default to any node that runs, and rather to the one that it had. */
+  /** Chooses the node for each connection. Defaults to any running node, preferring the previous one. */
   readonly at?: () => NodeId
-  /** Its subscriptions are seats in this group. */
+  /** Makes the client a member of this shared subscription. */
   readonly group?: ShareChecker
 }
 
@@ -76,21 +76,21 @@ export class Stage implements Company {
     return player
   }
 
-  /** A shared group; `keeper` is the id of a member that never leaves it. */
+  /** Creates a shared subscription. `keeper` is the id of a member that never leaves it. */
   group(filter: string, keeper: string): ShareChecker {
     const group = new ShareChecker('workers', filter, keeper, false, this.cluster)
     this.oracle.shares.push(group)
     return group
   }
 
-  /** Publishes to the topic at a node to which nothing happens. */
+  /** Starts measuring acknowledgement gaps for a topic on a healthy node. */
   pulse(node: BrokerNode, topic: string): Pulse {
     const pulse = new Pulse(this.world, this.#network, this.random.stream('pulse'), portOf(node.id), topic)
     this.#pulses.push(pulse)
     return pulse
   }
 
-  /** A connection that is no player's. */
+  /** Opens a bare connection that the oracle does not track. */
   connect(client: string, node: NodeId, owner: ConnectionOwner): ClientConnection {
     const options = { client, port: portOf(node), version: 5, keepAliveMs: 0 } as const
     return new ClientConnection(this.world, this.#network, this.random.stream('connection'), options, owner)
@@ -100,7 +100,7 @@ export class Stage implements Company {
     return this.cluster.nodes().filter((node) => node !== than)
   }
 
-  /** No way leads from one of these nodes to the other. */
+  /** Cuts the link from one node to the other. */
   cut(from: BrokerNode, to: BrokerNode): void {
     this.cluster.peers.cut(from.id, to.id)
   }
@@ -122,7 +122,7 @@ export class Stage implements Company {
     }
   }
 
-  /** Does something to the cluster. */
+  /** Applies a fault or another change to the cluster. */
   async act(does: () => void): Promise<void> {
     this.cluster.beginTrouble()
     this.world.schedule('fault', undefined, 0, does)
@@ -133,18 +133,18 @@ export class Stage implements Company {
     return this.world.runFor(durationMs)
   }
 
-  /** Fails when it is not so in time. */
+  /** Waits for a condition, and fails on timeout. */
   async until(what: string, holds: () => boolean, limitMs = UNTIL_MS_MAX): Promise<void> {
     if (await this.world.reaches(limitMs, POLL_MS, holds)) return
     throw new ScenarioFailure([`not within ${limitMs} ms: ${what}`, this.cluster.describe(), ...this.restless()].join('\n  '))
   }
 
-  /** Everybody is there and has what it asked for. */
+  /** Waits until all clients are connected and subscribed. */
   ready(): Promise<void> {
     return this.until('all players are there', () => this.#players.every(({ isReady }) => isReady))
   }
 
-  // The end of a story: everybody comes, and publishes no more.
+  // At the end of a scenario, all clients reconnect and stop publishing.
 
   settle(): void {
     for (const pulse of this.#pulses) pulse.close()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A device says "online" in a retained message, and its will says "offline". Whatever becomes of its node, the will is the last word of a connection.
+// A device retains "online", and its will retains "offline". Whatever happens to its node, the will must be the connection's last message.
 import { must } from '#base/assert'
 import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
@@ -11,7 +11,7 @@ const STATUS = 'status'
 const OFFLINE = { topic: STATUS, payload: 'offline', qos: 1, retain: true } as const
 /** Longer than it takes to fence a broker, and shorter than its batches wait for a leader. */
 const CUT_MS = 9_000
-/** Longer than a log knows the sequence of a will: only the fence is left. */
+/** Longer than a log deduplicates a will, so only fencing prevents a duplicate. */
 const PAUSE_MS = 70_000
 
 const FATES = [

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The RpcServer of each process and the RpcClient of whoever calls it, over ways that delay, lose, break, and bring a request long after its caller has given up.
+// Simulated RpcServer and RpcClient ports. The network delays and loses messages, breaks connections, and delivers requests long after
+// their timeout.
 import type { Component } from '#base/component'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
@@ -34,7 +35,7 @@ export class RpcNetwork implements StreamSurroundings {
   readonly #duplex: DuplexNetwork
   readonly #ways: Ways
 
-  /** `ways`: those between nodes, for calls and two-way streams. */
+  /** `ways` are the links between nodes, used by calls and bidirectional streams. */
   constructor(world: World, random: SimRandom, conditions: RpcConditions, ways = FREE_WAYS) {
     this.world = world
     this.random = random
@@ -63,7 +64,7 @@ export class RpcNetwork implements StreamSurroundings {
     }
   }
 
-  /** How many frames wait for a node, in the two-way stream where most do. */
+  /** The largest frame backlog of any bidirectional stream to a node. */
   framesFor(node: NodeId): number {
     return this.#duplex.framesFor(node)
   }
@@ -92,7 +93,7 @@ export class RpcNetwork implements StreamSurroundings {
     return this.#endpointAt(node)
   }
 
-  // For streams.
+  // ---- used by streams
 
   later(delayMs: number, act: () => void, incarnation?: Incarnation): void {
     this.world.schedule('network', incarnation, delayMs, act)
@@ -132,7 +133,7 @@ export class RpcNetwork implements StreamSurroundings {
     })
   }
 
-  /** In the process of the server. */
+  /** Runs in the server's process. */
   #serve(
     endpoint: Endpoint,
     call: string,
@@ -155,7 +156,7 @@ export class RpcNetwork implements StreamSurroundings {
     handler(request, peer).then(
       (message) => answer(() => resolve(message)),
       (error: unknown) => {
-        // Only code and words travel. What is no PlatformError is a bug of the service.
+        // Only the code and message are sent. Any error other than a PlatformError is a bug in the service.
         if (isPlatformError(error)) answer(() => reject(new PlatformError(error.code, error.message)))
         else if (endpoint.incarnation.alive) this.world.fail(new Error(`${call} threw: ${messageOf(error)}`, { cause: error }))
       },

@@ -7,13 +7,13 @@ import type { Incarnation } from '../../../world/incarnation.ts'
 import type { SimRandom } from '../../../world/random.ts'
 import type { RpcConditions } from './rpc-conditions.ts'
 
-/** What carries it. */
+/** The underlying network. */
 export interface StreamSurroundings {
   readonly random: SimRandom
   readonly conditions: RpcConditions
   later(delayMs: number, act: () => void, incarnation?: Incarnation): void
   delayMs(): number
-  /** Nothing more will come of it. */
+  /** Called when the stream has finished. */
   ended(stream: RpcCallStream): void
 }
 
@@ -22,11 +22,11 @@ export class RpcCallStream implements RpcStream, RpcSink {
   readonly #handler: RpcStreamHandler
   #incarnation: Incarnation | undefined
   #source: RpcSource | undefined
-  /** On their way, and arrived for a caller that has paused. */
+  /** Messages in flight, or buffered for a paused caller. */
   #queue: Buffer[] = []
   #arrived = 0
   #paused = false
-  /** The server was told to wait. */
+  /** Whether the server is under backpressure. */
   #full = false
   #ended: { readonly error: PlatformError | undefined } | undefined
   /** Nothing reaches the caller any more. */
@@ -37,7 +37,7 @@ export class RpcCallStream implements RpcStream, RpcSink {
     this.#handler = handler
   }
 
-  /** Of the process that serves it. */
+  /** The incarnation of the serving process. */
   get incarnation(): Incarnation | undefined {
     return this.#incarnation
   }
@@ -57,7 +57,7 @@ export class RpcCallStream implements RpcStream, RpcSink {
     this.#network.later(0, begin, incarnation)
   }
 
-  /** The connection breaks: each side learns of it by itself, and what is under way is lost. */
+  /** Breaks the connection. Each side notices independently, and messages in flight are lost. */
   break(): void {
     if (this.#over) return
     this.#close()

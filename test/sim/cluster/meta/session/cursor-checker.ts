@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the owner of a session was acknowledged of its cursors is what the next one gets, whole, and no earlier owner overwrites it (Q8, Q9). The takeover is told to the
-// cursors by a claim of their own: from then on they have a new holder.
+// Checks that a session's next owner gets exactly the acknowledged cursors, and that no earlier owner overwrites them (Q8, Q9). Cursors
+// change owner through a separate claim after the takeover.
 import type { Cursor } from '#contract/record/session'
 import { epochOf, listOf, SessionBroken, type SessionHistory } from './session-history.ts'
 import type { CursorSaving, ToldOpening } from './session-ledger.ts'
 
-/** A cursor that was there at some time: saved, or found by a takeover. */
+/** A cursor value that was saved, or observed by a takeover. */
 interface Place {
   readonly epoch: number
-  /** Undefined: there was none. */
+  /** Undefined if there was no cursor. */
   readonly next: number | undefined
   readonly called: number
   readonly returned: number
@@ -41,9 +41,9 @@ function checkTakeover(
   const saving = saved.find(({ cursor }) => cursor.next === found?.next)
   if (found !== undefined && JSON.stringify(found) !== JSON.stringify(saving?.cursor))
     broken(opening, log, `${JSON.stringify(found)}, which nobody has saved`)
-  // Between the opening and the claim somebody else may have ended the session: nobody holds its cursors then, and nobody gets them any more.
+  // Another broker may end the session between the open and the claim, which discards its cursors.
   if (mayHaveEnded(history, opening)) return
-  // Or has taken it over, and saved cursors.
+  // Another broker may also have taken the session over and saved cursors.
   if (saving !== undefined && saving.epoch >= epochOf(opening)) {
     if (saving.called >= opening.returned) broken(opening, log, `${found?.next}, which was saved later`)
     return
@@ -64,7 +64,7 @@ function mayHaveEnded(history: SessionHistory, opening: ToldOpening): boolean {
   return [...later.filter(({ told }) => !told.present), ...history.unknownOf(clientId)].some(({ called }) => called < opening.returned)
 }
 
-/** What was certainly there before the opening: saved by who was the holder at that time, or found by a takeover. */
+/** The cursor values that certainly predate the open: saved by their owner at the time, or observed by a takeover. */
 function placesBefore(
   history: SessionHistory,
   opening: ToldOpening,
@@ -85,7 +85,10 @@ function placesBefore(
   return places
 }
 
-/** Whether there may have been a later owner by then. One that nobody was told of is seen by who comes after it, unless another such one is in between. */
+/**
+ * Whether a later owner may have existed by then. An unacknowledged owner is visible to its successor, unless another one came between
+ * them.
+ */
 function mayBeFenced(history: SessionHistory, epoch: number, atMs: number, openings: readonly ToldOpening[]): boolean {
   const next = openings.find((other) => epochOf(other) > epoch)
   if (next === undefined || next.called < atMs) return true

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A session that a broker believes to own: subscriptions and cursors are written side by side, each in turn, with pauses in which another broker may take the session over.
+// A session that a broker believes it owns. Subscriptions and cursors are written in two concurrent sequences, with pauses that allow a
+// takeover.
 import type { Cursor, Session } from '#contract/record/session'
 import type { SimRandom } from '../../../world/random.ts'
 import type { SessionHabits } from '../meta-configuration.ts'
@@ -13,10 +14,10 @@ const CLOSE_RATIO = 0.7
 const SUBSCRIBE_RATIO = 0.7
 const SAME_EXPIRY_RATIO = 0.6
 const KEEP_WILL_RATIO = 0.6
-/** Of brokers that have been told of their displacement, how many write on all the same. */
+/** The probability that a broker keeps writing after it learns of a takeover. */
 const STUBBORN_RATIO = 0.3
 
-/** The broker that it is with. */
+/** The broker that holds the session. */
 export interface SessionKeeper {
   readonly random: SimRandom
   readonly habits: SessionHabits
@@ -54,7 +55,7 @@ export class HeldSession {
     else this.#pause(() => this.#writeSubscriptions(left - 1))
   }
 
-  /** Saves are not told that they come too late. */
+  /** Cursor saves do not report that they were fenced. */
   async #writeCursors(left: number): Promise<void> {
     const { random, ledger } = this.#broker
     if (left === 0) return
@@ -70,7 +71,7 @@ export class HeldSession {
     this.#pause(() => this.#writeCursors(left - 1))
   }
 
-  /** The client goes; or its connection is gone, and the broker does not notice. */
+  /** The client disconnects, or its connection is lost without the broker noticing. */
   async #end(): Promise<void> {
     const { random } = this.#broker
     if (!random.chance(CLOSE_RATIO)) return

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Stands for the broker of a node, and lives and dies with it: takes clients over whoever has them, writes for them with pauses in between, also when it has been displaced
-// without knowing, and settles the wills and the ends of sessions whose client is away. It knows nothing but what meta answers.
+// A stand-in for one process's broker. It takes over sessions, writes to them even after an unnoticed takeover, and handles the wills and
+// expiry of offline sessions. It knows only what the meta service returns.
 import { assert } from '#base/assert'
 import type { Component } from '#base/component'
 import { isPlatformError } from '#base/error'
@@ -22,7 +22,7 @@ const CLEAN_RATIO = 0.15
 const WILL_RATIO = 0.6
 const PAGE = 2
 
-/** It was not done and will not be. */
+/** Errors that guarantee that the call never takes effect. */
 const REFUSED: readonly unknown[] = [ERROR_CODES.notLeader, ERROR_CODES.notReady, ERROR_CODES.proposalDropped, ERROR_CODES.stopping]
 
 export class SessionBroker implements Component, SessionKeeper {
@@ -56,7 +56,7 @@ export class SessionBroker implements Component, SessionKeeper {
     this.habits = habits
   }
 
-  /** A node serves although its broker cannot be told who is there. */
+  /** Does not wait, so that the node starts even if the broker cannot register or list sessions. */
   async start(): Promise<void> {
     void this.#begin()
   }
@@ -65,7 +65,7 @@ export class SessionBroker implements Component, SessionKeeper {
     this.rest()
   }
 
-  /** Begins nothing any more. */
+  /** Stops starting new operations. */
   rest(): void {
     this.#stopped = true
   }
@@ -74,7 +74,7 @@ export class SessionBroker implements Component, SessionKeeper {
     return this.#stopped
   }
 
-  /** It has nothing under way. */
+  /** Whether no operation is in flight. */
   get idle(): boolean {
     return this.#stopped && this.#open === 0
   }
@@ -87,7 +87,7 @@ export class SessionBroker implements Component, SessionKeeper {
     return this.#clock.realtime()
   }
 
-  /** Takes a client over. */
+  /** Takes over a client's session. */
   async visit(clientId: string, cleanStart: boolean): Promise<void> {
     const identity = this.#identity
     if (identity === undefined) return
@@ -106,7 +106,7 @@ export class SessionBroker implements Component, SessionKeeper {
     new HeldSession(this, told.session).begin()
   }
 
-  /** Whoever else may have the session by now. */
+  /** Takes the pending will, regardless of who owns the session now. */
   async #takeOwed({ clientId, owed }: Session): Promise<void> {
     if (owed !== undefined) await this.write({ clientId, uid: owed.uid, epoch: owed.epoch }, { kind: 'takeOwed' })
   }
@@ -127,14 +127,14 @@ export class SessionBroker implements Component, SessionKeeper {
     if (saving.outcome !== 'unknown') saving.returned = this.#world.nowMs
   }
 
-  /** In the life of the node, unless the broker rests by then. */
+  /** Schedules work in this incarnation, unless the broker has stopped by then. */
   later(delayMs: number, act: () => Promise<void>): void {
     this.#world.schedule('client', this.incarnation, delayMs, () => {
       if (!this.#stopped) void act()
     })
   }
 
-  /** The client is away: what becomes due meanwhile is settled, unless somebody has taken the session over. */
+  /** Handles the will and expiry of an offline session, unless it has been taken over. */
   settle(session: Session): void {
     const { will, expirySeconds, disconnectedAtMs } = session
     void this.#takeOwed(session)
@@ -147,13 +147,13 @@ export class SessionBroker implements Component, SessionKeeper {
     }
     if (expirySeconds > 0 && endsInMs !== Number.POSITIVE_INFINITY) {
       this.later(Math.max(0, endsInMs), async () => {
-        // The clock may have been set meanwhile.
+        // The clock may have been stepped meanwhile.
         if (disconnectedAtMs + expirySeconds * 1000 <= this.now()) await this.write(session, { kind: 'end' })
       })
     }
   }
 
-  /** As a broker does when it starts: sessions of an earlier life of it have lost their connection, and those of nobody wait. */
+  /** Startup recovery: closes the sessions of earlier incarnations, and schedules the timers of unowned ones. */
   async #begin(): Promise<void> {
     const { incarnation, habits } = this
     const identity = await this.#tried(() => this.#meta.registerNode(incarnation.node, this.now()))
@@ -176,13 +176,13 @@ export class SessionBroker implements Component, SessionKeeper {
   async #act(): Promise<void> {
     const { random, habits } = this
     const clientId = clientOf(random.range(0, habits.clients - 1))
-    // Nobody waits for it: a broker has many clients at once.
+    // Not awaited, because a broker serves many clients concurrently.
     if (random.chance(habits.listRatio)) void this.#list()
     else void this.visit(clientId, random.chance(CLEAN_RATIO))
     this.later(random.delayMs(habits.visitMs), () => this.#act())
   }
 
-  /** None when they could not be read. */
+  /** Lists all sessions, or none if the read fails. */
   async #list(): Promise<readonly Session[]> {
     const called = this.#world.nowMs
     const sessions: Session[] = []

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether what brokers were told of sessions fits one order of takeovers (Q9): epochs rise, each has one owner, nothing is written below the current one, the next owner gets what the
-// last one was acknowledged, and Session Present says so (Q11); a session expires only when it may (Q12), and a will is given out once (Q13).
+// Checks that session responses fit one order of takeovers (Q9): epochs rise, each has one owner, stale epochs cannot write, and the next
+// owner gets all acknowledged state and a correct Session Present (Q11). Sessions never expire early (Q12), and each will is taken once
+// (Q13).
 import { EXPIRY_NEVER, type Session } from '#contract/record/session'
 import { checkCursors } from './cursor-checker.ts'
 import { FILTERS } from './held-session.ts'
 import { epochOf, SessionBroken, SessionHistory } from './session-history.ts'
 import type { Listing, SessionAction, SessionCall, SessionLedger, ToldOpening } from './session-ledger.ts'
 
-/** Throws what does not fit. */
+/** Throws on the first violation. */
 export function checkSessions(ledger: SessionLedger): void {
   const history = new SessionHistory(ledger)
   checkOrder(history)
@@ -27,7 +28,7 @@ export function checkSessions(ledger: SessionLedger): void {
   checkCursors(history)
 }
 
-/** All openings are counted by one group: who is told later has the higher epoch, whoever the client is. */
+/** One group assigns all epochs, so a later open has a higher epoch, even for another client. */
 function checkOrder({ told }: SessionHistory): void {
   const returns = [...told].sort((a, b) => a.returned - b.returned)
   let latest = 0
@@ -39,7 +40,7 @@ function checkOrder({ told }: SessionHistory): void {
   }
 }
 
-/** `last`: the latest opening before it that was answered. */
+/** `last` is the latest acknowledged open before this one. */
 function checkPrevious(history: SessionHistory, opening: ToldOpening, last: ToldOpening | undefined): void {
   const { told, request } = opening
   const { previous, present, isRecovered } = told
@@ -59,7 +60,7 @@ function checkPrevious(history: SessionHistory, opening: ToldOpening, last: Told
   else if (!history.mayFollowOther(opening)) broken(opening, `follows on ${describe(previous)}, which nobody has opened`)
 }
 
-/** A will that is owed goes from opening to opening until somebody takes it, or ends the session. */
+/** A pending will passes from open to open until it is taken or the session ends. */
 function checkOwed(history: SessionHistory, { told }: ToldOpening, next: ToldOpening | undefined): void {
   const { owed, clientId, epoch } = told.session
   if (owed === undefined || next === undefined || next.told.session.owed?.epoch === owed.epoch) return
@@ -68,7 +69,7 @@ function checkOwed(history: SessionHistory, { told }: ToldOpening, next: ToldOpe
     broken(next, `does not owe the will of epoch ${owed.epoch}, which nobody has taken`)
 }
 
-/** What an owner has left: what it was acknowledged has been done. */
+/** Checks that the state left by an owner includes all its acknowledged writes. */
 function checkLeft(history: SessionHistory, opening: ToldOpening, last: ToldOpening, left: Session): void {
   const calls = history.callsOf(left.epoch).filter(({ called }) => called < opening.returned)
   const closes = calls.flatMap(({ action, outcome }) => (action.kind === 'close' ? [{ ...action, outcome }] : []))
@@ -85,7 +86,9 @@ function checkLeft(history: SessionHistory, opening: ToldOpening, last: ToldOpen
   if (left.will === undefined && last.request.will !== undefined && !taken) broken(opening, `finds ${describe(left)}, whose will is lost`)
 }
 
-/** Of each filter: what the last owner was acknowledged last, or found if it wrote nothing, or something that it may have written. */
+/**
+ * Each filter must have the last owner's last acknowledged value, its inherited value if it wrote none, or that of an unacknowledged write.
+ */
 function checkSubscriptions(history: SessionHistory, opening: ToldOpening, last: ToldOpening | undefined): void {
   const { session } = opening.told
   const before = last?.told.session.uid === session.uid ? last : undefined
@@ -93,7 +96,7 @@ function checkSubscriptions(history: SessionHistory, opening: ToldOpening, last:
   for (const filter of FILTERS) {
     const of = ({ action }: SessionCall): number | undefined => (action.kind === 'subscriptions' ? action.set.get(filter) : undefined)
     const ofFilter = writes.filter((write) => of(write) !== undefined)
-    // Each was asked for when the one before it was answered; one that was not may come at any time.
+    // The writes were sequential, but an unacknowledged one may apply at any time.
     const latest = ofFilter.findLast(({ outcome }) => outcome === 'done')
     const allowed = ofFilter.filter(({ outcome }) => outcome === 'unknown').map(of)
     allowed.push(latest === undefined ? (before === undefined ? 0 : identifierOf(before, filter)) : of(latest))
@@ -106,7 +109,7 @@ function checkSubscriptions(history: SessionHistory, opening: ToldOpening, last:
 const identifierOf = ({ told }: ToldOpening, filter: string): number =>
   told.subscriptions.find((subscription) => subscription.filter === filter)?.identifier ?? 0
 
-/** A call is fenced when a higher epoch was told before it, and only when there may have been one, or its session has ended. */
+/** A call must be fenced after a higher epoch was acknowledged. It may be fenced only if one may exist or the session has ended. */
 function checkFence(history: SessionHistory, call: SessionCall): void {
   const { clientId, epoch, action, outcome } = call
   if ((outcome !== 'done' && outcome !== 'fenced') || action.kind === 'takeOwed') return
@@ -115,7 +118,7 @@ function checkFence(history: SessionHistory, call: SessionCall): void {
   const told = `${action.kind} of ${clientId} in the name of epoch ${epoch}`
   if (outcome === 'done') {
     if (current === undefined || epochOf(current) <= epoch) return
-    // What has ended already may be ended again.
+    // Ending a session is idempotent.
     if (action.kind === 'end' && history.mayHaveEnded(clientId, epochOf(current), call.returned)) return
     throw new SessionBroken(`${told} was done, although epoch ${epochOf(current)} had been told`)
   }
@@ -127,7 +130,7 @@ function checkFence(history: SessionHistory, call: SessionCall): void {
   throw new SessionBroken(`${told} was fenced, although there is no other owner`)
 }
 
-/** Somebody must be given it who asks: it was there, and nobody else may have it. */
+/** Whether this call must return the will: one was set, and no other call can have taken it. */
 function isWillOwed(history: SessionHistory, asked: SessionCall): boolean {
   const opening = history.toldOf(asked.clientId).find((candidate) => epochOf(candidate) === asked.epoch)
   if (opening?.request.will === undefined) return false
@@ -136,7 +139,7 @@ function isWillOwed(history: SessionHistory, asked: SessionCall): boolean {
     .some((call) => call !== asked && (call.action.kind === 'takeWill' || (call.action.kind === 'close' && !call.action.keepWill)))
 }
 
-/** A session that was there all the time is in every list of them. */
+/** A session that existed throughout a listing must appear in it. */
 function checkListing(history: SessionHistory, { called, returned, sessions }: Listing): void {
   for (const clientId of history.clients()) {
     const last = history.toldOf(clientId).findLast((opening) => opening.returned < called)
@@ -147,10 +150,12 @@ function checkListing(history: SessionHistory, { called, returned, sessions }: L
   }
 }
 
-/** A will is given to who takes it, or to who opens the session next, unless that owes it; to nobody after its session was closed without it. */
+/**
+ * A will goes to the call that takes it, or to the next open unless that leaves it pending. A close that discards it gives it to no one.
+ */
 function checkWills(history: SessionHistory): void {
   const given = new Map<string, string>()
-  // An opening that was done twice has two sessions, with a will each.
+  // An open that was applied twice creates two sessions, each with a will.
   const give = (will: Buffer, from: number, to: string, called: number): void => {
     const tag = will.toString()
     const other = given.get(`${tag} ${from}`)
@@ -172,7 +177,7 @@ const isTake = ({ kind }: SessionAction): boolean => kind === 'takeWill' || kind
 
 const isCancelled = ({ action, outcome }: SessionCall): boolean => action.kind === 'close' && !action.keepWill && outcome === 'done'
 
-/** For who comes at that time, by its clock. */
+/** Whether the session is unexpired at `nowMs` on the caller's clock. */
 function isAlive({ expirySeconds, owner, disconnectedAtMs }: Session, nowMs: number): boolean {
   if (expirySeconds === 0 || owner !== undefined || expirySeconds === EXPIRY_NEVER) return expirySeconds !== 0
   return disconnectedAtMs + expirySeconds * 1000 > nowMs

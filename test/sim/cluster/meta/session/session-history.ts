@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The ledger of sessions put in order: openings by client and epoch, calls by the epoch that they name. Openings that nobody was told of are between the others, unseen or known
-// by the owner that they left.
+// Indexes the session ledger: opens by client and epoch, and calls by epoch. Unacknowledged opens lie in between, visible only through the
+// owner that they recorded.
 import { must } from '#base/assert'
 import type { Session } from '#contract/record/session'
 import { SimFailure } from '../../../world/world.ts'
@@ -12,16 +12,16 @@ export class SessionBroken extends SimFailure {
 
 export class SessionHistory {
   readonly ledger: SessionLedger
-  /** By epoch. */
+  /** Acknowledged opens, ordered by epoch. */
   readonly told: readonly ToldOpening[]
   readonly #byClient = new Map<string, ToldOpening[]>()
   readonly #byTag = new Map<number, Opening>()
   readonly #calls = new Map<number, SessionCall[]>()
-  /** Which opening an epoch belongs to, and the other way round. */
+  /** Maps epochs to opens, and back. */
   readonly #tags = new Map<number, number>()
   readonly #epochs = new Map<number, number[]>()
 
-  /** Throws when an epoch has two owners, or an opening has taken a session back. */
+  /** Throws when an epoch has two owners, or a stale open has taken a session back. */
   constructor(ledger: SessionLedger) {
     this.ledger = ledger
     this.told = ledger.openings.filter(isTold).sort((a, b) => epochOf(a) - epochOf(b))
@@ -41,22 +41,22 @@ export class SessionHistory {
     return [...this.#byClient.keys()]
   }
 
-  /** Openings of a client that were answered, by epoch. */
+  /** A client's acknowledged opens, ordered by epoch. */
   toldOf(clientId: string): readonly ToldOpening[] {
     return this.#byClient.get(clientId) ?? []
   }
 
-  /** Calls that may have been done in the name of an epoch. */
+  /** The calls that may have been applied under an epoch. */
   callsOf(epoch: number): readonly SessionCall[] {
     return (this.#calls.get(epoch) ?? []).filter(({ outcome }) => outcome === 'done' || outcome === 'unknown')
   }
 
-  /** Openings of a client that may have been done at any time after they were called. */
+  /** A client's opens with an unknown outcome, which may apply at any later time. */
   unknownOf(clientId: string): readonly Opening[] {
     return this.ledger.openings.filter(({ told, request }) => told === undefined && request.clientId === clientId)
   }
 
-  /** Whether an opening that was under way at the same time, or of which nobody knows, may have been done before it, perhaps more than once. */
+  /** Whether a concurrent or unacknowledged open may have been applied before this one, possibly more than once. */
   mayFollowOther({ tag, request: { clientId }, called, returned }: ToldOpening): boolean {
     return this.ledger.openings.some(
       (other) =>
@@ -92,7 +92,7 @@ export class SessionHistory {
     if (!epochs.includes(epoch)) epochs.push(epoch)
   }
 
-  /** An opening that was not answered is repeated, and the first copy may arrive all the same: but it must not take the session from one that began later. */
+  /** An unanswered open is retried, and its first copy may still arrive. That copy must not take the session from a later open. */
   #checkRepeated(tag: number, epochs: readonly number[]): void {
     const [first, last] = [Math.min(...epochs), Math.max(...epochs)]
     for (const [epoch, later] of this.#tags) {

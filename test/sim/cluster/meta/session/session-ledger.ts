@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// What brokers have asked of sessions and what they were told, in the order of the calls. A call is unknown until it is answered: its broker may die before that.
+// Records the brokers' session calls and responses in call order. An outcome is unknown until the response arrives, because the broker may
+// die first.
 import type { OpenedSession, OpenSessionRequest } from '#contract/client/meta-client'
 import type { BrokerIdentity, Cursor, ExpirySeconds, Session, Will } from '#contract/record/session'
 
-/** 'refused': it was not done and will not be. 'unknown': it may be done at any time, or never. */
+/** A 'refused' call never takes effect. An 'unknown' one may take effect at any time, or never. */
 export type CallOutcome = 'done' | 'fenced' | 'refused' | 'unknown'
 
 export type SessionAction =
-  /** Subscription identifiers by filter; 0 for a filter that is given up. */
+  /** Subscription identifiers by filter; 0 for an unsubscribe. */
   | { readonly kind: 'subscriptions'; readonly set: ReadonlyMap<string, number> }
   | { readonly kind: 'close'; readonly nowMs: number; readonly expirySeconds: ExpirySeconds; readonly keepWill: boolean }
   | { readonly kind: 'takeWill' }
@@ -20,13 +21,13 @@ interface Call {
   returned: number
 }
 
-/** Made in the name of one epoch of a session. */
+/** A call made under one epoch of a session. */
 export interface SessionCall extends Call {
   readonly clientId: string
   readonly epoch: number
   readonly action: SessionAction
   outcome: CallOutcome
-  /** What was taken. */
+  /** The will that the call took. */
   will: Will | undefined
 }
 
@@ -48,15 +49,15 @@ export interface CursorSaving extends Call {
   outcome: CallOutcome
 }
 
-/** All sessions, as one broker was shown them. */
+/** The result of one broker's listing of all sessions. */
 export interface Listing extends Call {
   readonly sessions: readonly Session[]
 }
 
-/** Openings of one run. */
+/** The maximum number of opens in a run. */
 const TAGS = 2 ** 20
 
-/** The owner of a session names the opening as well: one whose outcome nobody was told is known by it when the session is seen later. */
+/** Encodes the open's tag in the session owner, so that an unacknowledged open can be recognized later. */
 export const taggedOwner = ({ node, bootEpoch }: BrokerIdentity, tag: number): BrokerIdentity => ({
   node,
   bootEpoch: bootEpoch * TAGS + tag,
@@ -77,7 +78,7 @@ export class SessionLedger {
     return ++this.#lastTag
   }
 
-  /** Unlike any other of the run. */
+  /** Returns a value that is unique within the run. */
   nextValue(): number {
     return ++this.#lastValue
   }
@@ -108,7 +109,7 @@ export class SessionLedger {
     return saving
   }
 
-  /** The answer to an opening has come. */
+  /** Records the response to an open. */
   told(opening: Opening, told: OpenedSession, at: number): void {
     opening.told = told
     opening.returned = at
@@ -116,7 +117,7 @@ export class SessionLedger {
     this.#told.set(clientId, this.toldOf(clientId) + 1)
   }
 
-  /** Openings of a client that were answered. */
+  /** A client's acknowledged opens. */
   toldOf(clientId: string): number {
     return this.#told.get(clientId) ?? 0
   }

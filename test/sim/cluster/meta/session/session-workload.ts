@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The brokers of all nodes, one for each process, and what they have done.
+// The session workload: one broker per process, and their shared ledger.
 import { must } from '#base/assert'
 import type { Clock } from '#base/port/clock'
 import type { MetaClient } from '#contract/client/meta-client'
@@ -15,7 +15,7 @@ export class SessionWorkload {
   readonly #world: World
   readonly #random: SimRandom
   readonly #habits: SessionHabits
-  /** Of processes that run. */
+  /** The brokers of running processes. */
   readonly #brokers = new Map<number, SessionBroker>()
   #resting = false
 
@@ -25,7 +25,7 @@ export class SessionWorkload {
     this.#habits = habits
   }
 
-  /** The broker of a process that begins. */
+  /** Creates the broker of a starting process. */
   brokerFor(incarnation: Incarnation, clock: Clock, meta: MetaClient): SessionBroker {
     const random = this.#random.stream(`broker ${incarnation.node}`)
     const broker = new SessionBroker(this.#world, random, incarnation, clock, meta, this.ledger, this.#habits)
@@ -48,7 +48,7 @@ export class SessionWorkload {
     return [...this.#brokers.values()].every((broker) => !broker.incarnation.alive || broker.idle)
   }
 
-  /** Takes every client over once more, so that it is seen what its last owner has left. */
+  /** Takes over every session once more, to observe the state that its last owner left. */
   async visitAll(): Promise<void> {
     const brokers = [...this.#brokers.values()].filter(({ ready }) => ready)
     for (const clientId of this.#clients()) await must(brokers[0], 'a broker runs').visit(clientId, false)
