@@ -5,7 +5,7 @@
 const SWEEPS = [
   'unit/engine/log/engine-crash-sweep',
   'unit/raft/log/file/crash-sweep',
-  'unit/raft/log/file/damage-sweep',
+  'unit/raft/log/file/corruption-sweep',
   'unit/sim/reference-broker',
 ]
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The key-value port with the crash semantics of RocksDB, every write of which can be where the power goes: a prefix of what was not synced is kept.
+// A key-value port with RocksDB's crash semantics: power can fail at any write, and a prefix of the unsynced writes survives.
 import type { KvOperation } from '#base/port/kv'
 import { SortedMap } from '../../sim/port/sorted-map.ts'
 import { ModelKv } from './model-kv.ts'
@@ -39,12 +39,12 @@ export class CrashKv extends ModelKv {
     this.#unsynced = this.#unsynced.filter((one) => !covered.includes(one))
   }
 
-  /** What the death of the process leaves. */
+  /** The store as a process crash leaves it. */
   killed(gate: KvGate): CrashKv {
     return new CrashKv(gate, this.#current.fork(), this.#durable.fork(), this.#unsynced)
   }
 
-  /** What a power loss leaves that loses all but the first `kept` of what was not synced. */
+  /** The store after a power loss that only the first `kept` unsynced batches survive. */
   crashed(kept: number, gate: KvGate): CrashKv {
     const left = this.#durable.fork()
     for (const batch of this.#unsynced.slice(0, kept)) applyBatch(left, batch)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// An engine on fakes: groups that commit when the test says so, a clock that stands still, a store that can be forked. Can crash and start again.
+// A restartable engine on fakes: manually committed groups, a manual clock and a forkable store.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
@@ -46,7 +46,7 @@ export class ManualClock implements Clock {
     queueMicrotask(fire)
   }
 
-  /** Lets time pass, fires what is due, and lets the consequences happen. */
+  /** Advances time, fires due timers and waits for the resulting work. */
   async pass(ms: number): Promise<void> {
     this.nowMs += ms
     const due = this.#timers.filter((timer) => timer.atMs <= this.nowMs)
@@ -59,10 +59,10 @@ export class ManualClock implements Clock {
 export class FakeMeta {
   readonly catalogue = new FakeCatalogue()
   readonly calls: (readonly RetainedWrite[])[] = []
-  /** The view: topic to position and payload, as the contract says. */
+  /** The retained-message view: position and payload by topic. */
   readonly view = new Map<string, { readonly position: number; readonly payload: string | undefined }>()
   failure: PlatformError | undefined
-  /** A value of this topic is refused for good. */
+  /** Retained values of this topic are rejected permanently. */
   refusedTopic: string | undefined
   #gate: Promise<void> | undefined
 
@@ -115,7 +115,7 @@ export interface NodeOptions extends Partial<EngineOptions> {
   /** Entries of stripes, and of the other logs. */
   readonly logs?: ReadonlyMap<LogId, readonly Entry[]>
   readonly disk?: ReadonlyMap<LogId, readonly Entry[]>
-  /** For a node that is one of several. */
+  /** Set for a node in a cluster. */
   readonly cluster?: EngineClusterOptions
 }
 
@@ -124,9 +124,9 @@ export class EngineNode {
   readonly clock: ManualClock
   readonly meta: FakeMeta
   readonly engine: EngineService
-  /** Those that run. */
+  /** The running groups. */
   readonly groups = new Map<LogId, ManualGroup>()
-  /** Of logs that come and go. */
+  /** The groups of dynamically created logs. */
   readonly logGroups: FakeLogGroups
   readonly reached: string[] = []
   readonly counters = new Map<string, number>()
@@ -185,7 +185,7 @@ export class EngineNode {
     return node
   }
 
-  /** As if each entry were a file of its own. */
+  /** Models each entry as a separate file. */
   #segmentStore(): SegmentStore {
     const logs = (): LogId[] =>
       this.engine.logs().flatMap(({ id, storage, model }) => (storage === 'segment' && model === 'shared' ? [id] : []))
@@ -209,7 +209,7 @@ export class EngineNode {
     return this.groups.get(log) as ManualGroup
   }
 
-  /** Another life on what a killed process leaves: the store as it is, or as `kv` was, and the committed entries of the durable logs. */
+  /** Restarts from what a killed process leaves: the current store (or `kv`), and the committed entries of the durable logs. */
   restart(kv = this.kv.fork()): Promise<EngineNode> {
     const logs = new Map<LogId, readonly Entry[]>()
     const disk = new Map(this.logGroups.disk)
@@ -293,7 +293,7 @@ export function batchOf(records: readonly SampleRecord[]): RecordBatch {
   return builder.build()
 }
 
-/** Records of batches, each batch checked as one that comes from a disk. */
+/** Decodes the records of batches, validating each batch as if read from disk. */
 export function recordsOf(batches: readonly RecordBatch[]): SeenRecord[] {
   const seen: SeenRecord[] = []
   const cursor = new RecordCursor()
@@ -310,7 +310,7 @@ export function recordsOf(batches: readonly RecordBatch[]): SeenRecord[] {
   return seen
 }
 
-/** Notes what it is handed. */
+/** A sink that records the batches delivered to it. */
 export class NotingSink implements TailSink {
   readonly seen: { readonly log: LogId; readonly position: number; readonly topic: string }[] = []
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Groups of logs that come and go, and the catalogue of them: each call waits or fails when the test says so, and what is on the "disk" outlives the node.
+// Fake groups and catalogue for dynamic logs. The test can block or fail each call, and the fake disk survives restarts.
 import type { PlatformError } from '#base/error'
 import type { CataloguedLog, LogCatalogue, LogCreation } from '#contract/client/cluster/log-catalogue'
 import type { LogId, StorageType } from '#contract/client/engine-client'
@@ -8,12 +8,12 @@ import type { Entry, StateMachine } from '#raft'
 import { ManualGroup } from './manual-group.ts'
 
 export class FakeLogGroups implements LogGroups {
-  /** Those that run, stripes included. */
+  /** The running groups, including stripes. */
   readonly running: Map<LogId, ManualGroup>
-  /** What the disk has of logs: the entries of each. */
+  /** The entries on the fake disk, by log. */
   readonly disk: Map<LogId, readonly Entry[]>
   readonly events: string[] = []
-  /** What opening and removing come to. */
+  /** The injected failure for opening and removing groups. */
   failure: PlatformError | undefined
   gate: Promise<void> = Promise.resolve()
 
@@ -60,12 +60,12 @@ export class FakeLogGroups implements LogGroups {
   }
 }
 
-/** The catalogue as the contract says. */
+/** An in-memory implementation of the catalogue contract. */
 export class FakeCatalogue {
   logs: CataloguedLog[] = []
   nextId = 0
   readonly calls: string[] = []
-  /** What calls come to, before or after they have had their effect. */
+  /** The injected failure of calls, before or after they take effect. */
   failure: { readonly error: PlatformError; readonly isDone: boolean } | undefined
   gate: Promise<void> = Promise.resolve()
 

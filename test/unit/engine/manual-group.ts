@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { ProposalWaiter, Proposer } from '#engine'
 import type { Entry, EntryPiece, StateMachine } from '#raft'
 
-/** Resolves when every promise that can go on has done so: fakes complete within microtasks. */
+/** Resolves once all runnable promise callbacks have run. The fakes complete within microtasks. */
 export const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 /** A group of one voter whose commits are made by hand. */
@@ -15,12 +15,12 @@ export class ManualGroup implements Proposer {
   readonly machine: StateMachine
   /** Committed entries; they outlive a crash. */
   readonly entries: Entry[]
-  /** What the next proposals are refused with. */
+  /** The error with which upcoming proposals are rejected. */
   refusal: PlatformError | undefined
   term: number
-  /** Entries up to it are no longer in the log. */
+  /** Entries up to this index have been compacted away. */
   compactedTo = 0
-  /** Of each entry as it was written. */
+  /** The checksum of each entry as written. */
   readonly #sums: number[]
   #waiting: { readonly data: Buffer; readonly waiter: ProposalWaiter }[] = []
 
@@ -31,7 +31,7 @@ export class ManualGroup implements Proposer {
     this.term = (entries.at(-1)?.term ?? 0) + 1
   }
 
-  /** What the group says of itself. */
+  /** The status that the group reports. */
   progress = { commit: 0, applied: 0 }
 
   /** Node 1 leads, and has everything. */
@@ -57,12 +57,12 @@ export class ManualGroup implements Proposer {
     else this.#waiting.push({ data, waiter })
   }
 
-  /** Lets the log begin where the machine says. */
+  /** Compacts the log as far as the state machine allows. */
   compact(): void {
     this.compactedTo = Math.max(this.compactedTo, Math.min(this.machine.neededFrom ?? 1, this.entries.length + 1) - 1)
   }
 
-  /** Pieces as a log store reads them. */
+  /** Reads byte ranges of entries, as a log store does. */
   async readPieces(pieces: readonly EntryPiece[]): Promise<readonly Buffer[]> {
     return pieces.map(({ index, offset, length }, at) => {
       assert.ok(index >= (pieces[at - 1]?.index ?? 0), 'the entries of pieces ascend')
@@ -85,7 +85,7 @@ export class ManualGroup implements Proposer {
     return entries.slice(0, count)
   }
 
-  /** Opens the machine, applies again what it does not have, and makes it leader. */
+  /** Opens the state machine, replays the entries that it lacks, and makes it leader. */
   async start(): Promise<void> {
     const applied = await this.machine.open()
     const missing = this.entries.filter((entry) => entry.index > applied)
@@ -106,7 +106,7 @@ export class ManualGroup implements Proposer {
     await settled()
   }
 
-  /** Loses what was not committed, and leadership; leads again in a later term. */
+  /** Loses leadership and the uncommitted entries, then leads again in a later term. */
   async lose(): Promise<void> {
     this.machine.onFollower?.()
     for (const { waiter } of this.#waiting.splice(0))

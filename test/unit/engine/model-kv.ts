@@ -23,7 +23,7 @@ export class ModelKv implements Kv {
     this.#map = map
   }
 
-  /** The store as it is now, on its own from now on. */
+  /** Returns an independent copy of the store. */
   fork(): ModelKv {
     return new ModelKv(this.#map.fork())
   }
@@ -37,8 +37,8 @@ export class ModelKv implements Kv {
     this.#held ??= []
   }
 
-  /** Lets all waiting writes through, and those to come. */
-  letGo(): void {
+  /** Releases the blocked writes, and stops blocking new ones. */
+  release(): void {
     const held = this.#held ?? []
     this.#held = undefined
     for (const write of held) {
@@ -85,7 +85,7 @@ export class ModelKv implements Kv {
     return pairs
   }
 
-  /** Keys, in latin1, that are called damaged by a verification. */
+  /** The keys, in latin1, that verification reports as corrupt. */
   readonly damagedKeys = new Set<string>()
 
   async verify(range: KvRange): Promise<KvVerification> {

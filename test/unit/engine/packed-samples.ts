@@ -7,7 +7,7 @@ import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { NO_PRODUCER, type PackedFields } from '#contract/record/packed-record'
 import { ATTRIBUTE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 
-/** Distance to the position of the record, key, and value; null says that the key is gone. */
+/** Offset delta, key and value. A null value is a tombstone. */
 type Message = readonly [delta: number, key: string, value: string | null]
 
 const NONE = Buffer.alloc(0)

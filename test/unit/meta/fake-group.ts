@@ -7,9 +7,9 @@ import type { Entry, StateMachine } from '#raft'
 export class FakeGroup implements Proposer {
   readonly id: number
   readonly entries: Entry[] = []
-  /** Proposals fail with it instead of being committed. */
+  /** If set, proposals fail with this error instead of committing. */
   refusal: PlatformError | undefined
-  /** What is proposed next is committed, and its proposer is told this instead. */
+  /** If set, the next proposal commits but its proposer receives this error. */
   answer: PlatformError | undefined
   isLeader = true
   /** While true, nothing is applied. */
@@ -52,7 +52,7 @@ export class FakeGroup implements Proposer {
     if (this.held) return
     this.#running ??= this.#run().finally(() => {
       this.#running = undefined
-      // Proposed between the end of the run and now.
+      // Handle proposals that arrived after the run ended.
       if (this.#queue.length > 0) this.#pump()
     })
   }

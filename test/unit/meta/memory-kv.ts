@@ -17,7 +17,7 @@ export class MemoryKv implements Kv {
     this.#map = map
   }
 
-  /** The store as it is now, on its own from now on: what a crash at this moment leaves. */
+  /** Returns an independent copy of the store, as a crash at this moment would leave it. */
   fork(): MemoryKv {
     return new MemoryKv(this.#map.fork())
   }

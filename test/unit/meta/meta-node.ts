@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A meta service with its groups and machines on a store in memory, and short ways to write the records that tests need.
+// A meta service with its groups and machines on a store in memory, and builders for the records that tests need.
 import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Metrics } from '#base/port/metrics'
@@ -58,11 +58,11 @@ export interface MetaNode {
   readonly offset: readonly FakeGroup[]
   readonly data: readonly FakeGroup[]
   readonly service: MetaService
-  /** Raised by the group of the metadata. */
+  /** The signals of the root metadata group. */
   readonly signal: AppliedSignal
-  /** Of the data groups. */
+  /** The signals of the data groups. */
   readonly dataSignals: readonly AppliedSignal[]
-  /** The service of another node that shares the groups and follows what is done in them; `isLeader` says whether it leads the data groups, `clock` is its own. */
+  /** Creates another node's service on the same groups. `leads`: whether it leads the data groups. `clock`: its own clock. */
   another(leads: () => boolean, clock?: Clock, options?: { readonly seesWrites: boolean }): MetaService
   /** Resolves when nothing is under way in any group. */
   idle(): Promise<void>
@@ -85,8 +85,8 @@ export async function createMetaNode(options: MetaNodeOptions = {}): Promise<Met
   const groupsOf = (kind: MetaGroupKind, count: number): Promise<FakeGroup[]> =>
     Promise.all(
       Array.from({ length: count }, async (_, ordinal) => {
-        const heard = kind === 'metadata' ? signal : ((kind === 'data' ? dataSignals[ordinal] : undefined) ?? new AppliedSignal())
-        const machine = createMetaMachine(kind, FIRST_GROUP[kind] + ordinal, ordinal, count, kv, heard)
+        const received = kind === 'metadata' ? signal : ((kind === 'data' ? dataSignals[ordinal] : undefined) ?? new AppliedSignal())
+        const machine = createMetaMachine(kind, FIRST_GROUP[kind] + ordinal, ordinal, count, kv, received)
         const applied = await machine.open()
         const group = new FakeGroup(FIRST_GROUP[kind] + ordinal, machine)
         for (let index = 1; index <= applied; index++) group.entries.push({ index, term: 1, kind: 'empty', data: Buffer.alloc(0) })

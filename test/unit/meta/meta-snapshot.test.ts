@@ -30,7 +30,7 @@ test('a restored cluster has no owner and no members of the old one, and its nod
   assert.deepEqual([[...meta.applied], [...meta.logs]], [[[1, 42]], [[12, { storage: 'segment', topic: 'a/b' }]]])
 })
 
-test('ids of Kafka producers go on far behind those of the snapshot, also when it knows none', () => {
+test('Kafka producer ids resume far beyond those in the snapshot, even if it has none', () => {
   const [some, none] = [new RestoredMeta(1, FIRST), new RestoredMeta(1, FIRST)]
   for (const meta of [some, none]) meta.take(APPLIED)
   assert.equal(numberIn(some.take(pairOf('kafka-producer-ids', uint64Bytes(2000)))), 2 ** 32 + 2000)

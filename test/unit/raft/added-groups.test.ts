@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Groups that come and go while the host runs.
+// Groups that are added and removed while the host runs.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -48,18 +48,18 @@ for (const kind of ['durable', 'ephemeral', 'own'] as const)
     const group = await add(node, machine, kind === 'own' ? own : kind)
     propose(group, node.outcomes, 'a')
     await settled()
-    assert.deepEqual([node.outcomes.told, machine.commands, node.timers.length], [['a committed at 2: A'], ['a'], 0])
+    assert.deepEqual([node.outcomes.notified, machine.commands, node.timers.length], [['a committed at 2: A'], ['a'], 0])
     assert.deepEqual([node.store.content.has(LATE), own.content.has(LATE)], [kind === 'durable', kind === 'own'])
     assert.equal(node.host.unready(), undefined)
   })
 
-test('what is proposed to a group before it serves is refused', async () => {
+test('a proposal is rejected before the group is ready', async () => {
   const node = await startNode()
   node.store.manual = true
   const { group, serving } = node.host.addGroup({ id: LATE, machine: new RecordingMachine(), store: 'durable' })
   await settled()
   propose(group, node.outcomes, 'a')
-  assert.deepEqual(node.outcomes.told, ['a failed: not-ready'])
+  assert.deepEqual(node.outcomes.notified, ['a failed: not-ready'])
   node.store.complete()
   await settled()
   assert.equal(group.isLeader, false)
@@ -70,7 +70,7 @@ test('what is proposed to a group before it serves is refused', async () => {
 })
 
 for (const kind of ['durable', 'own'] as const)
-  test(`a group is taken up as its store has it, and is no stranger until then (${kind})`, async () => {
+  test(`an added group is restored from its store, and is not reported as unknown before that (${kind})`, async () => {
     const first = await startNode()
     const own = new FakeLogStore()
     const group = await add(first, new RecordingMachine(), kind === 'own' ? own : 'durable')
@@ -86,7 +86,7 @@ for (const kind of ['durable', 'own'] as const)
     assert.deepEqual([machine.commands, next.host.unclaimedGroups()], [['a', 'b'], []])
   })
 
-test('a log and a state that do not fit together are damage; nothing is written, and the group may be tried again', async () => {
+test('a log inconsistent with its state is corruption: nothing is written, and adding the group can be retried', async () => {
   const node = await startNode()
   const writes = node.store.writes.length
   await fails(node.host.addGroup({ id: LATE, machine: new RecordingMachine(7), store: 'durable' }).serving, ERROR_CODES.dataDamaged)
@@ -94,7 +94,7 @@ test('a log and a state that do not fit together are damage; nothing is written,
   await add(node)
 })
 
-test('a store of its own that can not be opened is let go of, and the group may be tried with another', async () => {
+test('a dedicated store that fails to open is released, and the group can be retried with another', async () => {
   const node = await startNode()
   const broken = new FakeLogStore()
   broken.open = () => Promise.reject(new PlatformError(ERROR_CODES.diskFull, 'no room'))
@@ -104,7 +104,7 @@ test('a store of its own that can not be opened is let go of, and the group may 
   assert.equal(group.isLeader, true)
 })
 
-test('a group with a store of its own waits for no other write, and others not for it (D7)', async () => {
+test('a group with a dedicated store neither waits for other writes nor delays them (D7)', async () => {
   const node = await startNode()
   const own = new FakeLogStore()
   const group = await add(node, new RecordingMachine(), own)
@@ -114,7 +114,7 @@ test('a group with a store of its own waits for no other write, and others not f
   propose(group, node.outcomes, 'a')
   propose(other, node.outcomes, 'b')
   await settled()
-  assert.deepEqual(node.outcomes.told.sort(), ['a committed at 2: A', 'b committed at 2: B'])
+  assert.deepEqual(node.outcomes.notified.sort(), ['a committed at 2: A', 'b committed at 2: B'])
 })
 
 test('R50: a group that is removed finishes what it has accepted, takes nothing more, and then leaves the log', async () => {
@@ -126,17 +126,17 @@ test('R50: a group that is removed finishes what it has accepted, takes nothing 
   await settled()
   const removed = node.host.removeGroup(LATE)
   propose(group, node.outcomes, 'b')
-  assert.deepEqual(node.outcomes.told, ['b failed: stopping'])
+  assert.deepEqual(node.outcomes.notified, ['b failed: stopping'])
   node.store.manual = false
   node.store.complete()
   await removed
-  assert.deepEqual(node.outcomes.told, ['b failed: stopping', 'a committed at 2: A'])
+  assert.deepEqual(node.outcomes.notified, ['b failed: stopping', 'a committed at 2: A'])
   assert.deepEqual(node.store.writes.at(-1), { batch: [{ group: LATE, entries: [], dropped: true }], sync: true })
   await node.host.stop()
   assert.deepEqual([...node.store.content.keys()], [1])
 })
 
-test('R50: a group that nobody has taken up is dropped without being run; one that nobody knows is nothing', async () => {
+test('R50: removing a stored group that was never added drops it without running it, and removing an unknown one is a no-op', async () => {
   const first = await startNode()
   await add(first)
   await first.host.stop()
@@ -146,7 +146,7 @@ test('R50: a group that nobody has taken up is dropped without being run; one th
   assert.deepEqual([next.host.unclaimedGroups(), [...next.store.content.keys()]], [[], [1]])
 })
 
-test('the store of a group that is removed is closed when what was accepted is done, and what it has is left to the caller', async () => {
+test("a removed group's store is closed after accepted proposals finish, and its data is left to the caller", async () => {
   const node = await startNode()
   const own = new FakeLogStore()
   const group = await add(node, new RecordingMachine(), own)
@@ -158,7 +158,7 @@ test('the store of a group that is removed is closed when what was accepted is d
   assert.equal(own.closed, false)
   own.complete()
   await removed
-  assert.deepEqual([own.closed, node.outcomes.told], [true, ['a committed at 2: A']])
+  assert.deepEqual([own.closed, node.outcomes.notified], [true, ['a committed at 2: A']])
   await add(node, new RecordingMachine(), own.next())
 })
 
@@ -189,7 +189,7 @@ test('nothing of a group is written after it was dropped, though it was being co
   assert.deepEqual(node.crashes, [])
 })
 
-test('a stop waits for a group that is coming up, and closes its store', async () => {
+test('stopping waits for a starting group, and closes its store', async () => {
   const node = await startNode()
   const own = new FakeLogStore()
   let open = (): void => {}

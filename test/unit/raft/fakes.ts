@@ -13,13 +13,13 @@ interface StoredGroup {
   entries: readonly Entry[]
 }
 
-/** Writes are durable at once, or with `manual`, when `complete` says so. Content passes to the store of a next life by `content`. */
+/** A log store whose writes are durable immediately, or on `complete` if `manual` is set. `content` carries its data across a restart. */
 export class FakeLogStore implements LogStore {
   readonly content: Map<GroupId, StoredGroup>
   readonly writes: { readonly batch: readonly GroupWrite[]; readonly sync: boolean }[] = []
   /** What was offered to be written ahead. */
   readonly offers: (readonly GroupWrite[])[] = []
-  /** Bytes that it says it holds, and who keeps them. */
+  /** The reported log size, and the groups that retain it. */
   held: Omit<LogPressure, 'freedBytes'> = { bytes: 0, holders: [] }
   manual = false
   reclaims = 0
@@ -35,7 +35,7 @@ export class FakeLogStore implements LogStore {
     return new FakeLogStore(this.content)
   }
 
-  /** The write in flight ends. */
+  /** Completes the write in flight. */
   complete(error?: Error): void {
     assert.ok(this.#finish, 'a write is in flight')
     this.#finish(error)
@@ -129,12 +129,12 @@ export class RecordingMachine implements StateMachine {
   readonly commands: string[] = []
   readonly events: string[] = []
   applied: LogIndex
-  /** What a crash would leave. */
+  /** The state that would survive a crash. */
   durable: LogIndex
   /** When set, `apply` waits for it. */
   gate: Promise<void> | undefined
   fault: Error | undefined
-  /** What it says its state was worth, by index. */
+  /** The state hashes to report, by index. */
   readonly hashes = new Map<LogIndex, number>()
   /** Entries of each call. */
   readonly calls: number[] = []
@@ -195,14 +195,14 @@ async function* chunked(chunks: readonly Buffer[]): AsyncGenerator<Buffer, void>
   yield* chunks
 }
 
-/** Collects what became of proposals, in the order in which their proposers were told. */
+/** Collects proposal outcomes in notification order. */
 export class Outcomes {
-  readonly told: string[] = []
+  readonly notified: string[] = []
 
   waiter(name: string): ProposalWaiter {
     return {
-      committed: (index, reply) => this.told.push(`${name} committed at ${index}: ${String(reply)}`),
-      failed: (error) => this.told.push(`${name} failed: ${error.code.name}`),
+      committed: (index, reply) => this.notified.push(`${name} committed at ${index}: ${String(reply)}`),
+      failed: (error) => this.notified.push(`${name} failed: ${error.code.name}`),
     }
   }
 }
@@ -274,5 +274,5 @@ export function fakePorts(): FakePorts {
   return { ports, crashes, warnings, measured, timers }
 }
 
-/** Lets everything run that waits for nothing but its turn. */
+/** Runs all work that is waiting only for an event-loop turn. */
 export const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))

@@ -8,7 +8,7 @@ import type { GroupOptions } from '../../../src/raft/group/options.ts'
 import { bootstrapWrite, newGroup } from '../../../src/raft/restore.ts'
 import { FakeLogStore, Outcomes, RecordingMachine, settled } from './fakes.ts'
 
-interface Bench {
+interface Fixture {
   readonly group: GroupDriver
   readonly machine: RecordingMachine
   readonly outcomes: Outcomes
@@ -17,7 +17,7 @@ interface Bench {
   readonly write: () => void
 }
 
-function newBench(limits: Partial<GroupOptions['limits']> = {}, applyBytesMax = 1_000_000, waitingBytesMax = 0): Bench {
+function newFixture(limits: Partial<GroupOptions['limits']> = {}, applyBytesMax = 1_000_000, waitingBytesMax = 0): Fixture {
   const machine = new RecordingMachine()
   const crashes: Error[] = []
   const store = new FakeLogStore()
@@ -63,15 +63,15 @@ function newBench(limits: Partial<GroupOptions['limits']> = {}, applyBytesMax = 
   return { group, machine, outcomes: new Outcomes(), crashes, write }
 }
 
-function leadingBench(...given: Parameters<typeof newBench>): Bench {
-  const bench = newBench(...given)
-  bench.group.restore(newGroup(1, 1), 0)
-  bench.group.tick()
-  bench.write()
-  return bench
+function leaderFixture(...given: Parameters<typeof newFixture>): Fixture {
+  const fixture = newFixture(...given)
+  fixture.group.restore(newGroup(1, 1), 0)
+  fixture.group.tick()
+  fixture.write()
+  return fixture
 }
 
-const propose = ({ group, outcomes }: Bench, name: string): void => group.propose(Buffer.from(name), outcomes.waiter(name))
+const propose = ({ group, outcomes }: Fixture, name: string): void => group.propose(Buffer.from(name), outcomes.waiter(name))
 
 /** A gate that the test opens. */
 function newGate(): { readonly closed: Promise<void>; readonly open: () => void } {
@@ -83,153 +83,153 @@ function newGate(): { readonly closed: Promise<void>; readonly open: () => void 
 }
 
 test('commit, apply and the answer happen in the turn in which the write completes', () => {
-  const bench = leadingBench()
-  propose(bench, 'a')
-  propose(bench, 'b')
-  bench.write()
-  assert.deepEqual(bench.outcomes.told, ['a committed at 2: A', 'b committed at 3: B'])
+  const fixture = leaderFixture()
+  propose(fixture, 'a')
+  propose(fixture, 'b')
+  fixture.write()
+  assert.deepEqual(fixture.outcomes.notified, ['a committed at 2: A', 'b committed at 3: B'])
 })
 
 test('before it is restored a group refuses everything', async () => {
-  const bench = newBench()
-  propose(bench, 'a')
-  assert.deepEqual(bench.outcomes.told, ['a failed: not-ready'])
-  await assert.rejects(bench.group.readIndex(), (error) => isPlatformError(error, ERROR_CODES.notReady))
+  const fixture = newFixture()
+  propose(fixture, 'a')
+  assert.deepEqual(fixture.outcomes.notified, ['a failed: not-ready'])
+  await assert.rejects(fixture.group.readIndex(), (error) => isPlatformError(error, ERROR_CODES.notReady))
 })
 
 test('before it leads a group refuses everything', async () => {
-  const bench = newBench()
-  bench.group.restore(newGroup(1, 1), 0)
-  propose(bench, 'a')
-  assert.deepEqual(bench.outcomes.told, ['a failed: not-leader'])
-  await assert.rejects(bench.group.readIndex(), (error) => isPlatformError(error, ERROR_CODES.notLeader))
+  const fixture = newFixture()
+  fixture.group.restore(newGroup(1, 1), 0)
+  propose(fixture, 'a')
+  assert.deepEqual(fixture.outcomes.notified, ['a failed: not-leader'])
+  await assert.rejects(fixture.group.readIndex(), (error) => isPlatformError(error, ERROR_CODES.notLeader))
 })
 
 test('a proposal over the limit fails at once and leaves no trace (R9)', () => {
-  const bench = leadingBench({ uncommittedBytesMax: 100 })
-  propose(bench, 'a'.repeat(90))
-  propose(bench, 'b')
-  assert.deepEqual(bench.outcomes.told, ['b failed: proposal-dropped'])
-  bench.write()
-  propose(bench, 'c')
-  bench.write()
-  assert.deepEqual(bench.machine.commands, ['a'.repeat(90), 'c'])
+  const fixture = leaderFixture({ uncommittedBytesMax: 100 })
+  propose(fixture, 'a'.repeat(90))
+  propose(fixture, 'b')
+  assert.deepEqual(fixture.outcomes.notified, ['b failed: proposal-dropped'])
+  fixture.write()
+  propose(fixture, 'c')
+  fixture.write()
+  assert.deepEqual(fixture.machine.commands, ['a'.repeat(90), 'c'])
 })
 
-test('proposals over the limit wait, and go in in their order; what is too much for waiting fails at once', () => {
-  const bench = leadingBench({ uncommittedBytesMax: 100 }, undefined, 30)
+test('proposals over the limit queue in order, and fail immediately when the queue is full', () => {
+  const fixture = leaderFixture({ uncommittedBytesMax: 100 }, undefined, 30)
   const large = 'a'.repeat(90)
-  for (const name of [large, 'b', 'c'.repeat(29), 'd']) propose(bench, name)
-  assert.deepEqual(bench.outcomes.told, ['d failed: proposal-dropped'])
-  bench.write()
-  propose(bench, 'e')
-  bench.write()
-  assert.deepEqual(bench.machine.commands, [large, 'b', 'c'.repeat(29), 'e'])
+  for (const name of [large, 'b', 'c'.repeat(29), 'd']) propose(fixture, name)
+  assert.deepEqual(fixture.outcomes.notified, ['d failed: proposal-dropped'])
+  fixture.write()
+  propose(fixture, 'e')
+  fixture.write()
+  assert.deepEqual(fixture.machine.commands, [large, 'b', 'c'.repeat(29), 'e'])
 })
 
 test('a group that stops finishes the proposals that wait', async () => {
-  const bench = leadingBench({ uncommittedBytesMax: 100 }, undefined, 1_000)
-  for (const name of ['a'.repeat(90), 'b'.repeat(90), 'c']) propose(bench, name)
-  bench.group.close()
-  const settling = bench.group.settled(0)
-  bench.write()
+  const fixture = leaderFixture({ uncommittedBytesMax: 100 }, undefined, 1_000)
+  for (const name of ['a'.repeat(90), 'b'.repeat(90), 'c']) propose(fixture, name)
+  fixture.group.close()
+  const settling = fixture.group.settled(0)
+  fixture.write()
   await settling
-  assert.equal(bench.machine.commands.length, 3)
+  assert.equal(fixture.machine.commands.length, 3)
 })
 
-test('a state machine that takes its time is given one call at a time, in order', async () => {
-  const bench = leadingBench()
+test('a slow state machine is given one call at a time, in order', async () => {
+  const fixture = leaderFixture()
   const gate = newGate()
-  bench.machine.gate = gate.closed
-  propose(bench, 'a')
-  bench.write()
-  propose(bench, 'b')
-  propose(bench, 'c')
-  bench.write()
-  assert.deepEqual(bench.machine.calls, [1, 1])
+  fixture.machine.gate = gate.closed
+  propose(fixture, 'a')
+  fixture.write()
+  propose(fixture, 'b')
+  propose(fixture, 'c')
+  fixture.write()
+  assert.deepEqual(fixture.machine.calls, [1, 1])
   gate.open()
   await settled()
-  assert.deepEqual(bench.machine.calls, [1, 1, 2])
-  assert.deepEqual(bench.outcomes.told, ['a committed at 2: A', 'b committed at 3: B', 'c committed at 4: C'])
+  assert.deepEqual(fixture.machine.calls, [1, 1, 2])
+  assert.deepEqual(fixture.outcomes.notified, ['a committed at 2: A', 'b committed at 3: B', 'c committed at 4: C'])
 })
 
 test('a state machine that rejects ends the process, and nothing more is applied (R53)', async () => {
-  const bench = leadingBench()
-  bench.machine.gate = Promise.reject(new Error('disk full'))
-  propose(bench, 'a')
-  bench.write()
-  propose(bench, 'b')
-  bench.write()
+  const fixture = leaderFixture()
+  fixture.machine.gate = Promise.reject(new Error('disk full'))
+  propose(fixture, 'a')
+  fixture.write()
+  propose(fixture, 'b')
+  fixture.write()
   await settled()
-  assert.match(String(bench.crashes[0]?.message), /failed after entry 1: disk full/)
-  assert.deepEqual([bench.outcomes.told, bench.machine.calls], [[], [1, 1]])
+  assert.match(String(fixture.crashes[0]?.message), /failed after entry 1: disk full/)
+  assert.deepEqual([fixture.outcomes.notified, fixture.machine.calls], [[], [1, 1]])
 })
 
 test('entries are applied in pages of bounded size (R9)', () => {
-  const bench = leadingBench({}, 200)
-  for (const name of ['a', 'b', 'c', 'd', 'e']) propose(bench, name)
-  bench.write()
-  assert.deepEqual(bench.machine.calls, [1, 3, 2])
+  const fixture = leaderFixture({}, 200)
+  for (const name of ['a', 'b', 'c', 'd', 'e']) propose(fixture, name)
+  fixture.write()
+  assert.deepEqual(fixture.machine.calls, [1, 3, 2])
 })
 
 test('a read waits for what was committed when it came, applied or not (R27, R29)', async () => {
-  const bench = leadingBench()
+  const fixture = leaderFixture()
   const gate = newGate()
-  bench.machine.gate = gate.closed
-  propose(bench, 'a')
-  bench.write()
-  const read = bench.group.readIndex().then(() => bench.machine.commands.length)
+  fixture.machine.gate = gate.closed
+  propose(fixture, 'a')
+  fixture.write()
+  const read = fixture.group.readIndex().then(() => fixture.machine.commands.length)
   await settled()
-  assert.deepEqual(bench.machine.commands, [])
+  assert.deepEqual(fixture.machine.commands, [])
   gate.open()
   assert.equal(await read, 1)
 })
 
 test('a read does not wait for what is proposed and not committed', async () => {
-  const bench = leadingBench()
-  propose(bench, 'a')
-  await bench.group.readIndex()
-  assert.deepEqual(bench.machine.commands, [])
+  const fixture = leaderFixture()
+  propose(fixture, 'a')
+  await fixture.group.readIndex()
+  assert.deepEqual(fixture.machine.commands, [])
 })
 
 test('reads that wait are bounded (R26)', async () => {
-  const bench = leadingBench({ readsMax: 1 })
+  const fixture = leaderFixture({ readsMax: 1 })
   const gate = newGate()
-  bench.machine.gate = gate.closed
-  propose(bench, 'a')
-  bench.write()
-  const read = bench.group.readIndex()
-  await assert.rejects(bench.group.readIndex(), (error) => isPlatformError(error, ERROR_CODES.proposalDropped))
+  fixture.machine.gate = gate.closed
+  propose(fixture, 'a')
+  fixture.write()
+  const read = fixture.group.readIndex()
+  await assert.rejects(fixture.group.readIndex(), (error) => isPlatformError(error, ERROR_CODES.proposalDropped))
   gate.open()
   await read
 })
 
 test('a state machine is told of its leadership when it has applied all earlier terms', () => {
-  const bench = newBench()
-  bench.group.restore(newGroup(1, 1), 0)
-  bench.group.tick()
-  assert.equal(bench.group.isLeader, false)
-  bench.write()
-  assert.deepEqual([bench.machine.events, bench.group.isLeader], [['leads term 1 at 1'], true])
+  const fixture = newFixture()
+  fixture.group.restore(newGroup(1, 1), 0)
+  fixture.group.tick()
+  assert.equal(fixture.group.isLeader, false)
+  fixture.write()
+  assert.deepEqual([fixture.machine.events, fixture.group.isLeader], [['leads term 1 at 1'], true])
 })
 
-test('the log is dropped no further than the state is durable, and no further than is known to be applied', async () => {
-  const bench = leadingBench()
-  propose(bench, 'a')
-  propose(bench, 'b')
-  bench.write()
-  bench.machine.persist = async () => 2
-  const compacted = bench.group.compact()
+test('the log is compacted only up to the index that is both durable in the state and known to be applied', async () => {
+  const fixture = leaderFixture()
+  propose(fixture, 'a')
+  propose(fixture, 'b')
+  fixture.write()
+  fixture.machine.persist = async () => 2
+  const compacted = fixture.group.compact()
   await settled()
-  assert.equal(bench.group.collect()?.start?.index, 2)
-  bench.group.written()
-  bench.group.applyCommitted()
+  assert.equal(fixture.group.collect()?.start?.index, 2)
+  fixture.group.written()
+  fixture.group.applyCommitted()
   await compacted
-  bench.machine.persist = async () => 99
-  const again = bench.group.compact()
+  fixture.machine.persist = async () => 99
+  const again = fixture.group.compact()
   await settled()
-  assert.equal(bench.group.collect()?.start?.index, 3)
-  bench.group.written()
-  bench.group.applyCommitted()
+  assert.equal(fixture.group.collect()?.start?.index, 3)
+  fixture.group.written()
+  fixture.group.applyCommitted()
   await again
 })

@@ -68,10 +68,10 @@ test('a proposal is answered when it is durable and applied, not before (R6)', a
   node.store.manual = true
   propose(node, 'a')
   await settled()
-  assert.deepEqual([node.outcomes.told, node.machine.commands], [[], []])
+  assert.deepEqual([node.outcomes.notified, node.machine.commands], [[], []])
   node.store.complete()
   await settled()
-  assert.deepEqual(node.outcomes.told, ['a committed at 2: A'])
+  assert.deepEqual(node.outcomes.notified, ['a committed at 2: A'])
 })
 
 test('proposals of one turn share a write, and those that come while the disk is busy share the next (M1, R57)', async () => {
@@ -95,7 +95,7 @@ test('proposals of one turn share a write, and those that come while the disk is
     ],
   )
   assert.deepEqual(node.machine.commands, ['a', 'b', 'c', 'd', 'e'])
-  assert.equal(node.outcomes.told.length, 5)
+  assert.equal(node.outcomes.notified.length, 5)
 })
 
 test('groups share the write and its sync (M1)', async () => {
@@ -134,7 +134,7 @@ test('ephemeral groups never wait for the disk, and are done in the turn in whic
   propose(node, 'slow')
   propose({ ...node, group }, 'fast')
   for (let turn = 0; turn < 4; turn++) await Promise.resolve()
-  assert.deepEqual(node.outcomes.told, ['fast committed at 2: FAST'])
+  assert.deepEqual(node.outcomes.notified, ['fast committed at 2: FAST'])
   assert.equal(node.store.isWriting, true)
 })
 
@@ -169,10 +169,10 @@ test('what is proposed during a large write is offered ahead, and acknowledged o
   await settled()
   const last = store.writes.at(-1)
   assert.deepEqual([commandsOf(node, store.writes.length - 1), last?.batch[0]?.hardState, last?.sync], [['next'], undefined, true])
-  assert.equal(outcomes.told.length, 2)
+  assert.equal(outcomes.notified.length, 2)
   store.complete()
   await settled()
-  assert.equal(outcomes.told.length, 3)
+  assert.equal(outcomes.notified.length, 3)
 })
 
 test('after a write that failed the process ends, and nothing is acknowledged or written any more (R48)', async () => {
@@ -189,10 +189,10 @@ test('after a write that failed the process ends, and nothing is acknowledged or
   assert.equal(node.crashes.length, 1)
   assert.ok(isPlatformError(node.crashes[0], ERROR_CODES.diskFailed))
   assert.match(node.crashes[0].message, /durable log failed, and the process ends: input\/output error/)
-  assert.deepEqual([node.outcomes.told, node.store.writes.length], [[], writes])
+  assert.deepEqual([node.outcomes.notified, node.store.writes.length], [[], writes])
 })
 
-test('a state machine that throws ends the process and its proposer hears nothing (R53)', async () => {
+test('a state machine that throws ends the process and its proposer gets no reply (R53)', async () => {
   const node = await startNode()
   node.machine.fault = new Error('no such column')
   propose(node, 'a')
@@ -201,10 +201,10 @@ test('a state machine that throws ends the process and its proposer hears nothin
   const writes = node.store.writes.length
   propose(node, 'b')
   await settled()
-  assert.deepEqual([node.outcomes.told, node.store.writes.length], [[], writes])
+  assert.deepEqual([node.outcomes.notified, node.store.writes.length], [[], writes])
 })
 
-test('when one log fails, what the groups of the other were doing is not acknowledged either (R48)', async () => {
+test('when one log store fails, proposals in the other are not acknowledged either (R48)', async () => {
   const node = newNode()
   const group = node.host.createGroup({ id: 2, machine: new RecordingMachine(), store: 'ephemeral' })
   await node.host.start()
@@ -221,7 +221,7 @@ test('when one log fails, what the groups of the other were doing is not acknowl
   await settled()
   open()
   await settled()
-  assert.deepEqual([node.crashes.length, node.outcomes.told], [1, []])
+  assert.deepEqual([node.crashes.length, node.outcomes.notified], [1, []])
 })
 
 test('a restart applies from the log what the state machine lacks, in order, and answers reads only then (R8, R29)', async () => {
@@ -248,7 +248,7 @@ test('a restart writes nothing but its election', async () => {
   )
 })
 
-test('a state that is ahead of its log is damage, told with what to do', async () => {
+test('a state ahead of its log is reported as corruption, with a remedy', async () => {
   const node = newNode({ machine: new RecordingMachine(7) })
   await assert.rejects(node.host.start(), (error) => {
     assert.ok(isPlatformError(error, ERROR_CODES.dataDamaged))
@@ -262,7 +262,7 @@ test('a state that is ahead of its log is damage, told with what to do', async (
   assert.equal(node.store.writes.length, 0)
 })
 
-test('a group in the log that the node does not run is kept, and told about (R50)', async () => {
+test('a group in the log that the node does not run is kept, and reported (R50)', async () => {
   const before = await startNode()
   const fake = fakePorts()
   const store = new FakeLogStore(before.store.content)
@@ -272,7 +272,7 @@ test('a group in the log that the node does not run is kept, and told about (R50
   assert.equal(store.content.has(1), true)
 })
 
-test('a log over its limit is dropped up to what the state machines hold durably (R42)', async () => {
+test('a log over its limit is compacted up to what the state machines hold durably (R42)', async () => {
   const node = await startNode({ options: { walBytesMax: 1000 } })
   propose(node, 'a')
   await settled()
@@ -290,11 +290,11 @@ test('a log over its limit is dropped up to what the state machines hold durably
   assert.equal(node.store.reclaims, 1)
 })
 
-test('the log is not given back before the new start is durable', async () => {
+test('log space is not reclaimed before the new start is durable', async () => {
   const node = await startNode({ options: { walBytesMax: 1000 } })
   node.store.held = { bytes: 2000, holders: [{ group: 1, compactTo: 1 }] }
   propose(node, 'b'.repeat(100))
-  // Completing the write by hand from now on holds the write of the start.
+  // Manual completion blocks the write of the new log start.
   node.store.manual = true
   await settled()
   node.store.complete()
@@ -316,7 +316,7 @@ test('proposals go on while the log is reclaimed', async () => {
   await settled()
   propose(node, 'c')
   await settled()
-  assert.equal(node.outcomes.told.at(-1), 'c committed at 3: C')
+  assert.equal(node.outcomes.notified.at(-1), 'c committed at 3: C')
   finish(2)
   await settled()
   assert.equal(node.store.content.get(1)?.start.index, 2)
@@ -326,7 +326,7 @@ class ReferringMachine extends RecordingMachine {
   neededFrom = 0
 }
 
-test('L28: a retained log keeps what its state machine refers to, whatever it holds, and gives back the rest when it is asked to', async () => {
+test('L28: a retained log keeps referenced entries regardless of size, and reclaims the rest on request', async () => {
   const fake = fakePorts()
   const retained = new FakeLogStore()
   const machine = new ReferringMachine()
@@ -381,7 +381,7 @@ test('stopping refuses what is new, finishes what was accepted, persists the sta
   assert.equal(node.store.closed, false)
   node.store.complete()
   await stopped
-  assert.deepEqual(node.outcomes.told, ['b failed: stopping', 'a committed at 2: A'])
+  assert.deepEqual(node.outcomes.notified, ['b failed: stopping', 'a committed at 2: A'])
   assert.deepEqual([node.machine.durable, node.store.closed, node.memory.closed], [2, true, true])
   assert.equal(node.host.unready(), 'raft is stopped')
 })

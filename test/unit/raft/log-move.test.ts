@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The log of a group goes to another store while the group runs.
+// Moving a running group's log to another store.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { RaftGroup } from '#raft'
@@ -30,7 +30,7 @@ async function propose({ group, outcomes }: Node, ...names: readonly string[]): 
 
 const placesOf = ({ durable, retained }: Node): readonly boolean[] => [durable.content.has(1), retained.content.has(1)]
 
-test('a group goes on in the other store, and what its state has stays behind', async () => {
+test('a group continues in the new store, without copying entries that its state already covers', async () => {
   const node = await start()
   await propose(node, 'a', 'b')
   await node.host.locations.move(1, 'durable')
@@ -44,10 +44,10 @@ test('a group goes on in the other store, and what its state has stays behind', 
   await node.host.locations.move(1, 'retained')
   await propose(node, 'd')
   assert.deepEqual(placesOf(node), [false, true])
-  assert.deepEqual(node.outcomes.told.length, 4)
+  assert.deepEqual(node.outcomes.notified.length, 4)
 })
 
-test('what is proposed while the log moves waits for that, and is in the new store', async () => {
+test('proposals made during a move wait for it, and are written to the new store', async () => {
   const node = await start()
   await propose(node, 'a')
   node.durable.manual = true
@@ -64,7 +64,7 @@ test('what is proposed while the log moves waits for that, and is in the new sto
   assert.deepEqual(placesOf(node), [true, false])
 })
 
-test('a start finds the log where it is, and one of two copies that a crash has left', async () => {
+test('startup finds the log in either store, and picks one copy if a crash left two', async () => {
   const first = await start()
   await propose(first, 'a')
   await first.host.locations.move(1, 'durable')

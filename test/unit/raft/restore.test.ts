@@ -16,7 +16,7 @@ const RECOVERED: RecoveredGroup = {
   confEntries: [],
 }
 
-const damageOf = (recovered: RecoveredGroup, applied: number): string => {
+const corruptionOf = (recovered: RecoveredGroup, applied: number): string => {
   try {
     checkLogMatchesState(recovered, applied)
   } catch (error) {
@@ -26,24 +26,24 @@ const damageOf = (recovered: RecoveredGroup, applied: number): string => {
   return 'none'
 }
 
-test('a state anywhere in the log fits, known to be committed or not', () => {
-  for (const applied of [10, 15, 16, 20]) assert.equal(damageOf(RECOVERED, applied), 'none')
+test('an applied index anywhere in the log is valid, whether or not it is known to be committed', () => {
+  for (const applied of [10, 15, 16, 20]) assert.equal(corruptionOf(RECOVERED, applied), 'none')
 })
 
 test('a log that ends before the state has lost entries that were applied', () => {
   assert.match(
-    damageOf(RECOVERED, 21),
+    corruptionOf(RECOVERED, 21),
     /group 7: the log has lost entries that were applied: the state covers entry 21, .*11 to 20.*remove it/,
   )
 })
 
 test('a log that ends before its commit index has lost entries that were committed', () => {
   const recovered = { ...RECOVERED, hardState: { ...RECOVERED.hardState, commit: 21 } }
-  assert.match(damageOf(recovered, 15), /group 7: the log has lost entries that were committed: up to 21, .*11 to 20/)
+  assert.match(corruptionOf(recovered, 15), /group 7: the log has lost entries that were committed: up to 21, .*11 to 20/)
 })
 
 test('a state before the start of the log is too old', () => {
-  assert.match(damageOf(RECOVERED, 9), /group 7: the state is older than the beginning of the log: it covers entry 9, .*11 to 20/)
+  assert.match(corruptionOf(RECOVERED, 9), /group 7: the state is older than the beginning of the log: it covers entry 9, .*11 to 20/)
 })
 
 test('a new group has this node as its only voter and nothing else', () => {

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Groups of several nodes that come and go while the hosts run.
+// Replicated groups that are added and removed while the hosts run.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId } from '../../../src/raft/core/message.ts'
 import type { RaftGroup } from '../../../src/raft/raft-group.ts'
 import { Outcomes, RecordingMachine, settled } from './fakes.ts'
-import { Trio } from './trio.ts'
+import { RaftCluster } from './raft-cluster.ts'
 
 const LATE = 100
 const NODES = [1, 2, 3]
@@ -15,18 +15,18 @@ interface Replica {
   readonly machine: RecordingMachine
 }
 
-class LateTrio extends Trio {
+class LateGroupCluster extends RaftCluster {
   readonly replicas = new Map<NodeId, Replica>()
 
-  static async running(): Promise<LateTrio> {
-    const trio = new LateTrio()
-    for (const node of NODES) trio.add(node)
-    await trio.leader()
-    await Promise.all(NODES.map((node) => trio.member(node).starting))
-    return trio
+  static async running(): Promise<LateGroupCluster> {
+    const cluster = new LateGroupCluster()
+    for (const node of NODES) cluster.add(node)
+    await cluster.leader()
+    await Promise.all(NODES.map((node) => cluster.member(node).starting))
+    return cluster
   }
 
-  async bring(node: NodeId, voters: readonly NodeId[], machine = new RecordingMachine()): Promise<Replica> {
+  async addGroupOn(node: NodeId, voters: readonly NodeId[], machine = new RecordingMachine()): Promise<Replica> {
     const members = { voters, learners: NODES.filter((other) => !voters.includes(other)) }
     const { group, serving } = this.member(node).host.addGroup({ id: LATE, machine, store: 'durable', members })
     await serving
@@ -43,8 +43,8 @@ class LateTrio extends Trio {
     const outcomes = new Outcomes()
     await this.until(() => this.replica(node).group.leader !== 0)
     this.replica(node).group.propose(Buffer.from(command), outcomes.waiter(command))
-    await this.until(() => outcomes.told.length > 0)
-    assert.match(outcomes.told[0] ?? '', /committed/)
+    await this.until(() => outcomes.notified.length > 0)
+    assert.match(outcomes.notified[0] ?? '', /committed/)
   }
 
   commands(): readonly (readonly string[])[] {
@@ -56,44 +56,44 @@ for (const order of [
   [2, 1, 3],
   [1, 3, 2],
 ])
-  test(`the first voter leads a new group without a tick, whoever has it first (${order.join(', ')})`, async () => {
-    const trio = await LateTrio.running()
-    for (const node of order) await trio.bring(node, [2, 3, 1])
-    for (let turn = 0; turn < 40 && !trio.replica(2).group.isLeader; turn++) await settled()
-    assert.equal(trio.replica(2).group.isLeader, true)
-    await trio.write(1, 'a')
-    await trio.until(() => trio.commands().every((commands) => commands.length === 1))
+  test(`the first voter leads a new group without a tick, whichever node adds it first (${order.join(', ')})`, async () => {
+    const cluster = await LateGroupCluster.running()
+    for (const node of order) await cluster.addGroupOn(node, [2, 3, 1])
+    for (let turn = 0; turn < 40 && !cluster.replica(2).group.isLeader; turn++) await settled()
+    assert.equal(cluster.replica(2).group.isLeader, true)
+    await cluster.write(1, 'a')
+    await cluster.until(() => cluster.commands().every((commands) => commands.length === 1))
   })
 
-test('a group with one voter tells the learners that it began with', async () => {
-  const trio = await LateTrio.running()
-  for (const node of NODES) await trio.bring(node, [3])
-  await trio.write(1, 'a')
-  await trio.until(() => trio.commands().every((commands) => commands.join() === 'a'))
-  assert.deepEqual(trio.replica(1).group.status().conf, { voters: [3], learners: [1, 2], outgoing: [], learnersNext: [] })
+test('a single-voter group contacts its initial learners', async () => {
+  const cluster = await LateGroupCluster.running()
+  for (const node of NODES) await cluster.addGroupOn(node, [3])
+  await cluster.write(1, 'a')
+  await cluster.until(() => cluster.commands().every((commands) => commands.join() === 'a'))
+  assert.deepEqual(cluster.replica(1).group.status().conf, { voters: [3], learners: [1, 2], outgoing: [], learnersNext: [] })
 })
 
-test('a node that has the group late is sent what it missed', async () => {
-  const trio = await LateTrio.running()
-  for (const node of [1, 2]) await trio.bring(node, [1, 2, 3])
-  await trio.write(2, 'a')
-  await trio.bring(3, [1, 2, 3])
-  await trio.until(() => trio.replica(3).machine.commands.length === 1)
+test('a node that adds the group late catches up', async () => {
+  const cluster = await LateGroupCluster.running()
+  for (const node of [1, 2]) await cluster.addGroupOn(node, [1, 2, 3])
+  await cluster.write(2, 'a')
+  await cluster.addGroupOn(3, [1, 2, 3])
+  await cluster.until(() => cluster.replica(3).machine.commands.length === 1)
 })
 
-test('R50: a removed group leaves nothing in the log, and who waits for it is told', async () => {
-  const trio = await LateTrio.running()
-  for (const node of NODES) await trio.bring(node, [1, 2, 3])
-  await trio.write(1, 'a')
-  for (const node of [2, 3]) await trio.member(node).host.removeGroup(LATE)
+test('R50: a removed group leaves nothing in the log, and its waiters are notified', async () => {
+  const cluster = await LateGroupCluster.running()
+  for (const node of NODES) await cluster.addGroupOn(node, [1, 2, 3])
+  await cluster.write(1, 'a')
+  for (const node of [2, 3]) await cluster.member(node).host.removeGroup(LATE)
   const outcomes = new Outcomes()
-  trio.replica(1).group.propose(Buffer.from('b'), outcomes.waiter('b'))
+  cluster.replica(1).group.propose(Buffer.from('b'), outcomes.waiter('b'))
   await settled()
-  assert.deepEqual(outcomes.told, [])
-  await trio.member(1).host.removeGroup(LATE)
-  assert.match(outcomes.told[0] ?? '', /^b failed: outcome-unknown/)
+  assert.deepEqual(outcomes.notified, [])
+  await cluster.member(1).host.removeGroup(LATE)
+  assert.match(outcomes.notified[0] ?? '', /^b failed: outcome-unknown/)
   for (const node of NODES) {
-    const { store, host, crashes } = trio.member(node)
+    const { store, host, crashes } = cluster.member(node)
     assert.deepEqual([store.content.has(LATE), host.unclaimedGroups(), host.unready(), crashes], [false, [], undefined, []])
   }
 })

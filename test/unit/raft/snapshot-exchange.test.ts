@@ -9,7 +9,7 @@ import { encodeSnapshotHeader } from '../../../src/raft/wire/message-codec.ts'
 import { SimDisk } from '../../sim/port/disk.ts'
 import { HandClock } from '../hand-clock.ts'
 import { fakePorts, RecordingMachine } from './fakes.ts'
-import { Wire } from './trio.ts'
+import { Wire } from './raft-cluster.ts'
 
 const OFFER: SnapshotOffer = {
   kind: 'snapshotOffer',
@@ -20,7 +20,7 @@ const OFFER: SnapshotOffer = {
   formatVersion: 1,
 }
 
-test('R40 who has what a snapshot holds says so to the leader, which would offer it for ever', async () => {
+test("R40 a replica that already has a snapshot's state tells the leader, which would otherwise offer it forever", async () => {
   const answered: SnapshotOffer[] = []
   const group: SnapshotGroup = {
     id: 1,
@@ -114,7 +114,7 @@ function openSender() {
   return { pace: throttle, done, send, pass }
 }
 
-test('a learner gets its first snapshot at a pace; a second one, and those of voters and broker nodes, go at once', async () => {
+test("a learner's first snapshot is throttled, but its second and those for voters and broker nodes are not", async () => {
   const { done, send, pass } = openSender()
   send(0, LEARNER)
   send(0, 2)
@@ -129,7 +129,7 @@ test('a learner gets its first snapshot at a pace; a second one, and those of vo
   assert.deepEqual(done, ['0 to 4'])
 })
 
-test('snapshots for learners hurry when that for a voter waits behind them', async () => {
+test("learner snapshots speed up when a voter's snapshot is queued behind them", async () => {
   const { done, send, pass } = openSender()
   send(0, LEARNER)
   send(1, LEARNER)
@@ -139,7 +139,7 @@ test('snapshots for learners hurry when that for a voter waits behind them', asy
   assert.ok(done.includes('2 to 2'))
 })
 
-test('a snapshot that waits for the pace comes to its end when the node stops', async () => {
+test('a throttled snapshot ends when the node stops', async () => {
   const { pace, done, send, pass } = openSender()
   send(0, LEARNER)
   await pass(0)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Archives that fail, lose answers or objects, and a disk that runs short meanwhile.
+// Archives that fail or lose replies or objects, also while disk space runs low.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { must } from '#base/assert'
@@ -33,7 +33,7 @@ test('an archive that hangs holds up no other', async () => {
   release()
 })
 
-test('orphans are swept; objects of other clusters, and packs that their series may still take, are not', async () => {
+test('orphans are deleted, except objects of other clusters and packs that their series may still adopt', async () => {
   const one = await ArchivingNode.start([PLANT])
   const name = (owner: string, log: number, from: number): string =>
     formatPackName({ owner, log, series: 0, from, to: from + 5, stamp: 'ab' })
@@ -46,7 +46,7 @@ test('orphans are swept; objects of other clusters, and packs that their series 
   assert.deepEqual(await one.read(SEGMENT, ['#']), one.expected(SEGMENT))
 })
 
-test('the packs of a log that is removed go', async () => {
+test('removing a log deletes its packs', async () => {
   const one = await ArchivingNode.start([PLANT])
   const log = one.engine.logOf('segment', 'plant/1', 'independent')
   await one.pass(SECOND)
@@ -72,10 +72,10 @@ test('local copies stay while this node does not find their pack', async () => {
   assert.deepEqual([one.localBytes(SEGMENT), one.engine.warnings()], [0, []])
 })
 
-test('local copies go when they have expired, also after their series is forgotten', async () => {
+test('expired local copies are deleted, even after their series is forgotten', async () => {
   const brief = { ...PLANT, keepLocal: SECOND, maxAge: 20 * SECOND }
   const one = await ArchivingNode.start([brief])
-  // No pack is found here, so no copy goes while its series is there.
+  // This node finds no pack, so it keeps its local copies while the series exists.
   one.cold.put = async () => {}
   await one.write(SEGMENT, TOPICS, 30)
   await one.pass(10 * SECOND)
@@ -84,7 +84,7 @@ test('local copies go when they have expired, also after their series is forgott
     'the log is there',
   )
   const { archive, end } = machine as StripeMachine
-  // A leader that has let go of its own copies begins the next series behind them.
+  // A leader that has deleted its local copies starts the next series after them.
   const definition = { archive: 'cold', rules: must(archive.get(0), 'a series is open').selection.rules, from: end }
   archive.apply(archive.index + 1, { kind: 'open', series: 1, definition }, [])
   await one.pass(SECOND)
@@ -93,7 +93,7 @@ test('local copies go when they have expired, also after their series is forgott
   assert.deepEqual([archive.get(0), one.localBytes(SEGMENT)], [undefined, 0])
 })
 
-test('a pack that is lost is named to its reader, until it is given up', async () => {
+test('readers get an error naming a lost pack until the pack is abandoned', async () => {
   const one = await ArchivingNode.start([PLANT])
   await one.write(SEGMENT, TOPICS, 30)
   await one.pass(20 * SECOND)
@@ -106,7 +106,7 @@ test('a pack that is lost is named to its reader, until it is given up', async (
   assert.deepEqual([await one.read(SEGMENT, ['#']), one.engine.warnings()], [one.expected(SEGMENT, '', lost), []])
 })
 
-test('a disk that runs short loses no unread message: it hurries the archive, and then gives up the copies', async () => {
+test('low disk space loses no unread message: records are archived early, and then their local copies are deleted', async () => {
   const space = { freeBytes: 1 << 20, sizeBytes: 1 << 20 }
   const diskSpace = {
     disk: { space: async () => space },
@@ -127,7 +127,7 @@ test('a disk that runs short loses no unread message: it hurries the archive, an
   assert.deepEqual(await one.read(SEGMENT, ['#']), one.expected(SEGMENT))
 })
 
-test('the group accepts a pack only where its series ends, and entries that come again change nothing', () => {
+test('the group accepts a pack only where its series ends, and replayed entries change nothing', () => {
   const facts = { oldestMs: 0, newestMs: 0, records: 1, bytes: 1, directoryBytes: 1, directoryCrc: 0 }
   const extend = (from: number, to: number): ArchiveChange => ({
     kind: 'extend',

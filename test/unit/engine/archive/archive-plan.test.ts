@@ -12,12 +12,12 @@ const planOf = (tables: readonly TopicArchiving[], maxAgeMs = NEVER): ArchivePla
   new ArchivePlan(tables, { all: () => [], get: () => ({ maxAgeMs }) as Archive })
 const selectionOf = (tables: readonly TopicArchiving[]): Selection => planOf(tables).selections(undefined).get('cold') as Selection
 
-test('a table for other topics does not change a selection, and one that shields some does', () => {
+test('a policy for unrelated topics does not change a selection, but one that shadows some of its topics does', () => {
   assert.equal(selectionOf([{ filter: 'office/#' }, PLANT, { filter: '#' }]).equals(selectionOf([PLANT])), true)
   assert.equal(selectionOf([{ filter: '+/secret' }, PLANT]).equals(selectionOf([PLANT])), false)
 })
 
-test('packs are kept as long as any topic that may be in them, by the settings of now', () => {
+test('packs are kept for the longest current retention of any topic that they may contain', () => {
   const packed = selectionOf([{ filter: 'plant/raw' }, PLANT])
   const longest = (tables: readonly TopicArchiving[], ofArchive?: number): number => planOf(tables, ofArchive).longestAgeMs(packed, 'cold')
   assert.equal(longest([{ filter: 'plant/raw' }, PLANT]), 100)

@@ -45,7 +45,7 @@ export class ArchivingNode {
     this.archives.setTopics(tables)
   }
 
-  /** As after a kill: nothing of the earlier life goes on. */
+  /** Restarts as after a kill: no work of the previous process continues. */
   async restart(): Promise<void> {
     const before = this.node
     const kv = before.kv.fork()
@@ -54,7 +54,7 @@ export class ArchivingNode {
     this.setTopics(this.#tables)
   }
 
-  /** So many batches, a tenth of a second apart, each with a record of about 100 bytes for each topic. */
+  /** Writes batches 100 ms apart, each with one record of about 100 bytes per topic. */
   async write(log: LogId, topics: readonly string[], batches: number): Promise<void> {
     const written = this.written.get(log) ?? []
     this.written.set(log, written)
@@ -67,7 +67,7 @@ export class ArchivingNode {
     }
   }
 
-  /** What was written to the topics that begin so. */
+  /** The records written to topics with the given prefix. */
   expected(log: LogId, prefix = '', from = 0): SeenRecord[] {
     return (this.written.get(log) ?? []).filter(({ topic, position }) => topic.startsWith(prefix) && position >= from)
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Records leave for an archive and are read as before.
+// Records move to an archive and stay readable.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
@@ -19,9 +19,9 @@ for (const { storage, log } of STORED_LOGS) {
     await one.pass(20 * SECOND)
     assert.ok(one.localBytes(log) < before / 2, 'the copies of two topics of three have gone')
     await one.write(log, MIXED, 3)
-    for (const life of [1, 2]) {
+    for (const incarnation of [1, 2]) {
       for (const from of [0, 1, 59, 119, 120, 125])
-        assert.deepEqual(await one.read(log, ['#'], from), one.expected(log, '', from), `life ${life}`)
+        assert.deepEqual(await one.read(log, ['#'], from), one.expected(log, '', from), `life ${incarnation}`)
       assert.deepEqual(await one.read(log, ['plant/2'], 0, 1), one.expected(log, 'plant/2'))
       const fetched = await one.during(one.engine.fetch(log, [0, 1, 2, 100, 126]))
       assert.deepEqual(
@@ -50,7 +50,7 @@ for (const { storage, log } of STORED_LOGS) {
   })
 }
 
-test('what was stored before a topic got its archive goes there too, each record once', async () => {
+test('records stored before archiving was enabled are archived too, once each', async () => {
   const one = await ArchivingNode.start([])
   await one.write(SEGMENT, MIXED, 30)
   one.setTopics([PLANT])
@@ -76,7 +76,7 @@ test('a topic that moves to another archive, and then has none, is read from all
   assert.deepEqual(await one.read(SEGMENT, ['plant/+']), one.expected(SEGMENT, 'plant/'))
 })
 
-test('an earlier table without an archive keeps its topics out of it', async () => {
+test('an earlier policy without an archive excludes its topics from archiving', async () => {
   const one = await ArchivingNode.start([{ filter: 'plant/2' }, PLANT])
   await one.write(SEGMENT, MIXED, 15)
   await one.pass(20 * SECOND)
@@ -89,7 +89,7 @@ test('an earlier table without an archive keeps its topics out of it', async () 
   await assert.rejects(one.read(SEGMENT, ['plant/#']), { code: ERROR_CODES.notReady, message: /is down/ })
 })
 
-test('a time is found in packs, among local records, and in the gap that packs have left', async () => {
+test('timestamp lookup works in packs, among local records, and in the gap that packs have left', async () => {
   const one = await ArchivingNode.start([PLANT])
   const times: number[] = []
   for (const topics of [['plant/1'], ['office/1'], ['plant/1'], ['plant/2'], ['office/1'], ['plant/1']]) {
@@ -104,7 +104,7 @@ test('a time is found in packs, among local records, and in the gap that packs h
   assert.equal(await one.during(one.engine.partitions.endOfMatching(SEGMENT, 'plant/2')), 40)
 })
 
-test('a time is found in packs when their series has ended before the log begins', async () => {
+test('timestamp lookup works in packs when their series has ended before the log begins', async () => {
   const one = await ArchivingNode.start([PLANT], { retention: { maxAgeMs: 5 * SECOND, maxBytes: 0, intervalMs: SECOND } })
   const timeMs = one.node.clock.nowMs
   await one.write(SEGMENT, ['plant/1'], 10)
@@ -117,7 +117,7 @@ test('a time is found in packs when their series has ended before the log begins
   assert.equal(await one.during(one.engine.positionAt(SEGMENT, one.node.clock.nowMs)), 20)
 })
 
-test('records past the age of their topic are not read, and a pack goes when all its topics are past theirs', async () => {
+test("records past their topic's retention are hidden, and a pack is deleted once all its topics have expired", async () => {
   const one = await ArchivingNode.start([
     { ...PLANT, filter: 'plant/1', maxAge: 30 * SECOND },
     { ...PLANT, maxAge: 60 * SECOND },

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// An archive in memory that counts what is asked of it, and fails as real ones do.
+// An in-memory archive that counts requests and simulates realistic failures.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ByteRange, PackStore, StoredObject } from '#contract/client/pack-store'
@@ -12,14 +12,14 @@ export class MemoryStore implements PackStore {
   readonly objects = new Map<string, Buffer>()
   /** Every range that was asked for: each is a request to S3. */
   reads: (ByteRange & { readonly name: string })[] = []
-  /** Calls that have not ended, and the most there ever were. */
-  underWay = 0
-  underWayMax = 0
+  /** The current and peak number of calls in flight. */
+  inFlight = 0
+  inFlightMax = 0
   /** Every call is refused. */
   isDown = false
-  /** So many of the next puts and removals are done, and rejected all the same. */
+  /** The number of upcoming puts and removals that succeed but report failure. */
   answersToLose = 0
-  /** So many of the next puts are rejected, and arrive with `deliverLatePuts`. */
+  /** The number of upcoming puts that report failure, and take effect on `deliverLatePuts`. */
   putsToDelay = 0
   /** Each call waits for this first: a slow archive. */
   delay: ((call: Call) => Promise<void>) | undefined
@@ -87,11 +87,11 @@ export class MemoryStore implements PackStore {
   }
 
   async #arrive(call: Call): Promise<void> {
-    this.underWayMax = Math.max(this.underWayMax, ++this.underWay)
+    this.inFlightMax = Math.max(this.inFlightMax, ++this.inFlight)
     try {
       await this.delay?.(call)
     } finally {
-      this.underWay--
+      this.inFlight--
     }
     if (this.isDown) throw unreachable('is down')
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The way of a node's batches to the leader of one log, with leaders that the test plays.
+// How a node sends batches to the leader of one log, with scripted leaders.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { AppendOutcome } from '#contract/client/engine-client'
@@ -23,7 +23,7 @@ function batchOf(topic: string): RecordBatch {
   return builder.build()
 }
 
-/** A lane, what it has sent since the last look, and the outcomes by topic. */
+/** A lane, what it has sent since the last check, and the outcomes by topic. */
 function openLane(boot = () => 5) {
   let sent: Sent[] = []
   const outcomes: string[] = []
@@ -57,7 +57,7 @@ describe('a lane of appends', () => {
     assert.deepEqual(outcomes, ['t1 appended'])
   })
 
-  it('sends to the next leader all that is unanswered, with the same numbers, in bytes of their own', () => {
+  it('resends all unanswered batches to a new leader, with the same sequence numbers and in fresh buffers', () => {
     const { lane, append, taken, outcomes } = openLane()
     lane.resume()
     append('a')
@@ -80,7 +80,7 @@ describe('a lane of appends', () => {
     assert.equal(lane.isEmpty, true)
   })
 
-  it('believes an earlier leader what was stored, and nothing else', () => {
+  it('accepts only "stored" replies from a previous leader', () => {
     const { lane, append, taken, outcomes } = openLane()
     lane.resume()
     append('a')
@@ -95,7 +95,7 @@ describe('a lane of appends', () => {
     assert.equal(lane.isHeld, false)
   })
 
-  it('what is refused for good is told, and the next one names the first that is still waited for', () => {
+  it('reports a permanent rejection, and the next batch carries the lowest pending sequence number', () => {
     const { lane, append, taken, outcomes } = openLane()
     lane.resume()
     append('a')
@@ -110,7 +110,7 @@ describe('a lane of appends', () => {
     )
   })
 
-  it('behind a batch that a busy leader refuses nothing is stored, as publishers send all of it again', () => {
+  it('stores nothing after a batch that a busy leader rejected, since publishers resend all of it', () => {
     const { lane, append, taken, outcomes } = openLane()
     lane.resume()
     for (let at = 1; at <= 10; at++) append(`t${at}`)
@@ -130,7 +130,7 @@ describe('a lane of appends', () => {
     assert.equal(outcomes.at(-1), 't1 appended')
   })
 
-  it('sends under a later boot when all of the earlier one is answered, and sends again under the boot of the first time', () => {
+  it('switches to a new boot epoch once the old one is fully answered, and resends under the original epoch', () => {
     let boot = 5
     const { lane, append, taken } = openLane(() => boot)
     const boots = (sent: readonly Sent[]): readonly number[] => sent.map((one) => one.boot)
@@ -146,7 +146,7 @@ describe('a lane of appends', () => {
     assert.deepEqual(boots(taken()), [6])
   })
 
-  it('gives up all that waits when its boot is fenced, and goes on under the next one', () => {
+  it('fails all pending batches when its boot epoch is fenced, and continues under the next', () => {
     let boot = 5
     const { lane, append, taken, outcomes } = openLane(() => boot)
     lane.resume()
@@ -159,7 +159,7 @@ describe('a lane of appends', () => {
     assert.deepEqual(numbers(taken()), [3])
   })
 
-  it('given up together, so that nothing overtakes what is sent again: certainly not stored only when no leader was sent it', () => {
+  it('fails pending batches together to keep retries in order, and reports "not stored" only for those never sent', () => {
     const { lane, append, taken, outcomes } = openLane()
     lane.resume()
     append('sent', 0)

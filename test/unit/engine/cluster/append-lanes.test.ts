@@ -12,7 +12,7 @@ import type { Fence } from '../../../../src/engine/log/append/append-number.ts'
 import { HandClock } from '../../hand-clock.ts'
 import { settled } from '../manual-group.ts'
 
-/** When a batch was offered to a leader that refuses everything before `servesAtMs`. */
+/** Returns the times at which a batch was sent to a leader that rejects everything before `servesAtMs`. */
 function attemptsUntil(servesAtMs: number): readonly number[] {
   const clock = new HandClock()
   const attemptsMs: number[] = []
@@ -40,11 +40,11 @@ test('a batch that is refused during a change of the leader is offered again wit
   assert.deepEqual(attemptsUntil(2), [0, 1, 3])
 })
 
-test('a leader that goes on refusing is asked every 20 ms', () => {
+test('a leader that keeps rejecting is retried every 20 ms', () => {
   assert.deepEqual(attemptsUntil(100).slice(-4), [40, 60, 80, 100])
 })
 
-/** Node 1 of three, which leads log 3 and stores at once what it is given. The test answers what it is asked about fences. */
+/** Node 1 of three, which leads log 3 and commits immediately. The test answers its fence requests. */
 function openFencedLanes() {
   const clock = new HandClock()
   const fenced = new Map<number, number>()
@@ -85,7 +85,7 @@ function openFencedLanes() {
   return { clock, fences, asked, stored, append, fence }
 }
 
-test('a will waits, with what follows it, until its log has taken all fences of members, also those that came meanwhile', async () => {
+test('a will message and later batches wait until the log has applied all fences, including those added meanwhile', async () => {
   const { clock, fences, asked, stored, append, fence } = openFencedLanes()
   fence(2)
   fence(70_000)
@@ -134,7 +134,7 @@ function openStalledLanes() {
   return { clock, leader, outcomes, append, commit }
 }
 
-test('a batch outlasts a slow leader for a minute, and a missing one for ten seconds', () => {
+test('a batch waits a minute for a slow leader, and ten seconds for a missing one', () => {
   const cases = [
     { node: 1, stallMs: 59_000, expected: 'a appended' },
     { node: 1, stallMs: 61_000, expected: 'a unknown' },

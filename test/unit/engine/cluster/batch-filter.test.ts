@@ -34,12 +34,12 @@ test('another node gets the records of its topics, in their order and without ga
   assert.equal(part.qosMax, 0)
 })
 
-test('a batch that is wanted whole is not copied, and one that is not wanted is not sent', () => {
+test('a fully matching batch is not copied, and a non-matching one is not sent', () => {
   const batch = batchOf('abab')
   assert.equal(partOf(batch, '#'), batch)
   assert.equal(partOf(batch, 'c'), undefined)
 })
 
-test('the part of a batch that is kept for a reader is kept too', () => {
+test('a filtered batch inherits the flag that keeps it for readers', () => {
   assert.equal(partOf(batchOf('abab', true), 'a')?.qosMax, 1)
 })

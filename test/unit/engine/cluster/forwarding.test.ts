@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Node 1 passes messages to node 2, over a stream whose frames move when the test says so.
+// Node 1 forwards unstored messages to node 2, over a stream whose frames the test delivers.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -21,7 +21,7 @@ function batchOf(...topics: readonly string[]): RecordBatch {
   return builder.build()
 }
 
-class Way implements RpcDuplex {
+class Link implements RpcDuplex {
   readonly frames: Buffer[] = []
   hasRoom = true
 
@@ -36,7 +36,7 @@ class Way implements RpcDuplex {
   resume(): void {}
 }
 
-/** Commits when it is told to. */
+/** A log that commits on demand. */
 class Logs implements MemoryLogs {
   readonly steps: (() => void)[] = []
   onCommitted: (batch: RecordBatch) => void = () => undefined
@@ -57,7 +57,7 @@ class Logs implements MemoryLogs {
 
 async function setUp() {
   const clock = new ManualClock()
-  const [down, up, logs] = [new Way(), new Way(), new Logs()]
+  const [down, up, logs] = [new Link(), new Link(), new Logs()]
   let source: DuplexListener | undefined
   const duplex: RpcClient['duplex'] = (_node, _call, listener) => {
     source = listener
@@ -81,12 +81,12 @@ async function setUp() {
     }
     await settle()
   }
-  /** Passes a message, and asks when a stored one may follow. */
-  const follow = (topic = 't/a'): { mayGo: boolean } => {
-    const stored = { mayGo: false }
+  /** Forwards a message, and asks when a stored one may follow it. */
+  const follow = (topic = 't/a'): { mayProceed: boolean } => {
+    const stored = { mayProceed: false }
     sender.forward(LOG, batchOf('t/a'))
     sender.whenForwarded([topic], () => {
-      stored.mayGo = true
+      stored.mayProceed = true
     })
     return stored
   }
@@ -97,7 +97,7 @@ async function setUp() {
   return { clock, sender, receiver, target, down, logs, delivered, carry, settle, follow }
 }
 
-test('a stored batch waits until the other node has committed what was passed, also behind a full stream', async () => {
+test('a stored batch waits until the peer has committed earlier forwarded messages, even behind a full stream', async () => {
   const { sender, target, down, logs, delivered, carry, follow } = await setUp()
   down.hasRoom = false
   sender.forward(LOG, batchOf('t/b'))
@@ -105,38 +105,38 @@ test('a stored batch waits until the other node has committed what was passed, a
   await carry()
   logs.commit()
   await carry()
-  assert.equal(stored.mayGo, false)
+  assert.equal(stored.mayProceed, false)
   down.hasRoom = true
   target.onDrain()
   await carry()
-  assert.equal(stored.mayGo, false)
+  assert.equal(stored.mayProceed, false)
   logs.commit()
   await carry()
-  assert.deepEqual([stored.mayGo, delivered], [true, ['t/b at 0', 't/a at 0']])
+  assert.deepEqual([stored.mayProceed, delivered], [true, ['t/b at 0', 't/a at 0']])
 })
 
-test('a silent node is waited for once, and again when it has answered', async () => {
+test('an unresponsive node is waited for once, and again only after it has answered', async () => {
   const { clock, logs, carry, settle, follow } = await setUp()
   const first = follow()
   clock.advance(500)
   await settle()
-  assert.deepEqual([first.mayGo, follow().mayGo], [true, true])
+  assert.deepEqual([first.mayProceed, follow().mayProceed], [true, true])
   await carry()
   logs.commit()
   await carry()
-  assert.equal(follow().mayGo, false)
+  assert.equal(follow().mayProceed, false)
 })
 
 test('nobody waits for a stream that has ended, or for a node that does not want the topic', async () => {
   const { target, settle, follow } = await setUp()
-  assert.equal(follow('other').mayGo, true)
+  assert.equal(follow('other').mayProceed, true)
   const stored = follow()
   target.onEnd(undefined)
   await settle()
-  assert.equal(stored.mayGo, true)
+  assert.equal(stored.mayProceed, true)
 })
 
-test('overtaken messages are dropped, whether they are taken already or still on their way, and no others', async () => {
+test('only overtaken messages are dropped, whether already received or still in transit', async () => {
   const { sender, receiver, logs, delivered, carry } = await setUp()
   sender.forward(LOG, batchOf('t/a'))
   await carry()
@@ -150,7 +150,7 @@ test('overtaken messages are dropped, whether they are taken already or still on
   assert.deepEqual(delivered, ['t/b at 1', 't/c at 0', 't/a at 1'])
 })
 
-test('a subscription waits for the other node only when its filter is news there', async () => {
+test('a subscription waits for the peer only if its filter is new there', async () => {
   const { receiver, carry, settle } = await setUp()
   const subscribe = (filter: string): { isKnown: boolean } => {
     const subscription = { isKnown: false }

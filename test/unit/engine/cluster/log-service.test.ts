@@ -9,7 +9,7 @@ import { WRITE_STREAM } from '../../../../src/engine/cluster/append-stream.ts'
 import { decodeReplies, encodeRequest } from '../../../../src/engine/cluster/append-wire.ts'
 import { createLogService } from '../../../../src/engine/cluster/log-service.ts'
 
-test('a node that does not know a log yet sends the writer to another one, and does not call the log removed', async () => {
+test('a node that does not know a log yet redirects the writer instead of reporting the log as removed', async () => {
   const answers: Buffer[] = []
   const service = createLogService(
     { replicaOf: () => undefined, retainedUpTo: async () => {}, reads: undefined },

@@ -18,9 +18,9 @@ import { encodeForget } from '../../../../src/engine/log/state/sequence-table.ts
 import { LOG_PREFIX_BYTES } from '../../../../src/engine/log/store/key-layout.ts'
 import { LogTable } from '../../../../src/engine/service/log-table.ts'
 import { memoryLogsOf } from '../../../../src/engine/service/memory-logs.ts'
-import { loneStripe } from '../log/lone-stripe.ts'
+import { standaloneStripe } from '../log/standalone-stripe.ts'
 
-const DAMAGED = { code: ERROR_CODES.dataDamaged }
+const MALFORMED = { code: ERROR_CODES.dataDamaged }
 
 function batchAt(position: number): RecordBatch {
   const builder = new RecordBatchBuilder()
@@ -33,10 +33,10 @@ function batchAt(position: number): RecordBatch {
 it('numbers beyond the safe integers are refused when they are decoded', () => {
   for (const at of [4, 12, 20]) {
     const request = asOneBuffer(encodeRequest(3, { boot: 4, number: 6, lowest: 5 }, batchAt(0)))
-    assert.throws(() => decodeRequest(request.fill(0xff, at, at + 8)), DAMAGED)
+    assert.throws(() => decodeRequest(request.fill(0xff, at, at + 8)), MALFORMED)
   }
-  assert.throws(() => decodeReplies(Buffer.alloc(21).fill(0xff, 13)), DAMAGED)
-  assert.throws(() => decodeFences(Buffer.alloc(16, 0xff)), DAMAGED)
+  assert.throws(() => decodeReplies(Buffer.alloc(21).fill(0xff, 13)), MALFORMED)
+  assert.throws(() => decodeFences(Buffer.alloc(16, 0xff)), MALFORMED)
 })
 
 it('a batch with a valid checksum and a malformed record is refused', () => {
@@ -45,19 +45,19 @@ it('a batch with a valid checksum and a malformed record is refused', () => {
     const { bytes, topics } = batchAt(0)
     bytes[BATCH_HEADER_BYTES + at] = 0xff
     const resealed = new RecordBatch(bytes, topics, 0, false).seal()
-    assert.throws(() => decodeRequest(asOneBuffer(encodeRequest(3, { boot: 4, number: 6, lowest: 5 }, resealed))), DAMAGED, name)
+    assert.throws(() => decodeRequest(asOneBuffer(encodeRequest(3, { boot: 4, number: 6, lowest: 5 }, resealed))), MALFORMED, name)
   }
 })
 
 it('JSON of the wrong shape is refused', () => {
-  assert.throws(() => decodeKeyRequest(Buffer.from('null')), DAMAGED)
-  assert.throws(() => decodePage(encodeBatches([], { from: 0 })), DAMAGED)
+  assert.throws(() => decodeKeyRequest(Buffer.from('null')), MALFORMED)
+  assert.throws(() => decodePage(encodeBatches([], { from: 0 })), MALFORMED)
   for (const head of ['null', '{}', '{"sizes":["1"]}'])
-    assert.throws(() => decodeBatches(Buffer.concat([Buffer.of(0, 0, 0, head.length), Buffer.from(head)])), DAMAGED)
+    assert.throws(() => decodeBatches(Buffer.concat([Buffer.of(0, 0, 0, head.length), Buffer.from(head)])), MALFORMED)
 })
 
 it('a batch of another history is not applied, nor is anything after it', async () => {
-  const { machine } = loneStripe({ storage: 'rocksdb' })
+  const { machine } = standaloneStripe({ storage: 'rocksdb' })
   await machine.open()
   const entries = [0, 5, 1].map((position, at): Entry => ({ index: at + 1, term: 1, kind: 'normal', data: batchAt(position).bytes }))
   assert.deepEqual(await machine.apply(entries), [undefined, CONFLICTING_ENTRY])
@@ -65,16 +65,16 @@ it('a batch of another history is not applied, nor is anything after it', async 
 })
 
 it('only well-formed control records may be forwarded', () => {
-  const { machine } = loneStripe({ storage: 'rocksdb' })
+  const { machine } = standaloneStripe({ storage: 'rocksdb' })
   machine.validateProposal(encodeForget([7]))
   machine.validateProposal(encodeArchiveChange({ kind: 'hide', topic: 'a', before: 3 }))
   const changes = [null, { kind: 'open', series: 0 }, { kind: 'later' }].map((change) => encodeArchiveChange(change as never))
   for (const data of [Buffer.alloc(0), batchAt(0).bytes, encodeForget([7]).fill(0xff, 10), ...changes])
-    assert.throws(() => machine.validateProposal(data), DAMAGED)
+    assert.throws(() => machine.validateProposal(data), MALFORMED)
 })
 
 it('an arriving snapshot of a log is refused when its index is wrong or a table is corrupt', async () => {
-  const { machine } = loneStripe({ storage: 'rocksdb' })
+  const { machine } = standaloneStripe({ storage: 'rocksdb' })
   await machine.open()
   await machine.apply([{ index: 1, term: 1, kind: 'normal', data: batchAt(0).bytes }])
   const snapshot = await machine.snapshot(2)
@@ -85,8 +85,8 @@ it('an arriving snapshot of a log is refused when its index is wrong or a table 
   await assert.rejects(buffer(machine.validateSnapshot({ ...snapshot, chunks: encodePairs(Readable.from([[corrupt]])) })), /archives/)
 })
 
-it('a passed batch that names a stored log is dropped', ({ mock }) => {
-  const stripe = loneStripe({ storage: 'rocksdb' })
+it('a forwarded batch that names a stored log is dropped', ({ mock }) => {
+  const stripe = standaloneStripe({ storage: 'rocksdb' })
   const append = mock.method(stripe, 'append')
   const done = mock.fn()
   memoryLogsOf(new LogTable(1, () => stripe)).appendForwarded(0, batchAt(0), done)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether the replicas of this node have caught up, with groups that the test plays.
+// Checks that a node's replicas have caught up, with scripted Raft groups.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { PlatformError } from '#base/error'
@@ -16,11 +16,11 @@ function openReplicas() {
   return { clock, replicas, asked }
 }
 
-/** All promise jobs that are ready have run. */
+/** Resolves once all pending microtasks have run. */
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 describe('replicas that catch up', () => {
-  it('all who ask in one turn share a question, and whoever comes later has the next one', async () => {
+  it('callers in one turn share a read-index request, and later callers use the next', async () => {
     const { replicas, asked } = openReplicas()
     const first = [replicas.catchUp([4]), replicas.catchUp([4, 99])]
     await settle()
@@ -36,7 +36,7 @@ describe('replicas that catch up', () => {
     assert.deepEqual(await Promise.all(later), [[], []])
   })
 
-  it('a log without a leader is asked again, and told of when a second has passed', async () => {
+  it('a leaderless log is retried, and reported after one second', async () => {
     const { clock, replicas, asked } = openReplicas()
     const caughtUp = replicas.catchUp([4])
     await settle()

@@ -41,7 +41,7 @@ for (const isWidened of [false, true]) {
   })
 }
 
-test('a filter of a 33rd shape attracts the topics below its literal prefix, and no others', () => {
+test('a filter beyond the limit of 32 shapes matches exactly the topics under its literal prefix', () => {
   const interest = new HashedInterest(CLOCK)
   for (const one of [...OTHER_SHAPES, 'a/b/+/c']) interest.add(one)
   assert.deepEqual(

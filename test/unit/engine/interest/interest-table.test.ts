@@ -13,7 +13,7 @@ const filter = fc
   .map(([levels, rest]) => (rest ? [...levels.slice(1), '#'] : levels).join('/'))
   .filter((text) => text.length > 0)
 
-test('D4: a topic is wanted exactly while a matching filter is registered, each as often as it was', () => {
+test('D4: a topic is wanted exactly while a matching filter is registered, with reference counting', () => {
   fc.assert(
     fc.property(fc.array(fc.tuple(fc.integer({ min: 0, max: 3 }), filter, topic), { maxLength: 60 }), (steps) => {
       const table = new InterestTable()

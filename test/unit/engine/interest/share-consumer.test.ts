@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The consumer of a shared group, on a real log whose commits are made by hand.
+// The consumer of a shared subscription, on a real log with manual commits.
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -9,8 +9,8 @@ import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { SharedConsumer } from '../../../../src/engine/interest/share-consumer.ts'
 import { EngineNode, type SampleRecord, settled } from '../engine-node.ts'
 
-/** Takes as many records as it has room for. */
-class Taker implements ShareSink {
+/** Accepts records up to its capacity. */
+class TestSink implements ShareSink {
   readonly got: Position[] = []
   readonly lost: Position[] = []
   room = Number.POSITIVE_INFINITY
@@ -44,7 +44,7 @@ const upTo = (end: number, from = 0): readonly Position[] => Array.from({ length
 
 async function open(filter = 't', progress: readonly ShareProgress[] = []) {
   const node = await EngineNode.start()
-  const taker = new Taker()
+  const taker = new TestSink()
   const consumer = await node.engine.openShare(filter, taker, progress)
   return { node, taker, consumer }
 }
@@ -52,31 +52,31 @@ async function open(filter = 't', progress: readonly ShareProgress[] = []) {
 const progressIn = (consumer: ShareConsumer, log = LOG): ShareProgress | undefined =>
   consumer.progress().find((progress) => progress.log === log)
 
-suite('handing out', () => {
+suite('dispatch', () => {
   test('a group begins at the end of the log, and gets every matching record once, in order', async () => {
     const node = await EngineNode.start()
     await node.write(LOG, records(3))
-    const taker = new Taker()
+    const taker = new TestSink()
     await node.engine.openShare('t/#', taker, [])
     await node.write(LOG, [{ topic: 't' }, { topic: 'other' }, { topic: 't/x' }])
     await node.write(LOG, [{ topic: 't/y' }])
     assert.deepEqual(taker.got, [3, 5, 6])
   })
 
-  test('a log of one topic that came while the group was taken over is handed out from its beginning', async () => {
+  test('a dedicated log created during failover is dispatched from its start', async () => {
     const node = await EngineNode.start()
     await node.write(LOG, records(3))
     const fetch = (positions: readonly Position[]) => node.engine.fetch(LOG, positions)
     const read = (request: Omit<ReadRequest, 'log'>) => node.engine.read({ log: LOG, ...request })
     const source = { log: LOG, isDedicated: true, end: 3, catchUp: { read, fetch } }
     const feed = { offeredUpTo: () => undefined, remove: () => undefined }
-    const taker = new Taker()
+    const taker = new TestSink()
     new SharedConsumer('t', taker, feed, [source], [{ log: LOG + 1, next: 5, open: [] }]).resume()
     await settled()
     assert.deepEqual(taker.got, upTo(3))
   })
 
-  test('a record that is refused waits with all behind it, and comes again when there is room', async () => {
+  test('a refused record blocks later ones, and is offered again when there is capacity', async () => {
     const { node, taker, consumer } = await open()
     taker.room = 2
     await node.write(LOG, records(5))
@@ -95,7 +95,7 @@ suite('handing out', () => {
     assert.deepEqual(taker.got, upTo(11), 'it is live again')
   })
 
-  test('room that is made while the log is read is not overlooked', async () => {
+  test('capacity freed during a log read is not missed', async () => {
     const { node, taker, consumer } = await open()
     taker.room = 0
     await node.write(LOG, records(3))
@@ -106,7 +106,7 @@ suite('handing out', () => {
     assert.deepEqual(taker.got, upTo(3))
   })
 
-  test('QoS 0 is offered as it comes, also while the group is behind, and never again', async () => {
+  test('QoS 0 messages are offered once on arrival, even while the group lags', async () => {
     const { node, taker, consumer } = await open()
     taker.room = 0
     await node.write(LOG, [{ topic: 't', qos: 0 }, { topic: 't' }, { topic: 't', qos: 0 }])
@@ -119,7 +119,7 @@ suite('handing out', () => {
     assert.deepEqual(progressIn(consumer)?.open, [1])
   })
 
-  test('what another broker has handed out is not offered again when it comes late to the log of this one, at QoS 0 neither', async () => {
+  test('records dispatched by another broker are not offered again when they replicate here late, even at QoS 0', async () => {
     const { node, taker, consumer } = await open('t', [{ log: LOG, next: 4, open: [] }])
     await node.write(LOG, [{ topic: 't', qos: 0 }, { topic: 't', qos: 1 }, { topic: 't', qos: 0 }, { topic: 't' }])
     await node.write(LOG, [{ topic: 't', qos: 0 }, { topic: 't' }])
@@ -141,8 +141,8 @@ suite('handing out', () => {
   })
 })
 
-suite('what comes back', () => {
-  test('Q17 is handed out again in order, before anything new; what is finished is not', async () => {
+suite('a requeued record', () => {
+  test('Q17 is redelivered in order before new records, unless already acknowledged', async () => {
     const { node, taker, consumer } = await open()
     await node.write(LOG, records(6))
     consumer.finish(LOG, 2)
@@ -156,7 +156,7 @@ suite('what comes back', () => {
     assert.deepEqual(taker.got, [0, 4, 6, 7])
   })
 
-  test('what is finished while it waits to be handed out again is left out', async () => {
+  test('is skipped if acknowledged while waiting for redelivery', async () => {
     const { node, taker, consumer } = await open()
     await node.write(LOG, records(3))
     taker.got.length = 0
@@ -166,10 +166,10 @@ suite('what comes back', () => {
     assert.deepEqual(taker.got, [0, 2])
   })
 
-  test('what retention has removed meanwhile is told as missed, and not waited for', async () => {
+  test('is reported as missed and skipped if retention has removed it', async () => {
     const node = await EngineNode.start({ memoryBytes: 2_000 })
     const memory = 1
-    const taker = new Taker()
+    const taker = new TestSink()
     const consumer = await node.engine.openShare('t', taker, [])
     await node.write(memory, records(2))
     for (let count = 0; count < 40; count++) await node.write(memory, [{ topic: 'other', payload: 'y'.repeat(200) }])
@@ -187,7 +187,7 @@ suite('what comes back', () => {
 })
 
 suite('progress', () => {
-  test('counts a record as handed out from the middle of a batch on', async () => {
+  test('counts a record as dispatched even in the middle of a batch', async () => {
     const { node, taker, consumer } = await open()
     const seen: (ShareProgress | undefined)[] = []
     taker.during = () => seen.push(progressIn(consumer))
@@ -198,7 +198,7 @@ suite('progress', () => {
     ])
   })
 
-  test('a member that leaves in the middle of a batch takes nothing of the rest with it', async () => {
+  test('a member that leaves mid-batch does not lose the rest of the batch', async () => {
     const { node, taker, consumer } = await open()
     const leave = (): void => consumer.requeue(LOG, [0])
     taker.during = (position) => {
@@ -209,10 +209,10 @@ suite('progress', () => {
     assert.deepEqual(taker.got, [0, 1, 0, 2, 3])
   })
 
-  test('goes on where an earlier consumer stopped, without what that one had handed out', async () => {
+  test('resumes where an earlier consumer stopped, without repeating its dispatched records', async () => {
     const { node } = await open()
     await node.write(LOG, records(8))
-    const taker = new Taker()
+    const taker = new TestSink()
     const consumer = await node.engine.openShare('t', taker, [{ log: LOG, next: 4, open: [1, 2] }])
     consumer.requeue(LOG, [1])
     await settled()
@@ -220,10 +220,10 @@ suite('progress', () => {
     assert.deepEqual(progressIn(consumer), { log: LOG, next: 8, open: [1, 2, 4, 5, 6, 7] })
   })
 
-  test('a group without room begins where it stopped, too: opening reads nothing', async () => {
+  test('a group without capacity also resumes at its cursor: opening reads nothing', async () => {
     const { node } = await open()
     await node.write(LOG, records(4))
-    const taker = new Taker()
+    const taker = new TestSink()
     const consumer = await node.engine.openShare('t', taker, [{ log: LOG, next: 2, open: [] }])
     await node.write(LOG, records(1))
     assert.deepEqual(taker.got, [])
@@ -231,7 +231,7 @@ suite('progress', () => {
   })
 })
 
-test('Q17 whatever happens, every record is handed out once, and once more each time it comes back', async () => {
+test('Q17 under random operations, every record is dispatched once, plus once per requeue', async () => {
   const step = fc.oneof(
     fc.record({ kind: fc.constant('write' as const), count: fc.integer({ min: 1, max: 5 }) }),
     fc.record({ kind: fc.constant('room' as const), count: fc.integer({ min: 0, max: 4 }) }),

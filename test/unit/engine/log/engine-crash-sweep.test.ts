@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Power is lost at every operation of the disk and of the store while a segment log and a log of type rocksdb are appended to, roll, are indexed, lose topics and their
-// oldest records, and start again (T19): consensus host, file logs and engine as in production, on the simulated disk.
+// Power loss at every disk and store operation (T19), while a segment log and a rocksdb log append, roll, index, delete topics, apply
+// retention and restart. The Raft host, file logs and engine are real; the disk is simulated.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { loadConfig } from '#base/config/load'
@@ -19,7 +19,7 @@ import { batchOf, FakeMeta, ManualClock, recordsOf, settled } from '../engine-no
 const SEED = 20_261_121
 const SEGMENT_BYTES = 2500
 const HOUR_MS = 3_600_000
-/** Of so many bytes one is damaged: the sweep of the log store has them all. */
+/** One byte per stride is corrupted. The log store's own sweep covers every byte. */
 const FLIP_STRIDE = 40
 const ROUND_MS = 10 * HOUR_MS
 
@@ -31,7 +31,7 @@ type Step =
 
 const FLUSH: Step = { pass: 50 }
 
-/** Rolls, index writes, removal of a topic, retention by age with files that go, and a clean end. */
+/** Covers segment rolls, index writes, topic deletion, age retention that deletes files, and a clean shutdown. */
 const HISTORY: readonly Step[] = [
   { write: ['a', 'b', 'c'] },
   FLUSH,
@@ -59,8 +59,8 @@ const HISTORY: readonly Step[] = [
 
 const NO_GATE = (): undefined => undefined
 
-/** One process. */
-class Life {
+/** One run of the node's process. */
+class Incarnation {
   readonly clock: ManualClock
   readonly crashes: Error[] = []
   readonly engine: EngineService
@@ -114,51 +114,52 @@ interface Sent {
   readonly topic: string
   readonly payload: string
   isAcknowledged: boolean
-  /** 'maybe': its removal had begun, or retention may have had it. */
+  /** 'maybe': the record's removal had started, or retention may have deleted it. */
   removed: 'no' | 'maybe' | 'yes'
 }
 
-/** What a power loss finds, and what it may do to it. */
-interface Moment {
+/** The state at one possible point of power loss, and the outcomes allowed there. */
+interface CrashPoint {
   readonly disk: SimDisk
   readonly kv: CrashKv
   readonly nowMs: number
   readonly sent: readonly Sent[]
 }
 
-/** Plays the history once. Each operation of the disk and of the store, when it has reached the cache and in the middle of a sync, is a moment. */
-async function play(): Promise<readonly Moment[]> {
-  const moments: Moment[] = []
+/** Runs the history once, with a crash point for each disk or store operation: after it reaches the cache, and during its sync. */
+async function play(): Promise<readonly CrashPoint[]> {
+  const crashPoints: CrashPoint[] = []
   const clock = new ManualClock()
   const sent: Sent[] = []
-  let life: Life | undefined
+  let incarnation: Incarnation | undefined
   const gate = (operation = 'write'): undefined => {
     if (operation === 'read') return
-    for (const one of sent) if (one.removed === 'no' && one.position < (life?.engine.extent(one.log).first ?? 0)) one.removed = 'maybe'
-    moments.push({ disk: disk.clone({}), kv: kv.killed(NO_GATE), nowMs: clock.nowMs, sent: sent.map((one) => ({ ...one })) })
+    for (const one of sent)
+      if (one.removed === 'no' && one.position < (incarnation?.engine.extent(one.log).first ?? 0)) one.removed = 'maybe'
+    crashPoints.push({ disk: disk.clone({}), kv: kv.killed(NO_GATE), nowMs: clock.nowMs, sent: sent.map((one) => ({ ...one })) })
   }
   let disk = new SimDisk({ delay: gate })
   let kv = new CrashKv(gate)
-  life = new Life(disk, kv, clock)
-  await life.start()
+  incarnation = new Incarnation(disk, kv, clock)
+  await incarnation.start()
   for (const step of HISTORY) {
     if (step === 'restart') {
-      await life.stop()
+      await incarnation.stop()
       disk = disk.kill()
       kv = kv.killed(gate)
-      life = new Life(disk, kv, clock)
-      await life.start()
-    } else if ('write' in step) append(life, sent, step.write, step.bytes ?? 20)
-    else if ('remove' in step) await removeTopic(life, sent, step.remove)
+      incarnation = new Incarnation(disk, kv, clock)
+      await incarnation.start()
+    } else if ('write' in step) append(incarnation, sent, step.write, step.bytes ?? 20)
+    else if ('remove' in step) await removeTopic(incarnation, sent, step.remove)
     else await clock.pass(step.pass)
     await settled()
   }
   gate()
-  assert.deepEqual(life.crashes, [])
-  return moments
+  assert.deepEqual(incarnation.crashes, [])
+  return crashPoints
 }
 
-function append({ engine }: Life, sent: Sent[], topics: readonly string[], bytes: number): void {
+function append({ engine }: Incarnation, sent: Sent[], topics: readonly string[], bytes: number): void {
   for (const { log } of LOGS) {
     const before = sent.filter((one) => one.log === log).length
     const records = topics.map((topic, at) => ({ topic, payload: `${before + at};`.padEnd(bytes, '.') }))
@@ -172,14 +173,14 @@ function append({ engine }: Life, sent: Sent[], topics: readonly string[], bytes
   }
 }
 
-async function removeTopic({ engine }: Life, sent: readonly Sent[], topic: string): Promise<void> {
-  const doomed = sent.filter((one) => one.topic === topic && one.isAcknowledged)
-  for (const one of doomed) if (one.removed === 'no') one.removed = 'maybe'
+async function removeTopic({ engine }: Incarnation, sent: readonly Sent[], topic: string): Promise<void> {
+  const pendingDeletion = sent.filter((one) => one.topic === topic && one.isAcknowledged)
+  for (const one of pendingDeletion) if (one.removed === 'no') one.removed = 'maybe'
   for (const { storage } of LOGS) await engine.removeTopic(storage, topic)
-  for (const one of doomed) one.removed = 'yes'
+  for (const one of pendingDeletion) one.removed = 'yes'
 }
 
-async function readAll({ engine }: Life, log: number, filter: string): Promise<readonly string[]> {
+async function readAll({ engine }: Incarnation, log: number, filter: string): Promise<readonly string[]> {
   const seen: string[] = []
   for (let from = 0; ; ) {
     const { batches, next, atEnd } = await engine.read({ log, from, filters: [filter], bytesMax: 1500 })
@@ -190,19 +191,19 @@ async function readAll({ engine }: Life, log: number, filter: string): Promise<r
   }
 }
 
-/** Everything that the logs show: by `#`, by topic and by position they must show the same. */
-async function dump(life: Life): Promise<ReadonlyMap<number, readonly string[]>> {
+/** Dumps the logs. Reads by `#`, by topic and by position must agree. */
+async function dump(incarnation: Incarnation): Promise<ReadonlyMap<number, readonly string[]>> {
   const shown = new Map<number, readonly string[]>()
   for (const { log } of LOGS) {
-    const all = await readAll(life, log, '#')
+    const all = await readAll(incarnation, log, '#')
     for (const topic of ['a', 'b', 'c', 'd'])
       assert.deepEqual(
-        await readAll(life, log, topic),
+        await readAll(incarnation, log, topic),
         all.filter((line) => line.split(' ')[1] === topic),
       )
-    const { first, end } = life.engine.extent(log)
+    const { first, end } = incarnation.engine.extent(log)
     const positions = Array.from({ length: end - first }, (_, at) => first + at)
-    const fetched = recordsOf(await life.engine.fetch(log, positions))
+    const fetched = recordsOf(await incarnation.engine.fetch(log, positions))
     assert.deepEqual(
       fetched.map(({ position, topic, payload }) => `${position} ${topic} ${payload}`),
       all,
@@ -212,7 +213,7 @@ async function dump(life: Life): Promise<ReadonlyMap<number, readonly string[]>>
   return shown
 }
 
-function judge(shown: ReadonlyMap<number, readonly string[]>, sent: readonly Sent[], where: string): void {
+function verifyRecovery(shown: ReadonlyMap<number, readonly string[]>, sent: readonly Sent[], where: string): void {
   for (const { log, storage } of LOGS) {
     const lines = new Set(shown.get(log))
     for (const { position, topic, payload, isAcknowledged, removed } of sent.filter((one) => one.log === log)) {
@@ -225,18 +226,18 @@ function judge(shown: ReadonlyMap<number, readonly string[]>, sent: readonly Sen
   }
 }
 
-/** Starts on what is left and judges. `isTwice`: starts again, and goes on. */
-async function recover({ nowMs, sent }: Moment, disk: SimDisk, kv: CrashKv, where: string, isTwice: boolean): Promise<void> {
+/** Recovers from the surviving state and verifies it. `isTwice`: restarts once more and continues. */
+async function recover({ nowMs, sent }: CrashPoint, disk: SimDisk, kv: CrashKv, where: string, isTwice: boolean): Promise<void> {
   const clock = new ManualClock()
   clock.nowMs = nowMs
-  const first = new Life(disk, kv, clock)
+  const first = new Incarnation(disk, kv, clock)
   await first.start()
   await settled()
   const shown = await dump(first)
-  judge(shown, sent, where)
+  verifyRecovery(shown, sent, where)
   assert.deepEqual(first.crashes, [], where)
   if (!isTwice) return
-  const second = new Life(disk.kill(), kv.killed(NO_GATE), clock)
+  const second = new Incarnation(disk.kill(), kv.killed(NO_GATE), clock)
   await second.start()
   await settled()
   assert.deepEqual(await dump(second), shown, `${where}: the second start shows something else`)
@@ -250,12 +251,12 @@ async function recover({ nowMs, sent }: Moment, disk: SimDisk, kv: CrashKv, wher
 }
 
 describe(`power loss at every operation of the engine (seed ${SEED})`, () => {
-  it('T19: what was acknowledged is there, by every plan, and what was removed stays removed', async () => {
+  it('T19: acknowledged records survive under every read plan, and removed ones stay removed', async () => {
     const random = new SimRandom(SEED)
-    const moments = await play()
-    for (const [operation, moment] of moments.entries()) {
-      const { unsyncedCount } = moment.kv
-      const { unsyncedChanges } = moment.disk
+    const crashPoints = await play()
+    for (const [operation, crashPoint] of crashPoints.entries()) {
+      const { unsyncedCount } = crashPoint.kv
+      const { unsyncedChanges } = crashPoint.disk
       const which = random.range(0, Math.max(0, unsyncedChanges - 1))
       const some = (): number => random.range(0, unsyncedCount)
       const losses: readonly (readonly [string, Survival, number])[] = [
@@ -272,30 +273,36 @@ describe(`power loss at every operation of the engine (seed ${SEED})`, () => {
         if (tried.has(`${what} ${kept}`)) continue
         tried.add(`${what} ${kept}`)
         const where = `power lost at operation ${operation}, and ${name} with it`
-        await recover(moment, moment.disk.clone({}).crashKeeping(survives), moment.kv.crashed(kept, NO_GATE), where, name === 'everything')
+        await recover(
+          crashPoint,
+          crashPoint.disk.clone({}).crashKeeping(survives),
+          crashPoint.kv.crashed(kept, NO_GATE),
+          where,
+          name === 'everything',
+        )
       }
       await recover(
-        moment,
-        moment.disk.clone({}).crash(random, 'some'),
-        moment.kv.crashed(some(), NO_GATE),
+        crashPoint,
+        crashPoint.disk.clone({}).crash(random, 'some'),
+        crashPoint.kv.crashed(some(), NO_GATE),
         `torn at operation ${operation}`,
         true,
       )
     }
-    assert.ok(moments.length > 80, `${moments.length} operations to interrupt`)
-    const files = moments.at(-1)?.disk.paths() ?? []
+    assert.ok(crashPoints.length > 80, `${crashPoints.length} operations to interrupt`)
+    const files = crashPoints.at(-1)?.disk.paths() ?? []
     const oldest = files.find((path) => /^segments.*log$/.test(path))
     assert.ok(Number(oldest?.replace(/\D/g, '')) > 2 * SEGMENT_BYTES, `files were begun, and the first ones freed: ${oldest}`)
   })
 
-  it('T20: a flipped bit of any file is refused by the start or by the reader, or it is repaired: never wrong data, never less', async () => {
-    const moments = await play()
-    const filesAt = ({ disk }: Moment): number => disk.paths().filter((path) => /^segments.*log$/.test(path)).length
-    const filesMax = Math.max(...moments.map(filesAt))
-    const { disk, kv, nowMs } = moments.findLast((moment) => filesAt(moment) === filesMax) as Moment
+  it('T20: a flipped bit in any file fails startup or the read, or is repaired: data is never wrong or silently missing', async () => {
+    const crashPoints = await play()
+    const filesAt = ({ disk }: CrashPoint): number => disk.paths().filter((path) => /^segments.*log$/.test(path)).length
+    const filesMax = Math.max(...crashPoints.map(filesAt))
+    const { disk, kv, nowMs } = crashPoints.findLast((crashPoint) => filesAt(crashPoint) === filesMax) as CrashPoint
     const clock = new ManualClock()
     clock.nowMs = nowMs
-    const whole = new Life(disk.clone({}), kv.killed(NO_GATE), clock)
+    const whole = new Incarnation(disk.clone({}), kv.killed(NO_GATE), clock)
     await whole.start()
     const expected = await dump(whole)
     const outcomes = { refused: 0, hidden: 0, whole: 0 }
@@ -304,8 +311,8 @@ describe(`power loss at every operation of the engine (seed ${SEED})`, () => {
       for (let offset = 0; offset < disk.bytes(path).length; offset += FLIP_STRIDE, flip++) {
         const damaged = disk.clone({})
         damaged.damage(path, offset + (flip % FLIP_STRIDE), 1 << (flip % 8))
-        const life = new Life(damaged, kv.killed(NO_GATE), clock)
-        outcomes[await outcomeOf(life, expected, `${path} near ${offset}`)]++
+        const incarnation = new Incarnation(damaged, kv.killed(NO_GATE), clock)
+        outcomes[await outcomeOf(incarnation, expected, `${path} near ${offset}`)]++
       }
     assert.ok(outcomes.refused > 0 && outcomes.hidden > 0, JSON.stringify(outcomes))
   })
@@ -313,12 +320,12 @@ describe(`power loss at every operation of the engine (seed ${SEED})`, () => {
 
 /** 'hidden': some reads are refused. */
 async function outcomeOf(
-  life: Life,
+  incarnation: Incarnation,
   expected: ReadonlyMap<number, readonly string[]>,
   where: string,
 ): Promise<'refused' | 'hidden' | 'whole'> {
   try {
-    await life.start()
+    await incarnation.start()
   } catch (error) {
     assert.ok(isPlatformError(error, ERROR_CODES.dataDamaged), `${where}: ${messageOf(error)}`)
     return 'refused'
@@ -328,11 +335,11 @@ async function outcomeOf(
     for (const filter of ['#', 'a'])
       try {
         const right = (expected.get(log) ?? []).filter((line) => filter === '#' || line.split(' ')[1] === filter)
-        assert.deepEqual(await readAll(life, log, filter), right, where)
+        assert.deepEqual(await readAll(incarnation, log, filter), right, where)
       } catch (error) {
         if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
         isHidden = true
       }
-  assert.deepEqual(life.crashes, [], where)
+  assert.deepEqual(incarnation.crashes, [], where)
   return isHidden ? 'hidden' : 'whole'
 }

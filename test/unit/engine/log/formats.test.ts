@@ -14,12 +14,12 @@ import { encodeRemove } from '../../../../src/engine/log/state/topic-deletion-ta
 import { encodeWritten } from '../../../../src/engine/log/state/writer-table.ts'
 import { decodeChunk, decodeState, encodeChunk, encodeState, LogKeys } from '../../../../src/engine/log/store/key-layout.ts'
 import { batchOf } from '../engine-node.ts'
-import { loneStripe } from './lone-stripe.ts'
+import { standaloneStripe } from './standalone-stripe.ts'
 
-const { machine } = loneStripe({ storage: 'rocksdb' })
+const { machine } = standaloneStripe({ storage: 'rocksdb' })
 const { sequences, writers, topicDeletions } = machine.tables
 
-test('control records come back as they were, and are not taken for batches', () => {
+test('control records round-trip, and are not mistaken for batches', () => {
   const releases = [
     { publisher: 2 ** 52 + 1, sequence: 65_535, epoch: 0 },
     { publisher: 1, sequence: 0, epoch: 0 },
@@ -33,7 +33,7 @@ test('control records come back as they were, and are not taken for batches', ()
   assert.equal(isBatch(Buffer.alloc(0)), false)
 })
 
-test('control records that are cut, of another version or of another kind are refused', () => {
+test('control records that are truncated, of another version or of another kind are refused', () => {
   const bytes = encodeRelease([{ publisher: 1, sequence: 2, epoch: 0 }])
   for (const length of [0, 4, 9, 10, bytes.length - 1])
     assert.throws(() => machine.validateProposal(bytes.subarray(0, length)), { code: ERROR_CODES.dataDamaged }, `${length} bytes`)
@@ -47,7 +47,7 @@ test('control records that are cut, of another version or of another kind are re
   assert.throws(() => machine.validateProposal(patched(9, 2)), { code: ERROR_CODES.dataDamaged })
 })
 
-test('the state of a log comes back as it was; another version is refused', () => {
+test('log state round-trips, and an unknown version is rejected', () => {
   const state = {
     appliedIndex: 2 ** 50,
     end: 7,
@@ -69,7 +69,7 @@ test('the state of a log comes back as it was; another version is refused', () =
   assert.throws(() => decodeState(bytes), { code: ERROR_CODES.dataVersion })
 })
 
-test('what a node has written last comes back as it was, and what is cut is refused', () => {
+test("a node's last-write record round-trips, and a truncated one is rejected", () => {
   const place = { number: 2 ** 50, base: 2 ** 40, end: 2 ** 40 + 3 }
   const writer = { node: 4_000_000_000, boot: 2 ** 45, places: [{ number: 1, base: 0, end: 1 }, place] }
   const rows: KvPair[] = []
@@ -84,7 +84,7 @@ test('what a node has written last comes back as it was, and what is cut is refu
   assert.equal(decodePositionCommand(decodeControl(encodePositionCommand(RETAINED_MARK, 2 ** 45))), 2 ** 45)
 })
 
-test('an entry says behind its batch who wrote it, without a copy of a new batch', () => {
+test('an entry records its writer after the batch, without copying a new batch', () => {
   const number = { node: 3, boot: 2 ** 40, number: 2 ** 41 }
   const batch = batchOf([{ topic: 'a', payload: 'x'.repeat(100) }])
   const { data } = numberedEntry(batch, number)
@@ -110,7 +110,7 @@ test('keys sort as positions do, and the keys of two logs never mix', () => {
   }
 })
 
-test('the flags of a batch tell what its records have, copied ones included', () => {
+test("batch flags summarize the batch's records, including copied ones", () => {
   const flagsOf = (batch: ReturnType<typeof batchOf>) => [batch.hasRetained, batch.hasSequences, batch.qosMax]
   assert.deepEqual(flagsOf(batchOf([{ topic: 'a', qos: 0 }])), [false, false, 0])
   assert.deepEqual(

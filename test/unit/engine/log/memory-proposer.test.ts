@@ -6,35 +6,35 @@ import type { StateMachine } from '#raft'
 import { settled } from '../engine-node.ts'
 
 function proposerOf(apply: StateMachine['apply']) {
-  const told: string[] = []
-  const machine = { open: async () => 0, persist: async () => 0, apply, onLeader: (term: number) => void told.push(`leads in ${term}`) }
-  const proposer = new MemoryProposer(machine, ({ message }) => told.push(`crash: ${message}`))
+  const reported: string[] = []
+  const machine = { open: async () => 0, persist: async () => 0, apply, onLeader: (term: number) => void reported.push(`leads in ${term}`) }
+  const proposer = new MemoryProposer(machine, ({ message }) => reported.push(`crash: ${message}`))
   const propose = (text: string, then = (): void => {}): void =>
     proposer.propose(Buffer.from(text), {
       committed: (index, reply) => {
-        told.push(`${index} ${reply}`)
+        reported.push(`${index} ${reply}`)
         then()
       },
       failed: () => assert.fail('nothing is refused'),
     })
   proposer.lead()
-  return { told, propose }
+  return { reported, propose }
 }
 
-test('entries are applied after their proposers have returned and in order, also one that is proposed by who is told', async () => {
-  const { told, propose } = proposerOf((entries) => entries.map(({ index, term, data }) => `${data}@${index}/${term}`))
+test('entries are applied in order after propose returns, including one proposed from a commit callback', async () => {
+  const { reported, propose } = proposerOf((entries) => entries.map(({ index, term, data }) => `${data}@${index}/${term}`))
   propose('a', () => propose('c'))
   propose('b')
-  assert.deepEqual(told, ['leads in 1'])
+  assert.deepEqual(reported, ['leads in 1'])
   await settled()
-  assert.deepEqual(told, ['leads in 1', '1 a@1/1', '2 b@2/1', '3 c@3/1'])
+  assert.deepEqual(reported, ['leads in 1', '1 a@1/1', '2 b@2/1', '3 c@3/1'])
 })
 
 test('R53: an exception of the state machine ends the process, and nobody is told that the entry is committed', async () => {
-  const { told, propose } = proposerOf(() => {
+  const { reported, propose } = proposerOf(() => {
     throw new Error('a gap')
   })
   propose('a')
   await settled()
-  assert.deepEqual(told, ['leads in 1', 'crash: a gap'])
+  assert.deepEqual(reported, ['leads in 1', 'crash: a gap'])
 })

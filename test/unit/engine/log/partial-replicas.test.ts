@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Replicas of a log that have its newest records only, and how they get the others.
+// Partial replicas, which hold only a log's newest records, and their backfill.
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { isPlatformError } from '#base/error'
@@ -30,7 +30,7 @@ async function write(cluster: StripeCluster, from: number, count: number): Promi
 }
 
 /** Three replicas that vote, and a fourth that is to have the newest records only. */
-async function quartet(storage: StoredType, seed = 1): Promise<{ readonly cluster: StripeCluster; readonly fourth: Replica }> {
+async function fourNodes(storage: StoredType, seed = 1): Promise<{ readonly cluster: StripeCluster; readonly fourth: Replica }> {
   const cluster = new StripeCluster(storage, seed)
   for (const id of [1, 2, 3]) cluster.begin(id)
   await write(cluster, 1, 40)
@@ -46,7 +46,7 @@ async function quartet(storage: StoredType, seed = 1): Promise<{ readonly cluste
 const kept = async ({ stripe: { machine } }: Replica): Promise<number> =>
   (await machine.stored?.log.chunks(0, Number.MAX_SAFE_INTEGER, 1000))?.length ?? 0
 
-/** Readers go on at each of the positions. */
+/** Reads from each of the positions. */
 async function readFromEach({ stripe }: Replica, first: number, end: number): Promise<void> {
   for (let from = first; from < end; from++) {
     const { batches } = await stripe.machine.catchUp.read({ from, filters: ['#'], bytesMax: 10_000, recordsMax: 1 })
@@ -59,8 +59,8 @@ async function readFromEach({ stripe }: Replica, first: number, end: number): Pr
 
 for (const storage of ['rocksdb', 'segment'] as const)
   describe(`partial replicas of a log of type ${storage}`, () => {
-    test('one that begins so has no records on its disk, takes part in what comes, and says that others have the rest', async () => {
-      const { cluster, fourth } = await quartet(storage)
+    test('a new partial replica has no old records on disk, replicates new ones, and refers readers elsewhere for the rest', async () => {
+      const { cluster, fourth } = await fourNodes(storage)
       const { machine } = fourth.stripe
       assert.equal(machine.isPartial, true)
       await write(cluster, 41, 3)
@@ -74,8 +74,8 @@ for (const storage of ['rocksdb', 'segment'] as const)
     })
 
     for (const isPowerLost of [false, true])
-      test(`it gets all records, and votes, while more are written and after a crash (${isPowerLost ? 'of the power' : 'of the process'})`, async () => {
-        const { cluster, fourth } = await quartet(storage)
+      test(`a partial replica is backfilled and promoted during writes and after a crash (${isPowerLost ? 'of the power' : 'of the process'})`, async () => {
+        const { cluster, fourth } = await fourNodes(storage)
         if (storage === 'segment') await passing(cluster, fourth.host.locations.move(GROUP, 'durable'))
         await write(cluster, 41, 3)
         const restarted = cluster.restart(cluster.stop(4), isPowerLost)
@@ -101,8 +101,8 @@ for (const storage of ['rocksdb', 'segment'] as const)
         assert.deepEqual(await again.records(), await leader.records())
       })
 
-    test('one that was whole lets go of what it has, and the room comes back', async () => {
-      const { cluster, fourth } = await quartet(storage)
+    test('a full replica that becomes partial deletes its records and frees the disk space', async () => {
+      const { cluster, fourth } = await fourNodes(storage)
       await order(cluster, 'filling')
       await cluster.agreed()
       await fill(cluster, fourth)
@@ -123,8 +123,8 @@ for (const storage of ['rocksdb', 'segment'] as const)
       assert.deepEqual(await fourth.records(), await (await cluster.led()).records())
     })
 
-    test('that a replica is whole counts only for the order that it has followed', async () => {
-      const { cluster, fourth } = await quartet(storage)
+    test('a "backfill complete" report counts only for the mode change that it answers', async () => {
+      const { cluster, fourth } = await fourNodes(storage)
       await order(cluster, 'filling')
       await cluster.agreed()
       const first = fourth.stripe.machine.tables.holdings.own

@@ -25,7 +25,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       { weight: 3, arbitrary: fc.constant({ flush: true as const }) },
     )
 
-    /** All that can be asked of a log. */
+    /** Captures all observable state of a log. */
     async function stateOf(node: EngineNode): Promise<unknown> {
       return {
         extent: node.engine.extent(LOG),
@@ -102,12 +102,12 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       })
       await settled()
       assert.equal(covered, 0)
-      node.kv.letGo()
+      node.kv.release()
       await persisted
       assert.equal(covered, 3)
     })
 
-    test('a memory log begins anew with the process', async () => {
+    test('an in-memory log starts empty after a restart', async () => {
       const node = await EngineNode.start()
       await node.write(1, [{ topic: 'a' }])
       const next = await node.restart()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a replica of a test cluster is told to keep, and how it gets the records that it lacks.
+// Helpers that switch a test replica between full and partial, and backfill it.
 import assert from 'node:assert/strict'
 import { positionAt } from '../../../../src/engine/log/read/time-index.ts'
 import { Backfill, type FullReplica, readForCopy } from '../../../../src/engine/log/replica/backfill.ts'

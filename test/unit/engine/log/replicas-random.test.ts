@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Random lives of a log on several nodes: writers send again, nodes are cut off, killed and lose power, logs are cut short, a node joins. In the end all replicas show the same,
-// which is what was acknowledged, in its order and once.
+// Random histories of a replicated log: retries, partitions, kills, power losses, truncation and a joining node. In the end all replicas
+// must agree, and hold every acknowledged record once and in order.
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { settled } from '../engine-node.ts'
@@ -76,17 +76,17 @@ async function live(storage: StoredType, seed: number, producerCount: number): P
     return [...writers, ...producers].every(({ isIdle }) => isIdle) && lanes.every(({ lane }) => lane.isEmpty)
   }, 'every batch is answered')
   await cluster.agreed()
-  await judge(cluster, writers, producers)
+  await verifyRecovery(cluster, writers, producers)
 }
 
-/** Each lane goes to any replica that believes it leads: one that is cut off has a table that is out of date. */
+/** Each lane sends to any replica that believes it is the leader. A partitioned one has a stale producer table. */
 function produce(cluster: StripeCluster, producers: readonly TestProducer[], lanes: readonly TestLane[]): void {
   const leading = [...cluster.replicas.values()].filter(({ stripe }) => stripe.leading)
   for (const [at, lane] of lanes.entries()) lane.direct(leading[at % leading.length])
   for (const producer of producers) producer.send(cluster, lanes)
 }
 
-/** While batches are on their way: the others may have them, and the leader can't answer. */
+/** Partitions the leader while batches are in flight, so followers may have batches that it cannot acknowledge. */
 async function cutOffLeader(cluster: StripeCluster, writers: readonly TestWriter[]): Promise<void> {
   for (const writer of writers) {
     writer.append(cluster)
@@ -112,10 +112,10 @@ async function joined(cluster: StripeCluster, leader: Replica): Promise<void> {
   }
 }
 
-async function judge(cluster: StripeCluster, writers: readonly TestWriter[], producers: readonly TestProducer[]): Promise<void> {
+async function verifyRecovery(cluster: StripeCluster, writers: readonly TestWriter[], producers: readonly TestProducer[]): Promise<void> {
   const replicas = [...cluster.replicas.values()]
   const byPosition = new Map<number, string>()
-  for (const { id, stripe, told } of replicas) {
+  for (const { id, stripe, reported } of replicas) {
     const { machine } = stripe
     const lines = await (cluster.replica(id) as Replica).records()
     for (const line of lines) {
@@ -128,7 +128,7 @@ async function judge(cluster: StripeCluster, writers: readonly TestWriter[], pro
       machine.end - machine.start,
       `node ${id} has a record at each position from ${machine.start} to ${machine.end}`,
     )
-    told.reduce((to, { from, to: next }, at) => {
+    reported.reduce((to, { from, to: next }, at) => {
       assert.ok(at === 0 || from === to, `what node ${id} is told of has no gap`)
       return next
     }, 0)
@@ -156,9 +156,9 @@ async function judge(cluster: StripeCluster, writers: readonly TestWriter[], pro
     }
   for (const { node, all } of writers) {
     let before = -1
-    for (const { number, payloads: sent, base, isGivenUp } of all) {
+    for (const { number, payloads: sent, base, isAbandoned } of all) {
       if (base === undefined) {
-        assert.ok(isGivenUp, `batch ${number} of node ${node} is answered`)
+        assert.ok(isAbandoned, `batch ${number} of node ${node} is answered`)
         continue
       }
       assert.ok(base > before, `the batches of node ${node} are in their order`)
@@ -171,7 +171,7 @@ async function judge(cluster: StripeCluster, writers: readonly TestWriter[], pro
 }
 
 for (const storage of ['rocksdb', 'segment'] as const)
-  describe(`random lives of a replicated log of type ${storage}`, () => {
+  describe(`random histories of a replicated log of type ${storage}`, () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) test(`seed ${seed}`, () => live(storage, seed, 0))
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS / 2; seed++) test(`seed ${seed}, with producers`, () => live(storage, seed, 2))
   })

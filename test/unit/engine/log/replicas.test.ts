@@ -6,14 +6,14 @@ import type { NumberedOutcome } from '../../../../src/engine/log/append/append-n
 import { batchOf } from '../engine-node.ts'
 import { type Replica, type StoredType, StripeCluster } from './stripe-cluster.ts'
 
-async function trio(storage: StoredType, seed = 1): Promise<StripeCluster> {
+async function threeNodes(storage: StoredType, seed = 1): Promise<StripeCluster> {
   const cluster = new StripeCluster(storage, seed)
   for (const id of [1, 2, 3]) cluster.begin(id)
   await cluster.led()
   return cluster
 }
 
-/** Appends so many batches, one after the other. */
+/** Appends the given number of batches sequentially. */
 async function write(cluster: StripeCluster, from: number, count: number, bytes = 100, retain = false): Promise<void> {
   for (let number = from; number < from + count; number++) {
     const leader = await cluster.led()
@@ -38,8 +38,8 @@ const tablesOf = ({ stripe: { machine } }: Replica): unknown => ({
 
 for (const storage of ['rocksdb', 'segment'] as const) {
   describe(`a log of type ${storage} on several nodes`, () => {
-    test('all replicas have the same records and remember the same', async () => {
-      const cluster = await trio(storage)
+    test('all replicas have the same records and deduplication state', async () => {
+      const cluster = await threeNodes(storage)
       await write(cluster, 1, 30)
       await cluster.agreed()
       const [first, ...others] = [...cluster.replicas.values()] as [Replica, ...Replica[]]
@@ -50,8 +50,8 @@ for (const storage of ['rocksdb', 'segment'] as const) {
       }
     })
 
-    test('followers learn how far the retained values are in the metadata: they may remove the records, and who leads next repeats little', async () => {
-      const cluster = await trio(storage)
+    test('followers learn the retained watermark, so they can delete the records and the next leader replays little', async () => {
+      const cluster = await threeNodes(storage)
       await write(cluster, 1, 20, 400, true)
       const followers = [...cluster.replicas.values()].filter((replica) => replica !== cluster.leader)
       for (const follower of followers) {
@@ -79,8 +79,8 @@ for (const storage of ['rocksdb', 'segment'] as const) {
       )
     })
 
-    test('a topic that is removed goes from all replicas, with the records that it had then, also after a crash', async () => {
-      const cluster = await trio(storage)
+    test('removing a topic deletes its existing records on all replicas, also after a crash', async () => {
+      const cluster = await threeNodes(storage)
       await write(cluster, 1, 9)
       const follower = [...cluster.replicas.values()].find((replica) => replica !== cluster.leader) as Replica
       await follower.stripe.removeTopic('nobody/knows')
@@ -97,8 +97,8 @@ for (const storage of ['rocksdb', 'segment'] as const) {
       }
     })
 
-    test('what is late of an earlier connection is neither stored nor let go of, whoever leads by then (Q4)', async () => {
-      const cluster = await trio(storage)
+    test('late appends and releases from an earlier connection are ignored by any leader (Q4)', async () => {
+      const cluster = await threeNodes(storage)
       const publish = async (node: number, number: number, epoch: number, payload: string): Promise<void> => {
         const leader = await cluster.led()
         let outcome: NumberedOutcome | undefined
@@ -110,7 +110,7 @@ for (const storage of ['rocksdb', 'segment'] as const) {
         assert.equal(outcome?.kind, 'appended')
       }
       const release = async (epoch: number): Promise<boolean> => (await cluster.led()).stripe.release(5, 7, epoch)
-      // Broker 8 hangs with the first copy; the client goes on at broker 9, which has the message stored, and uses the packet id again.
+      // Broker 8 hangs with the first copy. The client reconnects to broker 9, which stores the message, and then reuses the packet id.
       await publish(9, 1, 21, 'first')
       assert.equal(await release(21), true)
       await cluster.agreed()
@@ -130,7 +130,7 @@ for (const storage of ['rocksdb', 'segment'] as const) {
     })
 
     test('a new node gets what the log still has, and its tables', async () => {
-      const cluster = await trio(storage)
+      const cluster = await threeNodes(storage)
       await write(cluster, 1, 60, 400)
       const leader = await cluster.led()
       assert.equal(await leader.stripe.release(5, 3), true)
@@ -141,7 +141,7 @@ for (const storage of ['rocksdb', 'segment'] as const) {
       await leader.group.changeMembers([{ kind: 'addLearner', node: 4 }])
       await cluster.until(() => added.stripe.machine.end === 65, 'the new node has caught up')
       await cluster.agreed()
-      assert.ok(added.told.some(({ how }) => how === 'skipped'))
+      assert.ok(added.reported.some(({ how }) => how === 'skipped'))
       const { start } = leader.stripe.machine
       assert.ok(start > 10, `retention has removed ${start} records`)
       assert.deepEqual(await added.records(), await leader.records())

@@ -39,7 +39,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.deepEqual(again.outcome, { kind: 'appended', basePosition: 0 })
     })
 
-    test('Q14: values go to meta in the order of the log, one call at a time, those that waited together; an empty payload removes', async () => {
+    test('Q14: values are written to the metadata in log order, batched into one call at a time, and an empty payload deletes', async () => {
       const node = await EngineNode.start()
       const open = node.meta.hold()
       for (const payload of ['1', '2', '', '3']) {
@@ -90,7 +90,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.deepEqual(answer, { outcome: { kind: 'appended', basePosition: 0 } })
     })
 
-    test('a value that meta refuses for good is given up alone', async () => {
+    test('a value that the metadata rejects permanently is dropped without affecting others', async () => {
       const node = await EngineNode.start()
       const open = node.meta.hold()
       node.meta.refusedTopic = 'bad'
@@ -138,7 +138,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.equal(node.meta.calls.length, calls)
     })
 
-    test('what waits for the retained view at the stop is unknown, and the next start completes it', async () => {
+    test('a publish awaiting the retained view at shutdown has an unknown outcome, and the next start completes it', async () => {
       const node = await EngineNode.start()
       node.meta.failure = new PlatformError(ERROR_CODES.notLeader, 'meta is away')
       const answer = node.append(LOG, batchOf([{ topic: 'a', retain: true }]))

@@ -13,10 +13,10 @@ import { TopicRetention } from '../../../../src/engine/log/maintenance/topic-ret
 import type { Stripe } from '../../../../src/engine/log/stripe.ts'
 import { SimDisk } from '../../../sim/port/disk.ts'
 import { SimRandom } from '../../../sim/world/random.ts'
-import { Wire } from '../../raft/trio.ts'
+import { Wire } from '../../raft/raft-cluster.ts'
 import { CrashKv } from '../crash-kv.ts'
 import { FakeMeta, ManualClock, recordsOf, settled } from '../engine-node.ts'
-import { loneStripe, METRICS } from './lone-stripe.ts'
+import { METRICS, standaloneStripe } from './standalone-stripe.ts'
 
 export type StoredType = 'rocksdb' | 'segment'
 
@@ -25,7 +25,7 @@ const TICK_MS = 100
 const SEGMENT_BYTES = 4000
 const NO_GATE = (): undefined => undefined
 
-/** One process. */
+/** One run of a node's process. */
 export class Replica {
   readonly id: NodeId
   readonly disk: SimDisk
@@ -35,8 +35,8 @@ export class Replica {
   readonly group: RaftGroup
   readonly host: RaftHost
   readonly crashes: Error[] = []
-  /** Stretches that the broker was told of, or told that it has to read. */
-  readonly told: { readonly from: Position; readonly to: Position; readonly how: 'committed' | 'skipped' }[] = []
+  /** The ranges that were delivered to the broker, or that it was told to read. */
+  readonly reported: { readonly from: Position; readonly to: Position; readonly how: 'committed' | 'skipped' }[] = []
   readonly #storage: StoredType
 
   constructor(id: NodeId, storage: StoredType, wire: Wire, disk: SimDisk, kv: CrashKv, clock: ManualClock, meta: FakeMeta, seed: number) {
@@ -48,10 +48,10 @@ export class Replica {
     const crash = (reason: Error): void => void this.crashes.push(reason)
     const listener = {
       onCommitted: (_log: LogId, { basePosition, recordCount }: RecordBatch) =>
-        void this.told.push({ from: basePosition, to: basePosition + recordCount, how: 'committed' }),
-      onSkipped: (_log: LogId, from: Position) => void this.told.push({ from, to: this.stripe.machine.end, how: 'skipped' }),
+        void this.reported.push({ from: basePosition, to: basePosition + recordCount, how: 'committed' }),
+      onSkipped: (_log: LogId, from: Position) => void this.reported.push({ from, to: this.stripe.machine.end, how: 'skipped' }),
     }
-    this.stripe = loneStripe({ storage, kv, clock, meta, listener, crash, tailBytes: 2000, node: id })
+    this.stripe = standaloneStripe({ storage, kv, clock, meta, listener, crash, tailBytes: 2000, node: id })
     const logger = { log: () => {}, scope: () => logger }
     const metrics = { counter: () => ({ add: () => {} }), gauge: () => {}, histogram: () => ({ observe: () => {} }) }
     const probe = { reached: () => {}, fault: () => false }
@@ -69,7 +69,7 @@ export class Replica {
     return this.group.status().conf.voters.length > 0
   }
 
-  /** Removes the oldest records while there are more than so many bytes, and lets the Raft log begin where it can. */
+  /** Deletes the oldest records down to the size limit, and compacts the Raft log as far as possible. */
   async retain(maxBytes: number): Promise<void> {
     await new Retention(this.stripe.machine, { maxAgeMs: 0, maxBytes }, METRICS).run(this.clock.nowMs, () => false)
     await this.reclaim()
@@ -115,14 +115,14 @@ export class StripeCluster {
     this.random = new SimRandom(seed)
   }
 
-  /** A node with nothing on its disk, whose clock goes wrong by so much. */
+  /** Adds a node with an empty disk and the given clock skew. */
   begin(id: NodeId, skewMs = 0): Replica {
     const clock = new ManualClock()
     clock.nowMs += skewMs
     return this.#add(id, new SimDisk(), new CrashKv(NO_GATE), clock)
   }
 
-  /** The process dies, or the power fails, and nothing more is heard of it until `restart`. */
+  /** Kills the node, which stays down until `restart`. */
   stop(id: NodeId): Replica {
     const replica = this.replica(id)
     this.replicas.delete(id)
@@ -170,7 +170,7 @@ export class StripeCluster {
     return this.leader as Replica
   }
 
-  /** All replicas have applied the same. */
+  /** Waits until all replicas have applied the same entries. */
   async agreed(): Promise<void> {
     await this.until(() => {
       const states = [...this.replicas.values()].map(({ group }) => group.status())

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A producer that numbers its packed records, and sends each through any node until it is acknowledged, whatever has become of the copies before.
+// An idempotent producer that retries each packed record through any node until it is acknowledged.
 import assert from 'node:assert/strict'
 import type { AppendOutcome } from '#contract/client/engine-client'
 import { AppendLane } from '../../../../src/engine/cluster/append-lane.ts'
@@ -8,9 +8,9 @@ import type { Replica, StripeCluster } from './stripe-cluster.ts'
 
 const WINDOW = 5
 /** Steps after which a batch without an answer is sent again. */
-const PATIENCE = 6
+const RETRY_AFTER_STEPS = 6
 
-/** The way of one node's batches to whoever leads, as in production. Stuck lanes are not given up. */
+/** One node's production append lane to the leader. Stuck lanes never time out. */
 export class TestLane {
   readonly lane: AppendLane
   #target: { readonly replica: Replica; readonly term: number } | undefined
@@ -36,7 +36,7 @@ export interface Produced {
   readonly firstSequence: number
   readonly values: readonly string[]
   base?: number
-  /** Copies without an answer. */
+  /** The number of unanswered attempts. */
   open: number
   waited: number
 }
@@ -54,7 +54,9 @@ export class TestProducer {
     return this.all.every(({ base }) => base !== undefined)
   }
 
-  /** One more batch, if there is room. A log that does not know the producer takes whatever comes first, so the first batch goes alone. */
+  /**
+   * Adds a batch if the window allows. The first batch is sent alone, because a log accepts any first sequence from an unknown producer.
+   */
   produce({ random }: StripeCluster): void {
     const first = this.all.findIndex(({ base }) => base === undefined)
     if (first === 0 || (first > 0 && this.all.length - first === WINDOW)) return
@@ -68,7 +70,7 @@ export class TestProducer {
   send({ random }: StripeCluster, lanes: readonly TestLane[]): void {
     const { lane } = random.pick(lanes)
     for (const [at, produced] of this.all.entries()) {
-      if (produced.base !== undefined || (produced.open > 0 && ++produced.waited < PATIENCE)) continue
+      if (produced.base !== undefined || (produced.open > 0 && ++produced.waited < RETRY_AFTER_STEPS)) continue
       const isAhead = at > 0 && this.all[at - 1]?.base === undefined
       const texts = produced.values.map((value) => `key=${value}`)
       produced.open++

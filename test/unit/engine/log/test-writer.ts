@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A node that writes to a log of several replicas the way brokers do: batches by number, a few at a time, and again to the next leader when one does not answer.
+// Writes to a replicated log as brokers do: numbered batches in a small window, resent to the next leader when unanswered.
 import assert from 'node:assert/strict'
 import { RecordBatch } from '#contract/record/record-batch'
 import type { NumberedOutcome } from '../../../../src/engine/log/append/append-number.ts'
@@ -14,7 +14,7 @@ export interface Sent {
   readonly batch: RecordBatch
   /** Position of the first record, once it is acknowledged. */
   base?: number
-  isGivenUp?: boolean
+  isAbandoned?: boolean
 }
 
 export class TestWriter {
@@ -52,9 +52,9 @@ export class TestWriter {
     this.#waiting.push(sent)
   }
 
-  /** The process has died: what it waited for is nobody's any more, and the next life has numbers of its own. */
+  /** Simulates a crash: pending batches are abandoned, and the next incarnation restarts its numbering. */
   restart(): void {
-    for (const sent of this.#waiting) sent.isGivenUp = true
+    for (const sent of this.#waiting) sent.isAbandoned = true
     this.#waiting = []
     this.#boot++
     this.#number = 0
@@ -65,11 +65,11 @@ export class TestWriter {
   giveUp(): void {
     const first = this.#waiting.shift()
     if (first === undefined) return
-    first.isGivenUp = true
+    first.isAbandoned = true
     this.#sentCount = Math.max(0, this.#sentCount - 1)
   }
 
-  /** Sends what the leader lacks; all of the window, in order, when it is another one. */
+  /** Sends the unsent batches, or the whole window in order after a leader change. */
   send(cluster: StripeCluster): void {
     const replica = cluster.leader
     if (replica === undefined) return

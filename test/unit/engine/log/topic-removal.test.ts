@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What was removed from the middle of a log is delivered by no plan any more, and its readers are told.
+// No read plan returns records removed from the middle of a log, and readers are notified of the loss.
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import fc from 'fast-check'
@@ -32,7 +32,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   },
 )
 
-/** Everything that a reader can ask for. */
+/** Reads the log in every supported way. */
 async function check(node: EngineNode, log: number, model: readonly SeenRecord[], end: number): Promise<void> {
   for (const filters of FILTERS)
     for (const from of [0, end >> 1]) {
@@ -45,7 +45,7 @@ async function check(node: EngineNode, log: number, model: readonly SeenRecord[]
 
 for (const { storage, log } of STORED_LOGS) {
   describe(`removal from the middle of a log of type ${storage}`, () => {
-    test('no plan delivers what was removed, whatever is in memory, and after a restart neither', async () => {
+    test('no read plan returns removed records, whether cached or after a restart', async () => {
       await fc.assert(
         fc.asyncProperty(
           fc.constantFrom(FEW_TOPICS, MANY_TOPICS),
@@ -97,7 +97,7 @@ for (const { storage, log } of STORED_LOGS) {
       assert.equal((await node.readAll(log, ['#'])).length, 1)
     })
 
-    test('Q20: a reader whose cursor lies within the chunk of what was removed is told too', async () => {
+    test('Q20: a reader whose cursor is inside the affected chunk is notified too', async () => {
       const node = await EngineNode.start({ tailBytes: 0 })
       await node.write(
         log,
@@ -113,7 +113,7 @@ for (const { storage, log } of STORED_LOGS) {
       assert.equal(await removed(5, 'gone'), undefined)
     })
 
-    test('a topic that is published to while it is removed stays whole from there on, also for the next start', async () => {
+    test("messages published during a topic's removal are kept, also after a restart", async () => {
       const node = await EngineNode.start({ tailBytes: 0 })
       await node.write(log, [{ topic: 'busy', payload: 'old' }])
       await node.flush()
@@ -121,7 +121,7 @@ for (const { storage, log } of STORED_LOGS) {
       const removed = node.engine.removeTopic(storage, 'busy')
       await node.clock.pass(0)
       await node.write(log, [{ topic: 'busy', payload: 'new' }])
-      node.kv.letGo()
+      node.kv.release()
       await removed
       await node.flush()
       for (const one of [node, await node.restart()])
@@ -147,7 +147,7 @@ for (const { storage, log } of STORED_LOGS) {
   })
 }
 
-test('L28: the entries of a segment log go as soon as nothing is left in them that anyone may read, without waiting for their age', async () => {
+test('L28: segment entries without readable records are deleted immediately, regardless of age', async () => {
   const log = 2
   const node = await EngineNode.start({ tailBytes: 0, retention: { maxAgeMs: 0, maxBytes: 0, intervalMs: HOUR_MS } })
   for (const topic of ['gone', 'gone', 'here', 'gone']) {

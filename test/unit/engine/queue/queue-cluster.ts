@@ -110,7 +110,7 @@ export class QueueCluster {
   isForwardingDown = false
   readonly isolated = new Set<number>()
   readonly fenced = new Map<number, number>()
-  /** Asked at every point where a frame, an entry or the leader can be lost. */
+  /** Decides whether to inject a fault, wherever a frame, an entry or the leader can be lost. */
   fails: (point: 'request' | 'response' | 'proposal' | 'commit') => boolean = () => false
   readonly deadLetters: DeadLetter[] = []
   readonly unused: number[] = []
@@ -220,7 +220,7 @@ export class QueueCluster {
     this.records = this.records.filter(({ topic, position }) => this.table.needs(topic, position, position + 1))
   }
 
-  /** Cuts off the log, but not the stored table. */
+  /** Truncates the log, but not the stored table. */
   truncate(end: number): void {
     this.records = this.records.filter(({ position }) => position < end)
     this.#end = end

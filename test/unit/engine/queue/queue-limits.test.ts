@@ -51,7 +51,7 @@ test('with the real limits, hundreds of hoarding queues leave a useful cap, and 
   assert.deepEqual([capAfter(3000), total < 550_000], [QUEUE_LIMITS.unsettledMin, true])
 })
 
-test('a limit that keeps acting is logged once a minute per queue', async () => {
+test('a limit that is hit repeatedly is logged once a minute per queue', async () => {
   const cluster = new QueueCluster()
   const [dropping, refusing] = [await cluster.create({ lengthMax: 1 }), await cluster.create({ lengthMax: 1, overflow: 'reject' })]
   for (const queue of [dropping, refusing, dropping]) await cluster.publish(queue, ...numbers(50))

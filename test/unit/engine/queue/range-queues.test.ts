@@ -73,7 +73,7 @@ class World {
     return receipts
   }
 
-  /** 'position/attempt' */
+  /** Formats each delivery as 'position/attempt'. */
   async acquire(owner: string, count: number, node = 2, policy = POLICY): Promise<string[]> {
     const ranges = await this.cluster.run(
       this.cluster.ranges(node).acquire(QUEUE, policy, { owner, count, isBatchAligned: false, bytesMax: 1000 }),
@@ -91,7 +91,7 @@ interface Modelled {
 }
 
 for (let seed = 1; seed <= SEEDS; seed++)
-  test(`lost frames, failed entries and elections do not show (seed ${seed})`, async () => {
+  test(`lost frames, failed entries and elections are invisible to consumers (seed ${seed})`, async () => {
     const random = new SimRandom(seed)
     const world = await World.create()
     const { cluster } = world
@@ -296,7 +296,7 @@ for (const attemptsMax of [1, 2, 3, 5, 17])
       )
     })
 
-test('grants narrow long before a high limit', async () => {
+test('grants shrink long before a high delivery limit is reached', async () => {
   const world = await World.create()
   const sizes: number[] = []
   world.append(12)

@@ -10,7 +10,7 @@ const MEMORY_LOG = 1
 
 const positions = (seen: readonly { readonly position: number }[]): number[] => seen.map(({ position }) => position)
 
-test('positions are dense, given at the proposal, and an append is answered after its commit only', async () => {
+test('positions are dense and assigned at proposal, and an append is acknowledged only after commit', async () => {
   const node = await EngineNode.start()
   const first = node.append(LOG, batchOf([{ topic: 'a' }, { topic: 'b' }]))
   const second = node.append(LOG, batchOf([{ topic: 'a' }]))
@@ -39,7 +39,7 @@ test('Q2: a refused proposal is rejected, and leaves no hole in the positions', 
   assert.deepEqual(positions(await node.readAll(LOG, ['a'])), [0, 1, 2])
 })
 
-test('L11: proposals lost with the leadership are unknown, and positions go on from what was applied', async () => {
+test('L11: proposals lost with leadership have an unknown outcome, and positions continue from the last applied', async () => {
   const node = await EngineNode.start()
   await node.write(LOG, [{ topic: 'a' }])
   const lost = [node.append(LOG, batchOf([{ topic: 'a', sequence: 1, qos: 2 }])), node.append(LOG, batchOf([{ topic: 'a' }]))]
@@ -184,7 +184,7 @@ test('Q1: a release or append is refused while nobody leads, never answered from
   assert.match(node.engine.unready() ?? '', /logs 0, 1/)
 })
 
-test('a store that falls behind holds back applying, and nothing it lacks leaves the tail', async () => {
+test('a lagging store throttles applying, and unstored batches stay in the tail', async () => {
   const node = await EngineNode.start({ tailBytes: 1000 })
   node.kv.hold()
   const payload = 'p'.repeat(1 << 20)
@@ -201,14 +201,14 @@ test('a store that falls behind holds back applying, and nothing it lacks leaves
   assert.equal(committed, false)
   assert.equal(answer.outcome, undefined)
   assert.equal(recordsOf((await node.engine.read({ log: LOG, from: 0, filters: ['#'], bytesMax: 1 << 30 })).batches).length, 64)
-  node.kv.letGo()
+  node.kv.release()
   await commit
   assert.deepEqual(answer.outcome, { kind: 'appended', basePosition: 63 })
   await node.flush()
   assert.deepEqual(positions(await node.readAll(LOG, ['#'], 0, 1 << 22)), [...Array(64).keys()])
 })
 
-test('the tail is handed over before the appender is answered, whole batches, and only those that somebody wants', async () => {
+test('whole batches are delivered live before the append is acknowledged, and only if they have subscribers', async () => {
   const node = await EngineNode.start()
   const sink = new NotingSink()
   node.engine.attach(sink)
@@ -239,7 +239,7 @@ test('the tail is handed over before the appender is answered, whole batches, an
   )
 })
 
-test('an exact filter concerns the logs that own the topic, one of each storage type', async () => {
+test('an exact filter selects the logs that own the topic, one of each storage type', async () => {
   const node = await EngineNode.start({ stripes: 4 })
   assert.deepEqual(
     node.engine.logs().map(({ id, storage }) => `${id} ${storage}`),

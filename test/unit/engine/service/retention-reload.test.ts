@@ -8,7 +8,7 @@ import { EngineNode } from '../engine-node.ts'
 const LOG = 0
 const HOUR_MS = 3_600_000
 
-test('other limits of retention hold from the next round on', async () => {
+test('reloaded retention limits apply from the next round', async () => {
   const node = await EngineNode.start({ tailBytes: 0, retention: { maxAgeMs: 100 * HOUR_MS, maxBytes: 1 << 20, intervalMs: HOUR_MS } })
   for (let hour = 0; hour < 10; hour++) {
     await node.write(LOG, [{ topic: 'a', payload: 'p'.repeat(1000) }])
@@ -26,7 +26,7 @@ test('other limits of retention hold from the next round on', async () => {
   assert.deepEqual(node.engine.extent(LOG), { first: 6, end: 10 })
 })
 
-test('limits of topics hold when they are handed over, and the rate of the scrubber after a reload', async () => {
+test('topic limits apply when they are set, and the scrub rate after a reload', async () => {
   const node = await EngineNode.start({ tailBytes: 0, retention: { maxAgeMs: 0, maxBytes: 0, intervalMs: HOUR_MS } })
   for (const payload of ['1', '2', '3']) {
     await node.write(LOG, [{ topic: 'bounded', payload: payload.repeat(1000) }, { topic: 'other' }])

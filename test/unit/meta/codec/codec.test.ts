@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The stored forms: what is written is read back, and what was not written so is refused.
+// Stored formats round-trip, and malformed input is rejected.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
@@ -40,7 +40,7 @@ const shared = { ...cursor(4, 9), inFlight: [own, { ...own, packetId: 3, share: 
 const owing = { ...session, owed: { uid: 4, epoch: 2 ** 33, will: Buffer.from('will') } }
 const user = { userName: 'ü', source: 'certificate' } as const
 
-/** Each stored form: its bytes, what it must read as, and its reader. */
+/** Each stored format: its bytes, its expected value and its decoder. */
 const FORMS: readonly (readonly [string, Buffer, unknown, (bytes: Buffer) => unknown])[] = [
   [
     'applied index',
@@ -75,7 +75,7 @@ const FORMS: readonly (readonly [string, Buffer, unknown, (bytes: Buffer) => unk
 
 const refusedWith = (code: (typeof ERROR_CODES)['internal']) => (error: unknown) => error instanceof PlatformError && error.code === code
 
-describe('stored forms', () => {
+describe('stored formats', () => {
   for (const [name, bytes, value, decode] of FORMS) {
     it(`${name}: reads back as it was written`, () => assert.deepEqual(decode(bytes), value))
 
@@ -85,7 +85,7 @@ describe('stored forms', () => {
       assert.throws(() => decode(other), refusedWith(ERROR_CODES.dataVersion))
     })
 
-    it(`${name}: cut short at any byte, or too long, it is damaged`, () => {
+    it(`${name}: truncation at any byte, or trailing bytes, is reported as corruption`, () => {
       for (let length = 1; length < bytes.length; length++) {
         assert.throws(() => decode(bytes.subarray(0, length)), refusedWith(ERROR_CODES.dataDamaged), `length ${length}`)
       }

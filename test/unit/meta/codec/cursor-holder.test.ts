@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is read of a stored holder of cursors without decoding it.
+// Fields that are read from a stored cursor holder without a full decode.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
 import { encodeHolder, epochOfHolder, holderHasLog } from '../../../../src/meta/codec/cursor-codec.ts'
 
 describe('a stored holder', () => {
-  it('tells its epoch, and which logs it lists', () => {
+  it('exposes its epoch, and which logs it lists', () => {
     const logs = [0, 3, 4, 100, 65_536]
     const bytes = encodeHolder({ epoch: 2 ** 40, logs })
     assert.equal(epochOfHolder(bytes), 2 ** 40)

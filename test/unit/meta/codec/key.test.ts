@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where things lie in the store: order, ranges, and no two things under one key.
+// Key layout in the store: ordering, ranges and uniqueness.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
@@ -26,7 +26,7 @@ const filter = fc
   .map((levels) => levels.join('/'))
   .filter(isValidFilter)
 
-describe('the heads that a filter scans', () => {
+describe('the retained-message head keys that a filter scans', () => {
   it('hold every topic that matches', () => {
     fc.assert(
       fc.property(filter, topic, (f, t) => {
@@ -47,7 +47,7 @@ describe('the heads that a filter scans', () => {
     assert.ok(!within(new GroupKeys(8).retainedHead(TENANT, 'a/b'), keys.retainedHeads(TENANT, '#')))
   })
 
-  it('of a filter without wildcards are one', () => {
+  it('are a single key for a filter without wildcards', () => {
     const range = keys.retainedHeads(TENANT, 'a/b')
     assert.ok(within(keys.retainedHead(TENANT, 'a/b'), range))
     assert.ok(!within(keys.retainedHead(TENANT, 'a/b/'), range))
@@ -55,7 +55,7 @@ describe('the heads that a filter scans', () => {
 })
 
 describe('keys', () => {
-  it('give back what they were made of', () => {
+  it('decode to their components', () => {
     fc.assert(
       fc.property(topic, fc.maxSafeNat(), (name, number) => {
         assert.equal(topicOfKey(keys.retainedHead(TENANT, name), TENANT.length), name)
@@ -66,19 +66,19 @@ describe('keys', () => {
     )
   })
 
-  it('of a session never begin with what the subscriptions of another one begin with', () => {
+  it('of one session never share the subscription prefix of another', () => {
     const prefix = rangeOf(keys.subscriptions(client('c')))
     assert.ok(within(Buffer.concat([keys.subscriptions(client('c')), Buffer.from('a/#')]), prefix))
     assert.ok(!within(Buffer.concat([keys.subscriptions(client('c1')), Buffer.from('a/#')]), prefix))
     assert.ok(!within(Buffer.concat([keys.subscriptions({ tenant: 'defaul', clientId: 't\u0001c' }), Buffer.from('a')]), prefix))
   })
 
-  it('of a cluster that must not go on in a backup of it are the addresses of members, and what ids of records begin with', () => {
+  it('that a backup must exclude are member addresses and the record id prefix', () => {
     const pairs = ['connector-ids', 'connector-ids2', 'connector/a'].map((name) => keys.kvPair(Buffer.from(name)))
     assert.deepEqual([...pairs, keys.kvEvents(1)].map(isClusterSpecificKey), [true, false, false, false])
   })
 
-  it('of dues sort by time', () => {
+  it('of due entries sort by time', () => {
     const range = keys.retainedDues(1000)
     assert.ok(within(keys.retainedDue(1000, TENANT, 'zzz'), range))
     assert.ok(!within(keys.retainedDue(1001, TENANT, 'a'), range))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// D8: the place of a replay is kept with the cursor, and what has no replay keeps the form that it had.
+// D8: replay positions are stored with the cursor, and records without a replay keep their old format.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { decodeCursor, encodeCursor } from '../../../../src/meta/codec/cursor-codec.ts'
@@ -16,7 +16,7 @@ const CURSOR = {
   ],
 }
 
-it('a subscription that replays comes back as one', () => {
+it('a replaying subscription round-trips', () => {
   assert.deepEqual(decodeSubscription(encodeSubscription({ ...SUBSCRIPTION, replay: true })), { ...SUBSCRIPTION, replay: true })
 })
 
@@ -26,7 +26,7 @@ it('other subscriptions are written in the first format', () => {
   assert.deepEqual(decodeSubscription(bytes), SUBSCRIPTION)
 })
 
-it('places of replays come back, beside what is in flight', () => {
+it('replay positions round-trip together with in-flight messages', () => {
   const cursor = {
     ...CURSOR,
     replays: [

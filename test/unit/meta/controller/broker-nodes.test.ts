@@ -10,11 +10,11 @@ import { type AdmittedNode, BrokerNodes } from '../../../../src/meta/controller/
 import { INITIAL_STATUS } from '../../../../src/raft/raft-group.ts'
 import { HandClock } from '../../hand-clock.ts'
 
-/** What the cluster has; a node knows of it once it has followed the table. */
+/** The cluster's stored rows. A node sees them once it follows the table. */
 class Stored {
   readonly entries = new Map<string, unknown>()
 
-  /** As one node has it. */
+  /** One node's view of the table. */
   table(): ClusterTable<unknown> {
     let known = new Map<string, unknown>()
     const { entries } = this
@@ -38,17 +38,17 @@ class Stored {
 function nodeOf(stored: Stored, clock = new HandClock(), answering: ReadonlySet<number> = new Set()): BrokerNodes {
   const logger = { log: () => undefined, scope: () => logger }
   const addresses = { setAddress: async () => undefined, removeAddress: async () => undefined }
-  const lives = { incarnations: async () => [], isFenced: () => false }
+  const incarnations = { incarnations: async () => [], isFenced: () => false }
   const tables = { table: () => stored.table() } as never
   const probe = async (node: number): Promise<object> => {
     if (!answering.has(node)) throw new PlatformError(ERROR_CODES.unreachable, 'no answer')
     return {}
   }
   const metadata = { isLeader: true, status: () => ({ id: 0, ...INITIAL_STATUS }), changeMembers: async () => undefined }
-  return new BrokerNodes({ clock, logger }, 1, tables, addresses, lives, probe, () => [metadata])
+  return new BrokerNodes({ clock, logger }, 1, tables, addresses, incarnations, probe, () => [metadata])
 }
 
-it('a node that is asked before it has started gives no id that others have had', async () => {
+it('a node asked for an id before it has started never reuses one', async () => {
   const stored = new Stored()
   const first = nodeOf(stored)
   const ids = [await first.admit('a'), await first.admit('b'), await first.admit('c')]
@@ -58,7 +58,7 @@ it('a node that is asked before it has started gives no id that others have had'
   assert.equal(new Set([...ids, next]).size, 4)
 })
 
-it('ids of nodes that are gone are forgotten, but for the last ones', async () => {
+it('ids of departed nodes are forgotten, except the most recent', async () => {
   const stored = new Stored()
   const node = nodeOf(stored)
   const ids: number[] = []

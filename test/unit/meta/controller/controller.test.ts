@@ -23,8 +23,8 @@ async function createCluster(options = { disconnectWithoutQuorum: true }) {
   }
   const start = async (node: number) => {
     const service: MetaService = meta.another(() => false, clock)
-    const told = { fenced: 0, cutOff: 0 }
-    let life = await service.registerNode(node, node)
+    const notified = { fenced: 0, cutOff: 0 }
+    let incarnation = await service.registerNode(node, node)
     const view = {
       self: node,
       leader: () => state.leader,
@@ -38,17 +38,17 @@ async function createCluster(options = { disconnectWithoutQuorum: true }) {
     }
     const registration = {
       get incarnation() {
-        return life
+        return incarnation
       },
       register: async () => {
-        life = await service.registerNode(node, clock.realtime())
-        return life
+        incarnation = await service.registerNode(node, clock.realtime())
+        return incarnation
       },
     }
     const controller = new Controller({ clock, logger: SILENT, crash }, service.tables, mesh.endpoint(node), view, registration, options)
-    controller.watch({ fenced: () => told.fenced++, cutOff: () => told.cutOff++ })
+    controller.watch({ fenced: () => notified.fenced++, cutOff: () => notified.cutOff++ })
     await controller.start()
-    return { controller, service, told }
+    return { controller, service, notified }
   }
   const nodes = new Map<number, Awaited<ReturnType<typeof start>>>()
   for (const node of NODES) nodes.set(node, await start(node))
@@ -59,7 +59,7 @@ async function createCluster(options = { disconnectWithoutQuorum: true }) {
       await meta.idle()
     }
   }
-  /** The process is gone. */
+  /** Kills the node's process. */
   const kill = async (node: number): Promise<void> => {
     mesh.cut.add(node)
     await on(node).controller.stop()
@@ -86,13 +86,13 @@ it('a broker that was silent for six seconds is fenced, and every node is told; 
   await pass(5)
   assert.equal(on(2).controller.isFenced(dead), false)
   await pass(2)
-  for (const node of [1, 2]) assert.deepEqual([on(node).controller.isFenced(dead), on(node).told.fenced], [true, 1])
+  for (const node of [1, 2]) assert.deepEqual([on(node).controller.isFenced(dead), on(node).notified.fenced], [true, 1])
   await pass(20)
   for (const node of [1, 2]) assert.equal(on(1).controller.isFenced(on(node).controller.incarnation), false)
   await stop()
 })
 
-it('a leader that dies is judged by the next one, which gives everybody six seconds to be heard', async () => {
+it('a dead leader is fenced by its successor, which first gives every node six seconds to heartbeat', async () => {
   const { state, on, pass, kill, stop } = await createCluster()
   await pass(10)
   const dead = on(1).controller.incarnation
@@ -107,7 +107,7 @@ it('a leader that dies is judged by the next one, which gives everybody six seco
   await stop()
 })
 
-it('a leader that was held up itself judges nobody by the silence that it slept through', async () => {
+it('a stalled leader fences nobody for heartbeats missed during its own stall', async () => {
   const { clock, on, pass, stop } = await createCluster()
   await pass(10)
   clock.advance(60_000)
@@ -116,7 +116,7 @@ it('a leader that was held up itself judges nobody by the silence that it slept 
   await stop()
 })
 
-it('a node that starts again has ended its earlier life by that', async () => {
+it("a restart fences the node's previous incarnation", async () => {
   const { on, pass, kill, restart, stop } = await createCluster()
   await pass(1)
   const earlier = on(2).controller.incarnation
@@ -128,47 +128,47 @@ it('a node that starts again has ended its earlier life by that', async () => {
   await stop()
 })
 
-it('a broker that was fenced and is back begins another life, which counts', async () => {
+it('a fenced broker returns as a new, live incarnation', async () => {
   const { mesh, on, pass, stop } = await createCluster()
   await pass(2)
-  const { controller, told } = on(3)
-  const life = controller.incarnation
+  const { controller, notified } = on(3)
+  const incarnation = controller.incarnation
   mesh.cut.add(3)
   await pass(8)
   mesh.cut.delete(3)
-  assert.deepEqual([controller.isFenced(life), told.fenced > 0], [true, true])
+  assert.deepEqual([controller.isFenced(incarnation), notified.fenced > 0], [true, true])
   const next = await controller.renew()
   await pass(10)
-  assert.ok(next.bootEpoch > life.bootEpoch)
+  assert.ok(next.bootEpoch > incarnation.bootEpoch)
   assert.equal(on(1).controller.isFenced(next), false)
   await stop()
 })
 
-it('a node that cannot reach the leader while another one can is told so after five seconds, and until it can again', async () => {
+it('a node that alone cannot reach the leader is marked isolated after five seconds, until it reconnects', async () => {
   const { mesh, on, pass, stop } = await createCluster()
   await pass(2)
   mesh.broken.add('1 3')
   await pass(5)
-  assert.deepEqual([on(3).controller.hasMetadata, on(3).told.cutOff], [true, 0])
+  assert.deepEqual([on(3).controller.hasMetadata, on(3).notified.cutOff], [true, 0])
   await pass(2)
-  const { cutOff } = on(3).told
-  assert.deepEqual([on(3).controller.hasMetadata, cutOff > 0, on(2).told.cutOff], [false, true, 0])
+  const { cutOff } = on(3).notified
+  assert.deepEqual([on(3).controller.hasMetadata, cutOff > 0, on(2).notified.cutOff], [false, true, 0])
   mesh.broken.clear()
   await pass(3)
-  assert.deepEqual([on(3).controller.hasMetadata, on(3).told.cutOff], [true, cutOff])
+  assert.deepEqual([on(3).controller.hasMetadata, on(3).notified.cutOff], [true, cutOff])
   await stop()
 })
 
-it('when no node reaches the metadata, each knows it and nobody is told to send its clients away', async () => {
+it('when no node reaches the metadata, each detects it and none disconnects its clients', async () => {
   const { mesh, state, on, pass, stop } = await createCluster()
   await pass(2)
-  // The leader is out of reach for everybody, as without a majority.
+  // No node can reach the leader, as when quorum is lost.
   mesh.cut.add(1)
   await pass(4)
   assert.equal(on(3).controller.hasMetadata, true)
   await pass(3)
   assert.deepEqual([on(2).controller.hasMetadata, on(3).controller.hasMetadata], [false, false])
-  assert.deepEqual([on(2).told.cutOff, on(3).told.cutOff], [0, 0], 'clients stay while nobody has it')
+  assert.deepEqual([on(2).notified.cutOff, on(3).notified.cutOff], [0, 0], 'clients stay while nobody has it')
   state.leader = 2
   await pass(1)
   assert.deepEqual([on(2).controller.hasMetadata, on(3).controller.hasMetadata], [true, true])
@@ -178,13 +178,16 @@ it('when no node reaches the metadata, each knows it and nobody is told to send 
 for (const disconnectWithoutQuorum of [true, false])
   it(`after six seconds without a quorum, clients ${disconnectWithoutQuorum ? 'are disconnected' : 'stay if so configured'}`, async () => {
     const { mesh, on, pass, stop } = await createCluster({ disconnectWithoutQuorum })
-    const { controller, told } = on(3)
+    const { controller, notified } = on(3)
     await pass(2)
     mesh.cut.add(3)
     await pass(5)
-    assert.deepEqual([controller.isIsolated, told.cutOff], [false, 0])
+    assert.deepEqual([controller.isIsolated, notified.cutOff], [false, 0])
     await pass(1)
-    assert.deepEqual([controller.isIsolated, told.cutOff, on(2).told.cutOff], [disconnectWithoutQuorum, Number(disconnectWithoutQuorum), 0])
+    assert.deepEqual(
+      [controller.isIsolated, notified.cutOff, on(2).notified.cutOff],
+      [disconnectWithoutQuorum, Number(disconnectWithoutQuorum), 0],
+    )
     mesh.cut.clear()
     await pass(1)
     assert.deepEqual([controller.isIsolated, controller.unready()], [false, undefined])
@@ -196,7 +199,7 @@ it('a long election with one node down disconnects nobody', async () => {
   await kill(1)
   state.leader = 0
   await pass(30)
-  assert.deepEqual([on(2).told.cutOff, on(3).told.cutOff], [0, 0])
+  assert.deepEqual([on(2).notified.cutOff, on(3).notified.cutOff], [0, 0])
   await stop()
 })
 
@@ -205,6 +208,6 @@ it('calls that fail while the machine is starved of CPU disconnect nobody', asyn
   await pass(2)
   mesh.cut.add(3)
   await pass(10, 3_000)
-  assert.deepEqual([on(3).controller.hasMetadata, on(3).told.cutOff], [false, 0])
+  assert.deepEqual([on(3).controller.hasMetadata, on(3).notified.cutOff], [false, 0])
   await stop()
 })

@@ -12,7 +12,7 @@ import { INITIAL_STATUS } from '../../../../src/raft/raft-group.ts'
 const STRIPE = 4096
 const SILENT = { log: () => undefined, scope: () => SILENT }
 
-/** As engine 4 sees a cluster of the meta nodes 1 to 3 and the engines 4 and 5. */
+/** Engine 4's view of a cluster with meta nodes 1 to 3 and engines 4 and 5. */
 interface Situation {
   readonly voters?: readonly number[]
   readonly unreported?: readonly number[]

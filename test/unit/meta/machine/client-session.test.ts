@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// R54: a command done in a client session is done once, however often it is proposed.
+// R54: a command in a client session is applied once, however often it is proposed.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
@@ -36,7 +36,7 @@ function player(kind: MetaGroupKind = 'metadata', kv = new MemoryKv(), machine: 
   return { play, kv, machine }
 }
 
-/** A machine that has room for three sessions. */
+/** A state machine limited to three sessions. */
 function crowded(kv = new MemoryKv()): ReturnType<typeof player> {
   const keys = new GroupKeys(1)
   const table = new KvMachine(keys)
@@ -49,7 +49,7 @@ function crowded(kv = new MemoryKv()): ReturnType<typeof player> {
 }
 
 describe('R54: a command in a session', () => {
-  it('that comes again is not done again, and has the very same reply', async () => {
+  it('is not reapplied on retry, and gets an identical reply', async () => {
     const { play, kv } = player()
     const id = await play(openClientSession(NOW_MS))
     const first = await play(inClientSession(id, 1, NOW_MS, put('k', 'v')))
@@ -63,7 +63,7 @@ describe('R54: a command in a session', () => {
     )
   })
 
-  it('that comes twice in one entry is done once', async () => {
+  it('is applied once if it appears twice in one entry', async () => {
     const { play, machine } = player()
     const id = await play(openClientSession(NOW_MS))
     const command = inClientSession(id, 1, NOW_MS, put('k', 'v'))
@@ -89,7 +89,7 @@ describe('R54: a command in a session', () => {
     )
   })
 
-  it('that comes after its place went to a later one is not done', async () => {
+  it('is not applied once a later command has taken its window slot', async () => {
     const { play } = player()
     const id = await play(openClientSession(NOW_MS))
     await play(inClientSession(id, 1, NOW_MS, put('k', 'early')))
@@ -134,7 +134,7 @@ describe('R54: a command in a session', () => {
     ],
   ]
   for (const [kind, name, list] of commands) {
-    it(`may be any: ${name}`, async () => {
+    it(`can be of any type: ${name}`, async () => {
       const { play } = player(kind)
       const id = await play(openClientSession(NOW_MS))
       for (const [at, command] of list.entries()) {
@@ -144,7 +144,7 @@ describe('R54: a command in a session', () => {
     })
   }
 
-  it('is not another command of sessions', async () => {
+  it('cannot itself be a session command', async () => {
     const { play } = player()
     const id = await play(openClientSession(NOW_MS))
     await assert.rejects(play(inClientSession(id, 1, NOW_MS, { type: COMMAND.openClientSession, body: openClientSession(NOW_MS).body })), {
@@ -154,7 +154,7 @@ describe('R54: a command in a session', () => {
 })
 
 describe('R54: a client session ends', () => {
-  it('when it was not used for long, by the times in the commands, and what comes later is not done', async () => {
+  it('after being idle, measured by command timestamps, and later commands are not applied', async () => {
     const { play, kv } = player()
     const id = await play(openClientSession(NOW_MS))
     const used = NOW_MS + SESSION_IDLE_MS_MAX - 1
@@ -166,14 +166,14 @@ describe('R54: a client session ends', () => {
     assert.equal(kv.dump().filter((pair) => /^6d00000001(22|23|24)/.test(pair)).length, 0)
   })
 
-  it('never for a clock that goes back', async () => {
+  it('never because the clock went back', async () => {
     const { play } = player()
     const id = await play(openClientSession(NOW_MS))
     assert.equal((await play(inClientSession(id, 1, NOW_MS - 10 * SESSION_IDLE_MS_MAX, put('k', '1')))).kind, 'done')
     assert.equal((await play(inClientSession(id, 2, NOW_MS + 1, put('k', '1')))).kind, 'done')
   })
 
-  it('when too many others are open and it was not used for longest', async () => {
+  it('when it is the least recently used and too many are open', async () => {
     const { play } = crowded()
     const minute = 60_000
     const ids: number[] = []
@@ -185,7 +185,7 @@ describe('R54: a client session ends', () => {
     assert.deepEqual(alive, ['done', 'expired', 'done', 'done'])
   })
 
-  it('to make room also when it has expired, several at a time', async () => {
+  it('when it has expired and slots are needed, several at a time', async () => {
     const { play, kv } = crowded()
     for (let at = 0; at < 3; at++) await play(openClientSession(NOW_MS))
     await play(openClientSession(NOW_MS + SESSION_IDLE_MS_MAX))

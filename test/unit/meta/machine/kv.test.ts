@@ -27,7 +27,7 @@ const deleteSpan = (gte: string, lt: string | undefined): KvTransaction => ({
   failure: [],
 })
 
-/** The obvious implementation. */
+/** A naive reference model. */
 class Model {
   revision = 0
   readonly items = new Map<string, KvItem>()
@@ -202,12 +202,12 @@ describe('the key-value table', () => {
   })
 })
 
-describe('what a transaction may be', () => {
+describe('a valid transaction', () => {
   const refusedAs = (code: ErrorCode, changes: Partial<KvTransaction>): void => {
     assert.throws(() => checkTransaction({ compares: [], success: [], failure: [], ...changes }), { code })
   }
 
-  it('writes no key twice in a branch, be it by a span', () => {
+  it('writes no key twice in one branch, even through a span', () => {
     const write: KvAction = { kind: 'put', key: bytes('k'), value: bytes('v') }
     refusedAs(ERROR_CODES.invalid, { success: [write, { kind: 'delete', key: bytes('k') }] })
     refusedAs(ERROR_CODES.invalid, { failure: [{ kind: 'deleteSpan', span: { gte: bytes('a'), lt: bytes('l') } }, write] })

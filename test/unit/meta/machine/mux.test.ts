@@ -88,7 +88,7 @@ describe('R8: state and applied index', () => {
   })
 })
 
-describe('R53, R55: what a program does not know stops it', () => {
+describe('R53, R55: unknown input stops the state machine', () => {
   const rejectsWith = (entry: Entry, code: (typeof ERROR_CODES)['internal']) => {
     const kv = new MemoryKv()
     return assert.rejects(
@@ -286,7 +286,7 @@ describe('R52: determinism', () => {
       )
     })
 
-    it(`the entries of a ${kind} group give the same bytes when a crash sends the store back and they are applied again`, async () => {
+    it(`the entries of a ${kind} group give the same bytes when a crash rolls the store back and they are applied again`, async () => {
       await fc.assert(
         fc.asyncProperty(entries, fc.nat(40), fc.nat(40), async (list, at, to) => {
           const whole = new MemoryKv()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The state that a batch of commands sees: what was declared, with what the commands before wrote.
+// The state that a command batch sees: its declared keys, overlaid with the writes of earlier commands.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { AssertionError } from '#base/assert'

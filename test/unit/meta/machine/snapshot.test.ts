@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Snapshots of a meta group: bit by bit the state they were taken of, whatever the receiver had before (R38-R43).
+// Meta group snapshots reproduce their source exactly, regardless of the receiver's previous state (R38-R43).
 
 import assert from 'node:assert/strict'
 import { buffer } from 'node:stream/consumers'
@@ -54,11 +54,11 @@ async function* chunksOf(parts: readonly Buffer[]): AsyncGenerator<Buffer> {
 }
 
 const installed = ({ index, formatVersion, parts }: Taken) => ({ index, formatVersion, chunks: chunksOf(parts) })
-/** All but the key of `persist`, which belongs to its store. */
+/** Dumps all keys except the store-local one that `persist` writes. */
 const stateOf = (kv: MemoryKv): string[] => kv.dumpState().filter((pair) => !pair.startsWith('6d0000000702='))
 
 describe('a snapshot', () => {
-  it('is the same state bit by bit on the other side, with its index and its hash, and goes on the same', async () => {
+  it('gives the receiver identical state, index and hash, and both then evolve identically', async () => {
     const { kv, machine, index } = await createState()
     const taken = await take(machine)
     assert.equal(taken.index, index)
@@ -73,7 +73,7 @@ describe('a snapshot', () => {
     assert.deepEqual(stateOf(other), stateOf(kv))
   })
 
-  it('is of the moment it was taken, although applying goes on while it is read', async () => {
+  it('is a point-in-time view, although entries are applied while it is read', async () => {
     const { kv, machine } = await createState()
     const before = stateOf(kv)
     const snapshot = await machine.snapshot?.(2)
@@ -105,7 +105,7 @@ describe('a snapshot', () => {
 })
 
 describe('an installation', () => {
-  it('replaces all that it finds of the group, and nothing of another', async () => {
+  it("replaces all of the group's state, and leaves other groups intact", async () => {
     const { kv, machine } = await createState()
     const taken = await take(machine)
     const other = new MemoryKv()
@@ -136,7 +136,7 @@ describe('an installation', () => {
     assert.ok(other.writes.length > 8 && other.writes.every(({ operations }) => operations <= 257))
   })
 
-  it('that a crash has ended anywhere is seen to be no state, and is right when it is made again', async () => {
+  it('interrupted by a crash at any point is detected as incomplete, and succeeds when repeated', async () => {
     const { kv, machine } = await createState()
     const taken = await take(machine)
     for (let kept = 1; kept <= taken.parts.length; kept += 2) {
@@ -150,7 +150,7 @@ describe('an installation', () => {
     }
   })
 
-  it('tells those who watch the state', async () => {
+  it('notifies state watchers', async () => {
     const taken = await take((await createState()).machine)
     const signal = new AppliedSignal()
     let raised = 0
@@ -208,7 +208,7 @@ describe('R51: the hash of the state', () => {
     assert.equal(receiver.stateHash?.(256), straight.stateHash?.(256))
   })
 
-  it('differs for ever after one change that differed, be it overwritten since', async () => {
+  it('stays different after one divergent change, even if that is overwritten', async () => {
     const [one, other] = [machineOn(new MemoryKv()), machineOn(new MemoryKv())]
     await one.apply(entries)
     await other.apply(entries.map((entry) => (entry.index === 10 ? entryOf(10, retained('t/4', 9, 'not the same')) : entry)))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A client of a cluster whose nodes fail: what it writes is done once, what it is told is certain, and its watches go on elsewhere.
+// A KV client under node failures: writes apply once, outcomes are accurate, and watches fail over.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { PlatformError } from '#base/error'
@@ -40,7 +40,7 @@ class EagerClock implements Clock {
 
 type Fault = 'none' | 'before' | 'after' | 'gone' | { readonly leader: number }
 
-/** A way to a node on which calls and streams fail as told. */
+/** A connection to a node, with injectable call and stream failures. */
 class Wire implements RpcClient {
   fault: Fault = 'none'
   calls = 0
@@ -106,7 +106,7 @@ class Wire implements RpcClient {
 
 const failure = (code: ErrorCode): PlatformError => new PlatformError(code, 'the test says so')
 
-/** Two ways to the same replica: what is tested is the client. */
+/** Two connections to the same replica, since only the client is under test. */
 async function createCluster() {
   const node = await createMetaNode()
   const wires = [new Wire(node.service.kv), new Wire(node.service.kv)] as const
@@ -116,7 +116,7 @@ async function createCluster() {
 }
 
 describe('R54: a write of a cluster client', () => {
-  it('is done once when its answer is lost, and gives the answer of the first time', async () => {
+  it('is applied once when its reply is lost, and returns the original reply', async () => {
     const { client, wires, service } = await createCluster()
     await client.put(bytes('warm'), bytes('up'))
     wires[0].fault = 'after'
@@ -163,14 +163,14 @@ describe('R54: a write of a cluster client', () => {
     assert.equal(wires[0].calls + wires[1].calls, before + 1)
   })
 
-  it('goes where an error points', async () => {
+  it('follows the redirect in an error', async () => {
     const { client, wires } = await createCluster()
     wires[0].fault = { leader: 2 }
     await client.put(bytes('k'), bytes('v'))
     assert.equal(wires[0].calls, 1)
   })
 
-  it('of which many are under way never runs ahead of what the session can remember', async () => {
+  it("never exceeds the session's deduplication window, however many are in flight", async () => {
     const sequences: number[] = []
     let highest = 0
     const open = new Set<number>()
@@ -197,7 +197,7 @@ describe('R54: a write of a cluster client', () => {
 })
 
 describe('a watch on another node', () => {
-  it('ends with an error when that node sends what is no message', async () => {
+  it('ends with an error when that node sends a malformed message', async () => {
     let cancelled = false
     const rpc: RpcClient = {
       unary: async () => Buffer.alloc(0),
@@ -216,15 +216,15 @@ describe('a watch on another node', () => {
 })
 
 describe('T13: a watch of a cluster client', () => {
-  it('goes on at another node where it was, without a gap and without a repetition', async () => {
+  it('resumes on another node without gaps or duplicates', async () => {
     const { client, wires, service } = await createCluster()
     await service.kv.put(bytes('k'), bytes('1'))
     const watch = client.watch({ gte: Buffer.alloc(0), lt: undefined })
-    const told: KvWatchMessage[] = []
+    const notified: KvWatchMessage[] = []
     const next = async (): Promise<void> => {
       const message = await watch.next()
       assert.ok(message !== undefined)
-      told.push(message)
+      notified.push(message)
     }
     await next()
     await service.kv.put(bytes('k'), bytes('2'))
@@ -233,10 +233,10 @@ describe('T13: a watch of a cluster client', () => {
     wires[0].break()
     await service.kv.put(bytes('k'), bytes('3'))
     await waiting
-    while (told.at(-1)?.kind !== 'events') await next()
-    const revisions = told.map((message) => (message.kind === 'compacted' ? 0 : message.revision))
+    while (notified.at(-1)?.kind !== 'events') await next()
+    const revisions = notified.map((message) => (message.kind === 'compacted' ? 0 : message.revision))
     assert.deepEqual(
-      told.filter(({ kind }) => kind === 'events').map((message) => message.kind === 'events' && String(message.events[0]?.item.value)),
+      notified.filter(({ kind }) => kind === 'events').map((message) => message.kind === 'events' && String(message.events[0]?.item.value)),
       ['2', '3'],
     )
     assert.deepEqual(

@@ -10,7 +10,7 @@ import { type AdmissionAccess, admitEngine, type JoiningEngine } from '../../../
 class ModelCluster implements AdmissionAccess {
   readonly ids = new Map<string, KvItem>()
   readonly addresses = new Map([[1, 'meta:1228']])
-  /** By group. */
+  /** The learners, by group. */
   readonly learners: number[][] = [[], [], []]
   version = 1
   writesUntilCrash = Number.POSITIVE_INFINITY

@@ -39,7 +39,7 @@ test('Q9 a connection that has lost its session neither claims nor releases', as
   assert.equal(await exclusive.claim('f', other), 'granted')
 })
 
-test('a session that is away keeps its filter; one that has ended, or begun anew, does not', async () => {
+test('an offline session keeps its filter, but an ended or clean-started one does not', async () => {
   const { service, exclusive, open } = await setUp()
   const [a, b] = [await open('a'), await open('b')]
   await exclusive.claim('f', a)
@@ -59,7 +59,7 @@ test('a session of which only the will is left has ended', async () => {
   assert.equal(await exclusive.claim('f', await open('b')), 'granted')
 })
 
-test('what ended sessions have left is collected, and nothing else', async () => {
+test('only the claims of ended sessions are garbage-collected', async () => {
   const { service, exclusive, open } = await setUp()
   const [a, b] = [await open('a'), await open('b')]
   for (let at = 0; at < 20; at++) await exclusive.claim(`f/${at}`, at % 2 === 0 ? a : b)

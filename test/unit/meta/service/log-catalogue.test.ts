@@ -23,7 +23,7 @@ test('a topic has one log of each storage type, and creating it again changes no
   assert.deepEqual(await service.logs(), { logs: [log(12, 'a/b'), log(13, 'a/b', 'memory')], nextId: 14 })
 })
 
-test('R50: an id is given once: not while its log is there, and not when it is gone', async () => {
+test('R50: a log id is never reused, even after its log is removed', async () => {
   const { service } = await createMetaNode()
   await service.createLog(log(12, 'a'))
   assert.deepEqual(await service.createLog(log(12, 'b')), { kind: 'taken', nextId: 13 })
@@ -33,7 +33,7 @@ test('R50: an id is given once: not while its log is there, and not when it is g
   assert.deepEqual(await service.createLog(log(13, 'a')), { kind: 'created' })
 })
 
-test('a removal that is repeated, or late, leaves the log that has come since', async () => {
+test('a repeated or late removal does not affect a newer log', async () => {
   const { service } = await createMetaNode()
   await service.createLog(log(12, 'a'))
   await service.removeLog(log(12, 'a'))

@@ -26,25 +26,25 @@ const log = (id: number, topic: string): CataloguedLog => ({
   replication: REPLICATION,
 })
 
-class Notes implements CatalogueListener {
-  told: string[] = []
+class Recorder implements CatalogueListener {
+  notified: string[] = []
 
   added(logs: readonly CataloguedLog[]): void {
-    this.told.push(`+ ${logs.map(({ id, topic }) => `${id} ${topic}`).join(', ')}`)
+    this.notified.push(`+ ${logs.map(({ id, topic }) => `${id} ${topic}`).join(', ')}`)
   }
 
   removed(id: number): void {
-    this.told.push(`- ${id}`)
+    this.notified.push(`- ${id}`)
   }
 }
 
-async function followed(directory: LogDirectory): Promise<Notes> {
-  const notes = new Notes()
+async function followed(directory: LogDirectory): Promise<Recorder> {
+  const notes = new Recorder()
   await directory.watch(notes)
   return notes
 }
 
-test('a log gets its number when it is entered, and all who ask for a topic get the same log', async () => {
+test('a log gets its id when it is catalogued, and all requests for a topic get the same log', async () => {
   const node = await createMetaNode({ program: PROGRAM })
   const other = node.another(() => false)
   const { logDirectory: directory } = node.service
@@ -52,22 +52,22 @@ test('a log gets its number when it is entered, and all who ask for a topic get 
   assert.deepEqual(await node.service.logs(), { logs: [log(12, 'a'), log(13, 'b')], nextId: 14 })
 })
 
-test('whoever follows is told what others create and remove, before those have their answer', async () => {
+test('watchers learn of creations and removals before the requester gets its reply', async () => {
   const node = await createMetaNode({ program: PROGRAM })
   const other = node.another(() => false)
   const { logDirectory: directory } = node.service
   await directory.addLog(entry('early'))
-  const notes = new Notes()
+  const notes = new Recorder()
   assert.deepEqual(await other.logDirectory.watch(notes), { logs: [log(12, 'early')], nextId: 13 })
   await directory.addLog(entry('a'))
   await directory.addLog(entry('a'))
-  assert.deepEqual(notes.told, ['+ 13 a'])
+  assert.deepEqual(notes.notified, ['+ 13 a'])
   await directory.removeLog(log(12, 'early'))
   await directory.addLog(entry('early'))
-  assert.deepEqual(notes.told.slice(1), ['- 12', '+ 14 early'])
+  assert.deepEqual(notes.notified.slice(1), ['- 12', '+ 14 early'])
 })
 
-test('what a snapshot has brought is told as a difference', async () => {
+test('an installed snapshot is reported as a diff', async () => {
   const node = await createMetaNode({ program: PROGRAM })
   const { logDirectory: directory } = node.service
   for (const topic of ['a', 'b']) await directory.addLog(entry(topic))
@@ -84,5 +84,5 @@ test('what a snapshot has brought is told as a difference', async () => {
   )
   node.signal.endReplacement()
   await directory.upToDate()
-  assert.deepEqual(notes.told, ['- 12', '+ 20 c'])
+  assert.deepEqual(notes.notified, ['- 12', '+ 20 c'])
 })

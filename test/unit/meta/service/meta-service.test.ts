@@ -45,7 +45,7 @@ describe('D9: commands of one turn', () => {
     await assert.rejects(saving, withCode(ERROR_CODES.notLeader))
   })
 
-  it('all fail with the failure of their entry, and the next turn is free', async () => {
+  it('all fail when their entry fails, without affecting the next turn', async () => {
     const { service, data } = await createMetaNode()
     const [group] = data
     assert.ok(group !== undefined)
@@ -58,7 +58,7 @@ describe('D9: commands of one turn', () => {
 })
 
 describe('registration of a node', () => {
-  it('gives each life a higher boot epoch, by node', async () => {
+  it('gives each incarnation of a node a higher boot epoch', async () => {
     const first = await createMetaNode()
     assert.deepEqual(await first.service.registerNode(1, NOW_MS), { node: 1, bootEpoch: 1 })
     assert.deepEqual(await first.service.registerNode(2, NOW_MS), { node: 2, bootEpoch: 1 })
@@ -67,7 +67,7 @@ describe('registration of a node', () => {
   })
 })
 
-describe('the life of the service', () => {
+describe('the service', () => {
   it('is ready between start and stop', async () => {
     const { service } = await createMetaNode()
     assert.match(service.unready() ?? '', /starting/)
@@ -77,7 +77,7 @@ describe('the life of the service', () => {
     assert.match(service.unready() ?? '', /stopping/)
   })
 
-  it('ends when all that was submitted has an outcome, and takes nothing new', async () => {
+  it('stops once all submitted commands have an outcome, and accepts no new ones', async () => {
     const { service, data, clock } = await createMetaNode()
     await service.start()
     const [group] = data

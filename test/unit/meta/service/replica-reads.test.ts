@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// While a snapshot replaces the state of a group, nobody is shown a part of it: a session that is there all the time is never missing (R41, Q11).
+// Readers never see a partly installed snapshot, so a session that exists throughout is never missing (R41, Q11).
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { must } from '#base/assert'
@@ -15,7 +15,7 @@ import { opening } from '../meta-node.ts'
 const GROUP = 200
 const KEYS = new GroupKeys(GROUP)
 
-/** A replica that has applied the openings of so many sessions. */
+/** A replica with the given number of open sessions. */
 async function replica(sessions: number) {
   const kv = new MemoryKv()
   const signal = new AppliedSignal()
@@ -45,7 +45,7 @@ const turns = async (count: number): Promise<void> => {
   for (let turn = 0; turn < count; turn++) await new Promise((resolve) => setImmediate(resolve))
 }
 
-it('R41: a read that comes while a snapshot is installed waits until the state is whole', async () => {
+it('R41: a read during snapshot installation waits until the state is complete', async () => {
   const { kv, machine, reads } = await replica(3)
   const { snapshot, open } = await heldSnapshot(5)
   const installed = machine.install?.(snapshot)
@@ -65,7 +65,7 @@ it('R41: a read that comes while a snapshot is installed waits until the state i
   assert.notEqual(await one, undefined)
 })
 
-it('R41: a read that a snapshot has overtaken is made again', async () => {
+it('R41: a read that a snapshot has overtaken is retried', async () => {
   const { machine, reads } = await replica(3)
   const { snapshot, open } = await heldSnapshot(5)
   open()

@@ -13,7 +13,7 @@ const FENCED = { kind: 'fenced' }
 const DONE = { kind: 'done' }
 
 describe('opening a session', () => {
-  it('begins one where there was none', async () => {
+  it('creates a session if none exists', async () => {
     const { service } = await createMetaNode()
     const opened = await service.openSession(opening('c', { will: will('w', 30) }))
     assert.equal(opened.present, false)
@@ -32,7 +32,7 @@ describe('opening a session', () => {
     })
   })
 
-  it('goes on with what is there, under the same uid and a higher epoch', async () => {
+  it('resumes an existing session with the same uid and a higher epoch', async () => {
     const { service } = await createMetaNode()
     const { session } = await service.openSession(opening('c'))
     await service.subscribe(client('c'), session.epoch, [subscription('b/#'), subscription('a')])
@@ -47,7 +47,7 @@ describe('opening a session', () => {
     assert.deepEqual(again.cursors, [cursor(1, 40), cursor(2, 50)])
   })
 
-  it('finds what became of it when no answer comes', async () => {
+  it('looks up the outcome when the reply is lost', async () => {
     const { service, data } = await createMetaNode({ dataGroups: 3 })
     const { session } = await service.openSession(opening('c'))
     await service.subscribe(client('c'), session.epoch, [subscription('a')])
@@ -57,9 +57,9 @@ describe('opening a session', () => {
     const again = await service.openSession(opening('c'))
     assert.deepEqual([again.present, again.session.uid, again.subscriptions], [true, session.uid, [subscription('a')]])
     for (const group of data) group.answer = unknown
-    const anew = await service.openSession(opening('c', { cleanStart: true }))
-    assert.deepEqual([anew.present, anew.subscriptions], [false, []])
-    assert.notEqual(anew.session.uid, session.uid)
+    const recreated = await service.openSession(opening('c', { cleanStart: true }))
+    assert.deepEqual([recreated.present, recreated.subscriptions], [false, []])
+    assert.notEqual(recreated.session.uid, session.uid)
     for (const group of data) {
       group.answer = undefined
       group.refusal = unknown
@@ -177,7 +177,7 @@ describe('Q9: takeover is one compare-and-set', () => {
     assert.deepEqual((await service.openSession(opening('c'))).cursors, [cursor(1, 10)], 'nor those of the owner in between')
   })
 
-  it('asks the broker of another node to give the session up, and finds the cursors that it saves until then', async () => {
+  it('asks the previous owner to release the session, and sees the cursors that it saves until then', async () => {
     const { service } = await createMetaNode()
     const { session: old } = await service.openSession(opening('c'))
     const asked: unknown[] = []
@@ -223,7 +223,7 @@ describe('Q12: the old session ends at takeover', () => {
     it(`by ${cause}: present is false, the will comes back, subscriptions and cursors are gone`, async () => {
       const node = await createMetaNode()
       const { service } = node
-      // Only a session that was to last has cursors.
+      // Only a persistent session has cursors.
       await service.openSession(opening('c'))
       const { session: old } = await service.openSession(opening('c', { ...first, will: will('w', 60) }))
       await service.subscribe(client('c'), old.epoch, [subscription('a')])
@@ -243,7 +243,7 @@ describe('Q12: the old session ends at takeover', () => {
     })
   }
 
-  it('has the same end in whichever order close and open arrive', async () => {
+  it('has the same result in whichever order close and open arrive', async () => {
     const run = async (closeFirst: boolean): Promise<readonly Session[]> => {
       const { service } = await createMetaNode()
       const { session } = await service.openSession(opening('c', { expirySeconds: 0, will: will('w') }))
@@ -270,7 +270,7 @@ describe('expiry of a session', () => {
     return { session, opened }
   }
 
-  it('is not yet over one millisecond before', async () => {
+  it('has not happened one millisecond before the deadline', async () => {
     const { session, opened } = await leave(10, 9_999)
     assert.equal(opened.present, true)
     assert.equal(opened.session.uid, session.uid)
@@ -278,7 +278,7 @@ describe('expiry of a session', () => {
     assert.equal(opened.previous?.disconnectedAtMs, NOW_MS)
   })
 
-  it('is over at its time: the session counts as absent, and comes back as the previous one', async () => {
+  it('happens at the deadline: the session counts as absent, and is returned as the previous one', async () => {
     const { session, opened } = await leave(10, 10_000)
     assert.equal(opened.present, false)
     assert.notEqual(opened.session.uid, session.uid)
@@ -297,14 +297,14 @@ describe('expiry of a session', () => {
     assert.equal((await service.openSession(opening('c', { nowMs: NOW_MS + 1e9 }))).present, true)
   })
 
-  it('may be changed by the farewell of the client', async () => {
+  it("can be changed by the client's DISCONNECT", async () => {
     const { service } = await createMetaNode()
     const { session } = await service.openSession(opening('c', { expirySeconds: 10 }))
     await service.closeSession({ ...client('c'), epoch: session.epoch, nowMs: NOW_MS, expirySeconds: 0, keepWill: false })
     assert.deepEqual(await service.sessions(undefined, 10), [])
   })
 
-  it('closed and opened again, a session keeps what it has', async () => {
+  it('a closed and reopened session keeps its state', async () => {
     const { service } = await createMetaNode()
     const { session } = await service.openSession(opening('c'))
     const close = { ...client('c'), epoch: session.epoch, nowMs: NOW_MS + 5, expirySeconds: 77, keepWill: false }
@@ -315,7 +315,7 @@ describe('expiry of a session', () => {
   })
 })
 
-describe('Q13: wills', () => {
+describe('Q13: a will message', () => {
   const closeWithWill = async (expirySeconds: number) => {
     const node = await createMetaNode()
     const { service } = node
@@ -324,14 +324,14 @@ describe('Q13: wills', () => {
     return { node, service, session }
   }
 
-  it('is taken once', async () => {
+  it('can be claimed only once', async () => {
     const { service, session } = await closeWithWill(60)
     const takes = await Promise.all(Array.from({ length: 5 }, () => service.takeWill(client('c'), session.uid, session.epoch)))
     assert.deepEqual(takes, [will('w', 5), undefined, undefined, undefined, undefined])
     assert.equal((await service.openSession(opening('c'))).present, true, 'the session stays')
   })
 
-  it('is cancelled by a reconnect, whoever comes to take it later', async () => {
+  it('is cancelled by a reconnect, and cannot be claimed later', async () => {
     const { service, session } = await closeWithWill(60)
     const opened = await service.openSession(opening('c', { will: will('new') }))
     assert.deepEqual(opened.previous?.will, will('w', 5))
@@ -339,7 +339,7 @@ describe('Q13: wills', () => {
     assert.deepEqual(await service.takeWill(client('c'), opened.session.uid, opened.session.epoch), will('new'))
   })
 
-  it('is dropped when the client says goodbye', async () => {
+  it('is dropped on a normal DISCONNECT', async () => {
     const { service } = await createMetaNode()
     const { session } = await service.openSession(opening('c', { will: will('w') }))
     await service.closeSession({ ...client('c'), epoch: session.epoch, nowMs: NOW_MS, expirySeconds: 60, keepWill: false })
@@ -357,14 +357,14 @@ describe('Q13: wills', () => {
     assert.deepEqual(await keysBesidesCounters(node), [])
   })
 
-  it('of an ended session goes to the next opening, which is told that no session was present', async () => {
+  it('of an ended session is passed to the next open, which reports no session present', async () => {
     const { service } = await closeWithWill(0)
     const opened = await service.openSession(opening('c'))
     assert.equal(opened.present, false)
     assert.deepEqual(opened.previous?.will, will('w', 5))
   })
 
-  it('of a connection that a client takes over stays in the new session until it is taken, also when that has ended meanwhile', async () => {
+  it('of a displaced connection stays in the new session until claimed, even if that session has ended', async () => {
     const node = await createMetaNode()
     const { service } = node
     const open = async (name: string, expirySeconds: number): Promise<Session> => {
@@ -398,7 +398,7 @@ describe('Q13: wills', () => {
 })
 
 describe('ending a session', () => {
-  it('removes it with all it has', async () => {
+  it('removes the session and all its state', async () => {
     const node = await createMetaNode({ offsetGroups: 2 })
     const { service } = node
     const { session } = await service.openSession(opening('c', { will: will('w') }))
@@ -410,7 +410,7 @@ describe('ending a session', () => {
     assert.deepEqual(await service.endSession(client('c'), session.uid, session.epoch), DONE, 'ending it again is harmless')
   })
 
-  it('leaves the sessions of other clients alone, names that begin alike included', async () => {
+  it('leaves the sessions of other clients alone, client ids with the same prefix included', async () => {
     const { service } = await createMetaNode()
     const opened = await Promise.all(['c', 'c1', 'c-', 'b'].map((name) => service.openSession(opening(name))))
     for (const { session } of opened) await service.subscribe(session, session.epoch, [subscription('a')])
@@ -456,7 +456,7 @@ describe('subscriptions', () => {
     assert.ok(current.epoch > session.epoch)
   })
 
-  it('are not read when a session that lasts is closed', async () => {
+  it('are not read when a persistent session is closed', async () => {
     const { service, kv } = await createMetaNode()
     const { session } = await service.openSession(opening('c'))
     await service.subscribe(client('c'), session.epoch, [subscription('a')])
@@ -494,7 +494,7 @@ describe('listing sessions', () => {
 })
 
 describe('cursors', () => {
-  it('go with every session that may have some; one that began and ended with its connection costs their group nothing', async () => {
+  it('are deleted with their session, and a non-persistent session causes no write to their group', async () => {
     const node = await createMetaNode()
     const { service, offset } = node
     const open = async (name: string, expirySeconds: number, cleanStart = false): Promise<Session> =>
@@ -519,7 +519,7 @@ describe('cursors', () => {
     const first = await createMetaNode({ dataGroups: 2, offsetGroups: 2 })
     const opened = await Promise.all(Array.from({ length: 8 }, (_, at) => first.service.openSession(opening(`c${at}`))))
     await first.service.saveCursors(opened.map(({ session }) => ({ uid: session.uid, epoch: session.epoch, cursors: [cursor(1, 5)] })))
-    // What a crash leaves that comes after a session is ended and before its cursors are removed.
+    // Simulates a crash between ending a session and removing its cursors.
     for (const group of first.offset) group.refusal = new PlatformError(ERROR_CODES.stopping, 'the node dies here')
     for (const { session } of opened.slice(0, 5)) await first.service.endSession(session, session.uid, session.epoch)
     await first.idle()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which sessions a start finds to be members of shared groups.
+// Finding the members of shared subscriptions at startup.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { StoredSession } from '#contract/client/meta-client'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Settings of topics that the cluster keeps: what is refused, in which order they stand, and who hears of them.
+// Topic settings stored in the cluster: validation, ordering and change notification.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isPlatformError } from '#base/error'
@@ -36,7 +36,7 @@ describe('topic settings', () => {
     assert.equal(names(await topicSettings.list()), 'c b z')
   })
 
-  it('that a file could not have are refused with the words it would get, and nothing is kept', async () => {
+  it('that are invalid get the same error as in a configuration file, and are not stored', async () => {
     const { topicSettings } = (await createMetaNode()).service
     const storage = await refusal(topicSettings, { name: 'x', order: 0, table: { filter: 'a', storage: 'tape' } })
     assert.equal(storage, `topic settings 'x': storage = "tape": expected one of "rocksdb", "segment", "memory"`)
@@ -46,7 +46,7 @@ describe('topic settings', () => {
     assert.deepEqual(await topicSettings.list(), [])
   })
 
-  it('of a filter that others have would never count, and are refused; replacing them is not', async () => {
+  it("that duplicate another entry's filter are rejected, but that entry can be replaced", async () => {
     const { topicSettings } = (await createMetaNode()).service
     await topicSettings.set(entry('first', 'a/#'))
     assert.match(await refusal(topicSettings, entry('second', 'a/#')), /expected a filter that 'first' does not have already/)
@@ -64,48 +64,48 @@ describe('topic settings', () => {
     await topicSettings.set(entry('e7', 'seven'))
   })
 
-  it('a follower is told of all of them at once, then after every change, before the one who made it is answered', async () => {
+  it('a watcher gets all settings immediately, and each change before its writer gets a reply', async () => {
     const { topicSettings } = (await createMetaNode()).service
     await topicSettings.set(entry('a', 'a'))
-    const told: string[] = []
-    await topicSettings.watch((entries) => told.push(names(entries)))
-    assert.deepEqual(told, ['a'])
+    const notified: string[] = []
+    await topicSettings.watch((entries) => notified.push(names(entries)))
+    assert.deepEqual(notified, ['a'])
     await topicSettings.set(entry('b', 'b'))
-    assert.equal(told.at(-1), 'a b')
+    assert.equal(notified.at(-1), 'a b')
     await topicSettings.remove('a')
-    assert.equal(told.at(-1), 'b')
+    assert.equal(notified.at(-1), 'b')
     topicSettings.stop()
   })
 
-  it('all followers hear of what another node has changed, and of nothing once the service has stopped', async () => {
+  it("all watchers are notified of another node's changes until the service stops", async () => {
     const node = await createMetaNode()
     const { topicSettings, kv } = node.service
-    const told: string[] = []
-    let heard = (): void => undefined
+    const notified: string[] = []
+    let received = (): void => undefined
     const others: string[] = []
     await Promise.all([
       topicSettings.watch((entries) => others.push(names(entries))),
       topicSettings.watch((entries) => {
-        told.push(names(entries))
-        heard()
+        notified.push(names(entries))
+        received()
       }),
     ])
-    told.splice(0)
-    const hearing = new Promise<void>((resolve) => {
-      heard = resolve
+    notified.splice(0)
+    const watcher = new Promise<void>((resolve) => {
+      received = resolve
     })
     const put = (name: string) => {
       const value = Buffer.from(JSON.stringify({ version: 1, order: 0, table: { filter: name } }))
       return kv.put(Buffer.from(`topic-settings/${name}`), value)
     }
     await put('elsewhere')
-    await hearing
-    assert.equal(told.at(-1), 'elsewhere')
+    await watcher
+    assert.equal(notified.at(-1), 'elsewhere')
     topicSettings.stop()
     await put('late')
     await node.idle()
     await settled()
-    assert.deepEqual(told, ['elsewhere'])
+    assert.deepEqual(notified, ['elsewhere'])
     assert.equal(others.at(-1), 'elsewhere')
   })
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The messages between nodes: what is written is read, and bytes that are no message are an error of the one who sent them.
+// Messages between nodes round-trip, and malformed bytes are reported as the sender's error.
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { describe, it } from 'node:test'
@@ -59,7 +59,7 @@ function roundTrip<T>(values: fc.Arbitrary<T>, encode: (value: T) => Buffer, dec
   return () => fc.assert(fc.property(values, (value) => assert.deepEqual(decode(encode(value)), value)))
 }
 
-describe('a message reads as it was written:', () => {
+describe('a message round-trips:', () => {
   it('get', roundTrip(record({ key, stale: fc.boolean() }), proto.GetRequest.encode, proto.GetRequest.decode))
   it('reply to a get', roundTrip(record({ revision: number, item: optionalItem }), proto.GetReply.encode, proto.GetReply.decode))
   it(
@@ -94,7 +94,7 @@ describe('a message reads as it was written:', () => {
       wire.decodeWatchRequest,
     ),
   )
-  it('what a watch tells', roundTrip(watchMessage, wire.encodeWatchMessage, wire.decodeWatchMessage))
+  it('watch event', roundTrip(watchMessage, wire.encodeWatchMessage, wire.decodeWatchMessage))
   it('session', roundTrip(record({ session: number }), proto.OpenSessionReply.encode, proto.OpenSessionReply.decode))
   it(
     'members',
@@ -109,7 +109,7 @@ describe('a message reads as it was written:', () => {
     roundTrip(record({ node: number, address: fc.string() }), proto.SetAddressRequest.encode, proto.SetAddressRequest.decode),
   )
   it('member without an address', roundTrip(record({ node: number }), proto.RemoveAddressRequest.encode, proto.RemoveAddressRequest.decode))
-  it('log that is given up', roundTrip(record({ group: number }), proto.DropLogRequest.encode, proto.DropLogRequest.decode))
+  it('abandoned log', roundTrip(record({ group: number }), proto.DropLogRequest.encode, proto.DropLogRequest.decode))
   it('status', roundTrip(record({ groups: fc.array(groupStatus) }), proto.StatusReply.encode, proto.StatusReply.decode))
   it(
     'change of members',
@@ -150,7 +150,7 @@ it('a truncated string and an integer above 2^53 - 1 are rejected', () => {
     )
 })
 
-describe('bytes that are no message', () => {
+describe('arbitrary bytes', () => {
   it('are refused as invalid, or read as some message, and never break the reader', () => {
     const decoders: readonly ((message: Buffer) => unknown)[] = [
       proto.GetReply.decode,

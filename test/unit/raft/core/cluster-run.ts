@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A cluster of cores in a network that loses, delays, repeats and reorders, with disks that lose what was not synced, and an observer who knows
-// everything. What happens is drawn from a seed.
+// A seeded simulation of Raft cores with a global invariant checker. The network drops, delays, duplicates and reorders messages, and disks
+// lose unsynced writes.
 import assert from 'node:assert/strict'
 import { type ConfChange, encodeConfChange } from '../../../../src/raft/core/conf-change.ts'
 import type { Entry, LogIndex, Message, NodeId, Term } from '../../../../src/raft/core/message.ts'
@@ -20,7 +20,7 @@ const TIMING = { electionTicks: 5, heartbeatTicks: 1 }
 const NODES = [1, 2, 3, 4, 5]
 const MESSAGES_MAX = 60
 
-/** A small generator of numbers that depend on the seed alone (mulberry32). */
+/** A small seeded random number generator (mulberry32). */
 export function randomOf(seed: number): (min: number, max: number) => number {
   let state = seed
   return (min, max) => {
@@ -41,7 +41,7 @@ export class ClusterRun {
   readonly members: readonly Member[]
   #network: Message[] = []
   #snapshots: { readonly offer: Extract<Message, { kind: 'snapshotOffer' }>; readonly state: readonly Entry[] }[] = []
-  /** Pairs that cannot hear each other. */
+  /** The partitioned node pairs. */
   readonly #cut = new Set<string>()
   /** Every entry that was ever applied anywhere. */
   readonly committed: Entry[] = []
@@ -61,33 +61,33 @@ export class ClusterRun {
     )
   }
 
-  /** One thing happens. */
+  /** Performs one random event. */
   act(): void {
     const member = this.#pick(this.members)
-    const dice = this.#random(0, 99)
+    const random = this.#random(0, 99)
     if (member.core === undefined) {
-      if (dice < 30) this.#restart(member)
-    } else if (dice < 20) member.core.tick()
-    else if (dice < 28) this.#propose(member)
-    else if (dice < 32) this.#write(member)
-    else if (dice < 36) this.#read(member)
-    else if (dice < 38) this.#changeMembers(member)
-    else if (dice < 39) this.#transfer(member)
-    else if (dice < 41) member.core.compact(this.#random(0, member.core.applied))
-    else if (dice < 42) this.#sometimesCrash(member)
-    else if (dice < 44) member.core.unreachable(this.#pick(NODES))
-    else if (dice < 45) this.#cutOrHeal()
-    else if (dice < 50) this.#answerLoad(member)
-    else if (dice < 55) this.#sendSnapshot(member)
-    else if (dice < 58) this.#receiveSnapshot()
-    else if (dice < 70) this.#write(member)
-    else if (dice < 76) this.#apply(member)
+      if (random < 30) this.#restart(member)
+    } else if (random < 20) member.core.tick()
+    else if (random < 28) this.#propose(member)
+    else if (random < 32) this.#write(member)
+    else if (random < 36) this.#read(member)
+    else if (random < 38) this.#changeMembers(member)
+    else if (random < 39) this.#transfer(member)
+    else if (random < 41) member.core.compact(this.#random(0, member.core.applied))
+    else if (random < 42) this.#sometimesCrash(member)
+    else if (random < 44) member.core.unreachable(this.#pick(NODES))
+    else if (random < 45) this.#cutOrHeal()
+    else if (random < 50) this.#answerLoad(member)
+    else if (random < 55) this.#sendSnapshot(member)
+    else if (random < 58) this.#receiveSnapshot()
+    else if (random < 70) this.#write(member)
+    else if (random < 76) this.#apply(member)
     else for (let count = 0; count < 4; count++) this.#deliver()
-    this.#look(member)
+    this.#checkInvariants(member)
     this.check()
   }
 
-  /** Everybody is up and hears everybody: within so many turns a new command must be applied by all members. */
+  /** Heals all nodes and links. All members must then apply a new command within the given number of turns. */
   heal(turns: number): void {
     this.#cut.clear()
     for (const member of this.members) if (member.core === undefined) this.#restart(member)
@@ -109,7 +109,7 @@ export class ClusterRun {
     return `${node} ${core.role} term ${core.term} leader ${core.leader} applied ${core.applied} commit ${core.commit} last ${core.lastIndex} voters ${voters}/${outgoing} learners ${learners}`
   }
 
-  /** Whatever happens, these hold. */
+  /** Checks the safety invariants. */
   check(): void {
     for (const member of this.members) {
       const { core, node } = member
@@ -138,7 +138,7 @@ export class ClusterRun {
 
   #checkQuorum({ node, up: core }: Member): void {
     const index = core.commit
-    // A leader commits by counting only what is of its own term (R20).
+    // A leader commits by counting replicas only for entries of its own term (R20).
     const { term } = core
     const isDurable = (voter: NodeId): boolean => {
       const disk = this.#member(voter)
@@ -292,10 +292,10 @@ export class ClusterRun {
     if (this.#isCut(message.from, message.to) || this.#random(0, 14) === 0) return
     const receiver = this.#member(message.to)
     receiver.step(message)
-    this.#look(receiver)
+    this.#checkInvariants(receiver)
   }
 
-  #look(member: Member): void {
+  #checkInvariants(member: Member): void {
     if (member.core === undefined) return
     member.collect()
     this.#network.push(...member.sent.splice(0))
@@ -306,7 +306,7 @@ export class ClusterRun {
     for (let quiet = false; !quiet; ) {
       quiet = true
       for (const member of this.members) {
-        this.#look(member)
+        this.#checkInvariants(member)
         while (member.loads.length > 0) this.#answerLoad(member)
         while (member.snapshotsTo.length > 0) this.#sendSnapshot(member)
         if (member.isWriting || member.write() !== undefined) {
@@ -315,7 +315,7 @@ export class ClusterRun {
           quiet = false
         }
         for (let entries = member.apply(); entries.length > 0; entries = member.apply()) this.#checkApplied(entries)
-        this.#look(member)
+        this.#checkInvariants(member)
         this.check()
       }
       while (this.#snapshots.length > 0) this.#receiveSnapshot()

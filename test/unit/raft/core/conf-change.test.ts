@@ -16,7 +16,7 @@ const add = (node: number): ConfChange[number] => ({ kind: 'addVoter', node })
 const learn = (node: number): ConfChange[number] => ({ kind: 'addLearner', node })
 const remove = (node: number): ConfChange[number] => ({ kind: 'remove', node })
 
-test('a change is the same after the log', () => {
+test('a configuration change round-trips through its log encoding', () => {
   const change = [add(1), learn(2 ** 40), remove(3)]
   assert.deepEqual(decodeConfChange(encodeConfChange(change)), change)
   assert.deepEqual(decodeConfChange(encodeConfChange(LEAVE_JOINT)), [])
@@ -31,7 +31,7 @@ test('one operation on voters takes effect at once, any number on learners too (
   assert.deepEqual(changedConf(THREE, [learn(5), learn(6)]), { ...THREE, learners: [4, 5, 6] })
 })
 
-test('several take effect by joint consensus; who is to be a learner is a voter of the old half until that ends (R32)', () => {
+test('several voter changes use joint consensus, and a demoted node votes in the old configuration until that ends (R32)', () => {
   const joint = changedConf(THREE, [add(5), learn(1), remove(2)])
   assert.deepEqual(joint, { voters: [3, 5], learners: [4], outgoing: [1, 2, 3], learnersNext: [1] })
   assert.deepEqual(membersOf(joint as ConfState), [1, 2, 3, 4, 5])
@@ -43,7 +43,7 @@ test('the first change of an empty group names its voters at once', () => {
   assert.deepEqual(changedConf(CONF_NONE, [add(2), add(1), add(3)]), { ...CONF_NONE, voters: [1, 2, 3] })
 })
 
-test('what cannot be made, or changes nothing, is refused', () => {
+test('an invalid or no-op change is rejected', () => {
   const refused: readonly ConfChange[] = [
     [],
     [remove(1), remove(2), remove(3)],

@@ -53,7 +53,7 @@ test('terms never go back, and roles change only as they may (R10)', () => {
   assert.throws(() => election.count(1, true, THREE), /only a candidate/)
 })
 
-/** Ticks until it is time to stand. */
+/** Counts the ticks until the election timeout. */
 function ticksToTimeout(election: Election): number {
   let ticks = 0
   for (; !election.isTimedOut; ticks++) election.tick()
@@ -76,7 +76,7 @@ test('terms that pass without a leader double the timeout up to a limit, and a l
   assert.deepEqual([...timeouts, ticksToTimeout(election)], [10, 20, 40, 40, 10])
 })
 
-test('the hurry after the loss of a leader ends with a vote for another one, or with the next leader', () => {
+test('the shortened timeout after a leader loss ends with a vote for another node, or with a new leader', () => {
   for (const end of [(election: Election) => election.grant(3), (election: Election) => election.acceptLeader(3)]) {
     const election = new Election(1, 1, 0, () => 10)
     election.acceptLeader(2)

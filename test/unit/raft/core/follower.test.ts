@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What no leader of a correct group sends: the replica stops if it has lost log itself, and otherwise rejects the message (R10, R22, R25).
+// Messages that a correct leader never sends: the replica stops if it has lost log itself, and otherwise rejects the message (R10, R22,
+// R25).
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Entry } from '../../../../src/raft/core/message.ts'
@@ -27,23 +28,23 @@ test('a commit index beyond the log says that this replica has lost what it ackn
   assert.throws(() => follower().step(heartbeat(3, 0)), { name: 'LogLost', acknowledged: 3, found: 2 })
 })
 
-test('so does another entry than its own at the commit index, which would be applied (R25, R21)', () => {
+test('a conflicting entry at the commit index stops the replica before it is applied (R25, R21)', () => {
   assert.throws(() => follower().step(heartbeat(2, 2)), { name: 'LogLost', acknowledged: 2, found: 2 })
   const member = follower()
   member.step(heartbeat(2, 1))
   assert.equal(member.up.commit, 2)
 })
 
-test('a replica that is told that it does not hold what it acknowledged stops, in whatever term it is told (R46)', () => {
-  const told = (index: number, term: number) => ({ kind: 'logLost', from: 2, to: 1, term, index }) as const
-  assert.throws(() => follower().step(told(2, 0)), { name: 'LogLost', acknowledged: 2, found: 2 })
-  assert.throws(() => follower().step(told(9, 7)), { name: 'LogLost', acknowledged: 9, found: 2 })
+test("a replica told that it has lost acknowledged entries stops, regardless of the message's term (R46)", () => {
+  const notified = (index: number, term: number) => ({ kind: 'logLost', from: 2, to: 1, term, index }) as const
+  assert.throws(() => follower().step(notified(2, 0)), { name: 'LogLost', acknowledged: 2, found: 2 })
+  assert.throws(() => follower().step(notified(9, 7)), { name: 'LogLost', acknowledged: 9, found: 2 })
   const member = follower()
-  member.step(told(1, 7))
+  member.step(notified(1, 7))
   assert.equal(member.up.term, 1, 'what is committed here it holds, and the term is nobody else’s')
 })
 
-test('a commit index beyond what a request has verified is not taken over (R21)', () => {
+test('a commit index beyond what a request has verified is not adopted (R21)', () => {
   const member = follower()
   member.step({ ...append(1, []), commit: 2 })
   assert.equal(member.up.commit, 1)
@@ -57,7 +58,7 @@ test('a replica that has caught up since its start survives the claim that it lo
   assert.deepEqual([member.up.term, member.up.leader, member.up.commit], [2, 2, 3])
 })
 
-test('entries that do not follow on the one they are said to follow are rejected', () => {
+test("entries that are not contiguous with the request's previous entry are rejected", () => {
   assert.equal(follower().up.step(append(1, [entry(3, 2)])), 'malformed')
 })
 
@@ -82,7 +83,7 @@ test('a leader that contradicts a committed entry is refused, snapshots included
   }
 })
 
-test('a snapshot of a time before this replica was a member is installed, and the replica has no vote before it applies that it is one', () => {
+test('a snapshot from before the replica joined is installed, and the replica is no voter until it applies its addition', () => {
   const member = follower()
   const start = { index: 9, term: 2, conf: confOf([2, 3]) }
   member.step({ kind: 'snapshotOffer', from: 2, to: 1, term: 2, start, formatVersion: 0 })
@@ -90,7 +91,7 @@ test('a snapshot of a time before this replica was a member is installed, and th
   assert.deepEqual(member.up.conf.voters, [2, 3])
 })
 
-test('an answer leaves at once when everything before it is durable, and else with what must be written first (R3)', () => {
+test('a reply is sent immediately if all earlier state is durable, and otherwise after the pending write (R3)', () => {
   const member = follower()
   member.step(append(1, []))
   member.collect()

@@ -17,7 +17,7 @@ const openLog = (options: Partial<RaftLogOptions> = {}): RaftLog =>
     ...options,
   })
 
-test('an entry is given out to be written once', () => {
+test('an entry is returned for persisting only once', () => {
   const log = openLog()
   log.append(1, 'normal', DATA)
   log.append(1, 'normal', DATA)
@@ -33,7 +33,7 @@ test('an entry is given out to be written once', () => {
   )
 })
 
-test('terms are those of memory above and of the store below, and unknown outside of the log', () => {
+test('terms come from memory for recent entries and from the store for older ones, and are unknown outside the log', () => {
   const log = openLog({ start: { index: 3, term: 1, conf: ONE_VOTER }, lastIndex: 5, commit: 5, applied: 5 })
   log.append(4, 'normal', DATA)
   assert.deepEqual(
@@ -53,7 +53,7 @@ test('a committed entry is not given to the state machine before it is durable h
   assert.equal(log.nextCommitted(1000)?.kind, 'held')
 })
 
-test('an acknowledgement of an entry that has another term now says nothing (R7)', () => {
+test("an acknowledgement is ignored if the entry's term has changed (R7)", () => {
   const log = openLog()
   log.append(2, 'normal', DATA)
   log.takeUnsubmitted()
@@ -77,7 +77,7 @@ test('entries leave memory when they are durable and applied, not before', () =>
   assert.equal(log.windowBytes, 0)
 })
 
-test('a follower whose state machine is behind lets go of what it can read again, and of nothing else (R9)', () => {
+test('a follower with a lagging state machine evicts only entries that it can re-read (R9)', () => {
   const log = openLog()
   for (let count = 0; count < 4; count++) log.append(1, 'normal', DATA)
   log.takeUnsubmitted()
@@ -107,7 +107,7 @@ test('a follower that is a little behind is served from memory, up to a bound (R
   assert.equal(log.firstInMemory, 5)
 })
 
-test('entries of a leader that has lost are replaced from where they differ, and not before (R22)', () => {
+test("a deposed leader's entries are replaced from the first conflict, and no earlier (R22)", () => {
   const log = openLog({ lastIndex: 3, commit: 1, applied: 1 })
   const entry = (index: number, term: number) => ({ index, term, kind: 'normal', data: DATA }) as const
   assert.equal(log.accept([entry(2, 1), entry(3, 1)]), undefined)
@@ -130,7 +130,7 @@ test('only what is above the commit index counts as uncommitted (R9)', () => {
   assert.equal(log.uncommittedBytes, entryCostBytes(Buffer.alloc(100)))
 })
 
-test('entries of an earlier life come from the store, later ones from memory', () => {
+test('entries from before a restart come from the store, and newer ones from memory', () => {
   const log = openLog({ lastIndex: 3, commit: 2, applied: 1 })
   log.append(2, 'empty', Buffer.alloc(0))
   log.takeUnsubmitted()
@@ -143,7 +143,7 @@ test('entries of an earlier life come from the store, later ones from memory', (
   assert.deepEqual(page?.kind === 'held' && page.entries.map(({ index }) => index), [4])
 })
 
-test('a page has at least one entry and then at most its bytes (R9)', () => {
+test('a page has at least one entry, and otherwise stays within its byte limit (R9)', () => {
   const log = openLog()
   for (let count = 0; count < 4; count++) log.append(1, 'normal', DATA)
   log.takeUnsubmitted()
@@ -158,7 +158,7 @@ test('a page has at least one entry and then at most its bytes (R9)', () => {
   assert.equal(pageLength(1_000_000), 4)
 })
 
-test('marks never go back, and never pass each other (R10)', () => {
+test("the log's watermarks never decrease or cross each other (R10)", () => {
   const log = openLog({ lastIndex: 3, commit: 2, applied: 2 })
   assert.equal(log.commitTo(1), false)
   assert.equal(log.commit, 2)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One replica of several: a core with its disk, its state machine and what it wants sent. Each step is taken by the test.
+// One cluster member: a Raft core with its disk, state machine and outbox. The test drives each step.
 import assert from 'node:assert/strict'
 import {
   CONF_NONE,
@@ -44,9 +44,9 @@ export class Member {
   applied: readonly Entry[]
   /** Undefined while the process is down. */
   core: RaftCore | undefined
-  /** What is being written, and where it leaves the disk. */
+  /** The write in flight, and the disk state after it. */
   #ready: Ready | undefined
-  /** Received with a snapshot whose offer was stepped, for the state machine to take over. */
+  /** The state from a received snapshot, which the state machine has yet to install. */
   #received: readonly Entry[] = []
   /** Answers that wait for the write. */
   sent: Message[] = []
@@ -87,7 +87,7 @@ export class Member {
     })
   }
 
-  /** The process ends. A write that was under way is on the disk, or is not. */
+  /** Crashes the process. A write in flight may or may not reach the disk. */
   crash(isWritten: boolean): void {
     if (isWritten && this.#ready !== undefined) this.#keep(this.#ready)
     this.#ready = undefined
@@ -97,12 +97,12 @@ export class Member {
     this.snapshotsTo = []
   }
 
-  /** For a message that must not be rejected. */
+  /** Steps a message that must not be rejected. */
   step(message: Message): void {
     assert.equal(this.up.step(message), undefined)
   }
 
-  /** A snapshot was received whole, and its offer comes with it. */
+  /** Delivers a complete snapshot together with its offer. */
   receive(
     offer: Extract<Message, { kind: 'snapshotOffer' }>,
     state: readonly Entry[],
@@ -120,14 +120,14 @@ export class Member {
     this.snapshotsTo.push(...snapshotsTo)
   }
 
-  /** Takes what is to be written; it is not durable yet. */
+  /** Starts the next write, which is not durable yet. */
   write(): Ready | undefined {
     if (this.#ready !== undefined || !this.up.hasReady()) return undefined
     this.#ready = this.up.ready()
     return this.#ready
   }
 
-  /** What is being written is durable, and the core hears of it. */
+  /** Completes the write in flight, and notifies the core. */
   written(): void {
     const ready = this.#ready
     assert.ok(ready, 'something is being written')

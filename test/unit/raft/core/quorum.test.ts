@@ -19,7 +19,7 @@ test('an index is committed when a majority has it', () => {
   assert.equal(committedIndex({ incoming: [1, 2, 3, 4], outgoing: [] }, matched(7, 3, 5, 9)), 5)
 })
 
-test('a voter that was never heard of has nothing', () => {
+test('a voter that has never replied counts as having no entries', () => {
   assert.equal(committedIndex({ incoming: [1, 2, 3], outgoing: [] }, matched(7)), 0)
 })
 
@@ -53,7 +53,7 @@ test('a joint election is lost when either half refuses (R32)', () => {
   )
 })
 
-test('the only voter is alone in both halves', () => {
+test('a sole voter must be the only voter in both halves of a joint configuration', () => {
   assert.equal(isOnlyVoter({ incoming: [1], outgoing: [] }, 1), true)
   assert.equal(isOnlyVoter({ incoming: [1], outgoing: [] }, 2), false)
   assert.equal(isOnlyVoter({ incoming: [1], outgoing: [1, 2] }, 1), false)

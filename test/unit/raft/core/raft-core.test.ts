@@ -25,7 +25,7 @@ test('an entry of a later term than the replica is refused (R10)', () => {
   assert.throws(() => coreOf(ONE_VOTER, { term: 1, lastTerm: 2 }), /later term/)
 })
 
-test('one ready at a time, each advanced once', () => {
+test('only one Ready is outstanding at a time, and each is advanced once', () => {
   const replica = new Replica()
   replica.core.tick()
   replica.core.ready()
@@ -35,7 +35,7 @@ test('one ready at a time, each advanced once', () => {
   assert.throws(() => replica.core.advance(), /only a ready that was taken/)
 })
 
-test('a state machine that is behind holds back proposers by what it keeps in memory (M8)', () => {
+test('a lagging state machine throttles proposers by the size of its unapplied entries (M8)', () => {
   const replica = new Replica({ ...WIDE_LIMITS, uncommittedBytesMax: 1000, windowBytesMax: 1000 })
   replica.core.tick()
   replica.settle()
@@ -64,7 +64,7 @@ class Observer {
     this.#replica = replica
   }
 
-  /** Whatever happened, these hold. */
+  /** Checks the safety invariants. */
   check(): void {
     const { core, hardState, applied } = this.#replica
     assert.ok(hardState.term >= this.#term, 'the durable term never goes back')
@@ -141,7 +141,7 @@ test('random interleavings of work, crashes and later terms lose nothing that wa
         act(replica, action, at)
         observer.check()
       })
-      // Left alone, it finishes: the durable log is applied to its end, and a new command goes through.
+      // Without further faults the core converges: the durable log is applied to its end, and a new command goes through.
       if (replica.inFlight !== undefined) act(replica, 'acknowledge', 0)
       const durable = replica.lastDurable
       replica.restart()

@@ -13,7 +13,7 @@ test('a read is served when its own index is applied, not that of an earlier one
   assert.deepEqual(reads.take(6), [])
 })
 
-test('numbers are never used twice, whatever becomes of a read (R28)', () => {
+test("read ids are never reused, whatever a read's outcome (R28)", () => {
   const reads = new ReadQueue()
   const held = reads.hold()
   reads.failUnconfirmed()

@@ -7,7 +7,7 @@ import { ONE_VOTER } from './replica.ts'
 const START = { index: 2, term: 1, conf: ONE_VOTER }
 const open = (): Persisted => new Persisted({ term: 3, vote: 1, commit: 5 }, START)
 
-test('a term, a vote or a start is worth a write, a commit index alone is not (R5)', () => {
+test('a new term, vote or log start triggers a write, but a commit index alone does not (R5)', () => {
   const persisted = open()
   assert.equal(persisted.isBehind(3, 1, START), false)
   assert.equal(persisted.isBehind(4, 1, START), true)
@@ -15,7 +15,7 @@ test('a term, a vote or a start is worth a write, a commit index alone is not (R
   assert.equal(persisted.isBehind(3, 1, { ...START, index: 4 }), true)
 })
 
-test('a hard state is given out once', () => {
+test('a hard state is emitted once', () => {
   const persisted = open()
   const next = { term: 3, vote: 1, commit: 6 }
   assert.equal(persisted.changedHardState(next), next)

@@ -21,11 +21,11 @@ export const TIMING: RaftTiming = { electionTicks: 10, heartbeatTicks: 1 }
 export class Replica {
   readonly #limits: RaftLimits
   core: RaftCore
-  /** What survives a crash. */
+  /** The durable state, which survives a crash. */
   hardState: HardState = { term: 0, vote: 0, commit: 0 }
   start: LogStart = { index: 0, term: 0, conf: ONE_VOTER }
   entries: Entry[] = []
-  /** What the state machine has, which survives a crash too. */
+  /** The state machine's state, which also survives a crash. */
   readonly applied: Entry[] = []
   inFlight: Ready | undefined
 
@@ -42,13 +42,13 @@ export class Replica {
     return this.entries.at(-1)?.index ?? this.start.index
   }
 
-  /** Takes what the core wants written; it is not durable yet. */
+  /** Starts the core's next write, which is not durable yet. */
   take(): Ready {
     this.inFlight = this.core.ready()
     return this.inFlight
   }
 
-  /** The disk has what was taken, and the core has not heard of it. */
+  /** Makes the write durable without notifying the core. */
   store(): void {
     const ready = this.inFlight
     assert.ok(ready)
@@ -84,7 +84,7 @@ export class Replica {
     return entries
   }
 
-  /** The process ends and begins again with what is on the disk. */
+  /** Restarts the process from the disk. */
   restart(): void {
     this.inFlight = undefined
     this.core = this.#load()

@@ -31,7 +31,7 @@ test('entries of an older term are committed only by one of this term above them
   assert.equal(log.commit, 3)
 })
 
-test('a new term of leadership knows nothing of what was acknowledged in the one before', () => {
+test('a new leader term resets follower progress', () => {
   const { log, replication } = lead()
   replication.acknowledge(2, 3)
   replication.begin(4)
@@ -55,14 +55,14 @@ test('D-203: what is applied stays in memory until the last member has acknowled
   assert.equal(heldFrom(), 4)
 })
 
-test('who is no member acknowledges nothing', () => {
+test('acknowledgements from non-members do not count', () => {
   const { log, replication } = lead()
   replication.acknowledge(1, 3)
   assert.equal(replication.acknowledge(9, 3), false)
   assert.equal(log.commit, 0)
 })
 
-test('nobody acknowledges what the leader does not have', () => {
+test("an acknowledgement beyond the leader's log is not accepted", () => {
   const { replication } = lead()
   assert.throws(() => replication.acknowledge(2, 4), /does not have/)
 })
@@ -81,7 +81,7 @@ test('an acknowledgement below what was sent leaves the next entry to send where
   assert.deepEqual([progress.match, progress.next], [2, 9])
 })
 
-test('a probe is one question at a time, and is asked again when the replica is heard (R23)', () => {
+test('one probe is in flight at a time, and is resent when the replica responds (R23)', () => {
   const progress = new Progress(5)
   assert.equal(progress.isPaused, false)
   progress.sent(0, 0, 0)
@@ -90,7 +90,7 @@ test('a probe is one question at a time, and is asked again when the replica is 
   assert.equal(progress.isPaused, false)
 })
 
-test('what is under way is bounded in messages and bytes, and acknowledgements make room (R9)', () => {
+test('the in-flight window is bounded in messages and bytes, and acknowledgements free it (R9)', () => {
   const progress = new Progress(1)
   progress.replicate()
   progress.sent(2, 100, 0)
@@ -103,7 +103,7 @@ test('what is under way is bounded in messages and bytes, and acknowledgements m
   assert.equal(progress.isFull(LIMITS), true)
 })
 
-test('a full window still owes a word to a replica that is heard: what it holds may be lost in the network (R23)', () => {
+test('a responsive replica is still sent a message when its window is full, since the window may have been lost (R23)', () => {
   const progress = new Progress(1)
   progress.replicate()
   progress.sent(2, 100, 0)
@@ -113,7 +113,7 @@ test('a full window still owes a word to a replica that is heard: what it holds 
   assert.equal(progress.needsEmptyAppend(0), true)
 })
 
-test('only a refusal of what was sent after an acknowledgement accuses of having forgotten it (R46)', () => {
+test('only the rejection of a message sent after an acknowledgement proves that the replica lost entries (R46)', () => {
   const progress = new Progress(1)
   progress.acknowledge(5, 7)
   assert.equal(progress.provesLogLoss(2, 7), false, 'the request was on its way when the entries were stored')

@@ -41,7 +41,7 @@ test('after a torn tail the vote waits for all voters, and goes to the most comp
   assert.equal(grants(member, 3, 5, 'voteRequest'), true)
 })
 
-test('a voter that stays away delays the vote by the grace period', () => {
+test('a voter that stays down delays the vote by the grace period', () => {
   const member = restarted({ hadTornTail: true })
   for (let tick = 1; tick < GRACE_TIMEOUTS * TIMING.electionTicks; tick++) member.up.tick()
   assert.equal(grants(member, 2, 1), false)

@@ -27,12 +27,12 @@ class CountingDisk extends SimDisk {
 for (const idleMax of [0, 2])
   diskSuite(`bounded to ${idleMax} idle files`, async () => ({ disk: new BoundedDisk(new SimDisk(), idleMax), dispose: async () => {} }))
 
-/** Closing takes a moment that nobody waits for. */
+/** Waits for files that are closed in the background. */
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 const bytes = (text: string): Buffer => Buffer.from(text)
 
-/** So many files with a byte in each, synced. */
+/** Creates the given number of synced one-byte files. */
 async function filled(disk: BoundedDisk, count: number): Promise<readonly DiskFile[]> {
   const files: DiskFile[] = []
   for (let at = 0; at < count; at++) {
@@ -45,7 +45,7 @@ async function filled(disk: BoundedDisk, count: number): Promise<readonly DiskFi
 }
 
 describe('BoundedDisk', () => {
-  it('of many files that are used in turn few are open, and each is read as it was written', async () => {
+  it('few files stay open when many are used in turn, and each reads back correctly', async () => {
     const disk = new CountingDisk()
     const files = await filled(new BoundedDisk(disk, 2), 9)
     for (let round = 0; round < 3; round++)
@@ -57,7 +57,7 @@ describe('BoundedDisk', () => {
     assert.equal(disk.openFiles, 0)
   })
 
-  it('the one that has been idle for longest is closed first', async () => {
+  it('the file that has been idle for longest is closed first', async () => {
     const disk = new CountingDisk()
     const opened: string[] = []
     const open = disk.open.bind(disk)
@@ -115,7 +115,7 @@ describe('BoundedDisk', () => {
     assert.equal(disk.openFiles, 0)
   })
 
-  it('a file whose name was removed, or given to another, is read to its end by those who have it', async () => {
+  it('an unlinked or replaced file stays readable through existing handles', async () => {
     const bounded = new BoundedDisk(new SimDisk(), 0)
     const [first, second] = (await filled(bounded, 2)) as [DiskFile, DiskFile]
     await bounded.remove('file-0')
@@ -129,7 +129,7 @@ describe('BoundedDisk', () => {
     assert.equal(String(await other.read(0, 9)), 'other')
   })
 
-  it('several at once share the handle, and one that can not be opened can be tried again', async () => {
+  it('concurrent users share one handle, and a failed open can be retried', async () => {
     const disk = new CountingDisk()
     const bounded = new BoundedDisk(disk, 0)
     const [file] = (await filled(bounded, 1)) as [DiskFile]

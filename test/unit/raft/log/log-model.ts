@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a log store must hold after a series of writes, as plainly as it can be said, and what a real one holds, to compare.
+// A reference model of a log store, and a dump of a real store to compare it with.
 import {
   CONF_NONE,
   type Entry,
@@ -63,7 +63,7 @@ export class LogModel {
     }
   }
 
-  /** All of it, one group a line. */
+  /** Dumps the model, one group per line. */
   dump(): string {
     return [...this.#groups]
       .sort(([a], [b]) => a - b)

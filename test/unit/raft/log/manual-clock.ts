@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A clock that stands still until it is told to go on.
+// A manually advanced clock.
 import type { Clock, Timer } from '#base/port/clock'
 
 export class ManualClock implements Clock {
@@ -29,7 +29,7 @@ export class ManualClock implements Clock {
     queueMicrotask(fire)
   }
 
-  /** Somebody sets the time of day. */
+  /** Sets the wall clock. */
   set(realtimeMs: number): void {
     this.#realtimeMs = realtimeMs
   }

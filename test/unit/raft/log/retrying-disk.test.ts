@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A disk that somebody else has filled is no reason to end the process.
+// A disk filled by another program must not stop the process.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isPlatformError } from '#base/error'
@@ -12,12 +12,12 @@ import { ManualClock } from './manual-clock.ts'
 
 const batchOf = (index: number) => [{ group: 1, entries: [entry(index, 1, Buffer.alloc(400, index))] }]
 
-test('a write that finds no room is done when there is some, and lies where it would have lain', async () => {
+test('a write to a full disk completes at the same offset once space is free', async () => {
   const disk = new SimDisk()
   const clock = new ManualClock()
-  let told = 0
-  const patient = new RetryingDisk(disk, clock, async () => void told++)
-  const store = new FileLogStore(patient, clock, { directory: 'wal' })
+  let notified = 0
+  const retrying = new RetryingDisk(disk, clock, async () => void notified++)
+  const store = new FileLogStore(retrying, clock, { directory: 'wal' })
   await store.open()
   await store.write(batchOf(1), { sync: true })
   disk.setCapacity(disk.bytes(disk.paths()[0] as string).length + 100)
@@ -31,7 +31,7 @@ test('a write that finds no room is done when there is some, and lies where it w
   }
   await settled()
   assert.equal(isWritten, false)
-  assert.ok(told >= 3)
+  assert.ok(notified >= 3)
   disk.setCapacity(1_000_000)
   clock.advance(250)
   await writing
@@ -42,7 +42,7 @@ test('a write that finds no room is done when there is some, and lies where it w
   await again.close()
 })
 
-test('a sync that fails is not tried again, also not for want of room (R48)', async () => {
+test('a failed sync is never retried, even if the disk was full (R48)', async () => {
   const disk = new SimDisk()
   const file = await new RetryingDisk(disk, new ManualClock(), () => assert.fail('this is not waited for')).open('file', 'create')
   disk.fail('sync')

@@ -13,8 +13,8 @@ test('writes wait in their order while the disk is full, and reads go on', async
   const clock = new ManualClock()
   const store = new ModelKv()
   let freeBytes = SIZE
-  let told = 0
-  const kv = new SpaceGuardedKv(store, { space: async () => ({ freeBytes, sizeBytes: SIZE }) }, clock, async () => void told++)
+  let notified = 0
+  const kv = new SpaceGuardedKv(store, { space: async () => ({ freeBytes, sizeBytes: SIZE }) }, clock, async () => void notified++)
   const key = Buffer.from('key')
   const write = (value: string): Promise<void> => kv.write([{ key, value: Buffer.from(value) }], { sync: true })
   await write('first')
@@ -28,7 +28,7 @@ test('writes wait in their order while the disk is full, and reads go on', async
   clock.advance(250)
   await settled()
   assert.deepEqual(done, [])
-  assert.ok(told >= 2)
+  assert.ok(notified >= 2)
   assert.equal(String(await kv.get(key)), 'second')
   freeBytes = SIZE
   clock.advance(250)

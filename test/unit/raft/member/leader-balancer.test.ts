@@ -44,7 +44,7 @@ async function setUp(ids: readonly number[], voters: readonly number[], refusing
   return { moves, tried, cluster, pass, spread }
 }
 
-test('a leader that has led for a minute hands over what others should lead, one group at a time', async () => {
+test('after a minute a leader transfers groups to their preferred leaders, one at a time', async () => {
   const { moves, pass } = await setUp([30, 31, 32], [3, 1, 2])
   await pass(60)
   assert.deepEqual(moves, [])
@@ -56,7 +56,7 @@ test('a leader that has led for a minute hands over what others should lead, one
   assert.deepEqual(moves, ['31 to 2', '32 to 3'], '30 is its own')
 })
 
-test('a node that has come to lead three hundred partitions has given two thirds away a minute after its stay', async () => {
+test('a leader of three hundred partitions transfers two thirds within a minute after its minimum tenure', async () => {
   const ids = Array.from({ length: 300 }, (_, id) => id)
   const { moves, pass } = await setUp(ids, [1, 2, 3])
   await pass(130)
@@ -73,7 +73,7 @@ test('a voter that has joined takes over after ten seconds, however new the lead
   assert.deepEqual(moves, ['3 to 4'])
 })
 
-test('a voter that is away is not asked, and takes over ten seconds after it has caught up', async () => {
+test('a voter that is down is skipped, and becomes leader ten seconds after catching up', async () => {
   const { tried, cluster, pass } = await setUp([31], [1, 2, 3])
   cluster.absent = [2]
   await pass(200)
@@ -84,7 +84,7 @@ test('a voter that is away is not asked, and takes over ten seconds after it has
   assert.deepEqual(tried, [31])
 })
 
-test('a node that is drained gives all away at once, to voters that are there', async () => {
+test('a drained node immediately transfers all leadership to live voters', async () => {
   const { moves, cluster, pass } = await setUp([30, 31, 32], [1, 2, 3])
   cluster.drained = [1]
   cluster.absent = [2]
@@ -101,7 +101,7 @@ test('a node that is drained waits ten seconds after a hand-over that has failed
   assert.deepEqual(tried, [31, 31])
 })
 
-test('who can not take over does not keep the others from it', async () => {
+test('a voter that cannot take leadership does not block transfers to others', async () => {
   const { moves, pass } = await setUp([31, 32], [1, 2, 3], [31])
   await pass(62)
   assert.deepEqual(moves, ['32 to 3'])

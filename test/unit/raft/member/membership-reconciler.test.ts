@@ -12,7 +12,7 @@ const conf = (voters: readonly number[], learners: readonly number[] = []): Conf
   learnersNext: [],
 })
 
-/** Takes all steps there are, each to its end. The leader is a voter, as ever. */
+/** Runs all reconciliation steps to completion. The leader is always a voter. */
 function match(guide: ConfState, from: ConfState, votesMax = 3, away: readonly number[] = []): ConfState {
   let now = from
   for (let step = 0; step < 10; step++) {
@@ -36,26 +36,27 @@ const CASES: readonly (readonly [name: string, guide: ConfState, from: ConfState
   ['all voters are others now', conf([4, 5, 6]), conf([1, 2, 3]), conf([4, 5, 6])],
   ['five have voted, and three are to', conf([1, 2, 3, 4, 5]), conf([1, 2, 3, 4, 5]), conf([1, 2, 3], [4, 5])],
 ]
-for (const [name, guide, from, to] of CASES) test(`${name}: a group follows`, () => assert.deepEqual(match(guide, from), to))
+for (const [name, guide, from, to] of CASES)
+  test(`${name}: the group's membership converges`, () => assert.deepEqual(match(guide, from), to))
 
-test('the only voter of a group goes when another one has its vote', () => {
+test('a sole voter is removed only after another replica is promoted', () => {
   assert.deepEqual(match(conf([1, 2], [3]), conf([3], [1, 2]), 1), conf([1], [2, 3]))
   assert.deepEqual(match(conf([1, 2, 3]), conf([2], [1, 3]), 5), conf([1, 2, 3]))
 })
 
-test('a replica that is away gets no vote, and none is taken that is needed meanwhile', () => {
+test('a replica that is down is not promoted, and no voter needed meanwhile is demoted', () => {
   assert.deepEqual(match(conf([1, 2, 3]), conf([1], [2, 3]), 3, [3]), conf([1], [2, 3]), 'not two, of whom either one stops the other')
   assert.deepEqual(match(conf([1, 2, 3, 4]), conf([1, 2, 3], [4]), 3, [2]), conf([1, 2, 3], [4]))
   assert.deepEqual(match(conf([1, 2, 4], [3]), conf([1, 2, 3], [4]), 3, [2, 4]), conf([1, 2, 3], [4]))
   assert.deepEqual(match(conf([1, 2, 4], [3]), conf([1, 2, 3], [4]), 3, [2]), conf([1, 2, 4], [3]))
 })
 
-test('while its members change, the group stays as it is', () => {
+test('no step is taken during a membership change', () => {
   const target = { votesMax: 3, leader: 1, isReady: () => true, candidates: [1, 2, 4], followers: [] }
   assert.deepEqual(changeTowards({ ...conf([1, 2, 4]), outgoing: [1, 2, 3] }, target), [])
 })
 
-test('who is wanted more takes over a vote once it has caught up, but not that of the leader', () => {
+test('a preferred replica replaces a voter once it has caught up, but never the leader', () => {
   const target = { votesMax: 3, candidates: [2, 3, 4, 1], followers: [] }
   const step = (from: ConfState, leader: number, ready = [1, 2, 3, 4]): ConfState | undefined =>
     changedConf(from, changeTowards(from, { ...target, leader, isReady: (node) => ready.includes(node) }))
@@ -66,7 +67,7 @@ test('who is wanted more takes over a vote once it has caught up, but not that o
   assert.deepEqual(changedConf(joint, []), conf([2, 3, 4]), 'a node that is no follower has nothing any more')
 })
 
-test('the node that is to lead gets its vote while a leader that is to go still has one', () => {
+test('the preferred leader is promoted while the departing leader is still a voter', () => {
   const from = conf([1, 2, 3], [4])
   const change = changeTowards(from, { votesMax: 3, candidates: [4, 1, 2, 3], followers: [1, 2, 3, 4], leader: 3, isReady: () => true })
   assert.deepEqual(changedConf(changedConf(from, change) as ConfState, []), conf([1, 3, 4], [2]))

@@ -18,7 +18,7 @@ interface Standing {
   readonly early?: readonly number[]
 }
 
-/** Nodes 1 to 3 are to keep everything. */
+/** Nodes 1 to 3 are assigned full replicas. */
 function target(partialReplicas: readonly number[], { newest = [], filling = [], away = [], early = [] }: Standing = {}): ModeTarget {
   const modeOf = (node: number): ReplicaMode => (newest.includes(node) ? 'newest' : filling.includes(node) ? 'filling' : 'whole')
   return {
@@ -32,28 +32,28 @@ function target(partialReplicas: readonly number[], { newest = [], filling = [],
 
 const MEMBERS = conf([1, 2, 3], [4, 5])
 
-test('a replica that nobody needs whole lets go of what it has, one after the other, when it has waited', () => {
+test('surplus full replicas become partial one at a time, after a delay', () => {
   assert.deepEqual(nextModeChange(MEMBERS, target([4, 5])), { node: 4, mode: 'newest' })
   assert.deepEqual(nextModeChange(MEMBERS, target([4, 5], { newest: [4] })), { node: 5, mode: 'newest' })
   assert.equal(nextModeChange(MEMBERS, target([4, 5], { newest: [4, 5] })), undefined)
   assert.equal(nextModeChange(MEMBERS, target([4], { early: [4] })), undefined)
 })
 
-test('nothing is let go of while one of those who are to have it is away, or lacks any of it', () => {
+test('no replica becomes partial while an assigned full replica is down or incomplete', () => {
   assert.equal(nextModeChange(MEMBERS, target([4, 5], { away: [2] })), undefined)
   assert.equal(nextModeChange(MEMBERS, target([4, 5], { filling: [3] })), undefined)
   assert.equal(nextModeChange({ ...MEMBERS, outgoing: [1, 2, 4] }, target([4, 5])), undefined)
 })
 
-test('a voter never lets go', () => {
+test('a voter never becomes partial', () => {
   assert.equal(nextModeChange(conf([1, 2, 4], [3]), target([4])), undefined)
 })
 
-test('whoever is to have all gets what it lacks first', () => {
+test('assigned full replicas are backfilled first', () => {
   assert.deepEqual(nextModeChange(conf([1, 2, 4], [3]), target([4, 5], { newest: [3] })), { node: 3, mode: 'filling' })
 })
 
-test('a node that comes gets older records only if it is to keep them', () => {
+test('a joining node is backfilled only if it is assigned a full replica', () => {
   assert.deepEqual(nextModeChange(conf([1, 2, 3]), target([4], { away: [2] })), { node: 4, mode: 'newest' })
   assert.equal(nextModeChange(conf([1, 2]), target([])), undefined)
 })

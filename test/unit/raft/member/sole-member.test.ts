@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A log that was copied becomes that of one node, whatever its members were doing at that moment.
+// A copied log is converted to a single-member group, whatever its membership was.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { makeSoleMember } from '#raft'
@@ -8,7 +8,7 @@ import { Membership } from '../../../../src/raft/core/membership.ts'
 import { CONF_NONE, type Entry } from '../../../../src/raft/core/message.ts'
 import type { GroupWrite, LogStore, RecoveredGroup } from '../../../../src/raft/log-store.ts'
 
-/** Resolves with the group as it is when the store has taken what was written. */
+/** Resolves with the group's state once the store has applied the write. */
 async function restored(node: number, voters: readonly number[], changes: readonly ConfChange[]): Promise<RecoveredGroup> {
   const conf = (index: number, change: ConfChange): Entry => ({ index, term: 3, kind: 'conf', data: encodeConfChange(change) })
   const recovered: RecoveredGroup = {

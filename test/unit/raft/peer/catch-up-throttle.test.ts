@@ -6,7 +6,7 @@ import { HandClock } from '../../hand-clock.ts'
 
 const MIB = 1024 * 1024
 
-function openPace() {
+function openThrottle() {
   const clock = new HandClock()
   const load = { lateMs: 0 }
   const after = (delayMs: number, fire: () => void) => clock.after(delayMs + load.lateMs, fire)
@@ -24,7 +24,7 @@ function openPace() {
 }
 
 test('groups share 32 MiB a second for each learner, and so do the nodes that send to it', () => {
-  const { clock, feed, sentMiB } = openPace()
+  const { clock, feed, sentMiB } = openThrottle()
   for (let group = 0; group < 3; group++) feed(4, 1)
   feed(5, 4)
   clock.pass(2000)
@@ -34,7 +34,7 @@ test('groups share 32 MiB a second for each learner, and so do the nodes that se
 })
 
 test('a node whose timers are late goes down to 4 MiB a second, and up again when they are not', () => {
-  const { clock, load, feed, sentMiB } = openPace()
+  const { clock, load, feed, sentMiB } = openThrottle()
   const rateAt = (lateMs: number): number => {
     load.lateMs = lateMs
     clock.pass(2000)
@@ -46,8 +46,8 @@ test('a node whose timers are late goes down to 4 MiB a second, and up again whe
   assert.deepEqual([0, 4, 0].map(rateAt), [32, 4, 32])
 })
 
-test('a learner gains on a log that is written faster than the pace', () => {
-  const { clock, pace, feed, sentMiB } = openPace()
+test('a learner catches up even if the log grows faster than the throttle rate', () => {
+  const { clock, pace, feed, sentMiB } = openThrottle()
   feed(4, 4)
   for (let step = 0; step < 100; step++) {
     pace.written(MIB)
@@ -58,15 +58,15 @@ test('a learner gains on a log that is written faster than the pace', () => {
 })
 
 test('what was written before a learner came gives it no burst', () => {
-  const { clock, pace, feed, sentMiB } = openPace()
+  const { clock, pace, feed, sentMiB } = openThrottle()
   pace.written(100 * MIB)
   feed(4, 1)
   clock.pass(1)
   assert.equal(sentMiB.get(4), 0.25)
 })
 
-test('a pace that is stopped sends nothing and leaves no timer', () => {
-  const { clock, pace, feed, sentMiB } = openPace()
+test('a stopped throttle sends nothing and leaves no timer', () => {
+  const { clock, pace, feed, sentMiB } = openThrottle()
   feed(4, 1)
   clock.pass(1)
   pace.stop()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which acknowledgements get a frame of their own, and which wait for company.
+// Which acknowledgements are sent immediately, and which are batched.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CONF_NONE, type Message } from '../../../../src/raft/core/message.ts'
@@ -11,7 +11,7 @@ import { ReadWaiters } from '../../../../src/raft/read-waiters.ts'
 import { decodeFrame } from '../../../../src/raft/wire/message-codec.ts'
 import { HandClock } from '../../hand-clock.ts'
 import { fakePorts, RecordingMachine, settled } from '../fakes.ts'
-import { Wire } from '../trio.ts'
+import { Wire } from '../raft-cluster.ts'
 
 const CONF = { ...CONF_NONE, voters: [1, 2, 3], learners: [4] }
 
@@ -51,7 +51,7 @@ async function replicaOn(node: number) {
   return { clock, frames, say, acknowledge: (index: number, term = 1) => say(acknowledgement(node, 1, term, index, 0)) }
 }
 
-test('a voter acknowledges new entries at once, and repeats itself only with the next frame', async () => {
+test('a voter acknowledges new entries immediately, and piggybacks repeated acks on the next frame', async () => {
   const { frames, acknowledge } = await replicaOn(2)
   for (const index of [5, 5, 6, 6]) await acknowledge(index)
   await acknowledge(6, 2)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Frames of the messages between hosts: every message comes back as it was, and no bytes whatsoever do harm.
+// Frames between Raft hosts: every message round-trips, and arbitrary bytes are safe to decode.
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
@@ -104,7 +104,7 @@ const peerMessage: fc.Arbitrary<FrameMessage> = fc.oneof(
   record({ kind: kind('stateHash'), group, index: uint, hash: fc.nat(2 ** 32 - 1) }),
 )
 
-/** Passes, or refuses with a code of its own. */
+/** Decoding must succeed or fail with the codec's own error code. */
 function survives(decode: () => unknown): void {
   try {
     decode()
@@ -116,7 +116,7 @@ function survives(decode: () => unknown): void {
 const frameOf = (messages: readonly FrameMessage[]): Buffer => asOneBuffer(encodeFrame(messages))
 
 describe('frames between hosts', () => {
-  it('every message comes back as it was', () => {
+  it('every message round-trips', () => {
     fc.assert(
       fc.property(fc.array(peerMessage, { maxLength: 8 }), (messages) => {
         assert.deepEqual(decodeFrame(frameOf(messages), FROM, TO), messages)
@@ -132,9 +132,9 @@ describe('frames between hosts', () => {
   })
 
   it('sender and receiver are those of the connection, whatever the message said', () => {
-    const spoken: FrameMessage = { kind: 'consensus', group: 1, message: { kind: 'timeoutNow', from: 77, to: 78, term: 1 } }
-    const [heard] = decodeFrame(frameOf([spoken]), FROM, TO)
-    assert.deepEqual(heard, { ...spoken, message: { ...spoken.message, from: FROM, to: TO } })
+    const sent: FrameMessage = { kind: 'consensus', group: 1, message: { kind: 'timeoutNow', from: 77, to: 78, term: 1 } }
+    const [received] = decodeFrame(frameOf([sent]), FROM, TO)
+    assert.deepEqual(received, { ...sent, message: { ...sent.message, from: FROM, to: TO } })
   })
 
   it('M5 the heartbeats of a thousand groups take less than twelve bytes each', () => {
@@ -168,12 +168,12 @@ describe('frames between hosts', () => {
     const pieces = encodeFrame([{ kind: 'consensus', group: 1, message: { ...append, entries: [entry] } }])
     assert.ok(!isOnePiece(pieces) && pieces.includes(entry.data))
     const frame = asOneBuffer(pieces)
-    const [heard] = decodeFrame(frame, FROM, TO)
-    assert.ok(heard?.kind === 'consensus' && heard.message.kind === 'appendRequest')
-    assert.equal(heard.message.entries[0]?.data.buffer, frame.buffer)
+    const [received] = decodeFrame(frame, FROM, TO)
+    assert.ok(received?.kind === 'consensus' && received.message.kind === 'appendRequest')
+    assert.equal(received.message.entries[0]?.data.buffer, frame.buffer)
   })
 
-  it('a frame that was cut short, or of which a byte has changed, is read or refused, and nothing else', () => {
+  it('a truncated or altered frame is either decoded or rejected', () => {
     fc.assert(
       fc.property(
         fc.array(peerMessage, { minLength: 1, maxLength: 4 }),
@@ -191,7 +191,7 @@ describe('frames between hosts', () => {
     )
   })
 
-  it('no bytes at all do harm', () => {
+  it('arbitrary bytes never crash the decoder', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => {
         const frame = Buffer.concat([Buffer.from([1]), bytes])
@@ -213,7 +213,7 @@ describe('frames between hosts', () => {
     )
   })
 
-  it('a count that the bytes do not bear out is refused before anything is made for it', () => {
+  it('a count that exceeds the input is rejected before allocation', () => {
     // An append request with 2^50 entries.
     const frame = Buffer.from([1, 3, 1, 1, 0, 0, 0, 0, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 2])
     assert.throws(

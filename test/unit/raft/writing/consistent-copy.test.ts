@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is copied of several logs is of one moment, and stays as it was while they go on.
+// A copy of several logs is consistent at one point in time, and unaffected by later writes.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isPlatformError } from '#base/error'
@@ -20,7 +20,7 @@ async function openStore(disk: SimDisk, directory = 'wal'): Promise<FileLogStore
   return store
 }
 
-/** What a log has that is made of the files of a copy. */
+/** Opens a copy's files as a log, and returns its contents. */
 async function contentOf({ files }: LogCopy): Promise<string> {
   const disk = new SimDisk()
   await disk.makeDirectory('wal')
@@ -35,7 +35,7 @@ async function contentOf({ files }: LogCopy): Promise<string> {
   return dumpStore(store, await store.open())
 }
 
-test('a copy is what the log was, whatever it has written and freed since', async () => {
+test('a copy is unaffected by later writes and deletions', async () => {
   const store = await openStore(new SimDisk())
   const model = new LogModel()
   for (const write of [
@@ -59,7 +59,7 @@ test('a copy is what the log was, whatever it has written and freed since', asyn
   await store.close()
 })
 
-test('nothing is written between the logs and the view, and all goes on afterwards', async () => {
+test('writes pause between copying the logs and opening the view, and resume afterwards', async () => {
   const disk = new SimDisk()
   const stores = [await openStore(disk, 'one'), await openStore(disk, 'two')]
   const done: string[] = []
@@ -81,7 +81,7 @@ test('nothing is written between the logs and the view, and all goes on afterwar
   for (const store of stores) await store.close()
 })
 
-test('a log that cannot be held keeps the others up for two seconds only', async () => {
+test('a log that cannot be paused blocks the others for only two seconds', async () => {
   const slowClock = new ManualClock()
   const store = await openStore(new SimDisk())
   const stuck = { hold: () => new Promise(() => undefined) } as unknown as LogStore

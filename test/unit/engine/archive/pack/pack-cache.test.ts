@@ -17,7 +17,7 @@ const origin = new MemoryStore()
 /** 1 MiB in four bands and sixteen columns. */
 const original = putPack(origin, batches, { bandBytes: MIB / 4, bandRecords: RECORDS, columnCount: 16, columnBytesMin: 1 })
 
-/** The clock stands and the ports are in memory, so everything that can happen has happened by the next turn. */
+/** Waits one turn, which finishes all work because the clock is frozen and the ports are in memory. */
 const settled = (): Promise<void> => new Promise(setImmediate)
 
 async function setUp({ cacheBytes = 64 * MIB, disk = new SimDisk() } = {}) {
@@ -46,7 +46,7 @@ async function setUp({ cacheBytes = 64 * MIB, disk = new SimDisk() } = {}) {
   }
 }
 
-test('what has left memory is read from the disk, without a request', async () => {
+test('data evicted from memory is read from disk without an archive request', async () => {
   const { reader, store, metrics, newPack, requestsFor, emptyMemory, diskBytes } = await setUp()
   const pack = newPack()
   assert.equal(await requestsFor(pack), 2)
@@ -59,7 +59,7 @@ test('what has left memory is read from the disk, without a request', async () =
   assert.ok(metrics.value('robustmq_archive_pieces_total', { from: 'disk' }) > 0)
 })
 
-test('the files stay below their limit, and the least recently used go', async () => {
+test('cache files stay within their limit through LRU eviction', async () => {
   const { newPack, requestsFor, emptyMemory, diskBytes } = await setUp({ cacheBytes: 4 * MIB })
   const [popular, forgotten] = [newPack(), newPack()]
   await requestsFor(popular)
@@ -74,7 +74,7 @@ test('the files stay below their limit, and the least recently used go', async (
   assert.ok((await requestsFor(forgotten)) > 0)
 })
 
-test('what was fetched ahead stays on a full cache while other reads stream past, until its reader is taken to be gone', async () => {
+test('prefetched data survives streaming reads in a full cache until its reader is presumed gone', async () => {
   const { reader, newPack, requestsFor, emptyMemory } = await setUp({ cacheBytes: 2.5 * MIB })
   const expected = [newPack(), newPack()] as const
   for (const pack of expected) reader.prefetch(pack, new FilterSet(['#']))
@@ -88,23 +88,23 @@ test('what was fetched ahead stays on a full cache while other reads stream past
 })
 
 test('damaged, shortened and unreadable cache files fail no read', async () => {
-  const harms: ((disk: SimDisk, path: string) => void)[] = [
+  const corruptions: ((disk: SimDisk, path: string) => void)[] = [
     (disk, path) => disk.damage(path, disk.bytes(path).length >> 1, 1),
     (disk, path) => disk.resize(path, 10),
     (disk) => disk.fail('read', 1000),
   ]
-  for (const harm of harms) {
+  for (const corrupt of corruptions) {
     const { reader, disk, metrics, newPack, requestsFor, emptyMemory } = await setUp()
     const pack = newPack()
     await requestsFor(pack)
     await emptyMemory()
-    for (const path of disk.paths()) harm(disk, path)
+    for (const path of disk.paths()) corrupt(disk, path)
     assert.deepEqual(recordsOf(await readAll(reader, pack, ['#'])), recordsOf(batches))
     assert.ok(metrics.value('robustmq_archive_cache_faults_total') > 0)
   }
 })
 
-test('on a full disk the cache gives its room back, warns once, and is used again later', async () => {
+test('on a full disk the cache frees its space, warns once, and is used again later', async () => {
   const { disk, warnings, newPack, requestsFor, pass, diskBytes } = await setUp({ disk: new SimDisk({ capacityBytes: 1.5 * MIB }) })
   for (let round = 0; round < 4; round++) await requestsFor(newPack())
   assert.deepEqual([diskBytes(), warnings.length], [0, 1])
@@ -120,7 +120,7 @@ test('a disk that hangs in a write holds up no read', async () => {
   for (let round = 0; round < 3; round++) assert.equal(await requestsFor(newPack()), 2)
 })
 
-test('dropping the cache removes its files, also under a reader, and they do not come back at once', async () => {
+test('dropping the cache removes its files even during a read, and they are not recreated immediately', async () => {
   const { reader, disk, newPack, requestsFor, emptyMemory } = await setUp()
   const pack = newPack()
   await requestsFor(pack)
@@ -130,7 +130,7 @@ test('dropping the cache removes its files, also under a reader, and they do not
   assert.deepEqual(disk.paths(), [])
 })
 
-test('a start removes the files of the process before, and a limit of 0 writes none', async () => {
+test("startup removes the previous process's cache files, and a limit of 0 writes none", async () => {
   const before = await setUp()
   await before.requestsFor(before.newPack())
   assert.notDeepEqual(before.disk.paths(), [])
@@ -147,13 +147,13 @@ test('readers of the same topic share their requests', async () => {
   assert.equal(store.reads.length, 2)
 })
 
-test('packs that are expected are fetched side by side, and their reads need no request', async () => {
+test('expected packs are prefetched in parallel, and reading them needs no request', async () => {
   const { reader, store, newPack } = await setUp()
   const packs = Array.from({ length: 40 }, () => newPack())
   const release = store.hang()
   for (const pack of [...packs, ...packs]) reader.prefetch(pack, new FilterSet([sensorTopic(7)]))
   await settled()
-  assert.equal(store.underWay, 16)
+  assert.equal(store.inFlight, 16)
   release()
   await settled()
   store.isDown = true
@@ -168,7 +168,7 @@ test('no more is fetched ahead than the cache can keep', async () => {
   assert.ok(store.bytesRead > 8 * MIB && store.bytesRead < 20 * MIB, `${store.bytesRead} bytes`)
 })
 
-test('a reader of everything that stops after one page has caused two packs to be fetched ahead, and one that goes on more', async () => {
+test('a full scan prefetches two packs after its first page, and more if it continues', async () => {
   const { reader, store, pass } = await setUp()
   const first = await putPack(store, sensorBatches({ topics: 10, records: 3000, payloadBytes: 1000 }))
   const packs = Array.from({ length: 8 }, () => copyPack(store, first))
@@ -176,13 +176,13 @@ test('a reader of everything that stops after one page has caused two packs to b
   for (const expectedCount of [2, 4]) {
     for (const pack of packs) reader.prefetch(pack, new FilterSet(['#']))
     do await settled()
-    while (store.underWay > 0)
+    while (store.inFlight > 0)
     assert.equal(Math.round(store.bytesRead / first.pack.bytes), expectedCount)
     await pass(100)
   }
 })
 
-test('what arrives while the disk is busy goes into it with one write', async () => {
+test('data that arrives while the disk is busy is batched into one write', async () => {
   let writeCount = 0
   const disk = new SimDisk({ delay: (operation) => (operation === 'write' && ++writeCount === 1 ? settled() : undefined) })
   const { reader, store, newPack, emptyMemory } = await setUp({ disk })
@@ -205,10 +205,10 @@ test('a thousand readers of a store that hangs hold up neither another store nor
   await reader.confirm(newPack())
   release()
   assert.ok((await Promise.all(reads)).every((found) => countOf(found) === 10))
-  assert.ok(store.underWayMax <= 25, `${store.underWayMax} requests at once`)
+  assert.ok(store.inFlightMax <= 25, `${store.inFlightMax} requests at once`)
 })
 
-test('when a store turns out to be away, readers that wait for it are told at once, and later reads succeed', async () => {
+test('when a store is found to be down, waiting readers fail immediately, and later reads succeed', async () => {
   const { reader, store, newPack, requestsFor } = await setUp()
   const packs = Array.from({ length: 200 }, () => newPack())
   store.isDown = true

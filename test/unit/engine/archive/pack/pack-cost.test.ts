@@ -37,24 +37,24 @@ test('a reader that begins in the middle of a pack still needs one range', async
   assert.equal((await costOf(['plant/543/#'], { from: 70_000 })).requests, 2)
 })
 
-test('filters that nothing in the pack can match cost the directory alone', async () => {
+test('filters that match nothing in the pack read only its directory', async () => {
   for (const filter of ['garden/#', 'yard/+/sensor-1', 'plant', '+', 'plant/zz/#'])
     assert.equal((await costOf([filter])).requests, 1, filter)
 })
 
-test('nearly all absent topics among the present ones cost the directory alone, also with 100,000 topics', async () => {
+test('nearly all lookups of absent topics read only the directory, even among 100,000 topics', async () => {
   let wasted = 0
   for (let plant = 0; plant < 50; plant++) wasted += (await costOf([`plant/${20 * plant}/sensor-x`])).requests - 1
   assert.ok(wasted < 10, `${wasted} of 50`)
 })
 
-test('a reader of everything gets the pack once, with few requests, however small its pages', async () => {
+test('a full scan downloads the pack once in few requests, at any page size', async () => {
   const { records, requests, bytes, pack } = await costOf(['#'], { bytesMax: 64 * KIB })
   assert.equal(records, RECORDS)
   assert.ok(requests <= 6 && bytes <= pack.bytes, `${requests} requests for ${bytes} bytes`)
 })
 
-test('a reader of everything that asks for short stretches gets no byte twice', async () => {
+test('a full scan in short ranges downloads no byte twice', async () => {
   const placed = await large
   const { reader } = newReader()
   store.reads = []
@@ -70,7 +70,7 @@ test('a page ends with the record that fills it', async () => {
   assert.equal((await reader.read(placed, { ...request, bytesMax: 10 * 160 })).next, 60)
 })
 
-test('a single position and a time cost small ranges', async () => {
+test('lookups by position or timestamp read only small ranges', async () => {
   const placed = await large
   const { reader } = newReader()
   store.reads = []
@@ -79,7 +79,7 @@ test('a single position and a time cost small ranges', async () => {
   assert.ok(store.reads.length <= 4 && store.bytesRead < 256 * KIB, `${store.reads.length} requests for ${store.bytesRead} bytes`)
 })
 
-test('a quiet topic does not pay for a busy neighbour', async () => {
+test('reading a quiet topic does not download a busy neighbour', async () => {
   const builder = new RecordBatchBuilder()
   const payload = Buffer.alloc(KIB)
   for (const topic of ['a', ...Array.from({ length: 2000 }, () => 'b'), 'c'])
@@ -90,7 +90,7 @@ test('a quiet topic does not pay for a busy neighbour', async () => {
   assert.ok(own.bytesRead < 4 * KIB, `${own.bytesRead} bytes`)
 })
 
-test('lone messages cost their record and a few bytes', async () => {
+test('single-message batches add only a few bytes to their record', async () => {
   const batches = sensorBatches({ topics: 50, records: 5000, payloadBytes: 10, batchRecords: 1 })
   const { pack } = await putPack(new MemoryStore(), batches)
   assert.ok(pack.bytes < 5000 * (30 + 5), `${pack.bytes} bytes`)
@@ -105,7 +105,7 @@ test('a record that is larger than every cache comes back whole, between small o
   assert.ok(found.length === 4 && recordsOf(batches).every(({ content }, at) => content === found[at]?.content))
 })
 
-/** Each look at it takes longer than the share of a turn, so a turn has room for one step. */
+/** A clock that exceeds a turn's time budget on every read, so each turn runs one step. */
 class BusyClock extends HandClock {
   override monotonic(): number {
     this.nowMs += 10
@@ -123,7 +123,7 @@ class BusyClock extends HandClock {
   }
 }
 
-test('writing and reading leave the loop to others every few thousand records, and within a large record', async () => {
+test('writing and reading yield to the event loop every few thousand records, and within a large record', async () => {
   for (const [records, payloadBytes] of [
     [40_000, 1],
     [1, 8 * KIB * KIB],

@@ -9,7 +9,7 @@ import { MemoryStore } from '../memory-store.ts'
 import { headOf, newReader, type PlainRecord, putPack, randomBatches, readAll, recordsOf } from './pack-samples.ts'
 
 const SEEDS = 30
-/** Levels that sort around the slash, share halves of characters, and are longer than the bounds of a column. */
+/** Topic levels that sort around '/', share partial characters, and exceed the length of column bounds. */
 const LEVELS = ['a', 'a', 'b', 'a.', 'a0', '', '$s', 'é', '😀', '😁', '\uffee', 'l'.repeat(300), `${'l'.repeat(255)}😀`]
 
 const randomTopic = (random: SimRandom): string => Array.from({ length: random.range(1, 4) }, () => random.pick(LEVELS)).join('/') || 'a'
@@ -34,7 +34,7 @@ async function randomPack(seed: number) {
   const store = new MemoryStore()
   const placed = await putPack(store, batches, shape)
   const records = recordsOf(batches)
-  /** In a record, at its ends, or beside it. */
+  /** Picks a position inside a record, at its boundaries, or next to it. */
   const position = (): number => {
     const near = random.pick(records)
     return Math.max(placed.pack.from, Math.min(placed.pack.to - 1, near.position + random.range(-1, near.count + 1)))
@@ -78,7 +78,7 @@ test('fetch gives the records that have the positions, each once', async () => {
   }
 })
 
-test('the position for a time misses nothing, and little that is earlier comes first', async () => {
+test('timestamp lookup misses no record, and starts only slightly early', async () => {
   for (let seed = 0; seed < SEEDS; seed++) {
     const { random, placed, records } = await randomPack(seed)
     const { reader } = newReader()
@@ -93,7 +93,7 @@ test('the position for a time misses nothing, and little that is earlier comes f
   }
 })
 
-test('a pack tells its head and its facts to a reader that knows only its name and size', async () => {
+test("a pack's header and summary can be read given only its name and size", async () => {
   for (let seed = 0; seed < SEEDS; seed++) {
     const { store, placed, batches, records } = await randomPack(seed)
     const { name, from, to, ...facts } = placed.pack

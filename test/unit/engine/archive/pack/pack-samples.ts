@@ -43,7 +43,7 @@ export function recordsOf(batches: readonly RecordBatch[]): PlainRecord[] {
   return records
 }
 
-/** Every kind of record, gaps, and a clock that stands, creeps, leaps and now and then goes back. */
+/** Generates every record type, with gaps and with timestamps that stall, creep, jump and sometimes go back. */
 export function randomBatches(random: SimRandom, topics: readonly string[], count: number): RecordBatch[] {
   const builder = new RecordBatchBuilder()
   let [base, timeMs] = [random.pick([0, 7, 2 ** 40]), START_MS]
@@ -113,7 +113,7 @@ export async function putPack(store: MemoryStore, batches: readonly RecordBatch[
   return { store, pack: { ...facts, name, from: head.from, to: head.to } }
 }
 
-/** The same bytes as another object. */
+/** Copies a pack to another object name. */
 export function copyPack(store: MemoryStore, placed: LocatedPack, from = store): LocatedPack {
   const name = `${store.objects.size}.copy`
   store.objects.set(name, from.objects.get(placed.pack.name) as Buffer)
@@ -134,7 +134,7 @@ export interface Reading {
   readonly recordsMax?: number
 }
 
-/** Page after page, as a session reads. */
+/** Reads page by page, as a session does. */
 export async function readAll(reader: PackReads, placed: LocatedPack, filters: readonly string[] | 'all', reading: Reading = {}) {
   const { to = placed.pack.to, bytesMax = 256 * 1024, recordsMax = Number.POSITIVE_INFINITY } = reading
   const batches: RecordBatch[] = []

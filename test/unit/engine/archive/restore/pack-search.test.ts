@@ -15,7 +15,7 @@ const LOG = 4
 const RULES = [{ filter: 'plant/#', isTaken: true }]
 
 /** The archive of a lost cluster, and what its last snapshot has of one log. */
-class Remains {
+class LostCluster {
   readonly store = new MemoryStore()
   readonly #table = new ArchiveTable(LOG)
   readonly #operations: KvOperation[] = []
@@ -40,14 +40,14 @@ class Remains {
     return { ...facts, name, from, to }
   }
 
-  /** The same, and the snapshot lists it. */
+  /** Stores a pack and lists it in the snapshot. */
   async putListed(from: number, to: number): Promise<Pack> {
     const pack = await this.put(from, to)
     assert.ok(this.#table.apply(this.#table.index + 1, { kind: 'extend', series: 0, from, to, pack }, this.#operations))
     return pack
   }
 
-  /** `end`: of the log at the snapshot. What is restored is read back as a node and its next snapshot would. */
+  /** `end`: the log's end at the snapshot. Reads the restored state back as a node and its next snapshot would. */
   async restore(end: number) {
     const known = read(this.#operations as readonly KvPair[])
     known.of(LOG).end = end
@@ -68,41 +68,41 @@ function read(pairs: readonly KvPair[]): SnapshotLogs {
   return known
 }
 
-test('packs made after the snapshot are taken, orphans among them are not, and the log begins behind the last', async () => {
-  const remains = new Remains()
-  remains.open()
-  await remains.putListed(0, 10)
-  await remains.put(0, 14)
-  await remains.put(10, 20)
-  await remains.put(10, 25)
-  await remains.put(28, 30, { after: 20 })
-  const { packs, losses, end, later, restored } = await remains.restore(15)
+test('packs newer than the snapshot are adopted, except orphans, and the log starts after the last one', async () => {
+  const lostCluster = new LostCluster()
+  lostCluster.open()
+  await lostCluster.putListed(0, 10)
+  await lostCluster.put(0, 14)
+  await lostCluster.put(10, 20)
+  await lostCluster.put(10, 25)
+  await lostCluster.put(28, 30, { after: 20 })
+  const { packs, losses, end, later, restored } = await lostCluster.restore(15)
   assert.deepEqual(packs, ['0-10', '10-20', '28-30'])
   assert.deepEqual([losses, restored.unpacked, end, later, restored.records], [[], [], 30, 2, 22])
 })
 
-test('what was not packed is named, and the series goes on behind it', async () => {
-  const remains = new Remains()
-  remains.open()
-  await remains.putListed(0, 10)
-  const { restored, end, progress } = await remains.restore(17)
+test('unarchived ranges are reported, and the series continues after them', async () => {
+  const lostCluster = new LostCluster()
+  lostCluster.open()
+  await lostCluster.putListed(0, 10)
+  const { restored, end, progress } = await lostCluster.restore(17)
   assert.deepEqual(restored.unpacked, [{ archive: 'cold', from: 10, to: 17 }])
   assert.deepEqual([end, progress[0]?.end, progress[0]?.packedTo, progress[0]?.isOpen], [17, 17, 10, true])
 })
 
-test('packs that are absent or damaged are struck out and named; an orphan fills what it can', async () => {
-  const remains = new Remains()
-  remains.open()
-  const absent = [await remains.putListed(0, 5), await remains.putListed(5, 10)]
-  await remains.putListed(10, 20)
-  absent.push(await remains.put(20, 30))
-  await remains.put(20, 35)
-  await remains.put(30, 40)
-  absent.push(await remains.put(40, 50))
-  await remains.put(50, 60)
-  remains.store.objects.get((await remains.put(60, 70)).name)?.fill(0)
-  for (const { name } of absent) remains.store.objects.delete(name)
-  const { packs, losses, end, progress } = await remains.restore(20)
+test('missing or corrupt packs are delisted and reported, and an orphan fills what it can of the gap', async () => {
+  const lostCluster = new LostCluster()
+  lostCluster.open()
+  const absent = [await lostCluster.putListed(0, 5), await lostCluster.putListed(5, 10)]
+  await lostCluster.putListed(10, 20)
+  absent.push(await lostCluster.put(20, 30))
+  await lostCluster.put(20, 35)
+  await lostCluster.put(30, 40)
+  absent.push(await lostCluster.put(40, 50))
+  await lostCluster.put(50, 60)
+  lostCluster.store.objects.get((await lostCluster.put(60, 70)).name)?.fill(0)
+  for (const { name } of absent) lostCluster.store.objects.delete(name)
+  const { packs, losses, end, progress } = await lostCluster.restore(20)
   assert.deepEqual(packs, ['10-20', '20-30', '30-40', '50-60'])
   assert.deepEqual(
     losses.map((loss) => (loss.kind === 'gone' ? `${loss.from}-${loss.to}` : loss.kind)),
@@ -111,13 +111,13 @@ test('packs that are absent or damaged are struck out and named; an orphan fills
   assert.deepEqual([end, progress[0]?.start, progress[0]?.packs], [70, 10, 4])
 })
 
-test('a series that began after the snapshot closes the one before; a log that began after it is named', async () => {
-  const remains = new Remains()
-  remains.open()
-  await remains.putListed(0, 10)
-  await remains.put(8, 20, { series: 2, after: -1 })
-  await remains.put(0, 5, { log: 99 })
-  const { packs, progress, nextSeries, losses } = await remains.restore(10)
+test('a series newer than the snapshot closes the previous one, and a newer log is reported', async () => {
+  const lostCluster = new LostCluster()
+  lostCluster.open()
+  await lostCluster.putListed(0, 10)
+  await lostCluster.put(8, 20, { series: 2, after: -1 })
+  await lostCluster.put(0, 5, { log: 99 })
+  const { packs, progress, nextSeries, losses } = await lostCluster.restore(10)
   assert.deepEqual(packs, ['0-10', '8-20'])
   assert.deepEqual(
     progress.map(({ isOpen, end }) => [isOpen, end]),
@@ -131,30 +131,30 @@ test('a series that began after the snapshot closes the one before; a log that b
 })
 
 test('packs in an archive that the configuration lacks stay listed', async () => {
-  const remains = new Remains()
-  remains.open('other')
-  await remains.putListed(0, 10)
-  remains.store.objects.clear()
-  const { packs, losses } = await remains.restore(10)
+  const lostCluster = new LostCluster()
+  lostCluster.open('other')
+  await lostCluster.putListed(0, 10)
+  lostCluster.store.objects.clear()
+  const { packs, losses } = await lostCluster.restore(10)
   assert.deepEqual([packs, losses], [['0-10'], [{ kind: 'no-archive', archive: 'other' }]])
 })
 
 test('a restored cluster continues the old one only while that has packed nothing more', async () => {
-  const remains = new Remains()
-  remains.open()
-  await remains.putListed(0, 10)
-  await remains.put(10, 20)
-  const { next } = await remains.restore(10)
-  const continues = (owner: string): Promise<boolean> => continuesPacks(next, [{ name: 'cold', store: remains.store }], owner)
+  const lostCluster = new LostCluster()
+  lostCluster.open()
+  await lostCluster.putListed(0, 10)
+  await lostCluster.put(10, 20)
+  const { next } = await lostCluster.restore(10)
+  const continues = (owner: string): Promise<boolean> => continuesPacks(next, [{ name: 'cold', store: lostCluster.store }], owner)
   assert.deepEqual([await continues('old'), await continues('other')], [true, false])
-  await remains.put(20, 30)
+  await lostCluster.put(20, 30)
   assert.equal(await continues('old'), false)
 })
 
-test('an archive that fails ends the search, and is not taken for empty', async () => {
-  const remains = new Remains()
-  remains.open()
-  await remains.putListed(0, 10)
-  remains.store.isDown = true
-  await assert.rejects(remains.restore(10), /is down/)
+test('an archive failure aborts the search, and is not mistaken for an empty archive', async () => {
+  const lostCluster = new LostCluster()
+  lostCluster.open()
+  await lostCluster.putListed(0, 10)
+  lostCluster.store.isDown = true
+  await assert.rejects(lostCluster.restore(10), /is down/)
 })

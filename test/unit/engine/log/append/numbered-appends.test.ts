@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Batches that nodes of a cluster send to the leader of a log, some of them again.
+// Deduplication of the numbered batches that cluster nodes send to a log's leader.
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { PlatformError } from '#base/error'
@@ -11,7 +11,7 @@ import type { Stripe } from '../../../../../src/engine/log/stripe.ts'
 import { batchOf, FakeMeta, ManualClock, recordsOf, type SampleRecord, settled } from '../../engine-node.ts'
 import { ManualGroup } from '../../manual-group.ts'
 import { ModelKv } from '../../model-kv.ts'
-import { loneStripe } from '../lone-stripe.ts'
+import { standaloneStripe } from '../standalone-stripe.ts'
 
 class Log {
   readonly kv: ModelKv
@@ -24,7 +24,7 @@ class Log {
   constructor(storage: 'rocksdb' | 'segment', kv = new ModelKv(), entries: readonly Entry[] = []) {
     this.#storage = storage
     this.kv = kv
-    this.stripe = loneStripe({ storage, kv, clock: this.clock, meta: this.meta, tailBytes: 0 })
+    this.stripe = standaloneStripe({ storage, kv, clock: this.clock, meta: this.meta, tailBytes: 0 })
     this.group = new ManualGroup(this.stripe.machine, entries)
     this.stripe.connect(this.group, this.group)
   }
@@ -34,7 +34,7 @@ class Log {
     return this
   }
 
-  /** As after the death of the process. */
+  /** Restarts as after a process crash. */
   restart(): Promise<Log> {
     return new Log(this.#storage, this.kv.fork(), this.group.entries).start()
   }
@@ -62,7 +62,7 @@ const refused = (reason: 'notLeader' | 'outOfOrder' | 'fenced'): NumberedOutcome
 
 for (const storage of ['rocksdb', 'segment'] as const) {
   describe(`numbered appends to a log of type ${storage}`, () => {
-    test('a batch that comes again is stored once, and answered like its first copy: under way, committed and after a restart', async () => {
+    test("a duplicate batch is stored once and gets the original's reply: in flight, committed and after a restart", async () => {
       const log = await new Log(storage).start()
       const first = log.send({ number: 1 }, one('first'))
       const again = log.send({ number: 1 }, one('first'))
@@ -75,7 +75,7 @@ for (const storage of ['rocksdb', 'segment'] as const) {
       await settled()
       assert.deepEqual(later.outcome, appended(0))
       assert.deepEqual(await log.payloads(), ['first', 'other'])
-      // Once from the store, once from the log alone.
+      // Recover once from the store, and once from the log alone.
       for (const next of [await log.restart(), await new Log(storage, undefined, log.group.entries).start()]) {
         const known = next.send({ number: 1 }, one('first'))
         const following = next.send({ number: 2 }, one('second'))
@@ -85,7 +85,7 @@ for (const storage of ['rocksdb', 'segment'] as const) {
       }
     })
 
-    test('only the next number is taken, or the lowest that the writer waits for; a later life of the writer shuts out the one before', async () => {
+    test("only the next or the writer's lowest pending number is accepted, and a new writer incarnation fences the old one", async () => {
       const log = await new Log(storage).start()
       const outcomes = async (...sent: readonly { outcome?: NumberedOutcome }[]) => {
         await log.group.commit()
@@ -98,7 +98,7 @@ for (const storage of ['rocksdb', 'segment'] as const) {
         appended(1),
       ])
       assert.deepEqual(await outcomes(log.send({ number: 4, lowest: 3 }, one('x'))), [refused('outOfOrder')])
-      // 3 was given up.
+      // The writer abandoned batch 3.
       assert.deepEqual(await outcomes(log.send({ number: 4, lowest: 4 }, one('4'))), [appended(2)])
       assert.deepEqual(await outcomes(log.send({ number: 3, lowest: 3 }, one('x'))), [refused('outOfOrder')])
       const newLife = log.send({ boot: 2, number: 1 }, one('new'))
@@ -131,12 +131,12 @@ for (const storage of ['rocksdb', 'segment'] as const) {
       assert.deepEqual(await restarted.payloads(), ['before', 'next life'])
     })
 
-    test('a leader that has not applied what is committed does not take a message for the repetition of one whose sequence may be released', async () => {
+    test('a leader with unapplied commits does not treat a message as a duplicate, since its sequence may have been released', async () => {
       const log = await new Log(storage).start()
       const message = { qos: 2, publisher: 7, sequence: 5 }
       log.send({ number: 1 }, one('first', message))
       await log.group.commit()
-      // Its followers have applied the release.
+      // The leader's followers have applied the release.
       const released = log.stripe.release(7, 5)
       await settled()
       log.group.progress = { commit: 3, applied: 2 }
@@ -152,7 +152,7 @@ for (const storage of ['rocksdb', 'segment'] as const) {
       assert.deepEqual(await log.payloads(), ['first', 'second'])
     })
 
-    test('a batch whose messages are all known by their sequences has a number all the same, also for the next leader', async () => {
+    test('a batch consisting only of duplicates still consumes its number, also for the next leader', async () => {
       const log = await new Log(storage).start()
       const message = { qos: 2, publisher: 7, sequence: 5 }
       const original = log.send({ node: 3, number: 1 }, one('original', message))
@@ -170,15 +170,15 @@ for (const storage of ['rocksdb', 'segment'] as const) {
       assert.deepEqual(await next.payloads(), ['original', 'following'])
     })
 
-    test('Q1: a batch that came again is answered when its retained values are in the metadata', async () => {
+    test('Q1: a duplicate batch is answered when its retained values are in the metadata', async () => {
       const log = await new Log(storage).start()
-      const letGo = log.meta.hold()
+      const release = log.meta.hold()
       const first = log.send({ number: 1 }, one('kept', { retain: true }))
       await log.group.commit()
       const again = log.send({ number: 1 }, one('kept', { retain: true }))
       await settled()
       assert.deepEqual([first.outcome, again.outcome], [undefined, undefined])
-      letGo()
+      release()
       await settled()
       assert.deepEqual([first.outcome, again.outcome], [appended(0), appended(0)])
     })
@@ -204,12 +204,12 @@ for (const storage of ['rocksdb', 'segment'] as const) {
       assert.notDeepEqual(proposed[1], before)
     })
 
-    test('a batch that gets into the log only in a later term is void, and whoever reads the log passes it over', async () => {
+    test('a batch appended only in a later term is void, and readers skip it', async () => {
       const log = await new Log(storage).start()
       await log.send({ number: 1 }, one('before'))
       await log.group.commit()
       const late = log.send({ number: 2 }, one('late', { qos: 2, publisher: 7, sequence: 5 }))
-      // It waited for room until the same replica led again.
+      // The proposal waited for capacity until the same replica was leader again.
       log.group.machine.onFollower?.()
       log.group.term++
       log.group.machine.onLeader?.(log.group.term)
@@ -223,7 +223,7 @@ for (const storage of ['rocksdb', 'segment'] as const) {
   })
 }
 
-test('who does not lead refuses, and so does a leader that learns that it leads no more', async () => {
+test('a follower rejects appends, and so does a leader that learns it was deposed', async () => {
   const log = new Log('rocksdb')
   const early = log.send({ number: 1 }, one('x'))
   await log.start()
@@ -238,7 +238,7 @@ test('who does not lead refuses, and so does a leader that learns that it leads 
   assert.deepEqual(deposed.outcome, refused('notLeader'))
 })
 
-test('a new leader whose clock is slow goes on with the time of the last record', async () => {
+test("a new leader with a slow clock continues from the last record's timestamp", async () => {
   const log = await new Log('rocksdb').start()
   log.send({ number: 1 }, one('first'))
   await log.group.commit()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Packed records of producers that number their messages and send them again.
+// Packed records from idempotent producers that retry.
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { PlatformError } from '#base/error'
@@ -17,7 +17,7 @@ import { ManualClock, settled } from '../../engine-node.ts'
 import { ManualGroup } from '../../manual-group.ts'
 import { ModelKv } from '../../model-kv.ts'
 import { packedBatch } from '../../packed-samples.ts'
-import { loneStripe, METRICS } from '../lone-stripe.ts'
+import { METRICS, standaloneStripe } from '../standalone-stripe.ts'
 
 /** Two messages of a producer. */
 const two = (firstSequence: number, producerEpoch = 0, producer = 7): RecordBatch =>
@@ -30,13 +30,13 @@ class Log {
   readonly group: ManualGroup
   /** Base positions and reasons, in the order of the appends; undefined while there is no answer. */
   readonly answers: (number | string | undefined)[] = []
-  /** Undefined on a node without others. */
+  /** Undefined on a standalone node. */
   #number: number | undefined
 
   constructor(number: number | undefined, kv = new ModelKv(), entries: readonly Entry[] = []) {
     this.#number = number
     this.kv = kv
-    this.stripe = loneStripe({ storage: 'segment', kv, clock: this.clock })
+    this.stripe = standaloneStripe({ storage: 'segment', kv, clock: this.clock })
     this.group = new ManualGroup(this.stripe.machine, entries)
     this.stripe.connect(this.group, this.group)
   }
@@ -53,7 +53,7 @@ class Log {
   send(batch: RecordBatch, number = this.#number === undefined ? undefined : ++this.#number, lowest = number): void {
     const at = this.answers.push(undefined) - 1
     const done = (outcome: NumberedOutcome): void => {
-      this.answers[at] = wordOf(outcome)
+      this.answers[at] = outcomeText(outcome)
     }
     if (number === undefined) this.stripe.append(batch, done)
     else this.stripe.appendNumbered({ node: 2, boot: 1, number, lowest: lowest ?? number }, batch, done)
@@ -69,7 +69,7 @@ class Log {
   }
 }
 
-const wordOf = (outcome: NumberedOutcome): number | string =>
+const outcomeText = (outcome: NumberedOutcome): number | string =>
   outcome.kind === 'appended' ? outcome.basePosition : 'reason' in outcome ? outcome.reason : outcome.kind
 
 for (const [where, number] of [
@@ -79,7 +79,7 @@ for (const [where, number] of [
   describe(`producers ${where}`, () => {
     const start = (): Promise<Log> => new Log(number).start()
 
-    test('a batch that comes again is answered with the place of the first copy, when that is committed', async () => {
+    test("a duplicate batch gets the original's offset once that is committed", async () => {
       const log = await start()
       for (const batch of [two(0), two(2), two(0), two(2)]) log.send(batch)
       await settled()
@@ -104,12 +104,12 @@ for (const [where, number] of [
       assert.deepEqual(await log.write(two(0, 2), two(100, 1), two(2, 2), two(0, 0, 8)), [2, 'producer-epoch', 4, 6])
     })
 
-    test('0 follows the highest sequence', async () => {
+    test('the sequence number wraps to 0', async () => {
       const log = await start()
       assert.deepEqual(await log.write(two(SEQUENCE_MAX), two(1), two(SEQUENCE_MAX)), [0, 2, 0])
     })
 
-    test('what was in flight when the lead was lost is taken as new', async () => {
+    test('a batch that was in flight when leadership was lost is accepted as new', async () => {
       const log = await start()
       await log.write(two(0))
       log.send(two(2))
@@ -118,7 +118,7 @@ for (const [where, number] of [
       assert.deepEqual(await log.write(two(4), two(2), two(4)), ['unknown', 'unknown', 'sequence', 2, 4])
     })
 
-    test('the second batch of a new producer does not overtake a first one for which the log was busy, unless that stays away', async () => {
+    test("a new producer's second batch does not overtake a first one rejected as busy, unless that is never resent", async () => {
       const log = await start()
       log.group.refusal = new PlatformError(ERROR_CODES.proposalDropped, 'too much')
       log.send(two(0))
@@ -156,7 +156,7 @@ test('numbers of rejected and repeated batches are used up, and the next leader 
   assert.deepEqual(await log.write(), [...expected, 4])
 })
 
-test('a leader that has been replaced does not reject a batch by its table', async () => {
+test('a deposed leader does not reject a batch based on its stale producer table', async () => {
   const log = await new Log(0).start()
   await log.write(two(0))
   log.send(two(4))
@@ -164,7 +164,7 @@ test('a leader that has been replaced does not reject a batch by its table', asy
   assert.deepEqual(log.answers, ['notLeader'])
 })
 
-test('no number is taken behind one that could not be proposed', async () => {
+test('no batch number is accepted after one that could not be proposed', async () => {
   const log = await new Log(0).start()
   log.group.refusal = new PlatformError(ERROR_CODES.proposalDropped, 'too much')
   log.send(two(0), 1, 1)
@@ -173,7 +173,7 @@ test('no number is taken behind one that could not be proposed', async () => {
   assert.deepEqual(await log.write(), ['busy', 'outOfOrder'])
 })
 
-test('the reasons for which producers are rejected cross the wire', () => {
+test('producer rejection reasons round-trip through the wire format', () => {
   const answers = (['sequence', 'producer-epoch'] as const).map((reason) => ({
     log: 1,
     number: 2,

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import type { MessageKey } from '#contract/client/partition-client'
 import { LatestPositions } from '../../../../../src/engine/log/compaction/latest-positions.ts'
 
-/** In the middle of other bytes. */
+/** Embeds the key in unrelated bytes. */
 function keyOf(text: string, around = '--'): MessageKey {
   const bytes = Buffer.from(around + text + around, 'latin1')
   return { bytes, start: around.length, end: bytes.length - around.length }
@@ -22,7 +22,7 @@ test('keys that differ in one bit, or in zeros at their end, are different keys'
   assert.equal(latest.get(keyOf('unknown')), -1)
 })
 
-test('a full table takes later positions of its keys, and no further key', () => {
+test('a full table updates existing keys, but accepts no new ones', () => {
   const latest = new LatestPositions(0, 2, 7)
   assert.deepEqual(
     ['a', 'b', 'a', 'c'].map((text, position) => latest.set(keyOf(text), position)),

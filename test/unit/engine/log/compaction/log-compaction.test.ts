@@ -17,7 +17,7 @@ const SEEDS = Number(process.env['SEEDS'] ?? 2)
 
 class Partition {
   readonly cluster: StripeCluster
-  /** By position. */
+  /** The written messages, by position. */
   readonly written: string[] = []
   isUpgraded = true
   #number = 0
@@ -41,7 +41,7 @@ class Partition {
       }
       this.written.push(...texts)
     }
-    await this.cluster.until(() => [...this.cluster.replicas.values()].every(isAtRest), 'all is stored')
+    await this.cluster.until(() => [...this.cluster.replicas.values()].every(isIdle), 'all is stored')
   }
 
   /** Writes a transaction with one message, and aborts it. */
@@ -55,7 +55,7 @@ class Partition {
     this.written.push(text, '=marker')
   }
 
-  /** As after a start: all that is known of earlier passes comes from the store. */
+  /** Compacts as after a restart: earlier passes are known only from the store. */
   compact(replica: Replica, rules: Partial<Compaction> = {}, keysMax = KEYS_MAX, step: Step = (work) => work()): Promise<number> {
     const files = { pressure: () => ({ bytes: 0, freedBytes: 0, holders: [] }), reclaim: () => replica.reclaim() }
     const deps = { kv: replica.kv, clock: replica.clock, files, keysMax, expiresMarkers: () => this.isUpgraded }
@@ -78,7 +78,7 @@ class Partition {
   }
 }
 
-const isAtRest = ({ stripe: { machine } }: Replica): boolean =>
+const isIdle = ({ stripe: { machine } }: Replica): boolean =>
   machine.isPartial || Math.min(machine.tail.storedEnd, machine.retainedUpTo) === machine.end
 
 /** The messages that are the latest of their keys. */
@@ -110,7 +110,7 @@ describe('compaction', () => {
     assert.deepEqual([machine.start, stored.next, recordsOf(stored.batches).map(({ position }) => position)], [0, 10, [2, 5, 8, 9]])
   })
 
-  test('a tombstone stays for its time from the pass that removed what it replaces, however old it is', async () => {
+  test("a tombstone's retention starts at the pass that removed the old value, regardless of its age", async () => {
     const { partition, replica } = await written(['a=1', 'b=1'], ['a'], ['c=1'])
     partition.age(2 * HOUR_MS)
     await partition.compact(replica)
@@ -121,7 +121,7 @@ describe('compaction', () => {
     assert.deepEqual(await partition.shown(replica), ['1 b=1', '3 c=1'])
   })
 
-  test('a tombstone at the end of the log stays until there is a message behind it, and makes no pass due', async () => {
+  test('a tombstone at the log end stays until a message follows it, and triggers no pass', async () => {
     const { partition, replica } = await written(['a=1', 'b=1'], ['b', 'a'])
     for (const _ of [1, 2]) await partition.compact(replica, { tombstoneMs: 0 })
     assert.deepEqual(await partition.shown(replica), ['3 a'])
@@ -136,7 +136,7 @@ describe('compaction', () => {
     assert.deepEqual(await partition.shown(replica), ['4 c=1'])
   })
 
-  test('young messages stay, and replace no older ones', async () => {
+  test('messages within the minimum compaction lag stay, and supersede no older ones', async () => {
     const { partition, replica } = await written(['a=1'], ['a=2'])
     partition.age(HOUR_MS)
     await partition.write(['a=3'], ['a=4'])
@@ -144,7 +144,7 @@ describe('compaction', () => {
     assert.deepEqual(await partition.shown(replica), ['1 a=2', '2 a=3', '3 a=4'])
   })
 
-  test('a pass waits until enough is new, or what is new has waited long enough', async () => {
+  test('a pass waits until enough of the log is dirty or the maximum lag has passed', async () => {
     const { partition, replica } = await written(Array.from({ length: 50 }, (_, key) => `${key}=1`))
     await partition.compact(replica)
     await partition.write(['0=2'])
@@ -156,7 +156,7 @@ describe('compaction', () => {
     assert.equal((await partition.shown(replica)).length, 50)
   })
 
-  test('more keys than there is memory for take several passes, and the files go', async () => {
+  test('more keys than fit in memory take several passes, and the old files are deleted', async () => {
     const batch = (round: number): string[] =>
       Array.from({ length: 10 }, (_, at) => `${(round * 7 + at) % 23}=${String(round).repeat(100)}`)
     const { partition, replica } = await written(...Array.from({ length: 20 }, (_, round) => batch(round)))
@@ -171,7 +171,7 @@ describe('compaction', () => {
     )
   })
 
-  test('a read that is under way when the entries go gets the messages that have stayed', async () => {
+  test('a read in flight while entries are deleted returns the surviving messages', async () => {
     const { partition, replica } = await written(...Array.from({ length: 12 }, (_, key) => [`${key}=${'x'.repeat(1000)}`]))
     const { entries, catchUp } = replica.stripe.machine
     assert.ok(entries)
@@ -189,7 +189,7 @@ describe('compaction', () => {
     assert.equal(recordsOf(batches).length, 12)
   })
 
-  test('a replica that is filled by one that has compacted less begins anew', async () => {
+  test('a replica backfilled from a less compacted one restarts compaction', async () => {
     const { partition } = await written(['a=1', 'b=1'], ['a'], ['b=2'])
     const { cluster } = partition
     const fourth = cluster.begin(4)
@@ -207,7 +207,7 @@ describe('compaction', () => {
     assert.deepEqual(await partition.shown(fourth), ['2 a', '3 b=2', '4 c=1'])
   })
 
-  test('a replica is filled with all that a compacted one keeps', async () => {
+  test('a backfill copies everything that a compacted replica retains', async () => {
     const { partition, replica } = await written(['a=1', 'b=1'], ['a=2'], ['c=1', 'a=3', 'd=1'], ['c=2'])
     const { cluster } = partition
     await partition.compact(replica)
@@ -271,10 +271,10 @@ describe('compaction', () => {
       await passing(cluster, leader.group.changeMembers([{ kind: 'addLearner', node: 4 }]))
       await partition.write(['last=1'])
       await cluster.agreed()
-      assert.ok(fourth.told.some(({ how }) => how === 'skipped'))
+      assert.ok(fourth.reported.some(({ how }) => how === 'skipped'))
       assert.equal(await fourth.kv.get(fourth.stripe.machine.stored?.log.keys.compaction as Buffer), undefined)
       for (const replica of cluster.replicas.values()) {
-        await cluster.until(() => isAtRest(replica), 'all is stored')
+        await cluster.until(() => isIdle(replica), 'all is stored')
         for (const _ of [1, 2]) await partition.compact(replica, { tombstoneMs: 0 })
         assert.deepEqual(await partition.shown(replica), valuesOf(numbered(partition.written)), `node ${replica.id}`)
       }

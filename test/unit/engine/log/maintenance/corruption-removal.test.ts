@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// A session that is owed a damaged record waits for it until an operator gives up exactly that record.
+// A session with a corrupt record in its backlog waits until an operator removes exactly that record.
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { ShareSink } from '#contract/client/share-client'
-import { damageEntry, damageRecordsOf, damageReference } from '../../damaged-records.ts'
+import { corruptEntry, corruptRecordsOf, corruptReference } from '../../corrupt-records.ts'
 import { batchOf, EngineNode, recordsOf, STORED_LOGS, settled } from '../../engine-node.ts'
 
 const SEGMENT_LOG = 2
@@ -21,13 +21,13 @@ async function threeEntries(node: EngineNode): Promise<void> {
 
 for (const { storage, log } of STORED_LOGS) {
   describe(`removal of damaged records from a log of type ${storage}`, () => {
-    test('Q20: exactly the damaged record goes, readers go on and are told, and so it is after a restart', async () => {
+    test('Q20: only the corrupt record is removed, and readers are notified and continue, also after a restart', async () => {
       const node = await EngineNode.start({ tailBytes: 0 })
       for (const topic of ['a', 'b', 'c']) {
         await node.write(log, [{ topic, payload: topic.repeat(100) }])
         await node.flush()
       }
-      await damageRecordsOf(node, log, 1)
+      await corruptRecordsOf(node, log, 1)
       await assert.rejects(node.readAll(log, ['#']), { name: 'PlatformError' })
       await node.clock.pass(0)
       assert.equal(node.engine.warnings().length, 1)
@@ -42,13 +42,13 @@ for (const { storage, log } of STORED_LOGS) {
       assert.equal((await (await node.restart()).readAll(log, ['#'])).length, 2)
     })
 
-    test('E6: an operator sees who waits for a damaged record, and for which, until it is removed', async () => {
+    test('E6: an operator sees which sessions wait for which corrupt record, until it is removed', async () => {
       const node = await EngineNode.start({ tailBytes: 0 })
       for (const topic of ['a', 'b', 'c']) {
         await node.write(log, [{ topic, payload: topic.repeat(100) }])
         await node.flush()
       }
-      await damageRecordsOf(node, log, 1)
+      await corruptRecordsOf(node, log, 1)
       const readAs = (reader: string, filter: string) => node.engine.read({ log, from: 0, filters: [filter], bytesMax: 1000, reader })
       for (const reader of ['phone', 'desk']) await assert.rejects(readAs(reader, 'b'), { name: 'PlatformError' })
       await readAs('tablet', 'c')
@@ -87,19 +87,19 @@ for (const { storage, log } of STORED_LOGS) {
       }
       assert.equal(await node.engine.removeCorrupt(log, 0, 3), 0)
       assert.equal((await node.readAll(log, ['#'])).length, 3)
-      await damageRecordsOf(node, log, 2)
+      await corruptRecordsOf(node, log, 2)
       assert.equal(await node.engine.removeCorrupt(log, 0, 2), 0)
       assert.equal(await node.engine.removeCorrupt(log, 0, 3), 1)
       assert.equal((await node.readAll(log, ['#'])).length, 2)
     })
 
-    test('a crash at any moment of the removal leaves a log that is either as before or whole', async () => {
+    test('a crash at any moment of the removal leaves a log that is either unchanged or repaired', async () => {
       const node = await EngineNode.start({ tailBytes: 0 })
       for (const topic of ['a', 'b', 'c']) {
         await node.write(log, [{ topic, payload: topic.repeat(100) }])
         await node.flush()
       }
-      await damageRecordsOf(node, log, 1)
+      await corruptRecordsOf(node, log, 1)
       const before = node.kv.fork()
       await node.engine.removeCorrupt(log, 1, 2)
       await assert.rejects((await node.restart(before)).readAll(log, ['b']), { name: 'PlatformError' })
@@ -110,10 +110,10 @@ for (const { storage, log } of STORED_LOGS) {
 
 describe('removal of damaged entries', () => {
   for (const entry of [2, 3, 4])
-    test(`L27: around damaged entry ${entry} the chunk is cut anew: every other record stays, by every plan`, async () => {
+    test(`L27: the chunk is split around corrupt entry ${entry}, and every read plan returns all other records`, async () => {
       const node = await EngineNode.start({ tailBytes: 0 })
       await threeEntries(node)
-      damageEntry(node, SEGMENT_LOG, entry)
+      corruptEntry(node, SEGMENT_LOG, entry)
       const lost = entry - 2
       assert.equal(await node.engine.removeCorrupt(SEGMENT_LOG, 0, 9), 3)
       for (const one of [node, await node.restart()]) {
@@ -128,17 +128,17 @@ describe('removal of damaged entries', () => {
         )
         assert.equal(recordsOf(await one.engine.fetch(SEGMENT_LOG, [0, 1, 2, 3, 4, 5, 6, 7, 8])).length, 6)
       }
-      const told = async (from: number, filter: string): Promise<number | undefined> =>
+      const reported = async (from: number, filter: string): Promise<number | undefined> =>
         (await node.engine.read({ log: SEGMENT_LOG, from, filters: [filter], bytesMax: 1000 })).removed
-      assert.equal(await told(0, 'b'), 1)
-      assert.equal(await told(0, '#'), 3)
+      assert.equal(await reported(0, 'b'), 1)
+      assert.equal(await reported(0, '#'), 3)
     })
 
   test('what was removed from the chunk before stays removed', async () => {
     const node = await EngineNode.start({ tailBytes: 0 })
     await threeEntries(node)
     await node.engine.removeTopic('segment', 'b')
-    damageEntry(node, SEGMENT_LOG, 3)
+    corruptEntry(node, SEGMENT_LOG, 3)
     assert.equal(await node.engine.removeCorrupt(SEGMENT_LOG, 0, 9), 2)
     assert.deepEqual(await payloadsOf(node, SEGMENT_LOG, '#'), ['a0', 'c0', 'a2', 'c2'])
     assert.deepEqual(await payloadsOf(await node.restart(), SEGMENT_LOG, '+'), ['a0', 'c0', 'a2', 'c2'])
@@ -147,17 +147,17 @@ describe('removal of damaged entries', () => {
   test('when all entries of a chunk are damaged nothing is left of it', async () => {
     const node = await EngineNode.start({ tailBytes: 0 })
     await threeEntries(node)
-    for (const entry of [2, 3, 4]) damageEntry(node, SEGMENT_LOG, entry)
+    for (const entry of [2, 3, 4]) corruptEntry(node, SEGMENT_LOG, entry)
     assert.equal(await node.engine.removeCorrupt(SEGMENT_LOG, 0, 9), 9)
     assert.deepEqual(await payloadsOf(node, SEGMENT_LOG, '#'), [])
     assert.equal(node.kv.count(SEGMENT_LOG, 'p') + node.kv.count(SEGMENT_LOG, 'r'), 0)
     assert.equal(node.engine.storage()[SEGMENT_LOG]?.bytes, 0)
   })
 
-  test('L27: a damaged reference is made again, and no record is lost', async () => {
+  test('L27: a damaged reference is rebuilt, and no record is lost', async () => {
     const node = await EngineNode.start({ tailBytes: 0 })
     await threeEntries(node)
-    await damageReference(node, SEGMENT_LOG, 1)
+    await corruptReference(node, SEGMENT_LOG, 1)
     await assert.rejects(node.readAll(SEGMENT_LOG, ['b']), { name: 'PlatformError' })
     assert.equal(await node.engine.removeCorrupt(SEGMENT_LOG, 0, 9), 0)
     assert.deepEqual(await payloadsOf(node, SEGMENT_LOG, 'b'), ['b0', 'b1', 'b2'])

@@ -18,7 +18,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       }
     }
 
-    test('L28: records beyond the age go, with their topics; the rest is read as before', async () => {
+    test('L28: records over the age limit are deleted with their topics, and the rest stay readable', async () => {
       const node = await EngineNode.start({ tailBytes: 0, retention: { maxAgeMs: 5.5 * HOUR_MS, maxBytes: 0, intervalMs: 10 * HOUR_MS } })
       await tenHours(node)
       await node.flush()
@@ -43,7 +43,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.equal((await next.readAll(LOG, ['#'])).length, 10)
     })
 
-    test('L28: records beyond the bytes go, the oldest first', async () => {
+    test('L28: records over the size limit are deleted, oldest first', async () => {
       const node = await EngineNode.start({ tailBytes: 0, retention: { maxAgeMs: 0, maxBytes: 4000, intervalMs: 20 * HOUR_MS } })
       await tenHours(node)
       await node.clock.pass(10 * HOUR_MS)
@@ -96,14 +96,14 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.equal(node.kv.count(LOG, 't'), 0)
     })
 
-    test('L28: a read that retention overtakes says what is gone, and returns the rest without a gap', async () => {
+    test('L28: a read that retention overtakes reports the loss, and returns the rest without a gap', async () => {
       const node = await EngineNode.start({ tailBytes: 0, retention: { maxAgeMs: 5.5 * HOUR_MS, maxBytes: 0, intervalMs: 10.5 * HOUR_MS } })
       await tenHours(node)
       const fetched = node.kv.scan.bind(node.kv)
       let round = 0
       node.kv.scan = async (range) => {
         const pairs = await fetched(range)
-        // The store answers the first question of the read, and the records go before it is asked again.
+        // Retention deletes the records between the read's first and second store query.
         if (round++ === 0) await node.clock.pass(HOUR_MS)
         return pairs
       }

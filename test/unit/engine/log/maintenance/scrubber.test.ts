@@ -4,7 +4,7 @@ import { describe, test } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { FileScrub, ScrubTargets } from '#engine'
-import { damageEntry, damageRecordsOf, damageReference } from '../../damaged-records.ts'
+import { corruptEntry, corruptRecordsOf, corruptReference } from '../../corrupt-records.ts'
 import { EngineNode, STORED_LOGS, settled } from '../../engine-node.ts'
 import { partitionOf, produce } from '../../service/partition/partition-node.ts'
 
@@ -19,12 +19,12 @@ async function oneRecordEach(node: EngineNode, log: number, ...topics: readonly 
   }
 }
 
-/** Lets rounds go by. */
+/** Runs scrub rounds. */
 async function rounds(node: EngineNode, count = 2): Promise<void> {
   for (let round = 0; round < count; round++) await node.clock.pass(ROUND_MS)
 }
 
-/** Files as the test says. */
+/** Fake files whose scrub results the test sets. */
 class FakePlaces implements ScrubTargets {
   readonly ranges = [{ name: 'metadata', range: { gte: Buffer.from('m'), lt: Buffer.from('n') } }]
   found: FileScrub = { damaged: [], verified: new Map() }
@@ -40,10 +40,10 @@ class FakePlaces implements ScrubTargets {
 
 for (const { storage, log } of STORED_LOGS) {
   describe(`scrubber of a log of type ${storage}`, () => {
-    test('L29: damaged records are found, told with their place, and not served; the rest is', async () => {
+    test('L29: corrupt records are detected, reported with their location and withheld, while the rest are served', async () => {
       const node = await EngineNode.start({ tailBytes: 0, scrubRate: RATE })
       await oneRecordEach(node, log, 'a', 'b', 'c')
-      await damageRecordsOf(node, log, 1)
+      await corruptRecordsOf(node, log, 1)
       await rounds(node)
       const [damaged, ...others] = node.engine.storage()[log]?.damaged ?? []
       assert.deepEqual(others, [])
@@ -57,10 +57,10 @@ for (const { storage, log } of STORED_LOGS) {
       assert.equal(node.engine.warnings().length, 1, 'told once')
     })
 
-    test('E6: damage that a reader meets is looked for at once, though nothing is read in the background', async () => {
+    test('E6: corruption hit by a reader triggers an immediate scrub, even with background scrubbing off', async () => {
       const node = await EngineNode.start({ tailBytes: 0 })
       await oneRecordEach(node, log, 'a', 'b', 'c')
-      await damageRecordsOf(node, log, 1)
+      await corruptRecordsOf(node, log, 1)
       assert.deepEqual(node.engine.warnings(), [])
       await assert.rejects(node.engine.read({ log, from: 0, filters: ['b'], bytesMax: 1000 }), { name: 'PlatformError' })
       await settled()
@@ -80,7 +80,7 @@ for (const { storage, log } of STORED_LOGS) {
 }
 
 describe('scrubber of segment logs', () => {
-  test('damage names the positions and topics of the damaged entry only, out of all that its chunk has', async () => {
+  test('a corruption report lists only the positions and topics of the corrupt entry, not its whole chunk', async () => {
     const node = await EngineNode.start({ tailBytes: 0, scrubRate: RATE })
     for (const topics of [
       ['a', 'b'],
@@ -93,13 +93,13 @@ describe('scrubber of segment logs', () => {
       )
     await node.flush()
     assert.equal(node.kv.count(SEGMENT_LOG, 'p'), 1)
-    damageEntry(node, SEGMENT_LOG, 3)
+    corruptEntry(node, SEGMENT_LOG, 3)
     await rounds(node)
     const [range] = node.engine.storage()[SEGMENT_LOG]?.damaged ?? []
     assert.deepEqual({ ...range, topics: [...(range?.topics ?? [])].sort() }, { log: SEGMENT_LOG, from: 2, to: 5, topics: ['b', 'c'] })
   })
 
-  test('a log that is removed while a round rests between its chunks is read no further', async () => {
+  test('a log that is removed while a round pauses between its chunks is read no further', async () => {
     const node = await EngineNode.start({ tailBytes: 0, scrubRate: 100 })
     const partition = partitionOf('orders', 0)
     const log = await node.engine.partitions.create(partition, undefined)
@@ -124,12 +124,12 @@ describe('scrubber of segment logs', () => {
   test('a damaged reference is found too', async () => {
     const node = await EngineNode.start({ tailBytes: 0, scrubRate: RATE })
     await oneRecordEach(node, SEGMENT_LOG, 'a', 'b')
-    await damageReference(node, SEGMENT_LOG, 1)
+    await corruptReference(node, SEGMENT_LOG, 1)
     await rounds(node)
     assert.deepEqual(node.engine.storage()[SEGMENT_LOG]?.damaged, [{ log: SEGMENT_LOG, from: 1, to: 2, topics: ['b'] }])
   })
 
-  test('entries whose files were verified are not read again, and those of damaged files are, which names the topics', async () => {
+  test('entries in verified files are not re-read, while those in corrupt files are read to identify their topics', async () => {
     const scrubbed = new FakePlaces()
     const node = await EngineNode.start({ tailBytes: 0, scrubbed })
     await oneRecordEach(node, SEGMENT_LOG, 'a', 'b', 'c')
@@ -145,7 +145,7 @@ describe('scrubber of segment logs', () => {
     node.engine.reload({ engine: { scrubRate: RATE, retention: { maxAge: 0, maxBytes: 0, checkInterval: ROUND_MS } } } as never)
     await rounds(node, 1)
     assert.deepEqual([...asked], [4])
-    damageEntry(node, SEGMENT_LOG, 2)
+    corruptEntry(node, SEGMENT_LOG, 2)
     const file = { path: '/data/segments/0.log', offset: 12, text: 'one bit of a record is flipped' }
     scrubbed.found = {
       damaged: [{ ...file, entries: [{ log: SEGMENT_LOG, from: 1, to: 4 }] }],
@@ -158,8 +158,8 @@ describe('scrubber of segment logs', () => {
   })
 })
 
-describe('scrubber of what is not records', () => {
-  test('damaged values of the metadata and of the indexes are told, and end nothing', async () => {
+describe('scrubber of metadata and indexes', () => {
+  test('corrupt metadata and index values are reported, and are not fatal', async () => {
     const scrubbed = new FakePlaces()
     const node = await EngineNode.start({ tailBytes: 0, scrubRate: RATE, scrubbed })
     await oneRecordEach(node, 0, 'a')
@@ -177,7 +177,7 @@ describe('scrubber of what is not records', () => {
     assert.deepEqual(node.engine.warnings(), [], 'what is whole again is told no more')
   })
 
-  test('a round says what the indexes take; readers are counted by what they found in memory', async () => {
+  test('a round reports the index size, and reads are counted as cache hits or misses', async () => {
     const node = await EngineNode.start({ tailBytes: 0, scrubRate: RATE })
     for (const { log } of STORED_LOGS) await oneRecordEach(node, log, 'a', 'b')
     await rounds(node)
@@ -186,7 +186,7 @@ describe('scrubber of what is not records', () => {
     assert.deepEqual(node.engine.storage()[SEGMENT_LOG]?.entries, { hits: 1, misses: 1 })
   })
 
-  test('all that is read comes under one rate', async () => {
+  test('one rate limit covers all scrubber reads', async () => {
     const scrubbed = new FakePlaces()
     scrubbed.bytes = 10 * RATE
     const node = await EngineNode.start({ tailBytes: 0, scrubRate: RATE, scrubbed })
@@ -198,7 +198,7 @@ describe('scrubber of what is not records', () => {
     assert.ok(node.counters.get('robustmq_engine_scrub_rounds_total') === 1)
   })
 
-  test('a stop does not wait for the rate', async () => {
+  test('stopping does not wait for the rate limiter', async () => {
     const scrubbed = new FakePlaces()
     scrubbed.bytes = 1000 * RATE
     const node = await EngineNode.start({ tailBytes: 0, scrubRate: RATE, scrubbed })

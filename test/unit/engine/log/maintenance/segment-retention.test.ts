@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is particular to logs whose records are in the Raft log: what they let go of, and what they read of it.
+// Segment logs keep their records in the Raft log: which entries they release, and which they read.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { batchOf, EngineNode, settled } from '../../engine-node.ts'
@@ -20,7 +20,7 @@ test('L28: a log without records lets go of all its entries, and one with record
   assert.equal((await node.readAll(BUSY, ['#'])).length, 2)
 })
 
-test('L28: over the bytes the oldest file goes, also when an idle log is the only one that holds it', async () => {
+test('L28: over the size limit the oldest file is deleted, even if only an idle log references it', async () => {
   const node = await EngineNode.start({ stripes: 2, tailBytes: 0, retention: { ...KEEP, maxBytes: 4000 } })
   await node.write(IDLE, [{ topic: 'old' }])
   await node.flush()
@@ -41,7 +41,7 @@ test('L28: over the bytes the oldest file goes, also when an idle log is the onl
   assert.equal((await (await node.restart()).readAll(BUSY, ['new/9'])).length, 1)
 })
 
-test('entries that are applied but not yet in the index are never let go of', async () => {
+test('applied entries are never released before they are indexed', async () => {
   const node = await EngineNode.start({ stripes: 2, tailBytes: 0, retention: KEEP })
   await node.write(BUSY, [{ topic: 'a' }])
   await node.flush()
@@ -52,7 +52,7 @@ test('entries that are applied but not yet in the index are never let go of', as
   assert.equal(node.group(BUSY).compactedTo, 1)
 })
 
-test('D-403: a rare topic is read without the entries that do not have it, and without the rest of those that do', async () => {
+test('D-403: reading a rare topic skips other entries, and the other records in its own entries', async () => {
   const node = await EngineNode.start({ stripes: 2, tailBytes: 0 })
   for (let at = 0; at < 200; at++) await node.write(BUSY, [{ topic: at % 50 === 7 ? 'rare' : 'noise', payload: 'p'.repeat(100) }])
   await node.flush()

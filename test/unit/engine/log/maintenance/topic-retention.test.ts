@@ -27,7 +27,7 @@ const positionsIn = async (node: EngineNode, log: number, filter: string): Promi
 for (const { storage, log: LOG } of STORED_LOGS) {
   describe(`retention of topics in a log of type ${storage}`, () => {
     const positionsOf = (node: EngineNode, filter: string): Promise<readonly number[]> => positionsIn(node, LOG, filter)
-    test('L28: records of a topic beyond its age go, those of the others stay, and so it is after a restart', async () => {
+    test("L28: a topic's age limit deletes only that topic's records, also after a restart", async () => {
       const topics = [{ filter: 'short/+', maxAgeMs: 5.5 * HOUR_MS, maxBytes: 0 }]
       const node = await EngineNode.start({ tailBytes: 0, retention: { maxAgeMs: 0, maxBytes: 0, intervalMs: ROUND_MS, topics } })
       await tenHours(node, LOG, 'short/a', 'long')
@@ -38,7 +38,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.deepEqual(await positionsOf(next, '#'), [1, 3, 5, 7, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19])
     })
 
-    test('the bytes of a topic are bounded, the oldest records go first, round after round', async () => {
+    test("every round enforces a topic's size limit, oldest records first", async () => {
       const topics = [{ filter: 'small', maxAgeMs: 0, maxBytes: 3500 }]
       const node = await EngineNode.start({ tailBytes: 0, retention: { maxAgeMs: 0, maxBytes: 0, intervalMs: ROUND_MS, topics } })
       await tenHours(node, LOG, 'small', 'large')
@@ -48,7 +48,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.equal((await positionsOf(node, 'large')).length, 20)
     })
 
-    test('of several tables that match, the first decides alone, even when it sets no limit', async () => {
+    test('only the first matching policy applies, even if it sets no limit', async () => {
       const topics = [
         { filter: 'kept/#', maxAgeMs: 0, maxBytes: 0 },
         { filter: '#', maxAgeMs: 5.5 * HOUR_MS, maxBytes: 0 },
@@ -59,7 +59,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.equal((await positionsOf(node, 'other')).length, 5)
     })
 
-    test('Q20: a reader that comes for removed records is told how many there were, and one of other topics is not', async () => {
+    test('Q20: only readers of the affected topic are told how many records were removed', async () => {
       const topics = [{ filter: 'short', maxAgeMs: 5.5 * HOUR_MS, maxBytes: 0 }]
       const node = await EngineNode.start({ tailBytes: 0, retention: { maxAgeMs: 0, maxBytes: 0, intervalMs: ROUND_MS, topics } })
       await tenHours(node, LOG, 'short', 'long')
@@ -89,7 +89,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.ok(found.has(15), 'the removal is among the writes')
     })
 
-    test('a topic that is removed takes its records, its index and its entry with it; the name may come again', async () => {
+    test('removing a topic deletes its records, index and row, and its name can be reused', async () => {
       const node = await EngineNode.start()
       await tenHours(node, LOG, 'gone', 'here')
       assert.equal(await node.engine.removeTopic(storage, 'gone'), true)
@@ -105,7 +105,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.deepEqual(await positionsOf(next, 'gone'), [20])
     })
 
-    test('the place of a time is found although whole chunks are missing from the middle', async () => {
+    test('timestamp lookup works with whole chunks missing from the middle', async () => {
       const node = await EngineNode.start({ tailBytes: 0 })
       const times: number[] = []
       for (const topic of ['here', 'here', 'gone', 'gone', 'gone', 'gone', 'gone', 'here']) {
@@ -121,7 +121,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       }
     })
 
-    test('a topic whose retained value is not in meta yet keeps the record that it is made of', async () => {
+    test('a record is kept until its retained value is in the metadata', async () => {
       const node = await EngineNode.start()
       const open = node.meta.hold()
       node.append(LOG, batchOf([{ topic: 'kept', retain: true }]))

@@ -62,7 +62,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
     const expected = (model: readonly SeenRecord[], filters: readonly string[], from: number): SeenRecord[] =>
       model.filter(({ position, topic }) => position >= from && filters.some((filter) => matches(filter, topic)))
 
-    test('D6: every plan returns exactly the matching records in order, wherever the store ends and the tail begins', async () => {
+    test('D6: every read plan returns exactly the matching records in order, wherever the store ends and the tail begins', async () => {
       const plans = new Map<string, number>()
       await fc.assert(
         fc.asyncProperty(
@@ -160,7 +160,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.equal(node.kv.pairsRead, 0)
     })
 
-    test('a batch of which all is wanted is passed on as it is', async () => {
+    test('a fully matching batch is returned unchanged', async () => {
       const node = await EngineNode.start()
       const batch = batchOf([{ topic: 'a' }, { topic: 'b' }])
       node.append(LOG, batch)
@@ -196,7 +196,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       )
     })
 
-    test('a memory log keeps batches with QoS 1 or 2 within its bound, nothing of QoS 0, and says what is gone', async () => {
+    test('a memory log keeps batches with QoS 1 or 2 within its bound, nothing of QoS 0, and reports evicted records', async () => {
       const node = await EngineNode.start({ memoryBytes: 2000 })
       await node.write(MEMORY_LOG, [{ topic: 'a', qos: 0 }])
       assert.deepEqual(node.engine.extent(MEMORY_LOG), { first: 1, end: 1 })

@@ -21,7 +21,7 @@ it('a topic matches a list when it matches one of its filters, however long the 
   )
 })
 
-it('the set of a long list is made once for all reads with it', () => {
+it('a long filter list is compiled once for all reads that use it', () => {
   const sets = new FilterSetCache()
   assert.equal(sets.of(OTHERS), sets.of(OTHERS))
   assert.deepEqual([sets.of(OTHERS).matches('new'), sets.of([...OTHERS, 'new']).matches('new')], [false, true])

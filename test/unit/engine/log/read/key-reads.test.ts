@@ -64,7 +64,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.equal(node.kv.count(LOG, 'k'), 2)
     })
 
-    test('L28: keys of records that retention removed are found no more, and swept away', async () => {
+    test('L28: keys of records deleted by retention are no longer found, and are cleaned up', async () => {
       const node = await EngineNode.start({ tailBytes: 0, retention: { maxAgeMs: 5.5 * HOUR_MS, maxBytes: 0, intervalMs: 10 * HOUR_MS } })
       for (let hour = 0; hour < 10; hour++) {
         await node.write(LOG, [{ topic: 'a', key: 'k', payload: 'p'.repeat(1000) }])
@@ -76,7 +76,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.equal(node.kv.count(LOG, 'k'), 5)
     })
 
-    test('keys of a topic that was removed are found no more, also when the topic comes again', async () => {
+    test('keys of a removed topic are no longer found, even after the topic is recreated', async () => {
       const node = await EngineNode.start({ tailBytes: 0 })
       await node.write(LOG, [
         { topic: 'a', key: 'k' },

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// D8: the place of a time in a log, wherever the records are by now.
+// D8: timestamp lookup in a log, for records in memory and in the store.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { EngineNode, STORED_LOGS } from '../../engine-node.ts'
@@ -24,7 +24,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
     }
 
     for (const tailBytes of [1, 5000, 1 << 20]) {
-      it(`every time leads to the first record of it or later, with a tail of ${tailBytes} bytes`, async () => {
+      it(`every timestamp resolves to the first record at or after it, with a tail of ${tailBytes} bytes`, async () => {
         const { node, timesMs } = await filled(tailBytes)
         for (const [at, timeMs] of timesMs.entries()) {
           for (const askedMs of [timeMs, timeMs - STEP_MS / 2]) assert.equal(await node.engine.positionAt(LOG, askedMs), at)
@@ -36,7 +36,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       })
     }
 
-    it('a log with nothing in it, and one that is only in memory', async () => {
+    it('timestamp lookup works in an empty log and in an in-memory log', async () => {
       const node = await EngineNode.start()
       assert.equal(await node.engine.positionAt(LOG, 5), 0)
       const memory = node.engine.logOf('memory', 'a')

@@ -45,7 +45,7 @@ for (const { storage, log } of STORED_LOGS)
       return { node, format }
     }
 
-    test(`${storage}, ${place}: a read as stored from inside a packed record begins with that record, whole`, async () => {
+    test(`${storage}, ${place}: a raw read from inside a packed record starts with that whole record`, async () => {
       const { node, format } = await filled(3, 10)
       assert.equal(node.engine.extent(log).end, 30)
       for (const from of range(0, 30)) {
@@ -76,7 +76,7 @@ for (const { storage, log } of STORED_LOGS)
       assert.deepEqual(positionsOf(recordsOf(await node.engine.fetch(log, [4, 9, 25, 30]))), [4, 9, 25])
     })
 
-    test(`${storage}, ${place}: one read does not unpack all that it has room for`, async () => {
+    test(`${storage}, ${place}: one read unpacks a bounded amount, even below its size limit`, async () => {
       const { node, format } = await filled(6, 100, 'x'.repeat(2000))
       const page = await node.engine.read({ log, from: 0, filters: ['t'], bytesMax: 1 << 24 })
       assert.deepEqual([format.unpacked, page.next, page.atEnd], [3, recordsOf(page.batches).length, false])

@@ -25,7 +25,7 @@ import type { StripeMachine } from '../../../../../src/engine/log/stripe-machine
 import { settled } from '../../manual-group.ts'
 import { ModelKv } from '../../model-kv.ts'
 import { packedBatch } from '../../packed-samples.ts'
-import { loneStripe } from '../lone-stripe.ts'
+import { standaloneStripe } from '../standalone-stripe.ts'
 
 const ACKNOWLEDGE = 200
 const CORRUPT = { code: ERROR_CODES.dataDamaged }
@@ -70,7 +70,7 @@ class QueueTable implements ReplicatedTable<Position, Position> {
 }
 
 async function open(storage: 'rocksdb' | 'segment', kv = new ModelKv()): Promise<StripeMachine> {
-  const { machine } = loneStripe({ storage, kv, tableTypes: { ...TABLE_TYPES, queue: QueueTable } })
+  const { machine } = standaloneStripe({ storage, kv, tableTypes: { ...TABLE_TYPES, queue: QueueTable } })
   await machine.open()
   return machine
 }
@@ -124,7 +124,7 @@ test('the decoders of a table validate forwarded commands and snapshot rows', as
   const machine = await open('rocksdb')
   machine.validateProposal(acknowledge(1))
   assert.throws(() => machine.validateProposal(encodeControl(ACKNOWLEDGE, Buffer.of(1))), CORRUPT)
-  assert.throws(() => loneStripe({ storage: 'rocksdb' }).machine.validateProposal(acknowledge(1)), /unknown control record kind 200/)
+  assert.throws(() => standaloneStripe({ storage: 'rocksdb' }).machine.validateProposal(acknowledge(1)), /unknown control record kind 200/)
   const chunks = encodePairs(Readable.from([[{ key: Buffer.from('zabc'), value: Buffer.alloc(0) }]]))
   await assert.rejects(buffer(machine.validateSnapshot({ index: 1, formatVersion: 1, chunks })), /integer has 3 bytes/)
 })
@@ -132,7 +132,7 @@ test('the decoders of a table validate forwarded commands and snapshot rows', as
 test('a table cannot take a key kind or a command kind that is in use', () => {
   const plug = (keyKind: string, commandKind: number): unknown => {
     const queue = Object.assign(class extends QueueTable {}, { keyKind, commandKinds: [commandKind] })
-    return loneStripe({ storage: 'rocksdb', tableTypes: { ...TABLE_TYPES, queue } })
+    return standaloneStripe({ storage: 'rocksdb', tableTypes: { ...TABLE_TYPES, queue } })
   }
   for (const keyKind of ['s', 'm']) assert.throws(() => plug(keyKind, ACKNOWLEDGE), /each key kind has one owner/)
   for (const commandKind of [1, 4]) assert.throws(() => plug('z', commandKind), /each command kind has one owner/)
@@ -155,7 +155,7 @@ test('a command that is applied while a snapshot waits for the disk still reache
   const pending = leader.snapshot(2)
   await settled()
   await leader.apply(MAKE_PARTIAL.slice(1))
-  kv.letGo()
+  kv.release()
   const snapshot = await pending
   await follower.install(snapshot)
   await snapshot.close()

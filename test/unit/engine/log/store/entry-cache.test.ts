@@ -5,7 +5,7 @@ import { RecordBatch } from '#contract/record/record-batch'
 import { type CachedEntries, EntryCache } from '../../../../../src/engine/log/store/entry-cache.ts'
 import { batchOf } from '../../engine-node.ts'
 
-test('M8: what is kept is bounded over all logs, and what was read first goes first', () => {
+test('M8: one size limit covers all logs, and the oldest cached entry is evicted first', () => {
   const cache = new EntryCache(10_000)
   const [one, other]: CachedEntries[] = [new Map(), new Map()]
   for (let index = 0; index < 20; index++)

@@ -20,7 +20,7 @@ async function mixedLog(): Promise<EngineNode> {
   return node
 }
 
-/** What is read of the log, by whole entries and by pieces. */
+/** Tracks reads of the log, as whole entries and as byte ranges. */
 function watch(node: EngineNode): { entries: number; pieces: number } {
   const group = node.group(LOG)
   const seen = { entries: 0, pieces: 0 }
@@ -36,7 +36,7 @@ function watch(node: EngineNode): { entries: number; pieces: number } {
   return seen
 }
 
-test('D-403: topics with a small part of a chunk are read by pieces, all records of them in order; one with a large part by whole entries', async () => {
+test('D-403: a topic with a small share of a chunk is read by byte range and in order, and a large one by whole entries', async () => {
   const node = await mixedLog()
   const seen = watch(node)
   const one = await node.readAll(LOG, ['small/3'])
@@ -60,7 +60,7 @@ test('D-403: topics with a small part of a chunk are read by pieces, all records
   assert.deepEqual([seen.entries > 0, seen.pieces], [true, pieces])
 })
 
-test('D-403: a wildcard that matches few of the topics of a chunk reads them by pieces too', async () => {
+test('D-403: a wildcard that matches few of the topics of a chunk reads them by byte range too', async () => {
   const node = await EngineNode.start({ tailBytes: 0 })
   const topics = Array.from({ length: 600 }, (_, at) => `many/${at % 300}/${at}`)
   for (let round = 0; round < 3; round++)
@@ -77,7 +77,7 @@ test('D-403: a wildcard that matches few of the topics of a chunk reads them by 
   assert.ok(seen.entries > 0)
 })
 
-test('L29, E6: a flipped bit in any byte of the records of a topic is refused to its readers, and to no others', async () => {
+test("L29, E6: a flipped bit in a topic's records fails only that topic's readers", async () => {
   const node = await mixedLog()
   const group = node.group(LOG)
   const at = group.entries.length - 3
@@ -99,7 +99,7 @@ test('L29, E6: a flipped bit in any byte of the records of a topic is refused to
   assert.equal((await node.readAll(LOG, ['small/5'])).length, 20)
 })
 
-test('L29: the bytes of another place are not taken for those of a piece', async () => {
+test('L29: bytes from a different location are not accepted for a range read', async () => {
   const node = await mixedLog()
   const group = node.group(LOG)
   const [first, second] = [group.entries[1] as Entry, group.entries[2] as Entry]
@@ -107,7 +107,7 @@ test('L29: the bytes of another place are not taken for those of a piece', async
   await assert.rejects(node.readAll(LOG, ['small/5']), { code: ERROR_CODES.dataDamaged })
 })
 
-test('a reader that has room for few records is not given many more', async () => {
+test('a read with a small limit does not return many more records', async () => {
   const node = await EngineNode.start({ tailBytes: 0 })
   for (let round = 0; round < 200; round++) {
     await node.write(LOG, [{ topic: 'a' }, { topic: `b/${round % 7}` }])

@@ -98,7 +98,7 @@ test('D-403: a reference names the records of its topic: where they are, how man
   )
 })
 
-test('L27, L29: a reference with one flipped bit, cut anywhere, or of another place, is refused', () => {
+test('L27, L29: a reference that is bit-flipped, truncated or misplaced is rejected', () => {
   const batches = batchesAt(
     5,
     [1, 2, 3].map(() => Array.from({ length: 9 }, (_, at) => ({ topic: `t/${at}` }))),

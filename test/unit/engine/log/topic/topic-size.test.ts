@@ -22,8 +22,8 @@ async function stored(node: EngineNode, topic: string) {
 }
 
 for (const { storage, log } of STORED_LOGS) {
-  describe(`what the API says is stored of a topic, type ${storage}`, () => {
-    test('counts what is in the store and what is still on its way there, and nothing that is gone', async () => {
+  describe(`a topic's stored size in the admin API, type ${storage}`, () => {
+    test('counts flushed and unflushed records, but not deleted ones', async () => {
       const node = await EngineNode.start()
       const payload = 'x'.repeat(100)
       for (let round = 0; round < 3; round++) {
@@ -43,7 +43,7 @@ for (const { storage, log } of STORED_LOGS) {
       assert.equal((await stored(node, 'b'))?.messages, 3)
     })
 
-    test('counts what can be read beside damage, and says that there is more', async () => {
+    test('counts the readable records around corruption, and marks the result as incomplete', async () => {
       const node = await EngineNode.start({ tailBytes: 0 })
       await node.write(log, [{ topic: 'a', payload: 'x' }])
       await node.flush()

@@ -86,5 +86,5 @@ test('all replicas show exactly the committed records', async () => {
   await cluster.agreed()
   await fill(cluster, cluster.replica(4))
   await workload.verify()
-  assert.equal(cluster.replica(5).told[0]?.how, 'skipped', 'the replica replayed entries over the tables of a snapshot')
+  assert.equal(cluster.replica(5).reported[0]?.how, 'skipped', 'the replica replayed entries over the tables of a snapshot')
 })

@@ -11,13 +11,13 @@ import { batchOf, EngineNode, NotingSink, type SampleRecord, settled } from '../
 
 const TYPES = ['rocksdb', 'memory', 'segment'] as const satisfies readonly StorageType[]
 const STORED = ['rocksdb', 'segment'] as const satisfies readonly StorageType[]
-/** Of a node with one stripe of each type. */
+/** The first dynamic log id on a node with one stripe of each type. */
 const FIRST = 3
 
 const busy = new PlatformError(ERROR_CODES.notLeader, 'meta has no leader')
 const unknown = new PlatformError(ERROR_CODES.outcomeUnknown, 'nobody knows')
 
-/** A node with a log for topic `a`, which serves. */
+/** A node with a ready dedicated log for topic `a`. */
 async function withLog(storage: StorageType): Promise<{ node: EngineNode; log: LogId }> {
   const node = await EngineNode.start()
   const log = node.engine.logOf(storage, 'a', 'independent')
@@ -31,7 +31,7 @@ const payloads = async (node: EngineNode, log: LogId): Promise<readonly string[]
   (await node.readAll(log, ['#'])).map(({ payload }) => payload)
 
 describe('creation', () => {
-  test('D2: a topic gets a log of its own, known at once and the same ever after; the stripe of the topic stays what it was', async () => {
+  test('D2: a topic gets a dedicated log with an immediate, stable id, and its stripe is unchanged', async () => {
     const node = await EngineNode.start()
     const shared = node.engine.logOf('rocksdb', 'a')
     const own = node.engine.logOf('rocksdb', 'a', 'independent')
@@ -48,7 +48,7 @@ describe('creation', () => {
   })
 
   for (const storage of TYPES)
-    test(`what is appended to a new log waits until it is in the catalogue and led, and keeps its order (${storage})`, async () => {
+    test(`appends to a new log wait in order until it is catalogued and has a leader (${storage})`, async () => {
       const node = await EngineNode.start()
       const commit = node.meta.catalogue.hold()
       const log = node.engine.logOf(storage, 'a', 'independent')
@@ -67,7 +67,7 @@ describe('creation', () => {
       assert.deepEqual(await payloads(node, log), ['1', '2', '3'])
     })
 
-  test('a log that can not be created rejects what waits as busy, and the next append tries again, under the same id', async () => {
+  test('a failed log creation rejects pending appends as busy, and the next append retries with the same id', async () => {
     const node = await EngineNode.start()
     for (const isDone of [false, true]) {
       node.meta.catalogue.failure = { error: isDone ? unknown : busy, isDone }
@@ -91,7 +91,7 @@ describe('creation', () => {
     assert.deepEqual(new Set(node.meta.catalogue.calls), new Set([`create ${FIRST} segment a`]))
   })
 
-  test('R50: a log whose id was passed over while it could not be created is given up, and its topic gets another', async () => {
+  test('R50: a log whose id was skipped while its creation failed is abandoned, and its topic gets a new one', async () => {
     const node = await EngineNode.start()
     node.meta.catalogue.failure = { error: busy, isDone: false }
     const passed = node.engine.logOf('memory', 'a', 'independent')
@@ -119,13 +119,13 @@ describe('creation', () => {
     assert.ok(answers.every(({ outcome }) => outcome === undefined))
   })
 
-  test('M8: what waits for a log is bounded', () => {
+  test('M8: the queue of appends waiting for a log is bounded', () => {
     const waiting = new WaitingAppends(1_000_000)
     const added = Array.from({ length: 5 }, () => waiting.add(batchOf([sample('a', 'x'.repeat(300_000))]), () => undefined))
     assert.deepEqual(added, [true, true, true, false, false])
   })
 
-  test('beyond the most logs there may be a topic shares a log, which is counted, and told once', async () => {
+  test('a topic beyond the log limit uses a shared log, which is counted and logged once', async () => {
     const node = await EngineNode.start({ independentLogsMax: 1 })
     const own = node.engine.logOf('rocksdb', 'a', 'independent')
     assert.equal(node.engine.logOf('rocksdb', 'b', 'independent'), node.engine.logOf('rocksdb', 'b'))
@@ -134,7 +134,7 @@ describe('creation', () => {
     assert.equal(node.counters.get('robustmq_engine_independent_logs_refused_total'), 2)
   })
 
-  test('the most logs there may be change with the configuration; those there are stay', async () => {
+  test('the log limit can be reloaded, and existing logs stay', async () => {
     const node = await EngineNode.start({ independentLogsMax: 2 })
     const reload = (max: number): void => {
       const loaded = loadConfig({ settings: [`engine.independent_logs_max=${max}`] })
@@ -152,7 +152,7 @@ describe('creation', () => {
     )
   })
 
-  test('a stop answers what waits for a log', async () => {
+  test('stopping completes the appends that wait for a log', async () => {
     const node = await EngineNode.start()
     const commit = node.meta.catalogue.hold()
     const log = node.engine.logOf('rocksdb', 'a', 'independent')
@@ -167,7 +167,7 @@ describe('creation', () => {
 })
 
 describe('readers and subscribers', () => {
-  test('who has registered before a log was created gets all of it, from position 0', async () => {
+  test('a subscriber registered before a log was created receives it from position 0', async () => {
     const node = await EngineNode.start()
     const sink = new NotingSink()
     node.engine.attach(sink)
@@ -182,7 +182,7 @@ describe('readers and subscribers', () => {
     assert.deepEqual(sink.seen, [{ log, position: 0, topic: 'a/b' }])
   })
 
-  test('a registration concerns the stripes of a filter and the logs whose topic matches', async () => {
+  test('a registration covers the stripes of a filter and the logs whose topic matches', async () => {
     const { node, log } = await withLog('segment')
     const other = node.engine.logOf('rocksdb', 'b', 'independent')
     await settled()
@@ -217,12 +217,12 @@ describe('readers and subscribers', () => {
     consumer.requeue(log, [1])
   })
 
-  test('Q20: a shared group is told of what it has not had of a log that is removed, and of what has come back to it', async () => {
+  test('Q20: a shared subscription is notified of the undelivered and requeued records of a removed log', async () => {
     const node = await EngineNode.start()
     const missed: string[] = []
-    let room = 2
+    let capacity = 2
     const sink = {
-      offer: () => room-- > 0,
+      offer: () => capacity-- > 0,
       creditBytes: () => 1000,
       missed: (log: LogId, from: number, to: number) => void missed.push(`${log}: ${from} to ${to}`),
       failed: (error: unknown) => assert.fail(String(error)),
@@ -237,7 +237,7 @@ describe('readers and subscribers', () => {
     assert.deepEqual(missed, [`${log}: 1 to 2`, `${log}: 2 to 4`])
   })
 
-  test('a log that is being created, or is gone, is read as an empty one; of one that is gone its readers are told where it ended', async () => {
+  test('a pending or removed log reads as empty, and readers of a removed one learn its end position', async () => {
     const { node, log } = await withLog('rocksdb')
     await node.write(log, [sample('a', '1'), sample('a', '2')])
     assert.equal(await node.engine.removeTopic('rocksdb', 'a'), true)
@@ -259,7 +259,7 @@ describe('readers and subscribers', () => {
     }
   })
 
-  test('D14: sequences are remembered, told and released in logs of one topic too', async () => {
+  test('D14: sequences are tracked, reported and released in dedicated logs too', async () => {
     const { node, log } = await withLog('rocksdb')
     await node.write(log, [{ topic: 'a', publisher: 7, sequence: 11, qos: 2 }])
     await node.write(0, [{ topic: 'b', publisher: 7, sequence: 12, qos: 2 }])
@@ -281,7 +281,7 @@ describe('readers and subscribers', () => {
 
 describe('start', () => {
   for (const storage of STORED)
-    test(`logs of the catalogue are taken up again, with what they had (${storage})`, async () => {
+    test(`catalogued logs are reopened with their records (${storage})`, async () => {
       const { node, log } = await withLog(storage)
       await node.write(log, [sample('a', '1'), sample('a', '2')])
       await node.flush()
@@ -292,7 +292,7 @@ describe('start', () => {
       assert.equal(next.engine.logOf(storage, 'b', 'independent'), log + 1)
     })
 
-  test('R50: a creation that was cut off before it was in the catalogue leaves nothing, and its id goes to the next', async () => {
+  test('R50: a creation interrupted before the catalogue write leaves nothing, and its id is reused', async () => {
     const node = await EngineNode.start()
     node.meta.catalogue.failure = { error: busy, isDone: false }
     const log = node.engine.logOf('segment', 'a', 'independent')
@@ -303,7 +303,7 @@ describe('start', () => {
     assert.equal(next.engine.logOf('segment', 'b', 'independent'), log)
   })
 
-  test('a creation that was cut off after it was in the catalogue is finished by the next start', async () => {
+  test('a creation interrupted after the catalogue write is completed at the next start', async () => {
     const node = await EngineNode.start()
     node.logGroups.gate = new Promise(() => {})
     const log = node.engine.logOf('segment', 'a', 'independent')
@@ -315,7 +315,7 @@ describe('start', () => {
     assert.deepEqual(await payloads(next, log), ['1'])
   })
 
-  test('R50: data of a log that the catalogue does not know is kept, is not served, and its id is not given', async () => {
+  test("R50: an uncatalogued log's data is kept but not served, and its id is not reused", async () => {
     const { node, log } = await withLog('rocksdb')
     await node.write(log, [sample('a', '1')])
     await node.flush()
@@ -331,7 +331,7 @@ describe('start', () => {
 
 describe('removal', () => {
   for (const storage of TYPES)
-    test(`a topic that is removed loses its log: nothing of it is left, and the topic begins anew under another id (${storage})`, async () => {
+    test(`removing a topic deletes its log entirely, and the topic starts over with a new log id (${storage})`, async () => {
       const { node, log } = await withLog(storage)
       await node.write(log, [sample('a', '1')])
       await node.flush()
@@ -347,7 +347,7 @@ describe('removal', () => {
       assert.deepEqual(await payloads(node, again), ['3'])
     })
 
-  test('R50: nothing is removed before it is struck out of the catalogue; a removal that fails leaves the log as it was', async () => {
+  test('R50: no data is deleted before the catalogue entry, and a failed removal leaves the log intact', async () => {
     const { node, log } = await withLog('rocksdb')
     await node.write(log, [sample('a', '1')])
     node.meta.catalogue.failure = { error: busy, isDone: false }
@@ -357,7 +357,7 @@ describe('removal', () => {
     assert.deepEqual(await payloads(node, log), ['1', '2'])
   })
 
-  test('what was accepted before a removal has its outcome, and its readers get it, before the log is struck out', async () => {
+  test('appends accepted before a removal complete and are delivered before the log leaves the catalogue', async () => {
     const { node, log } = await withLog('rocksdb')
     const sink = new NotingSink()
     node.engine.attach(sink)
@@ -374,14 +374,14 @@ describe('removal', () => {
     assert.deepEqual([first.outcome?.kind, node.meta.catalogue.logs], ['appended', []])
   })
 
-  test('L11: a removal of which nobody knows whether it was done is looked up', async () => {
+  test('L11: a removal with an unknown outcome is resolved by a lookup', async () => {
     const { node, log } = await withLog('rocksdb')
     node.meta.catalogue.failure = { error: unknown, isDone: true }
     assert.equal(await node.engine.removeTopic('rocksdb', 'a'), true)
     assert.equal(node.engine.describe(log), undefined)
   })
 
-  test('R50: a log takes nothing while it is being struck out', async () => {
+  test('R50: a log accepts no appends during its removal', async () => {
     const { node, log } = await withLog('rocksdb')
     const commit = node.meta.catalogue.hold()
     const removed = node.engine.removeTopic('rocksdb', 'a')
@@ -393,7 +393,7 @@ describe('removal', () => {
   })
 
   for (const storage of STORED)
-    test(`a removal that was cut off at any step is finished by the next start (${storage})`, async () => {
+    test(`a removal that was interrupted at any step is finished by the next start (${storage})`, async () => {
       const { node, log } = await withLog(storage)
       await node.write(log, [sample('a', '1')])
       await node.flush()
@@ -403,7 +403,7 @@ describe('removal', () => {
       node.logGroups.gate = new Promise(() => {})
       void node.engine.removeTopic(storage, 'a')
       await settled()
-      // The process ends with the log struck out, and all its data there; then with the group gone and the rest there; then with all of it gone.
+      // Crash at three points: after the catalogue removal, after deleting the group, and after deleting all data.
       const entries = node.groups.get(log)?.entries ?? []
       node.logGroups.disk.set(log, entries)
       for (const left of [{ log: true }, { log: false }]) {
@@ -417,7 +417,7 @@ describe('removal', () => {
       }
     })
 
-  test('a topic without a log of its own is not known to be removed', async () => {
+  test('removal reports a topic without a dedicated log as unknown', async () => {
     const node = await EngineNode.start()
     assert.equal(await node.engine.removeTopic('memory', 'a'), false)
   })
@@ -430,7 +430,7 @@ describe('retention', () => {
   })
 
   for (const storage of STORED)
-    test(`L28: a log has the limits of its topic, and those of the cluster for what they leave out (${storage})`, async () => {
+    test(`L28: a log uses its topic's limits, and the cluster defaults for unset ones (${storage})`, async () => {
       const node = await EngineNode.start(limits([{ filter: 'a', maxAgeMs: HOUR_MS, maxBytes: 0 }]))
       const short = node.engine.logOf(storage, 'a', 'independent')
       const long = node.engine.logOf(storage, 'b', 'independent')

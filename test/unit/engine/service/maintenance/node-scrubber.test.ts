@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A node without logs of the engine verifies what it has.
+// Scrubbing on a node without engine logs.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { loadConfig } from '#base/config/load'
@@ -34,7 +34,7 @@ const rate = (setting: string) => {
   return loading.config
 }
 
-test('L29: damage of log files and of metadata is told as warnings, and counted', async () => {
+test('L29: corrupt log files and metadata are logged as warnings and counted', async () => {
   const { kv, clock, scrubber, damagedPlaces } = setUp(1 << 20)
   await kv.write([{ key: Buffer.from('m1'), value: Buffer.from('value') }], { sync: true })
   kv.damagedKeys.add('m1')
@@ -48,7 +48,7 @@ test('L29: damage of log files and of metadata is told as warnings, and counted'
   await scrubber.stop()
 })
 
-test('a rate of 0 reads nothing, and another one holds from the reload on, or from the start', async () => {
+test('a rate of 0 disables scrubbing, and another rate applies at reload or startup', async () => {
   const { clock, scrubber } = setUp(0)
   await scrubber.start()
   await clock.pass(2 * ROUND_MS)

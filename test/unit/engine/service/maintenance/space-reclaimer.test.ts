@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A disk that runs short of room: what goes first, what stays, and who is told.
+// Low disk space: what is deleted first, what is kept, and who is notified.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
@@ -40,7 +40,7 @@ async function filled(disk: SmallDisk, claims: (sink: RetentionHoldSink) => void
   return node
 }
 
-test('what everybody has read goes with its files, and the little that a session is owed stays, also over a restart', async () => {
+test("fully consumed records are deleted with their files, while a session's small backlog stays, also after a restart", async () => {
   const disk = new SmallDisk()
   const node = await filled(disk, (sink) => sink.offline('owed', new Map([[SEGMENT, 9]])))
   disk.freeBytes = SIZE / 5
@@ -56,7 +56,7 @@ test('what everybody has read goes with its files, and the little that a session
   assert.equal((await again.engine.read({ log: SEGMENT, from: 1, filters: ['owed'], bytesMax: 100 })).from, 1)
 })
 
-test('of messages that are half owed those go that are not, before anything is lost', async () => {
+test('where half the messages are unread, the consumed ones are deleted before any unread one', async () => {
   const disk = new SmallDisk()
   const node = await filled(disk, (sink) => sink.offline('half', new Map()), 0)
   for (let at = 0; at < 20; at++) {
@@ -72,7 +72,7 @@ test('of messages that are half owed those go that are not, before anything is l
   assert.deepEqual(node.engine.warnings(), [])
 })
 
-test('appends wait while the disk is full, in their order, and go on when there is room', async () => {
+test('appends wait in order while the disk is full, and resume when space is free', async () => {
   const disk = new SmallDisk()
   const node = await EngineNode.start({ tailBytes: 0, diskSpace: disk.room })
   node.engine.setHoldSource(async () => {})
@@ -93,7 +93,7 @@ test('appends wait while the disk is full, in their order, and go on when there 
   )
 })
 
-test('unread messages stay on a disk that somebody else has filled: giving them up would not help', async () => {
+test('unread messages stay when another program filled the disk, since deleting them would not help', async () => {
   const disk = new SmallDisk()
   const node = await filled(disk, (sink) => sink.offline('#', new Map()))
   disk.freeBytes = SIZE / 10
@@ -114,7 +114,7 @@ test('a session is told how many messages it has lost, not how many were removed
   assert.equal((await read('other')).from, 0, 'it has lost nothing')
 })
 
-test('what readers are owed is not asked for all the time when it takes long to say', async () => {
+test("readers' backlogs are queried less often when the query is slow", async () => {
   const disk = new SmallDisk()
   const node = await EngineNode.start({ tailBytes: 0, diskSpace: disk.room })
   let asked = 0

@@ -27,7 +27,7 @@ async function started(format: PackedFormat = new JsonFormat()): Promise<{ node:
 const positionsIn = async (node: EngineNode, log: LogId): Promise<number[]> =>
   (await node.readAll(log, ['t'])).map(({ position }) => position)
 
-test('with a round of retention the partitions that ask for it are compacted, and readers of messages see that', async () => {
+test('a retention round compacts the partitions configured for it, and readers see the result', async () => {
   const { node, logs } = await started()
   assert.equal((await positionsIn(node, logs[0])).length, 6)
   await pass(node, ROUND_MS)
@@ -41,7 +41,7 @@ test('with a round of retention the partitions that ask for it are compacted, an
   )
 })
 
-/** A format whose first look at a record lets something happen. */
+/** A format that runs a callback when it first inspects a record. */
 function interrupted(happen: () => void): PackedFormat {
   const format = new JsonFormat()
   let hasHappened = false

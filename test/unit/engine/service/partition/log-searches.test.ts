@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Searches by the time of publishers and for the last matching record, against what reading everything says, and what they cost.
+// Lookups by producer timestamp and for the last matching record: results compared with a full scan, and their cost.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { matches } from '#base/topic-filter'
@@ -11,7 +11,7 @@ const NEWEST = Number.POSITIVE_INFINITY
 const ORDERS = partitionOf('orders', 0)
 
 for (const seed of [1, 2])
-  test(`packed records are found by times in any order, over trims, retention and restarts (seed ${seed})`, async () => {
+  test(`packed records are found by out-of-order timestamps, across trims, retention and restarts (seed ${seed})`, async () => {
     const random = new SimRandom(seed)
     let node = await EngineNode.start({ tailBytes: 100_000 })
     const log = await node.engine.partitions.create(ORDERS, undefined)
@@ -41,7 +41,7 @@ for (const seed of [1, 2])
     }
   })
 
-test('a question by time reads a few hundred entries, however long the log is, also the first one after a restart', async () => {
+test('a timestamp lookup reads a few hundred entries, however long the log is, also the first one after a restart', async () => {
   const filled = await EngineNode.start({ tailBytes: 0 })
   const log = await filled.engine.partitions.create(ORDERS, undefined)
   for (let at = 0; at < 5_000; at++) {
@@ -63,7 +63,7 @@ test('a question by time reads a few hundred entries, however long the log is, a
 })
 
 for (const { storage, log } of STORED_LOGS) {
-  test(`${storage}: the end of what matches is exact, in memory, in the store and after restarts`, async () => {
+  test(`${storage}: the last matching position is exact, in memory, in the store and after restarts`, async () => {
     const random = new SimRandom(7)
     let node = await EngineNode.start({ tailBytes: 3_000 })
     const topics: string[] = []
@@ -88,7 +88,7 @@ for (const { storage, log } of STORED_LOGS) {
     }
   })
 
-  test(`${storage}: the end of what matches goes back when its topic is deleted`, async () => {
+  test(`${storage}: the last matching position moves back when its topic is deleted`, async () => {
     const node = await EngineNode.start()
     await node.write(log, [{ topic: 'a/1' }, { topic: 'b' }, { topic: 'a/2' }, { topic: 'b' }])
     await node.flush()

@@ -7,7 +7,7 @@ import { packedBatch } from '../../packed-samples.ts'
 
 export const partitionOf = (topic: string, index: number, id = 'a'): PartitionName => ({ topic, topicId: id.repeat(32), index })
 
-/** Commits one packed record of so many messages, each of about `bytes`. */
+/** Commits one packed record of the given number of messages, each of about `bytes`. */
 export async function produce(node: EngineNode, log: LogId, { count = 1, newestMs = 0, bytes = 1 } = {}): Promise<void> {
   const messages = Array.from({ length: count }, () => `k=${'v'.repeat(bytes)}`)
   const answer = node.append(log, packedBatch(node.engine.describe(log)?.topic ?? '', messages, { newestMs }))
@@ -21,7 +21,7 @@ export async function trim(node: EngineNode, log: LogId, position: number): Prom
   await trimmed
 }
 
-/** Lets time pass, and what is due then come to its end. */
+/** Advances time and waits for the due work to finish. */
 export async function pass(node: EngineNode, ms: number): Promise<void> {
   await node.clock.pass(ms)
   for (let turn = 0; turn < 20; turn++) await settled()

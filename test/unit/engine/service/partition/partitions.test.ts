@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Partitions among the other logs of a node: who finds them, what removes them, and what is kept of them.
+// Partitions among a node's other logs: lookup, removal and retention.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PlatformError } from '#base/error'
@@ -23,7 +23,7 @@ async function fill(node: EngineNode, log: LogId, batches: number): Promise<void
   }
 }
 
-test('a partition is made once, however many ask, and is found again after a restart', async () => {
+test('concurrent requests create a partition once, and it survives a restart', async () => {
   const node = await EngineNode.start()
   assert.equal(node.engine.partitions.find(partitionOf('orders', 1)), undefined)
   const [log, again] = await Promise.all([create(node, 'orders', 1), create(node, 'orders', 1)])
@@ -37,7 +37,7 @@ test('a partition is made once, however many ask, and is found again after a res
   assert.equal(engine.partitions.find(partitionOf('orders', 1, 'b')), undefined, 'a topic that is made anew has other logs')
 })
 
-test('a partition that could not be made is refused with a code to retry, and the next call makes it', async () => {
+test('a failed partition creation returns a retriable error, and the next call succeeds', async () => {
   const node = await EngineNode.start()
   node.meta.catalogue.failure = { error: new PlatformError(ERROR_CODES.notLeader, 'no leader'), isDone: false }
   await assert.rejects(create(node, 'orders'), { code: ERROR_CODES.notReady })
@@ -54,7 +54,7 @@ test('partitions do not count against the logs of single topics, and no MQTT mes
   assert.equal(node.engine.describe(await create(node, 'orders', 2))?.partition?.index, 2)
 })
 
-test('subscribers and the list of topics meet all partitions of a topic, and none of another', async () => {
+test('subscribers and the list of topics see all partitions of a topic, and none of another', async () => {
   const node = await EngineNode.start()
   const logs = [await create(node, 'orders', 0), await create(node, 'orders', 1)]
   const other = await create(node, 'other')
@@ -79,37 +79,37 @@ test('deleting the stored messages of a topic leaves its partitions alone, and s
   assert.deepEqual([await node.readAll(SEGMENT, ['orders']), node.engine.extent(log)], [[], { first: 0, end: 2 }])
 })
 
-test('the follower hears of records in stored logs, and of a partition that is removed', async () => {
+test('the observer is notified of new records in stored logs, and of removed partitions', async () => {
   const node = await EngineNode.start()
-  const heard: string[] = []
-  node.engine.partitions.watch((log) => heard.push(`${log} ${node.engine.extent(log).end} ${node.engine.describe(log)?.storage}`))
+  const notified: string[] = []
+  node.engine.partitions.watch((log) => notified.push(`${log} ${node.engine.extent(log).end} ${node.engine.describe(log)?.storage}`))
   const log = await create(node, 'orders')
   await produce(node, log, { count: 4 })
   for (const stripe of [0, 1]) await node.write(stripe, [{ topic: 'a' }])
   await node.engine.partitions.remove(partitionOf('orders', 0))
   await node.engine.partitions.remove(partitionOf('orders', 0))
-  assert.deepEqual(heard, [`${log} 4 segment`, '0 1 rocksdb', `${log} 4 undefined`])
+  assert.deepEqual(notified, [`${log} 4 segment`, '0 1 rocksdb', `${log} 4 undefined`])
   assert.deepEqual([node.meta.catalogue.logs, node.groups.has(log), (await node.engine.register('orders')).length], [[], false, 3])
 })
 
-test('each partition is kept by its own limits, and those of the node and of topics do not apply', async () => {
+test('each partition has its own retention limits, and node and topic limits do not apply', async () => {
   const tight = { maxAgeMs: 1, maxBytes: 1 }
   const node = await EngineNode.start({ retention: { ...tight, intervalMs: ROUND_MS, topics: [{ filter: '#', ...tight }] } })
-  const keepings = new Map<string, PartitionRetentionPolicy>([
+  const retentions = new Map<string, PartitionRetentionPolicy>([
     ['all', { maxAgeMs: 0, maxBytes: 0 }],
     ['young', { maxAgeMs: 1.5 * ROUND_MS, maxBytes: 0 }],
     ['small', { maxAgeMs: 0, maxBytes: 4_000 }],
   ])
-  node.engine.partitions.setRetentionLookup(({ topic }) => keepings.get(topic))
+  node.engine.partitions.setRetentionLookup(({ topic }) => retentions.get(topic))
   const logs: LogId[] = []
-  for (const topic of ['unknown', ...keepings.keys()]) logs.push(await create(node, topic))
+  for (const topic of ['unknown', ...retentions.keys()]) logs.push(await create(node, topic))
   for (const log of logs) await fill(node, log, 10)
   const firsts = () => logs.map((log) => node.engine.extent(log).first)
   await pass(node, ROUND_MS)
   assert.deepEqual(firsts(), [0, 0, 0, 70])
   await pass(node, ROUND_MS)
   assert.deepEqual(firsts(), [0, 0, 100, 70])
-  keepings.set('all', { maxAgeMs: 0, maxBytes: 2_000 })
+  retentions.set('all', { maxAgeMs: 0, maxBytes: 2_000 })
   await pass(node, ROUND_MS)
   assert.deepEqual(firsts(), [0, 90, 100, 70], 'a partition at rest follows a change of its limits')
   const { pairsRead } = node.kv
@@ -117,7 +117,7 @@ test('each partition is kept by its own limits, and those of the node and of top
   assert.equal(node.kv.pairsRead, pairsRead, 'partitions at rest cost no read')
 })
 
-test('a trim may lie inside a packed record, holds at once and over a restart, and retention takes what is before it', async () => {
+test('a trim can fall inside a packed record, applies immediately and after a restart, and lets retention delete earlier records', async () => {
   const node = await EngineNode.start({ tailBytes: 0 })
   const log = await create(node, 'orders')
   await fill(node, log, 5)
@@ -136,7 +136,7 @@ test('a trim may lie inside a packed record, holds at once and over a restart, a
   assert.deepEqual(await seen(await node.restart()), [25, 25, 25, 30], 'from the store')
 })
 
-test('for want of room the oldest partition with limits loses messages; one that keeps everything, or is compacted, never does', async () => {
+test('on low disk space the oldest partition with limits loses messages, but unlimited and compacted ones never do', async () => {
   const sizeBytes = 1 << 20
   let freeBytes = sizeBytes
   const disk = { space: async () => ({ freeBytes, sizeBytes }) }
@@ -144,16 +144,16 @@ test('for want of room the oldest partition with limits loses messages; one that
     diskSpace: { disk, freeMinBytes: Number.POSITIVE_INFINITY, queueBytesMax: 0, reclaimLog: async () => {} },
   })
   const limited = { maxAgeMs: 100 * ROUND_MS, maxBytes: 0 }
-  const keepings = new Map<string, PartitionRetentionPolicy>([
+  const retentions = new Map<string, PartitionRetentionPolicy>([
     ['all', { maxAgeMs: 0, maxBytes: 0 }],
     ['compacted', { ...limited, compaction: COMPACTION }],
     ['older', limited],
     ['newer', limited],
   ])
-  node.engine.partitions.setRetentionLookup(({ topic }) => keepings.get(topic))
+  node.engine.partitions.setRetentionLookup(({ topic }) => retentions.get(topic))
   node.engine.setHoldSource(async () => {})
   const logs: LogId[] = []
-  for (const topic of ['unknown', ...keepings.keys()]) logs.push(await create(node, topic))
+  for (const topic of ['unknown', ...retentions.keys()]) logs.push(await create(node, topic))
   for (const log of logs) await fill(node, log, 120)
   freeBytes = sizeBytes / 6
   await pass(node, 1_000)

@@ -33,7 +33,7 @@ function createNodes(errors: readonly number[], { ids = NODES, machineOf = Strin
     const clock = new ClusterClock(machine, { isStandalone: false, holdMs: 0 })
     clock.restore(checkpointMs === undefined ? undefined : { timeMs: checkpointMs })
     const view = { self, leader: () => 1, others: () => ids.filter((other) => other !== self), machineOf, isNewCluster: () => isNew }
-    return { machine, clock, council: new ClockSync(clock, SILENT, mesh.endpoint(self), view) }
+    return { machine, clock, electorate: new ClockSync(clock, SILENT, mesh.endpoint(self), view) }
   })
   const pass = async (seconds: number): Promise<void> => {
     for (let at = 0; at < seconds * 10; at++) {
@@ -42,7 +42,7 @@ function createNodes(errors: readonly number[], { ids = NODES, machineOf = Strin
     }
   }
   const start = async (): Promise<void> => {
-    const started = Promise.all(nodes.map(({ council }) => council.start()))
+    const started = Promise.all(nodes.map(({ electorate }) => electorate.start()))
     await pass(10)
     await started
   }
@@ -58,19 +58,19 @@ for (const [wrong, errorMs] of [
 ] as const)
   it(`a clock of node ${wrong} that is a day ${errorMs > 0 ? 'ahead' : 'behind'} changes nothing, whoever leads`, async () => {
     const { nodes, pass } = createNodes(NODES.map((node) => (node === wrong ? errorMs : 0)))
-    const started = Promise.all(nodes.map(({ council }) => council.start()))
+    const started = Promise.all(nodes.map(({ electorate }) => electorate.start()))
     await pass(5)
     await started
     for (const { clock } of nodes) assert.equal(clock.realtime(), NOON_MS + 5_000)
     assert.deepEqual(
-      nodes.map(({ council }) => council.warnings().length),
+      nodes.map(({ electorate }) => electorate.warnings().length),
       NODES.map((node) => (node === wrong ? 1 : 0)),
     )
   })
 
 it('a step does not count before the others confirm it, and a clock that is set right counts again', async () => {
   const { nodes, pass } = createNodes([0, 0, 0])
-  const started = Promise.all(nodes.map(({ council }) => council.start()))
+  const started = Promise.all(nodes.map(({ electorate }) => electorate.start()))
   await pass(3)
   await started
   const [, second] = nodes as [unknown, (typeof nodes)[number]]
@@ -87,16 +87,16 @@ it('a node that reaches nobody starts all the same, and expires data by the chec
   const { mesh, nodes, pass } = createNodes([0, DAY_MS, 0], { checkpointMs: NOON_MS })
   mesh.cut.add(2)
   const [, second] = nodes as [unknown, (typeof nodes)[number]]
-  const started = second.council.start()
+  const started = second.electorate.start()
   await pass(3)
   await started
   assert.equal(second.clock.realtime(), NOON_MS + DAY_MS + 3_000)
   assert.equal(expiryTime(second.clock), NOON_MS + 3_000)
 })
 
-it('the clock of the leader is set back: nobody follows it, though others have told their time before', async () => {
+it('no node follows a leader whose clock is set back, even if the others reported their time earlier', async () => {
   const { nodes, pass } = createNodes([0, 0, 0])
-  const started = Promise.all(nodes.map(({ council }) => council.start()))
+  const started = Promise.all(nodes.map(({ electorate }) => electorate.start()))
   await pass(3)
   await started
   const [leader, ...others] = nodes as [(typeof nodes)[number], ...typeof nodes]

@@ -13,7 +13,7 @@ const HEALTHY = { mayVote: true, isDrained: false, isDown: false, isFull: false,
 const engines = (length: number, stateOf: (id: number) => Partial<Host> = () => ({})): readonly Host[] =>
   Array.from({ length }, (_, at) => ({ id: at + 1, machine: `m${at + 1}`, ...HEALTHY, ...stateOf(at + 1) }))
 
-/** As releases without placement leave them. */
+/** The assignments that releases without placement leave behind. */
 const rotated = (length: number, nodes: number, replicas = 3): readonly PlacedGroup[] =>
   Array.from({ length }, (_, id) => {
     const order = roundRobin(

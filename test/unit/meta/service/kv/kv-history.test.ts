@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// T13: the history behind all watches, where it is cut off while it is being read, and where a snapshot takes its place.
+// T13: the watch history when it is truncated during a read, or replaced by a snapshot.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { KvRange } from '#base/port/kv'
@@ -12,7 +12,7 @@ import { MemoryKv } from '../../memory-kv.ts'
 const KEYS = new GroupKeys(1)
 const events = encodeEvents([{ key: Buffer.from('k'), pair: undefined, previous: undefined }])
 
-/** A store that holds the history from `first` to `revision`, and another one from the first scan on, when told so. */
+/** A store with the history from `first` to `revision`, which the test can change just before the first scan. */
 class HistoryKv extends MemoryKv {
   beforeScan: (() => Promise<void>) | undefined
 
@@ -32,7 +32,7 @@ class HistoryKv extends MemoryKv {
 }
 
 describe('the history of the key-value table', () => {
-  it('that is cut off between the look at its head and the reading is compacted, never a history with a gap', async () => {
+  it('reports compaction instead of a gap when truncated between reading its head and its entries', async () => {
     const kv = new HistoryKv()
     await kv.keep(1, 5)
     const history = new KvHistory(kv, KEYS, new AppliedSignal())
@@ -40,7 +40,7 @@ describe('the history of the key-value table', () => {
     assert.deepEqual(await history.read(1), { kind: 'compacted', firstRevision: 3 })
   })
 
-  it('that a snapshot has replaced is compacted for who was at its end, and goes on from there for others', async () => {
+  it('reports compaction to caught-up watchers after a snapshot, and continues from there for others', async () => {
     const kv = new HistoryKv()
     const signal = new AppliedSignal()
     const history = new KvHistory(kv, KEYS, signal)

@@ -23,7 +23,7 @@ describe('a KV client', () => {
     assert.deepEqual((await kv.get(bytes('k'))).item, { ...item, value: bytes('3'), createRevision: 5, modRevision: 5, version: 1 })
   })
 
-  it('sets only what is as it expects, and is told what is there else', async () => {
+  it('sets a value only if the comparison holds, and otherwise gets the current value', async () => {
     const { kv } = (await createMetaNode()).service
     assert.deepEqual(await kv.compareAndSet(bytes('k'), 0, bytes('mine')), { kind: 'done', revision: 1 })
     const conflict = await kv.compareAndSet(bytes('k'), 0, bytes('too late'))
@@ -56,7 +56,7 @@ describe('a KV client', () => {
     assert.ok(more && items.length === 3, `${items.length} items`)
   })
 
-  it('is refused what is malformed or too large, before it is proposed', async () => {
+  it('has malformed or oversized requests rejected before they are proposed', async () => {
     const { service, metadata } = await createMetaNode()
     const { kv } = service
     await assert.rejects(kv.put(Buffer.alloc(0), bytes('v')), { code: ERROR_CODES.invalid })
@@ -68,7 +68,7 @@ describe('a KV client', () => {
     assert.equal(metadata.entries.length, 0)
   })
 
-  it('that reads linearizably waits for the group, and for nothing when a stale value will do', async () => {
+  it('waits for the group on linearizable reads, but not on stale reads', async () => {
     const { service, metadata } = await createMetaNode()
     const { kv } = service
     metadata.held = true
@@ -80,7 +80,7 @@ describe('a KV client', () => {
     assert.equal(String((await kv.get(bytes('k'))).item?.value), 'v')
   })
 
-  it('gives up at its deadline without knowing what became of a write', async () => {
+  it('reports an unknown outcome when a write reaches its deadline', async () => {
     const { service, metadata, clock } = await createMetaNode()
     metadata.held = true
     const write = service.kv.put(bytes('k'), bytes('v'), { deadlineMs: 70 })
@@ -88,7 +88,7 @@ describe('a KV client', () => {
     await assert.rejects(write, { code: ERROR_CODES.outcomeUnknown })
   })
 
-  it('R54: does a write once that it makes again in its session', async () => {
+  it('R54: applies a write once when it is retried in the same session', async () => {
     const { kv } = (await createMetaNode()).service
     const session = await kv.openSession()
     const attempt = { session, sequence: 1 }
@@ -102,7 +102,7 @@ describe('a KV client', () => {
 describe('a group without a leader', () => {
   const lost = new PlatformError(ERROR_CODES.notLeader, 'no leader')
 
-  it('has what was certainly not done proposed again, until there is one', async () => {
+  it('retries definitely unapplied proposals until a leader is elected', async () => {
     const { service, metadata, clock } = await createMetaNode()
     metadata.refusal = lost
     const write = service.kv.put(bytes('k'), bytes('v'))
@@ -123,7 +123,7 @@ describe('a group without a leader', () => {
     assert.equal(metadata.entries.length, 1)
   })
 
-  it('fails what it was asked after some seconds, and at once when the service stops', async () => {
+  it('fails requests after a few seconds, and immediately when the service stops', async () => {
     const { service, metadata, clock } = await createMetaNode()
     metadata.refusal = lost
     const old = service.kv.put(bytes('k'), bytes('v'))
@@ -136,15 +136,15 @@ describe('a group without a leader', () => {
     await Promise.all([assert.rejects(late, { code: ERROR_CODES.notLeader }), service.stop()])
   })
 
-  it('never has tried again what may have been done', async () => {
+  it('never retries a proposal that may have been applied', async () => {
     const { service, metadata } = await createMetaNode()
     metadata.refusal = new PlatformError(ERROR_CODES.outcomeUnknown, 'perhaps')
     await assert.rejects(service.kv.put(bytes('k'), bytes('v')), { code: ERROR_CODES.outcomeUnknown })
   })
 })
 
-describe('what is done once in a cluster', () => {
-  it('is left alone by a node that leads nothing', async () => {
+describe('cluster-wide singleton work', () => {
+  it('does not run on a node that leads no group', async () => {
     const { service, data, offset, clock, idle } = await createMetaNode()
     for (const group of [...data, ...offset]) group.isLeader = false
     await service.start()

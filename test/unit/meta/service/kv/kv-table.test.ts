@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tables that the cluster keeps: what a change means for whoever made it, and for those who follow.
+// Cluster tables: when a change is visible to its writer and to watchers.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
@@ -20,14 +20,14 @@ const readBan = (value: unknown): Ban | undefined => (typeof (value as Ban | nul
 async function setUp() {
   const { service } = await createMetaNode()
   const table: ClusterTable<Ban> = service.tables.table('bans', readBan)
-  const told: string[] = []
-  const follow = (): Promise<void> => table.watch((changed) => void told.push([...changed].sort().join(' ')))
-  return { service, table, told, follow }
+  const notified: string[] = []
+  const follow = (): Promise<void> => table.watch((changed) => void notified.push([...changed].sort().join(' ')))
+  return { service, table, notified, follow }
 }
 
 describe('a table of the cluster', () => {
-  it('has a change in force when it resolves, and tells only of what changed', async () => {
-    const { table, told, follow } = await setUp()
+  it('applies a change before resolving, and notifies only of actual changes', async () => {
+    const { table, notified, follow } = await setUp()
     await table.put('before', { until: 1 })
     await follow()
     await table.put('meter/1', { until: 2 })
@@ -36,7 +36,7 @@ describe('a table of the cluster', () => {
     assert.equal(await table.remove('before'), true)
     assert.equal(await table.remove('before'), false)
     assert.deepEqual([...table.entries], [['meter/1', { until: 3 }]])
-    assert.deepEqual(told, ['before', 'meter/1', 'meter/1', 'before'])
+    assert.deepEqual(notified, ['before', 'meter/1', 'meter/1', 'before'])
   })
 
   it('adds a name once, however many try', async () => {
@@ -56,7 +56,7 @@ describe('a table of the cluster', () => {
     assert.equal(await table.add('x', { until: 2 }), false)
   })
 
-  it('is waited for until there is a leader, and no longer when the node is to stop', async () => {
+  it('waits for a leader, unless the node is stopping', async () => {
     const { service, metadata, clock } = await createMetaNode()
     const table = service.tables.table('bans', readBan)
     metadata.readIndex = () => Promise.reject(new PlatformError(ERROR_CODES.notLeader, 'there is no leader'))
@@ -69,13 +69,13 @@ describe('a table of the cluster', () => {
     await assert.rejects(start, { code: ERROR_CODES.notLeader })
   })
 
-  it('goes through all pages when it is followed', async () => {
-    const { table, follow, told } = await setUp()
+  it('loads all pages when it is followed', async () => {
+    const { table, follow, notified } = await setUp()
     const names = Array.from({ length: 1_500 }, (_, at) => `n${at}`)
     await Promise.all(names.map((name) => table.put(name, { until: 0 })))
     await follow()
     assert.equal(table.entries.size, names.length)
-    assert.equal(told[0]?.split(' ').length, names.length)
+    assert.equal(notified[0]?.split(' ').length, names.length)
   })
 
   it('reports the changes that a failed reload had already read', async (context) => {
@@ -96,7 +96,7 @@ describe('a table of the cluster', () => {
     assert.equal(reported.length, 1_001)
   })
 
-  it('passes over entries that it cannot read, and takes them up when they are mended', async () => {
+  it('skips unreadable entries, and loads them once they are fixed', async () => {
     const { service, table, follow } = await setUp()
     await service.kv.put(Buffer.from('table/bans/odd'), Buffer.from('{"version":2,"entry":{"until":1}}'))
     await follow()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whom a node connects to: what it remembers, what its configuration says, and what the metadata says.
+// A node's peer addresses, merged from its saved state, its configuration and the metadata.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { loadConfig } from '#base/config/load'
@@ -18,18 +18,18 @@ function configOf(metaAddrs: string, ...settings: readonly string[]): Config {
   return (outcome as Extract<typeof outcome, { kind: 'loaded' }>).config
 }
 
-class Bench {
+class Fixture {
   readonly meta: MetaNode
   readonly directory: MemberDirectory
-  /** As the transport was told, in order. */
-  readonly told: string[] = []
+  /** The peer lists passed to the transport, in order. */
+  readonly notified: string[] = []
   readonly remembered: string[] = []
   readonly rememberedVersions: number[] = []
   readonly members: number[]
 
   static async open(config: Config, members: readonly number[], before: ReadonlyMap<number, string> = new Map(), program?: ProgramVersion) {
     const current = [...members]
-    return new Bench(config, current, before, await createMetaNode({ ...(program && { program }), members: () => current }))
+    return new Fixture(config, current, before, await createMetaNode({ ...(program && { program }), members: () => current }))
   }
 
   private constructor(config: Config, members: number[], before: ReadonlyMap<number, string>, meta: MetaNode) {
@@ -39,18 +39,18 @@ class Bench {
       throw reason
     }
     const rememberAddresses = (addresses: ReadonlyMap<number, string>): Promise<void> => {
-      this.remembered.push(inWords(addresses))
+      this.remembered.push(format(addresses))
       return Promise.resolve()
     }
     this.directory = new MemberDirectory({ clock: meta.clock, logger: SILENT, crash }, config, meta.service, {
       book: { addresses: before, rememberAddresses, rememberClusterVersion: async (version) => void this.rememberedVersions.push(version) },
-      transport: { setPeers: (peers) => void this.told.push(inWords(peers)) },
+      transport: { setPeers: (peers) => void this.notified.push(format(peers)) },
       signal: meta.signal,
       members: () => this.members,
     })
   }
 
-  /** Whatever is to be looked at has been looked at. */
+  /** Waits for pending refreshes to finish. */
   async settle(): Promise<void> {
     for (let round = 0; round < 5; round++) {
       for (const timer of this.meta.clock.timers.splice(0)) if (!timer.cancelled) timer.fire()
@@ -63,11 +63,11 @@ class Bench {
   }
 }
 
-const inWords = (addresses: ReadonlyMap<number, string>): string => [...addresses].map(([node, address]) => `${node}=${address}`).join(' ')
+const format = (addresses: ReadonlyMap<number, string>): string => [...addresses].map(([node, address]) => `${node}=${address}`).join(' ')
 
 describe('the directory of members', () => {
-  it('begins with what is remembered and configured, of which the configuration counts more', async () => {
-    const bench = await Bench.open(
+  it('starts with saved and configured addresses, and the configuration takes precedence', async () => {
+    const fixture = await Fixture.open(
       configOf('1=a:1,2=b:1'),
       [],
       new Map([
@@ -75,82 +75,82 @@ describe('the directory of members', () => {
         [3, 'c:1'],
       ]),
     )
-    assert.deepEqual(bench.told, ['2=b:1 3=c:1'])
+    assert.deepEqual(fixture.notified, ['2=b:1 3=c:1'])
   })
 
-  it('puts the own address into the metadata, and those of members that have none there; follows the others, and remembers them', async () => {
-    const bench = await Bench.open(configOf('1=a:1,2=b:1'), [1, 2])
-    await bench.directory.start()
-    await bench.settle()
-    assert.equal(inWords(await bench.stored()), '1=a:1 2=b:1')
-    await bench.meta.service.members.setAddress(4, 'd:1')
-    await bench.settle()
-    assert.equal(bench.told.at(-1), '2=b:1 4=d:1')
-    assert.equal(bench.remembered.at(-1), '1=a:1 2=b:1 4=d:1')
-    await bench.meta.service.members.setAddress(4, 'e:1')
-    await bench.settle()
-    assert.equal(bench.told.at(-1), '2=b:1 4=e:1')
-    // What this node's own configuration says counts more: when all have moved, there is nobody to change the metadata.
-    await bench.meta.service.members.setAddress(2, 'elsewhere:1')
-    await bench.settle()
-    assert.equal(bench.told.at(-1), '2=b:1 4=e:1')
-    await bench.directory.stop()
+  it('publishes its own and any missing addresses to the metadata, and follows and saves the others', async () => {
+    const fixture = await Fixture.open(configOf('1=a:1,2=b:1'), [1, 2])
+    await fixture.directory.start()
+    await fixture.settle()
+    assert.equal(format(await fixture.stored()), '1=a:1 2=b:1')
+    await fixture.meta.service.members.setAddress(4, 'd:1')
+    await fixture.settle()
+    assert.equal(fixture.notified.at(-1), '2=b:1 4=d:1')
+    assert.equal(fixture.remembered.at(-1), '1=a:1 2=b:1 4=d:1')
+    await fixture.meta.service.members.setAddress(4, 'e:1')
+    await fixture.settle()
+    assert.equal(fixture.notified.at(-1), '2=b:1 4=e:1')
+    // The local configuration takes precedence: if all nodes have moved, none could update the metadata.
+    await fixture.meta.service.members.setAddress(2, 'elsewhere:1')
+    await fixture.settle()
+    assert.equal(fixture.notified.at(-1), '2=b:1 4=e:1')
+    await fixture.directory.stop()
   })
 
-  it('looks again when something has changed while it looked', async () => {
-    const bench = await Bench.open(configOf('1=a:1,2=b:1'), [1, 2])
-    bench.meta.signal.raise()
-    bench.meta.clock.timers.splice(0)[0]?.fire()
-    bench.meta.signal.raise()
-    assert.equal(bench.meta.clock.timers.length, 0)
-    await bench.meta.idle()
-    assert.equal(bench.meta.clock.timers.length, 1)
+  it('refreshes again after a change during a refresh', async () => {
+    const fixture = await Fixture.open(configOf('1=a:1,2=b:1'), [1, 2])
+    fixture.meta.signal.raise()
+    fixture.meta.clock.timers.splice(0)[0]?.fire()
+    fixture.meta.signal.raise()
+    assert.equal(fixture.meta.clock.timers.length, 0)
+    await fixture.meta.idle()
+    assert.equal(fixture.meta.clock.timers.length, 1)
   })
 
-  it('a node that was removed is connected to no more, also when the configuration still names it', async () => {
-    const bench = await Bench.open(configOf('1=a:1,2=b:1,3=c:1'), [1, 2, 3])
-    await bench.directory.start()
-    await bench.settle()
-    bench.members.pop()
-    await bench.meta.service.members.removeAddress(3)
-    await bench.settle()
-    assert.deepEqual([bench.told.at(-1), bench.remembered.at(-1)], ['2=b:1', '1=a:1 2=b:1'])
-    assert.equal(inWords(await bench.stored()), '1=a:1 2=b:1')
+  it('stops connecting to a removed node, even if it is still configured', async () => {
+    const fixture = await Fixture.open(configOf('1=a:1,2=b:1,3=c:1'), [1, 2, 3])
+    await fixture.directory.start()
+    await fixture.settle()
+    fixture.members.pop()
+    await fixture.meta.service.members.removeAddress(3)
+    await fixture.settle()
+    assert.deepEqual([fixture.notified.at(-1), fixture.remembered.at(-1)], ['2=b:1', '1=a:1 2=b:1'])
+    assert.equal(format(await fixture.stored()), '1=a:1 2=b:1')
   })
 
-  it('a node that waits to be added keeps to what it knows, and announces and remembers nothing', async () => {
-    const bench = await Bench.open(configOf('1=a:1,4=d:1', 'node_id=4', 'join=true'), [])
-    await bench.meta.service.members.setAddress(2, 'b:1')
-    await bench.settle()
-    assert.equal(bench.told.at(-1), '1=a:1 2=b:1')
-    assert.equal(inWords(await bench.stored()), '2=b:1')
-    assert.deepEqual(bench.remembered, [])
+  it('a node waiting to be added keeps its known addresses, and neither publishes nor saves any', async () => {
+    const fixture = await Fixture.open(configOf('1=a:1,4=d:1', 'node_id=4', 'join=true'), [])
+    await fixture.meta.service.members.setAddress(2, 'b:1')
+    await fixture.settle()
+    assert.equal(fixture.notified.at(-1), '1=a:1 2=b:1')
+    assert.equal(format(await fixture.stored()), '2=b:1')
+    assert.deepEqual(fixture.remembered, [])
   })
 
   it('R55 announces nothing before all members know the command, and does it once they do', async () => {
     const program = { version: 2, floor: 1, commandsSince: new Map([[COMMAND.setMember, 2]]) }
-    const bench = await Bench.open(configOf('1=a:1,2=b:1'), [1, 2], new Map(), program)
-    await bench.directory.start()
-    await bench.settle()
-    assert.equal(inWords(await bench.stored()), '')
-    await bench.meta.service.registerNode(2, 0)
-    await bench.settle()
-    assert.equal(inWords(await bench.stored()), '1=a:1 2=b:1')
+    const fixture = await Fixture.open(configOf('1=a:1,2=b:1'), [1, 2], new Map(), program)
+    await fixture.directory.start()
+    await fixture.settle()
+    assert.equal(format(await fixture.stored()), '')
+    await fixture.meta.service.registerNode(2, 0)
+    await fixture.settle()
+    assert.equal(format(await fixture.stored()), '1=a:1 2=b:1')
   })
 
   it('R55 raises the cluster version when the last older member leaves the root group after its address was removed', async () => {
-    const bench = await Bench.open(configOf('1=a:1'), [1, 65_537], new Map(), { version: 3, floor: 2, commandsSince: new Map() })
-    await bench.directory.start()
-    await bench.meta.service.members.removeAddress(65_537)
-    await bench.settle()
-    assert.deepEqual(bench.rememberedVersions, [2])
-    bench.members.pop()
-    bench.meta.signal.raise()
-    await bench.settle()
-    assert.deepEqual(bench.rememberedVersions, [2, 3])
+    const fixture = await Fixture.open(configOf('1=a:1'), [1, 65_537], new Map(), { version: 3, floor: 2, commandsSince: new Map() })
+    await fixture.directory.start()
+    await fixture.meta.service.members.removeAddress(65_537)
+    await fixture.settle()
+    assert.deepEqual(fixture.rememberedVersions, [2])
+    fixture.members.pop()
+    fixture.meta.signal.raise()
+    await fixture.settle()
+    assert.deepEqual(fixture.rememberedVersions, [2, 3])
   })
 
-  it('what is no address is refused', async () => {
+  it('an invalid address is rejected', async () => {
     const { service } = await createMetaNode()
     for (const address of ['', 'host', 'host:0', 'host:70000', 'a b:1'])
       await assert.rejects(service.members.setAddress(1, address), { code: ERROR_CODES.invalid })
@@ -158,7 +158,7 @@ describe('the directory of members', () => {
 })
 
 describe('members', () => {
-  it('are told with their addresses and versions, also those that were', async () => {
+  it('are listed with addresses and versions, including former members', async () => {
     const { service } = await createMetaNode()
     await service.members.setAddress(2, 'b:1')
     await service.registerNode(1, 0)

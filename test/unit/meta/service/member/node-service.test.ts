@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// R55: a cluster of nodes with programs of different versions runs at the lowest of them, and is raised when the last one has come along.
+// R55: a mixed-version cluster runs at its lowest version, which rises once the last node is upgraded.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { PlatformError } from '#base/error'
@@ -11,7 +11,7 @@ import { normalEntry } from '../../fake-group.ts'
 import { MemoryKv } from '../../memory-kv.ts'
 import { createMetaNode, NOW_MS } from '../../meta-node.ts'
 
-/** In the second version transactions came along. */
+/** Version 2 introduced transactions. */
 const OLD: ProgramVersion = { version: 1, floor: 1, commandsSince: new Map() }
 const NEW: ProgramVersion = { version: 2, floor: 1, commandsSince: new Map([[COMMAND.transactKv, 2]]) }
 const put = (node: Awaited<ReturnType<typeof createMetaNode>>) => node.service.kv.put(Buffer.from('k'), Buffer.from('v'))
@@ -40,7 +40,7 @@ describe('the registration of a node', () => {
     assert.equal(node.metadata.entries.length, before + 1)
   })
 
-  it('of an earlier life is none of this one', async () => {
+  it('of an earlier incarnation does not count for the current one', async () => {
     const node = await createMetaNode({ program: NEW })
     await node.service.registerNode(1, NOW_MS)
     node.metadata.refusal = new PlatformError(ERROR_CODES.outcomeUnknown, 'no answer came in time')
@@ -53,7 +53,7 @@ describe('the registration of a node', () => {
 })
 
 describe('R55: the cluster version', () => {
-  it('holds back a command that a member does not know, and lets it go when all know it', async () => {
+  it('blocks a command until all members support it', async () => {
     const old = await createMetaNode({ program: OLD })
     await old.service.registerNode(1, NOW_MS)
     await old.service.registerNode(2, NOW_MS)
@@ -69,21 +69,21 @@ describe('R55: the cluster version', () => {
     assert.deepEqual(await put(mixed), { revision: 1 })
   })
 
-  it('stays when a node goes back that had announced more', async () => {
+  it('does not drop when a node is downgraded', async () => {
     const node = await createMetaNode({ program: NEW })
     await node.service.registerNode(1, NOW_MS)
     const back = await createMetaNode({ program: OLD, kv: node.kv.fork() })
     await assert.rejects(back.service.registerNode(1, NOW_MS), { code: ERROR_CODES.dataVersion })
   })
 
-  it('is seen by a node that another one has raised it for', async () => {
+  it('is visible on a node when another node has raised it', async () => {
     const kv = (await createMetaNode({ program: OLD })).kv
     const seeing = await createMetaNode({ program: NEW, kv })
     await seeing.service.registerNode(7, NOW_MS)
     assert.deepEqual(await put(seeing), { revision: 1 })
   })
 
-  it('is that of the members there are, not of those there were', async () => {
+  it('depends on current members, not former ones', async () => {
     const old = await createMetaNode({ program: OLD })
     await old.service.registerNode(1, NOW_MS)
     const members = { ids: [1, 2] }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// When a node takes it for certain that it was removed from the cluster, and when it does not.
+// When a node concludes that it was removed from the cluster.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { PlatformError } from '#base/error'
@@ -9,13 +9,13 @@ import { type AdministeredGroup, AdminService, RemovalWatch } from '#meta'
 import { HandClock } from '../../../hand-clock.ts'
 
 const SILENT = { log: () => undefined, scope: () => SILENT }
-const NO_MAJORITY = new PlatformError(ERROR_CODES.notLeader, 'no leader is known')
+const NO_QUORUM = new PlatformError(ERROR_CODES.notLeader, 'no leader is known')
 
-class Bench {
+class Fixture {
   readonly clock = new HandClock()
   readonly asked: number[] = []
-  /** Whether it was removed, each time that this was said. */
-  readonly told: boolean[] = []
+  /** The "is removed" value of each notification. */
+  readonly notified: boolean[] = []
   isLeftOut = true
   answer: MembershipStatus | Error = 'removed'
   readonly ends: Error[] = []
@@ -25,7 +25,7 @@ class Bench {
       self: 3,
       isLeftOut: () => this.isLeftOut,
       others: () => [1, 2],
-      onRemovalChange: (isRemoved) => void this.told.push(isRemoved),
+      onRemovalChange: (isRemoved) => void this.notified.push(isRemoved),
       adminOf: (node) => ({
         standing: async () => {
           this.asked.push(node)
@@ -36,7 +36,7 @@ class Bench {
     },
   )
 
-  /** So many looks. */
+  /** Runs the given number of checks. */
   async look(count = 1): Promise<void> {
     for (let round = 0; round < count; round++) {
       this.clock.pass(2_000)
@@ -45,44 +45,44 @@ class Bench {
   }
 }
 
-describe('a node that is left out', () => {
-  it('is unready after the first member that says so, and ends after the second', async () => {
-    const bench = new Bench()
-    await bench.watch.start()
-    await bench.look()
-    assert.match(String(bench.watch.unready()), /node 3 was removed from the cluster/)
-    assert.deepEqual([bench.ends, bench.told], [[], [true]])
-    await bench.look()
-    assert.deepEqual(bench.asked, [1, 2])
-    assert.match(String(bench.ends[0]?.message), /empty data_path/)
+describe('an excluded node', () => {
+  it('becomes unready when one member confirms its removal, and exits when a second does', async () => {
+    const fixture = new Fixture()
+    await fixture.watch.start()
+    await fixture.look()
+    assert.match(String(fixture.watch.unready()), /node 3 was removed from the cluster/)
+    assert.deepEqual([fixture.ends, fixture.notified], [[], [true]])
+    await fixture.look()
+    assert.deepEqual(fixture.asked, [1, 2])
+    assert.match(String(fixture.ends[0]?.message), /empty data_path/)
   })
 
   it('waits while nobody has a majority, while it is a member, and before it has ever been one', async () => {
-    const bench = new Bench()
-    await bench.watch.start()
-    for (const answer of [NO_MAJORITY, 'member', 'stranger'] as const) {
-      bench.answer = answer
-      await bench.look(3)
+    const fixture = new Fixture()
+    await fixture.watch.start()
+    for (const answer of [NO_QUORUM, 'member', 'stranger'] as const) {
+      fixture.answer = answer
+      await fixture.look(3)
     }
-    assert.equal(bench.asked.length, 9)
-    assert.deepEqual([bench.watch.unready(), bench.ends], [undefined, []])
+    assert.equal(fixture.asked.length, 9)
+    assert.deepEqual([fixture.watch.unready(), fixture.ends], [undefined, []])
   })
 
-  it('goes on when it has a leader again, whatever was said before', async () => {
-    const bench = new Bench()
-    await bench.watch.start()
-    await bench.look()
-    bench.isLeftOut = false
-    await bench.look(3)
-    bench.isLeftOut = true
-    await bench.look()
-    assert.deepEqual([bench.ends, bench.told], [[], [true, false, true]])
-    await bench.watch.stop()
-    assert.equal(bench.clock.timerCount, 0)
+  it('resumes once it has a leader again, regardless of earlier replies', async () => {
+    const fixture = new Fixture()
+    await fixture.watch.start()
+    await fixture.look()
+    fixture.isLeftOut = false
+    await fixture.look(3)
+    fixture.isLeftOut = true
+    await fixture.look()
+    assert.deepEqual([fixture.ends, fixture.notified], [[], [true, false, true]])
+    await fixture.watch.stop()
+    assert.equal(fixture.clock.timerCount, 0)
   })
 })
 
-describe('the standing of a node', () => {
+describe("a node's membership status", () => {
   const group = (id: number, members: () => Promise<readonly number[]>): AdministeredGroup => ({
     id,
     status: () => assert.fail('what one replica knows does not count'),
@@ -97,18 +97,18 @@ describe('the standing of a node', () => {
     removeAddress: async () => undefined,
   }
 
-  it('is that of a member as long as one group has it', async () => {
+  it('is "member" while any group includes the node', async () => {
     const admin = new AdminService(() => [group(1, async () => [1]), group(2, async () => [1, 3])], addresses, new Map())
     assert.equal(await admin.standing(3), 'member')
   })
 
-  it('tells who was removed from who has never served', async () => {
+  it('distinguishes a removed node from one that never served', async () => {
     const admin = new AdminService(() => [group(1, async () => [1]), group(2, async () => [1])], addresses, new Map())
     assert.deepEqual([await admin.standing(3), await admin.standing(2), await admin.standing(9)], ['removed', 'stranger', 'stranger'])
   })
 
   it('is not known while one group has no majority', async () => {
-    const admin = new AdminService(() => [group(1, async () => [1]), group(2, () => Promise.reject(NO_MAJORITY))], addresses, new Map())
+    const admin = new AdminService(() => [group(1, async () => [1]), group(2, () => Promise.reject(NO_QUORUM))], addresses, new Map())
     await assert.rejects(admin.standing(3), { code: ERROR_CODES.notLeader })
   })
 })

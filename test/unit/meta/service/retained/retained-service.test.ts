@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The retained view: the higher position wins, pages are complete and in order, what is over goes away.
+// The retained view: the higher position wins, pages are complete and in order, and expired messages are deleted.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
@@ -42,7 +42,7 @@ async function collectAt(node: MetaNode, nowMs: number): Promise<void> {
   while (node.clock.timers.length === 0) await node.idle()
 }
 
-it('Q14: of a topic that was moved, what an old log repeats after a restart does not come back, and what the new one repeats is stored', async () => {
+it('Q14: after a topic moves, values replayed by its old log are ignored, and those replayed by the new log are stored', async () => {
   const { service } = await createMetaNode()
   const write = (log: number, text: string, appendTimeMs: number, isRepeated: boolean): Promise<void> =>
     service.retain([{ ...retainedWrite('t', 1, text, 0, log), appendTimeMs, isRepeated }])
@@ -130,8 +130,8 @@ describe('Q14: the higher position of a log wins', () => {
       ['t=new'],
     ],
   ]
-  for (const [story, writes, expected] of cases) {
-    it(story, async () => {
+  for (const [scenario, writes, expected] of cases) {
+    it(scenario, async () => {
       for (const together of [true, false]) {
         const { service } = await createMetaNode()
         const values = writes.map(([position, text]) => retainedWrite('t', position, text))
@@ -162,7 +162,7 @@ describe('Q14: the higher position of a log wins', () => {
     assert.deepEqual(texts(await read(service, 't')), ['t=two'])
   })
 
-  it('the value comes back with all its fields and its place', async () => {
+  it('a value round-trips with all its fields and its position', async () => {
     const { service } = await createMetaNode()
     const write = retainedWrite('a/b', 7, 'text', NOW_MS + 1, 3)
     await service.retain([write])
@@ -216,7 +216,7 @@ describe('retained messages by filter', () => {
     assert.equal((await service.retained('t/000', 't/000', 10, NOW_MS)).length, 0)
   })
 
-  it('end a page with the body by which it is large, and leave out none for it', async () => {
+  it('end a page with the payload that fills it, without skipping any message', async () => {
     const { service } = await createMetaNode({ dataGroups: 2 })
     const topics = Array.from({ length: 40 }, (_, at) => `t/${at + 10}`)
     for (const [at, name] of topics.entries()) await service.retain([retainedWrite(name, at, 'x'.repeat(1 << 16))])
@@ -282,7 +282,7 @@ describe('collection of retained messages', () => {
     await service.stop()
   })
 
-  it('leaves alone what was written again since', async () => {
+  it('keeps messages that were rewritten meanwhile', async () => {
     const node = await createMetaNode()
     const { service } = node
     await service.start()
@@ -293,7 +293,7 @@ describe('collection of retained messages', () => {
     await service.stop()
   })
 
-  it('comes through more than one page of dues', async () => {
+  it('processes more than one page of due entries', async () => {
     const node = await createMetaNode({ dataGroups: 2 })
     await node.service.start()
     await node.service.retain(Array.from({ length: 3000 }, (_, at) => retainedWrite(`t/${at}`, at, 'x', NOW_MS + 1)))
@@ -354,7 +354,7 @@ describe('filters without a wildcard', () => {
     return { ...node, counted, count }
   }
 
-  it('of many clients at once share their question to the leader and their reads; what is removed or has expired is not found', async () => {
+  it('share one leader request and their reads across concurrent clients, and find no removed or expired messages', async () => {
     const { service, counted, count } = await countingNode()
     await service.retain(TOPICS.map((topic, at) => retainedWrite(topic, at, topic, at === 1 ? NOW_MS : 0)))
     await service.retain([retainedWrite('t/2', TOPICS.length, '')])

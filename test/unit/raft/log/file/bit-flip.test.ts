@@ -6,7 +6,7 @@ import { isSingleBitFlip } from '../../../../../src/raft/log/file/check/bit-flip
 import { SimRandom } from '../../../../sim/world/random.ts'
 
 describe('isSingleBitFlip', () => {
-  it('finds every single bit, of the message and of the checksum, at every length', () => {
+  it('detects any single flipped bit in the message or checksum, at every length', () => {
     const random = new SimRandom(7)
     for (const length of [1, 2, 7, 8, 9, 64, 300]) {
       const bytes = random.bytes(length)
@@ -22,7 +22,7 @@ describe('isSingleBitFlip', () => {
     }
   })
 
-  it('does not excuse what tears leave: zeros, missing sectors, two bits', () => {
+  it('does not match the traces of torn writes: zeros, missing sectors or two flipped bits', () => {
     const random = new SimRandom(8)
     for (let round = 0; round < 200; round++) {
       const bytes = random.bytes(2048)

@@ -48,7 +48,7 @@ const HISTORY: readonly Step[] = [
   write(true, { group: 1, entries: [entry(10, 2, Buffer.alloc(1200, 3))] }, { group: 2, entries: [], dropped: true }),
   'reclaim',
   write(true, { group: 1, entries: entries(11, 11, 2) }),
-  // The first of a group goes into a new file, whose opening frame comes before it.
+  // A group's first write goes into a new file, after that file's opening frame.
   write(true, { group: 4, entries: [entry(1, 1, Buffer.alloc(1200, 2))], hardState: hardState(1, 1, 0), start: start(0, 0, [1]) }),
   write(true, { group: 5, entries: [entry(1, 1, Buffer.alloc(1200, 1))], hardState: hardState(1, 1, 0), start: start(0, 0, [1]) }),
 ]
@@ -62,7 +62,7 @@ function modelAfter(count: number): LogModel {
   return model
 }
 
-/** What every prefix of the writes leaves, the empty one first. */
+/** The expected log after each prefix of the writes, starting with the empty prefix. */
 const prefixes = (): readonly string[] => Array.from({ length: WRITES.length + 1 }, (_, count) => modelAfter(count).dump())
 
 interface Run {
@@ -70,7 +70,7 @@ interface Run {
   /** Writes that were begun, and those that a sync has covered. */
   readonly begun: number
   readonly synced: number
-  /** The history, or recovery, ended before the power did. */
+  /** Whether the history or recovery finished before the power loss. */
   readonly complete: boolean
 }
 
@@ -95,7 +95,7 @@ class PowerCut {
   }
 }
 
-/** Plays the history on a new disk until the power goes, after `operations` of them. */
+/** Runs the history on a new disk, and cuts the power after `operations` operations. */
 async function play(operations: number): Promise<Run> {
   const power = new PowerCut(operations)
   const disk = new SimDisk({ delay: power.delay })
@@ -147,7 +147,7 @@ const LATER: readonly (readonly GroupWrite[])[] = [1, 2, 3].map((index) => [
 ])
 
 /** Recovers, writes on, and returns what the log of `count` writes must hold then. */
-async function goOn(disk: SimDisk, count: number): Promise<string> {
+async function recoverAndContinue(disk: SimDisk, count: number): Promise<string> {
   const store = new FileLogStore(disk, new ManualClock(), OPTIONS)
   await store.open()
   const model = modelAfter(count)
@@ -161,7 +161,7 @@ async function goOn(disk: SimDisk, count: number): Promise<string> {
 const LOSSES: readonly Unsynced[] = ['none', 'all', 'some', 'some', 'some', 'some']
 
 describe(`power loss at every operation of the log (seed ${SEED})`, () => {
-  it('what was synced is there, what was not is there whole and in order or not at all (R45)', async () => {
+  it('synced writes survive, and unsynced ones survive whole and in order or not at all (R45)', async () => {
     const random = new SimRandom(SEED)
     const dumps = prefixes()
     for (let operations = 0; ; operations++) {
@@ -174,7 +174,7 @@ describe(`power loss at every operation of the log (seed ${SEED})`, () => {
         assert.ok(allowed.includes(dump), `${where}: writes ${run.synced} to ${run.begun} allowed, found\n${dump}`)
         assert.equal(await recoverAndDump(disk.clone().kill()), dump, `${where}: the second open differs`)
         assert.equal(await recoverAndDump(disk.clone().crash(random, 'none')), dump, `${where}: what was recovered was not durable`)
-        const later = await goOn(disk, dumps.indexOf(dump))
+        const later = await recoverAndContinue(disk, dumps.indexOf(dump))
         assert.equal(await recoverAndDump(disk.crash(random, 'none')), later, `${where}: what was written after the recovery is not there`)
       }
       if (run.complete) {
@@ -187,7 +187,7 @@ describe(`power loss at every operation of the log (seed ${SEED})`, () => {
     }
   })
 
-  it('the same when exactly one write or name is missing, and when all are from one on (T19)', async () => {
+  it('recovery also holds when one write or directory entry is lost, or all from some point on (T19)', async () => {
     const dumps = prefixes()
     let changesMax = 0
     for (let operations = 0; ; operations++) {
@@ -233,7 +233,7 @@ describe(`power loss at every operation of the log (seed ${SEED})`, () => {
     assert.ok(interrupted > 200, `${interrupted} recoveries were interrupted`)
   })
 
-  it('the death of the process alone loses nothing that a write returned for', async () => {
+  it('a process crash without power loss loses no completed write', async () => {
     const dumps = prefixes()
     const random = new SimRandom(SEED)
     for (let operations = 0; ; operations++) {
@@ -244,7 +244,7 @@ describe(`power loss at every operation of the log (seed ${SEED})`, () => {
         found >= run.begun - 1 && found <= run.begun,
         `process died after operation ${operations}: ${found} of ${run.begun} writes found`,
       )
-      const later = await goOn(disk, found)
+      const later = await recoverAndContinue(disk, found)
       assert.equal(
         await recoverAndDump(disk.crash(random, 'none')),
         later,

@@ -51,7 +51,7 @@ describe('a log whose disk fails', () => {
     })
   }
 
-  it('a mark that fails makes the next write fail, which ends the process', async () => {
+  it('a failed sync mark makes the next write fail, which ends the process', async () => {
     const disk = new SimDisk()
     const clock = new ManualClock()
     const store = await opened(disk, OPTIONS, clock)
@@ -75,7 +75,7 @@ describe('a log whose disk fails', () => {
     assert.equal(await dump(restarted.crash(random, 'none')), shown, 'what a recovery showed survives the power')
   })
 
-  it('bytes that rot while the node runs are found when they are read (E6)', async () => {
+  it('bit rot at run time is detected on read (E6)', async () => {
     const disk = new SimDisk()
     const store = await opened(disk)
     await store.write(batchOf(1), SYNC)
@@ -86,7 +86,7 @@ describe('a log whose disk fails', () => {
     await assert.rejects(store.read(1, 1, 3, 1000), failsWith(ERROR_CODES.dataDamaged))
   })
 
-  it('large entries, which are read each into its own buffer, come back whole, and rot in them is found', async () => {
+  it('large entries, each read into its own buffer, round-trip and are checked for bit rot', async () => {
     const disk = new SimDisk()
     const store = await opened(disk, { directory: 'wal' })
     const written = [70_000, 0, 20_000, 66_000].map((bytes, at) => entry(at + 1, 1, Buffer.alloc(bytes, at + 1)))
@@ -101,7 +101,7 @@ describe('a log whose disk fails', () => {
 })
 
 describe('a log whose disk is full', () => {
-  it('half a frame is cut at the next start, which needs no room (R49)', async () => {
+  it('a partial frame is truncated at the next start, which needs no free space (R49)', async () => {
     const disk = new SimDisk()
     const store = await opened(disk)
     await store.write(batchOf(1), SYNC)
@@ -151,7 +151,7 @@ describe('a log whose disk is full', () => {
     assert.equal(await dump(next), model.dump())
   })
 
-  it('the last room of a disk is used: a new file takes no more than what is written to it', async () => {
+  it('the last free space is usable: a new file takes only what is written to it', async () => {
     const disk = new SimDisk({ capacityBytes: 4_000 })
     const store = await opened(disk)
     await store.write(batchOf(1, 1700), SYNC)
@@ -175,7 +175,7 @@ describe('a log whose disk is full', () => {
   })
 })
 
-describe('what a write costs and leaves', () => {
+describe('write cost and durability', () => {
   it('a batch of many groups is one write and one sync (D7)', async () => {
     const operations: DiskOperation[] = []
     const disk = new SimDisk({
@@ -199,7 +199,7 @@ describe('what a write costs and leaves', () => {
     assert.equal(operations.length, 4, 'nothing is synced twice')
   })
 
-  it('after a quiet time, and not before, a mark vouches for what was written', async () => {
+  it('a sync mark confirms earlier writes after an idle period, and not before', async () => {
     const disk = new SimDisk()
     const clock = new ManualClock()
     const store = await opened(disk, OPTIONS, clock)
@@ -221,7 +221,7 @@ describe('what a write costs and leaves', () => {
     assert.equal(disk.bytes(path).length, marked, 'silence is marked once')
   })
 
-  it('an unsynced write that is lost under a later one is no damage: neither was promised', async () => {
+  it('losing an unsynced write while a later one survives is not corruption, since neither was acknowledged', async () => {
     const disk = new SimDisk()
     const store = await opened(disk, { ...OPTIONS, segmentBytes: 100_000 })
     await store.write(batchOf(1), SYNC)
@@ -232,13 +232,13 @@ describe('what a write costs and leaves', () => {
     const restarted = disk.kill()
     for (let offset = synced; offset < synced + 40; offset++) restarted.damage(path, offset, 0x5a)
     assert.equal(await dump(restarted), modelOf(1))
-    // Of the same length as the lost one: what was behind it must not join on to it.
+    // This write is as long as the lost one, and must not revive the stale data after it.
     const again = await opened(restarted)
     await again.write(batchOf(2), SYNC)
     assert.equal(await dump(restarted.kill()), modelOf(2))
   })
 
-  it('the clean end goes, durably, before the first write after it', async () => {
+  it('the clean-shutdown marker is durably removed before the next write', async () => {
     const disk = new SimDisk()
     const store = await opened(disk)
     await store.write(batchOf(1), SYNC)
@@ -301,7 +301,7 @@ describe('freed files', () => {
     await store.close()
   })
 
-  it('remains of files that were being freed do not matter, whichever they are', async () => {
+  it('any leftovers of partly deleted files are harmless', async () => {
     const disk = new SimDisk()
     const store = await opened(disk)
     for (let index = 1; index <= 40; index++) await store.write(batchOf(index), SYNC)

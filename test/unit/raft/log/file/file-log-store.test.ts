@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The file log store is a log store, on a simulated disk and on a real one.
+// Runs the log store contract suite on the file store, with a simulated and a real disk.
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

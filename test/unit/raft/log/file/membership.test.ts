@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the log keeps of who belongs to a group: the configuration at its start, and the changes after it.
+// Group membership in the log: the configuration at the log start, and later changes.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FileLogStore } from '#raft'
@@ -13,7 +13,7 @@ const JOINT: ConfState = { voters: [1, 2, 4], learners: [6], outgoing: [1, 2, 3]
 
 const newStore = (disk: SimDisk): FileLogStore => new FileLogStore(disk, new ManualClock(), { directory: 'wal', segmentBytes: 200 })
 
-test('the changes of the membership in the log are told when it is opened, those that were replaced or dropped are not', async () => {
+test('opening the log returns its membership changes, except overwritten or compacted ones', async () => {
   const disk = new SimDisk()
   const store = newStore(disk)
   await store.open()

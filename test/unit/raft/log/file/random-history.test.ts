@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Long random histories of a log whose files are tiny, so that entries are overwritten, dropped and read across closed files and their indexes; and starts that find
-// all of the indexes, some, or none. What the log shows is compared with the model after each of them.
+// Long random histories on tiny files, so that entries are overwritten, compacted and read across closed files and their indexes. Restarts
+// find all, some or none of the indexes, and each is followed by a comparison with the model.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { BoundedDisk, type Entry, FileLogStore, type GroupWrite } from '#raft'
@@ -14,10 +14,10 @@ const STEPS = 300
 const GROUPS = 3
 const OPTIONS = { directory: 'wal', segmentBytes: 900 }
 
-/** In place of the term that the log has at the new start. */
+/** A placeholder for the log's term at the new start. */
 const COMPACTION = 0
 
-/** What the history must know of a group to go on with it. */
+/** The per-group state needed to generate the next write. */
 interface Group {
   id: number
   term: number

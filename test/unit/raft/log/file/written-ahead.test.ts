@@ -76,7 +76,7 @@ for (const [what, next] of [
   ['a snapshot', { ...ofGroup(6, 6, 3), start: start(5, 3) }],
   ['the end of the group', { group: 1, entries: [], dropped: true }],
 ] as const)
-  it(`the next write brings ${what}: the log is as if nothing had gone ahead`, async () => {
+  it(`the next write brings ${what}: the log is as if nothing had been written ahead`, async () => {
     const { store, offer, finish, durable } = await syncing()
     await offer(ofGroup(3, 6))
     await finish()
@@ -102,9 +102,9 @@ it('entries that do not fit into the file wait for their write', async () => {
   assert.equal(await durable(), dumpOf(FIRST, ofGroup(3, 9)))
 })
 
-it('R45 a power loss during the sync leaves the frames from the first on, each whole or not at all', async () => {
+it('R45 a power loss during the sync leaves a prefix of whole frames', async () => {
   const { disk, offer } = await syncing()
-  // They reach the disk in any order. A sector that two frames share goes with the later one.
+  // Frames reach the disk in any order. A sector that two frames share goes with the later one.
   const third = { group: 1, entries: [entry(3, 1, Buffer.alloc(5000, 3))] }
   const fourth = { group: 1, entries: [...third.entries, entry(4, 1, Buffer.alloc(5000, 4))] }
   await offer(third)

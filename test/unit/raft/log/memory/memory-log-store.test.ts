@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The memory log store is a log store.
+// Runs the log store contract suite on the memory store.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { MemoryLogStore } from '#raft'
@@ -7,7 +7,7 @@ import { logStoreSuite } from '../../../../suite/log-store.ts'
 
 logStoreSuite('memory', { survives: false }, async () => ({ create: () => new MemoryLogStore(), dispose: async () => {} }))
 
-it('small entries count with what their objects cost, so that a bound of bytes is one of memory', async () => {
+it('entry sizes include object overhead, so the byte limit bounds real memory', async () => {
   const store = new MemoryLogStore()
   const data = Buffer.alloc(1)
   const entries = Array.from({ length: 1000 }, (_, at) => ({ index: at + 1, term: 1, kind: 'normal' as const, data }))

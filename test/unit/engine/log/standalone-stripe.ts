@@ -16,16 +16,16 @@ import { FakeMeta, ManualClock, TINY_TOPIC_CACHE_BYTES } from '../engine-node.ts
 import { ModelKv } from '../model-kv.ts'
 import { JsonFormat } from '../packed-samples.ts'
 
-export interface LoneStripeOptions {
+export interface StandaloneStripeOptions {
   readonly storage: StorageType
   readonly kv?: StripeDeps['ports']['kv']
   readonly clock?: ManualClock
   readonly meta?: FakeMeta
   readonly listener?: CommitListener
   readonly crash?: (reason: Error) => void
-  /** Of batches in memory that the store has too. */
+  /** The memory budget for batches that are already stored. */
   readonly tailBytes?: number
-  /** For one of several. */
+  /** Set for a replica in a cluster. */
   readonly node?: number
   readonly tableTypes?: StripeDeps['tableTypes']
 }
@@ -45,8 +45,8 @@ export const METRICS: StripeDeps['metrics'] = {
   retentionBytes: COUNTER,
 }
 
-/** Log 0. */
-export function loneStripe({ storage, ...options }: LoneStripeOptions): Stripe {
+/** Creates log 0. */
+export function standaloneStripe({ storage, ...options }: StandaloneStripeOptions): Stripe {
   const logger = { log: () => {}, scope: () => logger }
   const crash =
     options.crash ??

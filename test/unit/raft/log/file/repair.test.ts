@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Entries whose bytes have rotted, in a log of which other nodes have copies.
+// Repair of corrupt entries from other replicas.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isPlatformError } from '#base/error'
@@ -12,7 +12,7 @@ import { ManualClock } from '../manual-clock.ts'
 const FIRST = 'wal/00000000000000000000.log'
 const SYNC = { sync: true }
 const DATA = (index: number): Buffer => Buffer.alloc(400, index)
-const noPace = async (): Promise<void> => undefined
+const noThrottle = async (): Promise<void> => undefined
 
 /** What other nodes have, and which entries they were asked for. */
 function newCopies(dataOf: (index: number) => Buffer | undefined = DATA): EntryCopies & { readonly asked: number[] } {
@@ -39,15 +39,15 @@ async function write(store: LogStore, disk: SimDisk): Promise<Buffer> {
   return before
 }
 
-const isDamage = (error: unknown): boolean => isPlatformError(error, ERROR_CODES.dataDamaged)
+const isCorruption = (error: unknown): boolean => isPlatformError(error, ERROR_CODES.dataDamaged)
 
-describe('a log that is damaged here and whole elsewhere', () => {
-  it('readers get the entry from another node, and the file is as it was', async () => {
+describe('a corrupt log with intact replicas', () => {
+  it('readers get the entry from another node, and the file is repaired', async () => {
     const disk = new SimDisk()
     const copies = newCopies()
     const store = await opened(disk, copies)
     const before = await write(store, disk)
-    await assert.rejects(async () => store.readLocal?.(1, 3), isDamage, 'another node is not given what it may have to give')
+    await assert.rejects(async () => store.readLocal?.(1, 3), isCorruption, 'another node is not given what it may have to give')
     const found = await store.read(1, 1, 13, 100_000)
     assert.deepEqual(
       found.map(({ data }) => data),
@@ -58,26 +58,26 @@ describe('a log that is damaged here and whole elsewhere', () => {
     assert.deepEqual(await store.readLocal?.(1, 3), DATA(3))
   })
 
-  it('the scrubber mends what nobody reads', async () => {
+  it('the scrubber repairs entries that no reader touches', async () => {
     const disk = new SimDisk()
     const store = await opened(disk, newCopies())
     const before = await write(store, disk)
-    assert.deepEqual((await store.scrub?.(noPace))?.damaged, [])
+    assert.deepEqual((await store.scrub?.(noThrottle))?.damaged, [])
     assert.ok(disk.bytes(FIRST).equals(before))
   })
 
-  it('a copy that is not what was written is not taken', async () => {
+  it('a copy that differs from the original entry is rejected', async () => {
     const disk = new SimDisk()
     const store = await opened(
       disk,
       newCopies(() => DATA(4)),
     )
     await write(store, disk)
-    await assert.rejects(store.read(1, 1, 13, 100_000), isDamage)
-    assert.equal((await store.scrub?.(noPace))?.damaged.length, 1)
+    await assert.rejects(store.read(1, 1, 13, 100_000), isCorruption)
+    assert.equal((await store.scrub?.(noThrottle))?.damaged.length, 1)
   })
 
-  it('a node starts with a damaged entry in the file that it writes to, and has it mended when it is read', async () => {
+  it('a node starts with a corrupt entry in its active file, and repairs it on read', async () => {
     const disk = new SimDisk()
     const store = await opened(disk)
     for (let index = 1; index <= 3; index++) await store.write([{ group: 1, entries: [entry(index, 1, DATA(index))] }], SYNC)
@@ -85,11 +85,11 @@ describe('a log that is damaged here and whole elsewhere', () => {
     const refused = disk.kill()
     const before = Buffer.from(refused.bytes(FIRST))
     for (const at of [5, 300]) refused.damage(FIRST, before.indexOf(DATA(2)) + at, 0x40)
-    await assert.rejects(opened(refused), isDamage, 'without copies it is refused')
+    await assert.rejects(opened(refused), isCorruption, 'without copies it is refused')
     const restarted = refused.kill()
     const copies = newCopies()
-    const mended = await opened(restarted, copies)
-    assert.equal((await mended.read(1, 1, 4, 100_000)).length, 3)
+    const repaired = await opened(restarted, copies)
+    assert.equal((await repaired.read(1, 1, 4, 100_000)).length, 3)
     assert.deepEqual(copies.asked, [2])
     assert.ok(restarted.bytes(FIRST).subarray(0, before.length).equals(before))
   })

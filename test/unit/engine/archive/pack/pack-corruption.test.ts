@@ -43,7 +43,7 @@ test('damage to any byte of a pack is found, and the error names the object', as
   }
 })
 
-test('damage is not cached: the read succeeds once the object is mended', async () => {
+test('corrupt data is not cached: the read succeeds once the object is repaired', async () => {
   const store = new MemoryStore()
   const batches = randomBatches(new SimRandom(1), ['a', 'b'], 20)
   const placed = await putPack(store, batches)
@@ -65,7 +65,7 @@ test('confirm asks the archive although the pack is cached', async () => {
   await assert.rejects(reader.confirm(placed), failsWith(ERROR_CODES.notFound))
 })
 
-test('an object that has lost its beginning or its end, or is no pack, has no head', async () => {
+test('reading the header fails for an object that is truncated at either end or is not a pack', async () => {
   const store = new MemoryStore()
   const { name } = (await putPack(store, sample())).pack
   const good = store.objects.get(name) as Buffer
@@ -90,7 +90,7 @@ test('a pack of a later format is refused as such', async () => {
   await assert.rejects(readPackHead(store, { name, bytes }), failsWith(ERROR_CODES.dataVersion, name))
 })
 
-/** `sample` in `SHAPE`. Archives keep packs for years: this is never written anew. */
+/** `sample` packed with `SHAPE`. Never regenerate this fixture: archives keep packs for years. */
 const FORMAT_1 = [
   'ABBwbGFudC8wL3NlbnNvci0wAAAAABcAAAABAAAAAAAAAAAAAAAAeHh4AgAAABcAAAABAAAAAwAAAAAAAAADeHh4ABBwbGFudC8wL3NlbnNvci0xAAAAABcAAAABAAAA',
   'AgAAAAAAAAACeHh4ABBwbGFudC8wL3NlbnNvci0yAgAAABcAAAABAAAAAQAAAAAAAAABeHh4AIKg1e3uZgSGoNXt7mYAAAIEBAICAXsiaGVhZCI6eyJsb2ciOjQsInNl',

@@ -14,7 +14,7 @@ import { WIDE_LIMITS } from './replica.ts'
 const RUNS = Number(process.env['RUNS'] ?? 100)
 const ROUNDS = 300
 const NODES = [1, 2, 3]
-/** Its disk is never touched. */
+/** The node whose disk is never tampered with. */
 const HEALTHY = 1
 
 interface Copy {
@@ -81,7 +81,7 @@ class Group {
         assert.deepEqual(state(), before, 'a rejected message changes nothing')
       }
     } catch (error) {
-      // The odd node carries on, which is the worst that it can do to the others.
+      // The faulty node keeps running, which is the worst case for the others.
       if (!(error instanceof LogLost) || node === HEALTHY) throw error
     }
     if (!core.isInstalling) assert.equal(core.termAt(commit), commitTerm, 'a committed entry is kept')
@@ -159,13 +159,13 @@ function arbitraryMessage(random: SimRandom, { node, up: core }: Member): Messag
 }
 
 /** Returns the kinds of rejection that occurred. */
-function play(disturb: (group: Group) => void): readonly Rejection[] {
+function play(injectFault: (group: Group) => void): readonly Rejection[] {
   const rejections = new Set<Rejection>()
   for (let seed = 1; seed <= RUNS; seed++) {
     try {
       const group = new Group(seed, rejections)
       for (let round = 0; round < ROUNDS; round++) {
-        disturb(group)
+        injectFault(group)
         group.round()
       }
     } catch (cause) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Three hosts of one group each in one process: a transport that the test can cut, clocks that the test ticks, and disks that remember.
+// Three in-process hosts of one group, with a partitionable transport, manual clocks and disks that survive restarts.
 import { asOneBuffer } from '#base/binary/gathered'
 import type { PeerTransport, TransportHandler } from '../../../src/base/port/peer-transport.ts'
 import type { NodeId } from '../../../src/raft/core/message.ts'
@@ -9,7 +9,7 @@ import type { RaftGroup } from '../../../src/raft/raft-group.ts'
 import { SimDisk } from '../../sim/port/disk.ts'
 import { FakeLogStore, type FakePorts, fakePorts, Outcomes, RecordingMachine, settled } from './fakes.ts'
 
-/** Frames arrive one turn after they were sent, unless the way is cut. */
+/** Frames arrive one turn after they were sent, unless the link is cut. */
 export class Wire {
   readonly #handlers = new Map<NodeId, TransportHandler>()
   readonly #cut = new Set<string>()
@@ -34,8 +34,8 @@ export class Wire {
     }
   }
 
-  /** Everybody finds that nobody listens at that node. */
-  tellGone(node: NodeId): void {
+  /** Tells all peers that the node refuses connections. */
+  reportDown(node: NodeId): void {
     for (const handler of this.#handlers.values()) handler.onGone(node)
   }
 
@@ -63,17 +63,17 @@ export interface Member extends FakePorts {
   readonly group: RaftGroup
   readonly outcomes: Outcomes
   readonly starting: Promise<void>
-  /** What the host has told the collector of garbage. */
+  /** The bulk memory that the host has reported to the garbage collector. */
   readonly bulkBytes: number[]
-  /** Gives up the log up to where the state machine is. */
+  /** Compacts the log up to the applied index. */
   readonly compact: () => Promise<void>
 }
 
-export class Trio {
+export class RaftCluster {
   readonly wire = new Wire()
   readonly members = new Map<NodeId, Member>()
 
-  /** A member is started by this; it waits for the others. */
+  /** Starts a member, which then waits for the others. */
   add(id: NodeId, kept: Partial<Pick<Member, 'store' | 'disk' | 'machine'>> = {}): Member {
     const fake = fakePorts()
     const disk = kept.disk ?? new SimDisk()
@@ -82,7 +82,7 @@ export class Trio {
     let draws = id
     const random = {
       ...fake.ports.random,
-      // Different from node to node, and from draw to draw.
+      // The value differs per node and per call.
       range: (min: number, max: number): number => {
         draws += 7
         return min + (draws % (max - min + 1))
@@ -103,7 +103,7 @@ export class Trio {
     return member
   }
 
-  /** The process is gone; nothing of it is heard any more. What it wrote stays with the member. */
+  /** Kills the member's process, and keeps its disk. */
   kill(id: NodeId): Member {
     const member = this.member(id)
     this.members.delete(id)

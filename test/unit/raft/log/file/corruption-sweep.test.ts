@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Every byte of a small log is damaged, every file is cut at every length (T20): the log refuses to open, or cuts what an interrupted
-// write can have left. It never shows wrong data and never forgets a synced write that something on the disk vouches for.
+// Corrupts every byte of a small log, and truncates every file at every length (T20). The log must refuse to open or drop only a torn tail.
+// It never returns wrong data, and never loses a write that later data on the disk proves was synced.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isPlatformError } from '#base/error'
@@ -22,13 +22,13 @@ const BATCHES: readonly (readonly GroupWrite[])[] = [
   [{ group: 3, entries: entries(1, 1, 1) }],
 ]
 
-/** How the last process ended: which decides what vouches for the last frame. */
+/** How the last process ended, which determines whether anything proves that the last frame was synced. */
 type Ending = 'killed' | 'marked' | 'closed'
 
 interface Sample {
   readonly disk: SimDisk
   readonly files: readonly string[]
-  /** Bytes of the last file after each write that went into it, and what the log held then; all writes of earlier files make the first. */
+  /** The last file's size and the log's contents after each write to that file. The first element covers all earlier files. */
   readonly steps: readonly { readonly size: number; readonly dump: string }[]
   readonly full: string
 }
@@ -62,7 +62,7 @@ async function sample(ending: Ending): Promise<Sample> {
 const segments = (disk: SimDisk): readonly string[] => disk.paths().filter((path) => path.endsWith('.log'))
 const indexes = (disk: SimDisk): readonly string[] => disk.paths().filter((path) => path.endsWith('.index'))
 
-/** What the log shows, or 'refused' when it says that it is damaged. */
+/** Returns the log's contents, or 'refused' if it reports corruption. */
 async function outcome(disk: SimDisk): Promise<string> {
   const store = new FileLogStore(disk, new ManualClock(), OPTIONS)
   try {
@@ -73,7 +73,7 @@ async function outcome(disk: SimDisk): Promise<string> {
   }
 }
 
-type Judge = (outcome: string, where: string, last: boolean, offset: number, sample: Sample) => void
+type Verifier = (outcome: string, where: string, last: boolean, offset: number, sample: Sample) => void
 
 /** Without the indexes every byte of the log is read at a start. */
 async function removeIndexes(disk: SimDisk): Promise<void> {
@@ -81,7 +81,7 @@ async function removeIndexes(disk: SimDisk): Promise<void> {
 }
 
 /** Damages each byte of each file with each mask in turn, in a log that has lost its indexes. */
-async function sweep(ending: Ending, masks: (offset: number) => readonly number[], judge: Judge): Promise<void> {
+async function sweep(ending: Ending, masks: (offset: number) => readonly number[], verify: Verifier): Promise<void> {
   const logs = await sample(ending)
   await removeIndexes(logs.disk)
   let disk = logs.disk.clone()
@@ -91,7 +91,7 @@ async function sweep(ending: Ending, masks: (offset: number) => readonly number[
       for (const mask of masks(offset)) {
         disk.damage(path, offset, mask)
         const result = await outcome(disk)
-        judge(result, `${path} byte ${offset} mask ${mask}`, path === logs.files.at(-1), offset, logs)
+        verify(result, `${path} byte ${offset} mask ${mask}`, path === logs.files.at(-1), offset, logs)
         // A log that refuses to open has changed nothing, so that undoing the damage makes it whole again.
         if (result === 'refused') disk.damage(path, offset, mask)
         else disk = logs.disk.clone()
@@ -122,14 +122,14 @@ describe('damage to the log', () => {
     await sweep('closed', oneByte, (outcome, where) => assert.equal(outcome, 'refused', where))
   })
 
-  it('a damaged byte is refused, or was in the mark, when the log was marked', async () => {
+  it('after a sync mark, a corrupt byte is refused unless it is in the mark itself', async () => {
     await sweep('marked', oneByte, (outcome, where, last, offset, { full, steps }) => {
       if (last && offset >= steps.at(-1)!.size) assert.ok(outcome === 'refused' || outcome === full, where)
       else assert.equal(outcome, 'refused', where)
     })
   })
 
-  it('a damaged byte costs at most the last frame when nothing vouches for it', async () => {
+  it('a corrupt byte loses at most the last frame when nothing proves that it was synced', async () => {
     await sweep('killed', oneByte, (outcome, where, last, offset, { steps }) => {
       const before = steps.at(-2)!
       if (last && offset >= before.size) assert.ok(outcome === 'refused' || outcome === before.dump, where)
@@ -139,7 +139,7 @@ describe('damage to the log', () => {
 })
 
 describe('damage to a log with indexes', () => {
-  it('L27: a flipped bit of an index costs nothing: the index is made again, the same to the last byte', async () => {
+  it('L27: an index with a flipped bit is rebuilt byte for byte, without data loss', async () => {
     const logs = await sample('killed')
     assert.equal(indexes(logs.disk).length, 2)
     for (const path of indexes(logs.disk)) {
@@ -194,7 +194,7 @@ describe('damage to a log with indexes', () => {
     await store.close()
   })
 
-  it('L29: the scrub finds a bit that flips in an index while the log is open, and nothing in a log that is whole', async () => {
+  it('L29: the scrub finds a bit that flips in an index while the log is open, and nothing in an intact log', async () => {
     const logs = await sample('closed')
     assert.deepEqual((await scrubbed(logs.disk.clone())).paths, [])
     const [index] = indexes(logs.disk) as [string]
@@ -206,7 +206,7 @@ describe('damage to a log with indexes', () => {
   })
 })
 
-/** What a start refuses, or else a scrub reports, and what the log shows. */
+/** Returns the corruption found by startup or a scrub, and the log's contents. */
 async function scrubbed(disk: SimDisk, opened = (): void => {}): Promise<{ paths: readonly unknown[]; dump: string }> {
   const store = new FileLogStore(disk, new ManualClock(), OPTIONS)
   let paths: readonly unknown[] = []
@@ -221,7 +221,7 @@ async function scrubbed(disk: SimDisk, opened = (): void => {}): Promise<{ paths
   }
 }
 
-describe('a log that was cut', () => {
+describe('a truncated log', () => {
   for (const ending of ['killed', 'marked', 'closed'] as const) {
     it(`is refused but for a torn tail (log ${ending})`, async () => {
       const logs = await sample(ending)
@@ -237,7 +237,7 @@ describe('a log that was cut', () => {
       }
     })
 
-    it(`is refused when a file is missing, unless it is the last and nothing vouches for it (log ${ending})`, async () => {
+    it(`is refused when a file is missing, unless it is the last and nothing proves that it existed (log ${ending})`, async () => {
       const logs = await sample(ending)
       for (const path of logs.files) {
         const disk = logs.disk.clone()
@@ -247,7 +247,7 @@ describe('a log that was cut', () => {
       }
     })
 
-    it(`is refused when zeros or noise follow a clean end, and cut otherwise (log ${ending})`, async () => {
+    it(`is refused when zeros or noise follow a clean shutdown, and truncated otherwise (log ${ending})`, async () => {
       const logs = await sample(ending)
       for (const byte of [0, 0x52, 0xff]) {
         const disk = logs.disk.clone()
