@@ -27,7 +27,7 @@ Keys of the configuration are set for all nodes by the environment: ROBUSTMQ_LOG
 `
 
 const EXECUTABLE = fileURLToPath(new URL('../roles/robustmq.cjs', import.meta.url))
-/** Between two looks at nodes that start or stop, and at those that run. */
+/** The polling intervals for nodes that are starting or stopping, and for running nodes. */
 const LOOK_MS = 250
 const WATCH_MS = 1000
 /** A node stops within 10 seconds. */
@@ -35,10 +35,10 @@ const STOP_MS_MAX = 12_000
 const PORTS_PER_NODE = 10
 
 interface NodePlan {
-  /** As commands and messages name the node. */
+  /** The node's name in commands and messages. */
   readonly name: string
   readonly directory: string
-  /** Of a founder. The other nodes join by themselves. */
+  /** The node id of a founder. Other nodes get theirs when they join. */
   readonly id?: number
   /** Absent for a node with all roles. */
   readonly role?: string
@@ -48,7 +48,7 @@ interface Layout {
   readonly name: string
   readonly description: string
   readonly secretFile: string
-  /** In the order in which they get their ports. */
+  /** The nodes in port order. */
   readonly nodes: readonly NodePlan[]
 }
 
@@ -90,7 +90,7 @@ interface ListenerOptions {
   readonly hasRocketmq: boolean
 }
 
-/** `index` counts the nodes from 0. The first one has the ports of a node on its own, unless `first` is given. */
+/** `index` counts the nodes from 0. The first one has the ports of a standalone node, unless `first` is given. */
 function portsOf(index: number, first: number | undefined): Ports {
   const offset = PORTS_PER_NODE * index
   if (first === undefined)
@@ -108,7 +108,7 @@ function portsOf(index: number, first: number | undefined): Ports {
   return { mqtt: from, http: from + 1, grpc: from + 2, ws: from + 3, tls: from + 4, wss: from + 5, amqp: from + 6, rocketmq: from + 7 }
 }
 
-/** A node in a process of its own, which outlives this one: other commands find it by its files. */
+/** A detached node process, which later commands find through its files. */
 class LocalNode {
   readonly name: string
   readonly directory: string
@@ -126,12 +126,12 @@ class LocalNode {
     this.#pidFile = `${this.directory}/pid`
   }
 
-  /** As a reader names it who is where this was started. */
+  /** The log's path relative to the user's working directory. */
   get shownLog(): string {
     return relative('', this.#log)
   }
 
-  /** Where the password of the operator is, if this node drew it. */
+  /** The file with the operator password, if this node generated it. */
   get passwordFile(): string | undefined {
     const file = `${this.directory}/data/admin-password`
     return existsSync(file) ? relative('', file) : undefined
@@ -170,7 +170,7 @@ port = ${hasRocketmq ? rocketmq : 0}
     )
   }
 
-  /** The log is that of the running process; the one before is kept beside it. */
+  /** Starts the process with a new log file, and keeps the previous log beside it. */
   start(): void {
     if (existsSync(this.#log)) renameSync(this.#log, `${this.#log}.before`)
     const log = openSync(this.#log, 'w')
@@ -206,7 +206,7 @@ port = ${hasRocketmq ? rocketmq : 0}
 
 const say = (line: string): void => void process.stdout.write(`${line}\n`)
 
-/** Starts those that do not run. Returns whether all became ready. */
+/** Starts the nodes that are not running. Returns whether all became ready. */
 async function start(nodes: readonly LocalNode[], isInterrupted = () => false): Promise<boolean> {
   for (const node of nodes) if (node.pid === undefined) node.start()
   const waiting = new Set(nodes)
@@ -237,7 +237,7 @@ async function stop(nodes: readonly LocalNode[]): Promise<void> {
   say('all nodes are stopped')
 }
 
-/** Tells which nodes end and come back, until it is interrupted or none is left. */
+/** Reports node exits and restarts, until interrupted or no node is left. */
 async function watch(nodes: readonly LocalNode[], isInterrupted: () => boolean): Promise<void> {
   const running = new Set(nodes)
   while (!isInterrupted() && running.size > 0) {
@@ -257,7 +257,7 @@ async function watch(nodes: readonly LocalNode[], isInterrupted: () => boolean):
 
 async function run(nodes: readonly LocalNode[], isBackground: boolean): Promise<boolean> {
   let isInterrupted = false
-  // npm passes on what the terminal has sent already.
+  // npm forwards the signal that the terminal has already sent.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => (isInterrupted = true))
   const isReady = await start(nodes, () => isInterrupted)
   for (const { passwordFile } of nodes) if (passwordFile !== undefined) say(`the password of the operator admin is in ${passwordFile}`)
@@ -306,7 +306,7 @@ async function prepare(layout: Layout, parent: string, listeners: ListenerOption
   return true
 }
 
-/** Returns whether it was done; undefined for a command line that is not understood. */
+/** Returns whether the command succeeded, or undefined for an invalid command line. */
 async function main(words: readonly string[]): Promise<boolean | undefined> {
   const options = {
     directory: { type: 'string' },

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Health check of the container: exit code 0 when the node serves. The admin port is the one that the node itself was configured with, by
-// file, environment or command line: the same command line with --print-config tells.
+// The container's health check: exits with 0 if the node is ready. It finds the admin port by rerunning the node's command line with
+// --print-config, which covers the file, the environment and flags.
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -21,6 +21,6 @@ async function isReady() {
   return response.resume().statusCode === 200
 }
 
-// Port 0 turns the admin server off: then that the process is there is all that can be said.
+// Port 0 disables the admin server, so only the existence of the process can be checked.
 const isHealthy = port === '0' || (await isReady())
 process.exitCode = isHealthy ? 0 : 1

@@ -29,7 +29,7 @@ function readTitles(directory: string): readonly Title[] {
   })
 }
 
-/** The tests of scripts are about the ids themselves, not about MQTT. */
+/** Skips the tests of scripts, which use ids only as test data. */
 const titles = readTitles('test').filter(({ file }) => !file.startsWith('test/unit/scripts/'))
 const { page, problems } = cover({
   ids: { mqtt5: readIds('mqtt5'), mqtt311: readIds('mqtt311') },

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes one file of the program for machines without Node.js, and on Debian and its relatives a package with a service. The Node.js that runs this is the
-// one that goes into the file.
+// Builds a single binary for machines without Node.js and, on Debian-based systems, a package with a service. The binary embeds the Node.js
+// that runs this script.
 //
 //   npm run package [-- DIRECTORY]
 import { spawnSync } from 'node:child_process'

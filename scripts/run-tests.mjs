@@ -15,12 +15,12 @@ import { runTestFile, runTestFiles, stopAll } from './run-tests/test-process.mjs
 import { areaOf, CORE, isIn } from './run-tests/tiers.mjs'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
-/** Real processes and sockets, or hours: on request only. */
+/** Groups that need real processes and sockets, or take hours. They run only on request. */
 const SLOW_GROUPS = ['cluster', 'soak']
 const TIMEOUT_SLOW_MS = 600_000
-/** Tests that run against a cluster of three start it first. */
+/** Allows for tests that must first start a three-node cluster. */
 const TIMEOUT_MS = process.env['TEST_NODES'] === undefined ? 240_000 : TIMEOUT_SLOW_MS
-/** By area. One upgrade test builds and runs the program of every data format. */
+/** Timeouts by area. One upgrade test builds and runs the program of every data format. */
 const TIMEOUTS_MS = { quick: TIMEOUT_MS, upgrade: 2 * TIMEOUT_SLOW_MS }
 
 class UsageError extends Error {}

@@ -35,7 +35,7 @@ const CHECKS: readonly Check[] = [
 
 const DIRECTORIES = ['src', 'roles', 'test', 'scripts', '.ci']
 const TEXT = /\.(ts|tsx|cts|mts|js|cjs|mjs|json|md|toml|yml|yaml|txt|proto|sh|html|css)$|(^|\/)[^.]+$|(^|\/)\.[^/]+$/
-/** Written by others: the lock file by npm, the license by its foundation, and the `.git` file of a worktree by git. */
+/** Files that we do not write: the lock file by npm, the license by its foundation, and the `.git` file of a worktree by git. */
 const FOREIGN: readonly string[] = ['package-lock.json', 'LICENSE', '.git']
 
 function readTree(root: string): readonly TextFile[] {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// What covers each normative statement, as a page and as a list of what is wrong with it.
+// Renders the coverage of each normative statement, and lists the gaps.
 import { type Title, type Version, versionOf } from './titles.ts'
 
-/** Why no test names the statement. `harness` and `construction` say where it is held up. */
+/** Why no test names the statement. `harness` and `construction` say where it is enforced. */
 export const KINDS = ['client', 'harness', 'construction', 'optional'] as const
 export type Kind = (typeof KINDS)[number]
 
@@ -10,7 +10,7 @@ export interface Reason {
   readonly kind: Kind
   readonly ids: readonly string[]
   readonly reason: string
-  /** Files that hold it up, relative to the root of the repository. */
+  /** Files that enforce the statement, relative to the root of the repository. */
   readonly where?: readonly string[]
 }
 
@@ -23,7 +23,7 @@ export interface Sources {
 
 export interface Coverage {
   readonly page: string
-  /** Sentences. */
+  /** One sentence per problem. */
   readonly problems: readonly string[]
 }
 
@@ -35,7 +35,7 @@ const KIND_TEXT: Readonly<Record<Kind, string>> = {
   construction: 'by construction',
   optional: 'a choice that this server does not take',
 }
-/** Of the tests of one statement, so many are named; the rest are counted. */
+/** The number of tests listed per statement. The rest are only counted. */
 const TESTS_SHOWN = 4
 
 export function cover(sources: Sources): Coverage {
@@ -114,7 +114,7 @@ function reasonsById(version: Version, { ids, reasons, exists }: Sources, proble
 }
 
 function describeTests(tests: readonly Title[]): string {
-  // Those that drive a real server say the most.
+  // Tests against a real server are listed first.
   const ordered = [...tests].sort((a, b) => rank(a) - rank(b))
   const shown = ordered.slice(0, TESTS_SHOWN).map(({ file, title }) => `${withoutIds(title)} (\`${file.replace(/^test\//, '')}\`)`)
   const more = tests.length - shown.length

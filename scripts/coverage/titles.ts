@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which normative statements the title of a test names, read from the source of the test.
+// Extracts the ids of normative statements from the test titles in a source file.
 import ts from 'typescript'
 
 export type Version = 'mqtt311' | 'mqtt5'
 
-/** A test with the statements that its title names. A hole in a title is written `…`. */
+/** A test with the statements that its title names. A placeholder in a title is written `…`. */
 export interface Title {
   readonly file: string
   readonly title: string
@@ -14,9 +14,9 @@ export interface Title {
 const CALLEES: readonly string[] = ['test', 'it', 'describe', 'suite']
 /** `MQTT-3.8.4-1`, or `MQTT-3.8.4-1..3` for three of them. */
 const ID = /MQTT-(\d+(?:\.\d+)+)-(\d+)(?:\.\.(\d+))?/g
-/** A row of a table that names its tests: nothing but ids. */
+/** Matches a cell of a table-driven test that contains only ids. */
 const ROW = /^MQTT-[\d.]+-\d+( MQTT-[\d.]+-\d+)*$/
-/** Titles of tables are written `${clause} … ${what} …`; the two stand first in a row. */
+/** Table-driven titles have the form `${clause} … ${what} …`, filled from the first two cells of each row. */
 const [CLAUSE, WHAT] = ['clause', 'what'].map((name) => `\${${name}}`) as [string, string]
 
 interface Row {
@@ -24,7 +24,7 @@ interface Row {
   readonly what: string
 }
 
-/** The titles of a file that name statements. Tests that are skipped are no tests. */
+/** The titles of a file that name statements. Skipped tests are ignored. */
 export function titlesOf(file: string, text: string): readonly Title[] {
   const syntax = ts.createSourceFile(file, text, ts.ScriptTarget.ES2022, true)
   const rows: Row[] = []
@@ -52,7 +52,7 @@ export const idsIn = (text: string): readonly string[] =>
     Array.from({ length: Number(last ?? first) - Number(first) + 1 }, (_, at) => `MQTT-${section}-${Number(first) + at}`),
   )
 
-/** A title with its holes as they stand in the source. */
+/** The title with its placeholders as written in the source. */
 function titleOf(argument: ts.Expression): readonly string[] {
   if (ts.isStringLiteralLike(argument)) return [argument.text]
   if (!ts.isTemplateExpression(argument)) return []
@@ -60,7 +60,7 @@ function titleOf(argument: ts.Expression): readonly string[] {
   return [argument.head.text + parts.join('')]
 }
 
-/** The ids in the first place of a row, which may be one of several by a condition. */
+/** The ids in a row's first cell, including both branches of a conditional. */
 function rowsOf(row: ts.ArrayLiteralExpression): readonly Row[] {
   const [first, second] = row.elements
   if (first === undefined || second === undefined) return []
@@ -75,8 +75,8 @@ function rowsOf(row: ts.ArrayLiteralExpression): readonly Row[] {
 }
 
 /**
- * The version whose statement is meant. The two number differently: the folder decides, then the title, then which of them has the id at all;
- * tests below the protocol are named by MQTT 5 unless they say `3.1.1`. Undefined when neither version has it.
+ * The MQTT version that an id refers to, since the two specifications number differently. The folder decides first, then the title (MQTT 5
+ * unless it says `3.1.1`), then which version has the id. Undefined if neither has it.
  */
 export function versionOf({ file, title }: Title, id: string, known: Readonly<Record<Version, ReadonlySet<string>>>): Version | undefined {
   const wanted: Version = file.includes('/mqtt311/') || (!file.includes('/mqtt5/') && title.includes('3.1.1')) ? 'mqtt311' : 'mqtt5'

@@ -1,22 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes one script of the compiled program and all packages that it may load, and lists the files that go with it.
+// Bundles the compiled program and all packages that it may load into one script, and lists its assets.
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { build, type Metafile, type Plugin } from 'esbuild'
 
 export interface Bundle {
   readonly script: string
-  /** By the names under which the program asks for them (src/runtime/program/program-files.ts). */
+  /** Assets by the name that the program requests (src/runtime/program/program-files.ts). */
   readonly assets: ReadonlyMap<string, Buffer>
-  /** Directories of the packages that are inside. */
+  /** The directories of the bundled packages. */
   readonly packages: readonly string[]
 }
 
 const PROGRAM = 'dist/roles/robustmq.cjs'
-/** Modules that run in threads of their own, where the main script is out of reach. */
+/** Worker thread modules, which cannot import from the main script. */
 const THREADS: readonly string[] = ['dist/roles/config-thread.js', 'dist/roles/search-thread.js']
 const PAGES = 'dist/console'
-/** Where set-up has put the binary that works. */
+/** The path of the working RocksDB binary after set-up. */
 const ROCKSDB = 'node_modules/rocksdb/build/Release/leveldown.node'
 
 /** Packages try to load others that may be absent. Node.js would warn of that. */
@@ -25,7 +25,7 @@ const REQUIRE = `require = ((builtIn) => (name) => {
   throw Object.assign(new Error('there is no package ' + name + ' in this file'), { code: 'MODULE_NOT_FOUND' })
 })(require);`
 
-/** Of old calls in packages Node.js tells the users of one file, who can do nothing about them, and not those of an installation. */
+/** Silences deprecation warnings from dependencies. Node.js hides them in an installation, but not in a single binary. */
 const NO_DEPRECATION = 'process.noDeprecation = true;'
 
 export async function bundleProgram(root: string): Promise<Bundle> {
@@ -49,13 +49,13 @@ async function bundle(root: string, entry: string, assets: Map<string, Buffer>):
     legalComments: 'none',
     banner: { js: `${NO_DEPRECATION}\n${REQUIRE}` },
     plugins: [lazyProtobuf(), singleModules(root), nativeLibraries(root, assets)],
-    // Only code for an installation asks for the place of a module.
+    // Only code paths of an npm installation use a module's URL.
     logOverride: { 'empty-import-meta': 'silent' },
     logLevel: 'warning',
     metafile: true,
     write: false,
   })
-  // The line that names an interpreter is none of JavaScript where Node.js reads the script from its own executable.
+  // A shebang line is a syntax error in a script embedded in the executable.
   return { script: outputFiles[0]?.text.replace(/^#!.*\n/, '') ?? '', packages: packagesIn(metafile) }
 }
 
@@ -65,7 +65,7 @@ export function packagesIn({ inputs }: Metafile): readonly string[] {
   return [...new Set(inside)].sort()
 }
 
-/** The executable imports what set-up has bundled for an installation. Here all goes into one file. */
+/** Redirects the import of set-up's bundle to the individual modules, so that everything goes into one file. */
 function singleModules(root: string): Plugin {
   return {
     name: 'single modules',
@@ -75,7 +75,7 @@ function singleModules(root: string): Plugin {
   }
 }
 
-/** Native libraries become assets. What imports one gets it from `loadPackedLibrary`. */
+/** Native libraries become assets. Their imports are redirected to `loadPackedLibrary`. */
 function nativeLibraries(root: string, assets: Map<string, Buffer>): Plugin {
   const loader = JSON.stringify(path.join(root, 'dist/src/runtime/program/addon-copy.js'))
   return {

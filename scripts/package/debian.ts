@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes a Debian package of the executable: with a service of systemd, a user for it, and a configuration that upgrades leave alone.
+// Builds a Debian package with the executable, a systemd service, its user, and a configuration that upgrades preserve.
 import { execFileSync } from 'node:child_process'
 import { chmodSync, linkSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -9,17 +9,17 @@ import { REFERENCE_PAGE } from '../config-reference.ts'
 export interface DebianContent {
   readonly version: string
   readonly executable: string
-  /** Of all that is in the executable. */
+  /** The licences of everything in the executable. */
   readonly licenses: string
 }
 
-/** Names of processors at Debian, where they differ. */
+/** Debian's architecture names, where they differ from Node's. */
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'amd64', ppc64: 'ppc64el' }
 const SCRIPTS: readonly string[] = ['postinst', 'prerm', 'postrm']
 const CONFIGURATION = 'etc/robustmq/config.toml'
 const DATA_PATH = '/var/lib/robustmq'
 
-/** Gives the file that it has written into `directory`, beside the executable. */
+/** Writes the package into `directory`, beside the executable, and returns its path. */
 export function writeDebianPackage(root: string, directory: string, content: DebianContent): string {
   const architecture = ARCHITECTURES[process.arch] ?? process.arch
   const file = path.join(directory, `robustmq_${content.version}_${architecture}.deb`)
@@ -38,7 +38,7 @@ export function writeDebianPackage(root: string, directory: string, content: Deb
   }
 }
 
-/** What the package installs. Gives its size in KiB. */
+/** Writes the files that the package installs, and returns their size in KiB. */
 function writeTree(tree: string, root: string, { version, executable, licenses }: DebianContent): number {
   const read = (name: string): string => readFileSync(path.join(root, name), 'utf8')
   const configuration = read('config.toml').replace('# data_path = "./data"', `data_path = "${DATA_PATH}"`)
@@ -71,7 +71,7 @@ Description: clustered MQTT broker and log engine
  of QoS 1 or 2 is on disk before it is acknowledged. It needs no other service.
 `
 
-/** As other tools for Debian packages have it. */
+/** Determines the maintainer as other Debian packaging tools do. */
 const maintainer = (): string => `${process.env['DEBFULLNAME'] ?? 'RobustMQ'} <${process.env['DEBEMAIL'] ?? 'root@localhost'}>`
 
 const COPYRIGHT = `RobustMQ is licensed under the Apache License 2.0: /usr/share/common-licenses/Apache-2.0

@@ -6,11 +6,11 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { Bundle } from './bundle.ts'
 
-/** Where Node.js looks for the program in its own file, and the mark in that file which says that there is one. */
+/** The executable section that holds the program, and the fuse that tells Node.js to load it. */
 const SECTION = 'NODE_SEA_BLOB'
 const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2'
 
-/** Writes `file`, which appears whole. The Node.js inside is the one that runs this. */
+/** Writes `file` atomically, embedding the Node.js that runs this script. */
 export function writeExecutable(root: string, file: string, bundle: Bundle): void {
   const directory = mkdtempSync(path.join(tmpdir(), 'robustmq-package-'))
   const draft = `${file}.draft`
@@ -39,7 +39,7 @@ function writeBlob(directory: string, { script, assets }: Bundle): string {
     main: put('robustmq.cjs', script),
     output: 'blob',
     disableExperimentalSEAWarning: true,
-    // A command begins sooner when nothing has to be compiled.
+    // The code cache speeds up startup.
     useCodeCache: true,
     assets: Object.fromEntries([...assets].map(([name, bytes]) => [name, put(`assets/${name}`, bytes)])),
   }
@@ -47,6 +47,6 @@ function writeBlob(directory: string, { script, assets }: Bundle): string {
   return path.join(directory, configuration.output)
 }
 
-/** What it prints is shown only when it fails: both tools warn of what does no harm. */
+/** Shows the output only on failure, because both tools print harmless warnings. */
 const runNode = (cwd: string, ...words: readonly string[]): void =>
   void execFileSync(process.execPath, words, { cwd, stdio: ['ignore', 'pipe', 'pipe'] })

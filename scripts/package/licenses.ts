@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Collects the licences of all that is in the executable, which ask to be passed on with it.
+// Collects the licences that must be distributed with the executable.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 
-/** Where Node.js keeps its own, from the folder of its program. */
+/** The possible locations of Node's own licence, relative to its binary. */
 const OF_NODE: readonly string[] = [
   '../LICENSE',
   '../share/doc/nodejs/LICENSE',

@@ -13,24 +13,24 @@ export default async function* report(events) {
       names.length = data.nesting
       names.push(data.name)
     }
-    // How Node tells of work that fails after its test has ended.
+    // This is how Node reports work that fails after its test has ended.
     if (type === 'test:diagnostic' && /^(Warning|Error)/.test(data.message)) yield line({ outcome: 'warning', error: data.message })
     if (type !== 'test:pass' && type !== 'test:fail') continue
     const ended = describe(type, data, [...names.slice(0, data.nesting), data.name])
     if (ended !== undefined) yield line(ended)
   }
-  // Without it the process has left before its tests were done.
+  // A missing end line means that the process exited before its tests finished.
   yield line({ outcome: 'end' })
 }
 
 const line = (value) => `${JSON.stringify(value)}\n`
 
-/** Groups are not tests, and what failed only because something inside it failed is told there. */
+/** Omits suites, and parents that failed only because a subtest did. */
 function describe(type, data, names) {
   const error = data.details.error
   if (error?.failureType === 'subtestsFailed') return undefined
   const skip = data.skip ?? data.todo
-  // A failure stays one, even if the test has also declared itself skipped.
+  // A failure still counts, even if the test has also declared itself skipped.
   const isSkipped = skip !== undefined && type === 'test:pass'
   // The tests of a skipped group never report, so the group has to.
   if (data.details.type === 'suite' && type === 'test:pass' && !isSkipped) return undefined

@@ -64,14 +64,14 @@ async function runAndRead(root, argv, timeoutMs) {
   }
 }
 
-/** Ends all test processes with all they have started. */
+/** Kills all test processes and their children. */
 export function stopAll() {
   for (const child of running) killGroup(child)
 }
 
 function run(argv, cwd, timeoutMs) {
   return new Promise((resolve) => {
-    // Set by an outer node --test, it would turn the reporter off.
+    // An outer `node --test` sets this variable, which would disable the reporter.
     const { NODE_TEST_CONTEXT, ...env } = process.env
     const child = spawn(process.execPath, argv, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'], detached: true })
     running.add(child)
@@ -97,7 +97,7 @@ function run(argv, cwd, timeoutMs) {
       output += error.message
       settle(-1, null)
     })
-    // What the test left behind is ended with it, and then no longer holds the pipes open; unless it has fled the group.
+    // Kills leftover children so that they release the pipes, unless they have left the process group.
     child.on('exit', (code, signal) => {
       killGroup(child)
       setTimeout(settle, FLUSH_MS, code, signal).unref()
@@ -110,7 +110,7 @@ function killGroup(child) {
   try {
     process.kill(-child.pid, 'SIGKILL')
   } catch (error) {
-    // Everything of the group has ended already.
+    // The whole process group has already exited.
     if (error.code !== 'ESRCH') throw error
   }
 }

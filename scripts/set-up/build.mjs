@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether dist is up to date with the sources; when it is not, the TypeScript compiler, and the bundler for the pages of the console.
+// Rebuilds dist if it is out of date, with the TypeScript compiler and the console's bundler.
 import { createHash } from 'node:crypto'
 import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -16,7 +16,7 @@ const OUTPUT = /\.(js|cjs|mjs)(\.map)?$/
 /** TypeScript 7, the native compiler. The `typescript` package stays for its JavaScript API, which tidy uses. */
 const COMPILER = 'node_modules/typescript-native/bin/tsc'
 const STAMP = 'dist/.set-up.json'
-/** What `npm link` makes the command `robustmq` of. npm makes it executable at that time only, and dist may be removed later. */
+/** The target of the `robustmq` command. `npm link` makes it executable only once, and dist may be recreated later. */
 const COMMAND = 'dist/roles/robustmq.cjs'
 
 export function isBuilt(root) {
@@ -29,7 +29,7 @@ export function isBuilt(root) {
 export async function build(root, mention) {
   mention('set-up: compiling')
   const sources = listSources(root)
-  // Taken before: a source that changes during the build is noticed by the next set-up.
+  // Computed before the build, so that the next set-up notices a source that changes during it.
   const built = fingerprint(root, sources)
   // The compiler trusts its own record of what it wrote; where outputs were deleted by hand, that record has to go too.
   const outputs = listOutputs(root, sources)
@@ -79,7 +79,7 @@ function readStamp(root) {
   }
 }
 
-/** Of the compiler. */
+/** Lists the compiler's output files. */
 function listOutputs(root, sources) {
   const compiled = sources.filter((file) => !DECLARATION.test(file) && !isOfConsole(file))
   return compiled.map((file) => path.join(root, 'dist', file.replace(/ts$/, 'js')))

@@ -6,19 +6,19 @@ import path from 'node:path'
 import { findProgram, npmDirectory, run } from './command.mjs'
 import { SetUpProblem } from './problem.mjs'
 
-/** Measured with gcc 12 on one slow core; only the first estimate rests on it. */
+/** Measured with gcc 12 on one slow core; only the first estimate uses it. */
 const SECONDS_PER_FILE = 1.9
-/** What one compiler process may need. */
+/** The peak memory of one compiler process. */
 const COMPILER_BYTES = 1024 ** 3
 const PROGRESS_MS = 15_000
 
-/** Leaves build/Release/leveldown.node in `directory`, the place of the rocksdb package. */
+/** Leaves build/Release/leveldown.node in `directory`, the root of the rocksdb package. */
 export async function compileRocksdb(directory, say) {
   const tools = requireTools()
   const gyp = [process.execPath, findNodeGyp()]
   const env = {
     ...process.env,
-    // Newer compilers do not include <cstdint> by the way, and this RocksDB counts on it.
+    // Newer compilers do not include <cstdint> transitively, which this RocksDB relies on.
     CXXFLAGS: `${process.env.CXXFLAGS ?? ''} -include cstdint`.trim(),
     ...(process.platform === 'linux' ? { LDFLAGS: `${process.env.LDFLAGS ?? ''} -s`.trim() } : {}),
   }
@@ -81,7 +81,7 @@ function findNodeGyp() {
   )
 }
 
-/** The headers beside this Node, when they are installed, spare a download. node-gyp reads npm_config_nodedir by itself. */
+/** Uses this Node's installed headers, if any, to avoid a download. node-gyp reads npm_config_nodedir by itself. */
 function headerFlags() {
   const prefix = path.resolve(path.dirname(process.execPath), '..')
   const present = existsSync(path.join(prefix, 'include/node/node_version.h'))
@@ -95,7 +95,7 @@ function countFiles(directory) {
     .reduce((count, file) => count + (readFileSync(path.join(directory, file), 'utf8').match(/^\t.*\.o( \\)?$/gm)?.length ?? 0), 0)
 }
 
-/** Reads the lines of make: 'CXX(target) …' is one file begun. */
+/** Parses make's output, in which each 'CXX(target) …' line starts one file. */
 function progress(fileCount, say) {
   const startMs = performance.now()
   let saidMs = startMs

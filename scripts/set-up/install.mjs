@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether node_modules holds what package-lock.json asks for, and `npm ci` when it does not.
+// Runs `npm ci` unless node_modules matches package-lock.json.
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { npmCommand, run } from './command.mjs'
@@ -32,7 +32,7 @@ function readPackages(file) {
   }
 }
 
-/** Install scripts stay off: the only one there is would compile RocksDB without a word, which `provideRocksdb` does better. */
+/** Install scripts stay off: the only one would compile RocksDB silently, which `provideRocksdb` does better. */
 export async function install(root, mention) {
   mention('set-up: installing packages from package-lock.json (npm ci)')
   // During `npm install -g`, the environment tells every nested npm to work globally too.

@@ -5,7 +5,7 @@ import path from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 
 const HEARTBEAT_MS = 2_000
-/** A holder that has not touched its lock for this long is dead. Process ids would not tell: containers reuse them. */
+/** A holder that has not touched its lock for this long is dead. Process ids are unreliable: containers reuse them. */
 const ABANDONED_MS = 20_000
 const POLL_MS = 500
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP']
@@ -51,7 +51,7 @@ function isAbandoned(file) {
   return status !== undefined && Date.now() - status.mtimeMs > ABANDONED_MS
 }
 
-/** A lock that was taken away meanwhile (this process was suspended for long) is not made again: its new holder owns it. */
+/** Does not recreate a lock that another process took over while this one was suspended. */
 function touch(file) {
   const now = new Date()
   if (existsSync(file)) utimesSync(file, now, now)

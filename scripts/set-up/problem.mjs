@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What stops the set-up: a sentence on what was tried, and one on what the reader can do.
+// A set-up failure, with what was attempted and what the user can do.
 
 export class SetUpProblem extends Error {
   name = 'SetUpProblem'

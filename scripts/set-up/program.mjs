@@ -5,7 +5,7 @@ import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 
 const OUTPUT_DIRECTORY = 'dist/program'
-/** What modules take for their own place: that of the files of the program (src/runtime/program/program-files.ts). */
+/** The module URL that bundled code sees, from which it locates the program's files (src/runtime/program/program-files.ts). */
 const PLACE = 'dist/src/runtime/program/program-files.js'
 const PREAMBLE = `import { createRequire as requireFrom } from 'node:module';
 const require = requireFrom(import.meta.url);
@@ -24,12 +24,12 @@ export async function bundleProgram(root) {
     entryPoints: ['dist/roles/main.js'],
     outdir: OUTPUT_DIRECTORY,
     bundle: true,
-    // What only some commands need stays in files of its own.
+    // Code that only some commands need goes into separate chunks.
     splitting: true,
     platform: 'node',
     format: 'esm',
     target: 'node20',
-    // They have native parts, or may be absent.
+    // These packages have native parts, or may be absent.
     external: ['rocksdb', 'level-rocksdb', 'bufferutil', 'utf-8-validate', ...Object.keys(optionalDependencies)],
     plugins: [lazyProtobuf()],
     define: { 'import.meta.url': 'PLACE_OF_MODULES' },

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes sure that the RocksDB binding works on this very Node. The binary that comes with the package does once it is marked
-// (src/runtime/rocksdb/rocksdb-elf.ts). A binary that does not fit aborts the process inside the loader, where no exception can be
-// caught, so it is tried in a child process; where there is none that works, it is compiled. A compiled binary is kept outside of
-// node_modules, which `npm ci` empties.
+// Ensures that the RocksDB binding works with this Node. The prebuilt binary does once it is patched (src/runtime/rocksdb/rocksdb-elf.ts).
+// An incompatible binary aborts inside the loader, so each is tested in a child process, and one is compiled if none works. A compiled
+// binary is cached outside node_modules, which `npm ci` empties.
 import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -15,11 +14,11 @@ import { SetUpProblem } from './problem.mjs'
 const PACKAGE = 'node_modules/rocksdb'
 const COMPILED = `${PACKAGE}/build/Release/leveldown.node`
 const KEPT = '.native'
-/** The pairs of Node and binary that were tried and work. Inside node_modules, so that it goes when the packages go. */
+/** Records the verified pairs of Node and binary. It is in node_modules, so that a reinstall removes it. */
 const STAMP = 'node_modules/.robustmq-rocksdb.json'
 const PROBE_TIMEOUT_MS = 60_000
 
-/** The program's own way to mark the ready-made binary. */
+/** Patches the prebuilt binary with the program's own code. */
 const MARK = "import('./dist/src/runtime/rocksdb/rocksdb-binding.js').then((binding) => binding.installMarkedBinary())"
 
 /** Loads the binding and uses it once, in a directory given as argument. */
@@ -37,14 +36,14 @@ export function isRocksdbProven(root) {
   return binary !== undefined && readProven(root).includes(identify(binary))
 }
 
-/** On platforms that the package has no binary for. Needs no compiled sources, so that an image can keep the result in a layer. */
+/** Compiles on platforms without a prebuilt binary. Needs no compiled sources, so that an image can keep the result in a layer. */
 export async function compileWhereNoBinary(root, say) {
   if (findBinary(root) !== undefined || restoreKept(root)) return
   say(`set-up: there is no ready-made RocksDB binary for ${process.platform} ${process.arch}`)
   await compileAndKeep(root, say)
 }
 
-/** Marks the ready-made binary and tries it; then tries one compiled earlier; then compiles one. */
+/** Tries the patched prebuilt binary, then a cached build, and finally compiles one. */
 export async function provideRocksdb(root, say) {
   spawnSync(process.execPath, ['-e', MARK], { cwd: root, stdio: ['ignore', 'ignore', 'inherit'] })
   let reason = probe(root)
@@ -70,7 +69,7 @@ async function compileAndKeep(root, say) {
   copyFileSync(path.join(root, COMPILED), path.join(root, KEPT, nativeName(root)))
 }
 
-/** False when none was compiled before. */
+/** Restores a previously compiled binary. Returns false if there is none. */
 function restoreKept(root) {
   const kept = path.join(root, KEPT, nativeName(root))
   if (!existsSync(kept)) return false

@@ -52,20 +52,20 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
 export const LAYERS_ADDRESSED_BY_FILE: readonly string[] = ['base', 'contract']
 
 export interface Part {
-  /** Beginning of the paths inside the layer. The longest that fits decides; '' takes what no other does. */
+  /** A path prefix inside the layer. The longest match wins, and '' is the fallback. */
   readonly part: string
   /** Other parts of the layer that it may import, by their exact `part`. '*' is all. Its own files it may always import. */
   readonly mayImport: readonly string[]
 }
 
-/** What every part that answers Kafka requests stands on. */
+/** The parts that every Kafka request handler may import. */
 const KAFKA_GROUND = ['kafka/context.ts', 'kafka/service.ts', 'kafka/codec/']
 
 /** Parts from lowest to highest. Each may import those of lower tiers. */
 const tiered = (...tiers: readonly (readonly string[])[]): readonly Part[] =>
   tiers.flatMap((tier, rank) => tier.map((part) => ({ part, mayImport: tiers.slice(0, rank).flat() })))
 
-/** Order inside a layer. A layer that is not here has none. */
+/** The import order inside each layer. Unlisted layers are unrestricted. */
 export const PARTS: Readonly<Record<string, readonly Part[]>> = {
   raft: [
     { part: 'index.ts', mayImport: ['*'] },
@@ -235,7 +235,10 @@ export const FOLDERS_OF_ALTERNATIVES: readonly string[] = [
   'src/connector/source',
 ]
 
-/** Where a third-party package may be imported in src and roles: beginnings of paths, or '*' and an ending. A new one needs a reason in docs/decisions. */
+/**
+ * Where a third-party package may be imported in src and roles: path prefixes, or '*' and a suffix. A new one needs a reason in
+ * docs/decisions.
+ */
 export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   rocksdb: ['src/runtime/rocksdb/'],
   'level-rocksdb': ['src/runtime/rocksdb/'],
@@ -267,7 +270,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   preact: ['src/console/'],
 }
 
-/** Modules that a browser loads by their name. They begin to work when they are imported, and nothing else imports them. */
+/** Browser entry points. They run on import, and no other module imports them. */
 export const PAGES: readonly string[] = ['src/console/console.tsx', 'src/console/api-docs.tsx']
 
 /** Where Node's modules and the globals below may be used: everything else runs unchanged in the simulator. */
@@ -284,7 +287,7 @@ export const EFFECTS_ALLOWED: readonly string[] = [
   'roles/robustmq.cts',
 ]
 
-/** Globals that reach outside or differ from run to run, with what stands in for them. */
+/** Globals with side effects or nondeterministic results, and their replacements. */
 export const BANNED_GLOBALS: ReadonlyMap<string, string> = new Map([
   ['Date', 'the Clock port'],
   ['performance', 'the Clock port'],
@@ -316,7 +319,7 @@ export const BANNED_MEMBERS: readonly string[] = [
   'toLocaleUpperCase',
 ]
 
-/** Files whose reader asks for a default export. */
+/** Files whose consumer requires a default export. */
 export const DEFAULT_EXPORT_DEMANDED: readonly string[] = ['scripts/run-tests/reporter.mjs']
 
 /** Words that name no responsibility. A file or folder may not end in one. */

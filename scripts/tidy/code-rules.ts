@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What code may say: outside effects only where they are allowed, pure cores, no state in modules, no default exports.
+// Code rules: side effects only where they are allowed, pure cores, no state in modules, no default exports.
 import ts from 'typescript'
 import { BANNED_GLOBALS, BANNED_MEMBERS, DEFAULT_EXPORT_DEMANDED, EFFECTS_ALLOWED, PAGES } from './architecture.ts'
 import { isGlobalReference } from './global-reference.ts'
@@ -24,7 +24,7 @@ function effectObjection(node: ts.Node): string | undefined {
   return `${node.text} is the outside world; use ${instead}`
 }
 
-/** `value instanceof Date` asks for no time. */
+/** `value instanceof Date` does not read the clock. */
 const isInstanceTest = (node: ts.Node): boolean =>
   ts.isBinaryExpression(node.parent) && node.parent.operatorToken.kind === ts.SyntaxKind.InstanceOfKeyword && node.parent.right === node
 
@@ -75,7 +75,7 @@ function statementObjection(statement: ts.Statement, mayNotAct: boolean): string
     const shared = list.declarations.find(isMutableCollection)
     return shared && `${shared.name.getText()} is state that all users of the module share; declare it Readonly, or give it an owner`
   }
-  // Loops that fill a table of the module's own are not meant: nobody sees them.
+  // Loops that fill a module's own table are allowed, because they have no visible effect.
   const acts = mayNotAct && ts.isExpressionStatement(statement)
   return acts ? 'importing a module has no effect; move the statement into a function' : undefined
 }
@@ -86,7 +86,7 @@ function isMutableCollection(declaration: ts.VariableDeclaration): boolean {
   return /^(Weak)?(Map|Set)$/.test(value.expression.getText()) && !/^Readonly(Map|Set)\b/.test(declaration.type?.getText() ?? '')
 }
 
-/** One name for one thing, everywhere: an export is imported under the name it has. */
+/** Forbids default exports, so that each export has the same name everywhere. */
 export function checkDefaultExports(tree: SourceTree): readonly Problem[] {
   return tree.modules
     .filter((module) => !module.path.endsWith('.d.ts') && !DEFAULT_EXPORT_DEMANDED.includes(module.path))

@@ -11,7 +11,7 @@ export function isGlobalReference(identifier: ts.Identifier): boolean {
   return true
 }
 
-/** Not the name of a member, a property or a declaration. */
+/** Whether the identifier is a reference, rather than the name of a member, property or declaration. */
 function isUse(identifier: ts.Identifier): boolean {
   const parent = identifier.parent
   if (ts.isPropertyAccessExpression(parent)) return parent.expression === identifier

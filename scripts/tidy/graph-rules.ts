@@ -44,7 +44,7 @@ function graphOf(tree: SourceTree): Graph {
 const edgesOf = (module: Module): readonly string[] =>
   [...new Set(module.imports.map((item) => resolveImport(module.path, item.specifier)))].filter((file) => file !== undefined)
 
-/** Breadth first from `start` back to it, past no file of a lower name: so each cycle is told once, at the first of its files. */
+/** Searches breadth-first from `start` back to itself, skipping files that sort earlier, so that each cycle is reported once. */
 function shortestCycle(graph: Graph, start: string): readonly string[] | undefined {
   const cameFrom = new Map<string, string>()
   const waiting = [start]

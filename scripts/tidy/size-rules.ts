@@ -5,7 +5,7 @@ import { FILE_LINES_MAX, FUNCTION_LINES_MAX } from './architecture.ts'
 import { lineOf, type Module, type Problem, type SourceTree, visit } from './source-tree.ts'
 
 const GENERATED = /\/generated\//
-/** What node:test calls a test or a group of tests: it has as many lines as its story needs. */
+/** The node:test functions, whose callbacks are exempt from the length limit. */
 const TEST_FUNCTIONS: ReadonlySet<string> = new Set(['test', 'it', 'describe', 'suite'])
 
 export function checkFileLengths(tree: SourceTree): readonly Problem[] {

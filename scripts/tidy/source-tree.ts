@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the checks of tidy look at: the files of the repository, those with code parsed once, and how imports resolve among them.
+// The input of tidy's checks: the repository's files, their syntax trees, and import resolution.
 import path from 'node:path'
 import ts from 'typescript'
 
@@ -11,7 +11,7 @@ export interface TextFile {
 
 export interface Problem {
   readonly path: string
-  /** From 1. */
+  /** The line number, starting at 1. */
   readonly line: number
   readonly rule: string
   readonly sentence: string
@@ -29,7 +29,7 @@ export interface Module extends TextFile {
 
 export interface SourceTree {
   readonly files: readonly TextFile[]
-  /** Those of the files that are TypeScript or JavaScript. */
+  /** The TypeScript and JavaScript files. */
   readonly modules: readonly Module[]
 }
 
@@ -70,7 +70,7 @@ function importedName(node: ts.Node): ts.Node | undefined {
   return undefined
 }
 
-/** What the build makes of the program, and the source that it stands for. */
+/** The built bundle's path, and the source file that it corresponds to. */
 const BUNDLE = { specifier: '../program/main.js', source: 'roles/main.ts' }
 
 /** The file an import reaches, by name only: it may not exist. Undefined for packages, Node's own modules and unknown aliases. */
@@ -99,5 +99,5 @@ export function lineOf(syntax: ts.SourceFile, node: ts.Node): number {
   return syntax.getLineAndCharacterOfPosition(node.getStart(syntax)).line + 1
 }
 
-/** Whether code of the product: sources and wiring, not tests or tools. */
+/** Whether a file is product code, as opposed to a test or tool. */
 export const isProduct = (file: string): boolean => file.startsWith('src/') || file.startsWith('roles/')

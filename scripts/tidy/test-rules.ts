@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tests: within a file every test has a name of its own, so that a failure names one place.
+// Test titles must be unique within a file, so that a failure identifies one test.
 import ts from 'typescript'
 import { isTestCall } from './size-rules.ts'
 import { lineOf, type Module, type Problem, type SourceTree, visit } from './source-tree.ts'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is checked without parsing: headers, names of files, blanks, left-over notes, paths of one machine.
+// Checks that need no parsing: headers, file names, whitespace, to-do notes and machine-specific paths.
 import path from 'node:path'
 import { EMPTY_NAMES } from './architecture.ts'
 import type { Problem, SourceTree, TextFile } from './source-tree.ts'
@@ -8,11 +8,11 @@ const LICENSE_LINE = '// SPDX-License-Identifier: Apache-2.0'
 const SELF_EVIDENT = /(\/index|\.test)\.ts$/
 const NAMED_DIRECTORIES = /^(src|roles|test|scripts)\//
 const KEBAB_CASE = /^[a-z0-9]+(-[a-z0-9]+)*$/
-/** A note of work left over must say who does it and when it is due. */
+/** A to-do note must name its owner and when it is due. */
 const UNFINISHED = /\b(TO[D]O|FIX[M]E)\b(?!\([^,()]+, [^()]+\))/
 const MACHINE_PATH = /(^|[^\w.])\/(work|root)\//
 
-/** The license first (after a line for the shell), then a comment on what the file is. An index and a test say it in their own words. */
+/** Requires the license line first (after any shebang), then a comment that describes the file. Indexes and tests may omit the comment. */
 export function checkHeaders(tree: SourceTree): readonly Problem[] {
   return tree.modules.flatMap((module) => {
     const lines = module.text.split('\n')
@@ -52,7 +52,7 @@ export function checkText(tree: SourceTree): readonly Problem[] {
   )
 }
 
-/** A test file is told from another by its name, unless both mirror a source file of the same name. */
+/** Test file names must be unique, unless they mirror source files of the same name. */
 export function checkTestFileNames(tree: SourceTree): readonly Problem[] {
   const sources = new Set(tree.files.map((file) => file.path))
   const seen = new Map<string, string>()

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What only types can tell: promises that nobody waits for, and switches that leave out a case. The compiler's own types are
-// asked, because the linter's stop at imports by layer name (`#base/…`) and at Node's modules.
+// Type-aware checks: floating promises and non-exhaustive switches. They use the compiler's types, because the linter cannot resolve layer
+// imports (`#base/…`) or Node's modules.
 import ts from 'typescript'
 import { isTestCall } from './size-rules.ts'
 import { lineOf, type Problem, visit } from './source-tree.ts'
@@ -29,7 +29,7 @@ export function loadProgram(configFile: string): ts.Program {
 
 type Objection = Pick<Problem, 'rule' | 'sentence'>
 
-/** A promise is awaited, returned, kept, caught, or given up in so many words: `void`. */
+/** A promise must be awaited, returned, stored, caught, or explicitly discarded with `void`. */
 function floatingObjection(checker: ts.TypeChecker, node: ts.Node): Objection | undefined {
   if (!ts.isExpressionStatement(node) || isTestCall(node.expression) || isHandled(node.expression)) return undefined
   if (isAssignment(node.expression)) return undefined
@@ -50,7 +50,7 @@ function isHandled(expression: ts.Expression): boolean {
   return (method === 'catch' && expression.arguments.length > 0) || (method === 'then' && expression.arguments.length > 1)
 }
 
-/** An asynchronous function given to somebody who expects nothing back, and therefore does not wait for it. */
+/** Reports an async function passed as a void callback, which its caller will not await. */
 function unawaitedCallbackObjection(checker: ts.TypeChecker, node: ts.Node): Objection | undefined {
   if (!ts.isArrowFunction(node) && !ts.isFunctionExpression(node)) return undefined
   const isAsync = node.modifiers?.some((modifier) => modifier.kind === ts.SyntaxKind.AsyncKeyword) ?? false

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// RobustMQ beside the other brokers that are installed here, under the loads that people have. Prints a table with ratios and goals; docs/reference/benchmarks.md explains its rows.
+// Compares RobustMQ with the other installed brokers under typical workloads. Prints a table with ratios and goals;
+// docs/reference/benchmarks.md explains its rows.
 //
-//   npm run bench [-- [--rounds COUNT] [--seconds COUNT] [--beside EXECUTABLE] [--skip BROKER] [--goals FILE] [--check] [--list] [PART-OF-A-ROW ...]]
+//   npm run bench [-- [--rounds COUNT] [--seconds COUNT] [--beside EXECUTABLE] [--skip BROKER] [--goals FILE] [--check] [--list]
+// [PART-OF-A-ROW ...]]
 //
-// With --check it fails when a goal is missed. That is for a quiet machine and a person: no test runs it.
+// With --check it fails when a goal is missed. Run that by hand on an idle machine: no test runs it.
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -17,10 +19,10 @@ import { BATCH_ROWS, NODE_ROWS, SCATTERED_ROWS } from './table/message-rows.ts'
 import { median, type Readings, type Row } from './table/row.ts'
 
 interface Goal {
-  /** A regular expression for the names of the rows that it holds for. */
+  /** A regular expression for the names of the rows that the goal applies to. */
   readonly rows: string
   readonly figure: string
-  /** The subject by whose figure RobustMQ's is divided; without one the goal is about the figure itself. */
+  /** The baseline by which RobustMQ's figure is divided. Without one, the goal is absolute. */
   readonly beside?: string
   readonly most?: number
   readonly least?: number
@@ -50,7 +52,7 @@ function report(row: Row, rounds: readonly Readings[], goals: readonly Goal[]): 
   let missed = 0
   for (const figure of Object.keys(figures)) {
     const valuesOf = (subject: string): number[] => rounds.map((readings) => readings.get(subject)?.[figure] ?? Number.NaN)
-    // One round that loses messages is one too many.
+    // Message loss in any round counts, so the median must not hide it.
     const of = (subject: string): number => (figure === 'missing' ? Math.max(...valuesOf(subject)) : median(valuesOf(subject)))
     const subjects = others.map(([subject]) => subject).filter((subject) => !Number.isNaN(of(subject)))
     if (figure === 'missing' && [own, ...subjects].every((subject) => of(subject) === 0)) continue

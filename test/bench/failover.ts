@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The longest pause in acknowledgements at two nodes of three while the third is killed or stands still, for each node in turn.
+// The longest pause in acknowledgements at two nodes of three while the third is killed or paused, for each node in turn.
 // With `isolated`: the time until a client of an isolated node gets a PUBACK from another node.
 //
 //   node dist/test/bench/failover.js [isolated]
@@ -70,7 +70,7 @@ async function measureIsolation(scope: TestScope): Promise<void> {
 async function measurePauses(scope: TestScope): Promise<void> {
   const cluster = await MetaCluster.start(scope, { settings: SETTINGS })
   for (const node of cluster.nodes) {
-    // The worst case: it leads all groups.
+    // The worst case: the isolated node leads all groups.
     await cluster.ctl('transfer', String(node))
     const { pid } = cluster.process(node)
     const stillMs = await longestPauseMs(cluster, node, 'still', () => process.kill(pid, 'SIGSTOP'))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How long publishers wait for acknowledgements while a fourth engine joins a cluster of three and gets its part of the messages, beside what they wait before.
+// Compares acknowledgement latency before and while a fourth engine joins a three-node cluster and receives its share of the data.
 //
 //   node dist/test/bench/joining-engine.js [MESSAGES A SECOND = 500] [MiB STORED BEFORE = 64]
 import assert from 'node:assert/strict'
@@ -16,7 +16,7 @@ import { RawClient } from '../cluster/raw-client.ts'
 const BEFORE_MS = 20_000
 const PAYLOAD = Buffer.alloc(200, 'x')
 const TOPICS = 16
-/** Of the eight logs, which have three voters each. */
+/** The new engine's share of the votes in eight logs with three voters each. */
 const VOTES = 6
 const LEADS = 2
 
@@ -61,13 +61,13 @@ function beginPhase(): void {
   phase = { beganMs: performance.now(), usedUs: nodes.map(processorUs) }
 }
 
-/** Nodes that share cores wait for each other, the more the busier they are. */
+/** Total CPU usage matters, because nodes that share cores delay each other. */
 function coresUsed(): string {
   const lastedUs = (performance.now() - phase.beganMs) * 1000
   return nodes.map((node, at) => ((processorUs(node) - (phase.usedUs[at] ?? 0)) / lastedUs).toFixed(2)).join(' + ')
 }
 
-/** Of the acknowledgements of this phase. */
+/** Prints the acknowledgement latencies of this phase. */
 function tell(when: string): void {
   const sorted = [...waits].sort((a, b) => a - b)
   const part = (share: number): number => sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? 0
@@ -77,7 +77,7 @@ function tell(when: string): void {
   console.log(`  cores used by the nodes: ${coresUsed()}`)
 }
 
-/** What `robustmq ctl cluster` does, from this process: the start of a command would take a core from the nodes for a second. */
+/** Runs a `robustmq ctl cluster` command in-process, because spawning it would take a core from the nodes for a second. */
 async function give(order: CtlCommand['order']): Promise<void> {
   const options = { file: undefined, settings: [], via: undefined, timeoutMs: 120_000, isJson: false }
   const addresses = new Map([1, 2, 3].map((node) => [node, cluster.addressOf(node)]))

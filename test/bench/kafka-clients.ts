@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Real Kafka clients, each with its own defaults and all its codecs, produce and consume in a group that grows and shrinks, while each node is killed in turn and started again.
+// Real Kafka clients, each with its own defaults and all its codecs, produce and consume in a group that grows and shrinks, while each node
+// is killed in turn and started again.
 //
 //   node dist/test/bench/kafka-clients.js [--nodes 1|3] [--down SECONDS] [--tuned producers|all] [--set KEY=VALUE] [CLIENT…]
 //
-// The table says what was lost or repeated, and for how many seconds a partition took no message ("producer") or gave none to the group after a kill, a
-// join and a leave. On one node the pauses include the time in which it is down. A group gets nothing while its producer waits.
-// --tuned gives @platformatic/kafka the settings that
-// docs/protocols/kafka-cluster.md advises. It ends with 1 when messages are lost, doubled or out of order, or a client does not go on.
+// The table says what was lost or repeated, and for how many seconds a partition accepted no message ("producer") or delivered none to the
+// group after a kill, a join and a leave. On one node the pauses include the time in which it is down. A group gets nothing while its
+// producer waits.
+// --tuned gives @platformatic/kafka the settings that docs/protocols/kafka-cluster.md advises. Exits with 1 when messages are lost,
+// duplicated or out of order, or a client stalls.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
@@ -19,7 +21,7 @@ import { Trial } from './kafka/trial.ts'
 import { isSafe, type Verdict, verdictOf } from './kafka/verdict.ts'
 
 const ALL_CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
-/** `program`: undefined for those of `steady-program.ts`. */
+/** `program` is undefined for the clients that `steady-program.ts` runs. */
 const CLIENTS: Readonly<Record<string, { readonly program?: readonly string[]; readonly codecs: readonly string[] }>> = {
   kcat: { codecs: ALL_CODECS },
   'kafka-python': { program: KAFKA_PYTHON_PROGRAM, codecs: ALL_CODECS },
@@ -31,19 +33,19 @@ const CLIENTS: Readonly<Record<string, { readonly program?: readonly string[]; r
 const NODE_PROGRAM = fileURLToPath(new URL('kafka/steady-program.js', import.meta.url))
 /** Pauses are measured no finer than this. */
 const ROUND_MS = 500
-/** Longer than the longest session that one of the clients asks for. */
+/** Longer than any client's session timeout. */
 const PATIENCE_MS = 90_000
-/** In which members hear of a change of their group, or of a node that is back. */
+/** The time for members to notice a rebalance or a restarted node. */
 const SETTLE_MS = 6_000
 
-/** It takes zstd from Node.js. */
+/** The library takes zstd from Node.js. */
 function platformaticCodecs(): readonly string[] {
   return ALL_CODECS.filter((codec) => codec !== 'zstd' || 'zstd' in process.versions)
 }
 
 interface Nodes {
   readonly bootstrap: string
-  /** Kills the node of this turn; resolves with what starts it again. */
+  /** Kills the next node, and resolves with a function that restarts it. */
   kill(turn: number): Promise<() => Promise<void>>
 }
 
@@ -69,7 +71,7 @@ async function withAdmin<Result>(bootstrap: string, work: (admin: Admin) => Prom
   return await work(admin).finally(() => admin.disconnect())
 }
 
-/** A client that fails, or takes too long, is said and not waited for again. */
+/** A client that fails or times out is reported and then skipped. */
 async function withEach(running: Map<string, Trial>, step: string, work: (trial: Trial) => Promise<string>): Promise<void> {
   const late = async (): Promise<never> => {
     await sleep(PATIENCE_MS, undefined, { ref: false })

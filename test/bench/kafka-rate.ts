@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// How fast one node takes and serves Kafka batches of 64 records of 1 KiB, fsynced: megabytes of records for each second, and for each second of the node's processor
-// time. The second figure means something on a busy machine, too. The batches are made beforehand, so that the clients cost little.
-// The megabytes go in and out twice: from the start of the node on, while Node.js spends seconds on compiling the code, and then again.
+// Measures one node's produce and fetch rates for Kafka batches of 64 records of 1 KiB, fsynced, in megabytes per second and per CPU
+// second. The latter is meaningful even on a busy machine. The batches are made beforehand, so that the clients cost little.
+// There are two passes: a cold one that includes JIT compilation, and a warm one.
 // The node has the MALLOC_ variables with which `npm start` and the image run it.
 //
 //   node dist/test/bench/kafka-rate.js [--megabytes 1000] [--codec none|lz4] [--core NUMBER] [--profile DIRECTORY]
 //   node dist/test/bench/kafka-rate.js --partitions 100 [--rate 2000] [--seconds 5]
 //
-// The second form sends single records of 1 KiB at a steady rate, to one partition after the other, and prints how long their acknowledgements take.
-// With --core, all threads of the node run on that processor. With --profile, the node leaves a profile of its processor time there. --codec lz4 needs the program lz4.
+// The second form sends single records of 1 KiB at a steady rate, to one partition after the other, and prints how long their
+// acknowledgements take.
+// With --core, all threads of the node run on that core. With --profile, the node writes a CPU profile there. --codec lz4 needs the program
+// lz4.
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -28,7 +30,7 @@ import { BulkClient } from './kafka/bulk-client.ts'
 const TOPIC = 'rate'
 const RECORD_BYTES = 1024
 const BATCH_RECORDS = 64
-/** As many producers as Java's, each with five requests under way. */
+/** The number of producers. Like Java's, each has five requests in flight. */
 const PRODUCERS = 8
 const UNDER_WAY = 5
 /** The defaults of Java's consumer. */
@@ -37,7 +39,7 @@ const PARTITION_BYTES_MAX = 1 << 20
 const PRODUCE_HEADER = { version: 11, correlationId: 1 }
 const FETCH_HEADER = { version: 12, correlationId: 1 }
 
-/** Half of it is random, so that lz4 halves it. */
+/** Half of the record is random, so that lz4 halves it. */
 const record = (): { value: Buffer } => ({ value: Buffer.concat([randomBytes(RECORD_BYTES / 2)], RECORD_BYTES) })
 const print = (figures: object): void => void process.stdout.write(`${JSON.stringify(figures)}\n`)
 
@@ -94,13 +96,13 @@ async function measureThroughput(context: TestScope, node: KafkaNode, megabytes:
   }
 }
 
-/** Of all logs of the node: each write is one fsync. */
+/** The fsync count of all the node's logs, at one fsync per write. */
 async function fsyncsOf(node: KafkaNode): Promise<number> {
   const { text } = await fetchText(node.process, '/metrics')
   return [...text.matchAll(/^robustmq_raft_write_duration_seconds_count\S* (\d+)$/gm)].reduce((sum, [, count]) => sum + Number(count), 0)
 }
 
-/** A delay counts from the moment at which the record was due, so that a node that stalls is not spared the records of that time. */
+/** Measures latency from each record's scheduled time, to avoid coordinated omission. */
 async function measureDelays(
   client: BulkClient,
   node: KafkaNode,
@@ -138,7 +140,7 @@ async function main(): Promise<void> {
   const { megabytes = 1000, codec = 'none', core, profile, partitions, rate = 2000, seconds = 5 } = values
   const endings: (() => Promise<void> | void)[] = []
   const context: TestScope = { after: (end) => void endings.push(end) }
-  // Node.js takes these options from no variable.
+  // Node.js does not accept these options in NODE_OPTIONS.
   const profiled = `node=$1; shift; exec "$node" --cpu-prof --cpu-prof-dir='${profile}' "$@"`
   try {
     const prefix = [

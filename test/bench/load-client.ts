@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// An MQTT 3.1.1 client for loads: writes packets from templates, walks what comes in place, acknowledges QoS 1 by itself, and counts.
+// An MQTT 3.1.1 load generator: writes packets from templates, parses input in place, acknowledges QoS 1 and counts messages.
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 
 const TYPE = { connack: 2, publish: 3, puback: 4, suback: 9, pingresp: 13 } as const
 const PACKET_IDS = 65_535
-/** Written at once. */
+/** The size of one socket write. */
 const WRITE_BYTES = 64 * 1024
 
 export interface LoadMessage {
@@ -17,7 +17,7 @@ export interface LoadSession {
   readonly clean: boolean
   /** The topic of a will of QoS 1. */
   readonly will?: string | undefined
-  /** Told where the payload of each message of QoS 1 begins. */
+  /** Called with the payload offset of each QoS 1 message. */
   readonly onPayload?: (bytes: Buffer, at: number) => void
 }
 
@@ -36,9 +36,9 @@ export class LoadClient {
   #pingresps = 0
   #packetId = 0
   sessionPresent = false
-  /** PUBACKs that have come. */
+  /** The number of PUBACKs received. */
   acknowledged = 0
-  /** Messages that have come. */
+  /** The number of messages received. */
   received = 0
   /** performance.now() of the first and of the last message. */
   firstAtMs = 0
@@ -84,7 +84,7 @@ export class LoadClient {
     this.#socket.write(Buffer.concat(Array.from(messages, (message) => this.#numbered(message, false))))
   }
 
-  /** The packets of `count` copies of a message, for `write`: a load that makes its packets anew each time is slower than the server. */
+  /** Pre-encodes `count` copies of a message for `write`. Encoding on every send would be slower than the server. */
   prepare(message: LoadMessage, qos: 0 | 1, count: number): Buffer {
     const encode = (): Buffer => (qos === 0 ? unnumbered(message) : this.#numbered(message, false))
     return Buffer.concat(Array.from({ length: count }, encode))
@@ -198,7 +198,7 @@ export class LoadClient {
       acknowledgements.push(0x40, 2, bytes[id] as number, bytes[id + 1] as number)
       this.#onPayload?.(bytes, id + 2)
     } else if (type === TYPE.connack) {
-      // Who waits for it finds the connection closed.
+      // Waiters see the error as a closed connection.
       if (bytes[begin + 1] !== 0) {
         this.#socket.destroy()
         return

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What one session, one connection and one PING cost a node: memory, disk and processor time. docs/cluster/sizing.md reckons with these figures.
+// What one session, one connection and one PING cost a node: memory, disk and CPU time. docs/cluster/sizing.md uses these figures.
 //
 //   node dist/test/bench/unit-costs.js [SESSIONS = 60000] [CONNECTIONS = 15000]
 import { execFileSync } from 'node:child_process'
@@ -12,7 +12,7 @@ import { ServerProcess } from '../cluster/server-process.ts'
 import { LoadClient } from './load-client.ts'
 
 const AT_ONCE = 200
-/** What was begun is over, and memory that is not needed is given back. */
+/** Long enough for background work to finish and unused memory to be released. */
 const REST_MS = 5_000
 const PINGS = 4
 

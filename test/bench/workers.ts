@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a second worker adds: the processor time of a message, of all processes together. Where it rises by at most 15 %, two workers with a core each carry 1.7 times the
-// messages of one. The compositions run side by side and get their load in turn, so that a machine whose speed varies treats them alike.
+// Measures the overhead of a second worker, as CPU time per message across all processes. If it rises by at most 15 %, two workers with a
+// core each carry 1.7 times the messages of one. The compositions run side by side and get their load in turn, so that a machine whose
+// speed varies treats them alike.
 //
 //   one process                `workers = 1`: the node serves its clients itself
-//   one worker                 the node and one process that serves the clients. No setting gives this; it is a node and a broker without data, which is what a worker is
+//   one worker                 no setting gives this, so a broker-only node, which is what a worker is, serves the clients
 //   two workers, same load     `workers = 2`, with the clients and messages of the lines above
 //   two workers, double load   `workers = 2`, with twice the clients and messages: each worker has the load of the one
 //
@@ -20,10 +21,10 @@ import { metric, processorUs } from '../cluster/process-figures.ts'
 import { freePortsFrom, ServerProcess, type TestScope, temporaryDirectory } from '../cluster/server-process.ts'
 import { LoadClient } from './load-client.ts'
 
-/** Of the single load. Each has a publisher, a topic and a subscriber. */
+/** The number of pairs at the base load. Each has a publisher, a topic and a subscriber. */
 const PAIRS = 20
 const PAYLOAD = Buffer.alloc(64, 'x')
-/** Messages that a publisher writes at once at full speed. Two such writes are under way. */
+/** Messages that a publisher writes at once at full speed. Two such writes are in flight. */
 const BURST = 500
 /** Packet ids that a publisher uses in turn: far more than are ever unanswered. */
 const PREPARED = 16 * BURST
@@ -31,11 +32,11 @@ const PREPARED = 16 * BURST
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
-    // Of the single load.
+    // The message rate at the base load.
     rate: { type: 'string', default: '10000' },
     seconds: { type: 'string', default: '0.25' },
     rounds: { type: 'string', default: '30' },
-    // Lone messages for each process that serves clients, before anything is measured.
+    // Unbatched warm-up messages per client-facing process.
     warm: { type: 'string', default: '20000' },
   },
 })
@@ -67,7 +68,7 @@ const steady: Load = async (pairs, forMs) => {
     for (const due = (performance.now() - beganMs) * perMs; count < due; count++) send(pairs[count % pairs.length] as Pair, 1)
 }
 
-/** A publisher sends its next burst when its subscriber lacks no more than one. */
+/** A publisher sends its next burst when its subscriber is at most one burst behind. */
 const fullSpeed: Load = async (pairs, forMs) => {
   const endMs = performance.now() + forMs
   const run = async (pair: Pair): Promise<void> => {
@@ -80,8 +81,8 @@ const fullSpeed: Load = async (pairs, forMs) => {
 }
 
 /**
- * Each process spends seconds on compiling its code, which is no cost of messages. A function is compiled when it has run often enough, and at full speed those that run once
- * for a batch take minutes to get there: lone messages do that sooner. Bursts come first, or code that was compiled for lone messages would be thrown away at the first one.
+ * Keeps JIT compilation out of the measurement. Per-batch functions take minutes to become hot at full speed, and unbatched messages get
+ * them there sooner. Bursts run first, or the first one would deoptimize the code compiled for single messages.
  */
 async function warmUp(pairs: readonly Pair[], loneMessages: number): Promise<void> {
   await fullSpeed(pairs, 2_000)
@@ -117,12 +118,12 @@ async function connectPairs(port: number, qos: 0 | 1, count: number): Promise<re
 interface Setup {
   /** Where clients connect. */
   readonly server: ServerProcess
-  /** The node first. */
+  /** The process ids, starting with the node's. */
   readonly pids: readonly number[]
 }
 
 interface Cost {
-  /** Processor time of each process. */
+  /** CPU time of each process. */
   readonly us: readonly number[]
   readonly messages: number
 }
@@ -180,7 +181,7 @@ const RUNS = new Map<string, Run>([
   ['full speed, QoS 1', { load: fullSpeed, qos: 1 }],
 ])
 
-/** Those that the command line names; all when it names none. */
+/** The entries selected on the command line, or all by default. */
 function chosen<T>(all: ReadonlyMap<string, T>): ReadonlyMap<string, T> {
   const named = [...all].filter(([name]) => positionals.some((part) => name.includes(part)))
   return named.length > 0 ? new Map(named) : all
@@ -216,7 +217,7 @@ async function measure(subjects: readonly Subject[], qos: 0 | 1, runs: readonly 
 
 const messagesOf = (rounds: readonly Cost[]): number => sum(rounds.map((round) => round.messages))
 
-/** Of each process. Means, not medians: a full collection of garbage falls into few rounds, and is a cost all the same. */
+/** Each process's CPU time per message. Uses means, because medians would hide the cost of rare full garbage collections. */
 const usOfMessage = (rounds: readonly Cost[]): readonly number[] =>
   (rounds[0]?.us ?? []).map((_, at) => sum(rounds.map(({ us }) => us[at] as number)) / messagesOf(rounds))
 
@@ -230,7 +231,7 @@ function riseOf(rounds: readonly Cost[], base: readonly Cost[]): string {
   return rise(0, rounds.length) + (rounds.length > 1 ? ` (halves: ${rise(0, half)}, ${rise(half, rounds.length)})` : '')
 }
 
-/** The busiest process is the first one to fill its core. Below full speed that tells nothing: the more a process has to do, the more messages share a turn of its loop. */
+/** The busiest process saturates its core first. This is meaningful only at full speed, because batching improves with load. */
 function gainOf(rounds: readonly Cost[], base: readonly Cost[]): string {
   const times = Math.max(...usOfMessage(base)) / Math.max(...usOfMessage(rounds))
   return `; with a core for each process, ${times.toFixed(2)} times the messages`

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a failed run is called, and how it is told so that it can be repeated; the same for every kind of simulation.
+// Classifies a failed run and reports how to reproduce it. Shared by all simulations.
 import { inspect } from 'node:util'
 import type { World } from './world/world.ts'
 
-/** A run that can be looked at afterwards. */
+/** A run whose trace and log can be inspected afterwards. */
 export interface TellingRun {
   readonly world: World
   readonly log: { tail(): readonly string[] }
@@ -12,26 +12,26 @@ export interface TellingRun {
 }
 
 export interface FailureContext {
-  /** The same run, about to be done again with recording on. */
+  /** A fresh copy of the run with trace recording enabled. */
   readonly again: TellingRun
-  /** 'cluster 7'. */
+  /** The run's name, such as 'cluster 7'. */
   readonly name: string
-  /** Options of the command that repeats it. */
+  /** The command-line options that reproduce the run. */
   readonly repeat: string
-  /** Lines of trace and of log. */
+  /** The number of trace and log lines to print. */
   readonly tailLines: number
-  /** What two failures must have in common to be the same. */
+  /** The key by which two failures count as the same. */
   readonly sameBy: (failure: unknown) => string | undefined
 }
 
-/** What the run failed with; undefined when it passed. */
+/** The run's error, or undefined if it passed. */
 export const failureOf = (run: Pick<TellingRun, 'run'>): Promise<unknown> =>
   run.run().then(
     () => undefined,
     (failure: unknown) => failure,
   )
 
-/** Runs it again, now with its trace, and writes that: the same happens again, or the system is not deterministic. */
+/** Repeats the run and prints its trace. A different outcome means that the system is not deterministic. */
 export async function explain(error: unknown, { again, name, repeat, tailLines, sameBy }: FailureContext): Promise<void> {
   const second = await failureOf(again)
   const lines = [
@@ -48,7 +48,7 @@ export async function explain(error: unknown, { again, name, repeat, tailLines, 
   process.stderr.write(`${lines.join('\n')}\n`)
 }
 
-/** Which checker found it: 'assertion' is one of the program itself. Else the beginning of the message. */
+/** The name of the failing checker, 'assertion' for an assertion in the product, or else the start of the message. */
 export function kindOf(failure: unknown): string | undefined {
   if (failure === undefined) return undefined
   for (let cause: unknown = failure; cause instanceof Error; cause = cause.cause) {

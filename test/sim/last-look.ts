@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The end of a run with MQTT clients: once all is healed, all that is owed must arrive, and what is kept must be what was published.
+// The final checks of an MQTT run: after healing, all outstanding messages must arrive, and the stored state must match what was published.
 import { must } from '#base/assert'
 import type { DeliveryOracle } from './checker/delivery-oracle.ts'
 import { HistoryReader } from './client/history-reader.ts'
@@ -7,23 +7,23 @@ import { RetainedReader } from './client/retained-reader.ts'
 import type { SimNetwork } from './port/network.ts'
 import { SimFailure, type World } from './world/world.ts'
 
-/** Virtual time that a healed node and its clients may go without coming closer to having kept every promise. */
+/** The virtual time that a healed node and its clients may spend without progress. */
 const STANDSTILL_MS_MAX = 120_000
 const MISSING_TOLD_MAX = 10
-/** What comes too much, and what nobody waits for, comes within this time after all is delivered and the last delayed message is due. */
+/** How long to watch for duplicate or unexpected messages, after all deliveries and the last delayed message's due time. */
 const AFTERMATH_MS = 8_000
 /** Longer than any stall of the network. */
 const READING_QUIET_MS = 8_000
-/** A long history on a long way with a small window takes its time. */
+/** Allows for a long history on a high-latency link with a small window. */
 const READING_MS_MAX = 3_600_000
 const POLL_MS = 250
 
-/** The clients of a run, as far as its end depends on them. */
+/** What the final checks need from the clients. */
 export interface Company {
-  /** Messages that they have handed over and that are not acknowledged. */
+  /** The number of queued or unacknowledged messages. */
   readonly backlog: number
   readonly isSettled: boolean
-  /** Who has not settled down, and why. */
+  /** Describes the clients that have not settled. */
   restless(): readonly string[]
 }
 
@@ -40,7 +40,7 @@ export class LastLook {
     this.#crowd = crowd
   }
 
-  /** Goes on as long as what is left becomes less: a slow client on a long way may take an hour. */
+  /** Waits as long as the outstanding work shrinks. A slow client on a slow link may take an hour. */
   async keepPromises(): Promise<void> {
     const left = (): number => this.#crowd.backlog + this.#oracle.missingCount
     const settled = (): boolean => this.#crowd.isSettled && left() === 0
@@ -50,7 +50,7 @@ export class LastLook {
     await this.#world.runFor(Math.max(0, this.#oracle.lastDueMs - this.#world.nowMs) + AFTERMATH_MS)
   }
 
-  /** The retained values and the history. Both are read at once, since each reader waits for long to see that nothing more comes. */
+  /** Checks retained values and history concurrently, because each reader ends with a long wait for silence. */
   async checkKept(retainedPort: number, historyPort: number): Promise<void> {
     const request = { port: retainedPort, filter: 't/#', mayLag: this.#oracle.mayLag }
     const retained = new RetainedReader(this.#world, this.#network, this.#world.random.stream('retained reader'), request)
@@ -60,7 +60,7 @@ export class LastLook {
     this.#oracle.retained.check(retained.values, retained.connectingSinceMs, readAtMs)
   }
 
-  /** What is stored, whole, and once more from a place in it. */
+  /** Checks the stored history from the start, and again from an offset within it. */
   async checkHistory(port: number): Promise<void> {
     const random = this.#world.random.stream('history reader')
     const read = async (replayFrom: string): Promise<HistoryReader> => {
@@ -75,7 +75,7 @@ export class LastLook {
     this.#oracle.history.checkFrom(offset, (await read(String(offset))).entries, entries, this.#world.nowMs)
   }
 
-  /** Until nothing has come for long enough. */
+  /** Reads until no message has arrived for the quiet period. */
   async #readAll(reader: RetainedReader | HistoryReader): Promise<void> {
     const quietMs = (): number => this.#world.nowMs - (reader.quietSinceMs() ?? Number.POSITIVE_INFINITY)
     if (!(await this.#world.reaches(READING_MS_MAX, POLL_MS, () => quietMs() > READING_QUIET_MS)))

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs seeds: `node dist/test/sim/main.js --seeds 1000 [--from 1]`, or one: `--seed 123 [--hash]`. A failing seed is run again with its trace.
-// Each of many seeds is run twice: as one node with MQTT clients, and as a cluster; a third of them as an engine by itself, too.
+// Runs seeds: `node dist/test/sim/main.js --seeds 1000 [--from 1]`, or one: `--seed 123 [--hash]`. A failing seed is run again with its
+// trace. Each of many seeds is run twice: as one node with MQTT clients, and as a cluster; a third of them as an engine by itself, too.
 // `--reference` puts the reference broker in the node's place. `--cluster` and `--engine` run these only, `--single` neither.
-// `--topologies` runs failures that last for ever, `--mutants` hunts planted bugs.
+// `--topologies` runs permanent partial failures, `--mutants` runs mutation tests.
 import { runArchives, runLongHistory } from './archive/archive-main.ts'
 import { runBrokerClusters } from './cluster/broker/broker-main.ts'
 import { runClusters, runTopologies } from './cluster/cluster-main.ts'
@@ -26,13 +26,13 @@ import { type ComposeConfigured, Simulation, type SimulationResult } from './sim
 
 const TAIL_LINES_DEFAULT = 60
 const PROGRESS_MS = 5_000
-/** Of so many seeds one is run on nodes that share metadata as well. */
+/** One in this many seeds also runs the metadata simulation. */
 const META_SHARE = 3
-/** The same, for the engine by itself. */
+/** One in this many seeds also runs the engine simulation. */
 const ENGINE_SHARE = 3
-/** The same, for clusters that serve MQTT clients. */
+/** One in this many seeds also runs the MQTT cluster simulation. */
 const BROKERS_SHARE = 5
-/** Of so many seeds one is run on a cluster that an operator changes. */
+/** One in this many seeds also runs the scaling simulation. */
 const SCALING_SHARE = 12
 /** Each of the other whole-node simulations runs one in this many seeds. */
 const ARCHIVE_SHARE = 12
@@ -83,10 +83,10 @@ interface Arguments {
   readonly metaClients: boolean
   /** Only clusters that serve MQTT clients. */
   readonly brokers: boolean
-  /** Only such clusters that an operator changes meanwhile. */
+  /** Only MQTT clusters that an operator scales during the run. */
   readonly scales: boolean
   readonly drawsRoles: boolean
-  /** Only the stories of clusters with this in their names. */
+  /** Only the scenarios whose names contain this string. */
   readonly scenario: string | undefined
   /** Only the engine, without brokers. */
   readonly engine: boolean
@@ -108,11 +108,11 @@ interface Arguments {
   readonly kafka: boolean
   /** Only nodes with share groups and RocketMQ groups. */
   readonly groups: boolean
-  /** Without clusters. */
+  /** Only single nodes. */
   readonly single: boolean
-  /** Of a failure only the seed and what has found it: for whoever hunts planted bugs. */
+  /** Prints only a failure's seed and checker, for the mutation runner. */
   readonly brief: boolean
-  /** Lines of trace and of log after a failure. */
+  /** The number of trace and log lines to print after a failure. */
   readonly tailLines: number
 }
 
@@ -139,7 +139,7 @@ async function main(): Promise<number> {
     )
     return 2
   }
-  // Nodes make many errors that they handle themselves, and no stack is shown.
+  // Nodes create and handle many errors whose stack traces are never shown.
   if (given.brief) Error.stackTraceLimit = 0
   if (given.topologies) return runTopologies(given)
   if (given.cluster) return runClusters(given)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One simulated machine: what it keeps across restarts, and the process that runs on it now, if any.
+// One simulated machine: its durable state and its current process, if any.
 import { must } from '#base/assert'
 import type { Component } from '#base/component'
 import { messageOf } from '#base/error'
@@ -22,7 +22,7 @@ import { Incarnation } from './world/incarnation.ts'
 import type { SimRandom } from './world/random.ts'
 import { SimFailure, type World } from './world/world.ts'
 
-/** Names every part of a node; the simulator runs the function that production runs. */
+/** Builds a node's components. The simulator uses the same function as production. */
 export type Compose = (ports: Ports, unready: () => readonly string[]) => readonly Component[]
 
 export interface DiskConditions {
@@ -36,7 +36,7 @@ export interface NodeConditions {
   readonly disk: DiskConditions
 }
 
-/** What the nodes of a world share. */
+/** The dependencies that all nodes of a world share. */
 export interface Surroundings {
   readonly world: World
   readonly network: SimNetwork
@@ -44,7 +44,7 @@ export interface Surroundings {
   readonly probe: SimProbe
 }
 
-/** How the process ended: 'crash' takes the power too, 'exit' is by its own decision after a failed disk. */
+/** How the process ended. 'crash' includes a power loss, and 'exit' is its own reaction to a disk failure. */
 export type Ending = 'kill' | 'crash' | 'exit' | 'stop'
 
 export class SimNode implements ServerHistory {
@@ -81,7 +81,7 @@ export class SimNode implements ServerHistory {
     return this.#incarnation.alive
   }
 
-  /** All components have started, and none of them stands still. */
+  /** Whether all components have started and the process is not paused. */
   get serving(): boolean {
     return this.#serving && this.#incarnation.alive && this.#incarnation.pausedUntilUs <= this.#surroundings.world.nowUs
   }
@@ -91,7 +91,7 @@ export class SimNode implements ServerHistory {
     return this.#incarnation.number
   }
 
-  /** Processes that ended other than by `stop`: what they knew and had not made durable is gone. */
+  /** The number of processes that ended without `stop`, losing their volatile state. */
   get deaths(): number {
     return this.#deaths
   }
@@ -118,7 +118,7 @@ export class SimNode implements ServerHistory {
     })
   }
 
-  /** Stops in order, then ends the process. `done` is called unless a kill comes first. */
+  /** Stops gracefully, then ends the process. `done` is called unless a kill comes first. */
   stop(done: () => void): void {
     const incarnation = this.#incarnation
     const process = must(this.#process, 'a node that stops has started')
@@ -143,7 +143,7 @@ export class SimNode implements ServerHistory {
     this.#end('crash')
   }
 
-  /** The process stands still, as in a long collection of garbage. */
+  /** Pauses the process, like a long garbage collection. */
   pause(durationMs: number): void {
     const { world } = this.#surroundings
     this.#note(`pause ${durationMs.toFixed(0)} ms`)
@@ -157,7 +157,7 @@ export class SimNode implements ServerHistory {
     this.#disk.fail('sync')
   }
 
-  /** Only so many more bytes fit on the disk; undefined: as many as are wanted again. A process that meets the end of the disk waits, and does not end itself (R49). */
+  /** Limits the disk's free space, or lifts the limit if undefined. The process must wait for space rather than exit (R49). */
   limitDisk(roomBytes: number | undefined): void {
     this.#note(roomBytes === undefined ? 'disk has room again' : `disk has room for ${roomBytes} bytes`)
     const used = this.#disk.paths().reduce((sum, path) => sum + this.#disk.bytes(path).length, 0)
@@ -175,7 +175,7 @@ export class SimNode implements ServerHistory {
     return true
   }
 
-  /** A disk failure that has not struck yet never will. One that has is still to end the process. */
+  /** Cancels pending disk faults. One that has already fired must still end the process. */
   heal(): void {
     if (this.#disk.heal()) this.#exitExpected = false
     this.#disk.setCapacity(Number.MAX_SAFE_INTEGER)
@@ -232,7 +232,7 @@ export class SimNode implements ServerHistory {
     }
   }
 
-  /** The process ends itself. Its current call goes no further; what it throws on the way out has no reader. */
+  /** Simulates the process exiting. The current call is aborted, and errors thrown while it unwinds are ignored. */
   #exit(incarnation: Incarnation, reason: Error): void {
     const { world } = this.#surroundings
     if (incarnation.alive) {

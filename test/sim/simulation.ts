@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One run: a node, its clients and its faults, first under fire, then healed until everything that was promised has been kept (T9).
+// One run of a single node and its clients: under faults, then healed until every delivery guarantee is met (T9).
 import { DeliveryOracle } from './checker/delivery-oracle.ts'
 import { drawConfiguration, type SimConfiguration } from './configuration.ts'
 import { LastLook } from './last-look.ts'
@@ -23,7 +23,7 @@ export interface SimulationOptions {
   readonly seed: number
   readonly compose: ComposeConfigured
   readonly recording?: boolean
-  /** With clients that share subscriptions, which the reference broker does not know. */
+  /** Whether to include shared subscriptions, which the reference broker does not support. */
   readonly shares?: boolean
 }
 
@@ -122,7 +122,7 @@ export class Simulation {
     if (!(await this.#reaches(limitMs, holds))) throw new SimFailure(`not within ${limitMs} ms: ${what}`)
   }
 
-  /** Whether something comes to hold in time. */
+  /** Whether the condition becomes true before the deadline. */
   #reaches(limitMs: number, holds: () => boolean): Promise<boolean> {
     return this.world.reaches(limitMs, POLL_MS, holds)
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Some fixed seeds of the whole node under faults. A seed that has once found a bug is added to FOUND with what it found.
+// Fixed seeds of a single node under faults. FOUND lists regression seeds with their bugs.
 import { it } from 'node:test'
 import { composeProduction } from './composition.ts'
 import { Simulation } from './simulation.ts'
@@ -13,7 +13,7 @@ const FOUND: readonly (readonly [seed: number, what: string])[] = [
   [7587, 'a delayed message that comes due while its session ends is published once, though its removal fails'],
 ]
 
-/** With a shared group. Each of these seeds has found a mistake: of the node, of the simulator, or one that was made on purpose. */
+/** Seeds with a shared subscription. Each has detected a bug in the node or the simulator, or a mutant. */
 const SHARED: readonly (readonly [seed: number, what: string])[] = [
   [24, 'a session is not saved before the groups that it has finished messages of'],
   [47, 'what was with a worker that has left goes to another'],
@@ -38,6 +38,6 @@ const run = async (seed: number, shares = false): Promise<void> => {
   await new Simulation({ seed, compose: composeProduction, shares }).run()
 }
 
-for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) it(`seed ${seed}: every promise is kept`, () => run(seed))
+for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) it(`seed ${seed}: every guarantee holds`, () => run(seed))
 for (const [seed, what] of FOUND) it(`seed ${seed}: ${what}`, () => run(seed))
-for (const [seed, what] of SHARED) it(`seed ${seed} with a shared group: ${what}`, () => run(seed, true))
+for (const [seed, what] of SHARED) it(`seed ${seed} with a shared subscription: ${what}`, () => run(seed, true))

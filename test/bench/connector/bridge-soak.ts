@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Three brokers in a row, bridged in both directions: Mosquitto, a node with the connectors, and a node of another cluster. Each is restarted or killed in turn while messages are
-// published at all of them. In the end each message must have been seen everywhere, none may go in a circle, and retained values must be equal. Ends with 1 when something is wrong.
+// Three brokers in a chain, bridged in both directions: Mosquitto, a node with the connectors, and a node of another cluster. Each is
+// restarted or killed in turn while messages are published at all of them. In the end each message must have been seen everywhere, none may
+// loop, and retained values must be equal. Exits with 1 on failure.
 //
 //   node dist/test/bench/connector/bridge-soak.js [MINUTES = 10] [SECONDS between two restarts = 20]
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
@@ -12,15 +13,15 @@ import { Mosquitto } from '../../cluster/bridging/mosquitto.ts'
 import { ConnectorApi, PASSWORD } from '../../cluster/connector-api.ts'
 import { ServerProcess } from '../../cluster/server-process.ts'
 
-/** Between two messages at one place. */
+/** The interval between messages to one broker. */
 const PAUSE_MS = 20
 const REPORT_MS = 60_000
-/** After the last restart, for all that is on its way. */
+/** The time allowed for in-flight messages after the last restart. */
 const PATIENCE_MS = 300_000
-/** Published at each place when nothing is restarted any more: they come once. */
+/** Messages published to each broker after the last restart, which must arrive exactly once. */
 const QUIET_MESSAGES = 500
 
-/** A node that comes back with its data and its ports. */
+/** A node that restarts with its data and its ports. */
 class LastingNode implements Place {
   readonly name: string
   readonly #directory: string
@@ -68,7 +69,7 @@ async function bridge(from: LastingNode, others: readonly Place[]): Promise<void
   }
 }
 
-/** What went wrong; nothing when all is well. */
+/** Runs the soak test and returns the problems found. */
 async function soak(minutes: number, restartSeconds: number, directory: string): Promise<readonly string[]> {
   mkdirSync(join(directory, 'mosquitto'))
   const mosquitto = await Mosquitto.start(join(directory, 'mosquitto'))
@@ -133,7 +134,7 @@ async function judge(traffic: BridgeTraffic, restarts: number): Promise<readonly
   const restless = traffic.figures()
   await traffic.publish(QUIET_MESSAGES)
   await traffic.arrived(PATIENCE_MS)
-  // What goes in a circle would come by again.
+  // A looping message would arrive again.
   await pause(2_000)
   const problems = (await traffic.differences()).map((difference) => `retained values differ: ${difference}`)
   write(`\n${restarts} restarts`)

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// How many stored messages a second one node writes into PostgreSQL, and how many for each second of a processor: the second figure means something on a busy machine, too.
+// Measures one node's PostgreSQL sink in messages per second and per CPU second. The latter is meaningful even on a busy machine.
 //
 //   node dist/test/bench/connector/connector-rate.js [MESSAGES = 200000] [--profile DIRECTORY]
 //
-// With --profile, the node leaves a profile of its processor time there.
+// With --profile, the node writes a CPU profile there.
 import { readdirSync, readFileSync } from 'node:fs'
 import type { TestContext } from 'node:test'
 import { parseArgs } from 'node:util'
@@ -14,10 +14,10 @@ import { PASSWORD as DATABASE_PASSWORD, startPostgresql } from '../../cluster/so
 import { LoadClient, type LoadMessage } from '../load-client.ts'
 
 const TOPICS = 100
-/** Linux counts processor time in hundredths of a second. */
+/** Linux counts CPU time in hundredths of a second. */
 const TICKS = 100
 
-/** What follows the name of a process, which may hold anything. */
+/** The /proc stat fields after the process name, which may contain any character. */
 const fieldsOf = (pid: number | string): readonly string[] => {
   try {
     return readFileSync(`/proc/${pid}/stat`, 'utf8')
@@ -28,7 +28,7 @@ const fieldsOf = (pid: number | string): readonly string[] => {
   }
 }
 
-/** Of a process and those that it has begun, in seconds. */
+/** The CPU seconds of a process and its children. */
 function processorSeconds(pid: number): number {
   const all = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
   const own = all.map(fieldsOf).filter((fields) => fields[1] === String(pid))
@@ -45,10 +45,10 @@ async function measure(context: TestContext, count: number, profile: string | un
   const url = `postgresql://robustmq:${encodeURIComponent(DATABASE_PASSWORD)}@127.0.0.1:${server.port}/postgres`
   const database = new pg.Client(url)
   await database.connect()
-  // When something else fails, the server is killed before anybody can say goodbye to it.
+  // After another failure, the server is killed while the client is still connected.
   database.on('error', () => undefined)
   await database.query('create table readings (id text primary key, at timestamptz, topic text, temp float8)')
-  // Node.js takes these options from no variable.
+  // Node.js does not accept these options in NODE_OPTIONS.
   const profiled = `node=$1; shift; exec "$node" --cpu-prof --cpu-prof-dir='${profile}' "$@"`
   const prefix = profile === undefined ? {} : { prefix: ['bash', '-c', profiled, 'bash'] }
   const node = await ServerProcess.start({

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// A connector under everything that can go wrong at once: its target answers slowly, loses answers, refuses every thousandth message and is away for minutes, while messages of
-// all QoS go on coming and the nodes that run the connector are killed. Prints a line of a table: nothing may be missing, or there twice where the target knows ids, or out of order.
+// Stress-tests a connector: its sink is slow, loses responses, rejects every thousandth message and is down for minutes, while messages of
+// every QoS keep arriving and the connector's nodes are killed. Prints a table row. No message may be missing, reordered, or duplicated in
+// a sink that deduplicates by id.
 //
 //   node dist/test/bench/connector/judged-connector.js TYPE [--messages 200000] [--outage SECONDS = 120] [--kills 2]
 //
-// TYPE is http, postgresql, mysql, influxdb, redis or mqtt. Messages come evenly from a little before the target goes until a little after it is back: on a busy machine later
-// than the outage says.
+// TYPE is http, postgresql, mysql, influxdb, redis or mqtt. Messages are spread evenly from shortly before the outage until shortly after
+// it. On a busy machine the outage may last longer than requested.
 import type { TestContext } from 'node:test'
 import { parseArgs } from 'node:util'
 import { connect, type MqttClient } from 'mqtt'
@@ -18,12 +19,12 @@ import { openUnreliableWay } from './unreliable-way.ts'
 const NAME = 'judged'
 const KEYS = 60
 const REFUSED_EVERY = 1000
-/** Published at the same time at most. */
+/** The maximum number of concurrent publishes. */
 const WINDOW = 1000
 const TICK_MS = 50
 const UNCERTAIN_MS = 5000
 const LATEST_MAX = 20_000
-/** Part of the messages that come before the target goes, and after it is back. */
+/** The share of messages that is published before the outage, and after it. */
 const AROUND = 0.1
 const CATCH_UP_MS_MAX = 3_600_000
 const WEATHER = { delayMs: 5, lossMs: 2000 }
@@ -31,7 +32,7 @@ const WEATHER = { delayMs: 5, lossMs: 2000 }
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 const say = (line: string): void => void process.stderr.write(`${new Date().toISOString().slice(11, 19)} ${line}\n`)
 
-/** A node that is short of time may refuse a connection: it is tried again. */
+/** Retries, because an overloaded node may refuse a connection. */
 async function connectTo(port: number): Promise<MqttClient> {
   const client = connect(`mqtt://127.0.0.1:${port}`, { protocolVersion: 5, reconnectPeriod: 200, reconnectOnConnackError: true })
   client.on('error', ({ message }) => say(`the publisher: ${message}`))
@@ -48,7 +49,7 @@ class Publisher {
   #isMoving = false
   readonly #underWay = new Set<number>()
   sent = 0
-  /** On their way when the connection ended: the nodes may never have had them. */
+  /** Messages that were in flight when the connection ended, and may not have been stored. */
   readonly uncertain = new Set<number>()
   #latest: { readonly n: number; readonly atMs: number }[] = []
 
@@ -86,7 +87,7 @@ class Publisher {
     this.#isMoving = false
   }
 
-  /** The client would publish what was on its way one message after the other, and take minutes. */
+  /** The client's own reconnect would resend in-flight messages one at a time, which takes minutes. */
   #watch(): void {
     this.#client.once('close', () => {
       if (this.#isMoving || (this.sent >= this.#count && this.#underWay.size === 0)) return
@@ -100,7 +101,7 @@ class Publisher {
     })
   }
 
-  /** All messages of a key have the same QoS: MQTT keeps the order of those. */
+  /** All messages of a key have the same QoS, because MQTT guarantees order only within a QoS. */
   #publish(n: number): void {
     const key = n % KEYS
     const payload = JSON.stringify({ n, v: n % REFUSED_EVERY === 0 ? this.#refused : n })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Real servers that messages are carried to, each with a rule that refuses some of them, and what arrived there.
+// Real sink servers, each set up to reject some messages and to report those it received.
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
@@ -14,24 +14,24 @@ import { freePort, temporaryDirectory } from '../../cluster/server-process.ts'
 import { startInfluxdb } from '../../cluster/sinks/web-servers.ts'
 import { launch, PASSWORD, startMariadb, startPostgresql, startRedis, type UserServer } from '../../cluster/sources/user-servers.ts'
 
-/** A message `{n, v}` of the topic `judged/KEY`: `v` is `n`, or what the target refuses. */
+/** A message `{n, v}` of the topic `judged/KEY`: `v` is `n`, or a value that the sink rejects. */
 export interface Arrival {
   readonly key: string
   readonly n: number
-  /** Undefined where the target has none. */
+  /** The record id, if the sink stores one. */
   readonly id?: string
 }
 
 export interface JudgedTarget {
   readonly port: number
-  /** Of a connector that reaches the target at `port`, without its filter. */
+  /** The settings of a connector to the sink at `port`, without the filter. */
   settings(port: number): Readonly<Record<string, unknown>>
   /** `v` of a message that is to be refused. */
   readonly refused: unknown
-  /** Without a word to those who are connected. */
+  /** Stops the server without notifying its clients. */
   stop(): Promise<void>
   restart(): Promise<void>
-  /** Everything that has arrived, in this order. */
+  /** All received messages in arrival order. */
   arrivals(): Promise<readonly Arrival[]>
 }
 
@@ -137,7 +137,7 @@ async function redis(context: TestContext): Promise<JudgedTarget> {
     settings: (port) => ({
       type: 'redis',
       url: urlOf(port),
-      // Entries of a stream have rising numbers: the server would refuse one that comes too late.
+      // Stream entry ids must increase, so the server would reject an out-of-order record.
       command: ['XADD', 'judged:${topic.1}', '${payload.v}-*', 'id', '${id}', 'n', '${payload.n}'],
     }),
     refused: 'no number',
@@ -154,7 +154,7 @@ async function redis(context: TestContext): Promise<JudgedTarget> {
   }
 }
 
-/** It keeps what a subscriber has still to get only when it is told to end. */
+/** Mosquitto persists its queued messages only on a graceful stop. */
 async function mqtt(context: TestContext): Promise<JudgedTarget> {
   const [directory, port] = [temporaryDirectory(context), await freePort()]
   const configuration = join(directory, 'mosquitto.conf')

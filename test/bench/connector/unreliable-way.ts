@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-// Stands in front of a server: answers come late, and some never, with the end of their connection.
+// A proxy that delays a server's responses, and drops some together with their connection.
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { freePort, type TestScope } from '../../cluster/server-process.ts'
 
 export interface Weather {
-  /** Of each answer. */
+  /** The delay of each response. */
   readonly delayMs: number
-  /** So often an answer is lost. */
+  /** The interval between dropped responses. */
   readonly lossMs: number
 }
 
-/** Between two lost answers. */
+/** The minimum number of responses forwarded between two drops. */
 const PASSED_MIN = 20
 
-/** The port behind which the server at `target` is. */
+/** Starts a proxy for the port `target`, and returns the proxy's port. */
 export async function openUnreliableWay(context: TestScope, target: number, { delayMs, lossMs }: Weather): Promise<number> {
   const sockets = new Set<Socket>()
   let lostAtMs = performance.now()
@@ -37,7 +37,7 @@ export async function openUnreliableWay(context: TestScope, target: number, { de
     }
     client.pipe(server)
     server.on('data', (answer) => {
-      // After a rest, some pass first: otherwise nobody could ever log in.
+      // Forwards some responses first after an idle period, or no login could ever complete.
       if (++passed > PASSED_MIN && performance.now() - lostAtMs > lossMs) {
         lostAtMs = performance.now()
         passed = 0

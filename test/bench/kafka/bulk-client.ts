@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// A Kafka client that takes no memory for the bytes it moves. An ordinary client in Node.js needs as much processor time as the node that it is to measure.
+// A Kafka client that allocates no memory for the bytes it moves. An ordinary client in Node.js needs as much CPU time as the node that it
+// is to measure.
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import type { TestScope } from '../../cluster/server-process.ts'
 
 const SIZE_BYTES = 4
-/** More than all responses that are under way at once. */
+/** More than all responses in flight at once. */
 const MEMORY_BYTES = 4 * 1024 * 1024
 
 export class BulkClient {

@@ -13,7 +13,7 @@ export type OnMessage = (partition: number, offset: number, value: string) => vo
 export type Close = () => Promise<void>
 
 export interface Sender {
-  /** It tells of a message only when it is given later ones, or closed. */
+  /** Whether the producer reports a message only after later sends or on close. */
   readonly isPipelined?: boolean
   /** Resolves with the offset of the message. */
   send(partition: number, codec: string, value: string): Promise<number>
@@ -23,8 +23,8 @@ export interface Sender {
 export interface Library {
   /** An idempotent producer. */
   sender(): Promise<Sender>
-  /** A member of the group, which commits what it gets. `onRestart` is told when it has given up and begins again. */
+  /** Starts a group member that commits its offsets. `onRestart` is called when it restarts after a failure. */
   join(onMessage: OnMessage, onRestart: (error: unknown) => void): Promise<Close>
-  /** Reads the partitions from an offset on, apart from the group. */
+  /** Reads the partitions from an offset on, outside the group. */
   readFrom(partitions: readonly number[], offset: number, onMessage: OnMessage): Promise<Close>
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A program for `SteadyClients`, with kcat or a library of Node.js: LIBRARY none|producers|all (those that are tuned), and then what all of them are called with.
+// A `SteadyClients` program for kcat or a Node.js library. Arguments: LIBRARY, the clients to tune (none|producers|all), then the common
+// ones.
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { messageOf } from '#base/error'
@@ -11,7 +12,7 @@ const LOOK_MS = 100
 const [name = '', settings, bootstrap = '', topic = '', count, roundMs, ...codecs] = process.argv.slice(2)
 const partitions = Array.from({ length: Number(count) }, (_, partition) => partition)
 const numbers = { acknowledged: new Set<number>(), consumed: new Set<number>() }
-/** Of each partition, the last offset that was acknowledged. */
+/** The last acknowledged offset of each partition. */
 const lastOffsets = new Map<number, number>()
 let isProducing = true
 
@@ -32,7 +33,7 @@ const onConsumed: OnMessage = (partition, offset, value) => {
   tell('consumed', { partition, offset, number: Number(value) })
 }
 
-/** False when the client has given the message up. */
+/** Resolves with false if the send has failed permanently. */
 async function send(sender: Sender, number: number): Promise<boolean> {
   const partition = number % partitions.length
   tell('sent', { partition, number })
@@ -48,7 +49,7 @@ async function send(sender: Sender, number: number): Promise<boolean> {
   }
 }
 
-/** A producer that has given up a message is replaced: it would send the next one with the same sequence, and have it taken for a duplicate. */
+/** Replaces a producer after a failed send, because it would reuse the sequence and its next message would be dropped as a duplicate. */
 async function produce(library: Library): Promise<void> {
   for (let number = 0; isProducing; await sleep(LOOK_MS)) {
     const sender = await library.sender().catch(() => undefined)

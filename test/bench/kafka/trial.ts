@@ -9,14 +9,16 @@ export const secondsOf = (ms: number): number => Math.round(ms / 100) / 10
 export class Trial {
   readonly clients: SteadyClients
   readonly #longestMs = new Map<Disturbance, number>()
-  /** The pauses that have ended until then are booked. */
+  /** Pauses that ended before this time have been recorded. */
   #bookedMs = 0
 
   constructor(clients: SteadyClients) {
     this.clients = clients
   }
 
-  /** Waits until the clients go on, and books the pauses since the last call. Resolves with the longest one of the group, as text. */
+  /**
+   * Waits until the clients make progress, and records the pauses since the last call. Resolves with the longest one of the group, as text.
+   */
   async goOnAfter(disturbance: Disturbance): Promise<string> {
     await this.clients.goOn()
     const pauseMs = this.clients.longestPauseMs('consumed', this.#bookedMs)
@@ -25,7 +27,7 @@ export class Trial {
     return `${secondsOf(pauseMs)} s`
   }
 
-  /** In seconds. */
+  /** The longest pause in seconds. */
   longestPauseAfter(disturbance: Disturbance): number {
     return secondsOf(this.#longestMs.get(disturbance) ?? 0)
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the lines of steady clients come to.
+// Summarizes the output of the steady clients.
 import { type Line, PARTITIONS, SEEK_OFFSET } from '../../cluster/kafka/steady-clients.ts'
 import { secondsOf, type Trial } from './trial.ts'
 

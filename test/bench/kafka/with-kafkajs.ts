@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// kafkajs, which restarts a consumer by itself. Of the codecs it comes with gzip only.
+// kafkajs, which restarts a consumer by itself. Its only built-in codec is gzip.
 import kafkajs, { type Consumer } from 'kafkajs'
 import type { Close, Library, OnMessage, Target } from './library.ts'
 
@@ -42,7 +42,7 @@ export function withKafkajs({ brokers, topic }: Target): Library {
       consumer.on(consumer.events.GROUP_JOIN, () => {
         for (const partition of partitions) consumer.seek({ topic, partition, offset: String(offset) })
       })
-      // With `autoCommit` a seek is a commit, and what the fetcher of another node has read of the offsets before can overwrite it.
+      // With `autoCommit` a seek is a commit, which another node's fetcher can overwrite with stale offsets.
       return run(consumer, onMessage, false)
     },
   }

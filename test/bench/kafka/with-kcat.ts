@@ -19,7 +19,7 @@ export function withKcat({ brokers, topic }: Target): Library {
     for (const child of children) child.kill('SIGKILL')
   })
 
-  /** -E: it does not end when no broker answers. */
+  /** -E keeps kcat running when no broker answers. */
   function start(words: readonly string[]): { child: ChildProcessWithoutNullStreams; ended: Promise<unknown> } {
     const child = spawn('kcat', ['-b', brokers.join(), '-E', ...words])
     children.push(child)

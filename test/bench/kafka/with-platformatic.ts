@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// @platformatic/kafka. Its stream ends when a node that it fetches from is gone, and a consumer asks only once in its life who coordinates its group: so the application
-// closes the consumer and makes another.
+// @platformatic/kafka. Its stream ends when a node that it fetches from is gone, and a consumer looks up its coordinator only once, so the
+// application replaces the consumer.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type CompressionAlgorithmValue, Consumer, Producer } from '@platformatic/kafka'
 import type { Close, Library, OnMessage, Target } from './library.ts'
@@ -10,12 +10,12 @@ const RESTART_PAUSE_MS = 200
 /** A member that cannot tell its coordinator that it leaves keeps its partitions until its session ends. */
 const TUNED = {
   consumer: { retries: 1, retryDelay: 200 },
-  /** With fewer than two an idempotent producer retries without end, and always at the same node. */
+  /** With fewer than two retries configured, an idempotent producer retries without end, and always at the same node. */
   producer: { retries: 2, retryDelay: 500 },
   classic: { sessionTimeout: 4000, heartbeatInterval: 1000 },
 }
 
-/** With its streams. */
+/** Force-closes the consumer and its streams. */
 const closeNow = async (consumer: Consumer): Promise<void> => await consumer.close(true)
 
 export function withPlatformatic({ brokers, topic, tuned }: Target, protocol: 'classic' | 'consumer'): Library {
@@ -23,7 +23,7 @@ export function withPlatformatic({ brokers, topic, tuned }: Target, protocol: 'c
   const ofProtocol = protocol === 'consumer' ? ({ groupProtocol: 'consumer' } as const) : tuned.consumers && TUNED.classic
   const newMember = (): Consumer => new Consumer({ ...common, groupId: topic, ...(tuned.consumers && TUNED.consumer), ...ofProtocol })
 
-  // Once its coordinator is missing from the list of brokers, a consumer throws where nobody can catch it. Which one it was is not known, so all begin again.
+  // A consumer whose coordinator leaves the broker list throws an uncaught exception. It cannot be identified, so all consumers restart.
   const onUncaught = new Map<Consumer, (error: Error) => void>()
   process.on('uncaughtException', (error) => {
     for (const fail of onUncaught.values()) fail(error)

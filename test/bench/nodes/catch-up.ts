@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How fast a node that was away catches up over a long way: by entries, then by a snapshot, which a new member gets once the log has let go of its beginning.
+// Measures catch-up over a high-latency link: a restarted node from log entries, then a new member from a snapshot after compaction.
 //
 //   node dist/test/bench/nodes/catch-up.js [ROUND TRIP IN MS = 40] [MIB = 48]
 import { MetaCluster } from '../../cluster/meta-cluster.ts'
@@ -19,7 +19,7 @@ async function write(cluster: MetaCluster, mib: number): Promise<void> {
     )
 }
 
-/** Resolves when a node has applied as much as the leader, with when the first bytes for it came. */
+/** Waits until a node has caught up with the leader. Resolves with the time at which its first bytes arrived. */
 async function caughtUp(cluster: MetaCluster, node: number): Promise<number> {
   const applied = async (of: number): Promise<number> => (await cluster.status(of).catch(() => []))[0]?.applied ?? 0
   const wanted = await applied(1)
@@ -41,7 +41,7 @@ async function main(roundTripMs: number, mib: number): Promise<void> {
     process.stdout.write(`${what}: ${mib} MiB in ${seconds.toFixed(1)} s, ${(mib / seconds).toFixed(1)} MiB/s\n`)
   }
   try {
-    // The others are a majority that is near.
+    // The other nodes form a low-latency quorum.
     const reach = async (node: number, port: number): Promise<string> =>
       `127.0.0.1:${node < 3 ? port : (await TcpGate.open(scope, port, roundTripMs / 2)).port}`
     const cluster = await MetaCluster.start(scope, { reach, settings: ['engine.wal_bytes=1GiB'] })

@@ -54,7 +54,7 @@ const batch = (name: string): KvTransaction => ({
   failure: [],
 })
 
-/** Milliseconds that each took. */
+/** The duration of each call in milliseconds. */
 async function timesOf(write: (name: string) => Promise<unknown>, atOnce: number, durationMs: number): Promise<readonly number[]> {
   const times: number[] = []
   const end = performance.now() + durationMs

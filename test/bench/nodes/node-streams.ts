@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What two-way streams between nodes cost: processor time of a frame at each end, in processes of their own on loopback, and a lone round trip.
+// Measures bidirectional streams between two processes on loopback: CPU time per frame at each end, and round-trip latency.
 //
 //   node dist/test/bench/nodes/node-streams.js [SECONDS FOR EACH SIZE = 3]
 import { fork } from 'node:child_process'
@@ -12,7 +12,7 @@ import { RememberedPeers } from '../../unit/server/grpc/grpc-bench.ts'
 const MIB = 1024 * 1024
 const SIZES = [100, 1024, 16 * 1024, 64 * 1024, 256 * 1024]
 
-/** What a process has used, in microseconds. */
+/** A process's CPU time in microseconds. */
 interface Usage {
   readonly processor: number
   readonly frames: number
@@ -38,7 +38,7 @@ async function createNode(nodeId: number) {
   return grpc
 }
 
-/** In the other process: takes frames, says how many there were and what they cost, or sends them back. */
+/** Runs in the child process: counts frames and reports their cost, or echoes them. */
 async function serve(): Promise<void> {
   const { server } = await createNode(2)
   const nothing = { onDrain: () => undefined, onEnd: () => undefined }
@@ -84,7 +84,7 @@ class Caller implements DuplexListener {
     })
   }
 
-  /** Writes a few frames in each turn, as a loaded node does, and waits when it is held up. */
+  /** Writes a few frames in each turn, as a loaded node does, and respects backpressure. */
   async write(frame: Buffer, perTurn: number): Promise<void> {
     let isHeldUp = false
     for (let count = 0; count < perTurn; count++) isHeldUp = this.stream?.write(frame) === false

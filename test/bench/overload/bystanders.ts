@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// What everybody else notices while one burst of messages goes to thousands of subscribers: how long a PING takes, a publish with QoS 1 until its one
-// subscriber has it, and a CONNECT. The crowd lives in a process of its own, so that its work does not delay the measurement.
+// Measures other clients' latency while one burst of messages goes to thousands of subscribers: how long a PING takes, a publish with QoS 1
+// until its one subscriber has it, and a CONNECT. The subscribers run in a separate process, so that their work does not delay the
+// measurement.
 //
 //   ulimit -n 20000; node dist/test/bench/overload/bystanders.js --port 1883 --subscribers 5000 --messages 2000 --bytes 64 --qos 0
 //
-// Prints the median, the 99th of a hundred and the longest time in milliseconds, and how many messages the crowd got in what time. The broker must be running.
+// Prints the median, p99 and the longest time in milliseconds, and how many messages the subscribers got in what time. The broker must be
+// running.
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -15,7 +17,7 @@ import { waitingTimes } from './waiting-times.ts'
 
 /** Subscribers that connect at the same time. */
 const CONNECTING = 50
-/** The crowd is given up when nothing has come for so long. */
+/** The run ends when the subscribers have received nothing for this long. */
 const SILENCE_MS = 10_000
 
 const { values } = parseArgs({
@@ -33,7 +35,7 @@ const port = Number(values.port)
 const subscriberCount = Number(values.subscribers)
 const messageCount = Number(values.messages)
 
-/** Runs in the process of the crowd. */
+/** Runs in the subscribers' process. */
 async function gather(): Promise<void> {
   process.on('disconnect', () => process.exit())
   const subscribers: LoadClient[] = []

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// One session with as many subscriptions as it may have, all in one packet: how long each step of its life takes, and the longest that another client waits meanwhile.
+// One session with the maximum number of subscriptions, all in one packet: how long each step of its life cycle takes, and the longest that
+// another client waits meanwhile.
 //
 //   node dist/test/bench/overload/large-session.js --port 1883 [--filters 100000] [--wildcards]
 //
@@ -13,10 +14,13 @@ import { Client } from '../../conformance/harness/client.ts'
 import { encodeSubscribe, encodeUnsubscribe, PINGREQ } from '../../conformance/harness/wire.ts'
 
 const PING_GAP_MS = 5
-/** After each step: what it has set going belongs to it. */
+/** Measuring continues this long after each step, to include its background work. */
 const AFTER_MS = 4_000
 
-/** In a thread of its own, so that it does not wait for the large client. Answers each message with its longest wait since the last one. */
+/**
+ * Runs the bystander in its own thread, so that it does not wait for the large client. Answers each message with its longest wait since the
+ * last one.
+ */
 async function standBy(port: number): Promise<void> {
   const client = await Client.open(port, 4)
   await client.connect({ clientId: randomUUID() })

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// One client with a filter for each of thousands of topics, as home automation has: how long it waits for its retained messages, and for what it missed while it was away.
-// The client is MQTT.js with a session that lasts. It sends a SUBSCRIBE for each filter, and waits for no answer in between.
+// One client with a filter for each of thousands of topics, as home automation has: how long it waits for its retained messages, and for
+// what it missed while it was offline. The client is MQTT.js with a persistent session. It sends a SUBSCRIBE for each filter, and waits for
+// no answer in between.
 //
 //   node dist/test/bench/overload/many-filters.js --port 1883 [--subscriber-port PORT] [--filters 12000] [--wildcards]
 //

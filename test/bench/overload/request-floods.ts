@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// What an MQTT client notices while the admin port is flooded: how long its PING takes. The flood sends its requests without waiting for answers, and
-// lives in a process of its own, so that its work does not delay the measurement.
+// Measures an MQTT client's PING latency while the admin port is flooded. The flood sends its requests without waiting for answers, and
+// runs in a separate process, so that its work does not delay the measurement.
 //
-//   node dist/test/bench/overload/request-floods.js --port 1883 --http-port 58080 [--rate 10000] [--seconds 10] [--connections 20] [--kinds wrong-login,metrics]
+//   node dist/test/bench/overload/request-floods.js --port 1883 --http-port 58080 [--rate 10000] [--seconds 10] [--connections 20] [--kinds
+// wrong-login,metrics]
 //
-// Prints, for each kind of request, the median, the 99th of a hundred and the longest time in milliseconds, and how many requests got which answer.
+// Prints, for each kind of request, the median, p99 and the longest time in milliseconds, and how many requests got which answer.
 // The broker must be running, and is one of your own.
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -16,9 +17,9 @@ import { LoadClient } from '../load-client.ts'
 import { waitingTimes } from './waiting-times.ts'
 
 const TICK_MS = 10
-/** What the node does after the last request belongs to the flood. */
+/** Measuring continues this long after the last request, to include deferred work. */
 const AFTERMATH_MS = 500
-/** Of a peer that is not read from, no more is sent ahead. */
+/** The limit on buffered bytes per connection while the node is not reading. */
 const BUFFERED_BYTES_MAX = 1024 * 1024
 
 const { values } = parseArgs({

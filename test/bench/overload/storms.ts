@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a bystander notices while thousands of clients do the same thing at the same moment: how long its PING takes. They connect, subscribe, connect again with the same client ids, lose
-// their connections, come back, lose a right, and say goodbye. The crowd lives in a process of its own, so that its work does not delay the measurement.
+// Measures a bystander's PING latency while thousands of clients do the same thing at the same moment. They connect, subscribe, connect
+// again with the same client ids, lose their connections, reconnect, lose a permission, and disconnect. They run in a separate process, so
+// that their work does not delay the measurement.
 //
-//   ulimit -n 20000; node dist/test/bench/overload/storms.js --port 1883 --clients 5000 [--lasting] [--wills] [--groups 50] [--retained 5000] [--storms connect,loss]
+//   ulimit -n 20000; node dist/test/bench/overload/storms.js --port 1883 --clients 5000 [--lasting] [--wills] [--groups 50] [--retained
+// 5000] [--storms connect,loss]
 //
-// Prints, for each storm, the median, the 99th of a hundred and the longest time in milliseconds, and how long the storm took. The broker must be running; `mqtt.max_connect_rate=0` makes it harder.
+// Prints, for each storm, the median, p99 and the longest time in milliseconds, and how long the storm took. The broker must be running;
+// `mqtt.max_connect_rate=0` makes it harder.
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { constants, setPriority } from 'node:os'
@@ -14,7 +17,7 @@ import { parseArgs } from 'node:util'
 import { LoadClient } from '../load-client.ts'
 import { waitingTimes } from './waiting-times.ts'
 
-/** What the node does after the last answer belongs to the storm. */
+/** Measuring continues this long after the last response, to include deferred work. */
 const AFTERMATH_MS = 3_000
 
 const { values } = parseArgs({
@@ -23,9 +26,9 @@ const { values } = parseArgs({
     clients: { type: 'string', default: '5000' },
     /** The sessions outlive their connections. */
     lasting: { type: 'boolean', default: false },
-    /** Each has a will of QoS 1. */
+    /** Whether each client has a QoS 1 will. */
     wills: { type: 'boolean', default: false },
-    /** Shared groups: each client is in one of them. */
+    /** The number of shared subscriptions. Each client joins one. */
     groups: { type: 'string', default: '0' },
     /** Retained messages, of which every client gets one. */
     retained: { type: 'string', default: '0' },
@@ -73,17 +76,17 @@ const STORMS: Readonly<Record<string, () => Promise<void>>> = {
   },
   return: connectAll,
   goodbye: async () => void (await Promise.all(clients.map((client) => client.disconnect()))),
-  /** A new rule forbids what all have subscribed to. */
+  /** A new ACL rule revokes every client's subscription. */
   rules: async () => {
     const { token } = (await ask('POST', '/login', { username: 'admin', password: values.password })) as { readonly token: string }
     await ask('PUT', '/rules/storm', { permission: 'deny', action: 'subscribe', topics: ['storm/#'] }, token)
     await ask('DELETE', '/rules/storm', undefined, token)
   },
-  /** The system closes all sockets at once. Nothing can come after it. */
+  /** The kernel closes all sockets at once. This must be the last storm. */
   death: async () => void process.kill(process.pid, 'SIGKILL'),
 }
 
-/** Runs in the process of the crowd. */
+/** Runs in the subscribers' process. */
 function gather(): void {
   setPriority(constants.priority.PRIORITY_BELOW_NORMAL)
   process.on('disconnect', () => process.exit())

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// How long something takes, measured again and again while something else goes on.
+// Samples an operation's latency repeatedly under background load.
 import { setTimeout as sleep } from 'node:timers/promises'
 
 /** Pause between two measurements of one kind. */
 const PAUSE_MS = 5
 
-/** Measures `once` until `over`. Returns the median, the 99th of a hundred and the longest time. */
+/** Measures `once` until `over`. Returns the median, p99 and the longest time. */
 export async function waitingTimes(over: () => boolean, once: () => Promise<void>): Promise<string> {
   const times: number[] = []
   while (!over()) {

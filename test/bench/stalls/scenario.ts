@@ -11,7 +11,7 @@ const HEAP_MIB = 384
 /** Each file in areas/ exports `SCENARIOS`. They run in order on one node. */
 export interface Scenario {
   readonly name: string
-  /** Not measured. */
+  /** Setup that is not measured. */
   prepare?(node: ProbedNode): Promise<unknown>
   /** Sends the input and waits until the node has dealt with it. Resolves with the outcome in a few words; rejects when it is wrong. */
   run(node: ProbedNode): Promise<string>
@@ -57,7 +57,7 @@ export class ProbedNode {
     return text === '' ? String(status) : `${status}, ${text.length} characters`
   }
 
-  /** The worst since the previous call. Rejects when the node has died. */
+  /** The worst stall since the previous call. Rejects when the node has died. */
   async takeStall(): Promise<Stall> {
     const from = this.server.stdout.length
     process.kill(this.server.pid, 'SIGUSR2')

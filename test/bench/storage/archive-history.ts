@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// A long history behind a small disk. Sessions are away while gigabytes pass through the node into an archive; on the way the archive is away for a while, and the node is killed.
-// Then the sessions catch up, and every message must come, in order. With `none` the same history stays on a large disk, for comparison. Takes root (a file system of its own).
+// A long history behind a small disk. Sessions are offline while gigabytes pass through the node into an archive; midway the archive is
+// down for a while, and the node is killed. Then the sessions catch up, and every message must come, in order. With `none` the same history
+// stays on a large disk, for comparison. Requires root to mount a file system.
 //
-//   node dist/test/bench/storage/archive-history.js directory|s3|none [MB = 5000] [TOPICS = 1000] [SECONDS AWAY = 60] [DISK MIB = 2048] [key=value …]
+//   node dist/test/bench/storage/archive-history.js directory|s3|none [MB = 5000] [TOPICS = 1000] [SECONDS AWAY = 60] [DISK MIB = 2048]
+// [key=value …]
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { renameSync } from 'node:fs'

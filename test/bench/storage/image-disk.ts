@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A small disk. It takes root.
+// A small disk. Mounting it requires root.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -26,7 +26,7 @@ export class ImageDisk {
     return Math.round((bavail * bsize) / MIB)
   }
 
-  /** Takes all room, also what is freed later. */
+  /** Fills all free space, including space that is freed later. */
   fill(): void {
     this.#filling = spawn('sh', ['-c', 'while :; do cat /dev/zero >> "$0" 2>/dev/null; sleep 0.2; done', join(this.directory, 'foreign')], {
       stdio: 'ignore',

@@ -17,10 +17,10 @@ export interface TopicFigures {
   readonly createMs: number
   readonly residentBytes: number
   readonly diskBytes: number
-  /** From the start of the process until it is ready, after a kill. */
+  /** The time from process start to readiness after a kill. */
   readonly restartMs: number
   readonly restartedResidentBytes: number
-  /** From CONNECT to the only message of a topic of which one was missed. */
+  /** The time from CONNECT to the single missed message of an exact filter. */
   readonly exactMs: number
   /** From CONNECT to the last message of `a/+/c7`. */
   readonly selectiveMs: number
@@ -35,7 +35,7 @@ export interface TopicLoad {
   readonly retain?: boolean
   readonly directory: string
   readonly settings?: readonly string[]
-  /** Put before the executable of the node that is restarted. */
+  /** A command prefix for the restarted node. */
   readonly prefix?: readonly string[]
 }
 
@@ -94,7 +94,7 @@ async function away(port: number, clientId: string, filter: string): Promise<voi
   await client.disconnect()
 }
 
-/** Time until so many messages have come: missed ones of a persistent session, or retained ones of a new subscription. */
+/** Time until the expected messages have arrived: missed ones of a persistent session, or retained ones of a new subscription. */
 async function caughtUp(port: number, clientId: string, filter: string, retained: boolean, count: number): Promise<number> {
   const beganMs = performance.now()
   const client = await LoadClient.connect(port, clientId, { clean: retained })

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// How long a persistent session waits for the few messages that it has missed among many others (D6): at once after it has been away, and again after a
-// restart of the node with nothing in memory.
+// How long a persistent session waits for the few messages that it has missed among many others (D6): right after being offline, and again
+// after a restart of the node with nothing in memory.
 //
 //   node dist/test/bench/storage/missed-messages.js [OTHERS ... = 40000 400000 4000000]
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -21,7 +21,7 @@ export interface MissedFigures {
   readonly others: number
   /** From CONNECT to the last of the six messages. */
   readonly reconnectMs: number
-  /** The same, of another session, by a node that has just started. */
+  /** The same time for another session, right after a node restart. */
   readonly restartedMs: number
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What it costs to write packs of 16 MiB and to read them from a store in memory, with the cache on a real disk. Rates are by processor time, all threads together.
+// What it costs to write packs of 16 MiB and to read them from a store in memory, with the cache on a real disk. Rates are per CPU second,
+// all threads together.
 //
 //   node dist/test/bench/storage/packs.js [PAYLOAD-BYTES TOPICS [RECORDS-IN-A-BATCH]]
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -13,7 +14,7 @@ import { copyPack, headOf, newReader, putPack, readAll, sensorBatches, sensorTop
 const PACK_BYTES = 16 * 1024 * 1024
 const PACKS = 6
 
-/** Megabytes of pack in a second, and the 99th percentile of the turns of the loop meanwhile. */
+/** Measures pack throughput in MB/s, and the p99 duration of event-loop turns. */
 async function measure(bytes: number, work: () => Promise<unknown>): Promise<string> {
   const turnsMs: number[] = []
   let lastMs = performance.now()

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// A node on a small disk under steady load: consumers come and go, sessions stay away, in the middle another program fills the disk for a minute, and the node is killed and started while it is full. It must
-// not end, publishers must go on as soon as there is room, and what the sessions that are away are owed must be there. Takes root (a file system of its own).
+// A node on a small disk under steady load: consumers come and go, sessions stay offline, in the middle another program fills the disk for
+// a minute, and the node is killed and started while it is full. The node must not exit, publishers must resume once space is freed, and
+// offline sessions must keep their backlog. Requires root to mount a file system.
 //
 //   node dist/test/bench/storage/small-disk.js [MINUTES = 10] [MIB = 1024] [MESSAGES PER SECOND = 10000] [key=value …]
 import { fetchText, residentKiB } from '../../cluster/process-figures.ts'
@@ -13,9 +14,9 @@ const SESSIONS_AWAY = 10
 const OWED_PER_SECOND = 100
 const BURST_MS = 100
 const PAYLOAD = Buffer.alloc(1000, 'x')
-/** The other program has the disk for so long; the node is killed and started in the middle of it. */
+/** How long the disk stays full. The node is killed and restarted halfway through. */
 const FULL_MS = 60_000
-/** What a session is owed is given up when nothing has come for so long. */
+/** A session stops waiting for its backlog after this much silence. */
 const SILENCE_MS = 30_000
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
@@ -31,7 +32,7 @@ class SmallDiskLoad {
   readonly #settings: readonly string[]
   #server: ServerProcess
   #isRunning = true
-  /** Killed on purpose. */
+  /** Set while the node is down after a deliberate kill. */
   #isDown = false
   acknowledged = 0
   owed = 0
@@ -71,7 +72,7 @@ class SmallDiskLoad {
     return this.#server.stop()
   }
 
-  /** Ends the run of whoever was connected, and begins it again: the node is killed in the middle. */
+  /** Restarts a client's work when its connection fails, because the node is killed midway. */
   async #again(work: () => Promise<void>): Promise<void> {
     while (this.#isRunning) await work().catch(() => pause(500))
   }
@@ -91,12 +92,12 @@ class SmallDiskLoad {
     })
   }
 
-  /** Comes, reads what it has missed, and goes. */
+  /** Connects, reads the backlog and disconnects. */
   async comeAndGo(clientId: string, filter: string, perSecond: number, { stayMs, awayMs, clean }: Stay): Promise<void> {
     await this.#again(async () => {
       const client = await LoadClient.connect(this.#server.port, clientId, { clean })
       if (!client.sessionPresent) await client.subscribe(filter, 1)
-      // What comes at once was missed.
+      // Messages that arrive immediately are the backlog.
       let before = 0
       do {
         before = client.received
@@ -127,7 +128,7 @@ async function sample(load: SmallDiskLoad, disk: ImageDisk, beganMs: number): Pr
     if (second % 10 !== 0 && heldMs !== 1000) continue
     const ready = await fetchText(load.server, '/health/ready').catch(() => ({ status: 0, text: 'no answer' }))
     const seconds = Math.round((performance.now() - beganMs) / 1000)
-    // Killed a moment ago.
+    // The node has just been killed.
     if (ready.status === 0) continue
     const { now } = residentKiB(load.server)
     const line = {

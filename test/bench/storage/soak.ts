@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A soak in small: publishers that never stop, sessions that come, catch up and go, and retention so tight that everything stored is replaced again and again.
-// Memory, descriptors and disk must become flat.
+// A short soak test: publishers that never stop, sessions that connect, catch up and disconnect, and retention so tight that everything
+// stored is replaced again and again. Memory, descriptors and disk must level off.
 //
 //   node dist/test/bench/storage/soak.js [MINUTES = 10]
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
@@ -45,13 +45,13 @@ model = "independent"
 max_bytes = "2MiB"
 `
 
-/** Those with a log for each topic have few topics, the same all the time. */
+/** The kinds with per-topic logs use a small, fixed set of topics. */
 const KINDS = ['rocksdb', 'short', 'segment', 'own-segment', 'own-rocksdb'] as const
 const TOPICS = 100
 const OWN_TOPICS = 10
-/** Bursts after which the names come again. */
+/** The number of bursts after which topic names repeat. */
 const ROUNDS = 200
-/** Messages between two pauses of a publisher, and a session's stay. */
+/** Messages per publisher burst, and how long a session stays connected. */
 const BURST = 1000
 const PAUSE_MS = 250
 const SAMPLE_MS = 15_000
@@ -98,7 +98,7 @@ class Soak {
     await client.disconnect()
   }
 
-  /** A persistent session that is away most of the time. */
+  /** A persistent session that is offline most of the time. */
   async comeAndGo(kind: string): Promise<void> {
     for (let visit = 0; this.#running; visit++) {
       const client = await LoadClient.connect(this.#server.port, `session-${kind}`, { clean: false })
@@ -110,7 +110,7 @@ class Soak {
     }
   }
 
-  /** A session that is new each time, and ends. */
+  /** Creates a new, short-lived session each time. */
   async visit(kind: string): Promise<void> {
     for (let visit = 0; this.#running; visit++) {
       const client = await LoadClient.connect(this.#server.port, `visitor-${kind}-${visit}`, { clean: true })
@@ -124,7 +124,7 @@ class Soak {
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
-/** Runs for so long; `onSample` sees the figures at the beginning, every 15 s, and at the end. */
+/** Runs for the given duration; `onSample` sees the figures at the beginning, every 15 s, and at the end. */
 export async function soak(minutes: number, directory: string, onSample: (sample: SoakSample) => void): Promise<void> {
   const server = await ServerProcess.start({ directory, config: CONFIG })
   try {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The floor of Node.js: a server that accepts every CONNECT, and hands each chunk of a publisher unread to the one subscriber of its first topic. It reads and writes
-// sockets as RobustMQ does. A chunk of QoS 1 whose topic does not begin with the letter m (for memory) is first appended to a file, which the thread pool syncs.
-// Packets are shorter than 128 bytes.
+// The Node.js baseline: a server that accepts every CONNECT, and hands each chunk of a publisher unread to the one subscriber of its first
+// topic. It reads and writes sockets as RobustMQ does. A chunk of QoS 1 whose topic does not begin with the letter m (for memory) is first
+// appended to a file, which the thread pool syncs. Packets are shorter than 128 bytes.
 //
 //   node bare-server.js PORT FILE [CERTIFICATE KEY]
 import { fdatasync, openSync, readFileSync, writeSync } from 'node:fs'

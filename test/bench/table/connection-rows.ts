@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The rows about connections and the start. Each measures processes that have done nothing else.
+// The rows about connections and startup. Each measures a fresh process.
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { must } from '#base/assert'
@@ -10,7 +10,7 @@ import type { Contender, Contenders } from './contenders.ts'
 import { gather, idleTally, Peer } from './peer.ts'
 import type { Figures, Readings, Row } from './row.ts'
 
-/** `first` connect before the measurement begins: spread over a few thousand, what a process needs once would count as theirs. */
+/** `first` clients connect before the measurement, so that one-time costs are not attributed to connections. */
 interface Crowd {
   readonly first: number
   readonly count: number

@@ -30,15 +30,15 @@ export interface Contender {
 }
 
 export interface StartOptions {
-  /** The port speaks TLS. Not for Aedes. */
+  /** Whether the port uses TLS. Not supported for Aedes. */
   readonly tls?: IssuedPair
   /** Tables of RobustMQ's configuration. */
   readonly config?: string
-  /** Where RobustMQ has its data; a new directory without it. */
+  /** RobustMQ's data directory. Defaults to a new one. */
   readonly directory?: string
 }
 
-/** Topics below it are kept in memory by the nodes that `shared` starts. */
+/** Topics under this prefix are kept in memory by the nodes that `shared` starts. */
 export const MEMORY_ROOT = 'memory'
 
 const CORES = availableParallelism()
@@ -64,7 +64,7 @@ export class Contenders {
     return mkdtempSync(join(this.#directory, 'files-'))
   }
 
-  /** One process for all rows, which `warmUp` is given once. Undefined when the broker is not installed. */
+  /** A process that all rows share, warmed up once. Undefined when the broker is not installed. */
   async shared(name: BrokerName, warmUp: (contender: Contender) => Promise<unknown>): Promise<Contender | undefined> {
     if (this.#shared.has(name)) return this.#shared.get(name)
     const contender = await this.start(name, { config: `[[topic]]\nfilter = "${MEMORY_ROOT}/#"\nstorage = "memory"\n` })
@@ -162,7 +162,7 @@ export class Contenders {
     }
     if (name === 'Mosquitto') {
       const program = ['mosquitto', '/usr/sbin/mosquitto'].find(has)
-      // Started by root it would become a user who may not read the key.
+      // When started by root, Mosquitto would switch to a user who cannot read the key.
       const secure = tls === undefined ? [] : [`certfile ${tls.cert}`, `keyfile ${tls.key}`, 'user root']
       const lines = [`listener ${port} 127.0.0.1`, 'allow_anonymous true', 'max_queued_messages 0', 'set_tcp_nodelay true', ...secure]
       return program === undefined ? undefined : [program, '-c', file(lines)]
@@ -198,7 +198,7 @@ export class Contenders {
   }
 }
 
-/** All threads of a process. */
+/** Sets the CPU affinity of all threads of a process. */
 function pin(pid: number, cores: string): void {
   spawnSync('taskset', ['-a', '-cp', cores, String(pid)], { stdio: 'ignore' })
 }

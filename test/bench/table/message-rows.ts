@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The rows about messages: lone ones, scattered ones, batches, three nodes, and long tables.
+// The rows about messages: single, scattered and batched messages, three nodes, and large tables.
 import { must } from '#base/assert'
 import { type BrokerName, type Contender, type Contenders, MEMORY_ROOT } from './contenders.ts'
 import { fsyncTimesMs } from './fsync-times.ts'
@@ -16,7 +16,7 @@ const pairs = (count: number, qos: Traffic['qos'], more: Partial<Traffic> = {}):
 })
 const fan = (publishers: number, subscribers: number, qos: Traffic['qos']): Traffic => ({ shape: 'fan', publishers, subscribers, qos })
 
-/** The compiler of Node.js works through the first tens of thousands of turns of the loop; that is no cost of a message. */
+/** JIT compilation takes the first tens of thousands of event-loop turns, and must not count as message cost. */
 async function warmUp(contender: Contender): Promise<void> {
   for (const qos of [0, 1] as const) await runTraffic(contender, pairs(1, qos, { rate: 1000 }), 0, 8)
 }
@@ -34,9 +34,9 @@ const batchFigures = ({ processorUs, sent, received, missing }: TrafficCost): Fi
   missing,
 })
 
-/** Subjects of a row with light traffic, or about three nodes, get their load so often, in turn: the speed of a machine changes from second to second. */
+/** In light-traffic and cluster rows, the brokers take this many alternating turns, because machine speed varies from second to second. */
 const TURNS = 7
-/** More take too long to connect for each turn. */
+/** More publishers would take too long to connect for each turn. */
 const TURN_PUBLISHERS_MAX = 200
 
 /** RobustMQ and Mosquitto are in every such row. */
@@ -59,7 +59,7 @@ function trafficRow(name: string, traffic: Traffic, figuresOf: (cost: TrafficCos
   return { name, measure }
 }
 
-/** Medians, but all messages that are missing. */
+/** Takes the median of each figure, but the total of missing messages. */
 function summaryOf(samples: readonly Figures[]): Figures {
   const valuesOf = (figure: string): number[] => samples.map((sample) => sample[figure] ?? Number.NaN)
   const of = (figure: string): number =>
@@ -67,7 +67,7 @@ function summaryOf(samples: readonly Figures[]): Figures {
   return Object.fromEntries(Object.keys(samples[0] ?? {}).map((figure) => [figure, of(figure)]))
 }
 
-/** Publishers on one node of three and subscribers on another, beside one node that has both. */
+/** Publishers on one node of three and subscribers on another, compared with one node that has both. */
 function clusterRow(name: string, traffic: Traffic, figuresOf: (cost: TrafficCost) => Figures): Row {
   const measureTogether = async (contenders: Contenders, seconds: number, subjects: readonly string[]): Promise<Readings> => {
     const running = []
@@ -85,7 +85,7 @@ function clusterRow(name: string, traffic: Traffic, figuresOf: (cost: TrafficCos
   }
   const measure = async (contenders: Contenders, seconds: number): Promise<Readings> => {
     if (traffic.rate === undefined) return await measureTogether(contenders, seconds, ['three nodes', 'one node'])
-    // Beside few messages, the heartbeats of an idle cluster would count as bytes of the one node.
+    // Under light traffic, an idle cluster's heartbeats would distort the single node's byte count.
     const cluster = await measureTogether(contenders, seconds, ['three nodes'])
     return new Map([...cluster, ...(await measureTogether(contenders, seconds, ['one node']))])
   }
@@ -97,7 +97,7 @@ const startNode = async (contenders: Contenders, config: string): Promise<Conten
 
 const TABLE_LENGTH = 100_000
 const SUBSCRIPTIONS_EACH = 500
-/** Filters that begin as the topics of the load do, and match none. */
+/** Filters that share a prefix with the workload's topics, but match none. */
 const filterAt = (index: number): string => (index % 2 === 0 ? `bench/+/other${index}/#` : `bench/other${index}/+/+`)
 const tables = (tableOf: (filter: string) => string): string =>
   Array.from({ length: TABLE_LENGTH }, (_, index) => tableOf(filterAt(index))).join('')
@@ -110,7 +110,7 @@ const subscribeMany = ({ port }: Contender): Promise<readonly Peer[]> =>
     return peer
   })
 
-/** A node with a long table beside one with a short one. Each message has a new topic, so nothing that a node remembers about topics helps it. */
+/** Compares a node with a large table to one with a small table. Each message has a new topic, which defeats topic caches. */
 function tableRow(name: string, tableOf: ((filter: string) => string) | undefined): Row {
   const measure = async (contenders: Contenders, seconds: number): Promise<Readings> => {
     const readings: Readings = new Map()
@@ -134,7 +134,7 @@ function scatteredRow(count: number, rate: number, qos: 0 | 1): Row {
   return trafficRow(name, pairs(count, qos, { rate }), scatteredFigures, qos === 0 ? ['bare Node.js'] : [])
 }
 
-/** Before the batches, after which a node has gigabytes to verify in the background. */
+/** These run before the batch rows, which leave a node with gigabytes to verify in the background. */
 export const SCATTERED_ROWS: readonly Row[] = [
   trafficRow('lone message, QoS 0', pairs(1, 0, { rate: 500 }), loneFigures, ['bare Node.js']),
   trafficRow('lone message, QoS 1 in memory', pairs(1, 1, { rate: 500, root: MEMORY_ROOT }), loneFigures, ['bare Node.js']),
@@ -152,7 +152,7 @@ export const BATCH_ROWS: readonly Row[] = [
   trafficRow('QoS 2, 50 pairs', pairs(50, 2), batchFigures),
 ]
 
-/** Each starts nodes of its own. */
+/** Rows that start their own nodes. */
 export const NODE_ROWS: readonly Row[] = [
   clusterRow('three nodes, QoS 1', pairs(50, 1), batchFigures),
   ...QOS.map((qos) => clusterRow(`three nodes, 200 messages a second, QoS ${qos}`, pairs(20, qos, { rate: 10 }), scatteredFigures)),

@@ -15,11 +15,11 @@ export interface Endpoint {
   readonly isPersistent?: boolean | undefined
 }
 
-/** What the clients of a load have done together. */
+/** Counters shared by all clients of a workload. */
 export interface Tally {
   sent: number
   received: number
-  /** From publisher to subscriber, of each message; undefined when times are not taken. */
+  /** The end-to-end latency of each message. Undefined if latency is not measured. */
   readonly timesMs: number[] | undefined
   /** Called after each read. */
   onProgress(): void
@@ -29,7 +29,7 @@ export interface MessageForm {
   readonly topic: string
   readonly qos: 0 | 1 | 2
   readonly payloadBytes: number
-  /** The topic goes on with a level that is another for each message. */
+  /** Whether each message appends a unique level to the topic. */
   readonly isTopicNew: boolean
 }
 
@@ -39,7 +39,7 @@ const HEAD = { puback: 0x40, pubrec: 0x50, pubrel: 0x62, pubcomp: 0x70 } as cons
 const PACKET_IDS = 65_535
 const TOPIC_DIGITS = 7
 const INPUT = Buffer.allocUnsafe(256 * 1024)
-/** No packet is shorter than the acknowledgement that answers it; one more may have begun in the read before. */
+/** Holds the acknowledgements of one read. None is longer than its packet, and one packet may have started in the previous read. */
 const ANSWERS = Buffer.allocUnsafe(INPUT.length + 4)
 const DISCONNECT = Buffer.from([0xe0, 0])
 const EMPTY: Buffer = Buffer.alloc(0)
@@ -49,14 +49,14 @@ export class Peer {
   readonly #version: 4 | 5
   readonly #tally: Tally
   #descriptor = -1
-  /** The beginning of a packet whose end has not come. */
+  /** The buffered start of an incomplete packet. */
   #rest = EMPTY
   #answerBytes = 0
   #onReply: (isGood: boolean) => void = () => {}
   #form: MessageForm | undefined
   #template = EMPTY
   sent = 0
-  /** Messages of QoS 1 and 2 that the broker is done with. */
+  /** The number of completed QoS 1 and 2 publishes. */
   acknowledged = 0
 
   private constructor({ port, ca }: Endpoint, version: 4 | 5, tally: Tally) {
@@ -81,7 +81,7 @@ export class Peer {
     return this.#ask({ cmd: 'subscribe', messageId: 1, subscriptions: filters.map((topic) => ({ topic, qos })) })
   }
 
-  /** Says what `publish` sends. */
+  /** Sets the template that `publish` sends. */
   prepare(form: MessageForm): void {
     const topic = form.isTopicNew ? `${form.topic}/${'0'.repeat(TOPIC_DIGITS)}` : form.topic
     const payload = Buffer.alloc(form.payloadBytes, 'x')
@@ -89,7 +89,7 @@ export class Peer {
     this.#template = this.#encode({ cmd: 'publish', topic, payload, qos: form.qos, messageId: 1, dup: false, retain: false })
   }
 
-  /** Sends so many messages in one write. Each payload begins with the time. */
+  /** Sends a burst of messages in one write. Each payload begins with a timestamp. */
   publish(count: number): void {
     const { qos, payloadBytes, isTopicNew } = this.#form as MessageForm
     const size = this.#template.length
@@ -112,7 +112,7 @@ export class Peer {
     await once(this.#socket.end(DISCONNECT), 'close')
   }
 
-  /** With a reset where there can be one: tens of thousands of ports that wait after a close would slow the next load down. */
+  /** Closes with a reset if possible, because tens of thousands of ports in TIME_WAIT would slow the next workload. */
   close(): void {
     if ('encrypted' in this.#socket || this.#socket.destroyed) this.#socket.destroy()
     else this.#socket.resetAndDestroy()
@@ -188,10 +188,10 @@ export class Peer {
   }
 }
 
-/** Clients that connect at the same time: fewer than any broker's queue of connections that wait to be accepted. */
+/** The number of concurrent connects, below every broker's listen backlog. */
 const CONNECTING = 100
 
-/** Makes `count` of something that connects, a group at a time. */
+/** Connects `count` clients in batches. */
 export async function gather<T>(count: number, make: (index: number) => Promise<T>): Promise<T[]> {
   const made: T[] = []
   while (made.length < count) {

@@ -2,7 +2,7 @@
 // A row of the table of `compare`: one scenario, measured on several subjects.
 import type { Contenders } from './contenders.ts'
 
-/** Values by what they are, with the unit: 'p99 ms'. */
+/** Values by name and unit, such as 'p99 ms'. */
 export type Figures = Readonly<Record<string, number>>
 
 /** Figures by subject. The first subject is what the row is about; the others are what it is compared with. */
@@ -16,7 +16,7 @@ export interface Row {
   measure(contenders: Contenders, seconds: number): Promise<Readings>
 }
 
-/** `part` of the values, which rise, are at most this. */
+/** The quantile `part` of values that are sorted in ascending order. */
 export const percentile = (values: ArrayLike<number>, part: number): number =>
   values[Math.min(values.length - 1, Math.floor(values.length * part))] ?? Number.NaN
 

@@ -13,7 +13,7 @@ export interface Traffic {
   readonly publishers: number
   readonly subscribers: number
   readonly qos: 0 | 1 | 2
-  /** Messages a second of each publisher; without it, as many as the broker takes. */
+  /** Messages per second and publisher. Unlimited if absent. */
   readonly rate?: number
   /** Messages leave evenly spaced, as from independent devices, instead of in a burst per millisecond. */
   readonly isEvenlySpaced?: boolean
@@ -33,13 +33,13 @@ export interface TrafficCost {
   readonly processorUs: number
   /** The share of the time in which the load generator was busy. Near 1, it limits the result. */
   readonly generatorLoad: number
-  /** Between clients and nodes and among the nodes, with the headers of TCP and IP. */
+  /** Bytes of client and inter-node traffic, including TCP/IP headers. */
   readonly wireBytes: number
   readonly sent: number
   readonly received: number
-  /** Never came, warm-up included. */
+  /** Messages that never arrived, including those of the warm-up. */
   readonly missing: number
-  /** From publisher to subscriber, rising; of traffic with a rate only. */
+  /** End-to-end latencies in ascending order. Only for fixed-rate traffic. */
   readonly timesMs: Float64Array
 }
 
@@ -47,9 +47,9 @@ export interface TrafficCost {
 const WINDOWS = { 1: 100, 2: 20 } as const
 /** Messages of one write. */
 const BURST = 256
-/** Messages of a publisher that are on their way to subscribers. More would measure what brokers drop. */
+/** The limit on undelivered messages per publisher. A higher one would make brokers drop messages. */
 const UNDER_WAY_MAX = 1024
-/** Messages are missing when none has come for so long. */
+/** Outstanding messages count as missing after this much silence. */
 const SILENCE_MS = 2000
 /** Messages that an overloaded broker has not delivered this long after a run count as missing. */
 const DRAIN_MS_MAX = 5000
@@ -137,7 +137,7 @@ class Load implements Tally {
     for (const [index, peer] of this.#publishers.entries()) peer.prepare({ topic: topicOf(index), qos, payloadBytes, isTopicNew })
   }
 
-  /** Resolves when what was sent in that time has come, or comes no more. */
+  /** Resolves when all sent messages have arrived or timed out. */
   async run(seconds: number, rate: number | undefined): Promise<void> {
     if (rate === undefined) {
       this.#isFlooding = true

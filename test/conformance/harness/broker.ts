@@ -9,7 +9,7 @@ import type { Connack } from './decode.ts'
 import { startNodes } from './nodes.ts'
 import { type ConnectFields, encodeConnect, type Properties, type Version } from './wire.ts'
 
-/** `connect` fills in a client id of its own. */
+/** `connect` generates a client id by default. */
 export interface Connected {
   readonly client: Client
   readonly connack: Connack
@@ -22,7 +22,10 @@ export class Broker {
   #nodes: readonly ServerProcess[] = []
   #names = 0
 
-  /** Registers the hooks that start and stop the server. `version`: of clients that do not say. `settings`: 'mqtt.max_qos=1'. `config`: text of a file. */
+  /**
+   * Registers hooks that start and stop the server. `version` is the clients' default, `settings` are overrides such as 'mqtt.max_qos=1',
+   * and `config` is the text of the configuration file.
+   */
   constructor(version: Version, settings: readonly string[] = [], config?: string) {
     this.#version = version
     const cleanups: (() => Promise<void> | void)[] = []
@@ -41,12 +44,12 @@ export class Broker {
     return must(this.#nodes[0], 'the server runs while tests do')
   }
 
-  /** Another text for the configuration file, which all nodes have alike. */
+  /** Replaces and reloads the configuration file on all nodes. */
   async reload(config: string): Promise<void> {
     await Promise.all(this.#nodes.map((node) => node.reload(config)))
   }
 
-  /** A name that was not used before: for a topic or a client. */
+  /** Returns a unique topic name or client id. */
   name(kind = 't'): string {
     this.#names++
     return `${kind}${this.#names}`
@@ -59,7 +62,7 @@ export class Broker {
     return client
   }
 
-  /** A client that is accepted. */
+  /** Connects a client, which must be accepted. */
   async connect(fields: ConnectFields = {}): Promise<Connected> {
     const client = await this.open(fields.version)
     const clientId = String(fields.clientId ?? this.name('client'))
@@ -68,7 +71,7 @@ export class Broker {
     return { client, connack, clientId }
   }
 
-  /** The same, for tests to which only the client matters. */
+  /** Like `connect`, but returns only the client. */
   async client(fields: ConnectFields = {}): Promise<Client> {
     return (await this.connect(fields)).client
   }
@@ -86,7 +89,7 @@ export class Broker {
     return client.closeReason()
   }
 
-  /** Resolves when so many seconds have passed on the server's own clock: seen by a will with that delay. */
+  /** Waits for the given seconds on the server's clock, measured with a delayed will. */
   async secondsPass(seconds: number): Promise<void> {
     const topic = this.name('clock')
     const watcher = await this.client({ version: 5 })
@@ -99,5 +102,5 @@ export class Broker {
   }
 }
 
-/** Long enough for any test. */
+/** A session expiry that outlasts any test. */
 const PERSISTENT: Properties = [['sessionExpiry', 600]]

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A client that does what a test says: nothing is answered, sent again or kept alive unless it asks for it.
+// A passive client: it acknowledges, retransmits and pings only when the test asks.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
@@ -21,7 +21,7 @@ import {
 
 type PacketOf<T extends PacketType> = Packet & { readonly type: T }
 
-/** A bound on waiting for what must come, far above what the slowest test needs: a test that fails says what it waited for. */
+/** The timeout for expected packets, far above what any test needs. On expiry the failure names what was awaited. */
 const WAIT_MS_MAX = 30_000
 
 export class Client {
@@ -123,7 +123,7 @@ export class Client {
     this.send(encodeAck('pubcomp', packetId))
   }
 
-  /** Messages up to the one with this payload, with their flows completed: what should not have come would be among them. */
+  /** Receives and acknowledges messages up to the one with this payload, so that any unexpected message is included. */
   async receiveUntil(payload: string): Promise<readonly Publish[]> {
     const messages: Publish[] = []
     do messages.push(await this.receive())
@@ -131,7 +131,7 @@ export class Client {
     return messages
   }
 
-  /** All that has come, and comes until the server has answered a PINGREQ. */
+  /** Returns every packet that arrives before the response to a PINGREQ. */
   async drain(): Promise<readonly Packet[]> {
     this.send(PINGREQ)
     const packets: Packet[] = []
@@ -142,13 +142,13 @@ export class Client {
     }
   }
 
-  /** Says goodbye; resolves when the server has closed. */
+  /** Sends DISCONNECT; resolves when the server has closed. */
   async disconnect(reasonCode?: number, properties?: Properties): Promise<readonly Packet[]> {
     this.send(encodeDisconnect(reasonCode, properties))
     return this.untilClosed()
   }
 
-  // ---- what comes
+  // ---- incoming packets
 
   /** The next packet, which must be of the type. */
   async next<T extends PacketType>(type: T): Promise<PacketOf<T>> {
@@ -157,12 +157,12 @@ export class Client {
     return packet as PacketOf<T>
   }
 
-  /** The next packet of the type; others stay where they are. */
+  /** The next packet of the type; others stay queued. */
   async take<T extends PacketType>(type: T): Promise<PacketOf<T>> {
     return (await this.#first(type, (packet) => packet.type === type)) as PacketOf<T>
   }
 
-  /** Everything up to the end of the connection, which must come. */
+  /** Waits for the connection to close, and returns all packets received until then. */
   async untilClosed(): Promise<readonly Packet[]> {
     await this.#until('the end of the connection', () => this.#closed)
     const packets = this.#received
@@ -182,7 +182,7 @@ export class Client {
     return this.#closed
   }
 
-  /** Closes its own side: nothing more is sent, and what comes is still read. */
+  /** Half-closes the connection and keeps reading. */
   finish(): void {
     this.#socket.end()
   }
@@ -192,7 +192,7 @@ export class Client {
     this.#socket.destroy()
   }
 
-  /** One that was not used before on this connection. */
+  /** Returns a packet id that is new on this connection. */
   packetId(): number {
     this.#packetId++
     return this.#packetId

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Packets of the server, read strictly: what the specification forbids a server to send fails the test that receives it, whatever the test is about.
+// A strict decoder of server packets. Any violation of the specification fails the test that receives it.
 import assert from 'node:assert/strict'
 import { type AckType, PROPERTIES, type Properties, type PropertyName, type PropertyValue, type Qos, type Version } from './wire.ts'
 
@@ -13,7 +13,7 @@ export interface Connack {
 export interface Publish {
   readonly type: 'publish'
   readonly topic: string
-  /** Each byte as the character of the same number. */
+  /** The payload as a Latin-1 string. */
   readonly payload: string
   readonly qos: Qos
   readonly dup: boolean
@@ -50,11 +50,11 @@ export interface Pingresp {
 export type Packet = Connack | Publish | Ack | SubscriptionAck | Farewell | Pingresp
 export type PacketType = Packet['type']
 
-/** What a property says; undefined when the packet does not have it. */
+/** A property's value; undefined when the packet does not have it. */
 export const propertyOf = (packet: { readonly properties: Properties }, name: PropertyName): PropertyValue | undefined =>
   packet.properties.find(([known]) => known === name)?.[1]
 
-/** Bytes of the first whole packet; 0 when it is not there yet. */
+/** The size of the first packet, or 0 if it is incomplete. */
 export function packetSize(bytes: Buffer): number {
   let length = 0
   for (let at = 1; at < Math.min(bytes.length, 5); at++) {
@@ -150,7 +150,7 @@ const SUBACK_CODES_3 = [0x00, 0x01, 0x02, 0x80]
 const SUBACK_CODES = [0x00, 0x01, 0x02, 0x80, 0x83, 0x87, 0x8f, 0x91, 0x97, 0x9e, 0xa1, 0xa2]
 const UNSUBACK_CODES = [0x00, 0x11, 0x80, 0x83, 0x87, 0x8f, 0x91]
 
-/** Codes that a server sends, for the packets in which it may leave them out. */
+/** The reason codes that a server may send, for the packets in which the code is optional. */
 const REASON_CODES: Readonly<Record<AckType | 'disconnect' | 'auth', readonly number[]>> = {
   puback: [0x00, 0x10, 0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99],
   pubrec: [0x00, 0x10, 0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99],

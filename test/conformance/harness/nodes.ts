@@ -7,7 +7,7 @@ import { freePort, ServerProcess, type TestScope, temporaryDirectory } from '../
 
 /** TEST_NODES=3 runs the tests against three nodes with all roles, TEST_NODES=split against three meta nodes, three engines and two brokers. */
 const NODES = process.env['TEST_NODES'] ?? '1'
-/** A node that stops sends its clients to the others. */
+/** Whether a stopping node can redirect its clients to other nodes. */
 export const HAS_OTHERS = NODES !== '1'
 
 export interface NodesOptions {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Packets of a client as bytes, written from the specification alone: it shares nothing with the server, and writes what is wrong as readily as what is right.
+// An encoder of client packets, written from the specification alone. It shares no code with the server, and can produce invalid packets.
 
 /** Protocol level: MQTT 3.1, 3.1.1, 5.0. */
 export type Version = 3 | 4 | 5
@@ -40,7 +40,7 @@ export const PROPERTIES = Object.freeze({
 
 export type PropertyName = keyof typeof PROPERTIES
 export type PropertyValue = number | string | Buffer | readonly [name: string, value: string]
-/** In the order in which they stand in the packet. */
+/** Properties in wire order. */
 export type Properties = readonly (readonly [name: PropertyName, value: PropertyValue])[]
 
 export const uint16 = (value: number): Buffer => Buffer.of(value >> 8, value & 0xff)
@@ -68,7 +68,7 @@ export const text = (content: string | Buffer): Buffer => {
   return Buffer.concat([uint16(bytes.length), bytes])
 }
 
-/** A packet: its first byte, and its body behind the length of it. */
+/** Builds a packet from its first byte, the remaining length and the body. */
 export const frame = (first: number, ...body: readonly Buffer[]): Buffer => {
   const bytes = Buffer.concat(body)
   return Buffer.concat([Buffer.of(first), varint(bytes.length), bytes])
@@ -115,7 +115,7 @@ export interface ConnectFields {
   readonly will?: WillFields
   readonly userName?: string | Buffer
   readonly password?: string | Buffer
-  /** In place of what follows from the fields above. */
+  /** Overrides for the values that are otherwise derived from the fields above. */
   readonly protocolName?: string
   readonly level?: number
   readonly flags?: number

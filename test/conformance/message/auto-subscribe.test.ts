@@ -19,7 +19,7 @@ retain_handling = 2
 
 const broker = new Broker(5, [], RULES)
 
-test('Q16 effective when CONNACK arrives: what is published then is delivered', async () => {
+test('Q16 an automatic subscription is in effect when CONNACK arrives', async () => {
   const { client, clientId } = await broker.connect()
   const other = await broker.client()
   await other.publish(`inbox/${clientId}/a`, 'p', { qos: 2 })
@@ -27,7 +27,7 @@ test('Q16 effective when CONNACK arrives: what is published then is delivered', 
   assert.deepEqual([message.topic, message.qos], [`inbox/${clientId}/a`, 1])
 })
 
-test('options hold: no local, retain as published, retain handling', async () => {
+test('subscription options apply: no local, retain as published, retain handling', async () => {
   const clientId = broker.name('client')
   const other = await broker.client()
   await other.publish(`inbox/${clientId}/kept`, 'kept', { qos: 1, retain: true })
@@ -45,7 +45,7 @@ test('options hold: no local, retain as published, retain handling', async () =>
   )
 })
 
-test('it is part of the session: what comes while the client is away is delivered later', async () => {
+test('an automatic subscription belongs to the session, and queues messages while the client is offline', async () => {
   const { client, clientId } = await broker.persistent()
   await client.disconnect()
   const other = await broker.client()
@@ -58,7 +58,7 @@ test('it is part of the session: what comes while the client is away is delivere
   assert.deepEqual(await back.client.drain(), [])
 })
 
-test('the client may end it; the next CONNECT brings it again', async () => {
+test('the client can unsubscribe, and the next CONNECT restores the subscription', async () => {
   const { client, clientId } = await broker.persistent()
   assert.deepEqual(await client.unsubscribe(`inbox/${clientId}/#`), [0])
   const other = await broker.client()
@@ -70,12 +70,12 @@ test('the client may end it; the next CONNECT brings it again', async () => {
   assert.equal((await back.client.receive()).payload, 'again')
 })
 
-test('a client id with a wildcard in it is given nothing', async () => {
+test('a client id that contains a wildcard gets no automatic subscription', async () => {
   const { client } = await broker.connect({ clientId: '+' })
   assert.deepEqual(await client.unsubscribe('inbox/+/#', 'quiet/+'), [0x11, 0x11])
 })
 
-test('SIGHUP: other rules hold for clients that connect from then on', async () => {
+test('SIGHUP: new rules apply to clients that connect from then on', async () => {
   await broker.reload('[[mqtt.auto_subscribe]]\nfilter = "news"\nqos = 1\n')
   const { client, clientId } = await broker.connect()
   assert.deepEqual(await client.unsubscribe(`inbox/${clientId}/#`, 'news'), [0x11, 0])

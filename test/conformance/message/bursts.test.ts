@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Many publish much at the same moment: publishers wait, and nobody is refused. And what the largest packet may be, every kind of log takes.
+// Bursts from many publishers cause backpressure rather than refusals, and every kind of log stores the largest packet.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
@@ -31,7 +31,7 @@ async function burst(fields: Omit<PublishFields, 'payload' | 'packetId'>): Promi
 for (const { storage, model } of PLACES) {
   const name = (): string => `${storage}/${model}/${broker.name()}`
 
-  test(`a burst of messages to one topic that is new is taken as a whole: ${storage}, ${model}`, () => burst({ topic: name(), qos: 1 }))
+  test(`a burst of messages to a new topic is fully accepted: ${storage}, ${model}`, () => burst({ topic: name(), qos: 1 }))
 
   test(`a message of 40 MB is stored: ${storage}, ${model}`, async () => {
     const publisher = await broker.client()
@@ -40,4 +40,4 @@ for (const { storage, model } of PLACES) {
   })
 }
 
-test('a burst of retained messages is taken as a whole', () => burst({ topic: `segment/shared/${broker.name()}`, qos: 1, retain: true }))
+test('a burst of retained messages is fully accepted', () => burst({ topic: `segment/shared/${broker.name()}`, qos: 1, retain: true }))

@@ -15,10 +15,10 @@ const PROPERTIES: Properties = [
   ['userProperty', ['name', 'value']],
 ]
 
-// Side by side, so that delays can be long enough for a busy machine to do what must come before their end.
+// These tests run concurrently, so that their delays can be long enough for a busy machine.
 suite('delays', { concurrency: true }, () => {
   for (const qos of [0, 1, 2] as const) {
-    test(`a delayed message of QoS ${qos} comes when its seconds have passed, and not before, on the topic it is meant for`, async () => {
+    test(`a delayed QoS ${qos} message arrives on its target topic after the delay, and not before`, async () => {
       const topic = broker.name()
       const watcher = await broker.client()
       await watcher.subscribe(topic, 2)
@@ -33,7 +33,7 @@ suite('delays', { concurrency: true }, () => {
     })
   }
 
-  test('MQTT-3.3.2-6 it keeps its properties, and its expiry is counted from its publication', async () => {
+  test('MQTT-3.3.2-6 a delayed message keeps its properties, and its expiry is counted from its publication', async () => {
     const topic = broker.name()
     const watcher = await broker.client()
     await watcher.subscribe(topic, 1)
@@ -48,7 +48,7 @@ suite('delays', { concurrency: true }, () => {
     )
   })
 
-  test('a retained one is retained when it is published, not when it is accepted', async () => {
+  test('a delayed message is retained when it is published, not when it is accepted', async () => {
     const topic = broker.name()
     const publisher = await broker.client()
     const watcher = await broker.client()
@@ -61,7 +61,7 @@ suite('delays', { concurrency: true }, () => {
     assert.equal((await late.receive()).retain, true)
   })
 
-  test('no delay is a message like any other', async () => {
+  test('a delay of 0 publishes immediately', async () => {
     const topic = broker.name()
     const client = await broker.client()
     await client.subscribe(topic, 1)
@@ -69,7 +69,7 @@ suite('delays', { concurrency: true }, () => {
     assert.equal((await client.receive()).topic, topic)
   })
 
-  test('3.8.3.1 no local holds for the client that published it', async () => {
+  test('3.8.3.1 No Local applies to the publisher of a delayed message', async () => {
     const topic = broker.name()
     const [own, other] = [await broker.client(), await broker.client()]
     await own.subscribe(topic, 1 | 0x04)
@@ -79,7 +79,7 @@ suite('delays', { concurrency: true }, () => {
     assert.deepEqual(await own.drain(), [])
   })
 
-  test('a malformed name is answered with 0x90 at QoS 1 and 2, a delay above the limit with 0x97, and nothing comes of either', async () => {
+  test('a malformed name is answered with 0x90 at QoS 1 and 2, a delay above the limit with 0x97, and neither is published', async () => {
     const topic = broker.name()
     const client = await broker.client()
     await client.subscribe(`$delayed/+/${topic}`)
@@ -92,7 +92,7 @@ suite('delays', { concurrency: true }, () => {
     assert.deepEqual(await client.drain(), [])
   })
 
-  test('MQTT-4.3.3-10 a repeated QoS 2 message is stored once, over connections too', async () => {
+  test('MQTT-4.3.3-10 a repeated QoS 2 message is stored once, even across connections', async () => {
     const topic = broker.name()
     const watcher = await broker.client()
     await watcher.subscribe(topic, 2)
@@ -110,7 +110,7 @@ suite('delays', { concurrency: true }, () => {
     assert.equal((await watcher.receive()).payload, 'marker')
   })
 
-  test('a topic alias stands for the delay as well', async () => {
+  test('a topic alias includes the delay prefix', async () => {
     const topic = broker.name()
     const client = await broker.client()
     await client.subscribe(topic, 1)
@@ -121,11 +121,11 @@ suite('delays', { concurrency: true }, () => {
   })
 })
 
-test('a will has a delay of its own: one to a delayed topic is refused', async () => {
+test('a will with a $delayed topic is refused, because wills have their own delay', async () => {
   assert.equal(await broker.refusal({ will: { topic: '$delayed/5/t', payload: 'w' } }), 0x90)
 })
 
-test('when as many wait as may, a further one is answered with 0x97', async () => {
+test('a delayed message over the pending limit is refused with 0x97', async () => {
   const client = await broker.client()
   const codes: number[] = []
   for (let at = 0; at < 21; at++) codes.push(await client.publish('$delayed/3600/never', `${at}`, { qos: 1 }))

@@ -9,7 +9,7 @@ const broker = new Broker(5)
 const GRANTED = 1
 const HELD = 0x97
 
-test('one session has the filter; it gets the messages of the filter without the prefix', async () => {
+test('only one session owns an exclusive filter, and receives the messages that match it without the prefix', async () => {
   const topic = broker.name()
   const [first, second] = [await broker.client(), await broker.client()]
   assert.deepEqual(await first.subscribe(`$exclusive/${topic}/+`, 1), [GRANTED])
@@ -19,7 +19,7 @@ test('one session has the filter; it gets the messages of the filter without the
   assert.deepEqual(await second.drain(), [])
 })
 
-test('a plain subscription is not concerned, and the owner may ask again', async () => {
+test('plain subscriptions are unaffected, and the owner may resubscribe', async () => {
   const topic = broker.name()
   const [first, second] = [await broker.client(), await broker.client()]
   assert.deepEqual(await first.subscribe(`$exclusive/${topic}`, 1), [GRANTED])
@@ -53,7 +53,7 @@ test('a session that ends with its connection frees the filter with it', async (
   assert.deepEqual(await second.subscribe(`$exclusive/${topic}`, 1), [GRANTED])
 })
 
-test('a session that is away keeps the filter until it ends', async () => {
+test('an offline session keeps the filter until it ends', async () => {
   const topic = broker.name()
   const { client, clientId } = await broker.persistent()
   await client.subscribe(`$exclusive/${topic}`, 1)

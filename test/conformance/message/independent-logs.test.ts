@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Topics with a log of their own (D2), which comes into being with the first message: subscribers of every kind that were there before, on each storage type. Against a real node.
+// Per-topic logs (D2) are created by their first message. Tests every kind of pre-existing subscriber on each storage type, against a real
+// node.
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { metric } from '../../cluster/process-figures.ts'
@@ -43,7 +44,7 @@ for (const storage of ALL) {
       else assert.ok(after >= before + 3)
     })
 
-    test('Q16 a wildcard that was there before its topics gets everything from the first message on, once and in order', async () => {
+    test('Q16 a wildcard subscription that predates its topics gets every message once and in order', async () => {
       const base = name()
       const subscriber = await broker.client()
       await subscriber.subscribe(`${base}/+`, 2)
@@ -69,7 +70,7 @@ for (const storage of ALL) {
       assert.deepEqual(payloadsOf(await subscriber.receiveUntil('new')), ['new'])
     })
 
-    test('D10 Q15 a retained message comes as retained to those who come later, and its successor live', async () => {
+    test('D10 Q15 later subscribers get the retained message, and then its replacement live', async () => {
       const topic = name()
       const publisher = await broker.client()
       const early = await broker.client()
@@ -83,7 +84,7 @@ for (const storage of ALL) {
       for (const client of [early, late]) assert.deepEqual(factsOf(await client.receiveUntil('2')), [`${topic} 2 1`])
     })
 
-    test('D11 a shared group that was there before its topics hands out each message once', async () => {
+    test('D11 a shared subscription that predates its topics dispatches each message once', async () => {
       const base = name()
       const members = [await broker.client(), await broker.client()] as const
       for (const member of members) await member.subscribe(`$share/g/${base}/#`, 1)
@@ -104,10 +105,10 @@ for (const storage of ALL) {
 }
 
 for (const storage of DURABLE) {
-  suite(`type ${storage}, model independent, over connections`, { concurrency: true }, () => {
+  suite(`type ${storage}, model independent, across connections`, { concurrency: true }, () => {
     const name = (): string => `${storage}/${broker.name()}`
 
-    test('MQTT-4.5.0-1 a session that was away when a log came gets all of it, QoS 0 too where it is stored, and nothing twice', async () => {
+    test('MQTT-4.5.0-1 a session that was offline when a log was created gets each of its messages once, including stored QoS 0', async () => {
       const base = name()
       const { client, clientId } = await broker.persistent()
       await client.subscribe(`${base}/+`, 2)
@@ -134,7 +135,7 @@ for (const storage of DURABLE) {
       assert.deepEqual(payloadsOf(await again.receiveUntil('end')), ['end'])
     })
 
-    test('MQTT-4.4.0-1 MQTT-4.6.0-1 what was in flight from several logs is sent again with its packet ids, in the order of sending', async () => {
+    test('MQTT-4.4.0-1 MQTT-4.6.0-1 in-flight messages from several logs are retransmitted with their packet ids, in the original order', async () => {
       const base = name()
       const { client, clientId } = await broker.persistent()
       await client.subscribe(`${base}/#`, 2)
@@ -157,7 +158,7 @@ for (const storage of DURABLE) {
       assert.ok(again.every(({ dup }) => dup))
     })
 
-    test('D8 history of several logs comes from the beginning, then what is live, also in logs that come then or while the client is away', async () => {
+    test('D8 a replay delivers the history of several logs and then live messages, including logs created later or while offline', async () => {
       const base = name()
       const publisher = await broker.client()
       for (const topic of ['a', 'b']) await publish(publisher, `${base}/${topic}`, numbered(0, 5))
@@ -176,7 +177,7 @@ for (const storage of DURABLE) {
       assert.deepEqual(await back.drain(), [])
     })
 
-    test('D11 a member with a session that was away when a log came is given it when it is back', async () => {
+    test('D11 a persistent member that was offline when a log was created gets its messages on reconnect', async () => {
       const base = name()
       const filter = `$share/g/${base}/#`
       const { client, clientId } = await broker.persistent()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sessions with so many subscriptions that they begin, end and come back over many turns of the loop, while others publish (D-577).
+// Sessions with so many subscriptions that they take many event-loop turns to start, end and resume, while others publish (D-577).
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
@@ -8,13 +8,13 @@ import { encodePublish, encodeSubscribe, type FilterFields } from '../harness/wi
 
 const SUBSCRIPTIONS_MAX = 20_000
 const broker = new Broker(5, [`mqtt.subscriptions_max=${SUBSCRIPTIONS_MAX}`])
-/** Here each CONNECT of a session that lasts waits for one more commit. */
+/** With an automatic subscription, each CONNECT of a persistent session waits for an extra commit. */
 const subscribing = new Broker(5, [], '[[mqtt.auto_subscribe]]\nfilter = "own/%c"\nqos = 1\n')
 
 const filtersOf = (root: string, count: number, options: (at: number) => number = () => 1): readonly FilterFields[] =>
   Array.from({ length: count }, (_, at) => ({ filter: at % 2 === 0 ? `${root}/${at}` : `${root}/${at}/#`, options: options(at) }))
 
-/** Publishes one message after the other until `work` is done. Resolves with how many, and with what `work` gave. */
+/** Publishes sequentially until `work` is done. Resolves with the message count and the result of `work`. */
 async function publishingDuring<T>(work: Promise<T>, publish: (count: number) => Promise<unknown>): Promise<readonly [number, T]> {
   let isDone = false
   const result = work.finally(() => {
@@ -65,7 +65,7 @@ test('one UNSUBSCRIBE ends thousands of subscriptions, for the next connection t
   assert.deepEqual(await payloadsUntil(back.client, 'last'), ['stays', 'last'])
 })
 
-test('what is published while a large session leaves and comes back arrives once and in order', async () => {
+test('messages published while a large session disconnects and resumes arrive once and in order', async () => {
   const root = broker.name()
   const publisher = await broker.client()
   const { client, clientId } = await broker.persistent()
@@ -85,7 +85,7 @@ test('what is published while a large session leaves and comes back arrives once
   assert.deepEqual(await back.client.drain(), [])
 })
 
-test('[MQTT-3.2.0-1] nothing comes before CONNACK to a session that returns to busy topics, with a replay and a subscription that the server makes', async () => {
+test('[MQTT-3.2.0-1] CONNACK comes first when a session resumes on busy topics with a replay and an automatic subscription', async () => {
   const root = subscribing.name()
   const publisher = await subscribing.client()
   let { client, clientId } = await subscribing.persistent()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// README: a session that lasts gets what came while its client was away. The moment in which the client leaves is no gap.
+// A persistent session gets the messages published while it was offline, including those published during the disconnect.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
@@ -13,7 +13,7 @@ const ROUNDS = 10
 const payloadsOf = (packets: readonly Packet[]): readonly string[] =>
   packets.filter((packet): packet is Publish => packet.type === 'publish').map(({ payload }) => payload)
 
-test('nothing is lost that is published while a client leaves and its last SUBSCRIBE is under way', async () => {
+test('no message is lost when a client disconnects while its last SUBSCRIBE is in flight', async () => {
   for (let round = 0; round < ROUNDS; round++) {
     const topic = broker.name()
     const { client: leaving, clientId } = await broker.persistent()

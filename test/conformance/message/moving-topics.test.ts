@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Topics whose storage or model is changed while the node runs (SIGHUP): new messages go to another log, old ones stay for those who are owed them. Against a real node.
+// Topics whose storage or model is changed while the node runs (SIGHUP): new messages go to another log, old ones stay for subscribers that
+// have not read them. Against a real node.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
@@ -7,7 +8,7 @@ import type { Client } from '../harness/client.ts'
 import type { Publish } from '../harness/decode.ts'
 import { encodePublish, type Properties } from '../harness/wire.ts'
 
-/** In this order; the last is the first again. */
+/** The storage settings in the order applied. The last repeats the first. */
 const PLACES = [
   ['rocksdb', 'shared'],
   ['rocksdb', 'independent'],
@@ -29,7 +30,7 @@ const EARLIEST: Properties = [['userProperty', ['replay-from', 'earliest']]]
 const textOf = (place: number, at: number): string => `${place}:${at}`
 const ALL = PLACES.flatMap((_, place) => Array.from({ length: EACH }, (_, at) => textOf(place, at)))
 
-/** Publishes some messages in each place, and moves on with the last of them on their way. */
+/** Publishes under each storage setting, and switches while the last messages are in flight. */
 async function publishWhileMoving(topic: string, qos: 1 | 2): Promise<void> {
   const publisher = await broker.client()
   for (const place of PLACES.keys()) {
@@ -53,7 +54,7 @@ async function receiveAll(client: Client): Promise<readonly Publish[]> {
   return messages
 }
 
-/** Each once, and what was published in one place in its order. */
+/** Asserts that each message arrived once, in order within each storage setting. */
 function assertComplete(messages: readonly Publish[]): void {
   const payloads = messages.map(({ payload }) => payload)
   assert.deepEqual([...payloads].sort(), [...ALL].sort())
@@ -67,7 +68,7 @@ function assertComplete(messages: readonly Publish[]): void {
 }
 
 for (const qos of [1, 2] as const) {
-  test(`D2 a topic that moves from log to log loses nothing at QoS ${qos}: live, for a session that is away, and for a replay`, async () => {
+  test(`D2 a topic that moves from log to log loses nothing at QoS ${qos}: live, for an offline session, and for a replay`, async () => {
     const topic = `moving/${broker.name()}`
     const live = await broker.client()
     await live.subscribe('moving/+', qos)
@@ -91,7 +92,7 @@ for (const qos of [1, 2] as const) {
   })
 }
 
-test('D10 the retained message of a topic that has moved is the last one, for all who come', async () => {
+test('D10 after a topic has moved, every new subscriber gets its latest retained message', async () => {
   const topic = `moving/${broker.name()}`
   const publisher = await broker.client()
   for (const place of PLACES.keys()) {

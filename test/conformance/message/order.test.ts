@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// README: order is kept for each publisher and topic, whatever the levels of its messages. Those that are stored and those that only pass take two ways through a node.
+// Order is kept per publisher and topic across QoS levels, although stored and unstored messages take different paths through a node.
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
@@ -13,7 +13,7 @@ const tables = PLACES.map(
 )
 const broker = new Broker(5, [], tables.join('\n'))
 
-/** Every pair of neighbours that there can be, some of them retained. */
+/** Covers every pair of consecutive QoS levels, with some retained messages. */
 const LEVELS: readonly (readonly [qos: 0 | 1 | 2, retain: boolean])[] = [
   [1, false],
   [0, false],
@@ -34,7 +34,7 @@ const LEVELS: readonly (readonly [qos: 0 | 1 | 2, retain: boolean])[] = [
 const payloadsOf = (messages: readonly Publish[]): readonly string[] => messages.map(({ payload }) => payload)
 const RECEIVE_ONE: Properties = [['receiveMaximum', 1]]
 
-/** All in one write, without waiting for answers. */
+/** Publishes all messages in one write, without waiting for acknowledgements. */
 function publishAll(publisher: Client, topic: string, payloads: readonly string[]): void {
   const fields = payloads.map((payload, at): PublishFields => {
     const [qos, retain] = LEVELS[at % LEVELS.length] as (typeof LEVELS)[number]
@@ -48,7 +48,7 @@ for (const { storage, model } of PLACES) {
     const name = (): string => `${storage}/${model}/${broker.name()}`
     const sent = Array.from({ length: 5 * LEVELS.length }, (_, at) => String(at))
 
-    test('messages of all levels reach a subscriber in the order of their publisher', async () => {
+    test('messages of all QoS levels reach a subscriber in publish order', async () => {
       for (const level of [0, 1, 2]) {
         const topic = name()
         const { client: subscriber } = await broker.persistent()
@@ -58,7 +58,7 @@ for (const { storage, model } of PLACES) {
       }
     })
 
-    test('a subscriber without room gets what is published at QoS 0 meanwhile after what it has yet to take', async () => {
+    test('a subscriber with a full window gets new QoS 0 messages after its backlog', async () => {
       const topic = name()
       const subscriber = await broker.client({ properties: RECEIVE_ONE })
       await subscriber.subscribe(topic, 1)
@@ -72,7 +72,7 @@ for (const { storage, model } of PLACES) {
 }
 
 for (const model of ['shared', 'independent']) {
-  test(`a session that comes back gets what it missed before what is published then at QoS 0: ${model}`, async () => {
+  test(`a resumed session gets its backlog before new QoS 0 messages: ${model}`, async () => {
     const topic = `segment/${model}/${broker.name()}`
     const { client: before, clientId } = await broker.persistent({ properties: RECEIVE_ONE })
     await before.subscribe(topic, 1)
@@ -80,7 +80,7 @@ for (const model of ['shared', 'independent']) {
     await publisher.publish(topic, 'in flight', { qos: 1 })
     await before.take('publish')
     await before.disconnect()
-    // The last two follow each other at once, so "missed at QoS 0" takes the way of what is stored. It is not owed all the same.
+    // The last two are sent together, so "missed at QoS 0" takes the stored path. An offline session is still not entitled to it.
     await publisher.publish(topic, 'missed', { qos: 1 })
     publisher.send(
       encodePublish(5, { topic, payload: 'missed too', qos: 1, packetId: publisher.packetId() }),

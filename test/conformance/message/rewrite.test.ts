@@ -27,7 +27,7 @@ to = "$1"
 
 const broker = new Broker(5, [], RULES)
 
-test('messages go to the new topic, by topic and by alias', async () => {
+test('messages go to the rewritten topic, whether published by name or by alias', async () => {
   const { client, clientId } = await broker.connect()
   await client.subscribe(`out/${clientId}/#`, 1)
   await client.publish('in/42/a/b', '1', { qos: 1, properties: [['topicAlias', 1]] })
@@ -44,7 +44,7 @@ test('messages go to the new topic, by topic and by alias', async () => {
   assert.deepEqual(await client.drain(), [])
 })
 
-test('subscriptions are to the new filter, and end by the name under which they began', async () => {
+test('subscriptions use the rewritten filter, and are unsubscribed by the original one', async () => {
   const { client, clientId } = await broker.connect()
   const other = await broker.client()
   assert.deepEqual(await client.subscribe('mine/+', 1), [1])
@@ -55,14 +55,14 @@ test('subscriptions are to the new filter, and end by the name under which they 
   assert.deepEqual(await client.drain(), [])
 })
 
-test('of a delayed message and of an exclusive subscription the topic is rewritten', async () => {
+test('the topics of delayed messages and exclusive subscriptions are rewritten', async () => {
   const { client, clientId } = await broker.connect()
   assert.deepEqual(await client.subscribe('$exclusive/mine/x/+', 1), [1])
   await client.publish('$delayed/1/in/7/x', 'p', { qos: 1 })
   assert.equal((await client.receive()).topic, `out/${clientId}/x/7`)
 })
 
-test('what becomes no topic is answered with 0x90, what becomes no filter with 0x8F', async () => {
+test('a rewrite to an invalid topic gets 0x90, and to an invalid filter 0x8F', async () => {
   const client = await broker.client()
   assert.equal(await client.publish('bad/', 'p', { qos: 1 }), 0x90)
   assert.equal(await client.publish('bad/$delayed/1/t', 'p', { qos: 2 }), 0x90)
@@ -71,7 +71,7 @@ test('what becomes no topic is answered with 0x90, what becomes no filter with 0
   assert.equal(await client.publish('bad/ok', 'p', { qos: 1 }), 0)
 })
 
-test('a client id with a wildcard in it is given nothing', async () => {
+test('a client id that contains a wildcard gets no automatic subscription', async () => {
   const { client } = await broker.connect({ clientId: '#' })
   assert.deepEqual(await client.subscribe('mine/a', 1), [0x8f])
   assert.equal(await client.publish('in/1/a', 'p', { qos: 1 }), 0x90)
@@ -86,7 +86,7 @@ test('the topic of a will is rewritten like that of a message', async () => {
   assert.equal((await watcher.receive()).topic, `out/${clientId}/w/1`)
 })
 
-test('SIGHUP: other rules hold at once, for connections and aliases that are there too', async () => {
+test('SIGHUP: new rules apply immediately, also to existing connections and aliases', async () => {
   const { client } = await broker.connect()
   await client.subscribe('second/#', 1)
   await client.publish('in/1/a', 'first', { qos: 1, properties: [['topicAlias', 1]] })
@@ -96,7 +96,7 @@ test('SIGHUP: other rules hold at once, for connections and aliases that are the
   assert.deepEqual([(await client.receive()).payload, (await client.receive()).payload], ['by alias', 'by topic'])
 })
 
-test('MQTT-4.3.3-10 a QoS 2 message that was taken is answered as such, though the rules of now would refuse it', async () => {
+test('MQTT-4.3.3-10 a retransmission of an accepted QoS 2 message succeeds, even if the current rules would refuse it', async () => {
   const watcher = await broker.client()
   await watcher.subscribe('taken/#', 2)
   const { client, clientId } = await broker.persistent()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Topics with a schema: every way in which a message can come, and what becomes of one that does not fit.
+// Schema validation on every publish path, and the handling of invalid messages.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
@@ -32,7 +32,7 @@ async function change(method: string, path: string, body?: unknown): Promise<voi
 
 const schemaWith = (temp: string): object => ({ type: 'json', schema: `{"properties": {"temp": {"type": "${temp}"}}}` })
 
-test('a schema can come later than the settings that name it', async () => {
+test('a schema can be created after the settings that refer to it', async () => {
   const client = await broker.client()
   assert.equal(await client.publish('reject/early', MISFIT, { qos: 1 }), 0)
   const login = await ask('POST', '/login', { username: 'admin', password: PASSWORD })
@@ -52,7 +52,7 @@ const payloads = (messages: readonly Publish[]): readonly string[] =>
 
 for (const version of [4, 5] as const) {
   for (const qos of [0, 1, 2] as const) {
-    test(`version ${version}, QoS ${qos}: what does not fit is refused, dropped, kept apart or counted`, async () => {
+    test(`version ${version}, QoS ${qos}: an invalid message is refused, dropped, dead-lettered or counted`, async () => {
       const name = broker.name()
       const watcher = await watch(`+/${name}`, '$dlq/schema/reading')
       const publisher = await broker.client({ version })
@@ -76,7 +76,7 @@ for (const version of [4, 5] as const) {
       ])
     })
   }
-  test(`version ${version}: a client is disconnected for what does not fit`, async () => {
+  test(`version ${version}: a client is disconnected for an invalid message`, async () => {
     const topic = `disconnect/${broker.name()}`
     const client = await broker.client({ version })
     assert.equal(await client.publish(topic, FITS, { qos: 1 }), 0)
@@ -85,7 +85,7 @@ for (const version of [4, 5] as const) {
   })
 }
 
-test('a dead letter of QoS 2 is there once, however often it is sent', async () => {
+test('a QoS 2 message is dead-lettered once, however often it is retransmitted', async () => {
   const topic = `dead-letter/${broker.name()}`
   const watcher = await watch('$dlq/schema/reading')
   const client = await broker.client()
@@ -97,7 +97,7 @@ test('a dead letter of QoS 2 is there once, however often it is sent', async () 
   assert.equal((await watcher.receiveUntil('{"temp":"last"}')).length, 2)
 })
 
-test('only what fits is retained, and an empty payload removes it', async () => {
+test('only a valid message is retained, and an empty payload removes it', async () => {
   const topic = `reject/${broker.name()}`
   const client = await broker.client()
   assert.equal(await client.publish(topic, FITS, { qos: 1, retain: true }), 0)
@@ -110,7 +110,7 @@ test('only what fits is retained, and an empty payload removes it', async () => 
   assert.deepEqual(await (await watch(topic)).drain(), [])
 })
 
-test('a will is looked at when it is published', async () => {
+test('a will is validated when it is published', async () => {
   const name = broker.name()
   const watcher = await watch(`+/${name}`, '$dlq/schema/reading')
   for (const [action, payload] of [
@@ -125,7 +125,7 @@ test('a will is looked at when it is published', async () => {
   assert.equal((await watcher.receive()).payload, FITS)
 })
 
-test('a delayed message is looked at when it comes, and when it is published', async () => {
+test('a delayed message is validated on arrival and again on publication', async () => {
   const name = broker.name()
   const watcher = await watch(`+/${name}`)
   const client = await broker.client()
@@ -136,7 +136,7 @@ test('a delayed message is looked at when it comes, and when it is published', a
   assert.equal((await watcher.receive()).payload, FITS)
 })
 
-test('settings hold at once for a client that goes on publishing, also by an alias', async () => {
+test('new settings apply immediately to a connected publisher, even through an alias', async () => {
   const topic = `now/${broker.name()}`
   const client = await broker.client()
   assert.equal(await client.publish(topic, MISFIT, { qos: 1, properties: [['topicAlias', 1]] }), 0)
@@ -147,7 +147,7 @@ test('settings hold at once for a client that goes on publishing, also by an ali
   assert.equal(await client.publish('', MISFIT, { qos: 1, properties: [['topicAlias', 1]] }), 0)
 })
 
-test('who publishes by the API is told what is wrong', async () => {
+test('a publish through the API returns the validation error', async () => {
   const topic = `reject/${broker.name()}`
   const refused = await ask('POST', '/publish', { topic, payload: MISFIT })
   assert.equal(refused.status, 400)
@@ -155,7 +155,7 @@ test('who publishes by the API is told what is wrong', async () => {
   await change('POST', '/publish', { topic, payload: { temp: 1 } })
 })
 
-test('what fits any version is taken, and a schema that topics have is not deleted', async () => {
+test('a message that matches any schema version is accepted, and a schema in use cannot be deleted', async () => {
   const topic = `grown/${broker.name()}`
   await change('POST', '/schemas/grown', schemaWith('integer'))
   await change('PUT', '/topic-settings/grown', { settings: { filter: 'grown/#', schema: 'grown' } })

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// CONNECT and CONNACK of MQTT 3.1.1 (sections 3.1, 3.2, 3.12, 3.14), and what MQTT 3.1 does in another way. Clause ids are those of the 3.1.1 specification.
+// CONNECT and CONNACK of MQTT 3.1.1 (sections 3.1, 3.2, 3.12, 3.14), and the differences of MQTT 3.1. Clause ids are those of the 3.1.1
+// specification.
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
@@ -55,7 +56,7 @@ for (const level of [0, 1, 2, 3, 6, 0x7f]) {
 
 test('MQTT-3.1.2-3 the reserved flag must be 0', async () => assert.equal(await broker.refusal({ flags: 0x03 }), undefined))
 
-test('MQTT-3.1.2-6 MQTT-3.1.4-3 MQTT-3.2.2-1 clean session ends the session that was there', async () => {
+test('MQTT-3.1.2-6 MQTT-3.1.4-3 MQTT-3.2.2-1 clean session discards the existing session', async () => {
   const topic = broker.name()
   const first = await broker.persistent()
   await first.client.subscribe(topic, 1)
@@ -67,7 +68,7 @@ test('MQTT-3.1.2-6 MQTT-3.1.4-3 MQTT-3.2.2-1 clean session ends the session that
   assert.deepEqual(await second.client.drain(), [])
 })
 
-test('MQTT-3.1.2-6 what a clean session leaves is not there for the next one', async () => {
+test('MQTT-3.1.2-6 a clean session leaves no state for the next one', async () => {
   const { client, clientId } = await broker.connect()
   await client.subscribe(clientId, 1)
   await client.disconnect()
@@ -75,7 +76,7 @@ test('MQTT-3.1.2-6 what a clean session leaves is not there for the next one', a
   assert.equal(connack.sessionPresent, false)
 })
 
-test('MQTT-3.1.2-4 MQTT-3.2.2-2 MQTT-3.2.2-3 MQTT-4.1.0-1 without clean session the session goes on, and CONNACK says whether there was one', async () => {
+test('MQTT-3.1.2-4 MQTT-3.2.2-2 MQTT-3.2.2-3 MQTT-4.1.0-1 without clean session the session resumes, and CONNACK reports Session Present', async () => {
   const topic = broker.name()
   const first = await broker.persistent()
   assert.equal(first.connack.sessionPresent, false)
@@ -117,7 +118,7 @@ test('MQTT-3.1.3-6 a client without an id is accepted with clean session', async
   assert.deepEqual([await first.drain(), await second.drain()], [[], []], 'and two of them do not take each other over')
 })
 
-test('MQTT-3.1.3-7 MQTT-3.1.3-8 MQTT-3.2.2-5 without clean session it is refused with return code 2', async () => {
+test('MQTT-3.1.3-7 MQTT-3.1.3-8 MQTT-3.2.2-5 an empty client id without clean session is refused with return code 2', async () => {
   assert.equal(await broker.refusal({ clientId: '', cleanStart: false }), 2)
 })
 
@@ -129,7 +130,7 @@ test('MQTT-3.1.4-2 a second connection of a client ends the first, which is not 
   assert.deepEqual(await second.client.drain(), [])
 })
 
-test('MQTT-3.1.4-2 also when the two are of different versions', async () => {
+test('MQTT-3.1.4-2 a takeover also works across MQTT versions', async () => {
   const { client, clientId } = await broker.persistent({ version: 5 })
   await client.subscribe(clientId, 1)
   const second = await broker.persistent({ clientId })
@@ -142,7 +143,7 @@ test('MQTT-3.1.4-2 also when the two are of different versions', async () => {
   assert.equal((await third.client.receive()).payload, 'subscribed')
 })
 
-test('MQTT-3.1.4-5 what follows a CONNECT that is refused is not processed', async () => {
+test('MQTT-3.1.4-5 packets after a refused CONNECT are not processed', async () => {
   const topic = broker.name()
   const watcher = await broker.client()
   await watcher.subscribe(topic, 1)
@@ -177,7 +178,7 @@ test('MQTT-3.12.4-1 PINGREQ is answered', async () => {
   await client.next('pingresp')
 })
 
-test('MQTT-3.14.4-1 DISCONNECT ends the connection, and what follows it is not processed', async () => {
+test('MQTT-3.14.4-1 DISCONNECT ends the connection, and later packets are not processed', async () => {
   const topic = broker.name()
   const watcher = await broker.client()
   await watcher.subscribe(topic, 1)
@@ -205,7 +206,7 @@ suite('MQTT 3.1', () => {
     assert.deepEqual(await client.disconnect(), [])
   })
 
-  test('3.1 a session goes on, and CONNACK has no flag to tell of it', async () => {
+  test('3.1 a session resumes, and CONNACK has no Session Present flag', async () => {
     const topic = broker.name()
     const first = await broker.persistent({ version: 3 })
     await first.client.subscribe(topic, 1)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What both sides owe each other in MQTT 3.1.1: packet ids, DUP, who is who, matching, refused messages. Clause ids are those of the 3.1.1 specification.
+// Packet exchange rules of MQTT 3.1.1: packet ids, DUP, client identity, matching, refused messages. Clause ids are those of the 3.1.1
+// specification.
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
@@ -21,7 +22,7 @@ const connectOf = (flags: number, ...payload: readonly Buffer[]): Buffer =>
   frame(0x10, text('MQTT'), Buffer.of(4, flags), uint16(0), ...payload)
 
 suite('CONNECT', () => {
-  test('MQTT-3.1.3-1 MQTT-3.1.3-3 MQTT-3.1.4-4 client id, will topic, will message, user name and password stand in this order', async () => {
+  test('MQTT-3.1.3-1 MQTT-3.1.3-3 MQTT-3.1.4-4 client id, will topic, will message, user name and password appear in this order', async () => {
     const [topic, clientId] = [broker.name(), broker.name('client')]
     const watcher = await broker.client()
     await watcher.subscribe(topic, 0)
@@ -43,7 +44,7 @@ suite('CONNECT', () => {
     assert.equal(await broker.refusal({ clientId: 'x'.repeat(41) }), 2)
   })
 
-  test('MQTT-3.1.2-12 a client without a will leaves without one, though its last connection had one', async () => {
+  test("MQTT-3.1.2-12 a connection without a will does not inherit the previous connection's", async () => {
     const topic = broker.name()
     const watcher = await broker.client()
     await watcher.subscribe(topic, 1)
@@ -56,7 +57,7 @@ suite('CONNECT', () => {
     assert.equal((await watcher.receiveUntil('end')).length, 1)
   })
 
-  test('MQTT-3.1.3-2 each client id has the subscriptions and messages of its own', async () => {
+  test('MQTT-3.1.3-2 each client id has its own subscriptions and messages', async () => {
     const topic = broker.name()
     const [a, b] = [await broker.persistent(), await broker.persistent()]
     await a.client.subscribe(`${topic}/a`, 1)
@@ -94,7 +95,7 @@ suite('messages', () => {
     assert.deepEqual(await client.next('publish'), message)
   })
 
-  test('MQTT-2.3.1-6 MQTT-3.3.4-1 a message is answered by its QoS: not at all, with PUBACK, with PUBREC, each with its packet id', async () => {
+  test("MQTT-2.3.1-6 MQTT-3.3.4-1 QoS 0 gets no response, QoS 1 PUBACK and QoS 2 PUBREC, each with the message's packet id", async () => {
     const topic = broker.name()
     const client = await broker.client()
     client.send(
@@ -124,7 +125,7 @@ suite('messages', () => {
         await subscriber.acknowledge(message)
         continue
       }
-      // Every third one stays under way, at QoS 2 in its second half.
+      // Every third message stays in flight, at QoS 2 after its PUBREC.
       inUse.add(message.packetId)
       if (qos === 1) continue
       subscriber.send(encodeAck('pubrec', message.packetId))
@@ -132,7 +133,7 @@ suite('messages', () => {
     }
   })
 
-  test('MQTT-3.3.5-2 a message that may not be published is answered as if it had been, and delivered to nobody', async () => {
+  test('MQTT-3.3.5-2 an unauthorized publish is acknowledged but not delivered', async () => {
     const topic = broker.name()
     const watcher = await broker.client()
     await watcher.subscribe('closed/#', 1)
@@ -143,7 +144,7 @@ suite('messages', () => {
     assert.equal((await watcher.receiveUntil('end')).length, 1)
   })
 
-  test('MQTT-3.3.2-3 MQTT-3.8.3-2 wildcards are supported: a message comes for each filter that matches, under its own name', async () => {
+  test('MQTT-3.3.2-3 MQTT-3.8.3-2 wildcards are supported: each matching filter delivers the message under its topic name', async () => {
     const topic = broker.name()
     const subscriber = await broker.client()
     const filters = [`${topic}/#`, `+/b/+`].map((filter) => ({ filter, options: 1 }))

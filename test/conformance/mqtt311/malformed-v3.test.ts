@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What must not be sent in MQTT 3.1.1: the server closes and says nothing (section 4.8).
+// Invalid MQTT 3.1.1 packets: the server closes the connection silently (section 4.8).
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
@@ -60,7 +60,7 @@ for (const [clause, what, bytes] of VIOLATIONS) {
   })
 }
 
-test('MQTT-4.8.0-1 a client that breaks the protocol is followed by its will, and nothing after it is processed', async () => {
+test('MQTT-4.8.0-1 a protocol violation publishes the will, and later packets are not processed', async () => {
   const topic = broker.name()
   const watcher = await broker.client()
   await watcher.subscribe(topic, 1)

@@ -10,7 +10,7 @@ const QOS: readonly Qos[] = [0, 1, 2]
 
 for (const published of QOS) {
   for (const granted of QOS) {
-    test(`MQTT-3.8.4-6 published at QoS ${published}, granted QoS ${granted}, a message comes at QoS ${Math.min(published, granted)}`, async () => {
+    test(`MQTT-3.8.4-6 published at QoS ${published}, granted QoS ${granted}, a message is delivered at QoS ${Math.min(published, granted)}`, async () => {
       const topic = broker.name()
       const subscriber = await broker.client()
       assert.deepEqual(await subscriber.subscribe(topic, granted), [granted])
@@ -25,7 +25,7 @@ for (const published of QOS) {
 }
 
 suite('delivery', () => {
-  test('MQTT-4.3.3-2 a QoS 2 packet id that is not released names the same message', async () => {
+  test('MQTT-4.3.3-2 a PUBLISH with an unreleased QoS 2 packet id is a duplicate', async () => {
     const topic = broker.name()
     const subscriber = await broker.client()
     await subscriber.subscribe(topic, 2)
@@ -40,7 +40,7 @@ suite('delivery', () => {
     assert.equal((await subscriber.receiveUntil('once more under the same id')).length, 2)
   })
 
-  test('MQTT-4.3.2-2 a QoS 1 packet id that was acknowledged names a new message', async () => {
+  test('MQTT-4.3.2-2 an acknowledged QoS 1 packet id can be reused for a new message', async () => {
     const topic = broker.name()
     const subscriber = await broker.client()
     await subscriber.subscribe(topic, 1)
@@ -83,7 +83,7 @@ suite('delivery', () => {
     assert.deepEqual(received, [['1', true], ['2', true], 'pubrel', ['4', true], ['new', false]])
   })
 
-  test('MQTT-3.1.2-5 MQTT-4.5.0-1 messages at QoS 1 and 2 wait for a session that is away', async () => {
+  test('MQTT-3.1.2-5 MQTT-4.5.0-1 QoS 1 and 2 messages are queued for an offline session', async () => {
     const topic = broker.name()
     const { client, clientId } = await broker.persistent()
     await client.subscribe(topic, 2)
@@ -107,7 +107,7 @@ suite('delivery', () => {
     })
   }
 
-  test('MQTT-3.3.5-1 overlapping subscriptions bring a message at the highest QoS of them', async () => {
+  test('MQTT-3.3.5-1 overlapping subscriptions deliver a message at their highest QoS', async () => {
     const topic = broker.name()
     const subscriber = await broker.client()
     await subscriber.subscribe([
@@ -123,7 +123,7 @@ suite('delivery', () => {
     assert.ok(messages.length === 1 || messages.length === 3, 'one copy, or one for each')
   })
 
-  test('3.3.2 a message of an MQTT 5 client comes without its properties', async () => {
+  test('3.3.2 a message from an MQTT 5 client is delivered without its properties', async () => {
     const topic = broker.name()
     const subscriber = await broker.client()
     await subscriber.subscribe(topic, 1)
@@ -137,7 +137,7 @@ suite('delivery', () => {
     assert.equal((await subscriber.receive()).payload, 'hello')
   })
 
-  test('3.3.2 a message of a 3.1.1 client comes to one of MQTT 5 without properties', async () => {
+  test('3.3.2 a message from a 3.1.1 client reaches an MQTT 5 client without properties', async () => {
     const topic = broker.name()
     const subscriber = await broker.client({ version: 5 })
     await subscriber.subscribe(topic, 2)
@@ -159,7 +159,7 @@ suite('retained', () => {
     assert.deepEqual([message.payload, message.qos, message.retain], ['last', 1, true])
   })
 
-  test('MQTT-3.3.1-9 a subscription that is there gets it with RETAIN clear', async () => {
+  test('MQTT-3.3.1-9 an existing subscription gets a retained publish with RETAIN clear', async () => {
     const topic = broker.name()
     const subscriber = await broker.client()
     await subscriber.subscribe(topic, 1)
@@ -179,7 +179,7 @@ suite('retained', () => {
     assert.deepEqual([message?.payload, message?.qos], ['new', 0])
   })
 
-  test('MQTT-3.3.1-10 MQTT-3.3.1-11 an empty retained message removes what was retained', async () => {
+  test('MQTT-3.3.1-10 MQTT-3.3.1-11 an empty retained message removes the stored one', async () => {
     const topic = broker.name()
     const publisher = await broker.client()
     await publisher.publish(topic, 'kept', { qos: 1, retain: true })
@@ -190,7 +190,7 @@ suite('retained', () => {
     assert.equal((await subscriber.receiveUntil('end')).length, 1)
   })
 
-  test('MQTT-3.3.1-12 a message without RETAIN leaves what is retained alone', async () => {
+  test('MQTT-3.3.1-12 a message without RETAIN leaves the retained message unchanged', async () => {
     const topic = broker.name()
     const publisher = await broker.client()
     await publisher.publish(topic, 'kept', { qos: 1, retain: true })
@@ -228,7 +228,7 @@ suite('retained', () => {
 })
 
 suite('subscriptions', () => {
-  test('MQTT-3.8.4-1 MQTT-3.8.4-4 MQTT-3.8.4-5 MQTT-3.9.3-1 SUBACK has a return code for each filter, in their order; one that cannot be is 0x80', async () => {
+  test('MQTT-3.8.4-1 MQTT-3.8.4-4 MQTT-3.8.4-5 MQTT-3.9.3-1 SUBACK has a return code for each filter, in their order; an invalid filter gets 0x80', async () => {
     const topic = broker.name()
     const client = await broker.client()
     assert.deepEqual(
@@ -242,7 +242,7 @@ suite('subscriptions', () => {
     )
   })
 
-  test('MQTT-2.3.1-7 MQTT-3.8.4-2 MQTT-3.10.4-4 MQTT-3.10.4-5 SUBACK and UNSUBACK name the packet ids, UNSUBACK also where there is nothing to end', async () => {
+  test('MQTT-2.3.1-7 MQTT-3.8.4-2 MQTT-3.10.4-4 MQTT-3.10.4-5 SUBACK and UNSUBACK echo the packet id, even if there is nothing to unsubscribe', async () => {
     const client = await broker.client()
     client.send(encodeSubscribe(4, 7, [{ filter: 'a', options: 0 }]), encodeUnsubscribe(4, 8, ['a']), encodeUnsubscribe(4, 9, ['never']))
     assert.equal((await client.next('suback')).packetId, 7)
@@ -266,7 +266,7 @@ suite('subscriptions', () => {
     assert.deepEqual(await subscriber.drain(), [])
   })
 
-  test('MQTT-3.10.4-3 what was sent before UNSUBSCRIBE is completed after it', async () => {
+  test('MQTT-3.10.4-3 in-flight messages are completed after UNSUBSCRIBE', async () => {
     const topic = broker.name()
     const subscriber = await broker.client()
     await subscriber.subscribe(topic, 2)
@@ -309,7 +309,7 @@ suite('subscriptions', () => {
 })
 
 suite('will', () => {
-  test('MQTT-3.1.2-8 MQTT-3.1.2-16 a client whose socket is lost is followed by its will', async () => {
+  test('MQTT-3.1.2-8 MQTT-3.1.2-16 the will is published when the socket is lost', async () => {
     const topic = broker.name()
     const watcher = await broker.client()
     await watcher.subscribe(topic, 2)
@@ -336,7 +336,7 @@ suite('will', () => {
     assert.equal((await late.receive()).retain, true)
   })
 
-  test('MQTT-3.1.2-10 MQTT-3.14.4-3 a client that says goodbye has no will', async () => {
+  test('MQTT-3.1.2-10 MQTT-3.14.4-3 DISCONNECT discards the will', async () => {
     const topic = broker.name()
     const watcher = await broker.client()
     await watcher.subscribe(topic, 1)
@@ -346,7 +346,7 @@ suite('will', () => {
     assert.equal((await watcher.receiveUntil('end')).length, 1)
   })
 
-  test('MQTT-3.1.2-8 MQTT-3.1.4-2 a client that is taken over is followed by its will', async () => {
+  test('MQTT-3.1.2-8 MQTT-3.1.4-2 the will is published on a takeover', async () => {
     const topic = broker.name()
     const watcher = await broker.client()
     await watcher.subscribe(topic, 1)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Shared subscriptions of clients that speak 3.1.1: the same groups as in MQTT 5, from before there was a clause for them.
+// Shared subscriptions for 3.1.1 clients. They use the same groups as MQTT 5, although 3.1.1 does not specify them.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
@@ -24,7 +24,7 @@ test('4.8.2 a name that is not well-formed is answered with 0x80', async () => {
   for (const name of ['$share/x', '$share//t', '$share/g/', '$share/+/t']) assert.deepEqual(await client.subscribe(name, 1), [0x80], name)
 })
 
-test('4.8.2 the place in a group is part of a session that is kept', async () => {
+test('4.8.2 group membership is part of a persistent session', async () => {
   const topic = broker.name()
   const name = `$share/g/${topic}`
   const { client, clientId } = await broker.persistent()

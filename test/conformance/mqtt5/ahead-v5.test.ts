@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Clients that do not wait for CONNACK (MQTT 5 section 3.1.4): sensors, scripts, `nc`. Many have left before their session is there. What they sent counts all the
-// same, in its order, and their farewell with it. Logins take their time here, as they do where users have passwords.
+// Clients that do not wait for CONNACK (MQTT 5 section 3.1.4), such as sensors, scripts and `nc`. Many close before their session is open.
+// Their packets, including DISCONNECT, must still be processed in order. Passwords make the logins slow here.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
@@ -10,20 +10,20 @@ import { encodeAck, encodeConnect, encodeDisconnect, encodePublish, encodeSubscr
 const broker = new Broker(5, [], '[[security.users]]\nuser_name = "ann"\npassword = "wonderland"\n')
 const LOGIN = { userName: 'ann', password: 'wonderland' } as const
 
-/** What comes of a topic: so many messages, and those that a client has left behind that it sent. */
+/** Receives the expected number of messages on a topic, plus any others that the departed client produced. */
 async function heard(topic: string, clientId: string, count: number, send: () => Promise<void>): Promise<readonly string[]> {
   const [watcher, publisher] = [await broker.client(LOGIN), await broker.client(LOGIN)]
   await watcher.subscribe(topic, 2)
   await send()
   const payloads: string[] = []
   while (payloads.length < count) payloads.push(String((await watcher.receive()).payload))
-  // Nothing can come of the client any more when its id has been taken up after it.
+  // Once its client id has been taken over, the old connection can publish nothing more.
   await (await broker.client({ ...LOGIN, clientId })).disconnect()
   await publisher.publish(topic, 'end', { qos: 1 })
   return [...payloads, ...(await watcher.receiveUntil('end')).map(({ payload }) => String(payload))]
 }
 
-/** Sends all at once and closes. */
+/** Sends all packets in one write and closes. */
 async function drop(version: Version, ...packets: readonly Buffer[]): Promise<void> {
   const client = await broker.open(version)
   client.send(...packets)
@@ -32,7 +32,7 @@ async function drop(version: Version, ...packets: readonly Buffer[]): Promise<vo
 
 for (const version of [4, 5] as const) {
   for (const qos of [0, 1, 2] as const) {
-    test(`3.1.4 a client of version ${version} connects, publishes at QoS ${qos}, says goodbye and closes: no reading is lost, no will published`, async () => {
+    test(`3.1.4 a client of version ${version} connects, publishes at QoS ${qos}, sends DISCONNECT and closes: no reading is lost, no will published`, async () => {
       const [topic, clientId] = [broker.name(), broker.name('client')]
       const connect = encodeConnect({ ...LOGIN, version, clientId, will: { topic, payload: 'will' } })
       const readings = ['1', '2', '3'].map((payload, at) => encodePublish(version, { topic, payload, qos, packetId: at + 1 }))
@@ -42,14 +42,14 @@ for (const version of [4, 5] as const) {
   }
 }
 
-test('3.1.4 a client that closes without a farewell has its will published after what it sent', async () => {
+test('3.1.4 a client that closes without DISCONNECT has its will published after its messages', async () => {
   const [topic, clientId] = [broker.name(), broker.name('client')]
   const connect = encodeConnect({ ...LOGIN, clientId, will: { topic, payload: 'will' } })
   const all = await heard(topic, clientId, 2, () => drop(5, connect, encodePublish(5, { topic, payload: 'reading' })))
   assert.deepEqual(all, ['reading', 'will', 'end'])
 })
 
-test('3.1.4 connections of one client id that follow one another closely are all heard', async () => {
+test('3.1.4 rapid successive connections of one client id all have their messages delivered', async () => {
   const [topic, clientId] = [broker.name(), broker.name('client')]
   const payloads = Array.from({ length: 8 }, (_, at) => String(at))
   const connect = encodeConnect({ ...LOGIN, version: 4, clientId })
@@ -59,7 +59,7 @@ test('3.1.4 connections of one client id that follow one another closely are all
   assert.deepEqual([...all].sort(), [...payloads, 'end'])
 })
 
-test('D-576 a message that waits behind a SUBSCRIBE is heard also when the next connection of its client follows at once', async () => {
+test('D-576 a PUBLISH queued behind a SUBSCRIBE is delivered even if its client reconnects immediately', async () => {
   const [topic, clientId] = [broker.name(), broker.name('client')]
   const payloads = Array.from({ length: 8 }, (_, at) => String(at))
   const connect = encodeConnect({ ...LOGIN, version: 4, clientId, cleanStart: false, will: { topic, payload: 'will' } })
@@ -70,7 +70,7 @@ test('D-576 a message that waits behind a SUBSCRIBE is heard also when the next 
   assert.deepEqual([...all].sort(), [...payloads, 'end'])
 })
 
-test('3.8.4 a persistent session has the subscriptions for which its client did not wait', async () => {
+test('3.8.4 a persistent session keeps subscriptions whose SUBACK the client did not wait for', async () => {
   const topic = broker.name()
   const clientId = broker.name('client')
   await (await broker.client(LOGIN)).publish(topic, 'retained', { qos: 1, retain: true })
@@ -90,7 +90,7 @@ test('3.8.4 a persistent session has the subscriptions for which its client did 
   assert.equal((await (await later()).receiveUntil('live')).at(-1)?.payload, 'live')
 })
 
-test('3.1.4 a client that closes only its own side, as nc does, reads the answers to all that it sent', async () => {
+test('3.1.4 a client that half-closes, as nc does, receives all responses', async () => {
   const topic = broker.name()
   const client = await broker.open()
   client.send(

@@ -43,7 +43,7 @@ async function begin(scram: ScramClient, method: string = METHOD): Promise<Clien
   return client
 }
 
-/** Sends what the server's challenge asks for. */
+/** Responds to the server's challenge. */
 async function answer(client: Client, scram: ScramClient, method: string = METHOD): Promise<void> {
   const challenge = await client.next('auth')
   assert.equal(challenge.reasonCode, CONTINUE)
@@ -60,7 +60,7 @@ async function authenticated(userName = 'ann', password = 'wonderland'): Promise
 }
 
 for (const method of ['SCRAM-SHA-256', 'SCRAM-SHA-512'] satisfies readonly ScramMethod[]) {
-  test(`MQTT-4.12.0-2 MQTT-4.12.0-5 ${method}: AUTH with reason 0x18 goes to and fro, CONNACK names the method and proves the server`, async () => {
+  test(`MQTT-4.12.0-2 MQTT-4.12.0-5 ${method}: AUTH with reason 0x18 is exchanged, and CONNACK names the method and authenticates the server`, async () => {
     const scram = new ScramClient(method, 'ann', 'wonderland')
     const client = await begin(scram, method)
     await answer(client, scram, method)
@@ -90,7 +90,7 @@ test('MQTT-4.12.0-4 a wrong password and an unknown user are answered alike, at 
   }
 })
 
-test('MQTT-4.12.0-4 data that are no message of the mechanism are answered with 0x87', async () => {
+test('MQTT-4.12.0-4 malformed authentication data is answered with 0x87', async () => {
   assert.equal(await broker.refusal({ properties: properties(Buffer.from('n,,n=ann')) }), 0x87)
   assert.equal(await broker.refusal({ properties: properties(Buffer.from('p=tls-exporter,,n=ann,r=abcdefgh')) }), 0x87)
 })
@@ -122,14 +122,14 @@ test('MQTT-3.1.2-30 between CONNECT and CONNACK a client sends only AUTH and DIS
   }
 })
 
-test('MQTT-3.1.2-30 DISCONNECT ends an exchange, and nothing is left of it', async () => {
+test('MQTT-3.1.2-30 DISCONNECT aborts an exchange and leaves no state', async () => {
   const client = await begin(new ScramClient(METHOD, 'ann', 'wonderland'))
   await client.next('auth')
   client.send(encodeDisconnect(0))
   assert.deepEqual(await client.untilClosed(), [])
 })
 
-test('what comes along with the last AUTH waits for CONNACK', async () => {
+test('packets pipelined after the last AUTH are processed after CONNACK', async () => {
   const scram = new ScramClient(METHOD, 'ann', 'wonderland')
   const client = await begin(scram)
   const challenge = await client.next('auth')
@@ -139,7 +139,7 @@ test('what comes along with the last AUTH waits for CONNACK', async () => {
   assert.deepEqual((await client.take('suback')).reasonCodes, [1])
 })
 
-test('MQTT-4.12.0-7 AUTH with another method during the exchange, or with the reason to begin again, is a protocol error', async () => {
+test('MQTT-4.12.0-7 AUTH with another method during the exchange, or with the Re-authenticate reason code, is a protocol error', async () => {
   const wrong = [
     (final: Buffer) => encodeAuth(CONTINUE, properties(final, 'SCRAM-SHA-512')),
     (final: Buffer) => encodeAuth(REAUTHENTICATE, properties(final)),
@@ -153,7 +153,7 @@ test('MQTT-4.12.0-7 AUTH with another method during the exchange, or with the re
 })
 
 suite('re-authentication (section 4.12.1)', () => {
-  test('MQTT-4.12.1-1 a client proves itself again while its messages go on', async () => {
+  test('MQTT-4.12.1-1 a client re-authenticates without interrupting its messages', async () => {
     const client = await authenticated()
     await client.subscribe('again/#', 1)
     const scram = new ScramClient(METHOD, 'ann', 'wonderland', 'another-nonce')
@@ -170,7 +170,7 @@ suite('re-authentication (section 4.12.1)', () => {
     assert.equal(client.closed, false)
   })
 
-  test('MQTT-4.12.1-2 one that fails, or that would make it another user, ends the connection with 0x87', async () => {
+  test('MQTT-4.12.1-2 a re-authentication that fails or changes the user ends the connection with 0x87', async () => {
     for (const [userName, password] of [
       ['ann', 'wrong'],
       ['bob', 'builder'],
@@ -218,9 +218,9 @@ suite('user name and password (section 3.1.3.5)', () => {
     assert.equal(await broker.refusal({ version: 3, userName: 'dee', password: 'wrong' }), 4)
   })
 
-  test('guessing is slowed down: after some wrong passwords the next attempt is not looked at', async () => {
+  test('login attempts are throttled: after several wrong passwords the next one is refused unverified', async () => {
     const reasons: (number | undefined)[] = []
-    // On a slow machine the first waits are over before the next attempt; each is twice as long as the one before.
+    // On a slow machine the first backoffs expire before the next attempt. Each is twice as long as the last.
     while (reasons.at(-1) !== 0x9f && reasons.length < 12)
       reasons.push(await broker.refusal({ userName: 'guessed', password: `guess ${reasons.length}` }))
     assert.deepEqual([reasons.slice(0, 3), reasons.at(-1)], [[0x86, 0x86, 0x86], 0x9f])

@@ -58,7 +58,7 @@ test('MQTT-3.1.2-2 level 6 is answered with 0x84', async () => assert.equal(awai
 
 test('MQTT-3.1.2-3 the reserved flag must be 0', async () => assert.equal(await broker.refusal({ flags: 0x03 }), 0x81))
 
-test('MQTT-3.1.2-4 MQTT-3.2.2-2 clean start ends the session that was there, with its subscriptions and messages', async () => {
+test('MQTT-3.1.2-4 MQTT-3.2.2-2 clean start discards the existing session, with its subscriptions and messages', async () => {
   const topic = broker.name()
   const first = await broker.persistent()
   await first.client.subscribe(topic, 1)
@@ -72,7 +72,7 @@ test('MQTT-3.1.2-4 MQTT-3.2.2-2 clean start ends the session that was there, wit
   assert.deepEqual(await second.client.unsubscribe(topic), [0x11], 'the subscription is gone')
 })
 
-test('MQTT-3.1.2-5 MQTT-3.2.2-3 without clean start the session goes on', async () => {
+test('MQTT-3.1.2-5 MQTT-3.2.2-3 without clean start the session resumes', async () => {
   const topic = broker.name()
   const first = await broker.persistent()
   assert.equal(first.connack.sessionPresent, false, 'MQTT-3.1.2-6: there was none')
@@ -84,7 +84,7 @@ test('MQTT-3.1.2-5 MQTT-3.2.2-3 without clean start the session goes on', async 
   assert.equal((await second.client.receive()).payload, 'still subscribed')
 })
 
-test('MQTT-3.1.3-2 sessions of different clients have nothing in common', async () => {
+test('MQTT-3.1.3-2 sessions of different clients share no state', async () => {
   const topic = broker.name()
   const first = await broker.persistent()
   await first.client.subscribe(topic, 1)
@@ -142,7 +142,7 @@ for (const [clause, what, fields, codes] of REFUSED) {
   })
 }
 
-test('MQTT-3.1.4-1 bytes behind the last field of CONNECT are malformed', async () => {
+test('MQTT-3.1.4-1 bytes after the last field of CONNECT are malformed', async () => {
   const client = await broker.open()
   const valid = encodeConnect({ clientId: broker.name('client') })
   client.send(frame(0x10, valid.subarray(2), Buffer.from('more')))
@@ -201,7 +201,7 @@ test('MQTT-3.1.3-6 MQTT-3.1.3-7 MQTT-3.2.2-16 clients without an id get one each
   assert.ok(!ids.has(undefined) && !ids.has(''))
 })
 
-test('MQTT-3.1.3-7 an assigned client id finds its session again', async () => {
+test('MQTT-3.1.3-7 an assigned client id can resume its session', async () => {
   const { client, connack } = await broker.persistent({ clientId: '' })
   const clientId = propertyOf(connack, 'assignedClientId') as string
   await client.disconnect()
@@ -210,7 +210,7 @@ test('MQTT-3.1.3-7 an assigned client id finds its session again', async () => {
   assert.equal(propertyOf(again.connack, 'assignedClientId'), undefined, 'a client with an id of its own is not assigned one')
 })
 
-test('MQTT-3.1.4-6 what follows a CONNECT that is refused is not processed', async () => {
+test('MQTT-3.1.4-6 packets after a refused CONNECT are not processed', async () => {
   const topic = broker.name()
   const watcher = await broker.client()
   await watcher.subscribe(topic, 1)
@@ -224,7 +224,7 @@ test('MQTT-3.1.4-6 what follows a CONNECT that is refused is not processed', asy
   assert.deepEqual((await watcher.receiveUntil('end')).length, 1)
 })
 
-test('MQTT-3.1.4-5 a client need not wait for CONNACK before it goes on', async () => {
+test('MQTT-3.1.4-5 a client need not wait for CONNACK before sending more packets', async () => {
   const topic = broker.name()
   const client = await broker.open()
   client.send(
@@ -239,7 +239,7 @@ test('MQTT-3.1.4-5 a client need not wait for CONNACK before it goes on', async 
   await client.take('pingresp')
 })
 
-test('MQTT-3.1.2-10 a client that says hello and goodbye in one breath is accepted, and has no will', async () => {
+test('MQTT-3.1.2-10 CONNECT and DISCONNECT in one write are accepted, and discard the will', async () => {
   const topic = broker.name()
   const watcher = await broker.client()
   await watcher.subscribe(topic, 1)
@@ -251,7 +251,7 @@ test('MQTT-3.1.2-10 a client that says hello and goodbye in one breath is accept
   assert.equal((await watcher.receiveUntil('end')).length, 1)
 })
 
-test('MQTT-3.1.4-5 clients that leave before CONNACK leave nothing behind that is in the way', async () => {
+test('MQTT-3.1.4-5 clients that close before CONNACK do not obstruct later connections', async () => {
   const clientId = broker.name('client')
   for (let count = 0; count < 10; count++) {
     const client = await broker.open()
@@ -272,7 +272,7 @@ test('MQTT-4.2-1 packets may come one byte at a time', async () => {
   await client.next('pingresp')
 })
 
-test('MQTT-3.2.0-1 MQTT-3.2.0-2 CONNACK is first and comes once, also when messages wait', async () => {
+test('MQTT-3.2.0-1 MQTT-3.2.0-2 CONNACK is first and comes once, even with queued messages', async () => {
   const topic = broker.name()
   const { client, clientId } = await broker.persistent()
   await client.subscribe(topic, 1)
@@ -286,7 +286,7 @@ test('MQTT-3.2.0-1 MQTT-3.2.0-2 CONNACK is first and comes once, also when messa
   assert.deepEqual(await back.drain(), [])
 })
 
-test('3.2.2.3 CONNACK tells the limits that are not those of the specification, and no others', async () => {
+test("3.2.2.3 CONNACK advertises only the limits that differ from the specification's defaults", async () => {
   const { connack } = await broker.connect({ keepAliveSeconds: 60 })
   const limits: readonly string[] = connack.properties.map(([name]) => name)
   assert.equal(typeof propertyOf(connack, 'maximumPacketSize'), 'number')
@@ -302,7 +302,7 @@ test('MQTT-3.1.2-28 Response Information is not returned unless it is asked for'
   assert.equal(propertyOf(connack, 'responseInformation'), undefined)
 })
 
-test('MQTT-3.1.2-29 without Request Problem Information nothing but CONNACK and DISCONNECT explains itself', async () => {
+test('MQTT-3.1.2-29 without Request Problem Information only CONNACK and DISCONNECT have a reason string', async () => {
   const client = await broker.client({ properties: [['requestProblemInformation', 0]] })
   client.send(encodeSubscribe(5, 1, [{ filter: '$share//t', options: 0 }]), encodeUnsubscribe(5, 2, ['never/subscribed']))
   client.send(encodeAck('pubrel', 3), encodeAck('pubrec', 4))
@@ -315,7 +315,7 @@ test('MQTT-3.12.4-1 each PINGREQ is answered', async () => {
   for (let count = 0; count < 3; count++) await client.next('pingresp')
 })
 
-test('1.5.4 a client id may have any character, and is told from others byte by byte', async () => {
+test('1.5.4 a client id may have any character, and is compared byte by byte', async () => {
   const composed = await broker.persistent({ clientId: 'caf\u00e9 \u{1f680}' })
   await composed.client.disconnect()
   assert.equal((await broker.persistent({ clientId: 'cafe\u0301 \u{1f680}' })).connack.sessionPresent, false)
@@ -347,7 +347,7 @@ suite('keep alive', { concurrency: true }, () => {
     await kept.drain()
   })
 
-  test('MQTT-3.1.2-22 bytes that make no packet do not keep a connection alive', async () => {
+  test('MQTT-3.1.2-22 an incomplete packet does not keep a connection alive', async () => {
     const client = await broker.client({ keepAliveSeconds: 1 })
     const packet = encodePublish(5, { topic: broker.name(), payload: 'comes byte by byte' })
     for (const byte of packet.subarray(0, 5)) {
@@ -366,7 +366,7 @@ suite('keep alive', { concurrency: true }, () => {
 })
 
 for (const qos of [1, 2] as const)
-  test(`4.9 thousands of messages of QoS ${qos} that are sent without waiting are all taken, as clients do not look at the Receive Maximum`, async () => {
+  test(`4.9 thousands of pipelined QoS ${qos} messages are accepted from a client that ignores the Receive Maximum`, async () => {
     const client = await broker.client()
     const topic = broker.name()
     const packetIds = Array.from({ length: 5_000 }, (_, at) => at + 1)

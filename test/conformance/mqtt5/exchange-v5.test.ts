@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What both sides owe each other in every exchange: packet ids, DUP, refusals, the order of fields, the last packet (MQTT 5 sections 2.2, 3.1, 3.14, 4.3).
+// Packet exchange rules: packet ids, DUP, refusals, the order of fields, the last packet (MQTT 5 sections 2.2, 3.1, 3.14, 4.3).
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
@@ -21,12 +21,12 @@ topics = ["#"]
 `,
 )
 
-/** A CONNECT with everything, whose fields stand as given. */
+/** A CONNECT with every field, in the given order. */
 const connectOf = (flags: number, ...payload: readonly Buffer[]): Buffer =>
   frame(0x10, text('MQTT'), Buffer.of(5, flags), uint16(0), section([]), ...payload)
 
 suite('CONNECT', () => {
-  test('MQTT-3.1.3-1 MQTT-3.1.3-3 client id, will properties, will topic, will payload, user name and password stand in this order', async () => {
+  test('MQTT-3.1.3-1 MQTT-3.1.3-3 client id, will properties, will topic, will payload, user name and password appear in this order', async () => {
     const [topic, clientId] = [broker.name(), broker.name('client')]
     const watcher = await broker.client()
     await watcher.subscribe(topic, 0)
@@ -51,7 +51,7 @@ suite('CONNECT', () => {
     assert.equal(await broker.refusal({ userName: 'user', password: 'password', flags: 0x82 }), 0x81)
   })
 
-  test('MQTT-3.1.2-6 MQTT-3.1.4-4 without clean start and without a session a new one begins, which is kept', async () => {
+  test('MQTT-3.1.2-6 MQTT-3.1.4-4 without clean start, a missing session is created and persists', async () => {
     const first = await broker.persistent()
     assert.equal(first.connack.sessionPresent, false)
     await first.client.subscribe(first.clientId, 1)
@@ -61,7 +61,7 @@ suite('CONNECT', () => {
     assert.deepEqual(await second.client.unsubscribe(first.clientId), [0])
   })
 
-  test('MQTT-3.2.2-6 MQTT-3.2.2-7 a refusal of a client that has a session does not tell of it, and is the last packet', async () => {
+  test('MQTT-3.2.2-6 MQTT-3.2.2-7 a refusing CONNACK has Session Present clear even if a session exists, and is the last packet', async () => {
     const { client, clientId } = await broker.persistent()
     await client.disconnect()
     const refused = await broker.open()
@@ -98,7 +98,7 @@ suite('messages', () => {
     assert.deepEqual(await client.next('publish'), message)
   })
 
-  test('MQTT-3.3.4-1 MQTT-2.2.1-5 a message is answered by its QoS: not at all, with PUBACK, with PUBREC, each with its packet id', async () => {
+  test("MQTT-3.3.4-1 MQTT-2.2.1-5 QoS 0 gets no response, QoS 1 PUBACK and QoS 2 PUBREC, each with the message's packet id", async () => {
     const topic = broker.name()
     const client = await broker.client()
     client.send(
@@ -128,7 +128,7 @@ suite('messages', () => {
         await subscriber.acknowledge(message)
         continue
       }
-      // Every third one stays under way, at QoS 2 in its second half.
+      // Every third message stays in flight, at QoS 2 after its PUBREC.
       inUse.set(message.packetId, message.payload)
       if (qos === 1) continue
       subscriber.send(encodeAck('pubrec', message.packetId))
@@ -153,7 +153,7 @@ suite('messages', () => {
     assert.equal(others.length, 1)
   })
 
-  test('MQTT-4.3.3-13 the exchange of a QoS 2 message goes on after its life', async () => {
+  test('MQTT-4.3.3-13 a QoS 2 exchange continues after the message expires', async () => {
     const topic = broker.name()
     const client = await broker.client()
     client.send(encodePublish(5, { topic, qos: 2, packetId: 4, properties: [['messageExpiry', 1]] }))
@@ -162,7 +162,7 @@ suite('messages', () => {
     assert.equal(await client.release(4), 0)
   })
 
-  test('MQTT-4.3.3-9 after a PUBREC that refuses, the packet id names a new message', async () => {
+  test('MQTT-4.3.3-9 after a PUBREC with an error, the packet id can be reused for a new message', async () => {
     const topic = broker.name()
     const watcher = await broker.client()
     await watcher.subscribe(topic, 2)
@@ -173,7 +173,7 @@ suite('messages', () => {
     assert.equal((await watcher.receive()).payload, 'taken')
   })
 
-  test('MQTT-3.3.4-5 of several copies each brings the identifier of its own subscription, if that has one', async () => {
+  test('MQTT-3.3.4-5 each copy of a message has the identifier of its own subscription, if any', async () => {
     const topic = broker.name()
     const client = await broker.client()
     await client.subscribe(topic, 1, [['subscriptionIdentifier', 7]])
@@ -188,8 +188,8 @@ suite('messages', () => {
   })
 })
 
-suite('answers', () => {
-  test('MQTT-3.9.2-1 MQTT-3.9.2-2 SUBACK gives its reason where the client has room for it, and only there', async () => {
+suite('responses', () => {
+  test("MQTT-3.9.2-1 MQTT-3.9.2-2 SUBACK has a reason string only if it fits the client's Maximum Packet Size", async () => {
     const refused = encodeSubscribe(5, 1, [{ filter: broker.name(), options: 1 }], [['userProperty', ['replay-from', 'yesterday']]])
     const told = await broker.client()
     told.send(refused)
@@ -207,7 +207,7 @@ suite('answers', () => {
     assert.deepEqual([without.reasonCodes, without.properties], [[0x83], []])
   })
 
-  test('MQTT-3.14.4-1 MQTT-4.13.2-1 DISCONNECT is the last packet, also where messages wait to be sent', async () => {
+  test('MQTT-3.14.4-1 MQTT-4.13.2-1 DISCONNECT is the last packet, even with queued messages', async () => {
     const topic = broker.name()
     const { client, clientId } = await broker.persistent({ properties: [['receiveMaximum', 3]] })
     await client.subscribe(topic, 1)

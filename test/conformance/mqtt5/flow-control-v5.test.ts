@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// How much may be under way: Receive Maximum in both directions, and the largest packet a client takes (MQTT 5 sections 3.1.2.11, 4.9).
+// Flow control: Receive Maximum in both directions, and the client's Maximum Packet Size (MQTT 5 sections 3.1.2.11, 4.9).
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
 import type { Publish } from '../harness/decode.ts'
 import { encodeAck, encodeConnect, encodePublish, encodeSubscribe, PINGREQ, type Properties } from '../harness/wire.ts'
 
-/** Unacknowledged messages that the server takes. */
+/** The server's Receive Maximum. */
 const INBOUND = 2
-/** Unacknowledged messages that the server sends to a client which takes more. */
+/** The server's own limit on in-flight messages to a client. */
 const OUTBOUND = 4
 const broker = new Broker(5, [`mqtt.receive_maximum=${INBOUND}`, `mqtt.inflight_max=${OUTBOUND}`])
 /** With the default windows, 65,535 packet ids take far fewer round trips. */
@@ -27,7 +27,7 @@ test('MQTT-3.3.4-7 MQTT-4.9.0-2 a QoS 2 message counts until PUBCOMP: one more t
   assert.equal(await client.closeReason(), 0x93)
 })
 
-test('MQTT-4.9.0-2 PUBCOMP makes room for another', async () => {
+test('MQTT-4.9.0-2 PUBCOMP frees a slot in the window', async () => {
   const topic = broker.name()
   const client = await broker.client()
   for (let packetId = 1; packetId <= INBOUND; packetId++) {
@@ -39,7 +39,7 @@ test('MQTT-4.9.0-2 PUBCOMP makes room for another', async () => {
   assert.equal((await client.next('pubrec')).packetId, 9)
 })
 
-test('MQTT-4.9.0-2 a message at QoS 0 does not count', async () => {
+test('MQTT-4.9.0-2 a message at QoS 0 does not count towards the Receive Maximum', async () => {
   const topic = broker.name()
   const client = await broker.client()
   for (let packetId = 1; packetId <= INBOUND; packetId++) client.send(encodePublish(5, { topic, qos: 2, packetId }))
@@ -48,7 +48,7 @@ test('MQTT-4.9.0-2 a message at QoS 0 does not count', async () => {
   assert.deepEqual(await client.drain(), [])
 })
 
-test('MQTT-4.9.0-3 a full window holds up nothing but messages', async () => {
+test('MQTT-4.9.0-3 a full window blocks only PUBLISH packets', async () => {
   const topic = broker.name()
   const client = await broker.client()
   for (let packetId = 1; packetId <= INBOUND; packetId++) {
@@ -61,7 +61,7 @@ test('MQTT-4.9.0-3 a full window holds up nothing but messages', async () => {
   await client.next('pingresp')
 })
 
-test('4.9 the quota begins anew with each connection: releases that are sent again take nothing from it', async () => {
+test('4.9 the quota resets with each connection, and retransmitted PUBRELs do not use it', async () => {
   const topic = broker.name()
   const { client, clientId } = await broker.persistent()
   for (let packetId = 1; packetId <= INBOUND; packetId++) {
@@ -94,7 +94,7 @@ test('4.9 a QoS 2 message that is sent again after a reconnect is answered, also
 })
 
 for (const receiveMaximum of [1, 2, 3, OUTBOUND]) {
-  test(`MQTT-3.3.4-9 MQTT-4.9.0-1 a client with a Receive Maximum of ${receiveMaximum} has no more messages to acknowledge, and gets all in the end`, async () => {
+  test(`MQTT-3.3.4-9 MQTT-4.9.0-1 a client with a Receive Maximum of ${receiveMaximum} never has more in flight, and eventually gets every message`, async () => {
     const topic = broker.name()
     const subscriber = await broker.client({ properties: atOnce(receiveMaximum) })
     await subscriber.subscribe(topic, 2)
@@ -128,7 +128,7 @@ test('MQTT-4.9.0-2 a QoS 2 message to a client counts until PUBCOMP', async () =
   assert.equal((await subscriber.next('publish')).payload, 'second')
 })
 
-test('MQTT-4.9.0-2 PUBREC with a failure makes room', async () => {
+test('MQTT-4.9.0-2 PUBREC with an error frees a slot in the window', async () => {
   const topic = broker.name()
   const subscriber = await broker.client({ properties: atOnce(1) })
   await subscriber.subscribe(topic, 2)
@@ -139,7 +139,7 @@ test('MQTT-4.9.0-2 PUBREC with a failure makes room', async () => {
   assert.equal((await subscriber.receive()).payload, 'next')
 })
 
-test('MQTT-3.3.4-10 messages at QoS 0 of other topics, answers and the like pass by a full window', async () => {
+test('MQTT-3.3.4-10 control packets and QoS 0 messages of other topics bypass a full window', async () => {
   const topic = broker.name()
   const subscriber = await broker.client({ properties: atOnce(1) })
   await subscriber.subscribe(`${topic}/#`, 1)
@@ -159,7 +159,7 @@ test('MQTT-3.3.4-10 messages at QoS 0 of other topics, answers and the like pass
   assert.deepEqual([second.payload, (await subscriber.next('publish')).payload], ['waits', 'waits to keep its place'])
 })
 
-test('MQTT-4.9.0-1 a session that comes back with a smaller Receive Maximum gets what was in flight within it', async () => {
+test('MQTT-4.9.0-1 retransmissions respect a smaller Receive Maximum after a reconnect', async () => {
   const topic = broker.name()
   const { client, clientId } = await broker.persistent()
   await client.subscribe(topic, 1)
@@ -199,7 +199,7 @@ test('MQTT-3.1.2-24 MQTT-3.1.2-25 a message that is too large for a client is dr
   assert.deepEqual(await again.client.drain(), [], 'and it does not come later, when it would fit')
 })
 
-test('MQTT-3.1.2-25 nor does a retained message that is too large, and those behind it do', async () => {
+test('MQTT-3.1.2-25 an oversized retained message is skipped, and the following ones are delivered', async () => {
   const root = broker.name()
   const publisher = await broker.client()
   for (const [topic, size] of [
@@ -215,7 +215,7 @@ test('MQTT-3.1.2-25 nor does a retained message that is too large, and those beh
   assert.deepEqual(await subscriber.drain(), [])
 })
 
-test('MQTT-3.1.2-24 the properties of a message count: others with room for them get it', async () => {
+test('MQTT-3.1.2-24 properties count towards the packet size, and clients with a larger limit get the message', async () => {
   const topic = broker.name()
   const small = await broker.client({ properties: [['maximumPacketSize', 60]] })
   const large = await broker.client()
@@ -231,19 +231,19 @@ test('MQTT-3.1.2-24 a SUBACK that would be too large is not sent', async () => {
   const client = await broker.client({ properties: [['maximumPacketSize', 60]] })
   const filters = Array.from({ length: 100 }, () => ({ filter: broker.name(), options: 0 }))
   client.send(encodeSubscribe(5, 1, filters))
-  // Whatever the server makes of it: no packet over the limit.
+  // However the server reacts, it must send no packet over the limit.
   const packets = await client.drain()
   assert.ok(!packets.some(({ type }) => type === 'suback'))
 })
 
-test('MQTT-3.1.2-24 a client that takes no packet as large as CONNACK is closed, not left to wait', async () => {
+test('MQTT-3.1.2-24 a client whose Maximum Packet Size is too small for CONNACK is disconnected', async () => {
   const client = await broker.open()
   client.send(encodeConnect({ clientId: broker.name('client'), properties: [['maximumPacketSize', 8]] }))
   const packets = await client.untilClosed()
   assert.deepEqual(packets, [])
 })
 
-test('MQTT-3.1.2-25 what was in flight and is too large for the new connection is finished, and makes room for the next', async () => {
+test('MQTT-3.1.2-25 an in-flight message that is too large for the new connection is dropped and frees its slot', async () => {
   const topic = broker.name()
   const { client, clientId } = await broker.persistent({ properties: atOnce(1) })
   await client.subscribe(topic, 1)
@@ -259,7 +259,7 @@ test('MQTT-3.1.2-25 what was in flight and is too large for the new connection i
   assert.deepEqual(await last.client.drain(), [])
 })
 
-test('MQTT-3.3.1-12 a message at QoS 0 that passed by a full window does not come a second time', async () => {
+test('MQTT-3.3.1-12 a QoS 0 message that bypassed a full window is not delivered again', async () => {
   const topic = broker.name()
   const subscriber = await broker.client({ properties: atOnce(1) })
   await subscriber.subscribe(topic, 1)
@@ -272,7 +272,7 @@ test('MQTT-3.3.1-12 a message at QoS 0 that passed by a full window does not com
   assert.equal(payloads.filter((payload) => payload === 'passes').length, 1, `${payloads}`)
 })
 
-test('Q6 packet ids come round, and pass by one that is still in use', async () => {
+test('Q6 packet ids wrap around and skip one that is still in use', async () => {
   const topic = wide.name()
   const subscriber = await wide.client()
   await subscriber.subscribe(topic, 1)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A server with narrow limits: it tells them in CONNACK, and keeps to them (MQTT 5 sections 3.2.2.3, 4.13).
+// A server with low limits advertises them in CONNACK and enforces them (MQTT 5 sections 3.2.2.3, 4.13).
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
@@ -32,18 +32,18 @@ const TOLD: readonly (readonly [clause: string, name: PropertyName, value: numbe
   ['3.2.2.3.14', 'serverKeepAlive', 3],
 ]
 for (const [clause, name, value] of TOLD) {
-  test(`${clause} CONNACK tells ${name}`, async () => {
+  test(`${clause} CONNACK advertises ${name}`, async () => {
     const { connack } = await broker.connect({ keepAliveSeconds: 3600, properties: [['sessionExpiry', 0xffffffff]] })
     assert.equal(propertyOf(connack, name), value)
   })
 }
 
-test('3.2.2.3 what is within the limits is not told', async () => {
+test('3.2.2.3 CONNACK does not override values that are within the limits', async () => {
   const { connack } = await broker.connect({ keepAliveSeconds: 2, properties: [['sessionExpiry', 59]] })
   assert.deepEqual([propertyOf(connack, 'sessionExpiry'), propertyOf(connack, 'serverKeepAlive')], [undefined, undefined])
 })
 
-test('3.2.2.3.14 a client without keep alive is given the longest', async () => {
+test('3.2.2.3.14 a client without keep alive is given the maximum', async () => {
   assert.equal(propertyOf((await broker.connect()).connack, 'serverKeepAlive'), 3)
 })
 
@@ -66,7 +66,7 @@ test('MQTT-3.2.2-11 a message above the maximum QoS ends the connection with 0x9
   assert.equal(await client.closeReason(), 0x9b)
 })
 
-test('MQTT-3.2.2-10 a subscription above the maximum QoS is granted it', async () => {
+test('MQTT-3.2.2-10 a subscription above the maximum QoS is downgraded', async () => {
   const topic = broker.name()
   const client = await broker.client()
   assert.deepEqual(await client.subscribe(topic, 2), [1])
@@ -87,7 +87,7 @@ test('MQTT-3.2.2-17 MQTT-3.3.2-9 a topic alias above the maximum ends the connec
   assert.equal(await client.closeReason(), 0x94)
 })
 
-test('MQTT-3.2.2-15 a packet of the maximum size is taken, a larger one ends the connection with 0x95', async () => {
+test('MQTT-3.2.2-15 a packet of the maximum size is accepted, a larger one ends the connection with 0x95', async () => {
   const topic = broker.name()
   const client = await broker.client()
   await client.subscribe(topic, 1)
@@ -99,33 +99,33 @@ test('MQTT-3.2.2-15 a packet of the maximum size is taken, a larger one ends the
   assert.equal(await client.closeReason(), 0x95)
 })
 
-test('MQTT-3.2.2-15 a packet that is announced too large is not waited for', async () => {
+test('MQTT-3.2.2-15 an oversized packet is refused from its header', async () => {
   const client = await broker.client()
   client.send(Buffer.of(0x30, 0xff, 0xff, 0xff, 0x7f))
   assert.equal(await client.closeReason(), 0x95)
 })
 
-test('4.13 a CONNECT that is announced too large is not waited for: as soon as it says its version, it is refused', async () => {
+test('4.13 an oversized CONNECT is refused as soon as its version is known', async () => {
   const client = await broker.open()
   client.send(Buffer.of(0x10, 0xff, 0xff, 0xff, 0x7f), encodeConnect({ version: 5, clientId: 'large' }).subarray(2))
   assert.equal(await client.closeReason(), 0x95)
 })
 
-test('4.7.3 a topic name with more levels than the server takes ends the connection with 0x90', async () => {
+test('4.7.3 a topic name with more levels than the server allows ends the connection with 0x90', async () => {
   const client = await broker.client()
   await client.publish('1/2/3/4', 'x')
   client.send(encodePublish(5, { topic: '1/2/3/4/5' }))
   assert.equal(await client.closeReason(), 0x90)
 })
 
-test('4.7.3 a filter with more levels than the server takes is refused with 0x8F', async () => {
+test('4.7.3 a filter with more levels than the server allows is refused with 0x8F', async () => {
   const client = await broker.client()
   const reasonCodes = await client.subscribe('1/2/3/4/5').catch(() => undefined)
   // The specification leaves the choice between SUBACK and DISCONNECT.
   assert.deepEqual(reasonCodes ?? [await client.closeReason()], [0x8f])
 })
 
-test('3.9.3 a session has so many subscriptions and no more: others are refused with 0x97, and replacing one is not another', async () => {
+test('3.9.3 subscriptions over the session limit are refused with 0x97, and a replacement does not count', async () => {
   const topic = broker.name()
   const client = await broker.client()
   const filters = ['a', 'b', 'b', 'c', 'd', 'a'].map((level) => ({ filter: `${topic}/${level}`, options: 1 }))
@@ -134,7 +134,7 @@ test('3.9.3 a session has so many subscriptions and no more: others are refused 
   assert.deepEqual(await client.subscribe(`${topic}/d`, 1), [1])
 })
 
-test('MQTT-3.3.4-7 messages within the Receive Maximum are taken, whatever their number in the end', async () => {
+test('MQTT-3.3.4-7 any number of messages is accepted while the Receive Maximum is respected', async () => {
   const topic = broker.name()
   const client = await broker.client()
   for (let round = 0; round < 4; round++) {
@@ -143,32 +143,32 @@ test('MQTT-3.3.4-7 messages within the Receive Maximum are taken, whatever their
   }
 })
 
-test('3.2.2.3.2 an expiry over the maximum is cut down, and the session kept', async () => {
+test('3.2.2.3.2 an expiry over the maximum is capped, and the session kept', async () => {
   const { client, clientId } = await broker.connect({ properties: [['sessionExpiry', 100_000]] })
   await client.disconnect()
   assert.equal((await broker.connect({ clientId, cleanStart: false })).connack.sessionPresent, true)
 })
 
-suite('time', { concurrency: true }, () => {
+suite('timeouts', { concurrency: true }, () => {
   test('3.1.4 a connection that does not send CONNECT in time is closed without a packet', async () => {
     const client = await broker.open()
     assert.deepEqual(await client.untilClosed(), [])
   })
 
-  test('3.1.4 nor is one waited for that sends CONNECT slowly', async () => {
+  test('3.1.4 a connection that sends CONNECT too slowly is closed', async () => {
     const client = await broker.open()
     client.send(encodeConnect({ clientId: broker.name('client') }).subarray(0, -1))
     assert.deepEqual(await client.untilClosed(), [])
   })
 
-  test('MQTT-3.1.2-21 MQTT-3.2.2-21 the Server Keep Alive is what counts', async () => {
+  test("MQTT-3.1.2-21 MQTT-3.2.2-21 the Server Keep Alive overrides the client's", async () => {
     const start = performance.now()
     const client = await broker.client({ keepAliveSeconds: 1000 })
     assert.equal(await client.closeReason(), 0x8d)
     assert.ok(performance.now() - start >= 4400, 'one and a half times 3 s')
   })
 
-  test('MQTT-3.2.2-22 without it the keep alive of CONNECT counts', async () => {
+  test("MQTT-3.2.2-22 without a Server Keep Alive, the client's value applies", async () => {
     const client = await broker.client({ keepAliveSeconds: 1 })
     client.send(PINGREQ, frame(0xc0))
     await client.next('pingresp')

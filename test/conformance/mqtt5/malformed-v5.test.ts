@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What must not be sent, packet by packet: the server says why, and closes (MQTT 5 section 4.13).
+// Invalid packets of each type: the server sends a reason code and closes the connection (MQTT 5 section 4.13).
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
@@ -19,7 +19,7 @@ const broker = new Broker(5)
 
 const MALFORMED = 0x81
 const PROTOCOL_ERROR = 0x82
-/** Where the specification forbids without naming a code. */
+/** The accepted reason codes for violations to which the specification assigns none. */
 const EITHER = [MALFORMED, PROTOCOL_ERROR]
 
 const NO_PROPERTIES = Buffer.of(0)
@@ -179,7 +179,7 @@ test('MQTT-4.13.1-1 MQTT-4.13.2-1 nothing is processed after a packet that is ma
   )
 })
 
-test('MQTT-4.13.1-1 a malformed packet of one client does not touch another, or the session of its own', async () => {
+test("MQTT-4.13.1-1 a malformed packet affects neither other clients nor the sender's session", async () => {
   const { client, clientId } = await broker.persistent()
   const other = await broker.client()
   client.send(frame(0x00))

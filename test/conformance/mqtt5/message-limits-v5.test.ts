@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Settings that bound what is kept: lifetimes of messages, backlogs of clients that are away (Q20), retained messages. Against a real node.
+// Limits on message expiry, offline backlogs (Q20) and retained messages, against a real node.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { until } from '../../cluster/eventually.ts'
@@ -29,7 +29,7 @@ const broker = new Broker(5, [], CONFIG)
 const payloadsOf = (messages: readonly Publish[]): readonly string[] => messages.map(({ payload }) => payload)
 const dropped = (reason: string): Promise<number> => metric(broker.server, `robustmq_messages_dropped_total{reason="${reason}"}`)
 
-/** Publishes while a persistent subscriber is away. */
+/** Publishes while a persistent subscriber is offline. */
 async function whileAway(filter: string, publish: (publisher: Client) => Promise<void>): Promise<Client> {
   const { client, clientId } = await broker.persistent()
   await client.subscribe(filter, 1)
@@ -38,7 +38,7 @@ async function whileAway(filter: string, publish: (publisher: Client) => Promise
   return (await broker.persistent({ clientId })).client
 }
 
-/** Resolves when the node counts so many retained messages. In a cluster it learns a moment later what the leader has stored. */
+/** Waits until the node counts this many retained messages. In a cluster, its count lags behind the leader's. */
 async function untilRetained(count: number): Promise<void> {
   const watcher = await broker.client()
   await until(async () => {
@@ -47,7 +47,7 @@ async function untilRetained(count: number): Promise<void> {
   })
 }
 
-test('message_expiry is the lifetime of messages that name none, and bounds the others', async () => {
+test('message_expiry is the default and maximum Message Expiry Interval', async () => {
   const subscriber = await broker.client()
   await subscriber.subscribe('brief/#', 1)
   const publisher = await broker.client()
@@ -59,7 +59,7 @@ test('message_expiry is the lifetime of messages that name none, and bounds the 
   assert.deepEqual([await lifetimeOf(undefined), await lifetimeOf(5000), await lifetimeOf(10)], [100, 100, 10])
 })
 
-test('Q20 a client that comes back gets the newest messages, and the others are counted', async () => {
+test('Q20 a reconnecting client gets the newest messages, and the dropped ones are counted', async () => {
   const topic = broker.name()
   const before = await dropped('offline_count')
   const back = await whileAway(topic, async (publisher) => {
@@ -69,7 +69,7 @@ test('Q20 a client that comes back gets the newest messages, and the others are 
   assert.equal((await dropped('offline_count')) - before, 7)
 })
 
-test('Q20 the limit of a topic counts for each topic that its filter matches', async () => {
+test('Q20 a per-topic limit applies separately to each topic that its filter matches', async () => {
   const back = await whileAway('few/#', async (publisher) => {
     for (const payload of ['1', '2', '3']) for (const topic of ['few/a', 'few/b']) await publisher.publish(topic, payload, { qos: 1 })
   })
@@ -82,7 +82,7 @@ test('Q20 the limit of a topic counts for each topic that its filter matches', a
   assert.deepEqual(await back.drain(), [])
 })
 
-test('Q20 the limits are for those who were away: a client that is connected gets everything', async () => {
+test('Q20 backlog limits apply only to offline sessions, so a connected client gets everything', async () => {
   const topic = broker.name()
   const { client } = await broker.persistent()
   await client.subscribe(topic, 1)
@@ -91,7 +91,7 @@ test('Q20 the limits are for those who were away: a client that is connected get
   assert.equal((await client.receiveUntil('11')).length, 12)
 })
 
-test('the quota of retained messages: further topics are refused with 0x97, those that have one may replace and remove it', async () => {
+test('at the retained quota, new topics are refused with 0x97, and existing ones can be replaced or removed', async () => {
   const publisher = await broker.client()
   const retain = (topic: string, payload: string, qos: 0 | 1 | 2 = 1) => publisher.publish(topic, payload, { qos, retain: true })
   const base = broker.name()

@@ -9,7 +9,7 @@ import { encodePublish, type Properties, type Qos } from '../harness/wire.ts'
 const broker = new Broker(5)
 const QOS: readonly Qos[] = [0, 1, 2]
 
-/** A message on its way through the server, at QoS 1. */
+/** Publishes a QoS 1 message and returns it as the subscriber received it. */
 async function relayed(payload: string | Buffer, properties: Properties = [], topic = broker.name()): Promise<Publish> {
   const subscriber = await broker.client()
   await subscriber.subscribe(topic, 2)
@@ -20,7 +20,7 @@ async function relayed(payload: string | Buffer, properties: Properties = [], to
 
 for (const published of QOS) {
   for (const granted of QOS) {
-    test(`MQTT-3.8.4-8 published at QoS ${published}, granted QoS ${granted}, a message comes at QoS ${Math.min(published, granted)}`, async () => {
+    test(`MQTT-3.8.4-8 published at QoS ${published}, granted QoS ${granted}, a message is delivered at QoS ${Math.min(published, granted)}`, async () => {
       const topic = broker.name()
       const subscriber = await broker.client()
       assert.deepEqual(await subscriber.subscribe(topic, granted), [granted], 'MQTT-3.8.4-7: SUBACK tells what is granted')
@@ -71,12 +71,12 @@ const UNALTERED: readonly (readonly [clause: string, what: string, properties: P
   ],
 ]
 for (const [clause, what, properties] of UNALTERED) {
-  test(`${clause} ${what} comes unaltered`, async () => {
+  test(`${clause} ${what} is forwarded unaltered`, async () => {
     assert.deepEqual((await relayed('hello', properties)).properties, properties)
   })
 }
 
-test('MQTT-3.3.2-17 properties of the hop are not passed on with those of the message', async () => {
+test('MQTT-3.3.2-17 hop-by-hop properties are not forwarded', async () => {
   const properties: Properties = [
     ['userProperty', ['a', '1']],
     ['topicAlias', 5],
@@ -98,7 +98,7 @@ for (const [what, payload] of [
   ['binary', Buffer.from([0, 0xff, 0x80, 0xc0, 0x0a, 0x0d])],
   ['large', Buffer.alloc(500_000, 'large ')],
 ] as const) {
-  test(`3.3.3 a payload that is ${what} comes as it was sent`, async () => {
+  test(`3.3.3 a payload that is ${what} is forwarded unchanged`, async () => {
     assert.equal((await relayed(payload)).payload, payload.toString('latin1'))
   })
 }
@@ -159,7 +159,7 @@ for (const qos of QOS) {
   })
 }
 
-test('MQTT-4.6.0-2 answers to messages of many topics come in the order of the messages', async () => {
+test('MQTT-4.6.0-2 acknowledgements keep the publish order across topics', async () => {
   const publisher = await broker.client()
   const count = 100
   publisher.send(
@@ -266,18 +266,18 @@ suite('topic aliases', () => {
 })
 
 suite('message expiry', { concurrency: true }, () => {
-  test('MQTT-3.3.2-6 a message that is passed on at once keeps its whole life', async () => {
+  test('MQTT-3.3.2-6 a message that is forwarded immediately keeps its full expiry interval', async () => {
     const remainingExpiry = propertyOf(await relayed('hello', [['messageExpiry', 1000]]), 'messageExpiry') as number
     assert.ok(remainingExpiry >= 999 && remainingExpiry <= 1000, `${remainingExpiry}`)
   })
 
-  test('MQTT-3.3.2-6 the longest life is not mistaken for none', async () => {
+  test('MQTT-3.3.2-6 the maximum expiry interval is not mistaken for no expiry', async () => {
     const remainingExpiry = propertyOf(await relayed('hello', [['messageExpiry', 0xffffffff]]), 'messageExpiry') as number
     assert.ok(remainingExpiry >= 0xfffffffe, `${remainingExpiry}`)
   })
 
   for (const qos of [1, 2] as const) {
-    test(`MQTT-3.3.2-5 MQTT-3.3.2-6 of messages at QoS ${qos} that wait for a client, those come that still live, with the life that is left`, async () => {
+    test(`MQTT-3.3.2-5 MQTT-3.3.2-6 only unexpired queued QoS ${qos} messages are delivered, with their remaining expiry interval`, async () => {
       const topic = broker.name()
       const away = await broker.persistent()
       await away.client.subscribe(topic, qos)

@@ -7,7 +7,7 @@ import { encodeAck, encodePublish } from '../harness/wire.ts'
 
 const broker = new Broker(5)
 
-/** A subscriber at QoS 2, a publisher, and what they talk about. */
+/** A QoS 2 subscriber, a publisher and their topic. */
 async function pair() {
   const topic = broker.name()
   const subscriber = await broker.client()
@@ -25,7 +25,7 @@ test('MQTT-4.3.2-4 a message at QoS 1 is answered with PUBACK of its packet id, 
   }
 })
 
-test('MQTT-4.3.2-5 after PUBACK a packet id names a new message, whatever DUP says', async () => {
+test('MQTT-4.3.2-5 after PUBACK a packet id identifies a new message, regardless of DUP', async () => {
   const { topic, subscriber, publisher } = await pair()
   await publisher.publish(topic, 'first', { qos: 1, packetId: 9 })
   await publisher.publish(topic, 'second', { qos: 1, packetId: 9, dup: true })
@@ -42,7 +42,7 @@ test('MQTT-4.3.3-8 MQTT-4.3.3-11 a message at QoS 2 goes through PUBREC, PUBREL 
   assert.deepEqual([pubcomp.packetId, pubcomp.reasonCode], [65_535, 0])
 })
 
-test('MQTT-4.3.3-10 a packet id that is not released names the same message, with DUP and without', async () => {
+test('MQTT-4.3.3-10 a PUBLISH with an unreleased packet id is a duplicate, with or without DUP', async () => {
   const { topic, subscriber, publisher } = await pair()
   publisher.send(encodePublish(5, { topic, payload: 'once', qos: 2, packetId: 5 }))
   await publisher.next('pubrec')
@@ -58,7 +58,7 @@ test('MQTT-4.3.3-10 a packet id that is not released names the same message, wit
   )
 })
 
-test('MQTT-4.3.3-10 also a repetition that does not wait for PUBREC is answered, and published once', async () => {
+test('MQTT-4.3.3-10 a retransmission before PUBREC is acknowledged, and the message is published once', async () => {
   const { topic, subscriber, publisher } = await pair()
   const once = { topic, payload: 'once', qos: 2, packetId: 5 }
   publisher.send(encodePublish(5, once), encodePublish(5, { ...once, dup: true }))
@@ -68,7 +68,7 @@ test('MQTT-4.3.3-10 also a repetition that does not wait for PUBREC is answered,
   assert.equal((await subscriber.receiveUntil('end')).length, 2)
 })
 
-test('Q5 a PUBREL that does not wait for PUBREC leaves nothing behind: the next message under the id is a new one', async () => {
+test('Q5 a PUBREL sent before PUBREC still frees the packet id for a new message', async () => {
   const { topic, subscriber, publisher } = await pair()
   for (const payload of ['1', '2', '3', '4']) {
     publisher.send(encodePublish(5, { topic, payload, qos: 2, packetId: 5 }), encodeAck('pubrel', 5))
@@ -82,7 +82,7 @@ test('Q5 a PUBREL that does not wait for PUBREC leaves nothing behind: the next 
   )
 })
 
-test('MQTT-4.3.3-12 after PUBCOMP a packet id names a new message, whatever DUP says', async () => {
+test('MQTT-4.3.3-12 after PUBCOMP a packet id identifies a new message, regardless of DUP', async () => {
   const { topic, subscriber, publisher } = await pair()
   await publisher.publish(topic, 'first', { qos: 2, packetId: 5 })
   await publisher.publish(topic, 'second', { qos: 2, packetId: 5, dup: true })
@@ -90,7 +90,7 @@ test('MQTT-4.3.3-12 after PUBCOMP a packet id names a new message, whatever DUP 
   assert.equal((await subscriber.receiveUntil('third')).length, 3)
 })
 
-test('Q4 DUP on a message that was never seen does not make it a repetition', async () => {
+test('Q4 DUP on a message that was never seen does not make it a duplicate', async () => {
   const { topic, subscriber, publisher } = await pair()
   await publisher.publish(topic, 'unseen', { qos: 2, dup: true })
   assert.equal((await subscriber.receive()).payload, 'unseen')
@@ -109,7 +109,7 @@ test('MQTT-4.3.1-1 a message at QoS 0 is not answered', async () => {
   assert.deepEqual(await publisher.drain(), [])
 })
 
-test('MQTT-2.2.1-4 messages in flight to a client have packet ids of their own', async () => {
+test('MQTT-2.2.1-4 messages in flight to a client have distinct packet ids', async () => {
   const { topic, subscriber, publisher } = await pair()
   for (let count = 0; count < 20; count++) await publisher.publish(topic, 'x', { qos: count % 2 === 0 ? 1 : 2 })
   const packetIds = new Set<number>()
@@ -168,7 +168,7 @@ for (const [qos, steps] of [
   [2, ['pubcomp']],
   [2, ['pubrec', 'puback']],
 ] as const) {
-  test(`4.3 ${steps.join(' and ')} for a message at QoS ${qos} is a protocol error: its place in the window would never be free`, async () => {
+  test(`4.3 ${steps.join(' and ')} for a message at QoS ${qos} is a protocol error: its window slot would never be freed`, async () => {
     const { topic, subscriber, publisher } = await pair()
     await publisher.publish(topic, 'x', { qos })
     const { packetId } = await subscriber.next('publish')
@@ -186,7 +186,7 @@ test('MQTT-4.3.2-3 acknowledgements of packet ids that are not in use do no harm
   assert.equal((await subscriber.receive()).payload, 'still here')
 })
 
-test('MQTT-4.4.0-2 a message that is refused with PUBACK 0x80 or PUBREC 0x97 is finished', async () => {
+test('MQTT-4.4.0-2 a message that is refused with PUBACK 0x80 or PUBREC 0x97 is not retransmitted', async () => {
   const topic = broker.name()
   const { client, clientId } = await broker.persistent()
   await client.subscribe(topic, 2)
@@ -229,7 +229,7 @@ test('MQTT-4.4.0-1 nothing is sent again while the client is connected', async (
   assert.deepEqual(await subscriber.drain(), [])
 })
 
-test('4.3.2 acknowledgements out of order finish the messages they name', async () => {
+test('4.3.2 out-of-order acknowledgements complete the right messages', async () => {
   const topic = broker.name()
   const { client, clientId } = await broker.persistent()
   await client.subscribe(topic, 1)

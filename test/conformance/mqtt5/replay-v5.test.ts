@@ -27,7 +27,7 @@ async function store(topic: string, payloads: readonly string[]): Promise<Client
 
 const numbered = (first: number, count: number): readonly string[] => Array.from({ length: count }, (_, at) => String(first + at))
 
-test('D8 earliest: the stored history comes in order, then what is live, and each message has a rising offset', async () => {
+test('D8 earliest: stored messages arrive in order, then live ones, all with rising offsets', async () => {
   const topic = broker.name()
   const publisher = await store(topic, numbered(0, 20))
   const subscriber = await broker.client()
@@ -42,7 +42,7 @@ test('D8 earliest: the stored history comes in order, then what is live, and eac
   )
 })
 
-test('D8 latest: no history comes, and what is live has its offset', async () => {
+test('D8 latest: only live messages arrive, with their offsets', async () => {
   const topic = broker.name()
   const publisher = await store(topic, ['old'])
   const subscriber = await broker.client()
@@ -54,7 +54,7 @@ test('D8 latest: no history comes, and what is live has its offset', async () =>
   assert.ok(offsetOf(message) >= 0)
 })
 
-test('D8 an offset: begins with the message that has it', async () => {
+test('D8 an offset: the replay starts at that message', async () => {
   const topic = broker.name()
   await store(topic, numbered(0, 10))
   const first = await broker.client()
@@ -66,7 +66,7 @@ test('D8 an offset: begins with the message that has it', async () => {
   assert.deepEqual(payloadsOf(await second.receiveUntil('9')), numbered(6, 4))
 })
 
-test('D8 a time: everything since then comes; the future and the distant past are the end and the beginning', async () => {
+test('D8 a time: the replay starts there, clamped to the start and end of the log', async () => {
   const topic = broker.name()
   const publisher = await store(topic, numbered(0, 5))
   const past = await broker.client()
@@ -123,7 +123,7 @@ test('D8 messages that are not stored have no history and no offset; they come l
   )
 })
 
-test('D8 history goes through the window of the client: no more than it can take is under way', async () => {
+test("D8 a replay respects the client's Receive Maximum", async () => {
   const topic = broker.name()
   await store(topic, numbered(0, 50))
   const subscriber = await broker.client({ properties: [['receiveMaximum', 3]] })
@@ -134,7 +134,7 @@ test('D8 history goes through the window of the client: no more than it can take
   assert.deepEqual([...payloadsOf(first), ...payloadsOf(await subscriber.receiveUntil('49'))], numbered(0, 50))
 })
 
-test('D8 history has no gap and no double while others publish', async () => {
+test('D8 history has no gap and no duplicate while others publish', async () => {
   const topic = broker.name()
   const publisher = await store(topic, numbered(0, 500))
   const subscriber = await broker.client()
@@ -147,7 +147,7 @@ test('D8 history has no gap and no double while others publish', async () => {
   assert.deepEqual(payloadsOf(messages), numbered(0, 1000))
 })
 
-test('D8 the place of a replay survives the connection, with and without subscribing again', async () => {
+test('D8 the replay position survives a reconnect, with or without resubscribing', async () => {
   const topic = broker.name()
   const publisher = await store(topic, numbered(0, 10))
   const { client, clientId } = await broker.persistent({ properties: [['receiveMaximum', 1]] })
@@ -164,7 +164,7 @@ test('D8 the place of a replay survives the connection, with and without subscri
   assert.ok(messages.every((message) => offsetOf(message) >= 0))
 })
 
-test('D8 another replay-from begins anew', async () => {
+test('D8 a different replay-from restarts the replay', async () => {
   const topic = broker.name()
   await store(topic, numbered(0, 3))
   const subscriber = await broker.client()
@@ -175,7 +175,7 @@ test('D8 another replay-from begins anew', async () => {
   assert.deepEqual(await subscriber.unsubscribe(topic), [0])
 })
 
-test('D8 other subscriptions of the session have nothing to do with it', async () => {
+test("D8 a replay does not affect the session's other subscriptions", async () => {
   const topic = broker.name()
   const publisher = await store(topic, ['old'])
   const subscriber = await broker.client()

@@ -12,7 +12,7 @@ const broker = new Broker(5)
 const retained = { retain: true, qos: 1 } as const
 const payloadsOf = (messages: readonly Publish[]): readonly string[] => messages.map(({ payload }) => payload)
 
-/** A message that is not retained, after whatever the server had to send before. */
+/** Uses a non-retained marker message to collect everything that the server sent before it. */
 async function upToNow(subscriber: Client, publisher: Client, topic: string): Promise<readonly Publish[]> {
   await publisher.publish(topic, 'now', { qos: 1 })
   return (await subscriber.receiveUntil('now')).slice(0, -1)
@@ -45,7 +45,7 @@ for (const qos of [0, 1, 2] as const) {
 }
 
 for (const qos of [0, 1, 2] as const) {
-  test(`MQTT-3.3.1-9 a retained message of QoS ${qos} with SUBSCRIBE right behind it comes once, as retained`, async () => {
+  test(`MQTT-3.3.1-9 a retained message of QoS ${qos} followed immediately by SUBSCRIBE arrives once, as retained`, async () => {
     const topic = broker.name()
     const client = await broker.client()
     client.send(
@@ -58,7 +58,7 @@ for (const qos of [0, 1, 2] as const) {
     assert.deepEqual(await upToNow(client, await broker.client(), topic), [])
   })
 
-  test(`MQTT-3.3.1-6 an empty one of QoS ${qos} with SUBSCRIBE right behind it leaves nothing to come`, async () => {
+  test(`MQTT-3.3.1-6 an empty retained message of QoS ${qos} followed immediately by SUBSCRIBE delivers nothing`, async () => {
     const topic = broker.name()
     const client = await broker.client()
     await client.publish(topic, 'kept', retained)
@@ -81,7 +81,7 @@ test('MQTT-3.3.1-5 a retained message outlives the session of its publisher', as
   assert.equal((await subscriber.receive()).payload, 'kept')
 })
 
-test('MQTT-3.3.1-6 MQTT-3.3.1-7 an empty retained message removes what was retained, and is delivered like any other', async () => {
+test('MQTT-3.3.1-6 MQTT-3.3.1-7 an empty retained message removes the stored one, and is delivered like any other', async () => {
   const topic = broker.name()
   const publisher = await broker.client()
   await publisher.publish(topic, 'kept', retained)
@@ -168,7 +168,7 @@ test('MQTT-3.3.1-9 with retain handling 0 each subscription gets the retained me
   assert.deepEqual(await upToNow(subscriber, publisher, topic), [])
 })
 
-test('MQTT-3.3.1-10 with retain handling 1 only a subscription that is new gets them', async () => {
+test('MQTT-3.3.1-10 with retain handling 1 only a new subscription gets retained messages', async () => {
   const topic = broker.name()
   const publisher = await broker.client()
   await publisher.publish(topic, 'kept', retained)
@@ -182,7 +182,7 @@ test('MQTT-3.3.1-10 with retain handling 1 only a subscription that is new gets 
   assert.equal((await subscriber.receive()).payload, 'kept', 'after UNSUBSCRIBE it is new again')
 })
 
-test('MQTT-3.3.1-10 a subscription that a session brought along is not new', async () => {
+test('MQTT-3.3.1-10 a subscription of a resumed session does not count as new', async () => {
   const topic = broker.name()
   const publisher = await broker.client()
   await publisher.publish(topic, 'kept', retained)
@@ -194,7 +194,7 @@ test('MQTT-3.3.1-10 a subscription that a session brought along is not new', asy
   assert.deepEqual(await upToNow(again.client, publisher, topic), [])
 })
 
-test('MQTT-3.3.1-11 with retain handling 2 they do not come', async () => {
+test('MQTT-3.3.1-11 with retain handling 2 no retained message is sent', async () => {
   const topic = broker.name()
   const publisher = await broker.client()
   await publisher.publish(topic, 'kept', retained)
@@ -203,7 +203,7 @@ test('MQTT-3.3.1-11 with retain handling 2 they do not come', async () => {
   assert.deepEqual(await upToNow(subscriber, publisher, topic), [])
 })
 
-test('MQTT-3.3.1-12 MQTT-3.3.1-13 RETAIN is passed on to those who want it as published, and to no others', async () => {
+test('MQTT-3.3.1-12 MQTT-3.3.1-13 RETAIN is forwarded only to subscriptions with Retain As Published', async () => {
   const topic = broker.name()
   const [plain, asPublished, publisher] = [await broker.client(), await broker.client(), await broker.client()]
   await plain.subscribe(topic, 1)
@@ -228,7 +228,7 @@ test('3.8.3.1 a retained message that comes for a new subscription has RETAIN se
   }
 })
 
-test('MQTT-3.3.2-17 a retained message keeps its properties, and brings the identifier of the subscription', async () => {
+test('MQTT-3.3.2-17 a retained message keeps its properties, and has the subscription identifier', async () => {
   const topic = broker.name()
   const properties: Properties = [
     ['payloadFormat', 1],
@@ -251,7 +251,7 @@ test('MQTT-3.3.2-17 a retained message keeps its properties, and brings the iden
   )
 })
 
-test('MQTT-3.8.3-3 no local holds for retained messages of the client itself', async () => {
+test("MQTT-3.8.3-3 No Local applies to the client's own retained messages", async () => {
   const topic = broker.name()
   const client = await broker.client()
   await client.publish(topic, 'mine', retained)
@@ -260,7 +260,7 @@ test('MQTT-3.8.3-3 no local holds for retained messages of the client itself', a
   assert.deepEqual(await upToNow(client, other, topic), [])
 })
 
-test('MQTT-4.9.0-2 more retained messages than the client takes at once come as it acknowledges', async () => {
+test('MQTT-4.9.0-2 retained messages beyond the Receive Maximum are sent as the client acknowledges', async () => {
   const root = broker.name()
   const publisher = await broker.client()
   const count = 30
@@ -273,7 +273,7 @@ test('MQTT-4.9.0-2 more retained messages than the client takes at once come as 
   assert.deepEqual(await subscriber.drain(), [])
 })
 
-test('MQTT-4.9.0-2 hundreds of filters get their retained messages as the client acknowledges, also after it has come back', async () => {
+test('MQTT-4.9.0-2 hundreds of filters get their retained messages as the client acknowledges, also after a reconnect', async () => {
   const root = broker.name()
   const topics = Array.from({ length: 300 }, (_, at) => `${root}/${at}`)
   const publisher = await broker.client()
@@ -298,7 +298,7 @@ test('MQTT-3.8.4-5 a filter that one SUBSCRIBE names twice gets its retained mes
   assert.deepEqual(payloadsOf([await subscriber.receive(), await subscriber.receive()]), ['kept', 'kept'])
 })
 
-test('MQTT-3.3.1-9 a message that passes while a retained one of its topic waits for room does not take its place', async () => {
+test('MQTT-3.3.1-9 a live message does not displace a retained one of its topic that is waiting for the window', async () => {
   const root = broker.name()
   const publisher = await broker.client()
   for (const topic of [`${root}/1`, `${root}/2`]) await publisher.publish(topic, 'kept', retained)
@@ -312,7 +312,7 @@ test('MQTT-3.3.1-9 a message that passes while a retained one of its topic waits
   assert.deepEqual([(await subscriber.receive()).topic, first.payload], [other, 'kept'])
 })
 
-test('MQTT-3.3.1-9 retained messages that wait for room are not lost with the connection', async () => {
+test('MQTT-3.3.1-9 retained messages that are waiting for the window survive a reconnect', async () => {
   const root = broker.name()
   const publisher = await broker.client()
   for (const level of ['1', '2', '3']) await publisher.publish(`${root}/${level}`, level, retained)
@@ -325,7 +325,7 @@ test('MQTT-3.3.1-9 retained messages that wait for room are not lost with the co
   assert.deepEqual(payloadsOf(received).toSorted(), ['1', '2', '3'])
 })
 
-test('Q15 a retained message that is replaced while a client subscribes comes in its old state or its new one, and the new one comes last', async () => {
+test('Q15 a client that subscribes while a retained message is replaced may get the old value, and gets the new one last', async () => {
   const topic = broker.name()
   const publisher = await broker.client()
   for (let round = 0; round < 20; round++) {
@@ -342,7 +342,7 @@ test('Q15 a retained message that is replaced while a client subscribes comes in
 })
 
 suite('retained message expiry', { concurrency: true }, () => {
-  test('MQTT-3.3.2-5 a retained message ends with its life', async () => {
+  test('MQTT-3.3.2-5 a retained message expires', async () => {
     const topic = broker.name()
     const publisher = await broker.client()
     await publisher.publish(topic, 'short-lived', { ...retained, properties: [['messageExpiry', 1]] })
@@ -352,7 +352,7 @@ suite('retained message expiry', { concurrency: true }, () => {
     assert.deepEqual(await upToNow(subscriber, publisher, topic), [])
   })
 
-  test('MQTT-3.3.2-6 a retained message comes with the life that is left', async () => {
+  test('MQTT-3.3.2-6 a retained message is delivered with its remaining expiry interval', async () => {
     const topic = broker.name()
     const publisher = await broker.client()
     await publisher.publish(topic, 'long-lived', { ...retained, properties: [['messageExpiry', 100]] })

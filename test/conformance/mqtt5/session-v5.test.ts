@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sessions: how long they last, who has them, and what is sent again (MQTT 5 sections 3.1.2.11.2, 3.1.4, 3.14.2.2.2, 4.1, 4.4).
+// Sessions: expiry, takeover and retransmission (MQTT 5 sections 3.1.2.11.2, 3.1.4, 3.14.2.2.2, 4.1, 4.4).
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
@@ -59,7 +59,7 @@ suite('expiry', { concurrency: true }, () => {
     assert.equal(await isPresent(clientId), true)
   })
 
-  test('3.1.2.11.2 each CONNECT gives the expiry anew', async () => {
+  test('3.1.2.11.2 each CONNECT replaces the expiry interval', async () => {
     const { client, clientId } = await broker.connect({ properties: persistent(600) })
     await client.disconnect()
     const second = await broker.connect({ clientId, cleanStart: false })
@@ -74,14 +74,14 @@ suite('expiry', { concurrency: true }, () => {
     assert.equal(await isPresent(clientId), false)
   })
 
-  test('3.14.2.2.2 DISCONNECT can shorten the life of the session', async () => {
+  test('3.14.2.2.2 DISCONNECT can shorten the session expiry', async () => {
     const { client, clientId } = await broker.connect({ properties: persistent(600) })
     await client.disconnect(0, persistent(1))
     await broker.secondsPass(2)
     assert.equal(await isPresent(clientId), false)
   })
 
-  test('3.14.2.2.2 DISCONNECT can prolong the life of the session', async () => {
+  test('3.14.2.2.2 DISCONNECT can extend the session expiry', async () => {
     const { client, clientId } = await broker.connect({ properties: persistent(1) })
     await client.disconnect(0, persistent(600))
     await broker.secondsPass(2)
@@ -90,7 +90,7 @@ suite('expiry', { concurrency: true }, () => {
 })
 
 suite('takeover', () => {
-  test('MQTT-3.1.4-3 a second connection of a client takes the session over, and the first is told with 0x8E', async () => {
+  test('MQTT-3.1.4-3 a second connection of a client takes the session over, and the first is disconnected with 0x8E', async () => {
     const { client, clientId } = await broker.persistent()
     const second = await broker.persistent({ clientId })
     assert.equal(second.connack.sessionPresent, true)
@@ -98,7 +98,7 @@ suite('takeover', () => {
     assert.deepEqual(await second.client.drain(), [])
   })
 
-  test('MQTT-3.1.4-3 also with clean start, and then nothing of the session is left', async () => {
+  test('MQTT-3.1.4-3 a takeover with clean start discards the session', async () => {
     const { client, clientId } = await broker.persistent()
     await client.subscribe(clientId, 1)
     const second = await broker.connect({ clientId })
@@ -107,7 +107,7 @@ suite('takeover', () => {
     assert.deepEqual(await second.client.unsubscribe(clientId), [0x11])
   })
 
-  test('Q9 of many connections of one client at once, the last one has the session, and every other one is told', async () => {
+  test('Q9 among concurrent connections of one client, the last gets the session and all others get DISCONNECT', async () => {
     const clientId = broker.name('client')
     const clients: Client[] = []
     for (let count = 0; count < 8; count++) {
@@ -123,7 +123,7 @@ suite('takeover', () => {
     assert.deepEqual(await last.client.drain(), [])
   })
 
-  test('Q9 messages in flight move to the new connection, but for those that were acknowledged on the old one', async () => {
+  test('Q9 messages in flight move to the new connection, except those that were acknowledged on the old one', async () => {
     const topic = broker.name()
     const { client, clientId } = await broker.persistent()
     await client.subscribe(topic, 1)
@@ -143,7 +143,7 @@ suite('takeover', () => {
   })
 })
 
-test('MQTT-3.3.1-1 MQTT-4.3.3-3 MQTT-4.4.0-1 MQTT-4.6.0-1 after a reconnect what is not acknowledged is sent again: DUP, the same packet ids, the same order, before what is new', async () => {
+test('MQTT-3.3.1-1 MQTT-4.3.3-3 MQTT-4.4.0-1 MQTT-4.6.0-1 after a reconnect, unacknowledged messages are retransmitted first, with DUP and their original packet ids and order', async () => {
   const topic = broker.name()
   const { client, clientId } = await broker.persistent()
   await client.subscribe(`${topic}/#`, 2)
@@ -167,7 +167,7 @@ test('MQTT-3.3.1-1 MQTT-4.3.3-3 MQTT-4.4.0-1 MQTT-4.6.0-1 after a reconnect what
   assert.ok(!sent.some(({ packetId }) => packetId === fresh.packetId), 'Q6: its packet id is not one of those in flight')
 })
 
-test('MQTT-4.4.0-1 what is sent again keeps its topic, properties and RETAIN', async () => {
+test('MQTT-4.4.0-1 a retransmission keeps its topic, properties and RETAIN', async () => {
   const topic = broker.name()
   const publisher = await broker.client()
   const properties: Properties = [
@@ -192,7 +192,7 @@ test('MQTT-4.4.0-1 what is sent again keeps its topic, properties and RETAIN', a
   )
 })
 
-test('MQTT-4.3.3-5 MQTT-4.3.3-6 after PUBREC it is PUBREL that is sent again, in its place', async () => {
+test('MQTT-4.3.3-5 MQTT-4.3.3-6 after PUBREC, PUBREL is retransmitted instead of PUBLISH', async () => {
   const topic = broker.name()
   const { client, clientId } = await broker.persistent()
   await client.subscribe(topic, 2)
@@ -218,7 +218,7 @@ test('MQTT-4.3.3-5 MQTT-4.3.3-6 after PUBREC it is PUBREL that is sent again, in
   assert.deepEqual(await last.client.drain(), [])
 })
 
-test('MQTT-4.4.0-1 it is sent again on each reconnect, and only then', async () => {
+test('MQTT-4.4.0-1 a message is retransmitted on each reconnect, and only then', async () => {
   const topic = broker.name()
   const { client, clientId } = await broker.persistent()
   await client.subscribe(topic, 1)
@@ -253,7 +253,7 @@ test('MQTT-4.3.3-10 a QoS 2 message that was stored before the connection was lo
   )
 })
 
-test('MQTT-4.3.3-10 nor when the connection was lost before PUBREC', async () => {
+test('MQTT-4.3.3-10 a QoS 2 message is not duplicated when the connection is lost before PUBREC', async () => {
   const topic = broker.name()
   const watcher = await broker.client()
   await watcher.subscribe(topic, 1)
@@ -283,7 +283,7 @@ test('MQTT-4.3.3-11 PUBREL of an earlier connection is answered, once with succe
   assert.equal(await again.client.release(3), 0x92)
 })
 
-test('MQTT-3.1.2-4 MQTT-3.1.4-4 clean start forgets the QoS 2 messages of the client: their packet ids name new ones', async () => {
+test("MQTT-3.1.2-4 MQTT-3.1.4-4 clean start discards the client's QoS 2 state, so its packet ids identify new messages", async () => {
   const topic = broker.name()
   const watcher = await broker.client()
   await watcher.subscribe(topic, 1)
@@ -296,7 +296,7 @@ test('MQTT-3.1.2-4 MQTT-3.1.4-4 clean start forgets the QoS 2 messages of the cl
   assert.equal((await watcher.receiveUntil('of the new session')).length, 2)
 })
 
-test('MQTT-4.5.0-1 messages at QoS 1 and 2 wait for a session that is away, in order and at the QoS granted', async () => {
+test('MQTT-4.5.0-1 messages at QoS 1 and 2 are queued for an offline session, in order and at the QoS granted', async () => {
   const topic = broker.name()
   const { client, clientId } = await broker.persistent()
   await client.subscribe(topic, 1)
@@ -311,7 +311,7 @@ test('MQTT-4.5.0-1 messages at QoS 1 and 2 wait for a session that is away, in o
   assert.deepEqual(await again.client.drain(), [])
 })
 
-test('MQTT-4.6.0-5 what waited comes before what is published while the session resumes', async () => {
+test('MQTT-4.6.0-5 the backlog arrives before messages published while the session resumes', async () => {
   const topic = broker.name()
   const { client, clientId } = await broker.persistent()
   await client.subscribe(topic, 1)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Shared subscriptions: who gets a message, and who gets it when that client goes (MQTT 5 section 4.8.2).
+// Shared subscriptions: dispatch, and redelivery when a member leaves (MQTT 5 section 4.8.2).
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
@@ -14,7 +14,7 @@ const PERSISTENT: Properties = [['sessionExpiry', 600]]
 const payloads = (packets: readonly Packet[]): readonly string[] =>
   packets.filter((packet): packet is Publish => packet.type === 'publish').map(({ payload }) => payload)
 
-/** A client with a seat in a group. */
+/** Connects a client and subscribes it to a group. */
 async function member(name: string, options: number, from: Broker = broker, properties: Properties = []): Promise<Client> {
   const client = await from.client({ properties })
   assert.deepEqual(await client.subscribe(name, options), [options & 3])
@@ -59,14 +59,14 @@ suite('names', { concurrency: true }, () => {
     await assert.rejects(client.subscribe('$share/g/t', 1 | OPTION.noLocal))
   })
 
-  test('3.2.2.3.13 where they are not available, CONNACK says so and a subscription is refused', async () => {
+  test('3.2.2.3.13 if shared subscriptions are disabled, CONNACK says so and a subscription is refused', async () => {
     const { client, connack } = await without.connect()
     assert.equal(propertyOf(connack, 'sharedAvailable'), 0)
     assert.deepEqual(await client.subscribe('$share/g/t', 1), [0x9e])
   })
 })
 
-suite('who gets a message', { concurrency: true }, () => {
+suite('dispatch', { concurrency: true }, () => {
   for (const qos of [0, 1, 2]) {
     test(`4.8.2 each message of QoS ${qos} goes to one member, in turn`, async () => {
       const topic = broker.name()
@@ -89,7 +89,7 @@ suite('who gets a message', { concurrency: true }, () => {
     })
   }
 
-  test('4.8.2 groups are apart from each other and from subscriptions that are not shared', async () => {
+  test('4.8.2 groups are independent of each other and of non-shared subscriptions', async () => {
     const topic = broker.name()
     const a = await member(`$share/a/${topic}`, 1)
     const b = await member(`$share/b/${topic}`, 1)
@@ -156,7 +156,7 @@ suite('who gets a message', { concurrency: true }, () => {
     )
   })
 
-  test('4.8.2 a member whose window is full is passed over', async () => {
+  test('4.8.2 a member whose window is full is skipped', async () => {
     const topic = broker.name()
     const name = `$share/g/${topic}`
     const full = await member(name, 1, broker, [['receiveMaximum', 1]])
@@ -168,7 +168,7 @@ suite('who gets a message', { concurrency: true }, () => {
     assert.deepEqual([first.payload, ...got].toSorted(), sent)
   })
 
-  test('4.8.2 when no member has room, messages wait in the log and are delivered in order', async () => {
+  test("4.8.2 when every member's window is full, messages wait in the log and are delivered in order", async () => {
     const topic = broker.name()
     const client = await member(`$share/g/${topic}`, 1, broker, [['receiveMaximum', 2]])
     const sent = await publishAll(await broker.client(), topic, 20)
@@ -181,7 +181,7 @@ suite('who gets a message', { concurrency: true }, () => {
 suite('settings', { concurrency: true }, () => {
   const sticky = new Broker(5, ['mqtt.shared_redelivery_after=1s', 'mqtt.shared_policy=sticky'])
 
-  test('mqtt.shared_policy decides who is asked first', async () => {
+  test('mqtt.shared_policy decides which member is tried first', async () => {
     const topic = sticky.name()
     const members = [await member(`$share/g/${topic}`, 1, sticky), await member(`$share/g/${topic}`, 1, sticky)] as const
     const sent = await publishAll(await sticky.client(), topic, 4)
@@ -192,8 +192,8 @@ suite('settings', { concurrency: true }, () => {
     for (const payload of ['m0', 'm1']) assert.equal((await members[1].receive()).payload, payload)
   })
 
-  // That they wait until then is tested below, without a time in which the client must be back.
-  test('mqtt.shared_redelivery_after: QoS 1 messages of a client that stays away go to others after that time', async () => {
+  // A test below checks that the messages wait until then, without racing the reconnect against a timer.
+  test('mqtt.shared_redelivery_after: QoS 1 messages of a client that stays offline go to others after that time', async () => {
     const topic = sticky.name()
     const name = `$share/g/${topic}`
     const { client, clientId } = await sticky.connect({ properties: PERSISTENT })
@@ -208,7 +208,7 @@ suite('settings', { concurrency: true }, () => {
   })
 })
 
-suite('who gets it when a member goes', { concurrency: true }, () => {
+suite('redelivery when a member leaves', { concurrency: true }, () => {
   const impatient = new Broker(5, ['mqtt.shared_redelivery_after=0s'])
 
   test('4.8.2 QoS 1 messages of a session that ends go to another member, in order and before anything new', async () => {
@@ -233,7 +233,7 @@ suite('who gets it when a member goes', { concurrency: true }, () => {
     )
   })
 
-  test('4.8.2 QoS 1 messages of a session that goes on wait for its client', async () => {
+  test('4.8.2 QoS 1 messages of a persistent session wait for its client', async () => {
     const topic = broker.name()
     const name = `$share/g/${topic}`
     const { client, clientId } = await broker.connect({ properties: PERSISTENT })
@@ -248,7 +248,7 @@ suite('who gets it when a member goes', { concurrency: true }, () => {
     assert.deepEqual(payloads(await other.drain()), [])
   })
 
-  test('4.8.2 they go to another when that client asks for a clean start instead', async () => {
+  test('4.8.2 QoS 1 messages go to another member when their client returns with a clean start', async () => {
     const topic = broker.name()
     const name = `$share/g/${topic}`
     const { client, clientId } = await broker.connect({ properties: PERSISTENT })
@@ -261,7 +261,7 @@ suite('who gets it when a member goes', { concurrency: true }, () => {
     assert.equal((await other.receive()).payload, 'free')
   })
 
-  test('4.8.2 they go to another at once when there is to be no waiting', async () => {
+  test('4.8.2 QoS 1 messages go to another member immediately if the redelivery delay is 0', async () => {
     const topic = impatient.name()
     const name = `$share/g/${topic}`
     const { client, clientId } = await impatient.connect({ properties: PERSISTENT })
@@ -275,7 +275,7 @@ suite('who gets it when a member goes', { concurrency: true }, () => {
     assert.deepEqual(payloads(await again.client.drain()), [])
   })
 
-  test('MQTT-4.8.2-4 a QoS 2 message under way is completed to its client, whatever becomes of the connection', async () => {
+  test('MQTT-4.8.2-4 an in-flight QoS 2 message is completed with its original client, even across connections', async () => {
     const topic = impatient.name()
     const name = `$share/g/${topic}`
     const { client, clientId } = await impatient.connect({ properties: PERSISTENT })
@@ -299,7 +299,7 @@ suite('who gets it when a member goes', { concurrency: true }, () => {
   })
 
   for (const expiry of [0, 600]) {
-    test(`MQTT-4.8.2-5 a QoS 2 message under way is given to nobody else when its session ends (expiry ${expiry})`, async () => {
+    test(`MQTT-4.8.2-5 an in-flight QoS 2 message is not reassigned when its session ends (expiry ${expiry})`, async () => {
       const topic = impatient.name()
       const name = `$share/g/${topic}`
       const { client, clientId } = await impatient.connect({ properties: [['sessionExpiry', expiry]] })
@@ -332,7 +332,7 @@ suite('who gets it when a member goes', { concurrency: true }, () => {
     assert.equal((await other.receive()).payload, 'good')
   })
 
-  test('MQTT-3.10.4-3 what was sent before UNSUBSCRIBE is completed with its client; new messages go to others', async () => {
+  test('MQTT-3.10.4-3 in-flight messages are completed after UNSUBSCRIBE, and new ones go to other members', async () => {
     const topic = broker.name()
     const name = `$share/g/${topic}`
     const leaving = await member(name, 1)
@@ -349,7 +349,7 @@ suite('who gets it when a member goes', { concurrency: true }, () => {
     assert.deepEqual(payloads(await other.drain()), [])
   })
 
-  test('4.8.2 what is published while every member with a session is away waits for one to return', async () => {
+  test('4.8.2 messages are queued while all persistent members are offline', async () => {
     const topic = broker.name()
     const name = `$share/g/${topic}`
     const { client, clientId } = await broker.connect({ properties: PERSISTENT })
@@ -364,7 +364,7 @@ suite('who gets it when a member goes', { concurrency: true }, () => {
     assert.deepEqual(await again.client.unsubscribe(name), [0])
   })
 
-  test('4.8.2 a group of sessions that do not last ends with its last member', async () => {
+  test('4.8.2 a group of non-persistent sessions ends with its last member', async () => {
     const topic = broker.name()
     const name = `$share/g/${topic}`
     await (await member(name, 1)).disconnect()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a server takes that nobody has configured: large messages, deep topics, many properties (MQTT 5 sections 2.2.2, 3.3.3, 4.7).
+// What the default configuration accepts: large messages, deep topics, many properties (MQTT 5 sections 2.2.2, 3.3.3, 4.7).
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
@@ -25,7 +25,7 @@ for (const qos of [0, 1, 2] as const) {
   })
 }
 
-test('MQTT-3.2.2-15 CONNACK tells the largest packet, which is taken; one byte more ends the connection with 0x95', async () => {
+test('MQTT-3.2.2-15 CONNACK advertises the largest accepted packet; one byte more ends the connection with 0x95', async () => {
   const { client, connack } = await broker.connect({})
   const sizeMax = propertyOf(connack, 'maximumPacketSize') as number
   const topic = broker.name()
@@ -37,7 +37,7 @@ test('MQTT-3.2.2-15 CONNACK tells the largest packet, which is taken; one byte m
   assert.equal(await client.closeReason(), 0x95)
 })
 
-test('4.7.3 the longest topic that MQTT can write is stored, retained and sent', async () => {
+test('4.7.3 the longest topic that MQTT can encode is stored, retained and sent', async () => {
   const topic = broker.name().padEnd(65_535, 'x')
   const { client, clientId } = await broker.persistent()
   assert.deepEqual(await client.subscribe(topic, 1), [1])
@@ -52,7 +52,7 @@ test('4.7.3 the longest topic that MQTT can write is stored, retained and sent',
   assert.equal((await other.receive()).payload, 'live')
 })
 
-test('3.8 a client subscribes to all that it knows in one packet when it connects again, and unsubscribes likewise', async () => {
+test('3.8 a reconnecting client can subscribe to all its filters in one packet, and unsubscribe likewise', async () => {
   const topic = broker.name()
   const client = await broker.client()
   const filters = Array.from({ length: 3_000 }, (_, at) => ({ filter: `${topic}/${at}`, options: 1 }))
@@ -63,7 +63,7 @@ test('3.8 a client subscribes to all that it knows in one packet when it connect
 })
 
 for (const levels of [200, 201, 256]) {
-  test(`4.7.1.1 a topic of ${levels} levels is matched by itself and by a wildcard behind all of them but the last`, async () => {
+  test(`4.7.1.1 a topic of ${levels} levels is matched exactly and by a wildcard at the last level`, async () => {
     const topic = `${broker.name()}${'/'.repeat(levels - 1)}`
     const client = await broker.client()
     assert.deepEqual(await client.subscribe(topic), [0])
@@ -74,7 +74,7 @@ for (const levels of [200, 201, 256]) {
   })
 }
 
-test('MQTT-3.3.2-18 a message with 1000 user properties brings them all, in their order', async () => {
+test('MQTT-3.3.2-18 a message with 1000 user properties keeps them all, in their order', async () => {
   const topic = broker.name()
   const client = await broker.client()
   await client.subscribe(topic, 1)

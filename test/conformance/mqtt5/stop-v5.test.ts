@@ -7,7 +7,7 @@ import { HAS_OTHERS } from '../harness/nodes.ts'
 
 const broker = new Broker(5)
 
-test('MQTT-3.14.4-2 a server that is asked to stop says so to its v5 clients, closes all connections, and exits with 0', async () => {
+test('MQTT-3.14.4-2 a stopping server sends DISCONNECT to its v5 clients, closes all connections, and exits with 0', async () => {
   const [newer, older] = [await broker.client(), await broker.client({ version: 4 })]
   const exitCode = broker.server.stop()
   assert.equal(await newer.closeReason(), HAS_OTHERS ? 0x9c : 0x8b)

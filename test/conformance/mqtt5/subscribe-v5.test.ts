@@ -23,7 +23,7 @@ async function matching(subscriber: Client, topics: readonly string[], marker: s
   const received: string[] = []
   for (let message = await subscriber.receive(); message.payload !== 'end'; message = await subscriber.receive())
     received.push(message.topic)
-  // Topics lie in different logs: what is left of them has been committed, and is under way.
+  // The topics are in different logs, so the remaining messages are committed but may still be in flight.
   for (const packet of await subscriber.drain()) if (packet.type === 'publish') received.push(packet.topic)
   return topics.filter((topic) => received.includes(topic))
 }
@@ -87,7 +87,7 @@ test('MQTT-4.8.2-2 a shared subscription that is refused gets nothing', async ()
   assert.equal((await client.receiveUntil('end')).length, 1)
 })
 
-test('MQTT-2.2.1-6 MQTT-3.8.4-2 SUBACK and UNSUBACK name the packet id of what they answer, in the order in which it came', async () => {
+test("MQTT-2.2.1-6 MQTT-3.8.4-2 SUBACK and UNSUBACK echo their request's packet id, in request order", async () => {
   const client = await broker.client()
   const filter = broker.name()
   client.send(
@@ -109,7 +109,7 @@ test('MQTT-2.2.1-6 MQTT-3.8.4-2 SUBACK and UNSUBACK name the packet id of what t
   )
 })
 
-test('MQTT-3.8.4-5 a SUBSCRIBE with equal filters is like several: the last one holds', async () => {
+test('MQTT-3.8.4-5 a repeated filter in one SUBSCRIBE acts like separate requests, so the last one wins', async () => {
   const topic = broker.name()
   const client = await broker.client()
   assert.deepEqual(
@@ -124,7 +124,7 @@ test('MQTT-3.8.4-5 a SUBSCRIBE with equal filters is like several: the last one 
   assert.deepEqual(await client.unsubscribe(topic, topic), [0, 0x11])
 })
 
-test('MQTT-3.8.4-1 MQTT-3.10.4-4 thousands of packets that are sent without waiting each have their own answer and their own identifier', async () => {
+test('MQTT-3.8.4-1 MQTT-3.10.4-4 thousands of pipelined requests each get their own response and identifier', async () => {
   const root = broker.name()
   const { client } = await broker.persistent()
   const numbers = Array.from({ length: 3000 }, (_, at) => at + 1)
@@ -147,7 +147,7 @@ test('MQTT-3.8.4-1 MQTT-3.10.4-4 thousands of packets that are sent without wait
 })
 
 for (const qos of [0, 1] as const)
-  test(`D-576 a client that does not wait for SUBACK and UNSUBACK gets its own messages of QoS ${qos} from between them`, async () => {
+  test(`D-576 a client gets its own QoS ${qos} messages that it pipelines between SUBSCRIBE and UNSUBSCRIBE`, async () => {
     for (const client of [await broker.client(), (await broker.persistent()).client]) {
       const [topic, other] = [broker.name(), broker.name()]
       const subscribe = (packetId: number, filter: string): Buffer => encodeSubscribe(5, packetId, [{ filter, options: qos }])
@@ -208,7 +208,7 @@ test('MQTT-3.3.4-2 MQTT-3.3.4-3 overlapping subscriptions give the highest QoS a
   await publisher.publish(`${topic}/a`, 'end', { qos: 2 })
   const messages = await subscriber.receiveUntil('end')
   const first = messages.filter(({ payload }) => payload === 'x')
-  // One copy for all, or one for each: the specification leaves the choice, not what is in them.
+  // The specification allows one combined copy or one per subscription, but prescribes their contents.
   assert.equal(Math.max(...first.map(({ qos }) => qos)), 2)
   assert.deepEqual(
     first.flatMap(identifiersOf).sort((a, b) => Number(a) - Number(b)),
@@ -217,7 +217,7 @@ test('MQTT-3.3.4-2 MQTT-3.3.4-3 overlapping subscriptions give the highest QoS a
   if (first.length > 1) assert.equal(first.length, 4)
 })
 
-test('MQTT-3.3.4-4 a message brings the identifiers of those subscriptions that match, and of no others', async () => {
+test('MQTT-3.3.4-4 a message has the identifiers of those subscriptions that match, and of no others', async () => {
   const topic = broker.name()
   const subscriber = await broker.client()
   await subscriber.subscribe(`${topic}/a`, 1, [['subscriptionIdentifier', 1]])
@@ -249,7 +249,7 @@ for (const identifier of [1, 127, 128, 16_384, 268_435_455]) {
   })
 }
 
-test('MQTT-3.8.3-3 with no local a client does not get what it published itself, and gets what others do', async () => {
+test("MQTT-3.8.3-3 with No Local a client gets other clients' messages but not its own", async () => {
   const topic = broker.name()
   const client = await broker.client()
   await client.subscribe(topic, 2 | OPTION.noLocal)
@@ -259,7 +259,7 @@ test('MQTT-3.8.3-3 with no local a client does not get what it published itself,
   assert.equal((await client.receiveUntil('end')).length, 1)
 })
 
-test('MQTT-3.8.3-3 no local holds over connections of the same client', async () => {
+test('MQTT-3.8.3-3 No Local applies across connections of the same client', async () => {
   const topic = broker.name()
   const { client, clientId } = await broker.persistent()
   await client.subscribe(topic, 1 | OPTION.noLocal)
@@ -272,7 +272,7 @@ test('MQTT-3.8.3-3 no local holds over connections of the same client', async ()
   assert.equal((await again.client.receiveUntil('end')).length, 1)
 })
 
-test('MQTT-3.8.3-3 of overlapping subscriptions the one without no local brings the message of the client itself', async () => {
+test('MQTT-3.8.3-3 a client gets its own message through an overlapping subscription without No Local', async () => {
   const topic = broker.name()
   const client = await broker.client()
   await client.subscribe(topic, 2 | OPTION.noLocal, [['subscriptionIdentifier', 1]])
@@ -290,7 +290,7 @@ test('3.8.4 a client that is subscribed gets its own messages without no local',
   assert.equal((await client.receive()).payload, 'mine')
 })
 
-test('Q16 a message that is published as soon as SUBACK is there arrives', async () => {
+test('Q16 a message published immediately after SUBACK is delivered', async () => {
   const publisher = await broker.client()
   for (let round = 0; round < 30; round++) {
     const topic = broker.name()
@@ -313,7 +313,7 @@ test('MQTT-3.10.4-1 a filter is compared character by character', async () => {
   assert.equal((await subscriber.receive()).payload, 'still subscribed')
 })
 
-test('MQTT-3.10.4-2 MQTT-3.10.4-6 MQTT-3.11.3-1 MQTT-3.11.3-2 UNSUBSCRIBE ends what it names, with a code for each in their order', async () => {
+test('MQTT-3.10.4-2 MQTT-3.10.4-6 MQTT-3.11.3-1 MQTT-3.11.3-2 UNSUBSCRIBE removes the listed filters, with one reason code each in order', async () => {
   const topic = broker.name()
   const subscriber = await broker.client()
   for (const filter of [topic, `${topic}/+`, `${topic}/end`]) await subscriber.subscribe(filter, 1)
@@ -324,12 +324,12 @@ test('MQTT-3.10.4-2 MQTT-3.10.4-6 MQTT-3.11.3-1 MQTT-3.11.3-2 UNSUBSCRIBE ends w
   assert.equal((await subscriber.receiveUntil('end')).length, 1)
 })
 
-test('MQTT-3.10.4-4 MQTT-3.10.4-5 UNSUBSCRIBE is answered where there is nothing to end', async () => {
+test('MQTT-3.10.4-4 MQTT-3.10.4-5 UNSUBSCRIBE is answered even if no subscription matches', async () => {
   const client = await broker.client()
   assert.deepEqual(await client.unsubscribe('a', 'b/#'), [0x11, 0x11])
 })
 
-test('MQTT-3.10.4-3 what was sent before UNSUBSCRIBE is completed after it', async () => {
+test('MQTT-3.10.4-3 in-flight messages are completed after UNSUBSCRIBE', async () => {
   const topic = broker.name()
   const { client, clientId } = await broker.persistent()
   await client.subscribe(topic, 2)
@@ -352,7 +352,7 @@ test('MQTT-3.10.4-3 what was sent before UNSUBSCRIBE is completed after it', asy
   assert.deepEqual(await again.client.drain(), [])
 })
 
-test('MQTT-3.10.4-2 after UNSUBSCRIBE a session that was away gets nothing more', async () => {
+test('MQTT-3.10.4-2 after UNSUBSCRIBE an offline session gets nothing more', async () => {
   const topic = broker.name()
   const { client, clientId } = await broker.persistent()
   await client.subscribe(topic, 1)
@@ -366,7 +366,7 @@ test('MQTT-3.10.4-2 after UNSUBSCRIBE a session that was away gets nothing more'
   assert.equal((await again.client.receiveUntil('end')).length, 1)
 })
 
-test('3.8.4 a subscription begins with its SUBACK: what was published before does not come', async () => {
+test('3.8.4 a subscription begins with its SUBACK: earlier messages are not delivered', async () => {
   const topic = broker.name()
   const publisher = await broker.client()
   await publisher.publish(topic, 'before', { qos: 1 })

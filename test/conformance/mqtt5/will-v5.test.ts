@@ -12,7 +12,7 @@ const broker = new Broker(5)
 const LIVES: Properties = [['sessionExpiry', 600]]
 const delayed = (seconds: number): Properties => [['willDelay', seconds]]
 
-/** Somebody who waits for a will, and the topic of it. */
+/** Returns a will topic and a client subscribed to it. */
 async function watch(options = 2): Promise<{ topic: string; watcher: Client }> {
   const topic = broker.name('will')
   const watcher = await broker.client()
@@ -25,7 +25,7 @@ const withWill = (topic: string, will: Partial<WillFields> = {}, fields: Connect
   will: { topic, payload: 'will', qos: 1, ...will },
 })
 
-/** Whatever was due before is there before the marker: the same topic, the same log. */
+/** The marker uses the same topic and log, so any will that was already due arrives before it. */
 async function arrivedBeforeMarker(watcher: Client, topic: string): Promise<readonly string[]> {
   const publisher = await broker.client()
   await publisher.publish(topic, 'marker', { qos: 1 })
@@ -33,7 +33,7 @@ async function arrivedBeforeMarker(watcher: Client, topic: string): Promise<read
 }
 
 for (const qos of [0, 1, 2] as const) {
-  test(`MQTT-3.1.2-8 MQTT-3.1.2-14 a client whose socket is lost is followed by its will, at QoS ${qos} and not retained`, async () => {
+  test(`MQTT-3.1.2-8 MQTT-3.1.2-14 the will is published when the socket is lost, at QoS ${qos} and not retained`, async () => {
     const { topic, watcher } = await watch()
     const client = await broker.client(withWill(topic, { qos }))
     client.destroy()
@@ -57,7 +57,7 @@ test('MQTT-3.1.2-15 a will with will retain is retained', async () => {
   assert.deepEqual([message.payload, message.retain], ['will', true])
 })
 
-test('3.1.2.5 an empty will with will retain removes what was retained', async () => {
+test('3.1.2.5 an empty will with will retain removes the retained message', async () => {
   const { topic, watcher } = await watch()
   await watcher.publish(topic, 'kept', { retain: true, qos: 1 })
   assert.equal((await watcher.receive()).payload, 'kept')
@@ -69,7 +69,7 @@ test('3.1.2.5 an empty will with will retain removes what was retained', async (
   assert.deepEqual(await arrivedBeforeMarker(late, topic), [])
 })
 
-test('MQTT-3.14.4-3 MQTT-3.1.2-10 a client that says goodbye with 0x00 has no will', async () => {
+test('MQTT-3.14.4-3 MQTT-3.1.2-10 DISCONNECT with 0x00 discards the will', async () => {
   const { topic, watcher } = await watch()
   for (const reasonCode of [undefined, 0x00]) {
     const client = await broker.client(withWill(topic))
@@ -79,7 +79,7 @@ test('MQTT-3.14.4-3 MQTT-3.1.2-10 a client that says goodbye with 0x00 has no wi
 })
 
 for (const reasonCode of [0x04, 0x80, 0x81, 0x98]) {
-  test(`MQTT-3.1.2-8 DISCONNECT with 0x${reasonCode.toString(16)} is followed by the will`, async () => {
+  test(`MQTT-3.1.2-8 DISCONNECT with 0x${reasonCode.toString(16)} publishes the will`, async () => {
     const { topic, watcher } = await watch()
     const client = await broker.client(withWill(topic))
     await client.disconnect(reasonCode)
@@ -88,7 +88,7 @@ for (const reasonCode of [0x04, 0x80, 0x81, 0x98]) {
   })
 }
 
-test('MQTT-3.1.2-8 a client that breaks the protocol is followed by its will', async () => {
+test('MQTT-3.1.2-8 a protocol violation publishes the will', async () => {
   const { topic, watcher } = await watch()
   const client = await broker.client(withWill(topic))
   client.send(frame(0x00))
@@ -96,7 +96,7 @@ test('MQTT-3.1.2-8 a client that breaks the protocol is followed by its will', a
   assert.equal((await watcher.receive()).payload, 'will')
 })
 
-test('MQTT-3.1.3-10 a will brings its properties, user properties in order', async () => {
+test('MQTT-3.1.3-10 a will keeps its properties, user properties in order', async () => {
   const { topic, watcher } = await watch()
   const properties: Properties = [
     ['userProperty', ['b', '1']],
@@ -118,7 +118,7 @@ test('MQTT-3.1.3-10 a will brings its properties, user properties in order', asy
   )
 })
 
-test('MQTT-3.1.2-8 a will comes once', async () => {
+test('MQTT-3.1.2-8 a will is published once', async () => {
   const { topic, watcher } = await watch()
   const fields = withWill(topic, {}, { clientId: broker.name('client'), cleanStart: false, properties: LIVES })
   const client = await broker.client(fields)
@@ -130,7 +130,7 @@ test('MQTT-3.1.2-8 a will comes once', async () => {
   assert.deepEqual(await arrivedBeforeMarker(watcher, topic), [])
 })
 
-test('MQTT-3.1.2-10 the will belongs to the connection: one that brings none has none', async () => {
+test("MQTT-3.1.2-10 a connection without a will does not inherit the previous connection's", async () => {
   const { topic, watcher } = await watch()
   const clientId = broker.name('client')
   const first = await broker.client(withWill(topic, {}, { clientId, cleanStart: false, properties: LIVES }))
@@ -141,7 +141,7 @@ test('MQTT-3.1.2-10 the will belongs to the connection: one that brings none has
   assert.deepEqual(await arrivedBeforeMarker(watcher, topic), [])
 })
 
-test('MQTT-3.1.2-7 a connection that brings another will has that one', async () => {
+test("MQTT-3.1.2-7 a new connection's will replaces the previous one", async () => {
   const { topic, watcher } = await watch()
   const clientId = broker.name('client')
   const first = await broker.client(withWill(topic, { payload: 'first' }, { clientId, cleanStart: false, properties: LIVES }))
@@ -162,7 +162,7 @@ suite('takeover', () => {
     assert.deepEqual(await arrivedBeforeMarker(watcher, topic), ['will'])
   })
 
-  test('MQTT-3.1.3-9 not so when it has a delay, and the session goes on', async () => {
+  test('MQTT-3.1.3-9 a takeover that resumes the session cancels a delayed will', async () => {
     const { topic, watcher } = await watch()
     const clientId = broker.name('client')
     const first = await broker.client(withWill(topic, { properties: delayed(2) }, { clientId, cleanStart: false, properties: LIVES }))
@@ -181,7 +181,7 @@ suite('takeover', () => {
     assert.deepEqual(await arrivedBeforeMarker(watcher, topic), ['will'])
   })
 
-  test('Q12 and when the session taken over ends with its connection', async () => {
+  test('Q12 a delayed will is published at once on takeover if the session ends with its connection', async () => {
     const { topic, watcher } = await watch()
     const clientId = broker.name('client')
     const first = await broker.client(withWill(topic, { properties: delayed(600) }, { clientId }))
@@ -203,7 +203,7 @@ suite('delay', { concurrency: true }, () => {
     assert.ok(performance.now() - start >= 1900, `it came after ${performance.now() - start} ms`)
   })
 
-  test('MQTT-3.1.2-8 the end of the session does not wait for the delay', async () => {
+  test('MQTT-3.1.2-8 the will is published when the session ends, even before its delay', async () => {
     const { topic, watcher } = await watch()
     const client = await broker.client(withWill(topic, { properties: delayed(600) }, { properties: [['sessionExpiry', 1]] }))
     client.destroy()
@@ -224,7 +224,7 @@ suite('delay', { concurrency: true }, () => {
     assert.equal((await watcher.receive()).payload, 'will')
   })
 
-  test('MQTT-3.1.3-9 a client that is back before the delay is over has no will', async () => {
+  test('MQTT-3.1.3-9 reconnecting within the delay cancels the will', async () => {
     const { topic, watcher } = await watch()
     const clientId = broker.name('client')
     const client = await broker.client(withWill(topic, { properties: delayed(3) }, { clientId, cleanStart: false, properties: LIVES }))
@@ -234,7 +234,7 @@ suite('delay', { concurrency: true }, () => {
     assert.deepEqual(await arrivedBeforeMarker(watcher, topic), [])
   })
 
-  test('MQTT-3.1.2-8 a client that is back with clean start ends the session, and the delay with it', async () => {
+  test('MQTT-3.1.2-8 a client that reconnects with clean start ends the session, and the delay with it', async () => {
     const { topic, watcher } = await watch()
     const clientId = broker.name('client')
     const client = await broker.client(withWill(topic, { properties: delayed(600) }, { clientId, cleanStart: false, properties: LIVES }))
@@ -243,14 +243,14 @@ suite('delay', { concurrency: true }, () => {
     assert.equal((await watcher.receive()).payload, 'will')
   })
 
-  test('MQTT-3.1.2-22 a client that falls silent is followed by its will', async () => {
+  test('MQTT-3.1.2-22 a keep-alive timeout publishes the will', async () => {
     const { topic, watcher } = await watch()
     const client = await broker.client(withWill(topic, {}, { keepAliveSeconds: 1 }))
     assert.equal((await watcher.receive()).payload, 'will')
     assert.equal(await client.closeReason(), 0x8d)
   })
 
-  test('MQTT-4.5.0-1 a will waits for a session that is away', async () => {
+  test('MQTT-4.5.0-1 a will is queued for an offline subscriber', async () => {
     const topic = broker.name('will')
     const away = await broker.persistent()
     await away.client.subscribe(topic, 1)

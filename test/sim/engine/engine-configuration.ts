@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a seed draws for a run of the engine: small logs, so that files roll, tails evict and retention removes within seconds, and faults of each kind or none.
+// The seeded configuration of an engine run: small logs, so that files roll, tails evict and retention removes within seconds, and faults
+// of each kind or none.
 import type { StorageType } from '#contract/client/engine-client'
 import type { FaultPeriods } from '../configuration.ts'
 import type { NodeConditions } from '../node.ts'
@@ -21,17 +22,17 @@ export interface EngineSettings {
   readonly walSegmentBytes: number
   readonly walBytes: number
   readonly scrubRate: number
-  /** Entries that are proposed and not committed; more are refused. */
+  /** The limit on uncommitted bytes, beyond which proposals are refused. */
   readonly uncommittedBytesMax: number
   readonly maxAgeMs: number
   readonly maxBytes: number
   readonly retentionIntervalMs: number
-  /** Logs that belong to one topic; 0 for a run without any. */
+  /** The maximum number of per-topic logs. 0 disables them. */
   readonly independentLogsMax: number
   readonly topics: readonly DrawnTopicLimits[]
 }
 
-/** The fake of meta: retained values, and the catalogue of logs that belong to one topic. */
+/** The behaviour of the fake meta service, which stores retained values and the catalogue of per-topic logs. */
 export interface RetainConditions {
   readonly delayMs: number
   /** Mean time between two outages; undefined for never. */
@@ -57,7 +58,7 @@ export interface EngineWorkload {
   readonly keyed: boolean
   /** Mean time between two removals of a topic; undefined for never. */
   readonly removalMs: number | undefined
-  /** How long actions and faults go on. */
+  /** The duration of the fault and workload phase. */
   readonly durationMs: number
 }
 
@@ -66,7 +67,7 @@ export interface EngineSimConfiguration {
   readonly engine: EngineSettings
   readonly retain: RetainConditions
   readonly faults: FaultPeriods
-  /** Probability that a start finds a bit flipped in an index of the segment files: a cache that is made again (L27). */
+  /** Probability that a start finds a bit flipped in an index of the segment files, which must then be rebuilt (L27). */
   readonly indexDamageRatio: number
   readonly workload: EngineWorkload
 }

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs seeds of the engine, and tells of a failure so that it can be repeated.
+// Runs seeds of the engine simulation, and reports how to reproduce a failure.
 import type { ClusterArguments } from '../cluster/cluster-main.ts'
 import { explain, kindOf } from '../failure.ts'
 import { addReached, type Reached, reachedLine } from '../reached.ts'
 import { type EngineResult, EngineSimulation } from './engine-simulation.ts'
 
-/** The exit code of the command. */
+/** Resolves with the exit code. */
 export async function runEngines({ from, count, hash, brief, tailLines }: Omit<ClusterArguments, 'minimize'>): Promise<number> {
   const totals = { events: 0, records: 0, reads: 0, tailBatches: 0, faults: 0, deaths: 0, virtualMs: 0 }
   const reached: Reached = new Map()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The machine that an engine runs on: its processes one after the other, what callers may know of them, and the checkers of their logs.
+// The machine that runs an engine: its successive processes and the checkers of their logs.
 import type { Ports } from '#base/port/ports'
 import type { LogId } from '#contract/client/engine-client'
 import type { EngineService } from '#engine'
@@ -30,11 +30,11 @@ export class EngineNode {
   readonly #random: SimRandom
   readonly #book = new RecordBook()
   readonly #processes: EngineProcess[] = []
-  /** Deaths of the machine when each process began. */
+  /** The machine's crash count at the start of each process. */
   readonly #deathsBefore: number[] = []
-  /** Of the stored logs. */
+  /** The checkers of the stored logs. */
   readonly #stored = new Map<string, LogChecker>()
-  /** Of the logs in memory of each process. */
+  /** The checkers of each process's in-memory logs. */
   readonly #memory = new Map<number, Map<string, LogChecker>>()
   #damages = 0
 
@@ -60,7 +60,7 @@ export class EngineNode {
     return this.#damages
   }
 
-  /** All that have run, the last one included. */
+  /** All processes so far, including the current one. */
   get processes(): readonly EngineProcess[] {
     return this.#processes
   }
@@ -70,24 +70,24 @@ export class EngineNode {
     return this.machine.serving ? this.#processes.at(-1) : undefined
   }
 
-  /** It may still answer what it was asked. */
+  /** Whether the process can still answer pending calls. */
   isAlive(process: EngineProcess): boolean {
     return this.machine.alive && this.#processes.at(-1) === process
   }
 
-  /** It was stopped, and had the time to answer everything. */
+  /** Whether the process stopped gracefully, and so must have answered every call. */
   hasStopped(process: EngineProcess): boolean {
     const after = this.#deathsBefore[process.number] ?? this.machine.deaths
     return !this.isAlive(process) && after === this.#deathsBefore[process.number - 1]
   }
 
-  /** Of a stored log, or of one in the memory of this process. Undefined when the process has no such log any more. */
+  /** The checker of a stored or in-memory log. Undefined if the process no longer has the log. */
   log(process: EngineProcess, id: LogId): LogChecker | undefined {
     const description = process.engine.describe(id)
     if (description === undefined) return undefined
     const { storage, topic } = description
     const logs = storage === 'memory' ? this.#memoryOf(process) : this.#stored
-    // A number that was given to nothing may be given again.
+    // An id that was never used may be reassigned.
     const key = `${id} ${topic ?? ''}`
     let checker = logs.get(key)
     if (checker === undefined) {
@@ -107,7 +107,7 @@ export class EngineNode {
     return checker
   }
 
-  /** Fails when a log that has acknowledged something is not there any more, and was not removed. */
+  /** Fails if a log with acknowledged records has disappeared without being deleted. */
   checkThere(process: EngineProcess): void {
     for (const checker of this.#stored.values()) {
       const { log, highestAcknowledged, mayVanish } = checker
@@ -115,7 +115,7 @@ export class EngineNode {
     }
   }
 
-  /** The node's wall clock at a time of the world. */
+  /** Converts virtual time to the node's wall clock. */
   realtimeOf(worldMs: number): number {
     return EPOCH_MS + Math.floor(worldMs + this.#configuration.node.clock.realtimeOffsetMs)
   }
@@ -140,7 +140,7 @@ export class EngineNode {
     return components
   }
 
-  /** Nothing of it may be noticed: an index is made again from the log (L27). */
+  /** Corrupts an index. This must have no visible effect, because indexes are rebuilt from the log (L27). */
   #damageIndex(): void {
     const { indexDamageRatio } = this.#configuration
     if (this.#processes.length === 0 || !this.#random.chance(indexDamageRatio)) return

@@ -36,7 +36,7 @@ export function composeEngineProgram(given: Ports, settings: EngineSettings, met
   return { components: [host, engine], engine }
 }
 
-/** Smaller than what the schema allows to users. */
+/** Uses sizes below the configurable minimums. */
 function configOf({
   stripes,
   memoryBytes,

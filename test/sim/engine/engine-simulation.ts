@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// One run of the engine: producers, readers and a follower under fire, then everything healed; then each log is read whole, the power goes, and each is read
-// whole again (T9, T14).
+// One engine run: producers, readers and a follower under faults. After healing, every log is read in full before and after a power loss
+// (T9, T14).
 import { must } from '#base/assert'
 import { messageOf } from '#base/error'
 import type { LogId } from '#contract/client/engine-client'
@@ -23,16 +23,16 @@ import { RemoverActor } from './workload/remover-actor.ts'
 import { SequenceActor } from './workload/sequence-actor.ts'
 import { TopicPlan } from './workload/topic-plan.ts'
 
-/** After everything is healed. A publisher with a full window may have a thousand records left to bring home. */
+/** The time allowed after healing. A publisher with a full window may have a thousand records outstanding. */
 const SETTLED_MS_MAX = 120_000
 const POLL_MS = 50
-/** Filters with which each log is read besides as a whole. */
+/** The number of filtered reads of each log, besides the full read. */
 const WAYS_OF_READING = 2
 const WHOLE_READ_BYTES = 256 * 1024
-/** Every so many seeds, so many producers of packed records join the others. */
+/** How often a seed adds producers of packed records, and how many. */
 const PACKED_EVERY = 7
 const PACKERS = 3
-/** Nobody connects to an engine. */
+/** An engine has no client connections. */
 const NO_NETWORK = { delayMs: 1, splitRatio: 0, stallRatio: 0, stallMsMax: 1, windowBytes: 65_536, halfOpenRatio: 0 }
 
 export interface EngineResult {
@@ -44,7 +44,7 @@ export interface EngineResult {
   readonly tailBatches: number
   readonly faults: number
   readonly deaths: number
-  /** What was reached, and how often. */
+  /** Hit counts by probe. */
   readonly reached: ReadonlyMap<string, number>
 }
 
@@ -116,7 +116,7 @@ export class EngineSimulation {
     if (workload.removalMs !== undefined) this.#actors.push(new RemoverActor(surroundings, random.stream('remover'), workload.removalMs))
   }
 
-  /** The whole of every log against all that is known. Nothing is under way but what the engine does by itself. */
+  /** Checks every log in full. Only the engine's background work may still be running. */
   async #checkAll(): Promise<void> {
     const process = must(this.#node.process, 'a node that serves has a process')
     const { engine, tail } = process
@@ -165,7 +165,7 @@ export class EngineSimulation {
     if (!(await this.world.reaches(SETTLED_MS_MAX, POLL_MS, holds))) throw new SimFailure(`not within ${SETTLED_MS_MAX} ms: ${what}`)
   }
 
-  /** What the engine tells of itself, added up over the checks. */
+  /** Accumulates the engine's own statistics across checks. */
   #note({ engine }: EngineProcess): void {
     for (const { plans, start } of engine.storage()) {
       for (const [plan, count] of Object.entries(plans)) this.#add(`plan ${plan}`, count)

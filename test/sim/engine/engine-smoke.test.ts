@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Some fixed seeds of the engine under faults. A seed that has once found a bug is in FOUND with what it found.
+// Fixed seeds of the engine simulation. FOUND lists regression seeds with their bugs.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { EngineSimulation } from './engine-simulation.ts'
@@ -16,7 +16,7 @@ const run = async (seed: number): Promise<void> => {
 }
 
 for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++)
-  it(`T14: engine ${seed}: what was acknowledged is there, once, in order, and the same for everybody`, () => run(seed))
+  it(`T14: engine ${seed}: acknowledged records are stored once and in order, and all readers agree`, () => run(seed))
 
 for (const seed of [14, 21]) it(`engine ${seed}: no packed record of a producer is stored twice, or out of its order`, () => run(seed))
 

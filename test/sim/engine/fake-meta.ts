@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the engine needs of meta: a place for retained values, and a catalogue of logs, that are slow or away at times. It outlives the processes that write to it, as meta does.
+// A fake meta service with retained values and a log catalogue. It is sometimes slow or unavailable, and survives engine restarts.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -43,13 +43,13 @@ export class FakeMeta {
     return this.#values.get(keyOf(log, topic))
   }
 
-  /** Prompt and there from now on. */
+  /** Ends delays and outages. */
   heal(): void {
     this.#healed = true
     this.#awayUntilMs = 0
   }
 
-  /** As one process sees it: what it waits for ends with it. */
+  /** One process's handle on the service. Its pending calls end with the process. */
   forProcess(clock: Clock): EngineMeta {
     return {
       retain: (writes) => this.#call(clock, () => this.#write(writes)),
@@ -59,7 +59,7 @@ export class FakeMeta {
     }
   }
 
-  /** The answer of a call whose process has died is never heard, whether the call was done or not; an outage may lose the answer as well. */
+  /** A response is lost if the caller dies or during an outage, whether or not the call took effect. */
   async #call<T>(clock: Clock, work: () => T): Promise<T> {
     const random = this.#random
     const slow = !this.#healed && random.chance(this.#conditions.slowRatio)

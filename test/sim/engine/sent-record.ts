@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One record of the workload, and all that its sender knows of what became of it.
+// One record of the workload, with the outcome known to its producer.
 import { assert } from '#base/assert'
 import type { Position } from '#contract/client/engine-client'
 import type { RecordBatchBuilder } from '#contract/record/batch-builder'
@@ -12,30 +12,30 @@ export interface RecordContent {
   readonly qos: number
   readonly retain: boolean
   readonly publisher: number
-  /** -1 for none. */
+  /** -1 if the record has no sequence. */
   readonly sequence: number
-  /** Undefined for none. */
+  /** Undefined if the record has no key. */
   readonly key: Buffer<ArrayBuffer> | undefined
   readonly payload: Buffer
 }
 
 export class SentRecord {
-  /** Unique in the run: by it a record is known wherever it is found. It travels in the headers, since a payload may be empty. */
+  /** Identifies the record within the run. It is stored in the headers, because a payload may be empty. */
   readonly id: number
   readonly content: RecordContent
-  /** Whose order must be kept: records of one producer have ascending ids. */
+  /** The scope of ordering: one producer's records have ascending ids. */
   readonly producer: string
   readonly sentAtMs: number
-  /** Highest position that was acknowledged in its log when it was first sent. */
+  /** The log's highest acknowledged position when the record was first sent. */
   readonly bound: Position
-  /** Attempts that were made. */
+  /** The total number of attempts. */
   attempts = 0
-  /** Attempts that are under way. */
+  /** The number of attempts in flight. */
   open = 0
-  /** An attempt has ended without an answer, or with one that says nothing. */
+  /** Whether an attempt ended with an unknown outcome. */
   doubtful = false
   acknowledgedAtMs: number | undefined
-  /** Where it was acknowledged, or found. */
+  /** The position at which the record was acknowledged or read. */
   position: Position | undefined
 
   constructor(id: number, producer: string, content: RecordContent, sentAtMs: number, bound: Position) {
@@ -55,12 +55,12 @@ export class SentRecord {
     return this.acknowledged || this.doubtful || this.open > 0
   }
 
-  /** At least what it takes in a store, a memory tail or a file, with its share of everything around it. */
+  /** An upper bound on the record's size in a store, memory tail or file, including overhead. */
   get bytesHigh(): number {
     return this.content.payload.length + 3 * this.content.topic.length + 500
   }
 
-  /** Undefined when a record that was read is this one, else what differs. */
+  /** Describes how a record that was read differs from this one. Undefined if they match. */
   difference(batch: RecordBatch, cursor: RecordCursor): string | undefined {
     const { topic, qos, retain, publisher, sequence, key, payload } = this.content
     if (batch.topics[cursor.topic] !== topic) return `its topic is ${batch.topics[cursor.topic]}, and was ${topic}`
@@ -82,7 +82,7 @@ export class SentRecord {
 export const idOf = (batch: RecordBatch, cursor: RecordCursor): number =>
   cursor.headersEnd - cursor.headersStart === ID_BYTES ? batch.bytes.readUInt32BE(cursor.headersStart) : -1
 
-/** All in one batch, in this order. */
+/** Encodes the records as one batch, in order. */
 export function encodeRecords(builder: RecordBatchBuilder, records: readonly SentRecord[]): RecordBatch {
   assert(builder.recordCount === 0, 'a builder is empty between batches')
   for (const { id, content } of records) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a seed draws for a run with share groups and RocketMQ groups.
+// The seeded configuration of a run with share groups and RocketMQ groups.
 import type { Config } from '#base/config/schema'
 import type { ProtocolFactory } from '#broker'
 import { PROTOCOLS } from '../../../roles/compose/messaging.ts'
@@ -43,7 +43,7 @@ export function drawGroupConfiguration(random: SimRandom): GroupConfiguration {
     ...kafka,
     cluster: {
       ...cluster,
-      // A stalled response can cost a job an attempt, which the rounds without faults do not forgive.
+      // A stalled response can cost a job an attempt, which the rounds without faults do not tolerate.
       network: { ...cluster.network, stallRatio: 0 },
       protocols: PROTOCOLS.map(withGrpc),
       adjust: (config) => withRocketmq(cluster.adjust?.(config) ?? config),

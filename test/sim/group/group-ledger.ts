@@ -14,7 +14,7 @@ export class GroupViolation extends Error {
 }
 
 export interface Job {
-  /** Unique. */
+  /** Unique within the run. */
   readonly value: string
   readonly topic: string
   readonly isPoison: boolean
@@ -34,7 +34,7 @@ export interface Delivery {
 
 export interface GroupContext extends ClientContext {
   readonly configuration: GroupConfiguration
-  /** By value. */
+  /** Jobs by value. */
   readonly jobs: Map<string, Job>
 }
 
@@ -111,7 +111,7 @@ export class GroupLedger {
     this.#context.probe.reached('group.dead-letter')
   }
 
-  /** Describes the first job that the group still owes. */
+  /** Describes the first job that the group has yet to settle. */
   get outstanding(): GroupViolation | undefined {
     for (const job of this.#context.jobs.values()) {
       if (job.topic !== this.options.topic || job.status !== 'stored') continue

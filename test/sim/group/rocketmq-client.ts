@@ -33,7 +33,7 @@ const EXPECTED_CODES: readonly number[] = [
 ]
 
 export interface Subscription {
-  /** The group. */
+  /** The consumer group's name. */
   readonly name: string
   readonly topic: string
 }

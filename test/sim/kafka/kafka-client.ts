@@ -65,9 +65,9 @@ export const onlyPartition = <Result>({ topics }: { readonly topics: readonly { 
 export class KafkaClient {
   readonly context: ClientContext
   readonly name: string
-  /** By port. */
+  /** Connections by port. */
   readonly #connections = new Map<number, KafkaConnection>()
-  /** By destination. An entry stays until a request fails, so it may be stale. */
+  /** Ports by destination. An entry stays until a request fails, so it may be stale. */
   readonly #ports = new Map<string, number>()
 
   constructor(context: ClientContext, name: string) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a seed draws for a run with Kafka clients.
+// The seeded configuration of a run with Kafka clients.
 import type { Config } from '#base/config/schema'
 import { type BrokerConfiguration, withSettings } from '../cluster/broker/broker-configuration.ts'
 import { drawWorkloadCluster, HEARTBEAT_MS } from '../cluster/broker/workload-run.ts'
@@ -7,7 +7,7 @@ import type { SimRandom } from '../world/random.ts'
 
 /** A node's Kafka port is this far above its MQTT port. */
 export const KAFKA_PORT_OFFSET = 30_000
-/** Of each topic. */
+/** Partitions per topic. */
 export const PARTITIONS: readonly number[] = [0, 1]
 const KIB = 1024
 

@@ -29,7 +29,7 @@ export interface SentRecord {
   readonly producer: string
   /** Set for an output record. */
   readonly origin: { readonly input: SentRecord; readonly transaction: Transaction } | undefined
-  /** From the acknowledgement or the first read. */
+  /** The offset from the acknowledgement or the first read. */
   offset?: number
 }
 
@@ -47,7 +47,7 @@ const describe = ({ id, producer, partition, offset }: SentRecord): string =>
   `record ${id} of ${producer} at ${nameOf(partition)}@${offset}`
 
 export class KafkaLedger {
-  /** By value. */
+  /** Sent records by value. */
   readonly #sent = new Map<string, SentRecord>()
   readonly #seen = new Set<SentRecord>()
   readonly #pages: Page[] = []

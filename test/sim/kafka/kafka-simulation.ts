@@ -43,7 +43,7 @@ export class KafkaSimulation {
     this.#run = new WorkloadRun(cluster, this.#random, () => `open: ${JSON.stringify(this.#openTransactions())}\n  ${cluster.describe()}`)
   }
 
-  /** Resolves with the probes reached, and throws what went wrong. */
+  /** Resolves with the probes reached, and throws on a violation. */
   async run(): Promise<ReadonlyMap<string, number>> {
     const { cluster, ledger, probe } = this.#context
     const run = this.#run

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Planted bugs of archives, hunted by the simulation of nodes that share a backend.
+// Injected bugs in archiving, which the archive simulation must detect.
 import type { Mutant } from './mutant.ts'
 
-/** Seeds in which each of them must be found. */
+/** The number of seeds within which each mutant must be detected. */
 const SEEDS_MAX = 200
 
 type ArchiveMutant = Pick<Mutant, 'name' | 'file' | 'from' | 'to' | 'expected' | 'seedFirst'>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Planted bugs of what the nodes of a cluster do for each other's clients, hunted by the simulation of whole clusters.
+// Injected bugs in cross-node client handling, which the MQTT cluster simulation must detect.
 import type { Mutant } from './mutant.ts'
 
 const common = {
@@ -8,7 +8,7 @@ const common = {
   expected: ['client', 'deliver', 'owed', 'watcher', 'assertion', 'node', 'liveness', 'log', 'pause'],
 } as const
 
-/** Found by a story that is about it. */
+/** A mutant that a dedicated scenario detects. */
 const told = {
   hunt: 'brokers',
   seedFirst: 1,

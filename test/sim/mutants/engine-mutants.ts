@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Planted bugs of the storage engine, hunted by the simulation of the engine by itself.
+// Injected bugs in the storage engine, which the engine simulation must detect.
 import type { Mutant } from './mutant.ts'
 
-/** The promises of the log checker, the assertions of the product, and a process that ends itself or cannot start again. */
+/** Accepted detections: log checker violations, product assertions, and a process that exits or cannot restart. */
 const CHECKERS = [
   'answers',
   'assertion',
@@ -21,7 +21,7 @@ const CHECKERS = [
   'time',
 ]
 
-/** Seeds in which each of them must be found. */
+/** The number of seeds within which each mutant must be detected. */
 const SEEDS_MAX = 200
 
 type EngineMutant = Pick<Mutant, 'name' | 'rule' | 'file' | 'from' | 'to' | 'seedFirst'>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Planted bugs of the metadata, hunted by the simulation of a cluster that shares it: sessions that several brokers contend for.
+// Injected bugs in session ownership, which the metadata simulation must detect.
 import type { Mutant } from './mutant.ts'
 
 const EXPECTED = ['sessions', 'state', 'liveness', 'assertion']

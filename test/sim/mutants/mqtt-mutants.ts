@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Planted bugs above the consensus layer, hunted by the simulation of one node and its MQTT clients.
+// Injected bugs above the consensus layer, which the single-node MQTT simulation must detect.
 import type { Mutant } from './mutant.ts'
 
 const ORACLE = ['client', 'deliver', 'owed', 'watcher', 'worker', 'assertion', 'node']

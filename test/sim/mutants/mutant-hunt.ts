@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Builds each planted bug into a copy of the compiled program, and runs seeds against it until something finds it. A bug that lives shows a hole of the
-// simulation; a replacement that fits no more shows a list that is out of date. Both are failures.
+// Mutation testing: injects each bug into a copy of the compiled program and runs seeds until one detects it. A surviving mutant reveals a
+// gap in the simulation, and a replacement that no longer matches is stale. Both fail the run.
 import { spawn } from 'node:child_process'
 import { cp, link, mkdir, readdir, readFile, rm, unlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -38,13 +38,13 @@ export const MUTANTS: readonly Mutant[] = [
   ...GROUP_MUTANTS,
 ]
 
-/** Of the repository: what is compiled, and where copies of it go. */
+/** The compiled program's directory, and the directory for its copies. */
 const DIST = fileURLToPath(new URL('../../../', import.meta.url))
 const ROOT = dirname(join(DIST, '.'))
 const COPIES = join(ROOT, 'dist-mutants')
 /** Seeds that one process runs. */
 const SEEDS_TOGETHER = 20
-/** A process that goes on for so long hangs, or the machine is overloaded. */
+/** A process that runs longer has hung, or the machine is overloaded. */
 const HUNT_MS_MAX = 300_000
 
 const FLAGS: Readonly<Record<Hunt, readonly string[]>> = {
@@ -113,7 +113,7 @@ async function hunt(mutant: Mutant): Promise<Outcome> {
       if (count !== 1) return { kind: 'outdated', count }
       const path = join(copy, 'dist', replacement.file)
       const text = await readFile(path, 'utf8')
-      // The link must go first, or the original would change.
+      // Removes the hard link first, or the write would change the original.
       await unlink(path)
       await writeFile(
         path,
@@ -166,7 +166,7 @@ function run({ hunt: kind, scenario }: Mutant, main: string, from: number, count
   })
 }
 
-/** The same files in another place, at the price of their names. */
+/** Copies a directory tree cheaply with hard links. */
 async function linkTree(from: string, to: string): Promise<void> {
   await mkdir(to, { recursive: true })
   for (const entry of await readdir(from, { withFileTypes: true })) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// A bug that is planted on purpose, to know that it would be found: an exact replacement in the compiled program.
+// A mutant is a deliberate bug that the simulation must detect: an exact text replacement in the compiled program.
 
-/** What is run against it. 'topology': failures that last for ever. */
+/** The simulation to run against a mutant. 'topology' means permanent partial failures. */
 export type Hunt =
   | 'cluster'
   | 'topology'
@@ -20,9 +20,9 @@ export type Hunt =
   | 'groups'
 
 export interface Replacement {
-  /** Below the directory of the compiled program. */
+  /** The path relative to the compiled program's directory. */
   readonly file: string
-  /** Must be there exactly once. */
+  /** The text to replace, which must occur exactly once. */
   readonly from: string
   readonly to: string
 }
@@ -31,15 +31,15 @@ export interface Mutant extends Replacement {
   readonly name: string
   /** Numbers of the rules (test/rules.md) that the bug breaks. */
   readonly rule: string
-  /** Further guards that make the bug harmless, and are taken away with it. */
+  /** Further replacements that remove redundant guards, which would mask the bug. */
   readonly also?: Replacement | readonly Replacement[]
   readonly hunt: Hunt
-  /** The hunt goes through the stories of clusters with this in their names, and nothing else. */
+  /** Runs only the scenarios whose names contain this string. */
   readonly scenario?: string
-  /** The checkers that may find it first. 'assertion' is one of the product itself. */
+  /** The checkers that may detect the mutant first. 'assertion' means an assertion in the product. */
   readonly expected: readonly string[]
-  /** A seed that is known to find it. The hunt begins there, and goes on when the simulation has changed since. */
+  /** A seed known to detect the mutant. The search starts there, and continues if the simulation has changed. */
   readonly seedFirst: number
-  /** Runs in which it must be found. */
+  /** The number of runs within which the mutant must be detected. */
   readonly seedsMax: number
 }

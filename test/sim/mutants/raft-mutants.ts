@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Planted bugs of the consensus layer.
+// Injected bugs in the consensus layer.
 import type { Mutant } from './mutant.ts'
 
 const SAFETY = [

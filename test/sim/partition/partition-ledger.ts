@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What producers were told about one partition, against which every read is checked.
+// The acknowledged records of one partition, against which every read is checked.
 import type { EngineClient, LogId, PartitionName, Position } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { NO_PRODUCER } from '#contract/record/packed-record'

@@ -44,7 +44,7 @@ export class PartitionSimulation {
     this.#calls = new Calls(this.#cluster)
   }
 
-  /** Resolves with the probes reached, and throws what went wrong. */
+  /** Resolves with the probes reached, and throws on a violation. */
   async run(): Promise<ReadonlyMap<string, number>> {
     await this.#cluster.allServe()
     await this.#runFaults()

@@ -13,12 +13,12 @@ export const EPOCH_MS = 1_767_225_600_000
 export interface ClockOptions {
   /** How far this node's wall clock is off. */
   readonly realtimeOffsetMs: number
-  /** Longest loop turn: what arrives within it is batched. */
+  /** The longest event-loop turn. Input that arrives within a turn is batched. */
   readonly turnMsMax: number
 }
 
 export class SimClock implements Clock {
-  /** The loop has slept whenever time has passed outside of a turn. */
+  /** The event loop counts as having slept whenever time has passed outside a turn. */
   readonly fastPath = new IdleFastPath(() => this.#sleptMs())
   readonly #world: World
   readonly #incarnation: Incarnation
@@ -52,7 +52,7 @@ export class SimClock implements Clock {
     }
   }
 
-  /** Each callback is an event of its own, as each is a job of its own in a real loop; those of one turn follow each other. */
+  /** Each callback runs as a separate event, like a job in a real event loop. Those of one turn run consecutively. */
   endOfJob(fire: () => void): void {
     this.endOfTurn(fire)
   }

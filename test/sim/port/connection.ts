@@ -18,7 +18,7 @@ export interface ConnectionConditions {
   readonly windowBytes: number
 }
 
-/** How long a peer that hears nothing any more believes in a half-open connection. */
+/** How long a peer takes to time out a half-open connection. */
 const HALF_OPEN_MS_MAX = 30_000
 
 export class SimConnection {
@@ -80,7 +80,7 @@ export class Endpoint implements Channel {
   #paused = false
   /** No further writes are accepted, the end follows the last byte, and what still arrives is dropped. */
   #ending = false
-  /** The other side hears nothing from this one any more, not even an end. */
+  /** Set when this side has gone silent without closing. */
   #vanished = false
   #closed = false
 
@@ -104,12 +104,12 @@ export class Endpoint implements Channel {
     return this.#closed
   }
 
-  /** The process at this end still takes part: it has the connection, and has not begun to end it. */
+  /** The process that holds this end, unless it has started to close it. */
   get holder(): Incarnation | undefined {
     return this.#inert() || this.#ending || this.#handler === undefined ? undefined : this.#incarnation
   }
 
-  /** From here on the owner is told what happens; what has arrived by then comes first. */
+  /** Starts delivering events to the owner, beginning with buffered data. */
   accept(handler: ChannelHandler): void {
     this.#handler = handler
     this.peer.#scheduleDelivery()
@@ -152,7 +152,7 @@ export class Endpoint implements Channel {
     this.#world.schedule('network', this.#incarnation, 0, () => this.#handler?.onClose(undefined))
   }
 
-  /** This side is gone without a word: nothing is told to either side. */
+  /** Goes silent without notifying either side. */
   vanish(): void {
     this.#shut()
     this.#vanished = true
@@ -178,7 +178,7 @@ export class Endpoint implements Channel {
     this.#queued.clear()
   }
 
-  /** Hands to the transport what fits its window. */
+  /** Passes as many bytes to the transport as its window allows. */
   #take(): void {
     const room = this.#conditions.windowBytes - this.#transit.length
     const length = Math.min(room, this.#queued.length)
@@ -204,7 +204,7 @@ export class Endpoint implements Channel {
     })
   }
 
-  /** At the receiver: a part of what is in transit arrives, or the end. */
+  /** Delivers some of the in-flight bytes, or the end of the stream, to the receiver. */
   #deliver(): void {
     if (this.#closed || this.peer.#closed || this.peer.#paused || this.peer.#handler === undefined) return
     if (this.#transit.length > 0) {
@@ -239,7 +239,7 @@ export class Endpoint implements Channel {
   }
 }
 
-/** A chunk that is only lent is overwritten afterwards, as the next read of a real socket would. */
+/** A borrowed chunk is overwritten afterwards, as the next read of a real socket would. */
 function hand(handler: ChannelHandler, chunk: Buffer): void {
   const given = handler.borrowsChunks === true ? Buffer.from(chunk) : chunk
   handler.onData(given)

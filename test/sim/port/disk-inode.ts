@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// One file of the simulated disk: its page cache, its platter, and what a power loss makes of the difference (T18).
+// One file of the simulated disk: its page cache, its durable contents, and the effect of a power loss (T18).
 import type { Random } from '#base/port/random'
 
-/** What a power loss keeps of what was not synced: 'some' decides sector by sector and name by name. */
+/** Which unsynced changes survive a power loss. 'some' decides per sector and directory entry. */
 export type Unsynced = 'none' | 'all' | 'some'
 
-/** Whether a power loss keeps an unsynced change, whole, by its number. */
+/** Whether the unsynced change with this index survives a power loss intact. */
 export type Survival = (change: number) => boolean
 
-/** What a disk writes whole or not: smaller than the sectors of most disks, so that tests see more tears than users do. */
+/** The unit of atomic writes. It is smaller than on most disks, so that tests see more torn writes. */
 export const SECTOR_BYTES = 512
 
-/** What one sync promises: the sectors and the size as they were when it began. */
+/** What one sync makes durable: the sectors and file size at its start. */
 export interface DirtyPages {
   readonly sectors: ReadonlyMap<number, Buffer>
   readonly size: number
@@ -81,7 +81,7 @@ export class SimInode {
     if (this.#truncations === pages.truncations) this.#sizeLow = pages.size
   }
 
-  /** A sync failed: the pages are called clean though the platter never got them, and go on being read until the power goes (fsyncgate). */
+  /** A failed sync marks the pages clean without persisting them. They stay readable until a power loss (fsyncgate). */
   dropDirty(): void {
     this.#dirty.clear()
     this.#sizeChanged = false
@@ -101,7 +101,7 @@ export class SimInode {
     return [...writes].sort((a, b) => a - b)
   }
 
-  /** What is left when whole writes survive or do not. */
+  /** The file's contents if each write either survives intact or is lost. */
   withWrites(survives: (write: number) => boolean): SimInode {
     const survivor = this.#platter.clone()
     const isWhole = survives(this.#writes)
@@ -166,7 +166,7 @@ export class SimInode {
   }
 }
 
-/** A sector that was on its way: all of it, none of it, its beginning or its end. */
+/** The surviving part of an unsynced sector: all, none, a prefix or a suffix. */
 function survivingPart(random: Random, length: number): readonly [number, number] {
   switch (random.range(0, 3)) {
     case 0:

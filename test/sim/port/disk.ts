@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// A disk that fails the way disks do (T18): a page cache over a platter, names that need a directory sync, and power loss.
+// A disk that fails the way disks do (T18): a page cache over a platter, directory entries that need a directory sync, and power loss.
 //
 // Reads see the page cache. A power loss keeps what was synced; of the rest, each 512-byte sector by itself may be there, be missing, or be
-// torn, a file may have grown without its data, and each change of a name may have happened or not. The death of the process alone
-// loses nothing. Everything random is drawn from the Random that `crash` is given, in a fixed order.
+// torn, a file may have grown without its data, and each directory change may have happened or not. The death of the process alone loses
+// nothing. Everything random is drawn from the Random that `crash` is given, in a fixed order.
 import { assert } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -24,7 +24,7 @@ export type DiskOperation =
   | 'syncDirectory'
 
 export interface SimDiskOptions {
-  /** Bytes that fit; a write that does not fit leaves its first part behind and rejects with diskFull. Unlimited by default. */
+  /** The disk's capacity, unlimited by default. A write that exceeds it is partly applied and rejects with diskFull. */
   readonly capacityBytes?: number
   /**
    * How long an operation takes. Awaited after a change has reached the page cache, and in the middle of a sync. A promise that never settles stops
@@ -33,18 +33,18 @@ export interface SimDiskOptions {
   readonly delay?: (operation: DiskOperation) => Promise<void> | undefined
 }
 
-/** One change of names, atomic: a rename takes the old name away exactly when it gives the new one. */
+/** One atomic directory change. A rename removes the old name and adds the new one together. */
 interface NameChange {
   readonly directory: string
   readonly set: ReadonlyMap<string, SimInode | undefined>
 }
 
-/** What outlives the process: handed from a dead process's disk to the next one's. */
+/** The disk state that passes from a dead process to its successor. */
 interface Media {
   readonly directories: Set<string>
-  /** Names as the running system sees them. */
+  /** The directory entries that the running system sees. */
   readonly names: Map<string, SimInode>
-  /** Names a power loss leaves for certain. */
+  /** The directory entries that are certain to survive a power loss. */
   readonly durable: Map<string, SimInode>
   /** Changes from `durable` to `names`, oldest first. */
   readonly pending: NameChange[]
@@ -57,7 +57,7 @@ export class SimDisk implements Disk {
   #faultStruck = false
   #dead = false
   #capacityBytes: number
-  /** What others take of the same device: the disk is so much larger than what fits on it. */
+  /** The space that other users of the device occupy, in addition to this disk's capacity. */
   #takenBytes = 0
 
   constructor(options: SimDiskOptions = {}) {
@@ -65,7 +65,7 @@ export class SimDisk implements Disk {
     this.#capacityBytes = options.capacityBytes ?? Number.MAX_SAFE_INTEGER
   }
 
-  // What the process under test sees.
+  // ---- the port of the process under test
 
   async open(path: string, mode: 'create' | 'open' | 'read'): Promise<DiskFile> {
     await this.enter('open')
@@ -153,9 +153,9 @@ export class SimDisk implements Disk {
     return { freeBytes: this.#free(), sizeBytes: this.#capacityBytes + this.#takenBytes }
   }
 
-  // What the test does to it.
+  // ---- fault injection and inspection
 
-  /** Takes back injected faults. False when one has struck this process. */
+  /** Clears injected faults. Returns false if one has already hit this process. */
   heal(): boolean {
     this.#faults.clear()
     return !this.#faultStruck
@@ -170,7 +170,7 @@ export class SimDisk implements Disk {
     return next
   }
 
-  /** Ends the process and the power; returns the disk as the next start finds it. */
+  /** Simulates a power loss, and returns the disk as the next start finds it. */
   crash(random: Random, unsynced: Unsynced = 'some', options?: SimDiskOptions): SimDisk {
     const next = this.kill(options)
     const keep = (): boolean => unsynced === 'all' || (unsynced === 'some' && random.chance(0.5))
@@ -182,14 +182,14 @@ export class SimDisk implements Disk {
     return next
   }
 
-  /** Changes that no sync has covered: those of names, then the writes of each file. What `crashKeeping` numbers. */
+  /** The unsynced changes as `crashKeeping` numbers them: directory changes, then each file's writes. */
   get unsyncedChanges(): number {
     let count = this.#media.pending.length
     for (const [, inode] of this.#files()) count += inode.unsyncedWrites().length
     return count
   }
 
-  /** Ends the process and the power. Of what was not synced exactly the changes that survive are there, each of them whole. */
+  /** Simulates a power loss in which exactly the selected unsynced changes survive, each intact. */
   crashKeeping(survives: Survival, options?: SimDiskOptions): SimDisk {
     const next = this.kill(options)
     const names = new Map(this.#media.durable)
@@ -213,12 +213,12 @@ export class SimDisk implements Disk {
     return next
   }
 
-  /** Sorted by path. */
+  /** The files, sorted by path. */
   #files(): readonly (readonly [string, SimInode])[] {
     return [...this.#media.names].sort(([a], [b]) => (a < b ? -1 : 1))
   }
 
-  /** An equal disk with a life of its own. */
+  /** An independent copy of the disk. */
   clone(options: SimDiskOptions = this.#options): SimDisk {
     const next = new SimDisk({ ...options, capacityBytes: options.capacityBytes ?? this.#capacityBytes })
     const copies = new Map<SimInode, SimInode>()
@@ -240,7 +240,7 @@ export class SimDisk implements Disk {
     return next
   }
 
-  /** The next `count` operations of this kind fail with diskFailed. A failed sync drops the dirty pages and calls them clean (R48). */
+  /** The next `count` operations of this kind fail with diskFailed. A failed sync drops the dirty pages and marks them clean (R48). */
   fail(operation: DiskOperation, count = 1): void {
     this.#faults.set(operation, count)
   }
@@ -250,12 +250,12 @@ export class SimDisk implements Disk {
     this.#capacityBytes = bytes
   }
 
-  /** Exclusive-ors one byte, in the page cache and on the platter: damage that no sync undoes. */
+  /** Permanently corrupts one byte by XOR, in the page cache and on disk. */
   damage(path: string, offset: number, mask: number): void {
     this.#present(path, 'damage').damage(offset, mask)
   }
 
-  /** Sets the size of a file, durably: what a careless copy does. */
+  /** Durably sets a file's size, as an incomplete copy would. */
   resize(path: string, size: number): void {
     const inode = this.#present(path, 'resize')
     inode.truncate(size)
@@ -273,9 +273,9 @@ export class SimDisk implements Disk {
     return [...this.#media.names.keys()].sort()
   }
 
-  // For its files.
+  // ---- used by open files
 
-  /** Where every operation begins: a dead process gets no further, and an injected fault strikes. */
+  /** Starts every operation: blocks a dead process forever, and fires injected faults. */
   async enter(operation: DiskOperation): Promise<void> {
     if (this.#dead) return never()
     const left = this.#faults.get(operation) ?? 0

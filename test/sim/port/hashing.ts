@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Hashing port on virtual time. Slow derivations take their time and none of the processor's: one plain hash over all that they depend on
-// stands for them.
+// The Hashing port on virtual time. A slow key derivation takes virtual time but no CPU time, because one plain hash of its inputs replaces
+// it.
 import { createHash, createHmac } from 'node:crypto'
 import type { ForeignHash, HashDigest, Hashing, LegacyDigest, ScryptCost } from '#base/port/hashing'
 import { type Incarnation, never } from '../world/incarnation.ts'

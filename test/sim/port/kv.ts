@@ -26,7 +26,7 @@ interface PendingWrite {
   readonly sync: boolean
 }
 
-/** What is on the machine: it outlives every process that opens it. */
+/** The machine's stored data, which outlives its processes. */
 export class SimKvStore {
   readonly #world: World
   readonly #random: SimRandom
@@ -35,7 +35,7 @@ export class SimKvStore {
   #durable = new SortedMap()
   /** Batches applied and not yet durable, in order. */
   #unsynced: (readonly KvOperation[])[] = []
-  /** Handed over by the process and not yet applied. */
+  /** Batches submitted but not yet applied. */
   readonly #pending = new Set<PendingWrite>()
 
   constructor(world: World, random: SimRandom, conditions: KvConditions) {
@@ -53,13 +53,13 @@ export class SimKvStore {
     return new SimKv(this, incarnation)
   }
 
-  /** The process is gone, its life has ended: each of the writes under way had reached the store by then or had not. */
+  /** Simulates process death: each in-flight write is either applied or lost. */
   kill(): void {
     for (const write of this.#pending) if (this.#random.chance(0.5)) this.#apply(write)
     this.#pending.clear()
   }
 
-  /** The power is gone: a prefix of what was not synced is kept. */
+  /** Simulates a power loss: a prefix of the unsynced batches survives. */
   crash(): void {
     this.kill()
     const kept = this.#unsynced.length === 0 ? 0 : this.#random.range(0, this.#unsynced.length)
@@ -68,7 +68,7 @@ export class SimKvStore {
     this.#current = this.#durable.fork()
   }
 
-  /** Everything is as it was when `view` was taken, durably. */
+  /** Durably restores the contents of `view`. */
   restore(view: SortedMap): void {
     this.#pending.clear()
     this.#unsynced = []
@@ -88,7 +88,7 @@ export class SimKvStore {
     })
   }
 
-  /** Writes that are under way at once reach the store in any order: the threads of the real one race each other too. */
+  /** Concurrent writes apply in any order, as on the real store's threads. */
   write(incarnation: Incarnation, batch: readonly KvOperation[], sync: boolean): Promise<void> {
     if (!incarnation.alive) return never()
     const write: PendingWrite = { batch: batch.map(({ key, value }) => ({ key: Buffer.from(key), value: copyOf(value) })), sync }
@@ -149,7 +149,7 @@ class SimKv implements Kv {
     return this.#store.read(this.#incarnation, (map) => collect(map, range, range.limit ?? SCAN_PAIRS_DEFAULT))
   }
 
-  /** Nothing in it is ever damaged. */
+  /** The simulated store is never corrupt. */
   async verify(range: KvRange): Promise<KvVerification> {
     const limit = range.limit ?? SCAN_PAIRS_DEFAULT
     const pairs = await this.scan({ ...range, limit })
@@ -177,7 +177,7 @@ class SimKvIterator implements KvIterator {
   readonly #store: SimKvStore
   readonly #incarnation: Incarnation
   readonly #snapshot: SortedMap
-  /** What is left to read. */
+  /** The remaining key range. */
   #range: KvRange
   #left: number
   #busy = false

@@ -20,7 +20,7 @@ export class SimMetrics implements Metrics {
     this.#series.set(name, read)
   }
 
-  /** Counts observations; their distribution is nobody's concern here. */
+  /** Counts observations and ignores their distribution. */
   histogram(name: string, _help: string, _buckets: readonly number[], labels?: Readonly<Record<string, string>>): Histogram {
     const key = keyOf(name, labels)
     return { observe: () => this.#add(key, 1) }

@@ -15,9 +15,9 @@ export interface NetworkConditions extends ConnectionConditions {
 }
 
 export interface ConnectCallbacks {
-  /** The connection is there. Returns who is told what happens on it. */
+  /** Called when the connection is established. Returns its handler. */
   opened(endpoint: Endpoint): ChannelHandler
-  /** Nobody listens. */
+  /** Called when no listener is on the port. */
   refused(): void
 }
 
@@ -87,7 +87,7 @@ export class SimNetwork {
     const connection: SimConnection = new SimConnection(this.#world, this.#random, this.#conditions, binding.incarnation, remote, forget)
     this.#connections.add(connection)
     connection.client.accept(callbacks.opened(connection.client))
-    // The system completes the connection; the process sees it when its turn comes.
+    // The kernel completes the handshake, and the process accepts the connection in a later event.
     this.#world.schedule('network', binding.incarnation, 0, () => {
       if (!connection.server.closed) connection.server.accept(binding.accept(connection.server))
     })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Servers that know users, for nodes that are configured without any.
+// A stub for external authentication backends, for nodes that have none configured.
 import type { SourceClients } from '#base/port/source-client'
 
 const refuse = (): never => {

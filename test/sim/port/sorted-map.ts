@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// An ordered map of byte keys that can be forked for the price of its directory: the state of the model key-value store.
+// An ordered map of byte keys that can be forked by copying only its chunk index: the state of the model key-value store.
 //
-// Keys are latin1 strings, whose order in JavaScript is the order of their bytes. They lie in chunks; a fork shares all chunks, and either side
-// copies a chunk before it first writes to it.
+// Keys are latin1 strings, whose order in JavaScript is the order of their bytes. They lie in chunks; a fork shares all chunks, and either
+// side copies a chunk before it first writes to it.
 import { must } from '#base/assert'
 
 const CHUNK_KEYS_MAX = 256
@@ -10,7 +10,7 @@ const CHUNK_KEYS_MAX = 256
 interface Chunk {
   readonly keys: string[]
   readonly values: Buffer[]
-  /** The map that may write to it; any other copies it first. */
+  /** The map that may modify the chunk. Any other must copy it first. */
   readonly owner: object
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a seed draws for a run with queues: a cluster as for MQTT clients, with small files, and the arguments of the queues.
+// The seeded configuration of a run with queues: a cluster as for MQTT clients, with small files, and the arguments of the queues.
 import type { Config } from '#base/config/schema'
 import type { FieldTable, FieldValue } from '../../../src/protocol/amqp/codec/field-table.ts'
 import { type BrokerConfiguration, DISK_FREE_MIN_BYTES, withSettings } from '../cluster/broker/broker-configuration.ts'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the clients have published and received, and the promises of queues checked against it.
+// Checks the queue guarantees against what the clients have published and received.
 //
 // A client cannot see a commit, but channel.close-ok proves that the channel's leases lasted and its settlements are committed. Such a
 // channel is "clean". Any other channel may have lost its leases at any time, and its settlements may or may not have taken effect.

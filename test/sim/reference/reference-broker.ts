@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// A small broker that is correct by being slow: its whole state is one value, beside the history, written and synced before anything that depends on it is sent.
-// It shows that the simulator and its oracle accept a correct broker and, with a planted bug, that they reject an incorrect one.
+// A small broker that trades speed for obvious correctness: its whole state is one value, beside the history, written and synced before
+// anything that depends on it is sent. It shows that the simulator and its oracle accept a correct broker and, with an injected bug, that
+// they reject an incorrect one.
 import { generate, type IConnectPacket, type IPublishPacket, type ISubscribePacket, type Packet, type Parser, parser } from 'mqtt-packet'
 import type { Component } from '#base/component'
 import type { Channel, ChannelHandler, Listener } from '#base/port/network'
@@ -81,13 +82,13 @@ export class ReferenceBroker implements Component {
   readonly #listener: Listener
   readonly #connections = new Set<Connection>()
   readonly #bySession = new Map<StoredSession, Connection>()
-  /** By session: for a bug only. */
+  /** Aliases by session, used only by an injected bug. */
   readonly #aliases = new Map<string, Aliases>()
   #state: BrokerState = { sessions: [], retained: [], delayed: [] }
-  /** All that was published at QoS 1 and 2. Stored message by message, for it only grows. */
+  /** Every QoS 1 and 2 message. It is append-only, so messages are stored individually. */
   readonly #history: StoredMessage[] = []
   #historyWritten = 0
-  /** Waits for the next write. */
+  /** Output that is held until the next write is durable. */
   #outputs: Output[] = []
   /** The state has changed since the last write began. */
   #dirty = false
@@ -352,7 +353,7 @@ export class ReferenceBroker implements Component {
     this.#pump(session)
   }
 
-  /** Sends what the window has room for. */
+  /** Sends as many messages as the window allows. */
   #pump(session: StoredSession): void {
     const connection = this.#bySession.get(session)
     while (connection !== undefined) {
@@ -370,7 +371,7 @@ export class ReferenceBroker implements Component {
   }
 
   #publishPacket(message: StoredMessage, messageId: number | undefined, dup: boolean): IPublishPacket {
-    // At the beginning of all time, nothing of it was over.
+    // At time 0, none of the lifetime has elapsed.
     const atMs = this.#bug === 'forwards the whole lifetime' ? 0 : this.#nowMs()
     return publishPacket(message, messageId, dup, atMs)
   }

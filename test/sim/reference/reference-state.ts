@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the reference broker keeps: one plain value, stored whole.
+// The reference broker's state: one plain value, stored as a whole.
 import type { IConnectPacket, IPublishPacket } from 'mqtt-packet'
 import { matches } from '#base/topic-filter'
 import type { Qos } from '../client/client-observer.ts'
@@ -9,13 +9,13 @@ export interface StoredMessage {
   readonly qos: Qos
   readonly retain: boolean
   readonly payload: string
-  /** Absent for a message that lives for ever. */
-  /** Place in the history, in a replay only. */
+  /** Absent for a message that never expires. */
+  /** The offset in the history. Set only in a replay. */
   readonly offset?: number
   readonly expiry?: { readonly endsMs: number; readonly seconds: number }
 }
 
-/** The lifetime that the publisher gave it, from now on. */
+/** The message's expiry, counted from now. */
 export function expiryOf({ properties }: IPublishPacket, nowMs: number, unitMs: number): Pick<StoredMessage, 'expiry'> {
   const seconds = properties?.messageExpiryInterval
   return seconds === undefined ? {} : { expiry: { endsMs: nowMs + seconds * unitMs, seconds } }
@@ -38,21 +38,21 @@ export interface Flight {
 export interface StoredSession {
   readonly id: string
   readonly subscriptions: { readonly filter: string; qos: Qos }[]
-  /** Not yet sent, QoS 1 and 2. */
+  /** QoS 1 and 2 messages that have not been sent. */
   readonly queue: StoredMessage[]
   flights: Flight[]
   /** QoS 2 ids of the client, not yet released. */
   received: number[]
   lastId: number
   expirySeconds: number
-  /** Most flights at once. */
+  /** The maximum number of in-flight messages. */
   window: number
   connected: boolean
   awaySinceMs: number
   will: StoredWill | undefined
 }
 
-/** To be published later. */
+/** A delayed message. */
 export interface StoredDelayed {
   readonly dueMs: number
   readonly message: StoredMessage
@@ -83,7 +83,7 @@ export function newSession(id: string): StoredSession {
   }
 }
 
-/** Takes over what a CONNECT says. */
+/** Applies the settings of a CONNECT to the session. */
 export function attach(session: StoredSession, packet: IConnectPacket): void {
   const { properties, will } = packet
   const v4Expiry = packet.clean === true ? 0 : EXPIRY_NEVER_SECONDS
@@ -146,7 +146,7 @@ export interface Aliases {
 
 export const newAliases = (): Aliases => ({ inbound: new Map(), outbound: new Map(), outboundMax: 0 })
 
-/** The topic that a client means. */
+/** Resolves the topic of a client's PUBLISH. */
 export function topicOf({ topic, properties }: IPublishPacket, { inbound }: Aliases, keepsFirst: boolean): string {
   const alias = properties?.topicAlias
   if (alias === undefined) return topic
@@ -154,7 +154,7 @@ export function topicOf({ topic, properties }: IPublishPacket, { inbound }: Alia
   return topic === '' ? (inbound.get(alias) ?? '') : topic
 }
 
-/** Names the topic by its alias, or gives it one while there are some. */
+/** Replaces the topic with its alias, or assigns an alias if one is free. */
 export function aliased(packet: IPublishPacket, { outbound, outboundMax }: Aliases): IPublishPacket {
   const known = outbound.get(packet.topic)
   if (known === undefined && outbound.size >= outboundMax) return packet

@@ -20,7 +20,7 @@ function watchReplicas({ program }: BrokerNode): ReadonlyMap<string, WeakRef<obj
   ])
 }
 
-it('the replicas that a node has dropped are garbage', async () => {
+it('the replicas that a node has dropped are garbage-collected', async () => {
   const world = new World({ seed: 1 })
   const { layout: _, ...drawn } = drawReplicaCluster(world.random, 4)
   const cluster = new ReplicaCluster(world, { ...drawn, voters: 4, brokers: 0, faults: {} })

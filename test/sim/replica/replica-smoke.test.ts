@@ -13,7 +13,7 @@ for (const [seed, stall] of [
   [6, 'hang.all.idle'],
   [12, 'crawl.files.idle'],
 ] as const)
-  it(`a node with a stalled disk hands over in time and recovers (${stall})`, async () => {
+  it(`a node with a stalled disk transfers leadership in time and recovers (${stall})`, async () => {
     assert.ok((await new StallSimulation({ seed }).run()).has(`stall.${stall}`))
   })
 

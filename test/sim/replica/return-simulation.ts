@@ -46,7 +46,7 @@ export class ReturnSimulation {
     this.log = this.#cluster.log
   }
 
-  /** Resolves with the probes reached, and throws what went wrong. */
+  /** Resolves with the probes reached, and throws on a violation. */
   async run(): Promise<ReadonlyMap<string, number>> {
     const cluster = this.#cluster
     const { nodes, probe, run } = cluster
@@ -62,7 +62,7 @@ export class ReturnSimulation {
     await this.#runFaults()
     this.#isKilling = false
     await run.until('all moves are finished', () => nodes.isServing && nodes.placement?.unfinishedMoves().length === 0)
-    // Whatever a dropped replica has left behind now meets a start.
+    // A restart exposes any state that a dropped replica left behind.
     for (const node of nodes.nodes()) node.kill()
     await run.until('all nodes serve', () => nodes.isServing)
     await cluster.produceToAll(cluster.serving())
@@ -109,7 +109,7 @@ export class ReturnSimulation {
     }
   }
 
-  /** Repeats an order that a kill has interrupted. */
+  /** Retries a command that a kill has interrupted. */
   async #order(order: ClusterOrder): Promise<void> {
     const { nodes, run } = this.#cluster
     for (let attempt = 0; attempt < ORDER_ATTEMPTS; attempt++) if (await run.finish('an order ends', nodes.order(order))) return

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A cluster in which one node has a configuration file that keeps less than the others', from its first start or from a restart on.
-// Under the usual faults no record may be lost and no log may lose a voter. Then all nodes get a short retention, which must act.
+// A cluster in which one node is configured to retain less than the others, from its first start or from a restart on. Under the usual
+// faults no record may be lost and no log may lose a voter. Then all nodes get a short retention, which must take effect.
 import type { Config } from '#base/config/schema'
 import type { EngineClient, LogId } from '#contract/client/engine-client'
 import { GROUP } from '../../../roles/wiring/group-ids.ts'
@@ -74,7 +74,7 @@ export class SettingsSimulation {
     this.#ledger = new Ledger(() => this.#cluster.realtimeMs, false)
   }
 
-  /** Resolves with the probes reached, and throws what went wrong. */
+  /** Resolves with the probes reached, and throws on a violation. */
   async run(): Promise<ReadonlyMap<string, number>> {
     const cluster = this.#cluster
     cluster.probe.reached(`settings.${this.#mistake}`)

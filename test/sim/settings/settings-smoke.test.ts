@@ -4,6 +4,6 @@ import { it } from 'node:test'
 import { SettingsSimulation } from './settings-simulation.ts'
 
 for (const seed of [1, 2, 3])
-  it(`a node whose file keeps less deletes nothing, and an agreed retention acts (seed ${seed})`, async () => {
+  it(`one node's shorter retention deletes nothing, and an agreed retention takes effect (seed ${seed})`, async () => {
     await assert.doesNotReject(new SettingsSimulation({ seed }).run())
   })

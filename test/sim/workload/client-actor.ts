@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One user of the platform: connects, publishes, subscribes, disappears and comes back at random, and settles down when told to.
+// A client that randomly connects, publishes, subscribes, disconnects and reconnects, until told to settle.
 import type { Qos } from '../client/client-observer.ts'
 import type { ClientSubscription, MqttClient, Will } from '../client/mqtt-client.ts'
 import type { ActionWeights, WorkloadConfiguration } from '../configuration.ts'
@@ -9,16 +9,16 @@ import { drawFilter, type MessageSource } from './message-source.ts'
 
 /** Mean time until a client that is offline connects again. */
 const RECONNECT_MS = 400
-/** Messages that a client has under way at most: beyond it, it waits for acknowledgements. */
+/** The number of unacknowledged messages at which a client stops publishing. */
 const BACKLOG_MAX = 200
 const STALL_MS_MAX = 3_000
 const QOS: readonly Qos[] = [0, 1, 2]
 
 export interface ActorOptions {
-  /** Asked for after each start without a session, and never given up. */
+  /** Permanent subscriptions, which are renewed in every new session. */
   readonly steady: readonly ClientSubscription[]
   readonly publishes: boolean
-  /** Never leaves by itself. */
+  /** Whether the client never disconnects voluntarily. */
   readonly faithful: boolean
   /** Never asks for a clean start. */
   readonly keepsSession: boolean
@@ -51,7 +51,7 @@ export class ClientActor {
     this.#later(random.fraction() * RECONNECT_MS)
   }
 
-  /** From now on: connect, stay, and wait for what is under way. */
+  /** From now on, stays connected and completes its in-flight messages. */
   settle(): void {
     this.#settling = true
   }
@@ -80,7 +80,7 @@ export class ClientActor {
     this.client.connect(cleanStart, will)
   }
 
-  /** Asks for the steady subscriptions that the session lacks. True when it had to. */
+  /** Adds the permanent subscriptions that the session lacks. Returns whether any was missing. */
   #ensureSubscribed(): boolean {
     if (!this.client.ready) return true
     const missing = this.#options.steady.filter(({ filter }) => !this.client.isSubscribed(filter))
@@ -142,7 +142,7 @@ export class ClientActor {
     const filter = drawFilter(this.#random, this.#configuration)
     const known = this.#options.steady.find((subscription) => subscription.filter === filter)
     if (known === undefined) this.#filters.add(filter)
-    // A steady subscription may be asked for again, which brings its retained messages again.
+    // Repeating a permanent subscription redelivers its retained messages.
     this.client.subscribe([known ?? { filter, qos: this.#random.pick(QOS) }])
   }
 

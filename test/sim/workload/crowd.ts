@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The clients of a run, as its seed draws them, and whether they have settled down.
+// Creates the seeded clients of a run, and tracks whether they have settled.
 import type { DeliveryOracle } from '../checker/delivery-oracle.ts'
 import { ShareChecker } from '../checker/share-checker.ts'
 import type { Qos, ServerHistory } from '../client/client-observer.ts'
@@ -12,14 +12,14 @@ import { type ActorOptions, ClientActor } from './client-actor.ts'
 import { drawFilter, MessageSource, WILL_FILTER } from './message-source.ts'
 import { WorkerActor } from './worker-actor.ts'
 
-/** What clients have in common. */
+/** The dependencies that all clients share. */
 export interface ClientPoolDependencies {
   readonly world: World
   readonly network: SimNetwork
   readonly workload: WorkloadConfiguration
   readonly oracle: DeliveryOracle
   readonly server: ServerHistory
-  /** Where a client connects to, asked for each of its connections. */
+  /** Chooses the port for each connection of a client. */
   readonly portOf: (client: string) => number
 }
 
@@ -35,7 +35,7 @@ export class ClientPool {
     return this.#actors.map(({ client }) => client)
   }
 
-  /** Messages that clients have handed over and that are not acknowledged. */
+  /** The number of queued or unacknowledged messages across all clients. */
   get backlog(): number {
     return this.#actors.reduce((sum, { client }) => sum + client.backlog, 0)
   }
@@ -44,22 +44,22 @@ export class ClientPool {
     return this.#actors.every(({ settled }) => settled)
   }
 
-  /** Who has not settled down, and why. */
+  /** Describes the clients that have not settled. */
   restless(): readonly string[] {
     return this.#actors
       .filter(({ settled }) => !settled)
       .map(({ client }) => `${client.options.id} is ${client.state}, ${client.backlog} unacknowledged`)
   }
 
-  /** From now on they connect, stay, and wait for what is under way. */
+  /** From now on, all clients stay connected and complete their in-flight messages. */
   settle(): void {
     for (const actor of this.#actors) actor.settle()
   }
 
-  /** One client that watches everything, and those that publish, subscribe and come and go. */
+  /** Creates one client that subscribes to everything, and others that act at random. */
   createClients(random: SimRandom): void {
     const { workload } = this.#surroundings
-    // Its session and subscriptions last for the whole run, so everything that is acknowledged must reach it.
+    // This client's session and subscriptions last for the whole run, so everything that is acknowledged must reach it.
     const everything = [
       { filter: WILL_FILTER, qos: 2 },
       { filter: 't/#', qos: 2 },
@@ -79,7 +79,10 @@ export class ClientPool {
     }
   }
 
-  /** One shared group. Its first member keeps its session; of the others, those that do not are granted QoS 1, so that no message ends with them. */
+  /**
+   * Creates one shared subscription. Its first member is persistent. Non-persistent members get QoS 1, so that their messages are
+   * redelivered.
+   */
   createWorkers(random: SimRandom, isCalm: boolean): void {
     const { world, network, workload, oracle, server } = this.#surroundings
     const checker = new ShareChecker('workers', drawFilter(random, workload), 'worker-1', isCalm, server)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What happens to a node: kills, power losses, stops, pauses and failed disks, each at its own rate, until it is healed.
+// Injects single-node faults: kills, power losses, stops, pauses and failed disks, each at its own rate, until it is healed.
 import type { FaultPeriods } from '../configuration.ts'
 import type { SimNode } from '../node.ts'
 import type { SimRandom } from '../world/random.ts'
@@ -7,11 +7,11 @@ import type { World } from '../world/world.ts'
 
 /** Mean time for which a node stays down. */
 const DOWN_MS = 1_500
-/** How often a node whose process has ended by itself is looked for. */
+/** The interval of the check for a process that has exited. */
 const WATCH_MS = 500
 const PAUSE_MS_MAX = 8_000
 const FULL_MS_MAX = 3_000
-/** Room that is left on a disk that is about to run full. */
+/** The maximum free space on a disk that is about to fill up. */
 const ROOM_BYTES_MAX = 20_000
 
 export class FaultSchedule {
@@ -46,7 +46,7 @@ export class FaultSchedule {
     this.#node.heal()
   }
 
-  /** Every kind draws from a stream of its own. */
+  /** Each fault kind has its own random stream. */
   #repeat(periodMs: number | undefined, strike: () => void): void {
     if (periodMs === undefined) return
     const random = this.#random.stream('period')
@@ -74,7 +74,7 @@ export class FaultSchedule {
     })
   }
 
-  /** Brings a node that is down up again after a while. */
+  /** Restarts a stopped node after a delay. */
   #watch(): void {
     this.#world.schedule('fault', undefined, this.#random.delayMs(this.#node.alive ? WATCH_MS : DOWN_MS), () => {
       if (!this.#node.alive) this.#node.start()

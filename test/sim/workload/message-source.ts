@@ -5,10 +5,10 @@ import type { WorkloadConfiguration } from '../configuration.ts'
 import type { SimRandom } from '../world/random.ts'
 
 const QOS: readonly Qos[] = [0, 1, 2]
-/** Some that end within the run, and one that does not: what has it must arrive. */
+/** Expiry intervals that end within the run, and one that does not, whose messages must arrive. */
 const LIFETIMES_SECONDS: readonly number[] = [1, 3, 10, 1_000_000]
 const DELAYS_SECONDS: readonly number[] = [1, 2, 5, 10]
-/** Wills and retained topics are apart from the others: who waits for them subscribes to nothing else. */
+/** Wills and retained messages have separate topics, so that their subscribers receive nothing else. */
 const WILL_PREFIX = 'will/'
 
 export class MessageSource {
@@ -17,7 +17,7 @@ export class MessageSource {
   readonly #publisher: string
   readonly #delays: SimRandom
   readonly #lifetimes: SimRandom
-  /** The publisher's protocol version can say how long a message lives. */
+  /** Whether the publisher's MQTT version has a Message Expiry Interval. */
   readonly #tellsLifetime: boolean
   #sequence = 0
 
@@ -30,7 +30,7 @@ export class MessageSource {
     this.#publisher = publisher
   }
 
-  /** All that this client may publish has been made. */
+  /** Whether the client has used up its message budget. */
   get exhausted(): boolean {
     return this.#sequence >= this.#configuration.messagesPerClient
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A member of a shared group: takes its seat, acknowledges what comes, leaves and comes back, and settles down when told to.
+// A shared subscription member that subscribes, acknowledges, leaves and returns, until told to settle.
 import type { ShareChecker } from '../checker/share-checker.ts'
 import type { Qos } from '../client/client-observer.ts'
 import type { MqttClient } from '../client/mqtt-client.ts'
@@ -34,7 +34,7 @@ export class WorkerActor {
     this.#later(random.fraction() * RECONNECT_MS)
   }
 
-  /** From now on: be there, and take what comes. */
+  /** From now on, stays connected and consumes. */
   settle(): void {
     this.#settling = true
   }

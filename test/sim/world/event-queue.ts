@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The future of a world: a binary heap of events by virtual time.
+// The pending events of a world: a binary heap ordered by virtual time.
 import { must } from '#base/assert'
 import type { Incarnation } from './incarnation.ts'
 
-/** What an event is; its name enters the trace. */
+/** The kind of an event, which is recorded in the trace. */
 export type EventKind = 'timer' | 'turn' | 'kv' | 'disk' | 'hash' | 'network' | 'client' | 'fault' | 'check'
 
 /** Among events of one instant, the end of a loop turn comes after all input. */
@@ -12,9 +12,9 @@ export type EventRank = 0 | 1
 export interface WorldEvent {
   timeUs: number
   readonly rank: EventRank
-  /** Drawn by seed: decides among events of one instant and rank. */
+  /** A seeded tie-breaker among events with the same time and rank. */
   readonly tie: number
-  /** Unique; decides when all else is equal. */
+  /** A unique number, used as the final tie-breaker. */
   readonly sequence: number
   readonly kind: EventKind
   /** The event is dropped once this incarnation has ended. Undefined for the world's own events. */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One incarnation of a simulated process. Every port instance belongs to one: when it ends, nothing of it acts again.
+// One incarnation of a simulated process. Every port instance belongs to one, and becomes inactive when it ends.
 
 export class Incarnation {
   readonly node: number
@@ -16,7 +16,7 @@ export class Incarnation {
     return this.#alive
   }
 
-  /** Virtual time until which the process stands still: its events wait. 0 when it runs, infinite until it is resumed. */
+  /** The virtual time until which the process's events are deferred: 0 while running, infinite for an open-ended pause. */
   get pausedUntilUs(): number {
     return this.#pausedUntilUs
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes every source of nondeterminism throw while a world runs (T3). What code under simulation needs of them, it gets from ports.
+// Makes every source of nondeterminism throw while a world runs (T3). Simulated code must use ports instead.
 import childProcess from 'node:child_process'
 import crypto from 'node:crypto'
 import dns from 'node:dns'
@@ -8,7 +8,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import net from 'node:net'
 import timers from 'node:timers'
 
-/** A source that was touched. It names the source; the stack names the caller. */
+/** Thrown when a source of nondeterminism is used. The message names the source, and the stack the caller. */
 export class NondeterminismError extends Error {
   override readonly name = 'NondeterminismError'
 }
@@ -62,7 +62,7 @@ function forbid(name: string): () => never {
   }
 }
 
-/** Dates of a given instant are pure; the present is not. */
+/** Allows dates with an explicit time, but not reading the current time. */
 function poisonedDate(): DateConstructor {
   const handler: ProxyHandler<DateConstructor> = {
     construct(target, parameters: readonly unknown[]) {

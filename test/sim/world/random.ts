@@ -3,7 +3,7 @@
 import { assert, must } from '#base/assert'
 import type { Random } from '#base/port/random'
 
-/** Steps that a fresh generator runs before its first draw, so that similar seeds part. */
+/** Steps that a fresh generator runs before its first draw, so that similar seeds diverge. */
 const WARM_UP_STEPS = 12
 
 export class SimRandom implements Random {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What happened in a world, as a running hash (T5) and, when recording, as lines for a reader.
+// What happened in a world, as a running hash (T5) and, when recording, as lines of text.
 import { crc32c } from '#base/binary/crc32c'
 import { scramble } from './random.ts'
 

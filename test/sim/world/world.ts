@@ -19,7 +19,7 @@ export class SimFailure extends Error {
 
 export interface WorldOptions {
   readonly seed: number
-  /** Keep lines of what happens. */
+  /** Whether to record trace lines. */
   readonly recording?: boolean
   /** Run by itself whenever there are events, for test suites that await ports directly. Nothing is poisoned then. */
   readonly selfRunning?: boolean
@@ -32,7 +32,7 @@ export class World {
   readonly #queue = new EventQueue()
   readonly #ties: SimRandom
   readonly #checkers: (() => void)[] = []
-  /** What was due for processes that stand still without an end in sight, in order. */
+  /** The deferred events of indefinitely paused processes, in order. */
   readonly #parked = new Map<Incarnation, WorldEvent[]>()
   readonly #selfRunning: boolean
   readonly #setImmediate = globalThis.setImmediate
@@ -43,7 +43,7 @@ export class World {
   #running = false
   #failure: unknown
   #endedDuringEvent = false
-  /** Installed again before the next event. */
+  /** Nondeterminism guards that were temporarily removed, and are reinstalled before the next event. */
   #lifted: Poison | undefined
 
   constructor(options: WorldOptions) {
@@ -63,7 +63,7 @@ export class World {
     return this.#nowUs / 1000
   }
 
-  /** Whose the last event was: only this process can have changed by it. Undefined when it was the world's own. */
+  /** The incarnation that ran the last event, and the only one that it can have changed. Undefined for the world's own events. */
   get eventIncarnation(): Incarnation | undefined {
     return this.#eventIncarnation
   }
@@ -83,7 +83,7 @@ export class World {
     return event
   }
 
-  /** A process that stood still without an end in sight goes on, with what it has missed. */
+  /** Resumes an indefinitely paused process, and reschedules its deferred events. */
   resume(incarnation: Incarnation): void {
     incarnation.pauseUntil(0)
     for (const event of this.#parked.get(incarnation) ?? []) {
@@ -98,23 +98,23 @@ export class World {
     this.#checkers.push(check)
   }
 
-  /** Ends the run with a failure, whoever catches what. */
+  /** Fails the run in a way that the code under test cannot catch. */
   fail(reason: unknown): void {
     this.#failure ??= reason
   }
 
-  /** A process has just ended itself: what its remaining code rejects during this event has no reader. */
+  /** Called when a process exits. Its unhandled rejections during this event are ignored. */
   processEnded(): void {
     this.#endedDuringEvent = true
   }
 
-  /** Runs events until `done`, which is asked before each. Throws what failed. While it runs, a rejection that nobody handles is the world's. */
+  /** Runs events until `done`, which is checked before each. Throws on any failure, including an unhandled rejection. */
   async run(done: () => boolean): Promise<void> {
     const poison = new Poison()
     const onRejection = (reason: unknown): void => this.#rejected(reason)
     const others = process.listeners('unhandledRejection')
     process.removeAllListeners('unhandledRejection').on('unhandledRejection', onRejection)
-    // What a microtask throws has no caller either. Node itself needs what is poisoned to go on after that.
+    // Also catches exceptions from microtasks. Node needs the poisoned globals to recover from one.
     const onException = (reason: unknown): void => {
       poison.remove()
       this.#lifted = poison
@@ -132,7 +132,7 @@ export class World {
     }
   }
 
-  /** Runs until `holds`, which is asked every `pollMs`. False when that takes longer than `limitMs`. */
+  /** Runs until `holds`, which is checked every `pollMs`. False when that takes longer than `limitMs`. */
   async reaches(limitMs: number, pollMs: number, holds: () => boolean): Promise<boolean> {
     const deadlineMs = this.nowMs + limitMs
     let outcome: 'holds' | 'late' | undefined
@@ -182,7 +182,7 @@ export class World {
     }
   }
 
-  /** Runs the next event that is not cancelled or put off. False when the run is done instead. */
+  /** Runs the next event that is not cancelled or deferred. False when the run is done instead. */
   #runNext(done: () => boolean): boolean {
     while (!done()) {
       this.#lifted?.install()
@@ -245,8 +245,8 @@ export class World {
 }
 
 /**
- * Calls `step` until it returns false or throws, each time in an immediate of its own. Node empties its queues of promises and reports
- * rejections between two immediates, also between those that were set together: these spare a round of its loop, and the system call in it.
+ * Calls `step` in separate immediates until it returns false or throws. Node drains promise jobs and reports rejections even between
+ * immediates that were scheduled together, so batching them saves event-loop iterations and their system calls.
  */
 function repeatInTurns(immediately: typeof setImmediate, step: () => boolean): Promise<void> {
   return new Promise((resolve, reject) => {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The checker of one log (T14): what was sent, what was acknowledged where, and what anybody has seen at which position. A stored log is one
-// for the whole run; one in memory begins anew with each process. Every observation is compared with all earlier ones, in constant time (T15).
+// Checks one log (T14) by tracking the records sent, acknowledged and observed at each position. A stored log spans the whole run, while an
+// in-memory log restarts with each process. Each observation is checked against all earlier ones in constant time (T15).
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { FakeMeta } from '../fake-meta.ts'
@@ -27,11 +27,11 @@ export class RecordBook {
   }
 }
 
-/** What somebody asks for, by topic or by key. */
+/** A reader's selection of records, by topic or key. */
 export interface Wanted {
-  /** For messages. */
+  /** Describes the selection in failure messages. */
   readonly what: string
-  /** Every record there is. */
+  /** Whether all records are selected. */
   readonly everything: boolean
   matches(content: RecordContent): boolean
 }
@@ -39,9 +39,9 @@ export interface Wanted {
 export interface LogCheckerOptions {
   readonly log: LogId
   readonly storage: StorageType
-  /** Of a log that belongs to one. */
+  /** The topic of a per-topic log. */
   readonly topic: string | undefined
-  /** Of a log in memory: the process that it lives in. 0 for stored ones. */
+  /** The process number of an in-memory log. 0 for a stored log. */
   readonly epoch: number
   readonly book: RecordBook
   readonly rules: RemovalRules
@@ -54,19 +54,19 @@ export class LogChecker implements CheckedLog {
   readonly storage: StorageType
   readonly topic: string | undefined
   readonly epoch: number
-  /** Of a log that belongs to one topic: its removal was asked for. */
+  /** Whether the deletion of this per-topic log has been requested. */
   mayVanish = false
-  /** It was removed, and is never there again. */
+  /** Whether the log has been permanently deleted. */
   isRemoved = false
   readonly #options: LogCheckerOptions
   readonly #sent: SentRecord[] = []
-  /** What is known to be at each position, gone or not. */
+  /** The known record at each position, including deleted ones. */
   readonly #at: (SentRecord | undefined)[] = []
-  /** Those of them that are retained. */
+  /** The known records that are retained messages. */
   readonly #retained: SentRecord[] = []
   readonly #cursor = new RecordCursor()
   #highestAcknowledged: Position = -1
-  /** As far as the start of the log was seen to have moved. */
+  /** The highest observed start position of the log. */
   #first: Position = 0
 
   constructor(options: LogCheckerOptions) {
@@ -87,24 +87,24 @@ export class LogChecker implements CheckedLog {
     return this.#at.length
   }
 
-  /** What is known to be, or to have been, at a position. */
+  /** The record known at a position, even if it has been deleted. */
   at(position: Position): SentRecord | undefined {
     return this.#at[position]
   }
 
-  /** A batch of QoS 0 is passed on by a log in memory, and not kept. */
+  /** Whether the log stores the record. In-memory logs only forward QoS 0 batches. */
   keeps(record: SentRecord): boolean {
     return this.storage !== 'memory' || record.content.qos > 0
   }
 
-  /** A record that is about to be sent for the first time. */
+  /** Registers a record before its first attempt. */
   send(producer: string, content: RecordContent): SentRecord {
     const record = this.#options.book.add(this, producer, content, this.#options.nowMs())
     this.#sent.push(record)
     return record
   }
 
-  /** Without a position when the answer does not tell which of several duplicates is where. */
+  /** Records an acknowledgement. The position is absent if duplicates make it ambiguous. */
   acknowledge(record: SentRecord, position: Position | undefined): void {
     record.acknowledgedAtMs ??= this.#options.nowMs()
     if (position === undefined) return
@@ -113,7 +113,7 @@ export class LogChecker implements CheckedLog {
     if (record.content.retain) this.#requireRetained(record)
   }
 
-  /** A record that the log has given to somebody, who asked at `askedAtMs`. */
+  /** Checks a record returned by a read that started at `askedAtMs`. */
   observe(batch: RecordBatch, cursor: RecordCursor, source: string, askedAtMs: number): SentRecord {
     const { position } = cursor
     const entry = this.#options.book.entry(idOf(batch, cursor))
@@ -128,7 +128,7 @@ export class LogChecker implements CheckedLog {
     return record
   }
 
-  /** All records of a batch, which has no gaps. */
+  /** Checks all records of a batch, which must have no gaps. */
   observeWhole(batch: RecordBatch, source: string): void {
     const cursor = this.#cursor
     cursor.reset(batch)
@@ -138,14 +138,14 @@ export class LogChecker implements CheckedLog {
     }
   }
 
-  /** The log says that it begins at `first` and ends at `end`. */
+  /** Checks the log's reported range from `first` to `end`. */
   extent(first: Position, end: Position): void {
     if (end < this.knownEnd) this.fail('lost', `it ends at ${end}, and ${this.knownEnd - 1} was seen`)
     if (first > end) this.fail('positions', `it begins at ${first}, after its end ${end}`)
     if (first <= this.#first) return
     const before = this.#first
     this.#first = first
-    // The newest had the least reason to go. Records without it in memory are those of QoS 0.
+    // If the newest trimmed record may be gone, so may older ones. QoS 0 records that an in-memory log never kept prove nothing.
     for (let position = first - 1; position >= before; position--) {
       const record = this.#at[position]
       if (record === undefined) continue
@@ -173,7 +173,7 @@ export class LogChecker implements CheckedLog {
     if (record.content.retain) this.#requireRetained(record)
   }
 
-  /** When the whole log was read: everything that was acknowledged is there or may be gone, and each producer finds its order. */
+  /** After a full read, checks that every acknowledged record is present or legitimately deleted, and that each producer's order holds. */
   checkWhole(first: Position): void {
     for (const record of this.#sent) {
       if (!record.acknowledged) continue
@@ -182,7 +182,7 @@ export class LogChecker implements CheckedLog {
     }
     const lastOf = new Map<string, SentRecord>()
     for (const record of this.#at) {
-      // What was sent again may have been overtaken by what its sender had sent in between.
+      // A retried record may be overtaken by records sent between its attempts.
       if (record === undefined || record.attempts > 1) continue
       const last = lastOf.get(record.producer)
       if (last !== undefined && last.id > record.id)
@@ -191,12 +191,12 @@ export class LogChecker implements CheckedLog {
     }
   }
 
-  /** The log says that meta has the values of all records before `position` (Q15). */
+  /** Checks the log's claim that meta has the retained values of all records before `position` (Q15). */
   checkRetainedTo(position: Position): void {
     for (const record of this.#retained) if ((record.position ?? 0) < position) this.#requireRetained(record)
   }
 
-  /** The last retained record of each topic that was seen must be what meta has: nothing is under way any more. */
+  /** Once nothing is in flight, meta must hold the last observed retained record of each topic. */
   checkRetained(): void {
     const lastOf = new Map<string, SentRecord>()
     for (const record of this.#at) if (record?.content.retain) lastOf.set(record.content.topic, record)
@@ -204,14 +204,14 @@ export class LogChecker implements CheckedLog {
       this.#requireRetained(record)
       const value = this.#options.meta.value(this.log, record.content.topic)
       const { payload } = record.content
-      // A later one that nobody has seen may have come in between.
+      // A later, unobserved record may have replaced it.
       if (value?.position !== record.position && this.#at[value?.position ?? 0] === undefined) continue
       if (value?.position !== record.position) this.fail('retained', `meta has ${value?.position} and not ${record.position} of ${record}`)
       if (!(value?.message?.payload ?? Buffer.alloc(0)).equals(payload)) this.fail('retained', `meta has another payload than ${record}`)
     }
   }
 
-  /** An estimate, rather too high, of what was appended since a record, with what may share its chunk: a chunk goes as a whole. */
+  /** An upper estimate of the bytes appended since a record, including its whole chunk, because chunks are deleted as a unit. */
   bytesSince(first: SentRecord, topic?: string): number {
     const fromMs = first.sentAtMs - CHUNK_SPAN_MS
     let bytes = 0
@@ -222,12 +222,12 @@ export class LogChecker implements CheckedLog {
     return bytes
   }
 
-  /** The same, of everything that was ever sent. */
+  /** An upper estimate of all bytes ever sent. */
   get bytesSent(): number {
     return this.#sent.reduce((sum, { bytesHigh }) => sum + bytesHigh, 0)
   }
 
-  /** There may be a reason for which the record is gone. */
+  /** Whether the record may legitimately be gone. */
   mayLack(record: SentRecord): boolean {
     return !this.keeps(record) || this.#options.rules.excuses(this, record, this.#options.nowMs())
   }
@@ -249,7 +249,7 @@ export class LogChecker implements CheckedLog {
     this.#at[position] = record
   }
 
-  /** Its value, or a later one, must be in meta (Q1, L28). */
+  /** The record's retained value, or a later one, must be in meta (Q1, L28). */
   #requireRetained(record: SentRecord): void {
     const value = this.#options.meta.value(this.log, record.content.topic)
     if (record.position !== undefined && (value === undefined || value.position < record.position))

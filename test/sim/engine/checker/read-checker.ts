@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether the answer to a read agrees with everything else that is known of the log (T15): the same record at a position for everybody, nothing skipped, nothing twice.
+// Checks a read against everything known about the log (T15): all readers see the same record at a position, without gaps or duplicates.
 import { matches } from '#base/topic-filter'
 import type { Position, ReadResult } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { LogChecker, Wanted } from './log-checker.ts'
 import { CHUNK_SPAN_MS } from './removal-rules.ts'
 
-/** Positions before an answer to `positionAt` that are compared with it. */
+/** How many positions before a `positionAt` result are checked. */
 const TIMES_LOOKED_MAX = 500
 
 export const wantedByFilters = (filters: readonly string[]): Wanted => ({
@@ -21,7 +21,7 @@ export const wantedByKey = (topic: string, key: Buffer): Wanted => ({
   matches: (content) => content.topic === topic && content.key?.equals(key) === true,
 })
 
-/** `from`: where it was to begin. */
+/** `from` is the requested start position. */
 export function checkRead(log: LogChecker, from: Position, wanted: Wanted, result: ReadResult, askedAtMs: number): void {
   const { what } = wanted
   if (result.next < result.from) log.fail('read', `${what} goes on at ${result.next}, before ${result.from}`)
@@ -41,7 +41,7 @@ export function checkRead(log: LogChecker, from: Position, wanted: Wanted, resul
   log.expectAll(result.from, result.next, wanted, found)
 }
 
-/** `end`: of the log when it was asked. */
+/** `end` is the end of the log at the time of the request. */
 export function checkFetch(
   log: LogChecker,
   positions: readonly Position[],
@@ -65,7 +65,7 @@ export function checkFetch(
   }
 }
 
-/** `first`: position that the log begins at. `realtimeOf` tells the wall clock of the node at a time of the world. */
+/** `first` is the log's start position. `realtimeOf` converts virtual time to the node's wall clock. */
 export function checkPositionAt(
   log: LogChecker,
   timeMs: number,

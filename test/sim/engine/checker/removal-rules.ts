@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which records may be gone: by the limits of retention, by the removal of a topic, and from memory by the bound of its ring. Sizes are judged with estimates that
-// are too high, and times with the moment of sending, which is not after that of the append: what is refused here had no reason to go.
+// Decides which records may be gone through retention, topic deletion or ring buffer eviction. Sizes are overestimated and ages count from
+// the send time, so a reported loss is never a false positive.
 import { matches } from '#base/topic-filter'
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import type { DrawnTopicLimits, EngineSettings } from '../engine-configuration.ts'
 import type { SentRecord } from '../sent-record.ts'
 
-/** Records of a stored chunk may count as old as its first: the span of a chunk. */
+/** The maximum time span of a chunk, whose records may all count as old as the first. */
 export const CHUNK_SPAN_MS = 100
 /** Files that are partly filled, their headers, and entries without records. */
 const FILES_OVERHEAD_BYTES = 16 * 1024
@@ -15,19 +15,19 @@ const FILES_OVERHEAD_BYTES = 16 * 1024
 export interface CheckedLog {
   readonly log: LogId
   readonly storage: StorageType
-  /** Of a log that belongs to one. */
+  /** The topic of a per-topic log. */
   readonly topic: string | undefined
   readonly epoch: number
-  /** An estimate, rather too high, of what was sent. */
+  /** An upper estimate of the bytes sent. */
   readonly bytesSent: number
-  /** The same, since a record, with what may share its chunk. */
+  /** An upper estimate of the bytes sent since a record, including its chunk. */
   bytesSince(first: SentRecord, topic?: string): number
 }
 
 /** The removal of a topic from a log. 'doubtful': it has ended without an answer, and may have done some of its work. */
 export interface Removal {
   readonly beganAtMs: number
-  /** Infinite while it is under way. */
+  /** Infinite while the removal is in progress. */
   endedAtMs: number
   outcome: 'under way' | 'done' | 'nothing' | 'doubtful'
 }
@@ -36,12 +36,12 @@ export class RemovalRules {
   readonly #settings: EngineSettings
   readonly #hasRetained: boolean
   readonly #checkers: CheckedLog[] = []
-  /** By log and topic, in the order of their beginnings. */
+  /** Removals by log and topic, in start order. */
   readonly #removals = new Map<string, Removal[]>()
-  /** Records that were found to have a reason to be gone: they keep it. */
+  /** Caches the records that may legitimately be gone. */
   readonly #excused = new Set<SentRecord>()
 
-  /** `hasRetained`: a removal leaves what shares a chunk with retained records that meta lacks. */
+  /** With `hasRetained`, a removal spares chunks whose retained records are not yet in meta. */
   constructor(settings: EngineSettings, hasRetained: boolean) {
     this.#settings = settings
     this.#hasRetained = hasRetained
@@ -51,7 +51,7 @@ export class RemovalRules {
     this.#checkers.push(checker)
   }
 
-  /** Records may be gone from the middle of a log of this type, also those that nobody has seen. */
+  /** Whether a log of this type can lose records from its middle, including unobserved ones. */
   leavesGaps(storage: StorageType): boolean {
     return storage === 'memory' || this.#settings.topics.length > 0 || this.#removals.size > 0
   }
@@ -71,7 +71,7 @@ export class RemovalRules {
     removal.outcome = outcome
   }
 
-  /** The record was acknowledged before a removal of its topic that was complete before `sinceMs`: nobody who has asked since may see it. */
+  /** Whether the record was acknowledged before a topic removal that completed before `sinceMs`. Later reads must not return it. */
   isRemoved(log: CheckedLog, record: SentRecord, sinceMs: number): boolean {
     const { acknowledgedAtMs } = record
     if (acknowledgedAtMs === undefined || this.#hasRetained) return false
@@ -79,7 +79,7 @@ export class RemovalRules {
     return removals.some(({ outcome, beganAtMs, endedAtMs }) => outcome === 'done' && endedAtMs <= sinceMs && acknowledgedAtMs < beganAtMs)
   }
 
-  /** Whether there is a reason for which a record is gone by now. */
+  /** Whether the record may legitimately be gone by now. */
   excuses(log: CheckedLog, record: SentRecord, nowMs: number): boolean {
     if (this.#excused.has(record)) return true
     const excused = log.storage === 'memory' ? this.#isEvicted(log) : this.#isRetired(log, record, nowMs)
@@ -104,10 +104,10 @@ export class RemovalRules {
     return removals.some(({ outcome, endedAtMs }) => outcome !== 'nothing' && record.sentAtMs <= endedAtMs)
   }
 
-  /** What was sent from the record on is more than may be kept. */
+  /** Whether the data sent since the record exceeds the retention limit. */
   #isExcess(log: CheckedLog, record: SentRecord): boolean {
     const { maxBytes, stripes, segmentBytes, topics } = this.#settings
-    // A log that belongs to one topic has the limits of the topic, or those of the cluster for itself.
+    // A per-topic log has the topic's limits, or else the full cluster default.
     const own = log.topic === undefined ? undefined : topics.find(({ filter }) => matches(filter, log.topic ?? ''))
     const limit = own === undefined || own.maxBytes === 0 ? maxBytes : own.maxBytes
     if (limit === 0) return false

@@ -5,13 +5,13 @@ import type { LogId, LogPosition, Position, TailSink } from '#contract/client/en
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { LogChecker } from './log-checker.ts'
 
-/** A registration that is never taken back: everything from its positions on is owed to it. */
+/** A permanent filter registration, which must receive every match from its start positions on. */
 interface Registration {
   readonly filter: string
   readonly from: ReadonlyMap<LogId, Position>
 }
 
-/** What came from one log: stretches [begin, end) in order. */
+/** The ranges [begin, end) delivered from one log, in order. */
 interface Delivered {
   readonly checker: LogChecker
   readonly begins: Position[]
@@ -21,7 +21,7 @@ interface Delivered {
 export class TailChecker implements TailSink {
   readonly #logOf: (log: LogId) => LogChecker | undefined
   readonly #registrations: Registration[] = []
-  /** Registrations that come and go; how often each stands. */
+  /** The reference counts of temporary filters. */
   readonly #passing = new Map<string, number>()
   readonly #delivered = new Map<LogId, Delivered>()
   #batches = 0
@@ -38,7 +38,7 @@ export class TailChecker implements TailSink {
     this.#registrations.push({ filter, from: new Map(positions.map(({ log, position }) => [log, position])) })
   }
 
-  /** `count`: 1 when it is about to be registered, -1 when it was taken back. */
+  /** `count` is 1 before registering a temporary filter, and -1 after unregistering it. */
   pass(filter: string, count: 1 | -1): void {
     this.#passing.set(filter, (this.#passing.get(filter) ?? 0) + count)
   }
@@ -47,7 +47,7 @@ export class TailChecker implements TailSink {
     this.#batches++
     const base = batch.basePosition
     const delivered = this.#of(log)
-    // Of a log that is being removed the last batches belong to nobody.
+    // The last batches of a log that is being deleted are not checked.
     if (delivered === undefined) return
     const { checker, begins, ends } = delivered
     const last = ends.at(-1) ?? 0
@@ -58,20 +58,20 @@ export class TailChecker implements TailSink {
     if (!batch.topics.some((topic) => this.#wants(topic))) checker.fail('tail', `the batch at ${base} has no topic that anybody wants`)
   }
 
-  /** Up to `end` everything must have come from a log. */
+  /** Checks that a log has delivered everything up to `end`. */
   checkTo(log: LogId, end: Position): void {
     const delivered = this.#of(log)
     if (delivered !== undefined) this.#check(log, delivered, end)
   }
 
-  /** To be called when more is known of the logs: between what came, nothing may be missing. */
+  /** Checks the gaps between delivered ranges. Call when more is known about the logs. */
   check(): void {
     for (const [log, delivered] of this.#delivered) this.#check(log, delivered, delivered.ends.at(-1) ?? 0)
   }
 
   #check(log: LogId, { checker, begins, ends }: Delivered, to: Position): void {
     for (const { filter, from } of this.#registrations) {
-      // A log that has come since begins at 0 for everybody; one that was removed before is nobody's.
+      // A log created after the registration is delivered from 0, and one deleted before it not at all.
       if (!from.has(log) && checker.mayVanish) continue
       let stretch = 0
       for (let position = from.get(log) ?? 0; position < to; position++) {

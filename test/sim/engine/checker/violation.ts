@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a checker of the engine says when a promise is broken.
+// The failure that the engine checkers throw.
 
-/** Which promise, in the words of rules T14 and T15. */
+/** The violated guarantee, as named in rules T14 and T15. */
 export type Promised =
   | 'answers'
   | 'positions'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Appends batches for an actor, and notes what became of their records: answered once, never within the call, and always before an orderly stop has ended.
+// Appends an actor's batches and records the outcomes. Each must be answered once, asynchronously, and before a graceful stop completes.
 import type { AppendOutcome } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import type { LogChecker } from '../checker/log-checker.ts'
@@ -10,7 +10,7 @@ interface Append {
   readonly process: EngineProcess
   readonly log: LogChecker
   readonly records: readonly SentRecord[]
-  /** The answer tells where each record is: none of them can have been there before, or there is only one. */
+  /** Whether the response determines every record's position: none can be a duplicate, or there is only one. */
   readonly exact: boolean
   state: 'calling' | 'open' | 'answered' | 'lost'
 }
@@ -29,7 +29,7 @@ export class Appender {
     return this.#open.length
   }
 
-  /** Answers so far. */
+  /** The number of responses so far. */
   get answered(): number {
     return this.#answered
   }
@@ -46,7 +46,7 @@ export class Appender {
     if (append.state === 'calling') append.state = 'open'
   }
 
-  /** What dead processes were asked has no answer any more. */
+  /** Abandons the appends of dead processes. */
   giveUpLost(): void {
     const lost = this.#open.filter(({ process }) => !this.#node.isAlive(process))
     if (lost.length === 0) return

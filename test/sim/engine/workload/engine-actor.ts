@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What all actors of the engine's workload are: they act now and then while a process serves, until they are told to settle.
+// The base of the engine's workload actors, which act at random intervals while a process serves, until told to settle.
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
 import type { EngineWorkload } from '../engine-configuration.ts'
@@ -38,20 +38,20 @@ export abstract class EngineActor {
     next()
   }
 
-  /** From now on nothing new: it ends what it has begun. */
+  /** Finishes pending work and starts nothing new. */
   settle(): void {
     this.settling = true
   }
 
-  /** Nothing that it has begun is left. */
+  /** Whether no work is pending. */
   abstract get settled(): boolean
 
-  /** Called first: calls of processes that are gone will not be answered. */
+  /** Called before each action to abandon the calls of dead processes. */
   protected abstract lookAfterLost(): void
 
   protected abstract act(process: EngineProcess): void
 
-  /** Runs what follows an asynchronous call, unless its process is gone. What it throws ends the run. */
+  /** Runs the continuation of an asynchronous call, unless its process has died. An exception fails the run. */
   protected after<T>(process: EngineProcess, call: Promise<T>, done: (value: T) => void, failed: (error: unknown) => void): void {
     const guarded =
       <V>(then: (value: V) => void) =>

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// The broker's side of the tail: registers the same filters with each process, more of them in time, and others that it takes back again.
+// Follows the tail as a broker does: registers a growing set of permanent filters with each process, and some temporary ones.
 
 import type { SimRandom } from '../../world/random.ts'
 import type { EngineProcess } from '../engine-node.ts'
 import { type ActorSurroundings, EngineActor } from './engine-actor.ts'
 
 const ACTION_MS = 100
-/** Filters that are taken back after a while. */
+/** The maximum number of temporary filters. */
 const PASSING_MAX = 3
 
 export class FollowerActor extends EngineActor {
   readonly #filters: readonly string[]
   #process: EngineProcess | undefined
-  /** As many of the filters as this process has. */
+  /** How many of the filters are registered with the current process. */
   #registered = 0
   #passing: string[] = []
 
@@ -43,7 +43,7 @@ export class FollowerActor extends EngineActor {
   }
 
   #register(process: EngineProcess, filter: string): void {
-    // It may be told of records before it knows from where on.
+    // Records may arrive before the registration returns its start positions.
     process.tail.pass(filter, 1)
     this.after(
       process,

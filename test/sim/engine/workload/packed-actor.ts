@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A producer of packed records that numbers its messages, as Kafka's idempotent producers do: five batches on their way to one log, each sent again until it is acknowledged, and
-// now and then once more after that.
+// A producer of packed records that numbers its messages, as Kafka's idempotent producers do: five batches in flight to one log, each
+// retried until it is acknowledged, and now and then once more after that.
 import type { AppendOutcome } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type PackedFields, SEQUENCE_MAX, sequenceAfter } from '#contract/record/packed-record'
@@ -16,9 +16,9 @@ const WINDOW = 5
 interface Produced {
   readonly fields: PackedFields
   readonly records: readonly SentRecord[]
-  /** The process that has to answer its last attempt. */
+  /** The process that received the last attempt. */
   asked: EngineProcess | undefined
-  /** An earlier batch was not acknowledged when it was sent last: then it may be rejected for its sequence. */
+  /** Whether an earlier batch was unacknowledged at the last attempt, which permits an out-of-order rejection. */
   isAhead: boolean
   base: number | undefined
 }
@@ -79,7 +79,7 @@ export class PackedActor extends EngineActor {
     const { random, workload } = this
     const { log, topic } = this.#targetIn(process)
     const records = Array.from({ length: random.range(1, workload.batchRecordsMax) }, () => {
-      // The log takes no entry that is larger than all it lets be uncommitted.
+      // The log refuses an entry that exceeds its limit on uncommitted bytes.
       const payload = drawPayload(random, Math.min(workload.payloadBytesMax, 200))
       return log.send(`packed ${this.#producer}`, { topic, qos: 1, retain: false, publisher: 0, sequence: -1, key: undefined, payload })
     })

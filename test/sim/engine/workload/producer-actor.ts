@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A publisher without sequences: it sends each record once, whatever becomes of it.
+// A publisher without sequences: it sends each record once, without retries.
 import type { SimRandom } from '../../world/random.ts'
 import type { EngineWorkload } from '../engine-configuration.ts'
 import type { EngineProcess } from '../engine-node.ts'
@@ -52,5 +52,5 @@ export class ProducerActor extends EngineActor {
 export const keyOf = ({ keyed }: EngineWorkload, payload: Buffer): Buffer<ArrayBuffer> | undefined =>
   keyed ? Buffer.from(`key ${payload.length % 5}`) : undefined
 
-/** The first bytes say little: who a record is stands in its headers. */
+/** The payload need not be unique, because the headers identify the record. */
 export const drawPayload = (random: SimRandom, bytesMax: number): Buffer => Buffer.alloc(random.range(0, bytesMax), random.range(1, 255))

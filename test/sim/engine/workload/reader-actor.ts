@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A reader: goes through a log with drawn filters and sizes, fetches single records, looks for times, reads by key, and waits for retained values. Everything it is told is compared with all that is known.
+// A reader that scans logs with random filters and sizes, fetches single records, seeks by time, reads by key and waits for retained
+// values. Every result is checked.
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId, Position, ReadRequest } from '#contract/client/engine-client'
@@ -9,9 +10,9 @@ import type { EngineProcess } from '../engine-node.ts'
 import { EngineActor } from './engine-actor.ts'
 import { drawPayload, keyOf } from './producer-actor.ts'
 
-/** The node says so when it stops; any other rejection of a read is a failure. */
+/** The error of a stopping node. Any other rejected read fails the run. */
 const STOPPING = [ERROR_CODES.stopping, ERROR_CODES.notReady]
-/** Between the failure of a disk and the end of the process. */
+/** The errors allowed between a disk failure and the process's exit. */
 const FAILING = [ERROR_CODES.diskFailed, ERROR_CODES.diskFull]
 const BYTES_MAX = [1, 300, 4_000, 64 * 1024] as const
 const TIMES_BACK_MS_MAX = 10_000
@@ -24,7 +25,7 @@ interface Scan {
 }
 
 export class ReaderActor extends EngineActor {
-  /** The process that was asked and has not answered. */
+  /** The process with a pending request. */
   #asked: EngineProcess | undefined
   #scan: Scan | undefined
   #reads = 0
@@ -33,7 +34,7 @@ export class ReaderActor extends EngineActor {
     return this.#asked === undefined
   }
 
-  /** Answers so far. */
+  /** The number of completed reads. */
   get reads(): number {
     return this.#reads
   }
@@ -67,12 +68,12 @@ export class ReaderActor extends EngineActor {
     const askedAtMs = this.node.nowMs
     this.#ask(process, id, process.engine.read(request), (log, result) => {
       const { end } = process.engine.extent(id)
-      // True at this very moment, or of no use.
+      // `atEnd` is useful only if it is accurate when the result arrives.
       if (result.atEnd !== (result.next === end))
         log.fail('read', `a read says ${result.atEnd} of being at the end, at ${result.next} of ${end}`)
       checkRead(log, next, wantedByFilters(filters), result, askedAtMs)
       scan.next = result.next
-      // A reader at the end begins somewhere else: the tail is for those who follow.
+      // At the end, the reader restarts elsewhere. The follower actor covers the tail.
       if (result.atEnd) this.#scan = undefined
     })
   }
@@ -96,7 +97,7 @@ export class ReaderActor extends EngineActor {
     })
   }
 
-  /** From any place, a call or two: each says where to go on. */
+  /** Reads one or two pages by key from a random position. */
   #readKey(process: EngineProcess): void {
     const topic = this.plan.drawTopic(this.random)
     const key = keyOf(this.workload, drawPayload(this.random, this.workload.payloadBytesMax)) as Buffer
@@ -117,7 +118,7 @@ export class ReaderActor extends EngineActor {
     if (end > 0) this.#ask(process, id, process.engine.retainedUpTo(id, end), (log) => log.checkRetainedTo(end))
   }
 
-  /** Answers of a log that was removed meanwhile say nothing. */
+  /** Ignores results from a log that was deleted meanwhile. */
   #ask<T>(process: EngineProcess, id: LogId, call: Promise<T>, check: (log: LogChecker, answer: T) => void): void {
     this.#asked = process
     const done = (answer: T): void => {

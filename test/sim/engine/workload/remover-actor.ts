@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// An operator who removes a topic now and then. What was acknowledged before must be gone for good when the engine says so.
+// Occasionally deletes a topic. Once the engine confirms, all previously acknowledged records must be permanently gone.
 import { must } from '#base/assert'
 import type { SimRandom } from '../../world/random.ts'
 import type { LogChecker } from '../checker/log-checker.ts'
@@ -39,7 +39,7 @@ export class RemoverActor extends EngineActor {
     const { rules } = this.node
     const removal = rules.removalBegins(log, topic, this.node.nowMs)
     this.#asked = { process, giveUp: () => rules.removalEnds(removal, this.node.nowMs, 'doubtful') }
-    // What the retained view may still lack is left: first everything that is there must be in it.
+    // Deletion spares records that the retained view lacks, so the view must catch up first.
     const settled = storage === 'memory' ? Promise.resolve() : engine.retainedUpTo(id, engine.extent(id).end)
     let own: LogChecker | undefined
     const call = settled.then(() => {
@@ -52,7 +52,7 @@ export class RemoverActor extends EngineActor {
       this.#asked = undefined
       if (outcome === 'done') this.#removals++
       if (outcome === 'done' && own !== undefined) own.isRemoved = true
-      // Stripes in memory know no topics: only a log of its own goes.
+      // In-memory stripes have no topic index, so only a per-topic log can be deleted.
       rules.removalEnds(removal, this.node.nowMs, storage === 'memory' ? 'nothing' : outcome)
     }
     const done = (known: boolean): void => end(known ? 'done' : 'nothing')

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A publisher whose records have sequences, as those of QoS 2: it sends a record until it is acknowledged, then releases the sequence until that is certain,
-// and only then uses it again (D14, L31).
+// A publisher with QoS 2 style sequences: it retries a record until acknowledged, retries the release until confirmed, and only then reuses
+// the sequence (D14, L31).
 import type { LogId } from '#contract/client/engine-client'
 import type { SimRandom } from '../../world/random.ts'
 import type { LogChecker } from '../checker/log-checker.ts'
@@ -11,18 +11,18 @@ import { type ActorSurroundings, EngineActor } from './engine-actor.ts'
 import { drawPayload, keyOf } from './producer-actor.ts'
 
 const WINDOWS = [1, 4, 20] as const
-/** A publisher has sent what it has not had an answer to a second time already. */
+/** The probability of resending a record whose previous attempt is still pending. */
 const IMPATIENT_RATIO = 0.05
 const FORGET_RATIO = 0.01
-/** Distance between the publishers of two sessions. */
+/** The spacing of publisher ids, which keeps those of different sessions distinct. */
 const SESSIONS_MAX = 1000
 
 interface Item {
   readonly record: SentRecord
   readonly log: LogChecker
-  /** The process that was asked to release it and has not answered. */
+  /** The process with a pending release of this sequence. */
   releasing: EngineProcess | undefined
-  /** A release was asked for and not answered: it may have been done. */
+  /** Whether an unanswered release may have taken effect. */
   releaseDoubtful: boolean
 }
 
@@ -31,7 +31,7 @@ export class SequenceActor extends EngineActor {
   readonly #window: number
   readonly #base: number
   #session = 0
-  /** By sequence. */
+  /** Unreleased records by sequence. */
   #items = new Map<number, Item>()
   #left: number
   #forgetting: EngineProcess | undefined
@@ -68,7 +68,7 @@ export class SequenceActor extends EngineActor {
     else if (!this.settling && this.#appender.open === 0 && this.#items.size > 0 && this.random.chance(FORGET_RATIO))
       this.#mustForget = true
     else {
-      // With the log of its topic a sequence goes too.
+      // Deleting a topic's log also deletes its sequences.
       for (const [sequence, { log }] of this.#items) if (this.node.log(process, log.log) !== log) this.#items.delete(sequence)
       this.#checkUnreleased(process)
       for (const [sequence, item] of this.#items) if (item.record.acknowledged) this.#release(process, sequence, item)
@@ -76,7 +76,7 @@ export class SequenceActor extends EngineActor {
     }
   }
 
-  /** One batch of what is to be sent again, and of what is new, to one log. */
+  /** Sends one batch of retries and new records to one log. */
   #send(process: EngineProcess): void {
     const waiting = [...this.#items.values()].filter(({ record }) => this.#isDue(record))
     const [first] = waiting
@@ -127,7 +127,7 @@ export class SequenceActor extends EngineActor {
     const done = (known: boolean): void => {
       if (!known && !item.releaseDoubtful && !item.log.mayVanish)
         item.log.fail('sequences', `it has forgotten the sequence of ${item.record}, which was not released`)
-      // With the log the item may have gone, and the sequence may stand for another one by now.
+      // The item may have been deleted with its log, and its sequence reused.
       if (this.#items.get(sequence) === item) this.#items.delete(sequence)
     }
     this.after(process, call, done, () => {
@@ -136,7 +136,7 @@ export class SequenceActor extends EngineActor {
     })
   }
 
-  /** What the engine says to be unreleased is what this publisher knows, as far as it can know. */
+  /** Checks the engine's unreleased sequences against those whose state the publisher knows. */
   #checkUnreleased(process: EngineProcess): void {
     const certain = [...this.#items].filter(([, item]) => item.record.acknowledged && item.releasing === undefined && !item.releaseDoubtful)
     const publisher = this.#publisher
@@ -153,7 +153,7 @@ export class SequenceActor extends EngineActor {
     this.after(process, process.engine.unreleased(publisher), done, () => undefined)
   }
 
-  /** The session ends: its sequences mean nothing any more, and the next session has another publisher. */
+  /** Ends the session and discards its sequences. The next session has a new publisher id. */
   #forget(process: EngineProcess): void {
     if (this.#forgetting !== undefined) return
     this.#forgetting = process

@@ -8,7 +8,7 @@ import type { EngineWorkload } from '../engine-configuration.ts'
 import type { EngineNode, EngineProcess } from '../engine-node.ts'
 
 const BATCH_TOPICS_MAX = 5
-/** More exact filters than are merged run by run. */
+/** Exceeds the number of exact filters whose index runs are merged individually. */
 const MANY_TOPICS = 300
 
 export interface Target {
@@ -23,7 +23,7 @@ export class TopicPlan {
   readonly topics: readonly string[]
   readonly #node: EngineNode
   readonly #storages: readonly StorageType[]
-  /** There are logs that belong to one topic. */
+  /** Whether the run has per-topic logs. */
   readonly #independent: boolean
 
   constructor(node: EngineNode, { topics, storages }: EngineWorkload, independent: boolean) {
@@ -33,7 +33,7 @@ export class TopicPlan {
     this.#independent = independent
   }
 
-  /** A log that is written to, and some of its topics. `durable`: not one in memory. `mayBeOwn`: now and then one that belongs to a topic. */
+  /** Picks a log and some of its topics. `durable` excludes in-memory logs, and `mayBeOwn` allows per-topic logs. */
   drawTarget(random: SimRandom, process: EngineProcess, durable: boolean, mayBeOwn = this.#independent): Target {
     const storage = random.pick(durable ? this.#storages.filter((type) => type !== 'memory') : this.#storages)
     const topic = random.pick(this.topics)
@@ -57,7 +57,7 @@ export class TopicPlan {
     return random.pick(this.topics)
   }
 
-  /** What a reader of one log asks for: each way of reading has its turn. */
+  /** Picks a reader's filters so that every read path is exercised. */
   drawFilters(random: SimRandom): readonly string[] {
     const index = random.range(0, this.topics.length - 1)
     switch (random.range(0, 4)) {
