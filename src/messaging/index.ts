@@ -2,6 +2,7 @@
 export { composeMessaging, type Messaging, type MessagingHost, type MessagingSettings } from './compose.ts'
 export { Consumer, type ConsumerSink } from './consumer/consumer.ts'
 export type { CursorSource, UnsavedCursors } from './consumer/cursor-saver.ts'
+export { type FollowerDeps, type FollowerSink, LogFollower } from './consumer/log-follower.ts'
 export type { OfflineLimits, OfflineReason } from './consumer/offline-backlog.ts'
 export { Replay, type ReplaySession, type ReplayStart, replayStarts } from './consumer/replay.ts'
 export type { RetryingReads } from './consumer/retrying-reads.ts'

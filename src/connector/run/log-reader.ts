@@ -3,14 +3,16 @@
 // no cost to publishing.
 
 import { LoopShare } from '#base/async/loop-share'
-import { isPlatformError, messageOf } from '#base/error'
+import { RateLimitedLog } from '#base/rate-limited-log'
+import { CoalescedCall } from '#base/async/coalesced-call'
+import { Semaphore } from '#base/async/semaphore'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { matches } from '#base/topic-filter'
-import type { LogDescription, LogId, Position } from '#contract/client/engine-client'
-import { lossBefore, PageReader } from '#contract/client/page-reader'
+import type { LogDescription, LogId, Position, ReadResult } from '#contract/client/engine-client'
+import { PageReader } from '#contract/client/page-reader'
 import { authorOf } from '#contract/record/record-author'
-import type { ShardStore } from '#messaging'
+import { LogFollower, type ShardStore } from '#messaging'
 import { LogProgress } from './log-progress.ts'
 import { type RecordContext, StoredRecord } from './stored-record.ts'
 
@@ -28,8 +30,7 @@ export interface ReaderOwner {
 }
 
 const POLL_MS = 50
-const RETRY_MS = 1_000
-const PAGE_BYTES_MAX = 256 * 1024
+const WARNING_INTERVAL_MS = 10_000
 
 /** Connectors read only durable logs, in which they can resume. */
 export const isDurable = ({ storage }: LogDescription): boolean => storage !== 'memory'
@@ -42,14 +43,17 @@ export class LogReader {
   readonly #store: ReadStore
   readonly #clock: Clock
   readonly #share: LoopShare
-  readonly #logger: Logger
+  readonly #failures: RateLimitedLog
   readonly #name: string
   readonly #filters: readonly string[]
   readonly #frame: RecordContext
   readonly #owner: ReaderOwner
   readonly #progress = new Map<LogId, LogProgress>()
+  readonly #followers = new Map<LogId, LogFollower>()
+  /** The logs take turns, so that the buffer overflows by at most one page. */
+  readonly #reads = new Semaphore(1)
+  readonly #polls = new CoalescedCall(async () => this.#poll())
   #timer: Timer | undefined
-  #isReading = false
   #isStopped = false
 
   /** `offsets`: where to resume. Unlisted logs were created later and are read from the start. */
@@ -63,7 +67,7 @@ export class LogReader {
     this.#store = store
     this.#clock = clock
     this.#share = new LoopShare(clock)
-    this.#logger = logger
+    this.#failures = new RateLimitedLog({ clock, logger }, 'warn', 'a connector cannot read a log, retrying', WARNING_INTERVAL_MS)
     this.#name = name
     this.#filters = filters
     this.#frame = frame
@@ -94,61 +98,47 @@ export class LogReader {
 
   /** Continues reading if the buffer has capacity. */
   resume(): void {
-    if (this.#isReading || this.#isStopped) return
-    this.#timer?.cancel()
-    this.#timer = undefined
-    void this.#readAll()
+    void this.#polls.join()
   }
 
   stop(): void {
     this.#isStopped = true
     this.#timer?.cancel()
+    for (const follower of this.#followers.values()) follower.stop()
   }
 
-  async #readAll(): Promise<void> {
-    this.#isReading = true
-    let waitMs = POLL_MS
-    try {
-      while (await this.#readRound()) if (this.#isStopped) break
-    } catch (error) {
-      if (!isPlatformError(error)) throw error
-      this.#logger.log('warn', 'a connector cannot read a log, retrying', { connector: this.#name, reason: messageOf(error) })
-      waitMs = RETRY_MS
-    }
-    this.#isReading = false
-    if (!this.#isStopped) this.#timer = this.#clock.after(waitMs, () => this.resume())
-  }
-
-  /** Reads one page of each log with new records. Returns false when there are none or the buffer is full. */
-  async #readRound(): Promise<boolean> {
-    let hasRead = false
+  #poll(): void {
+    if (this.#isStopped) return
+    this.#timer?.cancel()
+    this.#timer = this.#clock.after(POLL_MS, () => this.#poll())
     for (const description of this.#store.logs()) {
       if (!isDurable(description) || !mayHold(description, this.#filters)) continue
       const { id: log } = description
-      let progress = this.#progress.get(log)
-      if (progress === undefined) {
-        progress = new LogProgress(log, 0)
-        this.#progress.set(log, progress)
-      }
+      const progress = this.#progress.get(log) ?? new LogProgress(log, 0)
+      this.#progress.set(log, progress)
       const isAtEnd = progress.next >= this.#store.extent(log).end
       const isHeld = isAtEnd && description.partition !== undefined && (this.#store.heldBack?.(log) ?? 0) > 0
       progress.heldSinceMs = isHeld ? (progress.heldSinceMs ?? this.#clock.realtime()) : undefined
-      if (isAtEnd) continue
-      if (this.#owner.freeBytes <= 0 || this.#isStopped) return false
-      await this.#readPage(progress)
-      hasRead = true
+      if (!isAtEnd && !this.#followers.has(log) && this.#owner.freeBytes > 0) this.#follow(progress)
     }
-    return hasRead
   }
 
-  async #readPage(progress: LogProgress): Promise<void> {
-    const { log, next: from } = progress
-    const bytesMax = Math.min(PAGE_BYTES_MAX, this.#owner.freeBytes)
-    const result = await this.#store.read({ log, from, filters: this.#filters, bytesMax })
-    if (this.#isStopped) return
-    const gone = (result.removed ?? 0) + (lossBefore(result, from)?.records ?? 0)
-    if (gone > 0) this.#owner.lost(gone, log)
-    const page = new PageReader(result.batches)
+  #follow(progress: LogProgress): void {
+    const { log, next } = progress
+    const follower = new LogFollower({ clock: this.#clock, store: this.#store, reads: this.#reads }, log, next, {
+      hasCredit: () => this.#owner.freeBytes > 0 && this.#store.describe(log) !== undefined,
+      request: () => ({ filters: this.#filters, bytesMax: this.#owner.freeBytes }),
+      take: (page) => this.#take(progress, page).then(() => progress.next),
+      lost: (count) => this.#owner.lost(count, log),
+      failed: ({ message }) => this.#failures.log({ connector: this.#name, reason: message }),
+      idle: () => this.#followers.delete(log),
+    })
+    this.#followers.set(log, follower)
+    follower.wake()
+  }
+
+  async #take(progress: LogProgress, { batches, next }: ReadResult): Promise<void> {
+    const page = new PageReader(batches)
     await this.#share.enter()
     if (this.#isStopped) return
     while (page.next(progress.next)) {
@@ -159,7 +149,7 @@ export class LogReader {
       if (this.#isStopped) return
       if (record !== undefined) this.#owner.take(record)
     }
-    progress.next = result.next
+    progress.next = next
     this.#owner.endPage()
   }
 

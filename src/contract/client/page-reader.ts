@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // Iterates over one page of a catch-up read, for sessions, shared subscriptions and connectors.
-// Flow control and retries differ between those consumers and stay with them.
 import { type RecordBatch, RecordCursor } from '../record/record-batch.ts'
 import type { Position, ReadResult } from './engine-client.ts'
 import { atMost, type Loss } from './loss.ts'

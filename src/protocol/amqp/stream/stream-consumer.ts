@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads a stream from an offset. It holds no leases: settling a delivery only returns credit, which the channel adds.
-import { Backoff } from '#base/async/backoff'
 import type { LoopShare } from '#base/async/loop-share'
-import { Sleeper } from '#base/async/sleep'
-import { isPlatformError } from '#base/error'
 import type { LogId, Position } from '#contract/client/engine-client'
-import { lossBefore, PageReader } from '#contract/client/page-reader'
+import { PageReader } from '#contract/client/page-reader'
 import type { ConsumerListener, QueueConsumer, QueueMessage } from '#contract/client/queue-client'
+import { LogFollower } from '#messaging'
 import { integerField } from '../codec/field-table.ts'
 import { withHeader } from '../codec/properties.ts'
 import type { AmqpContext } from '../context.ts'
@@ -16,7 +14,6 @@ import { OFFSET_FIELD } from './stream-arguments.ts'
 const PAGE_BYTES = 128 * 1024
 /** The records examined between two checks of the time budget and of backpressure. */
 const STEP_RECORDS = 128
-const RETRY = { initialMs: 250, maxMs: 2_000 }
 
 export interface StreamSubscription {
   readonly log: LogId
@@ -34,25 +31,35 @@ export interface StreamSubscription {
 }
 
 export class StreamConsumer implements QueueConsumer {
-  readonly #context: AmqpContext
-  readonly #share: LoopShare
   readonly #subscription: StreamSubscription
-  readonly #sleeper: Sleeper
-  readonly #backoff = new Backoff(RETRY)
-  /** The undelivered part of the last read, which was requested at `from`. */
-  #page: { readonly reader: PageReader; readonly from: Position } | undefined
-  #next: Position
+  readonly #follower: LogFollower
   #credit = 0
   #isPaused = false
-  #isRunning = false
-  #isClosed = false
+  /** Continues the page that is waiting for credit. */
+  #resume: (() => void) | undefined
 
-  constructor(context: AmqpContext, share: LoopShare, subscription: StreamSubscription) {
-    this.#context = context
-    this.#share = share
+  constructor({ engine, ports }: AmqpContext, share: LoopShare, subscription: StreamSubscription) {
+    const { log, topic } = subscription
+    const request = { filters: [topic], bytesMax: PAGE_BYTES, reader: 'an AMQP stream consumer' }
     this.#subscription = subscription
-    this.#sleeper = new Sleeper(context.ports.clock)
-    this.#next = subscription.from
+    this.#follower = new LogFollower({ clock: ports.clock, store: engine }, log, subscription.from, {
+      hasCredit: () => this.#canDeliver,
+      request: () => request,
+      prepare: async () => share.enter(),
+      take: async ({ batches, next }, from) => {
+        const reader = new PageReader(batches)
+        for (await share.enter(); !this.#follower.isStopped; await share.enter()) {
+          if (this.#canDeliver && !this.#deliver(reader, from)) break
+          await this.#untilCredit()
+        }
+        return next
+      },
+      lost: (count) => subscription.onLost(this.#follower.next, count),
+      failed: ({ message }) => subscription.onReadFailure(this.#follower.next, message),
+      idle: () => {
+        if (this.#canDeliver) engine.partitions.expectGrowth(log)
+      },
+    })
   }
 
   addCredit(messages: number): void {
@@ -77,63 +84,36 @@ export class StreamConsumer implements QueueConsumer {
 
   /** Called when the stream may have grown. */
   wake(): void {
-    if (!this.#isRunning && this.#canDeliver) void this.#run()
+    if (!this.#canDeliver) return
+    this.#resume?.()
+    this.#follower.wake()
   }
 
   get #canDeliver(): boolean {
-    return this.#credit > 0 && !this.#isPaused && !this.#isClosed
+    return this.#credit > 0 && !this.#isPaused && !this.#follower.isStopped
+  }
+
+  #untilCredit(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#resume = resolve
+      if (this.#canDeliver || this.#follower.isStopped) resolve()
+    })
   }
 
   #close(): void {
-    this.#isClosed = true
-    this.#page = undefined
-    this.#sleeper.wake()
+    this.#follower.stop()
+    this.#resume?.()
     this.#subscription.onClosed()
   }
 
-  async #run(): Promise<void> {
-    const { engine } = this.#context
-    const { log } = this.#subscription
-    this.#isRunning = true
-    for (await this.#share.enter(); this.#canDeliver; await this.#share.enter()) {
-      if (this.#page !== undefined) this.#deliver(this.#page.reader, this.#page.from)
-      else if (this.#next < engine.extent(log).end) await this.#read()
-      else {
-        engine.partitions.expectGrowth(log)
-        break
-      }
-    }
-    this.#isRunning = false
-  }
-
-  async #read(): Promise<void> {
-    const { log, topic } = this.#subscription
-    const from = this.#next
-    const request = { log, from, filters: [topic], bytesMax: PAGE_BYTES, reader: 'an AMQP stream consumer' }
-    try {
-      const result = await this.#context.engine.read(request)
-      if (this.#isClosed) return
-      const lost = (result.removed ?? 0) + (lossBefore(result, from)?.records ?? 0)
-      if (lost > 0) this.#subscription.onLost(from, lost)
-      this.#backoff.reset()
-      this.#page = { reader: new PageReader(result.batches), from }
-      this.#next = result.next
-    } catch (error) {
-      if (!isPlatformError(error)) throw error
-      if (this.#isClosed) return
-      this.#subscription.onReadFailure(from, error.message)
-      await this.#sleeper.sleep(this.#backoff.next())
-    }
-  }
-
-  #deliver(reader: PageReader, from: Position): void {
+  /** Returns false at the end of the page. */
+  #deliver(reader: PageReader, from: Position): boolean {
     const { sinceMs, accepts, listener } = this.#subscription
     const messages: QueueMessage[] = []
+    let hasMore = true
     for (let left = STEP_RECORDS; left > 0 && messages.length < this.#credit; left--) {
-      if (!reader.next(from)) {
-        this.#page = undefined
-        break
-      }
+      hasMore = reader.next(from)
+      if (!hasMore) break
       const { bytes, appendTimeMs: storedMs } = reader.batch
       const { position, headersStart, headersEnd, payloadStart, end } = reader.record
       const stored = bytes.subarray(headersStart, headersEnd)
@@ -145,5 +125,6 @@ export class StreamConsumer implements QueueConsumer {
     }
     this.#credit -= messages.length
     if (messages.length > 0) listener.onMessages(messages)
+    return hasMore
   }
 }
