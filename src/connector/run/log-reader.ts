@@ -2,12 +2,12 @@
 // Reads the logs for a sink connector, with backpressure from its buffer. The reader polls instead of subscribing, so connectors add
 // no cost to publishing.
 
-import { LoopShare } from '#base/async/loop-share'
-import { RateLimitedLog } from '#base/rate-limited-log'
 import { CoalescedCall } from '#base/async/coalesced-call'
+import { LoopShare } from '#base/async/loop-share'
 import { Semaphore } from '#base/async/semaphore'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
+import { RateLimitedLog } from '#base/rate-limited-log'
 import { matches } from '#base/topic-filter'
 import type { LogDescription, LogId, Position, ReadResult } from '#contract/client/engine-client'
 import { PageReader } from '#contract/client/page-reader'

@@ -2,11 +2,11 @@
 // Reads deferred packed records for QoS 0 subscribers, which have no cursor of their own. A backlog is a position in a log, so it holds no messages (D-995).
 
 import { sleep } from '#base/async/sleep'
-import { RateLimitedLog } from '#base/rate-limited-log'
-import { type FollowerDeps, LogFollower } from '../consumer/log-follower.ts'
 import type { Ports } from '#base/port/ports'
+import { RateLimitedLog } from '#base/rate-limited-log'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
+import { type FollowerDeps, LogFollower } from '../consumer/log-follower.ts'
 
 /** Pages of one log before the next log is served. Switching more often would evict unpacked records before they are used. */
 const PAGES_EACH = 32
@@ -19,7 +19,6 @@ export interface DeferredSink {
   isCongested(): boolean
   deliver(batch: RecordBatch): void
 }
-
 
 export class DeferredReads {
   readonly #deps: FollowerDeps & Pick<Ports, 'clock'>

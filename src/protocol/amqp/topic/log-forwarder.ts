@@ -142,7 +142,13 @@ export class LogForwarder {
   }
 
   /** Routes the first window of [from, to), for one target or for all. */
-  async #windowOf({ batches, next }: ReadResult, from: Position, to: Position, recordsMax: number, uid: number | undefined): Promise<Window> {
+  async #windowOf(
+    { batches, next }: ReadResult,
+    from: Position,
+    to: Position,
+    recordsMax: number,
+    uid: number | undefined,
+  ): Promise<Window> {
     const window = new Window()
     window.end = Math.min(next, to)
     const page = new PageReader(batches)
@@ -176,5 +182,4 @@ export class LogForwarder {
     if (text !== this.#saved) await this.#deps.cursors.save(this.#log, cursor)
     this.#saved = text
   }
-
 }

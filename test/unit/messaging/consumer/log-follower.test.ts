@@ -111,6 +111,12 @@ test('deferred reads take turns, report losses, and skip an unreadable log', asy
   for (const log of [2, 3]) deferred.add(log, 34, sink)
   await pass(...Array.from({ length: 40 }, () => 1_000))
   assert.deepEqual(reads.slice(31), ['1@33', '2@34', '3@34', '1@34'])
-  assert.deepEqual(events, [[2, 'retention removed them'], [undefined, 'down']])
-  assert.deepEqual([1, 2, 3].filter((log) => deferred.has(log)), [])
+  assert.deepEqual(events, [
+    [2, 'retention removed them'],
+    [undefined, 'down'],
+  ])
+  assert.deepEqual(
+    [1, 2, 3].filter((log) => deferred.has(log)),
+    [],
+  )
 })
