@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs in the search worker: parses payloads, evaluates expressions and aggregates values.
 
+import { BoundedMap } from '#base/collection/bounded-map'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { valueOrUndefined } from '#base/value/json'
@@ -22,7 +23,7 @@ const UNPARSED = Symbol('unparsed')
 export class SearchEvaluator {
   readonly #loadDecoder: () => Promise<DecodeProperties>
   #decode: DecodeProperties = () => ({})
-  readonly #expressions = new Map<string, Expression>()
+  readonly #expressions = new BoundedMap<string, Expression>(EXPRESSIONS_KEPT_MAX)
 
   /** `loadDecoder` is called only for expressions that ask for properties: loading it takes longer than most searches. */
   constructor(loadDecoder: () => Promise<DecodeProperties>) {
@@ -112,7 +113,6 @@ export class SearchEvaluator {
     if (expression === undefined) {
       expression = await compileExpression(text, { isMemoryBounded: true })
       if (expression.variables.has('properties')) this.#decode = await this.#loadDecoder()
-      if (this.#expressions.size >= EXPRESSIONS_KEPT_MAX) this.#expressions.clear()
       this.#expressions.set(text, expression)
     }
     return expression

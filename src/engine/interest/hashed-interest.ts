@@ -3,6 +3,7 @@
 //
 // Matching costs one lookup per filter shape. To bound that cost, a filter of a new shape beyond SHAPES_MAX is widened to its literal
 // prefix: 'a/b/+/c' becomes 'a/b/#'. The peer then discards the messages that it did not ask for.
+import { BoundedMap } from '#base/collection/bounded-map'
 import { FilterShapes } from '#base/collection/filter-shapes'
 import { HashedCounts } from '#base/collection/hashed-counts'
 import type { Clock } from '#base/port/clock'
@@ -21,7 +22,7 @@ export class HashedInterest {
   readonly #prefixes: HashedCounts
   readonly #shapes = new FilterShapes()
   /** Match results by topic. */
-  readonly #cache = new Map<string, boolean>()
+  readonly #cache = new BoundedMap<string, boolean>(CACHE_MAX)
 
   /** The clock's nanoseconds seed the hashes. */
   constructor(clock: Pick<Clock, 'monotonic'>) {
@@ -78,7 +79,6 @@ export class HashedInterest {
 
   #match(topic: string): boolean {
     const isMatch = this.#shapes.candidates(topic).some((filter) => this.#filters.has(filter) || this.#prefixes.has(filter))
-    if (this.#cache.size >= CACHE_MAX) this.#cache.clear()
     this.#cache.set(topic, isMatch)
     return isMatch
   }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reference-counted topic filters, with a cache of match results by topic.
 
+import { BoundedMap } from '#base/collection/bounded-map'
 import { FilterTrie } from '#base/collection/filter-trie'
 import { hasWildcard } from '#base/topic-filter'
 
@@ -11,7 +12,7 @@ export class InterestTable {
   readonly #exact = new Map<string, number>()
   /** Reference counts of the filters with wildcards. */
   readonly #wildcards = new FilterTrie<number>()
-  readonly #cache = new Map<string, boolean>()
+  readonly #cache = new BoundedMap<string, boolean>(CACHE_MAX)
   #wildcardCount = 0
 
   /** Number of different filters. */
@@ -66,7 +67,6 @@ export class InterestTable {
 
   #match(topic: string): boolean {
     const isMatch = this.#exact.has(topic) || (this.#wildcardCount > 0 && this.#wildcards.matches(topic))
-    if (this.#cache.size >= CACHE_MAX) this.#cache.clear()
     this.#cache.set(topic, isMatch)
     return isMatch
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes committed batches to shared subscriptions. Routes are cached by topic until a subscription is added or removed.
+import { BoundedMap } from '#base/collection/bounded-map'
 import { hasWildcard, matches } from '#base/topic-filter'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
@@ -19,7 +20,7 @@ export class ShareTable implements CommitListener, ShareFeed {
   readonly #exact = new Map<string, SharedConsumer[]>()
   /** By filter. Scanned linearly on a cache miss, because wildcard shared subscriptions are few. */
   readonly #wildcards = new Map<string, SharedConsumer[]>()
-  readonly #routes = new Map<string, Route>()
+  readonly #routes = new BoundedMap<string, Route>(ROUTES_MAX)
   readonly #onClosed = new Map<SharedConsumer, () => void>()
   readonly #record = new RecordCursor()
   #scratch: Route[] = []
@@ -128,7 +129,6 @@ export class ShareTable implements CommitListener, ShareFeed {
   #route(topic: string): Route {
     const cached = this.#routes.get(topic)
     if (cached !== undefined) return cached
-    if (this.#routes.size >= ROUTES_MAX) this.#routes.clear()
     const found = [...(this.#exact.get(topic) ?? [])]
     for (const [filter, consumers] of this.#wildcards) if (matches(filter, topic)) found.push(...consumers)
     const route = found.length === 0 ? EMPTY_ROUTE : found

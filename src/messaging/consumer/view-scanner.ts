@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Measures a view, the records of a log that match a filter. Offsets alone cannot: the log also holds other topics' messages and expired
 // ones, which consumers never get.
+
 import { LoopShare } from '#base/async/loop-share'
+import { BoundedMap } from '#base/collection/bounded-map'
 import { type Clock, expiryTime } from '#base/port/clock'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import { RecordCursor } from '#contract/record/record-batch'
@@ -32,8 +34,8 @@ export class ViewScanner {
   readonly #store: Pick<EngineClient, 'read'>
   readonly #share: LoopShare
   /** By log and filter: no message is left between `last` and `next`. */
-  readonly #ends = new Map<string, Pick<Tally, 'next' | 'last'>>()
-  readonly #counts = new Map<string, Tally>()
+  readonly #ends = new BoundedMap<string, Pick<Tally, 'next' | 'last'>>(CACHED_MAX)
+  readonly #counts = new BoundedMap<string, Tally>(CACHED_MAX)
 
   constructor(clock: Clock, store: Pick<EngineClient, 'read'>) {
     this.#clock = clock
@@ -50,7 +52,7 @@ export class ViewScanner {
     if (typeof last === 'object' && last.expiryMs <= expiryTime(this.#clock))
       last = await this.#lastIn(log, filter, first, last.end, budget)
     if (last === 'spent') return end
-    remember(this.#ends, key, { next: end, last })
+    this.#ends.set(key, { next: end, last })
     return Math.max(first, last?.end ?? 0)
   }
 
@@ -64,7 +66,7 @@ export class ViewScanner {
       if (read === undefined) break
       tally = read
     }
-    remember(this.#counts, key, tally)
+    this.#counts.set(key, tally)
     if (tally.next >= end) return { messages: tally.count, isEstimate: false }
     const density = tally.next > from ? tally.count / (tally.next - from) : 1
     return { messages: Math.max(1, Math.round(density * (end - from))), isEstimate: true }
@@ -107,8 +109,3 @@ export class ViewScanner {
 }
 
 const emptyAt = (next: Position): Tally => ({ next, count: 0, firstExpiryMs: NEVER })
-
-function remember<Value>(cache: Map<string, Value>, key: string, value: Value): void {
-  if (cache.size >= CACHED_MAX) cache.clear()
-  cache.set(key, value)
-}

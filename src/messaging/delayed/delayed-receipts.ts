@@ -3,6 +3,7 @@
 // packet ids are stored in the meta service.
 
 import { PeriodicTask } from '#base/async/periodic-task'
+import { BoundedMap } from '#base/collection/bounded-map'
 import { slicesOf } from '#base/collection/slices'
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -23,7 +24,7 @@ export class DelayedReceipts {
   readonly #meta: Pick<DelayedClient, 'arePending' | 'forget'>
   readonly #reviews: PeriodicTask
   /** Publishers known to have receipts, which are deleted when their sessions end here. The meta service collects those of others. */
-  readonly #recent = new Set<number>()
+  readonly #recent = new BoundedMap<number, true>(RECENT_MAX)
   /** By publisher: ids of messages that may be appended but not yet removed from the meta service. */
   readonly #publishing = new Map<number, Set<number>>()
   /** These messages, by id. */
@@ -52,8 +53,7 @@ export class DelayedReceipts {
 
   /** Notes that the meta service has receipts of the publisher. */
   add(publisher: number): void {
-    if (this.#recent.size === RECENT_MAX) this.#recent.clear()
-    this.#recent.add(publisher)
+    this.#recent.set(publisher, true)
   }
 
   /**

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Maps topics to this broker's subscribers. Routes are cached per topic.
+
 import { assert } from '#base/assert'
+import { BoundedMap } from '#base/collection/bounded-map'
 import { FilterTrie } from '#base/collection/filter-trie'
 import { hasWildcard } from '#base/topic-filter'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -43,7 +45,7 @@ const ROUTES_MAX = 100_000
 
 export class SubscriptionTable {
   readonly #filters = new FilterTrie<Map<Subscriber, Subscription>>()
-  readonly #routes = new Map<string, Route>()
+  readonly #routes = new BoundedMap<string, Route>(ROUTES_MAX)
   /** Start positions inherited from a replaced subscription: resubscribing must not interrupt delivery [MQTT-3.8.4-4]. */
   readonly #inheritedStarts = new WeakMap<Subscription, Subscription['since']>()
   #size = 0
@@ -94,7 +96,6 @@ export class SubscriptionTable {
   route(topic: string): Route {
     const known = this.#routes.get(topic)
     if (known !== undefined) return known
-    if (this.#routes.size >= ROUTES_MAX) this.#routes.clear()
     const route = this.#match(topic)
     this.#routes.set(topic, route)
     return route

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Produces messages to a Kafka cluster with acks=all. The record id is sent as a header.
+
 import type { Message, Producer } from 'kafkajs'
 import { z } from 'zod'
+import { BoundedMap } from '#base/collection/bounded-map'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import { byName } from '../headers.ts'
 import { type BridgeRoute, markLeaving, mayLeave } from '../loop-detection.ts'
@@ -54,7 +56,7 @@ class KafkaSink implements Sink {
   readonly #services: SinkServices
   #producer: Promise<Producer> | undefined
   /** By topic: since when its requests have failed with UNKNOWN_TOPIC_OR_PARTITION. */
-  readonly #unknownSinceMs = new Map<string, number>()
+  readonly #unknownSinceMs = new BoundedMap<string, number>(UNKNOWN_TOPICS_MAX)
 
   constructor(settings: Settings, services: SinkServices) {
     this.#settings = settings
@@ -129,7 +131,6 @@ class KafkaSink implements Sink {
   /** Records a failure for `topics`, and returns the longest time for which one of them has failed. */
   #unknownForMs(topics: readonly string[]): number {
     const nowMs = this.#services.clock.monotonic()
-    if (this.#unknownSinceMs.size > UNKNOWN_TOPICS_MAX) this.#unknownSinceMs.clear()
     let earliestMs = nowMs
     for (const topic of topics) {
       const sinceMs = this.#unknownSinceMs.get(topic) ?? nowMs

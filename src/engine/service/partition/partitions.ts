@@ -2,6 +2,7 @@
 // Implements `PartitionClient`: creates and removes partitions, and serves queries that address a log directly.
 
 import { assert, must } from '#base/assert'
+import { BoundedMap } from '#base/collection/bounded-map'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -205,10 +206,9 @@ export class Partitions implements PartitionClient {
     const { table, clock } = this.#deps
     const source = table.serving(log) ?? table.remote(log)
     if (source === undefined) return undefined
-    let ends = this.#matchingEnds.get(source)
-    const known = ends?.get(filter)
+    const ends = this.#matchingEnds.get(source) ?? new BoundedMap<string, MatchingEnd>(FILTERS_MAX)
+    const known = ends.get(filter)
     if (known !== undefined) return known
-    if (ends === undefined || ends.size >= FILTERS_MAX) ends = new Map()
     const searched = { tail: () => table.serving(log)?.machine.tail, extent: () => table.extent(log) }
     const end = new MatchingEnd(searched, clock, filter, (range) => this.#search(log, (searches) => searches.lastMatch(log, filter, range)))
     this.#matchingEnds.set(source, ends.set(filter, end))

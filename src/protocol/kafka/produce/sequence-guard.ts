@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Keeps the batches of an idempotent producer from overtaking one that was not stored. A log notices such a gap only when it knows the producer: it would store the
 // second batch of a new one, and refuse the first when that comes again (D-831).
+import { BoundedMap } from '#base/collection/bounded-map'
 import { NO_PRODUCER, type PackedFields } from '#contract/record/packed-record'
 
 export type ProducerSequence = Pick<PackedFields, 'producer' | 'producerEpoch' | 'firstSequence'>
@@ -22,13 +23,12 @@ export class SequenceGuard {
   /** By partition and producer. */
   readonly #gaps = new Map<string, Gap>()
   /** The last batch rejected with a retriable error, by partition and producer. */
-  readonly #lastRefused = new Map<string, ProducerSequence>()
+  readonly #lastRefused = new BoundedMap<string, ProducerSequence>(GAPS_MAX)
 
   /** Records a batch that may not have been stored. Returns false if the table is full. */
   noteMissing(topic: string, partition: number, batch: ProducerSequence): boolean {
     if (batch.producer === NO_PRODUCER) return true
     const key = keyOf(topic, partition, batch)
-    if (this.#lastRefused.size >= GAPS_MAX) this.#lastRefused.clear()
     this.#lastRefused.set(key, batch)
     if (this.#gaps.has(key)) return true
     if (this.#gaps.size >= GAPS_MAX) return false

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A session's plain subscriptions, by filter. A session that catches up matches every record against them, so results are cached per
 // topic.
+import { BoundedMap } from '#base/collection/bounded-map'
 import { FilterShapes } from '#base/collection/filter-shapes'
 import { LazyMap } from '#base/collection/lazy-map'
 import { matches } from '#base/topic-filter'
@@ -22,7 +23,7 @@ const UNINDEXED_MAX = 32
 
 export class SessionSubscriptions extends LazyMap<string, Subscription> {
   readonly #subscriber: Subscriber
-  readonly #matching = new LazyMap<string, Matching>()
+  #matching: BoundedMap<string, Matching> | undefined
   /** Created once there are more than UNINDEXED_MAX subscriptions. */
   #shapes: FilterShapes | undefined
   /** Cached results of `filters`, until a subscription changes. */
@@ -64,7 +65,7 @@ export class SessionSubscriptions extends LazyMap<string, Subscription> {
 
   /** The merged options of the matching subscriptions that had started at `position`, if any. */
   claim(topic: string, log: LogId, position: Position): Target | undefined {
-    const { subscriptions, target } = this.#matching.get(topic) ?? this.#match(topic)
+    const { subscriptions, target } = this.#matching?.get(topic) ?? this.#match(topic)
     for (const { since } of subscriptions)
       if (startPositionIn(since, log) > position) return this.#claimOfBegun(subscriptions, log, position)
     return target
@@ -79,7 +80,7 @@ export class SessionSubscriptions extends LazyMap<string, Subscription> {
       this.#shapes?.candidates(topic).flatMap((filter) => this.get(filter) ?? []) ??
       [...this.values()].filter(({ filter }) => matches(filter, topic))
     const matching = { subscriptions, target: this.#merged(subscriptions) }
-    if (this.#matching.size >= TOPICS_MAX) this.#matching.clear()
+    this.#matching ??= new BoundedMap(TOPICS_MAX)
     this.#matching.set(topic, matching)
     return matching
   }
@@ -89,7 +90,7 @@ export class SessionSubscriptions extends LazyMap<string, Subscription> {
   }
 
   #invalidate(): void {
-    this.#matching.clear()
+    this.#matching = undefined
     this.#listed = undefined
   }
 }
