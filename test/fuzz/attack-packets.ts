@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Packets of an attacker: whole sessions of valid ones, in which now and then a field holds what it should not.
+// Fuzz input: complete sessions of valid packets, with an occasional invalid field.
 import {
   type AckType,
   encodeAck,
@@ -18,12 +18,12 @@ import {
 } from '../conformance/harness/wire.ts'
 import type { Seeded } from './seeded.ts'
 
-/** Few names, so that sessions, takeovers, retained messages and packet ids meet. None of them is one of the bystanders. */
+/** Few distinct names, so that sessions, takeovers, retained messages and packet ids collide. The bystanders use none of them. */
 const CLIENT_IDS = ['f0', 'f1', 'f2', 'f3', 'f4', '']
 const TOPICS = ['fuzz/a', 'fuzz/b', 'fuzz/a/b', 'fuzz//', '/fuzz', '$fuzz/a', 'fuzz/\u{1f680}', '$delayed/1/fuzz/a']
 const FILTERS = ['fuzz/#', 'fuzz/+', '+/+', '#', 'fuzz/a', '$share/g/fuzz/#', '$share/g/fuzz/a', '$exclusive/fuzz/a', '$fuzz/#', '$SYS/#']
 const BAD_TEXTS = [Buffer.of(), Buffer.of(0), Buffer.of(0xff), Buffer.of(0xed, 0xa0, 0x80), Buffer.from('a/#/b'), Buffer.from('$share//')]
-/** One field in so many is wrong. */
+/** On average one field in this many is invalid. */
 const WRONG = 40
 
 const OF: Readonly<Record<'connect' | 'will' | 'publish' | 'subscribe' | 'ack' | 'disconnect' | 'auth', readonly PropertyName[]>> = {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One attack: a session damaged in ways that know what a packet is, cut into pieces, and how its connection ends. All of it follows from a seed.
+// One seeded fuzz case: a session with packet-aware mutations, its split into chunks, and the way its connection ends.
 import { connect } from 'node:net'
 import { varint } from '../conformance/harness/wire.ts'
 import { attackSession } from './attack-packets.ts'
@@ -7,9 +7,9 @@ import { Seeded } from './seeded.ts'
 
 export interface Attack {
   readonly chunks: readonly Buffer[]
-  /** `end` says that nothing more comes and waits for the server; `destroy` just goes, and does not read what is on its way. */
+  /** `end` half-closes and waits for the server. `destroy` closes without reading pending data. */
   readonly ending: 'end' | 'destroy'
-  /** Between the last chunk and the end: what comes late enough to be handled, and what is cut off in the middle. */
+  /** The delay between the last chunk and the close, which decides whether input is handled or interrupted. */
   readonly lingerMs: number
 }
 
@@ -19,13 +19,13 @@ const CLOSE_MS_MAX = 20_000
 export function attackOf(seed: number): Attack {
   const chance = new Seeded(seed)
   const packets = attackSession(chance)
-  // Some sessions stay valid: they lead others to the places that the damaged ones never reach.
-  const damages = chance.once(3) ? 0 : 1 + chance.below(4)
-  for (let left = damages; left > 0 && packets.length > 0; left--) damage(chance, packets)
+  // Some sessions stay valid, to reach states that corrupted ones never do.
+  const mutations = chance.once(3) ? 0 : 1 + chance.below(4)
+  for (let left = mutations; left > 0 && packets.length > 0; left--) damage(chance, packets)
   return { chunks: cut(chance, Buffer.concat(packets)), ending: chance.once(3) ? 'destroy' : 'end', lingerMs: chance.pick([0, 1, 20, 60]) }
 }
 
-/** Damages one packet, or the order of two. */
+/** Corrupts one packet, or swaps two. */
 function damage(chance: Seeded, packets: Buffer[]): void {
   const at = chance.below(packets.length)
   const packet = packets[at] as Buffer
@@ -36,13 +36,13 @@ function damage(chance: Seeded, packets: Buffer[]): void {
     case 0: // Another type, or other flags.
       packets[at] = Buffer.concat([Buffer.of(chance.below(256)), packet.subarray(1)])
       return
-    case 1: // A length that lies.
+    case 1: // A wrong length.
       packets[at] = Buffer.concat([packet.subarray(0, 1), varint(Math.max(0, body.length + chance.below(9) - 4)), body])
       return
     case 2: // A length that is far too large, or has too many bytes.
       packets[at] = Buffer.concat([packet.subarray(0, 1), chance.pick(LENGTHS), body])
       return
-    case 3: // Cut short, and the length says so.
+    case 3: // Truncated, with a matching length.
       packets[at] = reframed(body.subarray(0, chance.below(body.length + 1)))
       return
     case 4: // Cut short, and the next packet fills the gap.
@@ -51,7 +51,7 @@ function damage(chance: Seeded, packets: Buffer[]): void {
     case 5:
       packets[at] = reframed(Buffer.concat([body, chance.bytes(6)]))
       return
-    case 6: // Two become one.
+    case 6: // Two packets are merged.
       packets.splice(at, 2, reframed(Buffer.concat([body, packets[at + 1] ?? Buffer.of()])))
       return
     case 7:
@@ -106,11 +106,11 @@ function bodyStart(packet: Buffer): number {
   return Math.min(at + 1, packet.length)
 }
 
-/** In one piece, in a few, or byte by byte. */
+/** Splits the input into one chunk, a few, or single bytes. */
 function cut(chance: Seeded, bytes: Buffer): readonly Buffer[] {
   const sizeMax = chance.pick([bytes.length + 1, bytes.length + 1, 200, 20, 1])
   const chunks: Buffer[] = []
-  // Byte by byte only as far as it says anything new.
+  // Only a prefix is sent byte by byte, since more adds no coverage.
   for (let at = 0; at < bytes.length; ) {
     const size = chunks.length < 100 ? 1 + chance.below(sizeMax) : bytes.length
     chunks.push(bytes.subarray(at, at + size))
@@ -119,7 +119,7 @@ function cut(chance: Seeded, bytes: Buffer): readonly Buffer[] {
   return chunks
 }
 
-/** Does it. Resolves when the connection is gone; rejects when the server keeps it open. */
+/** Runs the case. Resolves when the connection is gone; rejects when the server keeps it open. */
 export function perform({ chunks, ending, lingerMs }: Attack, port: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const socket = connect({ port, host: '127.0.0.1', noDelay: true })

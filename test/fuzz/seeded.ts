@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Chance from a seed (mulberry32): the same seed gives the same run.
+// Seeded randomness (mulberry32): the same seed gives the same run.
 
 export class Seeded {
   #state: number
@@ -8,7 +8,7 @@ export class Seeded {
     this.#state = seed >>> 0
   }
 
-  /** From 0 to below `limit`. */
+  /** A random integer in [0, `limit`). */
   below(limit: number): number {
     this.#state = (this.#state + 0x6d2b79f5) >>> 0
     let word = Math.imul(this.#state ^ (this.#state >>> 15), this.#state | 1)
@@ -16,7 +16,7 @@ export class Seeded {
     return ((word ^ (word >>> 14)) >>> 0) % limit
   }
 
-  /** True once in so many times. */
+  /** Returns true once in the given number of calls, on average. */
   once(times: number): boolean {
     return this.below(times) === 0
   }

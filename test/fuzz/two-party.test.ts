@@ -17,7 +17,7 @@ const SEED = given('FUZZ_SEED', 1)
 const FIRST = given('FUZZ_FIRST', 0)
 const COUNT = given('FUZZ_COUNT', Number.MAX_SAFE_INTEGER)
 
-/** Attackers side by side. */
+/** The number of concurrent attackers. */
 const LANES = 12
 /** A PINGREQ and a message at QoS 1 are answered within this, however busy the machine of the test is. */
 const STALL_MS_MAX = 60_000
@@ -25,7 +25,7 @@ const STALL_MS_MAX = 60_000
 const GROWTH_MIB_MAX = 400
 const SOCKETS_GROWTH_MAX = 40
 
-/** What attacks leave behind is bounded, and those bounds are small, so that memory which grows is memory that leaks. */
+/** Small limits on the state that attacks leave behind, so that any memory growth is a leak. */
 const SETTINGS = [
   ...['log.level=error', 'mqtt.max_packet_size=256KiB', 'mqtt.session_expiry_max=5s', 'mqtt.retained_max_messages=200'],
   ...['engine.memory_bytes=8MiB', 'engine.tail_bytes=8MiB', 'engine.wal_bytes=64MiB'],
@@ -60,7 +60,7 @@ class Attackers {
     }
   }
 
-  /** What to run again, and the bytes themselves. */
+  /** Describes how to replay the recent attacks, with their bytes. */
   tell(): string {
     this.#isFailed = true
     const lines = this.#recent.map((index) => {
@@ -71,7 +71,7 @@ class Attackers {
   }
 }
 
-/** Asks a question now and then, which must be answered soon. */
+/** Sends periodic requests, each of which must be answered promptly. */
 async function watch(port: number, isOver: () => boolean): Promise<number> {
   const { client } = await RawClient.connect(port, 'watch')
   let longestMs = 0
@@ -81,14 +81,14 @@ async function watch(port: number, isOver: () => boolean): Promise<number> {
     await client.next('pingresp')
     longestMs = Math.max(longestMs, performance.now() - since)
     assert.ok(longestMs < STALL_MS_MAX, `PINGREQ was answered after ${longestMs.toFixed(0)} ms`)
-    // Attackers have the turns between.
+    // Yield to the attackers.
     await new Promise((resolve) => setTimeout(resolve, 20))
   }
   client.destroy()
   return longestMs
 }
 
-test('whatever sessions an attacker makes up, the others are served, nothing stalls, and nothing is left of it', {
+test('fuzzed sessions cause no stalls or leaks, and other clients are still served', {
   timeout: (SECONDS + 90) * 1000,
 }, async (context) => {
   console.log(`FUZZ_SEED=${SEED} FUZZ_SECONDS=${SECONDS}`)
@@ -102,7 +102,7 @@ test('whatever sessions an attacker makes up, the others are served, nothing sta
     const died = server.exited.then((code) => assert.fail(`the server ended with ${code}`))
     const watching = watch(server.port, () => isOver)
     const attacking = Promise.all(Array.from({ length: LANES }, () => attackers.attack(server.port)))
-    // The talk of the bystanders rejects here when it breaks down, and not at the end only.
+    // Fail as soon as the bystanders' traffic fails, not only at the end.
     const talking = (async () => {
       while (!isOver) await bystander.further(1)
     })()

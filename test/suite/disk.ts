@@ -62,7 +62,7 @@ function reading(disk: () => Disk): void {
 }
 
 function writing(disk: () => Disk): void {
-  it('buffers are written one after the other, more of them than one system call takes', async () => {
+  it('a vectored write keeps its order, even with more buffers than one system call accepts', async () => {
     const file = await disk().open('vector', 'create')
     const parts = Array.from({ length: 2500 }, (_, at) => bytes(at % 5 === 0 ? '' : `${at},`))
     await file.write(3, parts)
@@ -132,7 +132,7 @@ function naming(disk: () => Disk): void {
     await disk().syncDirectory('one/two')
   })
 
-  it('remove takes the name away; a missing one is reported', async () => {
+  it('remove unlinks a file, and reports a missing one', async () => {
     await (await disk().open('gone', 'create')).close()
     await disk().remove('gone')
     assert.equal(await disk().exists('gone'), false)
@@ -166,7 +166,7 @@ function naming(disk: () => Disk): void {
     await rejectsWith(disk().rename('from', 'to'), ERROR_CODES.notFound)
   })
 
-  it('free space is a count of bytes, and part of the whole', async () => {
+  it('free space is given in bytes, and is at most the total', async () => {
     const { freeBytes, sizeBytes } = await disk().space()
     assert.ok(Number.isSafeInteger(freeBytes) && freeBytes >= 0)
     assert.ok(Number.isSafeInteger(sizeBytes) && sizeBytes >= freeBytes)

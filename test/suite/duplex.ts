@@ -6,20 +6,20 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { DuplexHandler, DuplexListener, RpcDuplex, RpcPeer } from '#contract/client/cluster/rpc'
 
-/** Opens streams of node 1, which started once, to the service `Test` of node 2. Node 3 is not there. */
+/** Opens streams from node 1, in its first incarnation, to the service `Test` of node 2. Node 3 is down. */
 export type OpenDuplex = (call: string, listener: DuplexListener, to?: number) => RpcDuplex
 
 export type DuplexFixture = (context: TestContext, duplex: ReadonlyMap<string, DuplexHandler>) => Promise<OpenDuplex>
 
-/** Records what one side is told, and wakes who waits for it. */
+/** Records one side's events, and wakes the waiters. */
 export class Side implements DuplexListener {
   readonly frames: Buffer[] = []
   drains = 0
   end: { readonly error: PlatformError | undefined } | undefined
   peer: RpcPeer | undefined
-  /** That of a service, once it was opened. */
+  /** The service's end of the stream, once it is open. */
   stream: RpcDuplex | undefined
-  /** Given each frame after it was recorded. */
+  /** Called with each frame after it is recorded. */
   readonly #answer: ((frame: Buffer, side: Side) => void) | undefined
   #waiting: (() => void)[] = []
 
@@ -60,7 +60,7 @@ export class Side implements DuplexListener {
     return isPlatformError(this.end?.error, code) && words.test(this.end.error.message)
   }
 
-  /** Resolves once it holds. It is asked whenever this side is told something. */
+  /** Resolves once the condition holds. It is checked on every event of this side. */
   async until(holds: () => boolean): Promise<void> {
     while (!holds())
       await new Promise<void>((resolve) => {
@@ -79,7 +79,7 @@ export class Side implements DuplexListener {
 
 const numbers = (count: number): readonly string[] => Array.from({ length: count }, (_, ordinal) => String(ordinal))
 
-/** Writes until it is held up, and tells how many frames that took. */
+/** Writes until backpressure starts, and returns the number of frames written. */
 export function fill(stream: RpcDuplex, frame: Buffer): number {
   for (let count = 1; ; count++) if (!stream.write(frame)) return count
 }
@@ -88,12 +88,12 @@ export function duplexSuite(name: string, create: DuplexFixture): void {
   describe(`two-way streams: ${name}`, () => {
     carrying(create)
     ending(create)
-    holdingUp(create)
+    backpressure(create)
   })
 }
 
 function carrying(create: DuplexFixture): void {
-  it('ten thousand small frames go there and back in order, the first of them written before the connection stands', async (context) => {
+  it('ten thousand small frames round-trip in order, including those written before the connection is established', async (context) => {
     const service = new Side((frame, { stream }) => stream?.write(frame))
     const open = await create(context, new Map([['echo', service.open]]))
     const caller = new Side()
@@ -138,7 +138,7 @@ function carrying(create: DuplexFixture): void {
 }
 
 function ending(create: DuplexFixture): void {
-  it('either side ends it: the other has all frames first, and the one who ended it is told nothing', async (context) => {
+  it('either side can end the stream: the peer gets all frames first, and the closing side gets no event', async (context) => {
     const service = new Side()
     const open = await create(context, new Map([['talk', service.open]]))
     const first = new Side()
@@ -164,7 +164,7 @@ function ending(create: DuplexFixture): void {
     assert.equal(other.stream?.write(Buffer.from('late')), false)
   })
 
-  it('an error has its code and words on the other side, whoever names it, behind the frames', async (context) => {
+  it('an error from either side arrives after the frames, with its code and message', async (context) => {
     const codes = Object.values(ERROR_CODES)
     const fail: DuplexHandler = (stream) =>
       new Side((frame) => {
@@ -191,7 +191,7 @@ function ending(create: DuplexFixture): void {
     assert.ok(service.hasEndedWith(ERROR_CODES.fenced, /^too old$/))
   })
 
-  it('a failure that is thrown ends it: while it is opened, and on both sides for a frame that cannot be used', async (context) => {
+  it("an exception ends the stream, whether thrown on open or by either side's frame handler", async (context) => {
     const refuse = (): never => {
       throw new PlatformError(ERROR_CODES.invalid, 'no such frame')
     }
@@ -218,7 +218,7 @@ function ending(create: DuplexFixture): void {
     assert.deepEqual(service.words(), ['first'])
   })
 
-  it('one that never stands says so: nobody is there, or nobody serves it', async (context) => {
+  it('opening fails if the node is down or the service is unknown', async (context) => {
     const open = await create(context, new Map())
     const lost = new Side()
     open('Test/talk', lost, 3).write(Buffer.from('lost'))
@@ -231,8 +231,8 @@ function ending(create: DuplexFixture): void {
   })
 }
 
-function holdingUp(create: DuplexFixture): void {
-  it('who reads nothing holds the other side up; once it reads again, all comes, in order', async (context) => {
+function backpressure(create: DuplexFixture): void {
+  it('a paused reader applies backpressure, and receives everything in order on resume', async (context) => {
     const service = new Side()
     const pausing: DuplexHandler = (stream, peer) => {
       stream.pause()
@@ -262,7 +262,7 @@ function holdingUp(create: DuplexFixture): void {
     stream.end()
   })
 
-  it('a reader that pauses at a frame is not told the next one before it resumes', async (context) => {
+  it('a reader that pauses on a frame gets no further frame until it resumes', async (context) => {
     const service = new Side((_frame, { stream }) => stream?.pause())
     const open = await create(context, new Map([['step', service.open]]))
     const stream = open('Test/step', new Side())

@@ -36,7 +36,7 @@ export function kvSuite(name: string, create: () => Promise<KvFixture>): void {
     iterators(() => kv)
     verifications(() => kv)
 
-    it('what is written is there after a reopen, an empty value is not an absent one', async () => {
+    it('writes survive a reopen, and an empty value differs from an absent one', async () => {
       await kv.write([put('reopen/a', '1'), put('reopen/empty', '')], LAZY)
       await kv.write([], SYNCED)
       kv = await fixture.reopen()
@@ -80,7 +80,7 @@ function pointReads(kv: () => Kv): void {
     assert.deepEqual(await kv().getMany([]), [])
   })
 
-  it('a batch is seen whole or not at all by reads beside it', async () => {
+  it('a batch is atomic to concurrent reads', async () => {
     const names = ['w/a', 'w/b', 'w/c'].map(key)
     await kv().write([put('w/a', '0'), put('w/b', '0'), put('w/c', '0')], LAZY)
     const work: Promise<unknown>[] = []
@@ -133,7 +133,7 @@ function scans(kv: () => Kv): void {
 }
 
 function verifications(kv: () => Kv): void {
-  it('a verification goes through a range in pages, and finds nothing in what is whole', async () => {
+  it('verification pages through a range, and reports nothing for intact data', async () => {
     await kv().write(
       ['v/1', 'v/2', 'v/3', 'w'].map((name) => put(name, 'value')),
       LAZY,
@@ -152,7 +152,7 @@ function verifications(kv: () => Kv): void {
 }
 
 function iterators(kv: () => Kv): void {
-  it('an iterator keeps the view of its beginning while writes go on', async () => {
+  it('an iterator reads a snapshot, unaffected by later writes', async () => {
     await kv().write([put('i/1', 'a'), put('i/2', 'b'), put('i/3', 'c')], LAZY)
     const iterator = kv().iterate(range('i/', 'i0'))
     await kv().write([put('i/1', 'changed'), remove('i/2'), put('i/4', 'new')], SYNCED)

@@ -9,20 +9,20 @@ import type { GroupWrite, LogStore } from '#raft'
 import { dumpStore, entries, entry, hardState, LogModel, start } from '../unit/raft/log/log-model.ts'
 
 export interface LogStoreFixture {
-  /** A store over what its predecessors left behind. Files, if there are any, take about 1000 bytes, so that every test rolls them. */
+  /** Creates a store on the data of its predecessors. Files, if any, hold about 1000 bytes, so that every test rolls them. */
   create(): LogStore
   dispose(): Promise<void>
 }
 
 export interface LogStoreTraits {
-  /** What was written is there after a restart. */
+  /** Whether writes survive a restart. */
   readonly survives: boolean
 }
 
 const SYNC = { sync: true }
 
 export function logStoreSuite(name: string, traits: LogStoreTraits, fixture: () => Promise<LogStoreFixture>): void {
-  const story = (title: string, run: (create: () => LogStore) => Promise<void>): void => {
+  const scenario = (title: string, run: (create: () => LogStore) => Promise<void>): void => {
     it(title, async () => {
       const { create, dispose } = await fixture()
       try {
@@ -33,17 +33,17 @@ export function logStoreSuite(name: string, traits: LogStoreTraits, fixture: () 
     })
   }
   describe(`LogStore: ${name}`, () => {
-    appending(story)
-    reading(story)
-    readingPieces(story)
-    starting(story)
-    freeing(story)
-    dropping(story)
+    appending(scenario)
+    reading(scenario)
+    readingPieces(scenario)
+    starting(scenario)
+    freeing(scenario)
+    dropping(scenario)
     if (traits.survives) {
-      surviving(story)
-      droppingForGood(story)
+      surviving(scenario)
+      droppingPermanently(scenario)
     } else
-      story('nothing survives', async (create) => {
+      scenario('nothing survives', async (create) => {
         const store = await opened(create)
         await store.write([{ group: 1, entries: entries(1, 3, 1) }], SYNC)
         await store.close()
@@ -52,7 +52,7 @@ export function logStoreSuite(name: string, traits: LogStoreTraits, fixture: () 
   })
 }
 
-type Story = (title: string, run: (create: () => LogStore) => Promise<void>) => void
+type Scenario = (title: string, run: (create: () => LogStore) => Promise<void>) => void
 
 async function opened(create: () => LogStore): Promise<LogStore> {
   const store = create()
@@ -60,15 +60,15 @@ async function opened(create: () => LogStore): Promise<LogStore> {
   return store
 }
 
-function appending(story: Story): void {
-  story('a new store holds no groups', async (create) => {
+function appending(scenario: Scenario): void {
+  scenario('a new store holds no groups', async (create) => {
     const store = create()
     assert.deepEqual(await store.open(), [])
     assert.equal(store.term(1, 0), undefined)
     await store.close()
   })
 
-  story('entries of all kinds and sizes come back as they were written', async (create) => {
+  scenario('entries of all kinds and sizes come back as they were written', async (create) => {
     const store = await opened(create)
     const written = [
       entry(1, 1, '', 'empty'),
@@ -82,7 +82,7 @@ function appending(story: Story): void {
     await store.close()
   })
 
-  story('writing entry i discards every stored entry at or above i (R4)', async (create) => {
+  scenario('writing entry i discards every stored entry at or above i (R4)', async (create) => {
     const store = await opened(create)
     await store.write([{ group: 1, entries: entries(1, 8, 1) }], SYNC)
     await store.write([{ group: 1, entries: entries(4, 5, 2) }], SYNC)
@@ -95,7 +95,7 @@ function appending(story: Story): void {
     await store.close()
   })
 
-  story('a batch serves many groups, and each keeps its own log (M1)', async (create) => {
+  scenario('a batch serves many groups, and each keeps its own log (M1)', async (create) => {
     const store = await opened(create)
     await store.write(
       [1, 2, 3].map((group) => ({ group, entries: entries(1, group, group) })),
@@ -111,15 +111,15 @@ function appending(story: Story): void {
     await store.close()
   })
 
-  story('entries that leave a gap are a bug of the caller', async (create) => {
+  scenario('entries that leave a gap are a bug of the caller', async (create) => {
     const store = await opened(create)
     await store.write([{ group: 1, entries: entries(1, 3, 1) }], SYNC)
     await assert.rejects(store.write([{ group: 1, entries: entries(5, 5, 1) }], SYNC), AssertionError)
   })
 }
 
-function reading(story: Story): void {
-  story('a read returns at least one entry, then as many as fit into the bytes asked for', async (create) => {
+function reading(scenario: Scenario): void {
+  scenario('a read returns at least one entry, then as many as fit into the bytes asked for', async (create) => {
     const store = await opened(create)
     const sized = [1, 2, 3, 4, 5].map((index) => entry(index, 1, Buffer.alloc(100, index)))
     await store.write([{ group: 1, entries: sized }], SYNC)
@@ -130,7 +130,7 @@ function reading(story: Story): void {
     await store.close()
   })
 
-  story('a read spans everything that was written in between', async (create) => {
+  scenario('a read spans everything that was written in between', async (create) => {
     const store = await opened(create)
     for (let index = 1; index <= 60; index++) {
       await store.write(
@@ -145,7 +145,7 @@ function reading(story: Story): void {
     await store.close()
   })
 
-  story('a read outside of the log is out of range', async (create) => {
+  scenario('a read outside of the log is out of range', async (create) => {
     const store = await opened(create)
     await store.write([{ group: 1, start: start(4, 2), entries: entries(5, 6, 2) }], SYNC)
     await assert.rejects(store.read(1, 4, 6, 100), outOfRange)
@@ -155,8 +155,8 @@ function reading(story: Story): void {
   })
 }
 
-function readingPieces(story: Story): void {
-  story('pieces are the bytes of their entries, wherever those are', async (create) => {
+function readingPieces(scenario: Scenario): void {
+  scenario('pieces are the bytes of their entries, wherever those are', async (create) => {
     const store = await opened(create)
     const sizes = [40, 90_000, 700, 300_000, 0, 64, 5000]
     const written = sizes.map((size, at) => Buffer.from(Array.from({ length: size }, (_, byte) => (byte * 7 + at) & 0xff)))
@@ -181,7 +181,7 @@ function readingPieces(story: Story): void {
     await store.close()
   })
 
-  story('a piece of an entry that is not there is out of range, and one beyond the end of its entry is damage', async (create) => {
+  scenario('a piece of an entry that is not there is out of range, and one beyond the end of its entry is damage', async (create) => {
     const store = await opened(create)
     await store.write([{ group: 1, start: start(4, 2), entries: entries(5, 6, 2) }], SYNC)
     const piece = (index: number, length: number) => ({ index, offset: 1, length })
@@ -196,8 +196,8 @@ function readingPieces(story: Story): void {
   })
 }
 
-function starting(story: Story): void {
-  story('a log can begin after a snapshot', async (create) => {
+function starting(scenario: Scenario): void {
+  scenario('a log can begin after a snapshot', async (create) => {
     const store = await opened(create)
     await store.write([{ group: 1, start: start(10, 3), entries: [] }], SYNC)
     assert.deepEqual(
@@ -209,7 +209,7 @@ function starting(story: Story): void {
     await store.close()
   })
 
-  story('compaction moves the start and keeps the entries after it (R42)', async (create) => {
+  scenario('compaction moves the start and keeps the entries after it (R42)', async (create) => {
     const store = await opened(create)
     await store.write([{ group: 1, entries: entries(1, 9, 1) }], SYNC)
     await store.write([{ group: 1, start: start(6, 1), entries: [] }], SYNC)
@@ -224,7 +224,7 @@ function starting(story: Story): void {
     await store.close()
   })
 
-  story('a start of another term, or beyond the end, replaces the log (R41)', async (create) => {
+  scenario('a start of another term, or beyond the end, replaces the log (R41)', async (create) => {
     const store = await opened(create)
     await store.write(
       [
@@ -253,15 +253,15 @@ function starting(story: Story): void {
     await store.close()
   })
 
-  story('the start of a log never goes back', async (create) => {
+  scenario('the start of a log never goes back', async (create) => {
     const store = await opened(create)
     await store.write([{ group: 1, start: start(6, 1), entries: [] }], SYNC)
     await assert.rejects(store.write([{ group: 1, start: start(5, 1), entries: [] }], SYNC), AssertionError)
   })
 }
 
-function freeing(story: Story): void {
-  story('compacting the holders to where they are asked to frees bytes', async (create) => {
+function freeing(scenario: Scenario): void {
+  scenario('compacting the holders to where they are asked to frees bytes', async (create) => {
     const store = await opened(create)
     await store.write([{ group: 9, hardState: hardState(4, 2, 0), start: start(0, 0), entries: [] }], SYNC)
     for (let index = 1; index <= 40; index++) {
@@ -294,7 +294,7 @@ function freeing(story: Story): void {
     await store.close()
   })
 
-  story('nothing is freed that a group still needs', async (create) => {
+  scenario('nothing is freed that a group still needs', async (create) => {
     const store = await opened(create)
     await store.write([{ group: 1, entries: entries(1, 2, 1) }], SYNC)
     for (let index = 1; index <= 40; index++) await store.write([{ group: 2, entries: [entry(index, 1)] }], SYNC)
@@ -308,8 +308,8 @@ function freeing(story: Story): void {
   })
 }
 
-function dropping(story: Story): void {
-  story('R50: a group that is dropped is gone, keeps nothing from being freed, and leaves the others alone', async (create) => {
+function dropping(scenario: Scenario): void {
+  scenario('R50: a group that is dropped is gone, keeps nothing from being freed, and leaves the others alone', async (create) => {
     const store = await opened(create)
     for (let index = 1; index <= 20; index++)
       await store.write(
@@ -334,8 +334,8 @@ function dropping(story: Story): void {
   })
 }
 
-function surviving(story: Story): void {
-  story('everything is there after a restart, through rolls, truncations and compactions', async (create) => {
+function surviving(scenario: Scenario): void {
+  scenario('everything is there after a restart, through rolls, truncations and compactions', async (create) => {
     const model = new LogModel()
     let store = await opened(create)
     for (let round = 1; round <= 30; round++) {
@@ -359,7 +359,7 @@ function surviving(story: Story): void {
     await store.close()
   })
 
-  story('state that was written once survives the freeing of the file it was written to', async (create) => {
+  scenario('state that was written once survives the freeing of the file it was written to', async (create) => {
     let store = await opened(create)
     const kept = [{ group: 5, entries: [], hardState: hardState(8, 3, 2), start: start(2, 7, [1, 2], [3]) }]
     const model = new LogModel()
@@ -383,8 +383,8 @@ function surviving(story: Story): void {
   })
 }
 
-function droppingForGood(story: Story): void {
-  story('R50: a group that was dropped does not come back with a restart', async (create) => {
+function droppingPermanently(scenario: Scenario): void {
+  scenario('R50: a group that was dropped does not come back with a restart', async (create) => {
     let store = await opened(create)
     const model = new LogModel()
     const write = async (...batch: readonly GroupWrite[]): Promise<void> => {
@@ -399,7 +399,7 @@ function droppingForGood(story: Story): void {
     await write({ group: 3, entries: [], dropped: true })
     for (let index = 21; index <= 30; index++) await write({ group: 2, entries: [entry(index, 1, Buffer.alloc(60, 2))] })
     await write({ group: 1, entries: [], dropped: true }, { group: 4, entries: [], dropped: true })
-    for (let life = 0; life < 2; life++) {
+    for (let incarnation = 0; incarnation < 2; incarnation++) {
       await store.close()
       store = create()
       assert.equal(await dumpStore(store, await store.open()), model.dump())

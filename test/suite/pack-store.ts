@@ -10,7 +10,7 @@ import { failure, openArchives, openStore, storeOf, type Table } from '../unit/s
 
 const MIB = 1024 * 1024
 
-/** The same for the same seed, and without a period: bytes from a wrong place do not pass for the right ones. */
+/** Seeded, non-repeating bytes, so that a read at the wrong offset is detected. */
 export const noise = (seed: number, length: number): Buffer =>
   createCipheriv('aes-128-ctr', Buffer.alloc(16, seed), Buffer.alloc(16)).update(Buffer.alloc(length))
 
@@ -24,7 +24,7 @@ async function namesIn(store: PackStore, prefix: string, after?: string): Promis
   return page.length === 0 ? [] : [...page, ...(await namesIn(store, prefix, page.at(-1)))]
 }
 
-/** `table`: of an archive that is empty. */
+/** `table`: the configuration of an empty archive. */
 export async function packStoreSuite(context: TestContext, table: Table): Promise<void> {
   const [store, other] = [openStore(context, table), openStore(context, table)]
 
@@ -119,8 +119,16 @@ export async function packStoreSuite(context: TestContext, table: Table): Promis
   })
 }
 
-/** `tableAt`: of the archive when its server is at that port. `lastWords`: what a client sends after which the server has the object. */
-export async function networkSuite(context: TestContext, port: number, tableAt: (port: number) => Table, lastWords: RegExp): Promise<void> {
+/**
+ * `tableAt`: the archive's configuration for a given server port. `finalBytes`: the final bytes of an upload, after which the server has the
+ * object.
+ */
+export async function networkSuite(
+  context: TestContext,
+  port: number,
+  tableAt: (port: number) => Table,
+  finalBytes: RegExp,
+): Promise<void> {
   const proxy = await FaultProxy.open(context, port)
   const [direct, table] = [openStore(context, tableAt(port)), tableAt(proxy.port)]
   const bytes = noise(5, 3 * MIB)
@@ -150,7 +158,7 @@ export async function networkSuite(context: TestContext, port: number, tableAt: 
 
   await context.test('a write whose answer is lost ends with the node, and can be repeated', async (part) => {
     const archives = openArchives(part, { ...table, timeout: '1h' })
-    proxy.inject({ kind: 'swallow', after: lastWords })
+    proxy.inject({ kind: 'swallow', after: finalBytes })
     const ended = failure(storeOf(archives).put('net/lost', [bytes]), 'unreachable', /closed/)
     await until(async () => (await direct.list('net/lost')).length === 1)
     await archives.stop()

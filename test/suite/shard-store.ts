@@ -8,9 +8,9 @@ import { ATTRIBUTE, RecordBatch, RecordCursor } from '#contract/record/record-ba
 import type { ShardStore } from '#messaging'
 
 export interface ShardStoreFixture {
-  /** The store that lives now. */
+  /** The current store. */
   readonly store: ShardStore
-  /** Lets everything that was appended, or asked for, come to its end. */
+  /** Completes all pending appends and requests. */
   settle(): Promise<void>
   /** Lets time pass, by the clock that append times are taken from. */
   pass(ms: number): Promise<void>
@@ -20,9 +20,9 @@ export interface ShardStoreFixture {
 
 export interface ShardStoreTraits {
   readonly storage: StorageType
-  /** Of the log that the stories write to. */
+  /** The storage model of the log that the tests write to. */
   readonly model: StorageModel
-  /** What was acknowledged is there after a restart. */
+  /** Whether acknowledged records survive a restart. */
   readonly survives: boolean
 }
 
@@ -36,9 +36,9 @@ interface Sample {
   readonly topic: string
   readonly payload?: string
   readonly publisher?: number
-  /** Of QoS 2; none by default. */
+  /** The QoS 2 sequence; none by default. */
   readonly sequence?: number
-  /** None by default. */
+  /** The record's key; none by default. */
   readonly key?: string
 }
 
@@ -47,23 +47,23 @@ const NO_HEADERS = Buffer.alloc(0)
 const SHARD = 'shard/one'
 
 export function shardStoreSuite(name: string, traits: ShardStoreTraits, create: () => Promise<ShardStoreFixture>): void {
-  const story = (title: string, run: (bench: Bench) => Promise<void>): void => {
-    it(title, async () => run(new Bench(await create(), traits)))
+  const scenario = (title: string, run: (harness: Harness) => Promise<void>): void => {
+    it(title, async () => run(new Harness(await create(), traits)))
   }
   describe(`ShardStore: ${name}`, () => {
-    appending(story)
-    reading(story)
-    readingByKey(story)
-    following(story)
-    remembering(story)
-    if (traits.survives) surviving(story)
+    appending(scenario)
+    reading(scenario)
+    readingByKey(scenario)
+    following(scenario)
+    remembering(scenario)
+    if (traits.survives) surviving(scenario)
   })
 }
 
-type Story = (title: string, run: (bench: Bench) => Promise<void>) => void
+type Scenario = (title: string, run: (harness: Harness) => Promise<void>) => void
 
 /** A store with a shard to write to. */
-class Bench {
+class Harness {
   readonly log: LogId
   readonly traits: ShardStoreTraits
   readonly #fixture: ShardStoreFixture
@@ -100,7 +100,7 @@ class Bench {
     return this.#pages(from, (next) => this.store.read({ log: this.log, from: next, filters, bytesMax }))
   }
 
-  /** Of SHARD. */
+  /** Reads the records of SHARD by key. */
   readKey(key: string, from = 0, bytesMax = 1 << 20): Promise<readonly Seen[]> {
     return this.#pages(from, (next) => this.store.readKey({ log: this.log, topic: SHARD, key: Buffer.from(key), from: next, bytesMax }))
   }
@@ -120,8 +120,8 @@ class Bench {
 
 const positions = (seen: readonly Seen[]): readonly number[] => seen.map(({ position }) => position)
 
-function appending(story: Story): void {
-  story('a shard is in one log, always the same, of the storage type and model that were asked for', async ({ store, log, traits }) => {
+function appending(scenario: Scenario): void {
+  scenario('a shard is in one log, always the same, of the storage type and model that were asked for', async ({ store, log, traits }) => {
     const { storage, model } = traits
     assert.equal(store.logOf(storage, SHARD, model), log)
     assert.deepEqual(store.describe(log), { id: log, storage, model, ...(model === 'independent' && { topic: SHARD }) })
@@ -129,132 +129,136 @@ function appending(story: Story): void {
     assert.equal(store.describe(store.logs().length), undefined)
   })
 
-  story('records get dense positions in the order of their appends', async (bench) => {
-    const { first, end } = bench.store.extent(bench.log)
+  scenario('records get dense positions in the order of their appends', async (harness) => {
+    const { first, end } = harness.store.extent(harness.log)
     assert.equal(first, end)
-    const outcomes = [await bench.append({ topic: SHARD }, { topic: 'shard/two' }), await bench.append({ topic: SHARD })]
+    const outcomes = [await harness.append({ topic: SHARD }, { topic: 'shard/two' }), await harness.append({ topic: SHARD })]
     assert.deepEqual(outcomes, [
       { kind: 'appended', basePosition: end },
       { kind: 'appended', basePosition: end + 2 },
     ])
-    assert.equal(bench.store.extent(bench.log).end, end + 3)
-    assert.deepEqual(positions(await bench.read(['#'])), [end, end + 1, end + 2])
+    assert.equal(harness.store.extent(harness.log).end, end + 3)
+    assert.deepEqual(positions(await harness.read(['#'])), [end, end + 1, end + 2])
   })
 
-  story('what is appended before an earlier append is answered comes after it', async (bench) => {
+  scenario('what is appended before an earlier append is answered comes after it', async (harness) => {
     const bases: number[] = []
     for (let at = 0; at < 5; at++)
-      bench.store.append(bench.log, batchOf([{ topic: SHARD, payload: String(at) }]), (outcome) => {
+      harness.store.append(harness.log, batchOf([{ topic: SHARD, payload: String(at) }]), (outcome) => {
         if (outcome.kind === 'appended') bases.push(outcome.basePosition)
       })
-    await bench.settle()
+    await harness.settle()
     assert.deepEqual(bases, [0, 1, 2, 3, 4])
     assert.deepEqual(
-      (await bench.read([SHARD])).map(({ payload }) => payload),
+      (await harness.read([SHARD])).map(({ payload }) => payload),
       ['0', '1', '2', '3', '4'],
     )
   })
 }
 
-function reading(story: Story): void {
-  story('a read returns what matches any of the filters, in order, each record once', async (bench) => {
-    await bench.write('a', 'a/b', 'b', '$own')
-    await bench.write('a/b', 'c', 'a')
-    assert.deepEqual(positions(await bench.read(['a'])), [0, 6])
-    assert.deepEqual(positions(await bench.read(['a/#'])), [0, 1, 4, 6])
-    assert.deepEqual(positions(await bench.read(['+', 'a', 'a/b'])), [0, 1, 2, 4, 5, 6])
-    assert.deepEqual(positions(await bench.read(['#'])), [0, 1, 2, 4, 5, 6], 'a wildcard leaves out names that begin with $')
-    assert.deepEqual(positions(await bench.read(['$own'])), [3])
-    assert.deepEqual(await bench.read(['nobody']), [])
+function reading(scenario: Scenario): void {
+  scenario('a read returns what matches any of the filters, in order, each record once', async (harness) => {
+    await harness.write('a', 'a/b', 'b', '$own')
+    await harness.write('a/b', 'c', 'a')
+    assert.deepEqual(positions(await harness.read(['a'])), [0, 6])
+    assert.deepEqual(positions(await harness.read(['a/#'])), [0, 1, 4, 6])
+    assert.deepEqual(positions(await harness.read(['+', 'a', 'a/b'])), [0, 1, 2, 4, 5, 6])
+    assert.deepEqual(positions(await harness.read(['#'])), [0, 1, 2, 4, 5, 6], 'a wildcard leaves out names that begin with $')
+    assert.deepEqual(positions(await harness.read(['$own'])), [3])
+    assert.deepEqual(await harness.read(['nobody']), [])
   })
 
-  story('a read of few bytes returns at least one record, and the pages together are the whole', async (bench) => {
-    for (let at = 0; at < 30; at++) await bench.write(`t/${at % 7}`, `t/${at % 3}`, 'other')
-    const whole = await bench.read(['t/+'])
+  scenario('a read of few bytes returns at least one record, and the pages together are the whole', async (harness) => {
+    for (let at = 0; at < 30; at++) await harness.write(`t/${at % 7}`, `t/${at % 3}`, 'other')
+    const whole = await harness.read(['t/+'])
     assert.equal(whole.length, 60)
-    assert.deepEqual(await bench.read(['t/+'], 0, 1), whole)
+    assert.deepEqual(await harness.read(['t/+'], 0, 1), whole)
     assert.deepEqual(
-      await bench.read(['t/+'], 45, 1),
+      await harness.read(['t/+'], 45, 1),
       whole.filter(({ position }) => position >= 45),
     )
   })
 
-  story('a read at the end says so, and one from beyond it goes on at the end', async (bench) => {
-    await bench.write('a', 'b')
-    const atEnd = await bench.store.read({ log: bench.log, from: 2, filters: ['#'], bytesMax: 1 })
+  scenario('a read at the end says so, and one from beyond it goes on at the end', async (harness) => {
+    await harness.write('a', 'b')
+    const atEnd = await harness.store.read({ log: harness.log, from: 2, filters: ['#'], bytesMax: 1 })
     assert.deepEqual({ next: atEnd.next, atEnd: atEnd.atEnd, from: atEnd.from, batches: atEnd.batches.length }, END_AT_TWO)
-    const beyond = await bench.store.read({ log: bench.log, from: 99, filters: ['#'], bytesMax: 1 })
+    const beyond = await harness.store.read({ log: harness.log, from: 99, filters: ['#'], bytesMax: 1 })
     assert.equal(beyond.next, 2)
     assert.equal(beyond.atEnd, true)
   })
 
-  story('fetch returns the records at the positions, whatever their topics, without those that are not there', async (bench) => {
-    await bench.write('a', 'b', 'c')
-    await bench.write('d', 'e')
-    const fetched = recordsOf(await bench.store.fetch(bench.log, [0, 2, 4, 99]))
+  scenario('fetch returns the records at the positions, whatever their topics, without those that are not there', async (harness) => {
+    await harness.write('a', 'b', 'c')
+    await harness.write('d', 'e')
+    const fetched = recordsOf(await harness.store.fetch(harness.log, [0, 2, 4, 99]))
     assert.deepEqual(
       fetched.map(({ position, topic }) => `${position} ${topic}`),
       ['0 a', '2 c', '4 e'],
     )
   })
 
-  story('the place of a time misses no record appended at or after it', async (bench) => {
+  scenario('the place of a time misses no record appended at or after it', async (harness) => {
     for (let at = 0; at < 5; at++) {
-      await bench.write('a')
-      await bench.pass(1000)
+      await harness.write('a')
+      await harness.pass(1000)
     }
     const times = new Map<number, number>()
-    for (const batch of (await bench.store.read({ log: bench.log, from: 0, filters: ['#'], bytesMax: 1 << 20 })).batches)
+    for (const batch of (await harness.store.read({ log: harness.log, from: 0, filters: ['#'], bytesMax: 1 << 20 })).batches)
       for (const { position } of recordsOf([batch])) times.set(position, batch.appendTimeMs)
     for (const [position, timeMs] of times) {
-      const found = await bench.store.positionAt(bench.log, timeMs)
+      const found = await harness.store.positionAt(harness.log, timeMs)
       assert.ok(found <= position && found >= position - 1, `${found} for record ${position}`)
     }
-    assert.equal(await bench.store.positionAt(bench.log, Number.MAX_SAFE_INTEGER), 5)
+    assert.equal(await harness.store.positionAt(harness.log, Number.MAX_SAFE_INTEGER), 5)
   })
 }
 
 const END_AT_TWO = { next: 2, atEnd: true, from: 2, batches: 0 }
 
-function readingByKey(story: Story): void {
-  story('a read by key returns the records of one shard that have it, in order, each once, page by page', async (bench) => {
-    await bench.append({ topic: SHARD, key: 'k', payload: '0' }, { topic: SHARD, payload: '1' }, { topic: SHARD, key: 'kk', payload: '2' })
-    await bench.append(
+function readingByKey(scenario: Scenario): void {
+  scenario('a read by key returns the records of one shard that have it, in order, each once, page by page', async (harness) => {
+    await harness.append(
+      { topic: SHARD, key: 'k', payload: '0' },
+      { topic: SHARD, payload: '1' },
+      { topic: SHARD, key: 'kk', payload: '2' },
+    )
+    await harness.append(
       { topic: 'other', key: 'k', payload: '3' },
       { topic: SHARD, key: 'k', payload: '4' },
       { topic: SHARD, key: '', payload: '5' },
     )
-    for (let at = 6; at < 30; at++) await bench.append({ topic: SHARD, key: at % 3 === 0 ? 'k' : 'l', payload: String(at) })
+    for (let at = 6; at < 30; at++) await harness.append({ topic: SHARD, key: at % 3 === 0 ? 'k' : 'l', payload: String(at) })
     const wanted = [0, 4, 6, 9, 12, 15, 18, 21, 24, 27]
-    assert.deepEqual(positions(await bench.readKey('k')), wanted)
-    assert.deepEqual(positions(await bench.readKey('k', 10, 1)), [12, 15, 18, 21, 24, 27])
-    assert.deepEqual(positions(await bench.readKey('')), [5])
-    assert.deepEqual(positions(await bench.readKey('nothing')), [])
-    if (!bench.traits.survives) return
-    await bench.restart()
-    assert.deepEqual(positions(await bench.readKey('k', 0, 1)), wanted, 'after a crash too')
+    assert.deepEqual(positions(await harness.readKey('k')), wanted)
+    assert.deepEqual(positions(await harness.readKey('k', 10, 1)), [12, 15, 18, 21, 24, 27])
+    assert.deepEqual(positions(await harness.readKey('')), [5])
+    assert.deepEqual(positions(await harness.readKey('nothing')), [])
+    if (!harness.traits.survives) return
+    await harness.restart()
+    assert.deepEqual(positions(await harness.readKey('k', 0, 1)), wanted, 'after a crash too')
   })
 }
 
-function following(story: Story): void {
-  story(
+function following(scenario: Scenario): void {
+  scenario(
     'a registered interest gets every record from the position it was told, in order, and none when it is taken back as often',
-    async (bench) => {
+    async (harness) => {
       const sink = new NotingSink()
-      bench.store.attach(sink)
-      await bench.write('a/1')
-      await bench.store.register('a/+')
-      const [started] = (await bench.store.register('a/+')).filter(({ log }) => log === bench.log)
-      // The filter is not for the topic of a log that has only one; that others write to it is a liberty of this suite.
-      assert.equal(started?.position, bench.traits.model === 'shared' ? 1 : undefined)
-      await bench.write('a/1', 'b')
-      await bench.write('c')
-      bench.store.deregister('a/+')
-      await bench.write('a/2')
-      bench.store.deregister('a/+')
-      await bench.write('a/3')
+      harness.store.attach(sink)
+      await harness.write('a/1')
+      await harness.store.register('a/+')
+      const [started] = (await harness.store.register('a/+')).filter(({ log }) => log === harness.log)
+      // The filter would not match the topic of a dedicated log. Only this suite writes other topics to such a log.
+      assert.equal(started?.position, harness.traits.model === 'shared' ? 1 : undefined)
+      await harness.write('a/1', 'b')
+      await harness.write('c')
+      harness.store.deregister('a/+')
+      await harness.write('a/2')
+      harness.store.deregister('a/+')
+      await harness.write('a/3')
       assert.deepEqual(
-        sink.of(bench.log).filter(({ topic }) => topic.startsWith('a/')),
+        sink.of(harness.log).filter(({ topic }) => topic.startsWith('a/')),
         [
           { position: 1, topic: 'a/1', payload: 'a/1' },
           { position: 4, topic: 'a/2', payload: 'a/2' },
@@ -263,57 +267,57 @@ function following(story: Story): void {
     },
   )
 
-  story('a record is handed on before its append is answered, and can be read by then', async (bench) => {
+  scenario('a record is handed on before its append is answered, and can be read by then', async (harness) => {
     const order: string[] = []
-    bench.store.attach({ onCommitted: () => order.push('handed on') })
-    await bench.store.register('#')
-    bench.store.append(bench.log, batchOf([{ topic: 'a' }]), () => order.push(`answered at ${bench.store.extent(bench.log).end}`))
-    await bench.settle()
+    harness.store.attach({ onCommitted: () => order.push('handed on') })
+    await harness.store.register('#')
+    harness.store.append(harness.log, batchOf([{ topic: 'a' }]), () => order.push(`answered at ${harness.store.extent(harness.log).end}`))
+    await harness.settle()
     assert.deepEqual(order, ['handed on', 'answered at 1'])
   })
 }
 
-function remembering(story: Story): void {
+function remembering(scenario: Scenario): void {
   const once: Sample = { topic: 'a', payload: 'once', publisher: 7, sequence: 11 }
 
-  story('Q4: a sequence of a publisher is appended once, until it is released', async (bench) => {
-    assert.equal((await bench.append(once)).kind, 'appended')
-    assert.equal((await bench.append(once, { ...once, sequence: 12 })).kind, 'appended')
-    assert.equal((await bench.append({ ...once, publisher: 8 })).kind, 'appended')
-    assert.equal((await bench.read(['a'])).length, 3)
-    assert.deepEqual(await bench.store.unreleased(7), [
-      { sequence: 11, log: bench.log },
-      { sequence: 12, log: bench.log },
+  scenario('Q4: a sequence of a publisher is appended once, until it is released', async (harness) => {
+    assert.equal((await harness.append(once)).kind, 'appended')
+    assert.equal((await harness.append(once, { ...once, sequence: 12 })).kind, 'appended')
+    assert.equal((await harness.append({ ...once, publisher: 8 })).kind, 'appended')
+    assert.equal((await harness.read(['a'])).length, 3)
+    assert.deepEqual(await harness.store.unreleased(7), [
+      { sequence: 11, log: harness.log },
+      { sequence: 12, log: harness.log },
     ])
-    assert.equal(await finished(bench, bench.store.release(7, 11, undefined)), true)
-    assert.equal(await finished(bench, bench.store.release(7, 11, bench.log)), false)
-    await bench.append(once)
-    assert.equal((await bench.read(['a'])).length, 4)
+    assert.equal(await finished(harness, harness.store.release(7, 11, undefined)), true)
+    assert.equal(await finished(harness, harness.store.release(7, 11, harness.log)), false)
+    await harness.append(once)
+    assert.equal((await harness.read(['a'])).length, 4)
   })
 
-  story('what is forgotten of a publisher leaves those of others', async (bench) => {
-    await bench.append(once, { ...once, sequence: 12 }, { ...once, publisher: 8 })
-    await finished(bench, bench.store.forget([7, 9]))
-    assert.deepEqual(await bench.store.unreleased(7), [])
-    assert.deepEqual(await bench.store.unreleased(8), [{ sequence: 11, log: bench.log }])
-  })
-}
-
-function surviving(story: Story): void {
-  story('R8: what was answered is there after a crash: records, order, times and sequences', async (bench) => {
-    await bench.write('a', 'b')
-    await bench.append({ topic: 'a', publisher: 7, sequence: 11 })
-    const before = await bench.read(['#'])
-    await bench.restart()
-    assert.deepEqual(await bench.read(['#']), before)
-    assert.equal(bench.store.extent(bench.log).end, 3)
-    assert.deepEqual(await bench.store.unreleased(7), [{ sequence: 11, log: bench.log }])
-    assert.deepEqual(await bench.append({ topic: 'a' }), { kind: 'appended', basePosition: 3 })
+  scenario('what is forgotten of a publisher leaves those of others', async (harness) => {
+    await harness.append(once, { ...once, sequence: 12 }, { ...once, publisher: 8 })
+    await finished(harness, harness.store.forget([7, 9]))
+    assert.deepEqual(await harness.store.unreleased(7), [])
+    assert.deepEqual(await harness.store.unreleased(8), [{ sequence: 11, log: harness.log }])
   })
 }
 
-async function finished<Result>(bench: Bench, work: Promise<Result>): Promise<Result> {
-  await bench.settle()
+function surviving(scenario: Scenario): void {
+  scenario('R8: what was answered is there after a crash: records, order, times and sequences', async (harness) => {
+    await harness.write('a', 'b')
+    await harness.append({ topic: 'a', publisher: 7, sequence: 11 })
+    const before = await harness.read(['#'])
+    await harness.restart()
+    assert.deepEqual(await harness.read(['#']), before)
+    assert.equal(harness.store.extent(harness.log).end, 3)
+    assert.deepEqual(await harness.store.unreleased(7), [{ sequence: 11, log: harness.log }])
+    assert.deepEqual(await harness.append({ topic: 'a' }), { kind: 'appended', basePosition: 3 })
+  })
+}
+
+async function finished<Result>(harness: Harness, work: Promise<Result>): Promise<Result> {
+  await harness.settle()
   return await work
 }
 
@@ -341,7 +345,7 @@ function batchOf(samples: readonly Sample[]): RecordBatch {
   return builder.build()
 }
 
-/** Each batch is checked as one from a disk. */
+/** Validates each batch as if it were read from disk. */
 function recordsOf(batches: readonly RecordBatch[]): readonly Seen[] {
   const seen: Seen[] = []
   const cursor = new RecordCursor()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A clock that is moved by hand. Wall time and monotonic time are the same.
+// A manually advanced clock. Wall time and monotonic time are the same.
 import type { Clock } from '#base/port/clock'
 
 export class HandClock implements Clock {
@@ -37,7 +37,7 @@ export class HandClock implements Clock {
     this.#turnEnd.push(fire)
   }
 
-  /** Ends the turn of the loop. False when nothing waited for it. What is registered meanwhile belongs to the next turn. */
+  /** Ends the event-loop turn, and returns false if no callback was waiting. Callbacks registered meanwhile run in the next turn. */
   endTurn(): boolean {
     const waiting = this.#turnEnd
     this.#turnEnd = []
@@ -49,7 +49,7 @@ export class HandClock implements Clock {
     return this.#timers.length
   }
 
-  /** Lets time pass, and fires what comes due in its order. */
+  /** Advances time, and fires due timers in order. */
   pass(ms: number): void {
     const endMs = this.nowMs + ms
     for (;;) {

@@ -36,21 +36,21 @@ export class ClusterPlayer {
   #members = new Map<NodeId, Member>()
   #network: Message[] = []
   #copies: Message[] = []
-  /** Sets of nodes that hear only each other; empty when everybody hears everybody. */
-  #islands: readonly (readonly NodeId[])[] = []
-  #said: string[] = []
+  /** The network partitions; empty when all nodes are connected. */
+  #partitions: readonly (readonly NodeId[])[] = []
+  #output: string[] = []
 
-  /** Plays one command; its answer, one line for each thing that happened. */
+  /** Runs one command, and returns one output line per event. */
   play(command: string): string {
     const words = command.split(' ')
     const options = new Map(words.filter((word) => word.includes('=')).map((word) => word.split('=') as [string, string]))
-    this.#said = []
+    this.#output = []
     let before = this.#states()
     this.#perform(words[0] ?? '', words.slice(1), options)
     if (words[0] === 'cluster') before = this.#states()
     for (const member of this.#up()) this.#collect(member)
-    for (const [subject, state] of this.#states()) if (before.get(subject) !== state) this.#said.push(`${subject[0]} ${state}`)
-    return this.#said.length === 0 ? 'ok' : this.#said.join('\n')
+    for (const [subject, state] of this.#states()) if (before.get(subject) !== state) this.#output.push(`${subject[0]} ${state}`)
+    return this.#output.length === 0 ? 'ok' : this.#output.join('\n')
   }
 
   #perform(name: string, words: readonly string[], options: Options): void {
@@ -66,22 +66,22 @@ export class ClusterPlayer {
       case 'copy':
       case 'late':
       case 'drop':
-        this.#carry(name, first, second)
+        this.#deliver(name, first, second)
         return
       case 'cut':
-        this.#islands = words.map((island) => island.split('+').map(Number))
+        this.#partitions = words.map((partition) => partition.split('+').map(Number))
         return
       case 'heal':
-        this.#islands = []
+        this.#partitions = []
         return
       case 'settle':
         this.#settle()
         return
       case 'queue':
-        for (const message of this.#network) this.#said.push(describeMessage(message))
+        for (const message of this.#network) this.#output.push(describeMessage(message))
         return
       case 'state':
-        for (const [subject, state] of this.#states()) this.#said.push(`${subject[0]} ${state}`)
+        for (const [subject, state] of this.#states()) this.#output.push(`${subject[0]} ${state}`)
         return
       case 'snapshot':
       case 'fail':
@@ -122,7 +122,7 @@ export class ClusterPlayer {
         return
       case 'write': {
         const ready = member.write()
-        this.#said.push(ready === undefined ? 'nothing to write' : `writes ${describeEntries(ready.entries)}`)
+        this.#output.push(ready === undefined ? 'nothing to write' : `writes ${describeEntries(ready.entries)}`)
         return
       }
       case 'durable':
@@ -130,14 +130,14 @@ export class ClusterPlayer {
           member.written()
           return
         }
-        this.#said.push('nothing is being written')
+        this.#output.push('nothing is being written')
         return
       case 'sync':
-        if (member.write() === undefined) this.#said.push('nothing to write')
+        if (member.write() === undefined) this.#output.push('nothing to write')
         else member.written()
         return
       case 'apply':
-        this.#said.push(`applies ${describeEntries(member.apply())}`)
+        this.#output.push(`applies ${describeEntries(member.apply())}`)
         return
       default:
         this.#ask(name, member, words)
@@ -152,18 +152,18 @@ export class ClusterPlayer {
         core.campaign()
         return
       case 'propose':
-        this.#sayRefused(core.propose(Buffer.from(argument)))
+        this.#reportRefusal(core.propose(Buffer.from(argument)))
         return
       case 'conf':
-        this.#sayRefused(core.proposeConf(words.map(confOperation)))
+        this.#reportRefusal(core.proposeConf(words.map(confOperation)))
         return
       case 'read': {
         const outcome = core.readIndex()
-        this.#said.push(outcome.kind === 'accepted' ? `read ${outcome.read} waits` : `refused: ${outcome.reason}`)
+        this.#output.push(outcome.kind === 'accepted' ? `read ${outcome.read} waits` : `refused: ${outcome.reason}`)
         return
       }
       case 'transfer':
-        this.#said.push(core.transfer(Number(argument)))
+        this.#output.push(core.transfer(Number(argument)))
         return
       case 'unreachable':
         core.unreachable(Number(argument))
@@ -172,7 +172,7 @@ export class ClusterPlayer {
         core.compact(Number(argument))
         return
       case 'forgetful':
-        this.#said.push(`has forgotten: ${core.takeLostLogPeers().join(', ') || 'nobody'}`)
+        this.#output.push(`has forgotten: ${core.takeLostLogPeers().join(', ') || 'nobody'}`)
         return
       default:
         assert.fail(`no command is called ${name}`)
@@ -193,7 +193,7 @@ export class ClusterPlayer {
     this.#members = new Map()
     this.#network = []
     this.#copies = []
-    this.#islands = []
+    this.#partitions = []
     for (const node of [...conf.voters, ...conf.learners, ...list('spare')]) {
       const isSpare = list('spare').includes(node)
       const member = new Member({ node, limits, timing: TIMING, random: (_min, max) => max }, isSpare ? NO_DISK : known)
@@ -212,7 +212,7 @@ export class ClusterPlayer {
     member.start()
   }
 
-  /** Up to the moment at which it stands. */
+  /** Ticks the node until it campaigns. */
   #timeout(member: Member): void {
     const { role } = member.up
     for (let count = 0; count < 2 * TIMING.electionTicks; count++) {
@@ -233,12 +233,12 @@ export class ClusterPlayer {
     member.start()
   }
 
-  #carry(how: 'deliver' | 'copy' | 'late' | 'drop', link: string, kind: string): void {
+  #deliver(how: 'deliver' | 'copy' | 'late' | 'drop', link: string, kind: string): void {
     const [from, to] = link.split('>').map(Number)
     const isMeant = (message: Message): boolean =>
       message.from === from && message.to === to && (kind === '' || message.kind.toLowerCase().startsWith(kind.toLowerCase()))
     const meant = (how === 'late' ? this.#copies : this.#network).filter(isMeant)
-    if (meant.length === 0) this.#said.push('no such message')
+    if (meant.length === 0) this.#output.push('no such message')
     if (how === 'copy') {
       this.#copies.push(...meant)
       return
@@ -246,12 +246,12 @@ export class ClusterPlayer {
     if (how === 'late') this.#copies = this.#copies.filter((message) => !isMeant(message))
     else this.#network = this.#network.filter((message) => !isMeant(message))
     for (const message of meant) {
-      this.#said.push(`${how === 'drop' ? 'lost: ' : ''}${describeMessage(message)}`)
+      this.#output.push(`${how === 'drop' ? 'lost: ' : ''}${describeMessage(message)}`)
       if (how !== 'drop') this.#step(message)
     }
   }
 
-  /** A replica that learns that it has lost log is at its end. */
+  /** A replica stops when it learns that it has lost entries. */
   #step(message: Message): void {
     const member = this.#member(message.to)
     if (member.core === undefined) return
@@ -259,7 +259,7 @@ export class ClusterPlayer {
       member.step(message)
     } catch (error) {
       if (!(error instanceof LogLost)) throw error
-      this.#said.push(`${message.to} ends: it has acknowledged everything to ${error.acknowledged}, and its log ends at ${error.found}`)
+      this.#output.push(`${message.to} ends: it has acknowledged everything to ${error.acknowledged}, and its log ends at ${error.found}`)
       member.crash(false)
     }
   }
@@ -277,7 +277,7 @@ export class ClusterPlayer {
     assert.ok(start)
     const offer: Snapshot = { kind: 'snapshotOffer', from, to, term: core.term, start, formatVersion: 0 }
     const receiver = this.#member(to)
-    this.#said.push(receiver.up.wouldInstall(offer) ? describeMessage(offer) : `${describeMessage(offer)}: not wanted`)
+    this.#output.push(receiver.up.wouldInstall(offer) ? describeMessage(offer) : `${describeMessage(offer)}: not wanted`)
     receiver.receive(offer, applied)
     core.snapshotDone(to, start.index)
   }
@@ -298,7 +298,7 @@ export class ClusterPlayer {
   #finish(member: Member): boolean {
     let isBusy = false
     this.#collect(member)
-    // A write that the story has begun, the story ends.
+    // A write that the script started must be completed by the script.
     if (!member.isWriting && member.write() !== undefined) {
       member.written()
       isBusy = true
@@ -316,12 +316,12 @@ export class ClusterPlayer {
     }
     this.#network.push(...member.sent.splice(0))
     for (const { read, kind } of member.up.takeReads())
-      this.#said.push(`read ${read} at ${member.node}: ${kind}, sees entry ${member.applied.length}`)
+      this.#output.push(`read ${read} at ${member.node}: ${kind}, sees entry ${member.applied.length}`)
   }
 
   #isCut(from: NodeId, to: NodeId): boolean {
     if (this.#member(to).core === undefined) return true
-    return this.#islands.length > 0 && !this.#islands.some((island) => island.includes(from) && island.includes(to))
+    return this.#partitions.length > 0 && !this.#partitions.some((partition) => partition.includes(from) && partition.includes(to))
   }
 
   #member(node: NodeId): Member {
@@ -334,11 +334,11 @@ export class ClusterPlayer {
     return [...this.#members.values()].filter(({ core }) => core !== undefined)
   }
 
-  #sayRefused(outcome: { readonly kind: 'appended' } | { readonly kind: 'refused'; readonly reason: string }): void {
-    if (outcome.kind === 'refused') this.#said.push(`refused: ${outcome.reason}`)
+  #reportRefusal(outcome: { readonly kind: 'appended' } | { readonly kind: 'refused'; readonly reason: string }): void {
+    if (outcome.kind === 'refused') this.#output.push(`refused: ${outcome.reason}`)
   }
 
-  /** By node, and what it knows of the membership beside. */
+  /** Each node's state, with its view of the membership. */
   #states(): ReadonlyMap<string, string> {
     const states = new Map<string, string>()
     for (const [node, member] of this.#members) {
@@ -349,7 +349,7 @@ export class ClusterPlayer {
   }
 }
 
-/** Who joins later learns the first voters from the log. */
+/** Nodes that join later learn the initial voters from the log. */
 function bootstrapped(voters: readonly NodeId[]): Disk {
   const data = encodeConfChange(voters.map((node) => ({ kind: 'addVoter', node })))
   return { ...NO_DISK, hardState: { term: 1, vote: 0, commit: 1 }, entries: [{ index: 1, term: 1, kind: 'conf', data }] }

@@ -29,7 +29,7 @@ interface Marks {
 export class Player {
   #replica = new Replica()
 
-  /** Plays one command; its answer, one line for each thing that happened. */
+  /** Runs one command, and returns one output line per event. */
   play(command: string): string {
     const words = command.split(' ')
     const options = new Map(

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Plays the scripts beside it: commands, "----", what they answer, an empty line. UPDATE=1 rewrites the answers.
+// Runs the scripts in this folder. Each block has commands, "----", their expected output and an empty line. UPDATE=1 rewrites the output.
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
@@ -9,7 +9,7 @@ import { Player } from './play.ts'
 
 const directory = fileURLToPath(new URL('../../../../test/script/raft/', import.meta.url))
 
-/** The script with the answers that the commands give now. */
+/** Returns the script with the current output of its commands. */
 function replay(script: string, player: { play(command: string): string }): string {
   return script
     .trimEnd()
@@ -24,12 +24,12 @@ function replay(script: string, player: { play(command: string): string }): stri
     .concat('\n')
 }
 
-const STORIES = [
+const SUITES = [
   { folder: directory, newPlayer: () => new Player() },
   { folder: `${directory}cluster/`, newPlayer: () => new ClusterPlayer() },
 ]
 
-for (const { folder, newPlayer } of STORIES) {
+for (const { folder, newPlayer } of SUITES) {
   for (const name of readdirSync(folder).filter((file) => file.endsWith('.txt'))) {
     test(`raft script ${folder === directory ? '' : 'cluster/'}${name}`, () => {
       const script = readFileSync(folder + name, 'utf8')

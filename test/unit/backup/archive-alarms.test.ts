@@ -6,7 +6,7 @@ import { reportArchiveAlarms } from '../../../src/backup/archive-alarms.ts'
 
 it('an archive lags once a message has waited five minutes beyond pack_age', () => {
   const lagAt = (minutes: number): string | undefined => {
-    const told = new Map<string, string | undefined>()
+    const reported = new Map<string, string | undefined>()
     const health = {
       failures: [],
       backlogs: [
@@ -15,12 +15,12 @@ it('an archive lags once a message has waited five minutes beyond pack_age', () 
       ],
     }
     reportArchiveAlarms(
-      { report: (name, text) => void told.set(name, text) },
+      { report: (name, text) => void reported.set(name, text) },
       { get: () => ({ packAgeMs: 3_600_000 }) },
       health,
       minutes * 60_000,
     )
-    return told.get('archive_lag')
+    return reported.get('archive_lag')
   }
   assert.equal(lagAt(65), undefined)
   assert.match(lagAt(66) ?? '', /^archive 'cold' is 66 minutes behind/)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// No part of a backup is taken for the whole, and no other byte for that which was written.
+// A truncated or altered backup is always detected.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isPlatformError } from '#base/error'
@@ -33,24 +33,24 @@ async function read(bytes: Buffer, length = bytes.length): Promise<readonly stri
   return kinds
 }
 
-const isDamage = (error: unknown): boolean => isPlatformError(error, ERROR_CODES.dataDamaged)
+const isCorruption = (error: unknown): boolean => isPlatformError(error, ERROR_CODES.dataDamaged)
 
 test('a backup is read back, however it is cut into chunks', async () => {
   for (const length of [1, 7, 64, 1000]) assert.deepEqual(await read(backup(), length), ['head', 'pairs', 'part', 'contents'])
 })
 
-test('each byte counts, and so does each that is missing or too many', async () => {
+test('any changed, missing or extra byte is detected', async () => {
   const whole = backup()
   for (let at = 0; at < whole.length; at++) {
     const changed = Buffer.from(whole)
     changed.writeUInt8(changed.readUInt8(at) ^ 0x10, at)
-    await assert.rejects(read(changed), isDamage, `another byte ${at}`)
-    await assert.rejects(read(whole.subarray(0, at)), isDamage, `${at} bytes`)
+    await assert.rejects(read(changed), isCorruption, `another byte ${at}`)
+    await assert.rejects(read(whole.subarray(0, at)), isCorruption, `${at} bytes`)
   }
-  await assert.rejects(read(Buffer.concat([whole, Buffer.of(0)])), isDamage)
+  await assert.rejects(read(Buffer.concat([whole, Buffer.of(0)])), isCorruption)
 })
 
-test('a node that could not go on says why', async () => {
+test('a backup aborted by the node carries the reason', async () => {
   const writer = new BackupWriter()
   const bytes = Buffer.concat([writer.start(HEAD), ...writer.record('failure', Buffer.from('no disk'))])
   await assert.rejects(read(bytes), /could not finish the backup: no disk/)

@@ -25,7 +25,7 @@ const FILTERS = fc
   .chain((levels) => fc.boolean().map((open) => [...levels, ...(open || levels.length === 0 ? ['#'] : [])].join('/')))
   .filter(isValidFilter)
 
-test('covers and overlaps agree with every topic there is, tried one by one', () => {
+test('covers and overlaps agree with an exhaustive enumeration of topics', () => {
   fc.assert(
     fc.property(FILTERS, FILTERS, (a, b) => {
       const ofA = TOPICS.filter((topic) => matches(a, topic))
@@ -46,7 +46,7 @@ test('covers and overlaps agree with every topic there is, tried one by one', ()
   )
 })
 
-test('MQTT-4.7.2-1 a leading wildcard has nothing to do with topics of the server', () => {
+test('MQTT-4.7.2-1 a leading wildcard does not match system topics', () => {
   assert.equal(isCovered('#', '$SYS/#'), false)
   assert.equal(meet('#', '$SYS/#'), false)
   assert.equal(meet('+/broker', '$SYS/broker'), false)

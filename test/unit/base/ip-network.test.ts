@@ -40,10 +40,10 @@ for (const text of [
   '1:2:3:4:5:6:7:8:9',
   'host',
 ]) {
-  test(`'${text}' is no network`, () => assert.equal(parseIpNetwork(text), undefined))
+  test(`'${text}' is not a valid network`, () => assert.equal(parseIpNetwork(text), undefined))
 }
 
-test('what is an address is what Node takes for one', () => {
+test('address parsing agrees with Node.js', () => {
   const texts = fc.oneof(fc.ipV4(), fc.ipV6(), fc.stringMatching(/^[0-9a-f:.]{1,20}$/))
   fc.assert(
     fc.property(texts, (text) => assert.equal(parseIpAddress(text) !== undefined, isIP(text) !== 0, text)),
@@ -59,7 +59,7 @@ test('membership agrees with that of Node for random networks and addresses', ()
       fc.integer({ min: 0, max: 32 }),
       (base, other, bits) => {
         const masked = base.map((byte, at) => byte & (0xff00 >> Math.min(Math.max(bits - at * 8, 0), 8)))
-        // Near the network more often than chance would have it.
+        // Bias the addresses towards the network.
         const near = masked.map((byte, at) => (at < 2 ? byte : (other[at] as number)))
         const [network, address] = [masked.join('.'), near.join('.')]
         const list = new BlockList()

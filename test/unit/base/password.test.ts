@@ -57,7 +57,7 @@ const REFUSED = [
   `SCRAM-SHA-512$4096:AAAA$${Buffer.alloc(32).toString('base64')}:${Buffer.alloc(64).toString('base64')}`,
 ]
 for (const text of REFUSED) {
-  test(`'${text.slice(0, 50)}' is no stored password`, () => assert.equal(parseStoredPassword(text), undefined))
+  test(`'${text.slice(0, 50)}' is not a valid password hash`, () => assert.equal(parseStoredPassword(text), undefined))
 }
 
 test('RFC 4013 section 3: the examples of SASLprep', () => {

@@ -8,21 +8,21 @@ import { WaitingClock } from './fake-cluster.ts'
 
 const NOW = '2026-01-31T10:00:00.000Z'
 
-/** Answers in order; a number is a status without a body. */
+/** A fake shell that gives the responses in order. A number stands for a status without a body. */
 function shellOf(answers: readonly (object | number)[], parts: Partial<Shell> = {}) {
   const left = [...answers]
   const sent: AdminRequest[] = []
-  const said = { out: '', err: '' }
+  const output = { out: '', err: '' }
   let logins: string | undefined
   const shell: Shell = {
     environment: { ROBUSTMQ_URL: 'http://node:1', ROBUSTMQ_TOKEN: 'token' },
     clock: Object.assign(new WaitingClock(), { realtime: () => Date.parse(NOW) }),
     columns: undefined,
     out: (text) => {
-      said.out += text
+      output.out += text
     },
     err: (text) => {
-      said.err += text
+      output.err += text
     },
     saveBackup: async () => ({ kind: 'failed', reason: 'no disk' }),
     send: async (request): Promise<HttpOutcome> => {
@@ -41,17 +41,17 @@ function shellOf(answers: readonly (object | number)[], parts: Partial<Shell> = 
     configured: async () => ({ url: 'http://configured:1', password: 'drawn', problem: '' }),
     ...parts,
   }
-  return { sent, said, run: (...words: string[]) => runAdminCommand(words, shell) }
+  return { sent, output, run: (...words: string[]) => runAdminCommand(words, shell) }
 }
 
 const bodyOf = (request: AdminRequest | undefined): unknown => JSON.parse(request?.body ?? 'null')
 
 describe('requests of ctl', () => {
-  it('operands and options go to their places; what is variable in a path is encoded', async () => {
-    const { run, sent, said } = shellOf([])
+  it('operands and options map to the request, and path parameters are encoded', async () => {
+    const { run, sent, output } = shellOf([])
     assert.equal(await run('clients', 'disconnect', '--', '-a/b?#%'), 0)
     assert.deepEqual([sent[0]?.method, sent[0]?.url], ['DELETE', 'http://node:1/api/v1/clients/-a%2Fb%3F%23%25'])
-    assert.equal(said.out, 'client -a/b?#% is disconnected\n')
+    assert.equal(output.out, 'client -a/b?#% is disconnected\n')
     await run('publish', 'a', 'm', '--qos=1', '--retain', '--user-property', 'x=1', '--user-property', 'x=2=3')
     const userProperties = [
       ['x', '1'],
@@ -71,11 +71,11 @@ describe('requests of ctl', () => {
     })
   })
 
-  it('a noun alone takes the words and options of its list', async () => {
-    const { run, sent, said } = shellOf([1, 2, 3].map(() => ({ data: [], meta: {} })))
-    assert.equal(await run('messages', 'a/b', '--limit', '5'), 0, said.err)
-    assert.equal(await run('subscriptions', '--topic', 'a/b'), 0, said.err)
-    assert.equal(await run('clients', '--username', 'ann'), 0, said.err)
+  it('a noun without a verb accepts the arguments of its list command', async () => {
+    const { run, sent, output } = shellOf([1, 2, 3].map(() => ({ data: [], meta: {} })))
+    assert.equal(await run('messages', 'a/b', '--limit', '5'), 0, output.err)
+    assert.equal(await run('subscriptions', '--topic', 'a/b'), 0, output.err)
+    assert.equal(await run('clients', '--username', 'ann'), 0, output.err)
     assert.deepEqual(
       sent.map(({ url }) => url.replace('http://node:1/api/v1/', '')),
       ['messages?topic=a%2Fb&limit=5', 'subscriptions?topic=a%2Fb&limit=100', 'clients?username=ann&limit=100'],
@@ -83,12 +83,12 @@ describe('requests of ctl', () => {
     assert.equal(await run('clients', 'ann'), 2)
   })
 
-  it('a password is asked for, and is no argument', async () => {
-    const { run, sent, said } = shellOf([{ username: 'ann' }])
+  it('a password is prompted for, and never passed as an argument', async () => {
+    const { run, sent, output } = shellOf([{ username: 'ann' }])
     assert.equal(await run('users', 'create', 'ann', '--allow-anonymous'), 0)
     assert.deepEqual(bodyOf(sent[0]), { username: 'ann', password: 'secret-1', allowAnonymous: true })
     assert.equal(await run('users', 'update', 'ann', '--password=secret-2'), 2)
-    assert.match(said.err, /--password takes no value: the command prompts for the password/)
+    assert.match(output.err, /--password takes no value: the command prompts for the password/)
   })
 
   it('pages are followed up to the limit', async () => {
@@ -96,40 +96,40 @@ describe('requests of ctl', () => {
       data: Array.from({ length: count }, (_, at) => ({ clientId: `c${from + at}` })),
       meta: { next, total: 1600 },
     })
-    const { run, sent, said } = shellOf([page(0, 1000, 'n1'), page(1000, 500, 'n2')])
+    const { run, sent, output } = shellOf([page(0, 1000, 'n1'), page(1000, 500, 'n2')])
     assert.equal(await run('clients', '--limit', '1500', '-o', 'json'), 0)
     assert.deepEqual(
       sent.map(({ url }) => url.split('?')[1]),
       ['limit=1000', 'limit=500&after=n1'],
     )
-    assert.equal((JSON.parse(said.out) as unknown[]).length, 1500)
-    assert.match(said.err, /there are more, 1600 in all/)
+    assert.equal((JSON.parse(output.out) as unknown[]).length, 1500)
+    assert.match(output.err, /there are more, 1600 in all/)
   })
 })
 
 describe('output of ctl', () => {
-  it('a page without entries is not the last one while the node says where to go on', async () => {
-    const { run, sent, said } = shellOf([
+  it('paging continues past an empty page while the node returns a cursor', async () => {
+    const { run, sent, output } = shellOf([
       { data: [], meta: { next: 'n1' } },
       { data: [{ clientId: 'late' }], meta: {} },
     ])
     assert.equal(await run('subscriptions', 'list', '--topic', 'a'), 0)
     assert.equal(sent.length, 2)
-    assert.match(said.out, /^late /m)
+    assert.match(output.out, /^late /m)
   })
 
-  it('events are a line each as they come, however the bytes are cut', async () => {
+  it('events are streamed one per line, however the bytes are split', async () => {
     const event = { time: '2026-01-31T09:30:00Z', kind: 'refused', clientId: 'a\x1b[2J', details: { reason: 'why' } }
     const text = `: \n\ndata: ${JSON.stringify(event)}\n\ndata: ${JSON.stringify({ ...event, clientId: undefined })}\n\n`
-    const { run, said } = shellOf([], {
+    const { run, output } = shellOf([], {
       send: async ({ onEvents }) => {
         for (const character of text) onEvents?.(character)
         return { kind: 'answered', status: 200, contentType: 'text/event-stream', body: '' }
       },
     })
     assert.equal(await run('events'), 0)
-    assert.equal(said.out, '2026-01-31 09:30:00Z  refused  a\\x1b[2J  reason=why\n2026-01-31 09:30:00Z  refused  reason=why\n')
-    assert.equal(said.err, 'the node has ended the stream\n')
+    assert.equal(output.out, '2026-01-31 09:30:00Z  refused  a\\x1b[2J  reason=why\n2026-01-31 09:30:00Z  refused  reason=why\n')
+    assert.equal(output.err, 'the node has ended the stream\n')
     const lost = shellOf([], {
       send: async ({ onEvents }) => {
         onEvents?.(': \n\n')
@@ -137,41 +137,41 @@ describe('output of ctl', () => {
       },
     })
     assert.equal(await lost.run('events'), 1)
-    assert.match(lost.said.err, /the connection to .* is lost \(ECONNRESET\)/)
+    assert.match(lost.output.err, /the connection to .* is lost \(ECONNRESET\)/)
   })
 
-  it('text of others stays text: no control character reaches the terminal, and JSON is the same when it is read', async () => {
+  it('untrusted text is escaped: no control character reaches the terminal, and JSON output round-trips', async () => {
     const clientId = 'a\x1b[2J\nb\x9b31m\u202e\u2028\u200b\x7f'
     const list = { data: [{ clientId }], meta: {} }
     const table = shellOf([list])
     await table.run('clients')
-    assert.match(table.said.out, /^CLIENT .*\na\\x1b\[2J\\nb\\x9b31m\\u202e\\u2028\\u200b\\x7f .*\n$/)
+    assert.match(table.output.out, /^CLIENT .*\na\\x1b\[2J\\nb\\x9b31m\\u202e\\u2028\\u200b\\x7f .*\n$/)
     const json = shellOf([list])
     await json.run('clients', '--output', 'json')
-    assert.match(json.said.out, /^[ -~\n]+$/)
-    assert.equal((JSON.parse(json.said.out) as { clientId: string }[])[0]?.clientId, clientId)
+    assert.match(json.output.out, /^[ -~\n]+$/)
+    assert.equal((JSON.parse(json.output.out) as { clientId: string }[])[0]?.clientId, clientId)
     const record = shellOf([{ clientId, [clientId]: [clientId] }])
     await record.run('clients', 'show', 'a')
-    assert.match(record.said.out, /^[ -~\n]+$/)
+    assert.match(record.output.out, /^[ -~\n]+$/)
     const failure = shellOf([{ status: 404, code: 'not-found', detail: clientId }])
     assert.equal(await failure.run('clients', 'show', clientId), 1)
-    assert.match(failure.said.err, /^[ -~]+\n$/)
+    assert.match(failure.output.err, /^[ -~]+\n$/)
   })
 
   it('a table fits the terminal: long cells are cut, then the last columns are left out', async () => {
     for (const columns of [120, 80, 40, 10]) {
-      const { run, said } = shellOf([{ data: [{ clientId: 'c'.repeat(200), address: '世'.repeat(50), username: 'u' }], meta: {} }], {
+      const { run, output } = shellOf([{ data: [{ clientId: 'c'.repeat(200), address: '世'.repeat(50), username: 'u' }], meta: {} }], {
         columns,
       })
       await run('clients')
-      for (const line of said.out.split('\n')) assert.ok(line.length + (line.match(/世/g)?.length ?? 0) <= columns, line)
-      assert.match(said.out, /c…/)
+      for (const line of output.out.split('\n')) assert.ok(line.length + (line.match(/世/g)?.length ?? 0) <= columns, line)
+      assert.match(output.out, /c…/)
     }
   })
 })
 
 describe('failures of ctl', () => {
-  it('wrong words are told with what was meant, and nothing is sent', async () => {
+  it('mistyped words get a suggestion, and no request is sent', async () => {
     const cases: readonly (readonly [string, RegExp])[] = [
       ['', /ctl needs a command/],
       ['client', /did you mean ctl clients\?/],
@@ -184,42 +184,42 @@ describe('failures of ctl', () => {
       ['clients --limit 0', /--limit takes a number from 1/],
     ]
     for (const [line, words] of cases) {
-      const { run, sent, said } = shellOf([])
+      const { run, sent, output } = shellOf([])
       assert.equal(await run(...line.split(' ').filter(Boolean)), 2, line)
-      assert.match(said.err, words)
+      assert.match(output.err, words)
       assert.equal(sent.length, 0)
     }
   })
 
-  it('a field that the API refuses has the name that it has on the command line', async () => {
+  it('a field rejected by the API is reported by its command-line name', async () => {
     const errors = [
       { field: 'body.qos', message: 'Invalid input' },
       { field: 'body.topic', message: 'too short' },
     ]
-    const { run, said } = shellOf([{ status: 400, code: 'invalid', detail: '', errors }])
+    const { run, output } = shellOf([{ status: 400, code: 'invalid', detail: '', errors }])
     assert.equal(await run('publish', '', 'x', '--qos', '7'), 2)
-    assert.equal(said.err, 'robustmq: --qos: Invalid input\nrobustmq: TOPIC: too short\n')
+    assert.equal(output.err, 'robustmq: --qos: Invalid input\nrobustmq: TOPIC: too short\n')
   })
 
-  it('the first user: the question of the API is asked with the options that answer it', async () => {
+  it("creating the first user shows the API's required decision with the options that make it", async () => {
     const detail = 'this is the first user. 3 are connected: send the request again with "allowAnonymous": true'
-    const { run, said } = shellOf([{ status: 409, code: 'conflict', detail }])
+    const { run, output } = shellOf([{ status: 409, code: 'conflict', detail }])
     assert.equal(await run('users', 'create', 'ann'), 1)
-    assert.match(said.err, /3 are connected: repeat the command with --allow-anonymous .* --refuse-anonymous/)
+    assert.match(output.err, /3 are connected: repeat the command with --allow-anonymous .* --refuse-anonymous/)
   })
 
-  it('no answer, and an answer of something else, say where the address comes from', async () => {
+  it('a missing or unexpected response reports where the address was configured', async () => {
     for (const [reason, words] of [
       ['ECONNREFUSED', /nothing answers at http:\/\/node:1: is the node running\? .*--url or ROBUSTMQ_URL.*http_port/],
       ['HPE_INVALID_CONSTANT', /may be the port of MQTT/],
     ] as const) {
-      const { run, said } = shellOf([], { send: async () => ({ kind: 'failed', reason }) })
+      const { run, output } = shellOf([], { send: async () => ({ kind: 'failed', reason }) })
       assert.equal(await run('node'), 1)
-      assert.match(said.err, words)
+      assert.match(output.err, words)
     }
     const other = shellOf([200])
     assert.equal(await other.run('node'), 1)
-    assert.match(other.said.err, /is not the admin API of RobustMQ/)
+    assert.match(other.output.err, /is not the admin API of RobustMQ/)
   })
 })
 
@@ -227,17 +227,17 @@ describe('logins of ctl', () => {
   const accepted = { token: 'kept', expiresAt: '2026-01-31T11:00:00Z' }
 
   it('a login is kept for its address, and its token goes nowhere else', async () => {
-    const { run, sent, said } = shellOf([accepted, {}, { status: 401, code: 'not-authenticated' }], { environment: {} })
+    const { run, sent, output } = shellOf([accepted, {}, { status: 401, code: 'not-authenticated' }], { environment: {} })
     assert.equal(await run('login', 'ann', '--url', 'node:1/'), 0)
     assert.deepEqual(bodyOf(sent[0]), { username: 'ann', password: 'secret-1' })
     await run('node')
     assert.deepEqual([sent[1]?.url, sent[1]?.headers['authorization']], ['http://node:1/api/v1/node', 'Bearer kept'])
     assert.equal(await run('node', '--url', 'http://other:1'), 1)
     assert.equal(sent[2]?.headers['authorization'], undefined)
-    assert.match(said.err, /you are not logged in: log in with: robustmq ctl login --url http:\/\/other:1/)
+    assert.match(output.err, /you are not logged in: log in with: robustmq ctl login --url http:\/\/other:1/)
   })
 
-  it('with the configuration of the node alone, the password that the node drew is enough', async () => {
+  it("given only the node's configuration, ctl logs in with the generated password", async () => {
     const { run, sent } = shellOf([accepted, {}], { environment: {} })
     assert.equal(await run('node', '--config', 'c.toml'), 0)
     assert.deepEqual(bodyOf(sent[0]), { username: 'admin', password: 'drawn' })

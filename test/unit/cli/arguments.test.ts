@@ -8,7 +8,7 @@ const parse = (line: string) => parseCtl(line === '' ? [] : line.split(' '))
 const DEFAULTS: CtlCommand['options'] = { file: undefined, settings: [], via: undefined, timeoutMs: 60_000, isJson: false }
 
 describe('arguments of ctl', () => {
-  it('each command takes its operands, and options stand anywhere', () => {
+  it('each command takes its operands, and options may appear anywhere', () => {
     const orders: readonly (readonly [string, CtlCommand['order']])[] = [
       ['cluster status', { action: 'status' }],
       ['cluster add 4 10.0.0.4:1228', { action: 'add', node: 4, address: '10.0.0.4:1228' }],

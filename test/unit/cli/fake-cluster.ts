@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A cluster without consensus: what nodes answer to an operator, and groups whose leaders do what they are told, or fail as the test says.
+// A fake cluster without consensus. Its nodes answer operator requests, and its leaders apply changes or fail as the test specifies.
 
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
@@ -15,11 +15,11 @@ export interface FakeGroup {
   voters: number[]
   learners: number[]
   commit: number
-  /** Of a log, which sees to its members itself. */
+  /** Set for a log group, which manages its own membership. */
   votesMax?: number
 }
 
-/** Time passes when somebody waits. */
+/** A clock that advances whenever a caller waits. */
 export class WaitingClock implements Clock {
   nowMs = 0
   readonly waits: (() => void)[] = []
@@ -60,11 +60,11 @@ export class FakeCluster implements ClusterAccess {
   assignments: (() => readonly GroupAssignment[]) | undefined
   /** Nodes that have no logs: only groups below 0x1000. */
   readonly withoutLogs = new Set<number>()
-  /** Of a node in all its groups; else it has applied all. */
+  /** How far each listed node has applied in all its groups. Other nodes are up to date. */
   readonly applied = new Map<number, number>()
-  /** What the next changes fail with. */
+  /** The errors with which the next changes fail. */
   readonly failures: ErrorCode[] = []
-  /** In the order in which they were done. */
+  /** The applied changes, in order. */
   readonly changes: string[] = []
   peers: ReadonlyMap<number, string> = new Map()
 

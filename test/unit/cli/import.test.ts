@@ -104,7 +104,7 @@ describe('import mosquitto', () => {
     ])
   })
 
-  it('leaves out users and grants that would mean more here', async () => {
+  it('omits users and grants that would give broader access here', async () => {
     const { config, warnings, err } = await mosquitto(`${OPEN}password_file p\nacl_file a\nuse_username_as_clientid true`, {
       '/p': `ann:${hash('A')}\r\nplain:hunter2\ntwice:${hash('A')}\ntwice:${hash('B')}\nａnn:${hash('B')}`,
       '/a': 'user ａnn\ntopic #\npattern $%c/#\npattern own/%c\nuser ann\ntopic deny x/%u\ntopic read "\u00a0\\',

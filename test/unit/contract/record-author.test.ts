@@ -17,7 +17,7 @@ function roundTrip(author: RecordAuthor): RecordAuthor | undefined {
   return authorOf(batch, cursor)
 }
 
-it('is stored exactly, without entering the key index', () => {
+it('the author is stored exactly, without entering the key index', () => {
   for (const clientId of ['zähler/7', undefined])
     for (const userName of ['工厂', undefined]) assert.deepEqual(roundTrip({ clientId, userName }), { clientId, userName })
 })

@@ -43,7 +43,7 @@ function contents(batch: RecordBatch): unknown[] {
   return records
 }
 
-test('a batch gives back what was put into it, after parsing too', () => {
+test('a batch returns its records unchanged, also after parsing', () => {
   const plain = { retain: false, expiryMs: 0, sequence: -1, epoch: 0, headers: '' }
   const expected = [
     { ...plain, topic: 'a/b', qos: 1, position: 1_000_000, publisher: 7, payload: 'hello' },
@@ -126,7 +126,7 @@ test('stamping by the leader leaves the CRC of the broker valid', () => {
   assert.equal(RecordBatch.parse(batch.bytes).basePosition, 5)
 })
 
-test('copied records keep their distance, so that a batch may have gaps', () => {
+test('copied records keep their offset deltas, so that a batch may have gaps', () => {
   const batch = sample()
   const builder = new RecordBatchBuilder()
   const cursor = new RecordCursor()
@@ -158,7 +158,7 @@ test('a builder takes as many topics as an index can name, and says when it is f
   assert.equal(builder.topic('t3'), 3)
 })
 
-test('D-407: a batch for a log in memory equals any other once it is sealed, also after it was marked as passed', () => {
+test('D-407: a batch for a log in memory equals any other once it is sealed, also after it was marked as forwarded', () => {
   const filled = (qos: number): RecordBatchBuilder => {
     const builder = new RecordBatchBuilder()
     for (const topic of ['a', 'größe', 'a', '温度', 'b', 'größe'])
@@ -166,12 +166,12 @@ test('D-407: a batch for a log in memory equals any other once it is sealed, als
     return builder
   }
   for (const qos of [0, 1]) {
-    const fleeting = filled(qos).buildUnsealed()
-    assert.throws(() => RecordBatch.parse(fleeting.bytes), /CRC/)
-    assert.deepEqual(fleeting.copy().seal().bytes, filled(qos).build().bytes)
-    assert.deepEqual(RecordBatch.parse(fleeting.seal().bytes).topics, ['a', 'größe', '温度', 'b'])
-    fleeting.markForwarded()
-    assert.equal(RecordBatch.parse(fleeting.seal().bytes).isForwarded, true)
+    const inMemory = filled(qos).buildUnsealed()
+    assert.throws(() => RecordBatch.parse(inMemory.bytes), /CRC/)
+    assert.deepEqual(inMemory.copy().seal().bytes, filled(qos).build().bytes)
+    assert.deepEqual(RecordBatch.parse(inMemory.seal().bytes).topics, ['a', 'größe', '温度', 'b'])
+    inMemory.markForwarded()
+    assert.equal(RecordBatch.parse(inMemory.seal().bytes).isForwarded, true)
   }
 })
 
@@ -182,7 +182,7 @@ test('each topic is found in the bytes of its batch, behind its length', () => {
   }
 })
 
-test('a cursor reports as damage the few bytes that a wrong length leaves at the end of the records', () => {
+test('a cursor reports trailing bytes left by a wrong length as corruption', () => {
   const builder = new RecordBatchBuilder()
   builder.append(builder.topic(''), 0, 0, 0, -1, NO_HEADERS, Buffer.alloc(10), 0, 10)
   const batch = builder.build()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// deploy/kubernetes: the objects are what Kubernetes takes, they fit each other, and their environment configures three nodes that find each other.
+// deploy/kubernetes: the objects are valid and consistent, and their environment configures a three-node cluster.
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
@@ -16,7 +16,7 @@ const split = manifestsIn('deploy/kubernetes/split')
 const ofKind = <T>(kind: string, from = manifests): readonly T[] =>
   from.filter((manifest) => manifest.kind === kind) as unknown as readonly T[]
 
-/** What the types of Kubernetes say against objects: unknown and missing fields, and values of another type. */
+/** Type-checks objects against the Kubernetes types: unknown fields, missing fields and wrong value types. */
 function typeErrors(objects: readonly Manifest[]): readonly string[] {
   const declarations = objects.map(({ apiVersion, kind }, index) => {
     const from = `kubernetes-types/${apiVersion.includes('/') ? apiVersion.replace(/\..*\//, '/') : `core/${apiVersion}`}.js`
@@ -45,14 +45,14 @@ suite('deploy/kubernetes', () => {
   const pod = nodes.spec?.template
   const container = pod?.spec?.containers[0] as Container
 
-  test('every object is one that Kubernetes knows', () => {
+  test('every object is valid for Kubernetes', () => {
     assert.deepEqual(typeErrors([...manifests, ...split]), [])
     const misspelt = { apiVersion: 'v1', kind: 'Service', spec: { publishNotReady: true } }
     assert.match(typeErrors([misspelt]).join(), /publishNotReady/)
     assert.match(typeErrors([{ ...misspelt, spec: { ports: [{ port: '1883' }] } } as Manifest]).join(), /number/)
   })
 
-  test('services, budget and volumes name what there is', () => {
+  test('services, the disruption budget and volumes refer to existing objects', () => {
     const labels = pod?.metadata?.labels ?? {}
     const [brokers] = ofKind<Deployment>('Deployment') as [Deployment]
     assert.deepEqual(brokers.spec?.selector.matchLabels, brokers.spec?.template.metadata?.labels)

@@ -5,7 +5,7 @@ import type { Service } from 'kubernetes-types/core/v1.js'
 
 type Environment = Readonly<Record<string, string>>
 
-/** Of the first container in the pod `index` of a set, from 0. Secrets have a text of their own. */
+/** The environment of the first container in pod `index` (from 0) of a set. Secrets get stand-in values. */
 export function environmentOf({ metadata, spec }: StatefulSet, index: number): Environment {
   const ordinal = index + (spec?.ordinals?.start ?? 0)
   const fields: Environment = {
@@ -22,7 +22,7 @@ export function environmentOf({ metadata, spec }: StatefulSet, index: number): E
   )
 }
 
-/** What a container is told of the services in its namespace, unless `enableServiceLinks` is false. */
+/** The variables that a container gets for the services in its namespace, unless `enableServiceLinks` is false. */
 export function serviceLinks(services: readonly Service[]): Environment {
   const links: [string, string][] = []
   for (const [index, { metadata, spec }] of services.entries()) {

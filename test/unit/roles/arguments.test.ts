@@ -7,7 +7,7 @@ import { HELP, parseArguments } from '../../../roles/arguments.ts'
 const parse = (line: string) => parseArguments(line === '' ? [] : line.split(' '))
 
 describe('arguments', () => {
-  it('nothing means: run with defaults', () => {
+  it('no arguments means running with defaults', () => {
     assert.deepEqual(parse(''), { kind: 'run', file: undefined, settings: [] })
   })
 
@@ -25,7 +25,7 @@ describe('arguments', () => {
     assert.deepEqual(parseArguments(['--set', 'log.level = "info"']), { kind: 'run', file: undefined, settings: ['log.level = "info"'] })
   })
 
-  it('--hash-password takes its form attached or after it, and repeats nothing that may be a password', () => {
+  it('--hash-password takes its format attached or as the next argument, and never echoes a possible password', () => {
     for (const line of ['--hash-password=scram-sha-256', '--hash-password scram-sha-256', '--hash-password SCRAM-SHA-256'])
       assert.deepEqual(parse(line), { kind: 'hash-password', form: 'scram-sha-256' })
     assert.deepEqual(parse('--hash-password'), { kind: 'hash-password', form: 'scrypt' })
@@ -42,7 +42,7 @@ describe('arguments', () => {
     for (const line of ['--version', '-V']) assert.deepEqual(parse(line), { kind: 'version' })
   })
 
-  it('misuse names the word that is wrong', () => {
+  it('a usage error names the wrong argument', () => {
     const problems: readonly (readonly [string, string])[] = [
       ['--confg c.toml', '--confg is not an option: did you mean --config?'],
       ['–config c.toml', '–config is not an option: did you mean --config? Its dashes are typographic ones'],
@@ -63,7 +63,7 @@ describe('arguments', () => {
     for (const [line, problem] of problems) assert.deepEqual(parse(line), { kind: 'misused', problem })
   })
 
-  it('what follows ctl is its own', () => {
+  it('arguments after ctl are passed to ctl', () => {
     assert.equal(parse('ctl cluster status --json').kind, 'ctl')
     assert.equal(parse('ctl --json cluster join').kind, 'ctl-misused')
     assert.deepEqual(parse('ctl clients list'), { kind: 'shell', words: ['clients', 'list'] })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The life of a node: order of start and stop, failures, readiness, and the bound on the stop.
+// Node lifecycle: start and stop order, failures, readiness, and the shutdown timeout.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Component } from '#base/component'
@@ -10,7 +10,7 @@ import { Node, STOP_MS_MAX } from '../../../roles/node.ts'
 
 const LOGGER: Logger = { log: () => undefined, scope: () => LOGGER }
 
-/** A clock that stands still until it is told. */
+/** A manually advanced clock. */
 class HandClock implements Clock {
   readonly #timers = new Set<{ readonly dueMs: number; readonly fire: () => void }>()
   #nowMs = 0
@@ -71,7 +71,7 @@ describe('Node', () => {
     assert.equal(clock.timerCount, 0)
   })
 
-  it('a component that fails to start stops those started, itself included, and the failure is told', async () => {
+  it('a component that fails to start stops those started, itself included, and the failure is reported', async () => {
     const { events, component, node } = stage()
     const broken = component('meta', { start: failing('no disk') })
     await assert.rejects(node.start([component('http'), broken, component('broker')]), /no disk/)
@@ -105,7 +105,7 @@ describe('Node', () => {
     assert.deepEqual(events.slice(3), ['stop broker', 'stop http'])
   })
 
-  it('a component that hangs is named when the time is over', async () => {
+  it('a hanging component is named at the timeout', async () => {
     const { clock, component, node } = stage()
     await node.start([component('http'), component('meta', { stop: never }), component('broker')])
     const stopping = node.stop()
@@ -114,7 +114,7 @@ describe('Node', () => {
     assert.deepEqual(await stopping, { kind: 'unclean', problems: [`meta did not stop within ${STOP_MS_MAX} ms`] })
   })
 
-  it('repeated stops are one stop', async () => {
+  it('stop is idempotent', async () => {
     const { events, component, node } = stage()
     await node.start([component('http')])
     assert.deepEqual(await Promise.all([node.stop(), node.stop()]), [{ kind: 'clean' }, { kind: 'clean' }])
@@ -149,7 +149,7 @@ describe('Node', () => {
     assert.deepEqual(observed, ['node: starting', 'raft: no quorum'])
   })
 
-  it('hands a configuration over in the order of the start; one that fails does not keep it from the others', async () => {
+  it('reloads components in start order, and one failure does not block the others', async () => {
     const { events, component, node } = stage()
     const outcome = loadConfig({})
     assert.ok(outcome.kind === 'loaded')

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The day of an operator with the shell alone, on a real node; and no route of its API without a command.
+// Everyday operations through the CLI on a real node, and a command for every API route.
 
 import assert from 'node:assert/strict'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
@@ -53,7 +53,7 @@ async function done(...words: string[]): Promise<string> {
   return stdout
 }
 
-it('every route has a command, and every command a route that takes what it gives', async () => {
+it('every route has a command, and every command has a route that accepts its arguments', async () => {
   const document = (await (await fetch(`${http}/api/openapi.json`)).json()) as {
     readonly paths: Readonly<Record<string, Readonly<Record<string, { readonly parameters?: readonly Parameter[] }>>>>
   }
@@ -111,7 +111,7 @@ it('a user is created, restricted, refused, found, disconnected and waited for; 
   assert.match(unknown.stderr, /no client 'nobody' is connected/)
 })
 
-it('what goes on is measured: groups of the node, rates of clients and topics, and what is stored of a topic', async () => {
+it("the CLI shows the node's groups, client and topic rates, and a topic's stored size", async () => {
   assert.match(await done('node'), /^raftGroups\n +id +kind.*\n +1 +metadata +leader /m)
   const client = await connectAsync(mqtt, { clientId: 'noisy', username: 'ann', password: 'password-of-ann' })
   let isMeasured = false

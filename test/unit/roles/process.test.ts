@@ -53,7 +53,7 @@ describe('robustmq', () => {
     assert.match(missing.stderr, /^robustmq: cannot read .*none\.toml: ENOENT/)
   })
 
-  it('a connector that can not be what its table says is refused as other mistakes are', async () => {
+  it('an invalid connector table is rejected like any other configuration error', async () => {
     const file = join(directory, 'connector.toml')
     await writeFile(file, '[[connector]]\nname = "a"\ntype = "http"\nfilter = "a"\nurl = "http://127.0.0.1:1/"\nrat = 5\n')
     const problem = `robustmq: ${file}:6: connector[0].rat: there is no such key, did you mean rate?\n`
@@ -63,7 +63,7 @@ describe('robustmq', () => {
     }
   })
 
-  it('ctl without a command it knows prints its usage and exits with 2, and so does one that has nobody to ask', async () => {
+  it('ctl prints its usage and exits with 2 for an unknown command, or without a node address', async () => {
     for (const words of [['ctl'], ['ctl', 'storage'], ['ctl', 'cluster', 'join']]) {
       const { code, stdout, stderr } = await finished(words)
       assert.deepEqual([code, stdout], [2, ''])
@@ -77,7 +77,7 @@ describe('robustmq', () => {
     assert.match(help.stdout, /^Usage: robustmq ctl/)
   })
 
-  it('--check and --print-config only look, and exit with 0', async () => {
+  it('--check and --print-config change nothing, and exit with 0', async () => {
     const check = await finished(['--check', ...options('unused', 1)])
     assert.deepEqual([check.code, check.stdout], [0, 'the configuration is valid\n'])
     const print = await finished(['--print-config', '--set', 'mqtt.max_qos=1'], { ROBUSTMQ_NODE_ID: '7' })
@@ -121,16 +121,16 @@ describe('robustmq', () => {
     assert.equal(run.stdout, '')
   })
 
-  it('a second signal while the stop takes its time ends the process with 1', async () => {
+  it('a second signal during a slow shutdown exits with 1', async () => {
     const port = await freePort()
     const run = launch(options('impatient', port))
     await ready(run)
-    // A connection that says nothing holds the HTTP server back for a second.
+    // An idle connection delays the HTTP server's shutdown by a second.
     const silent = connect(port, '127.0.0.1').on('error', () => undefined)
     await once(silent, 'connect')
-    const nagging = setInterval(() => run.child.kill('SIGTERM'), 50)
+    const repeatedSignal = setInterval(() => run.child.kill('SIGTERM'), 50)
     assert.equal(await run.exited, 1)
-    clearInterval(nagging)
+    clearInterval(repeatedSignal)
     assert.match(run.stderr, /SIGTERM while stopping: exiting immediately/)
   })
 

@@ -16,7 +16,7 @@ describe('robustmq: reload', () => {
   })
   after(() => rm(directory, { recursive: true }))
 
-  it('a topic with offline = false among stored ones; SIGHUP moves the exception at once, for a publisher that is connected', async () => {
+  it('SIGHUP immediately changes which topic has offline = false, even for a connected publisher', async () => {
     const port = await freePort()
     const file = join(directory, 'topics.toml')
     const text = (filter: string): string =>
@@ -62,7 +62,7 @@ describe('robustmq: reload', () => {
     assert.equal(await run.exited, 0, run.stderr)
   })
 
-  it('a long configuration is read in a thread: what changed takes effect, and what is wrong is told with its line', async () => {
+  it('a large configuration is parsed in a thread: changes apply, and errors are reported with their line', async () => {
     const port = await freePort()
     const file = join(directory, 'long.toml')
     const users = Array.from({ length: 2_000 }, (_, index) => `[[security.users]]\nuser_name = "user-${index}"\npassword = "x"\n`).join('')
@@ -83,7 +83,7 @@ describe('robustmq: reload', () => {
     assert.equal(await run.exited, 0, run.stderr)
   })
 
-  it('SIGHUP changes the level of the log, and names what has to wait', async () => {
+  it('SIGHUP changes the log level, and lists the changes that need a restart', async () => {
     const file = join(directory, 'level.toml')
     const text = (level: string, port: number): string =>
       `data_path = "${join(directory, 'level')}"\nhttp_port = ${port}\n[log]\nlevel = "${level}"\n[mqtt]\ntcp_port = 0\n`
@@ -99,7 +99,7 @@ describe('robustmq: reload', () => {
     assert.match(run.stderr, / debug node: stopped component=broker\n/)
   })
 
-  it('data in a folder named ~, where an earlier version kept it, is not left without a word', async () => {
+  it('data in a folder named ~, where an earlier version kept it, is not silently ignored', async () => {
     await mkdir(join(directory, '~', 'mq'), { recursive: true })
     await writeFile(join(directory, '~', 'mq', 'identity'), '')
     const words = ['--set', 'data_path=~/mq', '--set', 'http_port=0', '--set', 'mqtt.tcp_port=0']

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The executable as a process, with what it writes.
+// Runs the executable as a process, and captures its output.
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 
 const EXECUTABLE = fileURLToPath(new URL('../../../roles/robustmq.cjs', import.meta.url))
 
-/** Tests run side by side: none of them may take a port that it has not chosen. */
+/** Tests run in parallel, so none may bind a default port. */
 const NO_FIXED_PORT = { ROBUSTMQ_MQTT__WS_PORT: '0' }
 
 export interface Run {
@@ -40,7 +40,7 @@ export async function finished(
   return Object.assign(run, { code: await run.exited })
 }
 
-/** Resolves when it has said that it is ready. */
+/** Resolves when the process reports that it is ready. */
 export async function ready(run: Run): Promise<void> {
   const gone = run.exited.then((code) => assert.fail(`exit ${code}: ${run.stderr}`))
   while (!run.stdout.includes('\n')) await Promise.race([once(run.child.stdout as NodeJS.ReadableStream, 'data'), gone])

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { budgetDescriptors, descriptorLimit } from '#runtime'
 
-test('files have their descriptors before clients come, and clients have some at any limit', () => {
+test('descriptors are reserved for files first, and clients get some at any limit', () => {
   for (const limit of [64, 256, 1024, 20_000, 1_048_576]) {
     const { tables, sockets } = budgetDescriptors(limit)
     assert.ok(sockets >= limit / 4 && tables >= 32, `${limit}`)

@@ -49,7 +49,7 @@ describe('JsonLogger', () => {
     assert.equal(lines.length, 2)
   })
 
-  it('another level holds for scopes that were made before', () => {
+  it('a level change applies to existing scopes', () => {
     const { lines, logger } = capture({ level: 'warn', format: 'text' })
     const scope = logger.scope('s')
     logger.setLevel('debug')

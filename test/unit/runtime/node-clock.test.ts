@@ -24,7 +24,7 @@ describe('NodeClock', () => {
     timer.cancel()
   })
 
-  it('a timer longer than the loop can count does not fire at once', async () => {
+  it('a delay beyond the Node.js timer maximum does not fire immediately', async () => {
     const timer = clock.after(2 ** 40, () => assert.fail('it is due in 34 years'))
     await fired(5)
     timer.cancel()
@@ -44,7 +44,7 @@ describe('NodeClock', () => {
     assert.deepEqual(order, ['promise', 'turn', 'timer'])
   })
 
-  it('the end of a job comes after all that it has put off in promises, and before the end of the turn', async () => {
+  it("end-of-job callbacks run after the job's promises, and before the end of the turn", async () => {
     const order: string[] = []
     const ends = [
       new Promise<void>((resolve) => clock.endOfTurn(() => resolve(void order.push('turn')))),

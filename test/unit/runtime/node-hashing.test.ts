@@ -8,7 +8,7 @@ import { NodeHashing } from '#runtime'
 const COST = { rounds: 1024, blockSize: 8, parallel: 1 }
 const derive = (hashing: NodeHashing): Promise<Buffer> => hashing.scrypt(Buffer.from('p'), Buffer.from('s'), COST, 32)
 
-test('beyond the derivations that run and those that wait, the next is refused; later ones are not', async () => {
+test('a derivation is rejected while the queue is full, and accepted again later', async () => {
   const hashing = new NodeHashing(3)
   const taken = Array.from({ length: 7 }, () => derive(hashing))
   await assert.rejects(derive(hashing), (error) => isPlatformError(error, ERROR_CODES.quotaExceeded))
@@ -17,13 +17,13 @@ test('beyond the derivations that run and those that wait, the next is refused; 
   assert.deepEqual(await derive(hashing), keys[0])
 })
 
-test('a derivation that fails makes room for the next', async () => {
+test('a failed derivation frees its slot', async () => {
   const hashing = new NodeHashing(1)
   for (let at = 0; at < 8; at++) await assert.rejects(hashing.pbkdf2(Buffer.from('p'), Buffer.from('s'), 0, 'sha256'))
   assert.equal((await derive(hashing)).length, 32)
 })
 
-test('the loop turns while a password is derived', async () => {
+test('password hashing does not block the event loop', async () => {
   const hashing = new NodeHashing(1)
   let turns = 0
   let isDone = false

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The store against a disk that does not keep what it was given, and against RocksDB where it does not tell.
+// The store's integrity checks against disk corruption, including cases that RocksDB does not report.
 import assert from 'node:assert/strict'
 import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -19,7 +19,7 @@ const LAZY = { sync: false }
 const key = (text: string): Buffer => Buffer.from(text, 'latin1')
 const put = (name: string, value: string) => ({ key: key(name), value: key(value) })
 
-/** Time that passes when the test says so. */
+/** A manually advanced clock. */
 class HandClock {
   #fire: (() => void) | undefined
   after(_delayMs: number, fire: () => void): Timer {
@@ -73,7 +73,7 @@ async function flipBit(path: string, at: number): Promise<void> {
   await writeFile(path, bytes)
 }
 
-/** Writes by the binding itself, behind the back of the store. */
+/** Writes directly through the binding, bypassing the store. */
 async function tamper(directory: string, operations: readonly level.Operation[]): Promise<void> {
   const options = { cacheSize: 1 << 20, writeBufferSize: 1 << 20, compression: false }
   const database = await new Promise<level.Database>((resolve, reject) => {
@@ -86,7 +86,7 @@ async function tamper(directory: string, operations: readonly level.Operation[])
 }
 
 describe('E6 the chain of writes', () => {
-  it('a bit flips in the log of RocksDB, which skips the rest of that block of 32 KiB: the store refuses, and goes on refusing', async (context) => {
+  it('a bit flip makes RocksDB skip the rest of a 32 KiB WAL block, and the store refuses to open every time', async (context) => {
     const directory = await scratch(context)
     const kv = await open(directory)
     for (let at = 0; at < 30; at++) await kv.write([put(`k${at}`, `value ${at};`.padEnd(5_000, '.'))], LAZY)
@@ -101,7 +101,7 @@ describe('E6 the chain of writes', () => {
     }
   })
 
-  it('it goes on over reopens, and scans do not see it', async (context) => {
+  it('the chain continues across reopens, and is invisible to scans', async (context) => {
     const directory = await scratch(context)
     for (let round = 0; round < 3; round++) {
       const kv = await open(directory)
@@ -135,7 +135,7 @@ describe('E6 the chain of writes', () => {
     await kv.close()
   })
 
-  it('close waits for the writes that were given', async (context) => {
+  it('close waits for pending writes', async (context) => {
     const directory = await scratch(context)
     const kv = await open(directory)
     const writes = Promise.all(Array.from({ length: 50 }, (_, at) => kv.write([put(`k${at}`, 'x')], LAZY)))
@@ -152,7 +152,7 @@ async function chainNumber(kv: Kv): Promise<number> {
   return Number(link?.key.readBigUInt64BE(link.key.length - 8))
 }
 
-it('a key stands before the chain, at which scans of the last keys of owners end', async (context) => {
+it('a sentinel key before the chain ends scans of the last application keys', async (context) => {
   const kv = await open(await scratch(context))
   await kv.write([put('k', 'x')], LAZY)
   assert.equal((await kv.scan({ gte: RESERVED_PREFIX, lt: CHAIN_RANGE.gte })).length, 1)
@@ -160,7 +160,7 @@ it('a key stands before the chain, at which scans of the last keys of owners end
 })
 
 describe('R48 a write that fails', () => {
-  it('takes all with it that were given after it: nothing is stored behind a gap', async () => {
+  it('fails all later writes, so nothing is stored after a gap', async () => {
     const calls: level.Done[] = []
     const chained = { _put() {}, _del() {}, _clear() {}, _write: (_options: unknown, done: level.Done) => calls.push(done) }
     const handle = { batch: () => chained } as unknown as level.Handle
@@ -176,7 +176,7 @@ describe('R48 a write that fails', () => {
 })
 
 describe('E6 the checksum of values', () => {
-  it('any flipped bit of key or value, and any cut, is seen; an empty value is sealed too', () => {
+  it('any bit flip in key or value and any truncation is detected, and empty values have checksums too', () => {
     for (const text of ['', 'a', 'some value']) {
       const stored = sealValue(key('name'), key(text))
       assert.deepEqual(unsealValue(key('name'), stored), key(text))
@@ -190,7 +190,7 @@ describe('E6 the checksum of values', () => {
     }
   })
 
-  it('L29: a verification tells which values are damaged, ends nothing, and goes on behind them', async (context) => {
+  it('L29: verification reports corrupt values, is not fatal, and continues past them', async (context) => {
     const directory = await scratch(context)
     const first = await open(directory)
     await first.write(
@@ -241,10 +241,10 @@ describe('E6 the checksum of values', () => {
   }
 })
 
-describe('E6 values that stand alone', () => {
+describe('E6 independent values', () => {
   const isolates = (name: Buffer): boolean => name[0] === 0x69
 
-  it('damage to one is for its reader to deal with: the store goes on', async (context) => {
+  it('corruption of one fails only its reader, and the store continues', async (context) => {
     const directory = await scratch(context)
     await (await open(directory)).close()
     await tamper(directory, [{ type: 'put', key: key('i1'), value: key('damaged') }])
@@ -261,7 +261,7 @@ describe('E6 values that stand alone', () => {
     await kv.close()
   })
 
-  it('damage to any other ends the process all the same', async (context) => {
+  it('corruption of any other value still ends the process', async (context) => {
     const directory = await scratch(context)
     await (await open(directory)).close()
     await tamper(directory, [{ type: 'put', key: key('x'), value: key('damaged') }])
@@ -273,8 +273,8 @@ describe('E6 values that stand alone', () => {
   })
 })
 
-describe('E6 what is refused at the start', () => {
-  it('a store without a mark of its format, though there are keys in it', async (context) => {
+describe('E6 stores that are rejected at startup', () => {
+  it('a non-empty store without a format marker', async (context) => {
     const directory = await scratch(context)
     await tamper(directory, [{ type: 'put', key: key('a'), value: key('1') }])
     await assert.rejects(open(directory), isRefusal(ERROR_CODES.dataVersion, directory))
@@ -309,7 +309,7 @@ describe('E6 what is refused at the start', () => {
     let kv = await open(directory)
     await kv.write([put('a', '1')], LAZY)
     await kv.close()
-    // The log is made a table when it is replayed.
+    // Replaying the WAL flushes it to a table file.
     kv = await open(directory)
     await kv.close()
     const table = (await readdir(directory)).find((name) => name.endsWith('.sst')) as string
@@ -317,7 +317,7 @@ describe('E6 what is refused at the start', () => {
     await assert.rejects(open(directory), isRefusal(ERROR_CODES.dataDamaged, directory))
   })
 
-  it('a key in a table is another: it would leave the range that is read, and its checksum with it', async (context) => {
+  it('a key in a table file is altered, which would move it and its checksum out of the scanned range', async (context) => {
     const directory = await scratch(context)
     let kv = await open(directory)
     await kv.write(
@@ -337,7 +337,7 @@ describe('E6 what is refused at the start', () => {
 describe('R48 the deadline of calls', () => {
   const PARTS = 4
 
-  it('a call that has no answer ends the process, once, after the deadline and before a quarter more', () => {
+  it('a hanging call ends the process once, between 1 and 1.25 times the deadline', () => {
     const crashes = new Crashes()
     const guard = new StoreGuard('/d/kv', { ...crashes.options, timeoutMs: 2_000 })
     guard.begin()
@@ -349,7 +349,7 @@ describe('R48 the deadline of calls', () => {
     assert.match(crashes.last.message, /the store in \/d\/kv has not answered for 2 s/)
   })
 
-  it('calls that are answered do not, however many there are', () => {
+  it('completed calls never trigger the deadline, however many there are', () => {
     const crashes = new Crashes()
     const guard = new StoreGuard('/d/kv', crashes.options)
     for (let part = 0; part < 10 * PARTS; part++) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The test runner, run on trees of tests made for the purpose: what it counts, and that nothing that goes wrong is counted as right.
+// The test runner on fixture trees: its counts, and that no failure is counted as a pass.
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
@@ -49,7 +49,7 @@ test('tests are counted, groups and skipped ones are not', () => {
   assert.equal(outcome.code, 0)
 })
 
-test('a failure is told in full, once, and the rest still runs', () => {
+test('a failure is reported in full, once, and the rest still runs', () => {
   const outcome = runOn({
     'unit/a':
       "test('outer', async (t) => { await t.test('inner', () => { throw new Error('the reason') }) })\nconsole.log('said by the file')",
@@ -101,7 +101,7 @@ test('slow groups run on request, and a part of a path chooses files', () => {
   assert.equal(passed('--all', 'alpha', 'long'), '3 passed, 0 failed')
 })
 
-test('a choice that fits nothing is a failure, not a success with nothing done', () => {
+test('a selection that matches no file fails', () => {
   for (const argv of [['gamma'], ['--only', 'nothing'], ['--unknown'], ['--concurrency', 'many']]) {
     const outcome = runOn({ 'unit/alpha': PASSING }, argv)
     assert.equal(outcome.lastLine, '0 passed, 1 failed', argv.join(' '))

@@ -36,13 +36,13 @@ function rulesBroken(statement: string): readonly string[] {
   })
 }
 
-test('E5: a promise that nobody waits for is found, whoever made it', () => {
+test('E5: a floating promise is detected, whatever created it', () => {
   for (const statement of ['work()', 'store.write()', 'work().then(() => 1)', 'Promise.resolve(1)', 'text ? work() : undefined']) {
     assert.deepEqual(rulesBroken(statement), ['floating-promise'], statement)
   }
 })
 
-test('E5: a promise that is awaited, returned, caught, kept or given up is not floating', () => {
+test('E5: a promise that is awaited, returned, caught, kept or explicitly discarded is not floating', () => {
   const statements = [
     'await work()',
     'return work()',
@@ -54,13 +54,13 @@ test('E5: a promise that is awaited, returned, caught, kept or given up is not f
   for (const statement of statements) assert.deepEqual(rulesBroken(statement), [], statement)
 })
 
-test('E5: an async function given to somebody who does not wait is found', () => {
+test('E5: an async function passed to a caller that does not await it is detected', () => {
   assert.deepEqual(rulesBroken('later(async () => { await work() })'), ['floating-promise'])
   assert.deepEqual(rulesBroken('wait(async () => { await work() })'), [])
   assert.deepEqual(rulesBroken("test('a story', async () => { await work() })"), [])
 })
 
-test('a switch over a closed set names all of it, or has a default', () => {
+test('a switch over a union is exhaustive, or has a default', () => {
   assert.deepEqual(rulesBroken("switch (kind) { case 'a': break; case 'b': break }"), ['switch'])
   assert.deepEqual(rulesBroken("switch (kind) { case 'a': break; case 'b': case 'c': break }"), [])
   assert.deepEqual(rulesBroken("switch (kind) { case 'a': break; default: }"), [])

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Each rule of tidy, broken and kept, in files that exist only here.
+// Passing and failing cases for each tidy rule, on in-memory files.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EMPTY_NAMES, LAYERS } from '../../../scripts/tidy/architecture.ts'
@@ -22,7 +22,7 @@ const objects = (check: Check, path: string, text: string): boolean => places(ch
 
 const importing = (path: string, specifier: string): boolean => objects(checkImports, path, `import { x } from '${specifier}'`)
 
-test('the table of layers lets no layer know one of its own rank or above', () => {
+test('the table of layers lets no layer import one of its own rank or above', () => {
   for (const [name, layer] of Object.entries(LAYERS)) {
     for (const other of layer.mayImport) assert.ok((LAYERS[other]?.rank ?? Number.NaN) < layer.rank, `${name} may import ${other}`)
   }
@@ -57,7 +57,7 @@ test('B1: types, re-exports, dynamic imports and workers are imports too', () =>
   )
 })
 
-test('B1: the console knows no other layer, and the node does not load its pages', () => {
+test('B1: the console imports no other layer, and the node does not load its pages', () => {
   assert.equal(importing('src/console/page/a.tsx', '../api/b.ts'), false)
   assert.ok(importing('src/console/a.tsx', '#base/error'), 'console to base')
   assert.ok(importing('src/server/a.ts', '#console'), 'server to console')
@@ -67,7 +67,7 @@ test('B1: the console knows no other layer, and the node does not load its pages
   assert.ok(objects(checkModuleState, 'src/console/page.tsx', 'render()'), 'and only a page')
 })
 
-test('B2: relative inside a layer, by the name of the layer across', () => {
+test("B2: imports are relative within a layer, and use the layer's alias across layers", () => {
   assert.equal(importing('src/meta/service/a.ts', '../codec/b.ts'), false)
   assert.ok(importing('src/meta/service/a.ts', '../../raft/group.ts'), 'relative into another layer')
   assert.ok(importing('src/raft/a.ts', '#raft'), 'its own layer by name')
@@ -76,7 +76,7 @@ test('B2: relative inside a layer, by the name of the layer across', () => {
   assert.ok(importing('src/meta/a.ts', '#nowhere'), 'an unknown layer')
 })
 
-test('B3: the core of raft knows nothing around it, and log stores are known by their port', () => {
+test('B3: the Raft core imports nothing around it, and log stores are used through their port', () => {
   assert.equal(importing('src/raft/host.ts', './group/driver.ts'), false)
   assert.equal(importing('src/raft/group/driver.ts', '../core/raft-core.ts'), false)
   assert.equal(importing('src/raft/log/file/append.ts', '../../log-store.ts'), false)
@@ -87,7 +87,7 @@ test('B3: the core of raft knows nothing around it, and log stores are known by 
   assert.ok(importing('src/raft/log/file/append.ts', '../../core/raft-core.ts'), 'a log store to the core')
 })
 
-test('B3: in MQTT a packet is handled in terms of its session, which knows no packet, and the codec knows neither', () => {
+test('B3: MQTT packet handlers import the session but not the reverse, and the codec imports neither', () => {
   for (const packet of ['connect', 'publish', 'subscribe']) {
     assert.equal(importing(`src/protocol/mqtt/${packet}/a.ts`, '../session/b.ts'), false)
     assert.ok(importing('src/protocol/mqtt/session/a.ts', `../${packet}/b.ts`), `session to ${packet}`)
@@ -97,7 +97,7 @@ test('B3: in MQTT a packet is handled in terms of its session, which knows no pa
   assert.equal(importing('src/protocol/mqtt/compose.ts', './session/b.ts'), false)
 })
 
-test('B3: parts that the protocols share do not know each other', () => {
+test('B3: parts that the protocols share do not import each other', () => {
   const parts = ['alarm', 'security', 'schema', 'network', 'trace']
   for (const part of parts) {
     assert.equal(importing('src/broker/service/a.ts', `../${part}/b.ts`), false)
@@ -107,7 +107,7 @@ test('B3: parts that the protocols share do not know each other', () => {
   }
 })
 
-test('B5: alternatives share what stands above them, and do not know each other', () => {
+test("B5: sibling implementations share their parent's code, and do not import each other", () => {
   assert.equal(importing('src/raft/log/file/read.ts', './append.ts'), false)
   assert.ok(importing('src/raft/log/file/read.ts', '../memory/read.ts'))
   assert.equal(importing('src/connector/sink/s3/s3-sink.ts', '../sink.ts'), false)
@@ -139,7 +139,7 @@ test('B8: the product does not import tests or tools', () => {
   assert.equal(importing('test/sim/clock.ts', '../../src/base/heap.ts'), false)
 })
 
-test('B1: a cycle is told once, with its way, types included', () => {
+test('B1: an import cycle is reported once with its path, including type imports', () => {
   const files = {
     'src/raft/a.ts': "import './b.ts'",
     'src/raft/b.ts': "\nimport type { C } from './c.ts'",
@@ -174,7 +174,7 @@ test('B1: a source file that only tests reach is unused', () => {
   assert.deepEqual(places(checkUnused, files), ['src/base/lonely.ts:1'])
 })
 
-test('D12: time, randomness and the process are ports, wherever the name stands', () => {
+test('D12: time, randomness and process globals are forbidden in any position, in favour of ports', () => {
   const forms = [
     'const now = () => Date.now()',
     'const made = () => new Date()',
@@ -229,7 +229,7 @@ test('B9: a core has no promise and no port', () => {
   assert.equal(objects(checkCores, 'src/raft/core/a.ts', "// await nothing, no Promise\nimport { assert } from '#base/assert'"), false)
 })
 
-test('B7: a module has no state that changes, and importing it does nothing', () => {
+test('B7: a module has no mutable state and no import side effects', () => {
   const broken = ['let count = 0', 'export var x = 1', 'const seen = new Map<string, number>()', 'register(handler)', 'await connect()']
   for (const form of broken) assert.ok(objects(checkModuleState, 'src/meta/a.ts', form), form)
   const kept = [
@@ -250,7 +250,7 @@ test('a default export is refused in all its forms', () => {
   assert.equal(objects(checkDefaultExports, 'src/meta/a.ts', 'export class A {}'), false)
 })
 
-test('a file stops at its limit, which generated code does not have', () => {
+test('files have a length limit, except generated code', () => {
   const lines = (count: number) => 'const x = 1\n'.repeat(count)
   assert.equal(objects(checkFileLengths, 'src/meta/a.ts', lines(800)), false)
   assert.deepEqual(places(checkFileLengths, { 'src/meta/a.ts': lines(801) }), ['src/meta/a.ts:801'])
@@ -279,7 +279,7 @@ test('a file begins with its license and says what it is', () => {
   assert.deepEqual(places(checkHeaders, { 'src/base/a.ts': `// What it is.\n${license}` }), ['src/base/a.ts:1'])
 })
 
-test('no file or folder has a name that says nothing', () => {
+test('generic file and folder names are rejected', () => {
   for (const word of EMPTY_NAMES) {
     assert.ok(objects(checkNames, `src/base/${word}.ts`, ''), word)
     assert.ok(objects(checkNames, `src/base/topic-${word}s.ts`, ''), word)
@@ -290,7 +290,7 @@ test('no file or folder has a name that says nothing', () => {
   assert.ok(objects(checkNames, 'src/base/topicFilter.ts', ''), 'not kebab-case')
 })
 
-test('text has no tabs, no blanks at the end, no path of one machine, no unowned leftovers', () => {
+test('text has no tabs, trailing spaces, machine-specific paths or unowned to-do notes', () => {
   const note = 'TO'.concat('DO')
   const folder = ['', 'work', 'main'].join('/')
   for (const line of ['a\tb', 'a ', 'a\r', `see ${folder}`, `// ${note}: later`, `// ${note}(owner)`]) {

@@ -12,7 +12,7 @@ const RECORD = recordOf(
 )
 const result = async (text: string): Promise<unknown> => (await compileExpression(text))(RECORD)
 
-it('an expression looks at a message, and calculates with it', async () => {
+it('an expression reads message fields and computes with them', async () => {
   const values: Readonly<Record<string, unknown>> = {
     'payload.temp > 20': true,
     'payload.temp > 20.0 && topic.startsWith("plant/")': true,
@@ -29,12 +29,12 @@ it('an expression looks at a message, and calculates with it', async () => {
   for (const [text, value] of Object.entries(values)) assert.deepEqual(await result(text), value, text)
 })
 
-it('a message that lacks what is asked for gives nothing', async () => {
+it('a missing field yields no value', async () => {
   assert.equal(await result('payload.missing > 1'), undefined)
   assert.equal((await compileExpression('payload.temp > 1'))(recordOf('t', 'text')), undefined)
 })
 
-it('what would cost without bound is refused when it is written', async () => {
+it('an expression with unbounded cost is rejected at compile time', async () => {
   const refused = {
     'payload.name.matches("(a+)+$")': /like/,
     'payload.list.all(x, payload.list.exists(y, x == y))': /cannot be nested/,
@@ -46,7 +46,7 @@ it('what would cost without bound is refused when it is written', async () => {
   for (const [text, reason] of Object.entries(refused)) await assert.rejects(compileExpression(text), reason, text.slice(0, 60))
 })
 
-it('a frugal expression makes no value that is many times as large as the message', async () => {
+it('a size-limited expression cannot build a value many times larger than the message', async () => {
   const refused = {
     'payload.list.map(x, payload.list).size() > 0': /map\(\)/,
     'payload.name.split("").join(payload.name) == ""': /join\(\)/,

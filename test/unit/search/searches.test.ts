@@ -15,14 +15,14 @@ import { REQUESTS_MAX } from '../../../src/search/searches.ts'
 import { TOPICS_MAX } from '../../../src/search/series.ts'
 import { Seeded } from '../../fuzz/seeded.ts'
 import { HandClock } from '../hand-clock.ts'
-import { LocalThreads, MemoryLogs } from './search-ground.ts'
+import { LocalThreads, MemoryLogs } from './search-fixture.ts'
 
 const BUDGET_MS = 3000
 const ALL = { fromMs: 0, toMs: 1_000_000, fromOffset: 0, isNewestFirst: false }
 const COMMON = { filter: '#', range: ALL, where: undefined, after: undefined, isAbandoned: () => false }
 const never = (): Promise<never> => new Promise(() => {})
 
-/** Time passes by hand only, but giving way to other work needs no hand. */
+/** A manual clock on which yielding to other work completes automatically. */
 class YieldingClock extends HandClock {
   override after(delayMs: number, fire: () => void): { cancel(): void } {
     if (delayMs > 0) return super.after(delayMs, fire)
@@ -219,7 +219,7 @@ describe('a request', () => {
     assert.deepEqual([scanned, cutShort], [600, 'a request reads for at most 3 s'])
   })
 
-  it('gives what it has when the rest is in an archive that is away, and goes on when the archive is back', async () => {
+  it('returns partial results while an archive is down, and continues once it is back', async () => {
     const { logs, find, series, fill } = open()
     fill(500)
     logs.beforeRead = ({ from }) => {
@@ -235,7 +235,7 @@ describe('a request', () => {
     assert.equal((await find({ after: first.next })).messages.length, 244)
   })
 
-  it('does not wait for a read for ever, and never passes over damage', async () => {
+  it('times out a hanging read, and never skips corruption', async () => {
     const { clock, logs, find, fill } = open()
     fill(500)
     logs.beforeRead = () => {
@@ -265,7 +265,7 @@ describe('a request', () => {
     await find()
   })
 
-  it('names the part of a question that is wrong', async () => {
+  it('names the invalid part of a query', async () => {
     const { tryFind, trySeries } = open()
     const outcomes = [await tryFind({ where: 'temp >' }), await trySeries({ value: 'temp' }), await tryFind({ after: '0-1' })]
     assert.deepEqual(
@@ -293,19 +293,19 @@ describe('the thread of searches', () => {
     assert.deepEqual([threads.started, threads.ended, clock.timerCount], [2, 2, 0])
   })
 
-  for (const fate of ['dies', 'overruns']) {
-    it(`costs only the request at fault when it ${fate}`, async () => {
+  for (const failure of ['dies', 'overruns']) {
+    it(`fails only the offending request when it ${failure}`, async () => {
       const { clock, threads, find, fill } = open()
       fill(700)
       threads.beforeJob = async ({ kind, criteria }) => {
         if (kind === 'check' || criteria.where !== 'false') return
         await turn()
-        if (fate === 'dies') throw new Error('the thread has ended')
+        if (failure === 'dies') throw new Error('the thread has ended')
         clock.pass(JOB_MS_MAX)
         await never()
       }
       const [before, faulty, behind] = [find({ limit: 5 }), find({ where: 'false' }), find({ where: 'true', limit: 5 })]
-      await assert.rejects(faulty, fate === 'dies' ? /has ended/ : /make them simpler/)
+      await assert.rejects(faulty, failure === 'dies' ? /has ended/ : /make them simpler/)
       assert.deepEqual([(await before).messages.length, (await behind).messages.length], [5, 5])
       assert.deepEqual([threads.started, threads.ended], [2, 1])
     })

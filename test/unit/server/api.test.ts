@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The admin API: who may call what, how mistakes are told, and how its routes are documented.
+// The admin API: authorization, error responses and route documentation.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Context } from 'hono'
@@ -128,7 +128,7 @@ describe('the admin API', () => {
     assert.equal(clock.timerCount, 0)
   })
 
-  it('lets each role do what it may, and nobody else', async () => {
+  it("enforces each role's permissions", async () => {
     const { call } = setUp()
     assert.equal((await call('GET', '/api/v1/free')).status, 200)
     for (const [at, needed] of ROLES.entries()) {
@@ -152,13 +152,13 @@ describe('the admin API', () => {
     assert.equal((await call('PUT', '/api/v1/things/a', 'viewer')).status, 400)
   })
 
-  it('takes parts of a path as they were sent', async () => {
+  it('preserves path segments as sent', async () => {
     const { call } = setUp()
     const name = 'a/b c?ü%'
     assert.deepEqual((await call('PUT', `/api/v1/things/${encodeURIComponent(name)}`, 'viewer', '{"size":1}')).reply, { name })
   })
 
-  it('takes names that browsers drop from a path', async () => {
+  it('accepts names that browsers would normalize out of a path', async () => {
     const { call } = setUp()
     for (const name of ['.', '..', '~.', '~~..', '~', '...', '~...', '~.a']) {
       const path = `/api/v1/things/${toPathSegment(name)}`
@@ -167,7 +167,7 @@ describe('the admin API', () => {
     }
   })
 
-  it('tells failures of the catalogue, and of bugs nothing but that there was one', async () => {
+  it('returns catalogued errors, and hides the details of internal ones', async () => {
     const { call, lines } = setUp()
     const missing = await call('PUT', '/api/v1/things/none', 'viewer', '{"size":1}')
     assert.deepEqual([missing.status, missing.reply.code, missing.reply.detail], [404, 'not-found', 'no such thing'])

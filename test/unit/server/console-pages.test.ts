@@ -50,7 +50,7 @@ it('serves two pages and all that they load, under a policy that allows nothing 
   }
 })
 
-it('sends nothing again to a browser that has it', async () => {
+it('does not resend a file that the browser has cached', async () => {
   const first = await app.request('/')
   const tag = first.headers.get('etag') ?? ''
   assert.equal(first.headers.get('cache-control'), 'no-cache')

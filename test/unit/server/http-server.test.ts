@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The admin HTTP server: health, metrics, errors, and its life as a component.
+// The admin HTTP server: health, metrics, errors, and lifecycle.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
@@ -83,7 +83,7 @@ describe('admin app', () => {
     assert.equal((await app.request('/echo', { method: 'POST', body: 'small' })).status, 200)
   })
 
-  it('tells a failure of the catalogue, and hides the words of any other in the log', async () => {
+  it('returns catalogued errors, and only logs the message of any other', async () => {
     const { app, logger } = adminApp()
     app.get('/busy', () => {
       throw new PlatformError(ERROR_CODES.quotaExceeded, 'too many requests')
@@ -101,8 +101,8 @@ describe('admin app', () => {
   })
 })
 
-/** Time goes on with every look at it. */
-class PassingClock extends NodeClock {
+/** A clock that advances on every read. */
+class AdvancingClock extends NodeClock {
   #now = 0
 
   override monotonic(): number {
@@ -122,7 +122,7 @@ async function started(
 }
 
 describe('HttpServer', () => {
-  it('serves between start and stop, and says where', async (context) => {
+  it('serves between start and stop, and reports its address', async (context) => {
     const { server, port } = await started(context, () => new Response('here'))
     assert.deepEqual(server.addresses(), [`http 127.0.0.1:${port}`])
     assert.equal(await (await fetch(`http://127.0.0.1:${port}/`)).text(), 'here')
@@ -143,7 +143,7 @@ describe('HttpServer', () => {
     await rejectsWith('192.0.2.1', ERROR_CODES.configInvalid)
   })
 
-  it('waits for a port that only a connection of this machine has', async (context) => {
+  it('waits for a port that is held only by a local outgoing connection', async (context) => {
     const other = createServer((peer) => peer.on('error', () => undefined)).listen(0, '127.0.0.1')
     await once(other, 'listening')
     context.after(() => other.close())
@@ -165,7 +165,7 @@ describe('HttpServer', () => {
     assert.equal(await (await fetch(`http://127.0.0.1:${server.addresses()[0]?.split(':').pop()}/`)).text(), 'here')
   })
 
-  it('stop does not wait for connections that say nothing', async (context) => {
+  it('stop does not wait for idle connections', async (context) => {
     const { server, port } = await started(context, () => new Response())
     const silent = connect(port, '127.0.0.1')
     silent.on('error', () => undefined)
@@ -175,12 +175,12 @@ describe('HttpServer', () => {
     await closed
   })
 
-  it('answers requests that come at once one after the other, and ends the connection of a flood', async (context) => {
-    let underWay = 0
+  it('answers pipelined requests sequentially, and closes a flooding connection', async (context) => {
+    let inFlight = 0
     const { port } = await started(context, async (request) => {
-      underWay++
+      inFlight++
       await new Promise(setImmediate)
-      assert.equal(underWay--, 1)
+      assert.equal(inFlight--, 1)
       return new Response(new URL(request.url).pathname)
     })
     const ask = async (count: number): Promise<string> => {
@@ -199,7 +199,7 @@ describe('HttpServer', () => {
     assert.equal(await ask(300), '')
   })
 
-  it('begins one answer in each turn of the loop, whoever asks', async (context) => {
+  it('starts one response per event-loop turn across all clients', async (context) => {
     const turns = [0]
     let over = false
     const count = (): void => {
@@ -211,7 +211,7 @@ describe('HttpServer', () => {
       turns.push((turns.pop() ?? 0) + 1)
       return new Response(null, { status: 404 })
     }
-    const { port } = await started(context, answer, new PassingClock())
+    const { port } = await started(context, answer, new AdvancingClock())
     await Promise.all(
       Array.from({ length: 20 }, async () => {
         const peer = connect(port, '127.0.0.1')
@@ -227,7 +227,7 @@ describe('HttpServer', () => {
     assert.equal(Math.max(...turns), 1)
   })
 
-  it('answers however many connections are open that ask nothing, or whose requests never end', async (context) => {
+  it('keeps answering despite any number of idle connections or unfinished requests', async (context) => {
     const { port } = await started(context, async (request) => new Response(await request.text()))
     const url = `http://127.0.0.1:${port}/`
     for (const words of ['', 'POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n']) {

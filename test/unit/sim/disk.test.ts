@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The simulated disk is a disk, and fails as rule T18 says.
+// The simulated disk passes the disk contract suite, and fails as rule T18 specifies.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isPlatformError } from '#base/error'
@@ -35,7 +35,7 @@ function outcomes(disk: SimDisk, view: (after: SimDisk) => string, rounds = 300)
 }
 
 describe(`a power loss (seed ${SEED})`, () => {
-  it('keeps what was synced, and nothing else if it chooses so', async () => {
+  it('keeps synced data, and may lose everything else', async () => {
     const disk = await written(sectors(2, 1), SECTOR_BYTES, sectors(2, 2))
     const random = new SimRandom(SEED)
     assert.deepEqual(disk.bytes('file'), Buffer.concat([sectors(1, 1), sectors(2, 2)]))
@@ -76,7 +76,7 @@ describe(`a power loss (seed ${SEED})`, () => {
     assert.ok(sizes.has(String(SECTOR_BYTES)) && sizes.has(String(4 * SECTOR_BYTES)))
   })
 
-  it('forgets names until their directory is synced, and a rename happens whole or not', async () => {
+  it('loses directory entries that are not synced, and renames are atomic', async () => {
     const disk = new SimDisk()
     await disk.makeDirectory('d')
     for (const name of ['d/kept', 'd/from', 'd/gone']) await (await disk.open(name, 'create')).close()
@@ -145,7 +145,7 @@ describe('faults of the simulated disk', () => {
     assert.deepEqual(restarted.bytes('file'), sectors(1, 2))
   })
 
-  it('a failed sync drops dirty pages that go on being read, and the next sync does not bring them back', async () => {
+  it('a failed sync drops dirty pages that stay readable from the cache, and the next sync does not bring them back', async () => {
     const disk = await written(sectors(1, 1), 0, sectors(1, 2))
     const file = await disk.open('file', 'open')
     disk.fail('sync')
@@ -159,7 +159,7 @@ describe('faults of the simulated disk', () => {
     assert.deepEqual(disk.crash(random, 'none').bytes('file'), sectors(1, 2), 'writing again makes it durable')
   })
 
-  it('what was injected and has not struck is taken back; that something else has struck is not forgotten by that', async () => {
+  it('pending injected faults can be cancelled, without forgetting those that already fired', async () => {
     const disk = new SimDisk()
     const file = await disk.open('file', 'create')
     disk.fail('sync')
@@ -192,7 +192,7 @@ describe('faults of the simulated disk', () => {
     assert.equal(disk.crash(new SimRandom(SEED), 'none').bytes('file')[3], 0x81)
   })
 
-  it('a clone lives by itself', async () => {
+  it('a clone is independent of the original', async () => {
     const disk = await written(sectors(1, 1), 0, sectors(1, 2))
     const copy = disk.clone()
     await (await copy.open('file', 'open')).write(0, [sectors(1, 3)])

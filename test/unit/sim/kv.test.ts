@@ -28,10 +28,10 @@ kvSuite('simulated', async () => {
 it('process death keeps every batch that was confirmed, synced or not', async () => {
   const world = new World({ seed: 1 })
   const store = new SimKvStore(world, world.random.stream('kv'), CONDITIONS)
-  const life = new Incarnation(1, 1)
-  const kv = store.open(life)
+  const incarnation = new Incarnation(1, 1)
+  const kv = store.open(incarnation)
   for (const name of ['a', 'b', 'c']) await world.runUntil(kv.write([put(name, '1')], { sync: false }))
-  life.end()
+  incarnation.end()
   store.kill()
   assert.equal(await world.runUntil(everything(store.open(new Incarnation(1, 2)))), 'a=1 b=1 c=1')
 })
@@ -41,13 +41,13 @@ it('R8: a power loss keeps a prefix of the batches, whole ones, at least up to t
   for (let seed = 1; seed <= 60; seed++) {
     const world = new World({ seed })
     const store = new SimKvStore(world, world.random.stream('kv'), CONDITIONS)
-    const life = new Incarnation(1, 1)
-    const kv = store.open(life)
+    const incarnation = new Incarnation(1, 1)
+    const kv = store.open(incarnation)
     await world.runUntil(kv.write([put('a', '1'), put('A', '1')], { sync: false }))
     await world.runUntil(kv.write([put('b', '1'), put('B', '1')], { sync: true }))
     await world.runUntil(kv.write([put('c', '1'), put('C', '1')], { sync: false }))
     await world.runUntil(kv.write([put('d', '1'), put('D', '1')], { sync: false }))
-    life.end()
+    incarnation.end()
     store.crash()
     outcomes.add(await world.runUntil(everything(store.open(new Incarnation(1, 2)))))
   }
@@ -60,15 +60,15 @@ it('an unconfirmed write of a dead process may or may not be there, and its prom
   for (let seed = 1; seed <= 20; seed++) {
     const world = new World({ seed })
     const store = new SimKvStore(world, world.random.stream('kv'), CONDITIONS)
-    const life = new Incarnation(1, 1)
+    const incarnation = new Incarnation(1, 1)
     let settled = false
     void store
-      .open(life)
+      .open(incarnation)
       .write([put('a', '1')], { sync: true })
       .finally(() => {
         settled = true
       })
-    life.end()
+    incarnation.end()
     store.kill()
     outcomes.add(await world.runUntil(everything(store.open(new Incarnation(1, 2)))))
     assert.equal(settled, false)

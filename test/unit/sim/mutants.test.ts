@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The planted bugs still fit the program: a text that has changed is followed here at once, not when somebody hunts mutants again.
+// Every mutant still applies to the source, so that a change is noticed now and not at the next mutation run.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { countText, MUTANTS, replacementsOf } from '../../sim/mutants/mutant-hunt.ts'

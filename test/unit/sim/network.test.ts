@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The simulated network: bytes arrive complete and in order in pieces of any size, writers are pushed back, and ends of every kind.
+// The simulated network: ordered delivery in arbitrary chunks, backpressure, and every kind of disconnect.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { Channel } from '#base/port/network'
@@ -37,14 +37,14 @@ const recorder = (into: Side) => ({
 /** A listening node and one connection to it. */
 async function connected(seed: number, conditions: NetworkConditions = CONDITIONS) {
   const world = new World({ seed })
-  const life = new Incarnation(1, 1)
+  const incarnation = new Incarnation(1, 1)
   const network = new SimNetwork(world, world.random.stream('network'), conditions)
   const server = side()
   const client = side()
   let serverChannel: Channel | undefined
   let clientEnd: Endpoint | undefined
   await network
-    .forIncarnation(life)
+    .forIncarnation(incarnation)
     .listener({ transport: 'tcp', host: '127.0.0.1', port: 1883 })
     .start((channel) => {
       serverChannel = channel
@@ -59,7 +59,7 @@ async function connected(seed: number, conditions: NetworkConditions = CONDITION
   })
   await world.runFor(100)
   assert.ok(serverChannel !== undefined && clientEnd !== undefined)
-  return { world, life, network, server, client, serverChannel, clientEnd }
+  return { world, incarnation, network, server, client, serverChannel, clientEnd }
 }
 
 it('bytes arrive complete and in order, split and joined anywhere', async () => {
@@ -71,7 +71,7 @@ it('bytes arrive complete and in order, split and joined anywhere', async () => 
   assert.ok(server.chunks.some((length) => length < 13) && server.chunks.some((length) => length > 100), String(server.chunks))
 })
 
-it('a receiver that pauses pushes back: bytes queue at the writer, who is told when they are gone', async () => {
+it('a paused receiver applies backpressure: bytes queue at the writer, which is notified on drain', async () => {
   const { world, server, client, serverChannel, clientEnd } = await connected(2)
   clientEnd.pause()
   serverChannel.write(Buffer.alloc(5000, 'x'))
@@ -100,26 +100,26 @@ it('an end does not wait longer than its grace for a peer that does not read', a
   assert.deepEqual([server.closed, client.closed, client.received], ['end', 'ECONNRESET', ''])
 })
 
-it('the death of a node resets its connections, and its own side is told nothing', async () => {
-  const { world, life, network, server, client, clientEnd } = await connected(4)
+it('a node crash resets its connections, without events on its own side', async () => {
+  const { world, incarnation, network, server, client, clientEnd } = await connected(4)
   clientEnd.write(Buffer.from('late'))
-  life.end()
-  network.end(life, false)
+  incarnation.end()
+  network.end(incarnation, false)
   await world.runFor(1000)
   assert.deepEqual([client.closed, server.closed, server.received, network.connectionCount], ['ECONNRESET', undefined, '', 0])
 })
 
 it('a power loss may leave a connection half-open: the client hears nothing until it gives up', async () => {
-  const { world, life, network, client } = await connected(5, { ...CONDITIONS, halfOpenRatio: 1 })
-  life.end()
-  network.end(life, true)
+  const { world, incarnation, network, client } = await connected(5, { ...CONDITIONS, halfOpenRatio: 1 })
+  incarnation.end()
+  network.end(incarnation, true)
   await world.runFor(100)
   assert.equal(client.closed, undefined)
   await world.runFor(30_000)
   assert.equal(client.closed, 'ETIMEDOUT')
 })
 
-it('a client may vanish: the server hears nothing, and what it writes stays with it', async () => {
+it('a client can vanish: the server gets no event, and its writes stay queued', async () => {
   const { world, server, serverChannel, clientEnd } = await connected(6)
   clientEnd.vanish()
   serverChannel.write(Buffer.alloc(2000, 'x'))
@@ -131,12 +131,12 @@ it('a client may vanish: the server hears nothing, and what it writes stays with
 })
 
 it('a port that nobody listens on refuses, and one port has one listener', async () => {
-  const { world, life, network } = await connected(7)
+  const { world, incarnation, network } = await connected(7)
   let refused = false
   network.connect(1884, { opened: () => assert.fail('nobody listens'), refused: () => (refused = true) })
   await world.runFor(100)
   assert.equal(refused, true)
-  const second = network.forIncarnation(life).listener({ transport: 'tcp', host: '127.0.0.1', port: 1883 })
+  const second = network.forIncarnation(incarnation).listener({ transport: 'tcp', host: '127.0.0.1', port: 1883 })
   await assert.rejects(
     second.start(() => assert.fail('not bound')),
     /another listener/,

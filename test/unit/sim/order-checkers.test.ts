@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The checkers of order let a cluster store late what a client has sent without an answer and does not send again, and nothing else.
+// The order checkers allow a cluster to store a message late only if it was neither acknowledged nor resent.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { DeliveryOracle } from '../../sim/checker/delivery-oracle.ts'

@@ -19,7 +19,7 @@ it('T6: a draw in one stream does not shift another', () => {
   assert.deepEqual(draw(busy.stream('disk'), 8), draw(quiet.stream('disk'), 8))
 })
 
-it('T6: the second stream of a name is not the first one again', () => {
+it('T6: a second stream with the same name differs from the first', () => {
   const random = new SimRandom(1)
   assert.notDeepEqual(draw(random.stream('raft'), 4), draw(random.stream('raft'), 4))
 })

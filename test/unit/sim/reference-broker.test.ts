@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The simulator judged by itself: it accepts a correct broker, and finds every planted bug.
+// Self-test of the simulator: it accepts a correct broker, and detects every injected bug.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { composeReference, type PlantedBug } from '../../sim/reference/reference-broker.ts'
@@ -32,14 +32,14 @@ const FINDINGS: Readonly<Record<PlantedBug, readonly [seed: number, finding: Reg
 }
 
 for (const seed of [1, 5, 16, 48]) {
-  it(`a correct broker keeps every promise, seed ${seed}`, async () => {
+  it(`a correct broker passes every checker, seed ${seed}`, async () => {
     const result = await new Simulation({ seed, compose: composeReference() }).run()
     assert.ok(result.deliveries > 0)
   })
 }
 
 for (const [bug, [seed, finding]] of Object.entries(FINDINGS)) {
-  it(`a broker that ${bug} is found out, seed ${seed}`, async () => {
+  it(`a broker that ${bug} is detected, seed ${seed}`, async () => {
     await assert.rejects(new Simulation({ seed, compose: composeReference(bug as PlantedBug) }).run(), finding)
   })
 }

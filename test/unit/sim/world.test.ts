@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The world: virtual time, promise jobs, ties by seed, dead incarnations, poison.
+// The simulated world: virtual time, microtasks, seeded tie-breaking, dead incarnations, and traps for nondeterminism.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { SimClock } from '../../sim/port/clock.ts'
@@ -7,8 +7,8 @@ import { Incarnation } from '../../sim/world/incarnation.ts'
 import { NondeterminismError } from '../../sim/world/poison.ts'
 import { SimFailure, World } from '../../sim/world/world.ts'
 
-const clockOf = (world: World, life: Incarnation): SimClock =>
-  new SimClock(world, life, world.random.stream('turns'), { realtimeOffsetMs: 0, turnMsMax: 1 })
+const clockOf = (world: World, incarnation: Incarnation): SimClock =>
+  new SimClock(world, incarnation, world.random.stream('turns'), { realtimeOffsetMs: 0, turnMsMax: 1 })
 
 it('T2: all promise jobs of an event run before the next event, however long their chain is', async () => {
   const world = new World({ seed: 1 })
@@ -65,28 +65,28 @@ it('the end of a turn comes after the input of the same instant, and what it reg
 
 it('a dead incarnation never acts again: its timers do not fire, its promises do not settle', async () => {
   const world = new World({ seed: 3 })
-  const life = new Incarnation(1, 1)
+  const incarnation = new Incarnation(1, 1)
   const acts: string[] = []
-  clockOf(world, life).after(5, () => acts.push('timer'))
+  clockOf(world, incarnation).after(5, () => acts.push('timer'))
   const operation = new Promise<void>((resolve) => world.schedule('disk', undefined, 5, resolve))
-  void life.guard(operation).then(() => acts.push('promise'))
-  world.schedule('fault', undefined, 4, () => life.end())
+  void incarnation.guard(operation).then(() => acts.push('promise'))
+  world.schedule('fault', undefined, 4, () => incarnation.end())
   await world.runFor(10)
   assert.deepEqual(acts, [])
 })
 
-it('a paused process stands still and goes on with all that has come meanwhile', async () => {
+it('a paused process runs nothing, and handles its queued events on resume', async () => {
   const world = new World({ seed: 3 })
-  const life = new Incarnation(1, 1)
-  const clock = clockOf(world, life)
+  const incarnation = new Incarnation(1, 1)
+  const clock = clockOf(world, incarnation)
   const fired: number[] = []
   for (const delayMs of [1, 4, 20]) clock.after(delayMs, () => fired.push(world.nowMs))
-  world.schedule('fault', undefined, 2, () => life.pauseUntil(10_000))
+  world.schedule('fault', undefined, 2, () => incarnation.pauseUntil(10_000))
   await world.runFor(30)
   assert.deepEqual(fired, [1, 10, 20])
 })
 
-it('T3: what is not deterministic throws while a world runs, and only then', async () => {
+it('T3: nondeterministic APIs throw only while a simulation runs', async () => {
   const world = new World({ seed: 1 })
   const caught: unknown[] = []
   const attempts = [

@@ -53,7 +53,7 @@ test('secrets are read by the first call, and again after the server has refused
   await store.remove(['a'])
 })
 
-test('what a client library throws is told without the password, and without a cause that holds it', async (context) => {
+test('client library errors are reported without the password, or a cause that contains it', async (context) => {
   const backends = Object.assign(new NodeBackends(), {
     redis: ({ url }: { readonly url: string }) => Promise.reject(new Error(`no way to ${url}`)),
   })
@@ -69,7 +69,7 @@ test('what a client library throws is told without the password, and without a c
   }
 })
 
-test('only so many calls wait for an archive, and a stop ends them', async (context) => {
+test('the queue of calls to an archive is bounded, and stopping cancels them', async (context) => {
   const archives = openArchives(context, S3, { backends: backendsThat(() => new Promise(() => {})), environment: { KEY: 'AKIA1' } })
   const waiting = Array.from({ length: 1024 }, () => failure(storeOf(archives).list(''), 'unreachable', /closed/))
   await failure(storeOf(archives).list(''), 'unreachable', /1024 calls wait/)

@@ -53,7 +53,7 @@ test('a link into the data of the node is refused, and so is a name that leaves 
   await failure(store.remove(['../a']), 'invalid')
 })
 
-test('what a crash has left goes, what another node is writing stays, and neither is listed', async (context) => {
+test("crash leftovers are deleted, another node's partial writes are kept, and neither is listed", async (context) => {
   const path = temporaryDirectory(context)
   mkdirSync(join(path, '+incoming'))
   for (const name of ['+incoming/old', '+incoming/new', 'Thumbs.db']) writeFileSync(join(path, name), 'x')
@@ -88,7 +88,7 @@ test('a directory that hangs leaves threads to the node and to other archives', 
     await stat(path)
     await openStore(context, { type: 'directory', path: temporaryDirectory(context) }, { backends }).put('a', [BYTES])
   } finally {
-    // It stays open until the calls that were given up have ended.
+    // The pipe stays open until the abandoned calls have ended.
     const end = openSync(join(path, 'pipe'), 'r+')
     await openStore(context, { type: 'directory', path }, { backends }).list('none')
     closeSync(end)

@@ -33,7 +33,7 @@ export const storeOf = (archives: ConfiguredArchives): PackStore => archives.get
 export const openStore = (context: TestScope, table: Table, ports?: Partial<ArchivePorts>): PackStore =>
   storeOf(openArchives(context, table, ports))
 
-/** Resolves with the message. */
+/** Expects a failure, and resolves with its error message. */
 export async function failure(call: Promise<unknown>, code: keyof typeof ERROR_CODES, message = /./): Promise<string> {
   const error = await call.then(
     () => assert.fail(`it did not fail with ${code}`),

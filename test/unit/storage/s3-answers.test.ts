@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the servers of S3 do that the one of the tests does not, and where requests go.
+// S3 behaviour that the test server does not reproduce, and request addressing.
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
@@ -38,7 +38,7 @@ function scripted(context: TestContext, answers: readonly WebResponse[], table: 
   return { requests, store: openStore(context, { ...TABLE, ...table }, { backends }) }
 }
 
-test('signatures are those of another implementation', async () => {
+test('signatures match an independent implementation', async () => {
   const key = { accessKey: 'AKIA1', secretKey: 'se/cr+et', sessionToken: 'to/ken==', region: 'eu-west-1' }
   for (const path of ['/b/a.pack', "/b/d=1/ä (x)!'*+y", '/?prefix=a%2F%20%2A&list-type=2&continuation-token=1%2B%3D&a-b=']) {
     const url = new URL(`https://s3.example:9000${path}`)
@@ -49,7 +49,7 @@ test('signatures are those of another implementation', async () => {
   }
 })
 
-test('the name of a host tells its region', () => {
+test('the region is derived from the host name', () => {
   const regions = {
     'b.s3.eu-central-1.amazonaws.com': 'eu-central-1',
     's3-us-gov-west-1.amazonaws.com': 'us-gov-west-1',
@@ -64,7 +64,7 @@ test('the name of a host tells its region', () => {
   for (const [host, region] of Object.entries(regions)) assert.equal(regionOfHost(host), region, host)
 })
 
-test('the bucket stands before the host or in the path, and an upload carries both digests', async (context) => {
+test('buckets use virtual-hosted or path-style addressing, and an upload carries both digests', async (context) => {
   const cases: readonly (readonly [Table, string])[] = [
     [{}, 'https://plant.s3.eu-west-1.amazonaws.com/a'],
     [{ url: 'https://plant.s3.eu-west-1.amazonaws.com' }, 'https://plant.s3.eu-west-1.amazonaws.com/a'],
@@ -102,13 +102,13 @@ test('each refusal names its cause, and none passes for a missing object', async
   await Promise.all(calls)
 })
 
-test('a single 503 is not noticed, nor the 404 with which Google answers the removal of nothing', async (context) => {
+test("a single 503 is tolerated, and so is Google's 404 for deleting a missing object", async (context) => {
   const { store, requests } = scripted(context, [error(503, 'SlowDown'), error(404, 'NoSuchKey')])
   await store.remove(['a'])
   assert.equal(requests.length, 2)
 })
 
-test('a server that ignores ranges is not asked once for each, and one that sends another range is not believed', async (context) => {
+test('a server that ignores ranges is not queried once per range, and a wrong range is rejected', async (context) => {
   const { store, requests } = scripted(context, [answer(200, '0123456789', { etag: '"1"' })])
   const ranges = Array.from({ length: 9 }, (_, offset) => ({ offset, length: 2 }))
   assert.equal((await store.read('a', ranges)).join(), '01,12,23,34,45,56,67,78,89')
@@ -118,7 +118,7 @@ test('a server that ignores ranges is not asked once for each, and one that send
   await failure(wrong.store.read('a', [{ offset: 4, length: 2 }]), 'unreachable', /another range/)
 })
 
-test('a list goes on through pages that have nothing of the archive', async (context) => {
+test('listing continues through pages without archive objects', async (context) => {
   const more = '<IsTruncated>true</IsTruncated><NextContinuationToken>t+1=</NextContinuationToken>'
   const { store, requests } = scripted(context, [page([], more), page(['mq/a', 'mq/b/', 'mq/b/Foreign'], more), page(['mq/c'])], {
     prefix: 'mq',
@@ -139,7 +139,7 @@ test('a bucket that throttles for long is unreachable after three attempts', asy
   assert.equal(proxy.hits, 3)
 })
 
-test('a server with a certificate of its own is trusted by ca alone', { skip: withoutOpenssl }, async (context) => {
+test('a server with a private certificate is trusted only through the ca setting', { skip: withoutOpenssl }, async (context) => {
   const authority = new Authority(temporaryDirectory(context))
   const { cert, key } = authority.issue('s3')
   const server = createServer({ cert: readFileSync(cert), key: readFileSync(key) }, (_, response) => response.end(page([]).body))

@@ -203,7 +203,7 @@ test('a host reads at most one page ahead, and stops when the reader leaves', as
   assert.deepEqual([meta.produced, meta.openExports], [2, 0])
 })
 
-test('a cut has the metadata and the partitions as they were during the pause, which ends before they are read', async () => {
+test('a consistent cut has the metadata and the partitions as they were during the pause, which ends before they are read', async () => {
   const barrier = new Barrier()
   const { collect, write, heldCount } = await startCluster(barrier)
   const copies = await collect(OFFSET, () => {

@@ -48,7 +48,7 @@ class Bucket {
     return Object.assign(state, { snapshots })
   }
 
-  /** Lets the time pass, and then a few looks of the nodes. */
+  /** Advances time, and then lets the nodes poll a few times. */
   async pass(ms = 0): Promise<void> {
     this.clock.nowMs += ms
     for (let look = 0; look < 4; look++) {
@@ -79,7 +79,7 @@ class Values implements SnapshotVisitor {
   }
 }
 
-test('snapshots follow the first use, new series and the interval, and three are kept', async () => {
+test('snapshots are taken on first use, on a new series and at the interval, and three are kept', async () => {
   const bucket = new Bucket()
   const node = await bucket.node('a')
   node.mark = undefined
@@ -99,7 +99,7 @@ test('snapshots follow the first use, new series and the interval, and three are
   assert.deepEqual(await bucket.numbers('a'), [4, 3, 2])
 })
 
-test('another node goes on where the writer was, although its clock is behind', async () => {
+test('another node continues the snapshot sequence, even if its clock is behind', async () => {
   const bucket = new Bucket()
   const [first, second] = [await bucket.node('a'), await bucket.node('a')]
   second.isWriter = false
@@ -116,7 +116,7 @@ test('another node goes on where the writer was, although its clock is behind', 
   assert.deepEqual((await bucket.choose()).newest?.visitor.all, ['second'])
 })
 
-test('a snapshot that is broken off is a warning, is never restored, and is removed by the next attempt', async () => {
+test('an interrupted snapshot logs a warning, is never restored, and is removed by the next attempt', async () => {
   const bucket = new Bucket()
   const node = await bucket.node('a')
   await bucket.pass()
@@ -134,7 +134,7 @@ test('a snapshot that is broken off is a warning, is never restored, and is remo
   assert.deepEqual(newest?.visitor.all, ['x'.repeat(20), 'last'])
 })
 
-test('a snapshot with a changed byte is passed over for the one before', async () => {
+test('a corrupt snapshot is skipped in favour of the previous one', async () => {
   const bucket = new Bucket()
   const node = await bucket.node('a')
   await node.snapshots.writeNow()
@@ -147,7 +147,7 @@ test('a snapshot with a changed byte is passed over for the one before', async (
   assert.match(damage.join(), /^a\/snapshots\/0+2-.* is corrupt/)
 })
 
-test('a restored cluster is preferred to the old one, unless that has gone on; nobody removes snapshots of another', async () => {
+test("a restored cluster's snapshots are preferred unless the old cluster kept running, and neither deletes the other's", async () => {
   const bucket = new Bucket()
   await bucket.store.put('a-file-of-others', [Buffer.from('x')])
   const [old, restored] = [await bucket.node('a'), await bucket.node('b')]

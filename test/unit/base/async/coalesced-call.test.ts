@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// Many who ask share calls, and nobody gets the answer of one that began before the question.
+// Concurrent callers share calls, but never get the result of a call that started before they asked.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { setImmediate as settled } from 'node:timers/promises'
 import { CoalescedCall } from '#base/async/coalesced-call'
 
-function callByHand() {
+function manualCall() {
   const begun: { readonly resolve: (answer: string) => void; readonly reject: (error: Error) => void }[] = []
   return { begun, call: new CoalescedCall(() => new Promise<string>((resolve, reject) => begun.push({ resolve, reject }))) }
 }
 
-it('those who ask together share a call, and those who ask while it is under way share the next', async () => {
-  const { begun, call } = callByHand()
+it('concurrent callers share a call, and callers that arrive during it share the next', async () => {
+  const { begun, call } = manualCall()
   const early = [call.join(), call.join()]
   await settled()
   const late = [call.join()]
@@ -25,8 +25,8 @@ it('those who ask together share a call, and those who ask while it is under way
   assert.equal(begun.length, 2)
 })
 
-it('a call that fails does so only for those who share it', async () => {
-  const { begun, call } = callByHand()
+it('a failed call affects only the callers that share it', async () => {
+  const { begun, call } = manualCall()
   const failing = call.join()
   await settled()
   const next = call.join()

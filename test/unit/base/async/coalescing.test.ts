@@ -54,7 +54,7 @@ test('steady traffic from many devices takes a fifth of the turns, and no input 
   assert.ok(delayMsMax > 0.5 && delayMsMax <= 1, `${delayMsMax} ms`)
 })
 
-test('the loop does not sleep where that would gather nothing more', () => {
+test('the event loop does not sleep when that would not enlarge the batch', () => {
   assert.deepEqual(run(fleet(2)).sleepsAtMs, [], 'light traffic')
   assert.deepEqual(run(fleet(10, { burst: 10 })).sleepsAtMs, [], 'traffic that arrives in batches')
   assert.deepEqual(run(Array.from({ length: 50 }, (_, at) => closedLoop(at / 50))).sleepsAtMs, [], 'clients that wait for responses')

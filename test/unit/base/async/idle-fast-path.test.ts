@@ -5,14 +5,14 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { IdleFastPath } from '#base/async/idle-fast-path'
 import { NodeClock } from '#runtime'
 
-/** Whether a chunk of that size counts as lone now. */
+/** Whether a chunk of the given size would take the idle fast path now. */
 function isLone(lone: IdleFastPath, bytes = 100): boolean {
   const isBegun = lone.begin(bytes)
   if (isBegun) lone.end()
   return isBegun
 }
 
-test('steps run at the end of a lone chunk in their order, with those that they add, and once', () => {
+test('deferred steps, including those they add, run once and in order at the end of a fast-path chunk', () => {
   let sleptMs = 0
   const lone = new IdleFastPath(() => ++sleptMs)
   const ran: string[] = []
@@ -25,7 +25,7 @@ test('steps run at the end of a lone chunk in their order, with those that they 
   assert.deepEqual(ran, ['second', 'added'])
 })
 
-test('a small chunk is lone when the loop has slept before it and before the last one, and no step is taken beside one', () => {
+test('a small chunk takes the fast path if the event loop was idle before it and its predecessor, and steps are accepted only then', () => {
   let sleptMs = 0
   const lone = new IdleFastPath(() => sleptMs)
   const afterSleep = (bytes?: number): boolean => {
@@ -36,14 +36,14 @@ test('a small chunk is lone when the loop has slept before it and before the las
   assert.deepEqual([afterSleep(64 * 1024), lone.tryDefer(assert.fail), afterSleep(), afterSleep()], [false, false, false, true])
 })
 
-test('a chunk that comes while a lone one is handled does not end it', () => {
+test('a nested chunk does not end the current fast-path chunk', () => {
   let sleptMs = 0
   const lone = new IdleFastPath(() => ++sleptMs)
   lone.begin(100)
   assert.deepEqual([isLone(lone), lone.tryDefer(() => {})], [false, true])
 })
 
-test('the clock of Node.js knows that its loop has slept', async () => {
+test('the Node.js clock detects that the event loop was idle', async () => {
   const { fastPath } = new NodeClock()
   assert.deepEqual([isLone(fastPath), isLone(fastPath)], [true, false])
   // On a busy machine a timer may be due before the loop has gone to sleep.

@@ -20,7 +20,7 @@ function feedOf(sizeMax: number) {
 }
 
 describe('LiveFeed', () => {
-  it('gives a reader that waits each value as it comes', async () => {
+  it('delivers each value immediately to a waiting reader', async () => {
     const { feed, read } = feedOf(2)
     for (const value of [1, 2, 3, 4]) {
       const next = read(1)
@@ -29,7 +29,7 @@ describe('LiveFeed', () => {
     }
   })
 
-  it('keeps no more than there is room for, and says in their place how many are lost', async () => {
+  it('buffers up to its capacity, and replaces dropped values with their count', async () => {
     const { feed, read } = feedOf(4)
     for (let value = 1; value <= 9; value++) feed.push(value)
     assert.deepEqual(await read(2), ['1', '2'])

@@ -22,7 +22,7 @@ function setUp(workMs: number) {
   return { clock, share, done, ask, endTurn }
 }
 
-test('of thousands who want the same at one moment some are served in each turn of the loop, in the order in which they came', async () => {
+test('thousands of concurrent callers are served in FIFO order, some in each event-loop turn', async () => {
   const { done, ask, endTurn } = setUp(1)
   const names = Array.from({ length: 3000 }, (_, at) => at)
   for (const name of names) ask(name)
@@ -35,7 +35,7 @@ test('of thousands who want the same at one moment some are served in each turn 
   assert.ok(turns > 250)
 })
 
-test('who comes alone is served at once, and nothing is left scheduled afterwards', async () => {
+test('a single caller is served immediately, and nothing stays scheduled', async () => {
   const { clock, done, ask, endTurn } = setUp(100)
   ask(1)
   assert.deepEqual(done, [1])
@@ -45,23 +45,23 @@ test('who comes alone is served at once, and nothing is left scheduled afterward
   assert.deepEqual(done, [1, 2])
 })
 
-test('who comes while others wait stands behind them', async () => {
+test('a new caller queues behind existing waiters', async () => {
   const { share, done, ask, endTurn } = setUp(6)
   for (const name of [1, 2, 3]) ask(name)
   assert.deepEqual([done, share.size], [[1], 2])
   await endTurn()
   ask(4)
   while (await endTurn()) {
-    // Until nothing waits.
+    // Drain the queue.
   }
   assert.deepEqual(done, [1, 2, 3, 4])
 })
 
-test('of many who have waited for the same promise, and work only some microtasks later, one turn serves for its share only', async () => {
+test('a turn keeps to its time budget even if many waiters on one promise start work a few microtasks later', async () => {
   const { clock, share, endTurn } = setUp(0)
   let done = 0
   const { promise, resolve } = deferred()
-  const goOn = async (): Promise<void> => {
+  const proceed = async (): Promise<void> => {
     await promise
     const turn = share.enter()
     if (turn !== undefined) await turn
@@ -69,7 +69,7 @@ test('of many who have waited for the same promise, and work only some microtask
     clock.nowMs++
     done++
   }
-  const all = Promise.all(Array.from({ length: 200 }, goOn))
+  const all = Promise.all(Array.from({ length: 200 }, proceed))
   resolve()
   await settled()
   let before = 0
@@ -89,14 +89,14 @@ function deferred(): { readonly promise: Promise<void>; readonly resolve: () => 
   return { promise, resolve }
 }
 
-test('a share of no time lets one in at each turn, though time passes between two looks at it', async () => {
-  class PassingClock extends HandClock {
+test('a zero time budget admits one caller per turn, even as the clock advances', async () => {
+  class AdvancingClock extends HandClock {
     override monotonic(): number {
       this.nowMs += 0.001
       return this.nowMs
     }
   }
-  const clock = new PassingClock()
+  const clock = new AdvancingClock()
   const share = new LoopShare(clock, 0)
   const done: number[] = []
   for (const name of [1, 2, 3]) share.run(() => done.push(name))
@@ -107,7 +107,7 @@ test('a share of no time lets one in at each turn, though time passes between tw
   }
 })
 
-test('a long list is gone through over many turns, and who asks meanwhile does not wait for its end', async () => {
+test('a long list is processed over many turns, without blocking other callers until its end', async () => {
   const { clock, share, done, ask, endTurn } = setUp(0)
   const items = Array.from({ length: 10_000 }, (_, at) => at)
   const all = share.each(items, (item) => {
@@ -125,7 +125,7 @@ test('a long list is gone through over many turns, and who asks meanwhile does n
   )
 })
 
-test('a short list is gone through at once, however little time is left', () => {
+test('a short list is processed immediately, however little time is left', () => {
   const { share, done, ask } = setUp(100)
   ask(0)
   void share.each([1, 2, 3], (item) => done.push(item))

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type AcquireOptions, Semaphore } from '#base/async/semaphore'
 
-test('no more work runs at a time than there are slots, the rest in its order, also after failures', async () => {
+test('concurrency is limited to the number of slots, and queued work runs in order, also after failures', async () => {
   const slots = new Semaphore(3)
   const begun: number[] = []
   let running = 0
@@ -47,7 +47,7 @@ test('work that is too large runs alone, and smaller work does not overtake it',
   assert.deepEqual(begun, ['a', 'b', 'large', 'c', 'd'])
 })
 
-test('work that is given up leaves the queue from any place, and work that has begun keeps its slot', async () => {
+test('cancelled work leaves the queue from any position, and started work keeps its slot', async () => {
   const slots = new Semaphore(1)
   const { begun, run, end } = heldWork(slots)
   const controller = new AbortController()
@@ -66,7 +66,7 @@ test('work that is given up leaves the queue from any place, and work that has b
   assert.deepEqual([begun, slots.waitingCount], [['running', 'a', 'b', 'c'], 0])
 })
 
-test('waiting work can be refused all at once, and the slots serve on', async () => {
+test('all queued work can be rejected at once, and the semaphore stays usable', async () => {
   const slots = new Semaphore(1)
   const { begun, run, end } = heldWork(slots)
   const controller = new AbortController()

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ByteCopier, copyByViews, viewOf } from '#base/binary/byte-copier'
 
-/** In the middle of its memory, at an odd place, as buffers of a pool are. */
+/** A buffer at an odd offset in its backing memory, like a pooled buffer. */
 const bufferOf = (byteAt: (at: number) => number): Buffer =>
   Buffer.from(Array.from({ length: 420 }, (_, at) => byteAt(at))).subarray(7, 407)
 
-test('copies of every size change the bytes that they name and no others, whether the buffers stay or change', () => {
+test('copies of every size change only their target range, with reused or changing buffers', () => {
   const copier = new ByteCopier()
   const sources = [bufferOf((at) => at * 7), bufferOf((at) => 255 - at)]
   const targets = [bufferOf(() => 0), bufferOf(() => 0)]

@@ -42,7 +42,7 @@ test('a long input, which is shortened first, has the CRC of its short pieces', 
   }
 })
 
-test('the CRCs of two parts are joined to that of the whole', () => {
+test('the CRCs of two parts combine into the CRC of the whole', () => {
   const bytes = createHash('shake128', { outputLength: 1_100_000 }).digest()
   for (const cut of [0, 1, 36, 1000]) {
     for (const length of [0, 1, 2, 255, 4096, 66_173, 0xf_ffff, 0x10_0000]) {

@@ -8,7 +8,7 @@ import { isValidFilter, matches } from '#base/topic-filter'
 const namesOf = (levels: readonly string[], depth: number): readonly string[] =>
   depth === 1 ? levels : [...levels, ...namesOf(levels, depth - 1).flatMap((rest) => levels.map((level) => `${level}/${rest}`))]
 
-test('a search finds what comparing each filter finds, in the order of the list', () => {
+test('a search agrees with a linear scan, in list order', () => {
   const filters = namesOf(['a', '+', '', '#', '$s'], 4).filter(isValidFilter)
   // Each filter twice, so that the order among equal ones shows.
   const items = [...filters, ...filters.toReversed()].map((filter, place) => ({ filter, place }))

@@ -4,7 +4,7 @@ import { it } from 'node:test'
 import fc from 'fast-check'
 import { lowest } from '#base/collection/lowest'
 
-it('gives what sorting all entries would give', () => {
+it('returns the same entries as a full sort', () => {
   fc.assert(
     fc.property(fc.uniqueArray(fc.string({ maxLength: 3 }), { maxLength: 60 }), fc.integer({ min: 0, max: 12 }), (keys, count) => {
       assert.deepEqual(

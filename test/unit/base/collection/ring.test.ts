@@ -4,10 +4,10 @@ import { it } from 'node:test'
 import fc from 'fast-check'
 import { Ring } from '#base/collection/ring'
 
-/** Long enough to make the array grow beyond what is kept, and shrink again. */
+/** Long enough to grow the array beyond its retained capacity, and shrink it again. */
 const step = fc.tuple(fc.constantFrom('push', 'push', 'shift', 'pop', 'clear'), fc.oneof(fc.nat(9), fc.nat(3000)))
 
-it('holds what an array would hold', () => {
+it('a ring behaves like an array', () => {
   const behavesAsArray = fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
     const ring = new Ring<number>()
     const model: number[] = []

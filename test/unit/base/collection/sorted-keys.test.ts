@@ -6,7 +6,7 @@ import { SortedKeys } from '#base/collection/sorted-keys'
 
 const keysAfter = (keys: SortedKeys, key?: string): readonly string[] => [...keys.after(key)]
 
-test('keys come in the order of their code units, each once, from behind any key', () => {
+test('keys are iterated once each in code-unit order, starting after any key', () => {
   const keys = new SortedKeys()
   for (const key of ['b', 'a', '', 'B', 'b', 'ä', 'aa']) keys.add(key)
   assert.deepEqual(keysAfter(keys), ['', 'B', 'a', 'aa', 'b', 'ä'])
@@ -17,7 +17,7 @@ test('keys come in the order of their code units, each once, from behind any key
   assert.deepEqual(keysAfter(keys), [])
 })
 
-test('it is a sorted set, whatever is added and removed, over many chunks', () => {
+test('the keys behave as a sorted set across many chunks, under any inserts and deletes', () => {
   const step = fc.tuple(fc.boolean(), fc.integer({ min: 0, max: 3_000 }))
   fc.assert(
     fc.property(fc.array(step, { minLength: 2_000, maxLength: 5_000 }), fc.integer({ min: 0, max: 3_000 }), (steps, from) => {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Names and values in the spellings that people use: read where the meaning is plain, refused where it is not.
+// Common spellings of keys and values are accepted if unambiguous, and rejected otherwise.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
@@ -75,14 +75,14 @@ describe('values', () => {
   ] as const)
     it(text, () => assert.deepEqual(of(loaded(text)), expected))
 
-  it('one value is a list of one, but never parts of a text with commas', () => {
+  it('a single value becomes a one-element list, but a string is never split at commas', () => {
     const rule = 'permission = "deny"\naction = "All"\n'
     const { acl } = loaded(`[[security.acl]]\n${rule}topics = "a/#"\nqos = 1`).security
     assert.deepEqual(acl, [{ permission: 'deny', action: 'all', topics: ['a/#'], qos: [1] }])
     assert.match(refused(`[[security.acl]]\n${rule}topics = "a, b"`), /topics = "a, b": expected a list of strings/)
   })
 
-  it('a user name may have its letters composed or not, and is the same name', () => {
+  it('composed and decomposed Unicode spell the same user name', () => {
     const user = (name: string): string => `[[security.users]]\nuser_name = "${name}"\npassword = "x"\n`
     const [one, other] = [user('J\u00fcrgen'), user('Ju\u0308rgen')]
     loaded(other)
@@ -94,18 +94,18 @@ describe('values', () => {
     assert.match(refused('meta.heartbeat_interval = "100"'), /heartbeat_interval = "100": expected a unit/)
   })
 
-  it('quotes that a shell or an env-file leaves around a value are no part of it', () => {
+  it('quotes left around a value by a shell or env file are stripped', () => {
     const environment = { ROBUSTMQ_DATA_PATH: '"/data"', ROBUSTMQ_ROLES: '["meta", "broker", "engine"]', ROBUSTMQ_NODE_ID: "'7'" }
     const { dataPath, roles, nodeId } = loaded({ environment })
     assert.deepEqual([dataPath, roles, nodeId], ['/data', ['meta', 'broker', 'engine'], 7])
   })
 
-  it('quotes around a secret are a part of it, as in the released version: the other nodes may have the same', () => {
+  it('quotes around a secret are kept, as in the released version, since other nodes may use them too', () => {
     const { cluster } = loaded({ environment: { ROBUSTMQ_CLUSTER__SECRET: '"0123456789abcdef"' } })
     assert.equal(cluster.secret, '"0123456789abcdef"')
   })
 
-  it('an address is no place for a port or brackets', () => {
+  it('an address must not contain a port or brackets', () => {
     assert.match(refused('mqtt.bind = "127.0.0.1:1883"'), /expected an address without a port: the port is a separate key/)
     assert.match(refused('mqtt.bind = "[::1]"'), /expected no brackets: "::1"/)
     assert.match(refused('mqtt.bind = "*"'), /"0\.0\.0\.0" binds all/)
@@ -114,7 +114,7 @@ describe('values', () => {
 })
 
 describe('secrets', () => {
-  it('what is printed in place of a secret is refused as one, and says so', () => {
+  it('the redaction placeholder is rejected as a secret, with an explanation', () => {
     const text = '[cluster]\nsecret = "0123456789abcdef"\n[[security.users]]\nuser_name = "ann"\npassword = "hunter2"\n'
     const outcome = loadConfig({ file: file(text) })
     assert.ok(outcome.kind === 'loaded')
@@ -173,9 +173,9 @@ describe('keys of other brokers', () => {
     ['host', 'mqtt.bind'],
     ['mqtt.max_qso', 'mqtt.max_qos'],
   ] as const)
-    it(`${written} leads to ${meant}`, () => assert.equal(nearest(written, PATHS), meant))
+    it(`${written} gets the suggestion ${meant}`, () => assert.equal(nearest(written, PATHS), meant))
 
-  it('a variable is told the variable', () =>
+  it('the suggestion for an environment variable is a variable name', () =>
     assert.match(
       refused({ environment: { ROBUSTMQ_PASSWORD_FILE: 'x' } }),
       new RegExp(`did you mean ${environmentName('security.users')}\\?$`),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The keys of a cluster, and what must hold between them.
+// Cluster configuration keys and the constraints between them.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
@@ -41,7 +41,7 @@ describe('configuration of a cluster', () => {
     assert.deepEqual(loaded(`${META}meta_addrs = { 1 = "[::1]:1228" }`).config.metaAddrs, [{ node: 1, address: '[::1]:1228' }])
   })
 
-  it('what meta_addrs is printed as can be read again', () => {
+  it('the printed form of meta_addrs can be parsed again', () => {
     const line = renderEffective(loaded(TWO).settings)
       .split('\n')
       .find((each) => each.startsWith('meta_addrs'))
@@ -66,7 +66,7 @@ describe('configuration of a cluster', () => {
     it(`--set meta_addrs=${wrong} is refused`, () =>
       assert.match(problems('', [`meta_addrs=${wrong}`])[0] ?? '', /meta_addrs.*a table of node ids/))
 
-  it('a node is among those that make the cluster, unless it joins', () => {
+  it('a node must be a founding member unless it joins', () => {
     assert.match(problems(`node_id = 3\n${TWO}`)[0] ?? '', /node_id = 3: expected one of those in meta_addrs, or join = true/)
     loaded(`node_id = 3\njoin = true\n${TWO}`)
     assert.match(problems('join = true')[0] ?? '', /join = true: expected false, or meta_addrs/)
@@ -85,12 +85,12 @@ describe('configuration of a cluster', () => {
     assert.equal(problems('[cluster]\ntls_cert = "a"').length, 2)
   })
 
-  it('the secret is in one place', () => {
+  it('the secret can be set in only one way', () => {
     const both = problems('[cluster]\nsecret = "0123456789abcdef"\nsecret_file = "a"')
     assert.deepEqual(both, ['c.toml:3: cluster.secret_file = "a": expected either this key or cluster.secret, not both'])
   })
 
-  it('the secret is shown to nobody, also when it is refused', () => {
+  it('the secret is never printed, even when it is rejected', () => {
     const kept = 'abcdefghijklmnop'
     assert.doesNotMatch(renderEffective(loaded(`[cluster]\nsecret = "${kept}"`).settings), new RegExp(kept))
     const refused = problems('[cluster]\nsecret = "too short"')[0] ?? ''

@@ -17,25 +17,25 @@ const OF_CLUSTER = new Map([
   ['engine.stripes', 16],
 ])
 
-describe('numbers that all nodes share', () => {
-  it('are taken where nobody has set them, and say where they are from', () => {
+describe('cluster-wide group counts', () => {
+  it('are adopted when unset, and report their source', () => {
     const loaded = withGroupCounts(load('engine.stripes=2'), OF_CLUSTER, 'the cluster')
     assert.deepEqual([...groupCountsOf(loaded.config).values()], [4, 3, 2])
     assert.deepEqual(loaded.settings.get('meta.data_groups'), { value: 3, source: { kind: 'stored', name: 'the cluster' } })
     assert.deepEqual(findCountMismatch(groupCountsOf(loaded.config), OF_CLUSTER), { path: 'engine.stripes', own: 2, others: 16 })
   })
 
-  it('other settings of the data are not taken', () => {
+  it('other stored settings are not adopted', () => {
     const before = load()
     assert.equal(withGroupCounts(before, new Map([['node_id', 7]]), 'the data').config.nodeId, before.config.nodeId)
   })
 
-  it('a node without logs does not mind how many there are', () => {
+  it('a node without logs ignores the log count', () => {
     const meta = load('roles=meta', 'meta_addrs=1=127.0.0.1:1')
     assert.equal(findCountMismatch(groupCountsOf(meta.config), new Map([['engine.stripes', 16]])), undefined)
   })
 
-  it('a configuration that is read again and does not name them changes nothing; one that does is told that it has to wait for other data', () => {
+  it('a reload that omits them changes nothing, and one that sets them reports that new data is required', () => {
     const running = withGroupCounts(load(), OF_CLUSTER, 'the data')
     assert.deepEqual(planReload(running, load()).fixed, [])
     assert.equal(planReload(running, load()).outcome.kind, 'loaded')

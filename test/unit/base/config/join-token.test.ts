@@ -18,7 +18,7 @@ describe('cluster.join_token', () => {
     for (const other of ['', 'x', 'e30', TEXT.slice(0, -8), 'bnVsbA']) assert.equal(readJoinToken(other), undefined)
   })
 
-  it('stands for join and meta_addrs, unless these are set', () => {
+  it('supplies join and meta_addrs, unless these are set', () => {
     const engine = load(`cluster.join_token=${TEXT}`, FILE, 'node_id=4')
     assert.ok(engine.kind === 'loaded', JSON.stringify(engine))
     assert.deepEqual([engine.config.join, engine.config.metaAddrs], [true, token.members])
@@ -27,7 +27,7 @@ describe('cluster.join_token', () => {
     assert.deepEqual([broker.config.join, broker.config.metaAddrs], [false, [{ node: 2, address: '10.0.0.2:1228' }]])
   })
 
-  it('needs a place for the secret, and is shown to nobody', () => {
+  it('requires a secret file, and is never printed', () => {
     const outcome = load(`cluster.join_token=${TEXT}`)
     assert.ok(outcome.kind === 'refused')
     assert.match(outcome.problems.map(formatConfigError).join('\n'), /cluster\.secret_file = "": expected a file when cluster\.join_token/)

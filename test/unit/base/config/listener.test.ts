@@ -53,7 +53,7 @@ describe('the QUIC listener', () => {
 })
 
 describe('listeners', () => {
-  it('without any configuration: TCP and WebSocket, and those with TLS wait for a certificate', () => {
+  it('by default TCP and WebSocket are on, and TLS listeners need a certificate', () => {
     assert.deepEqual(summary(''), ['tcp tcp 127.0.0.1:1883', 'ws ws 127.0.0.1:8083'])
     assert.deepEqual(closedListeners(config('')), ['tls', 'wss'])
     assert.deepEqual(summary('[mqtt]\ntcp_port = 0\nws_port = 0'), [])
@@ -67,7 +67,7 @@ describe('listeners', () => {
     assert.deepEqual(closedListeners(config(off)), [])
   })
 
-  it('one that others can reach needs no word of the node when it says itself whether anonymous clients are let in', () => {
+  it('a non-loopback listener with its own anonymous setting needs no node-wide one', () => {
     const row = '[[listener]]\nname = "one"\ntransport = "tcp"\nbind = "0.0.0.0"\nport = 1000\n'
     assert.equal(problems(row).length, 1)
     assert.deepEqual(problems(`${row}allow_anonymous = true\n`), [])
@@ -76,7 +76,7 @@ describe('listeners', () => {
     assert.equal(problems(`${row}allow_anonymous = true\nauthenticators = ["guess"]\n`).length, 1)
   })
 
-  it('further ones come beside them and take from [mqtt] and [tls] what they leave out', () => {
+  it('additional listeners inherit unset keys from [mqtt] and [tls]', () => {
     const text = `[mqtt]\ntcp_port = 0\nws_port = 0\ntls_port = 0\nwss_port = 0\nws_path = "/w"\nconnections_max = 7\n${TLS}ca = "ca.crt"\nverify_client = "optional"
 [[tls.certificates]]\ncert = "d.crt"\nkey = "d.key"
 [[listener]]\nname = "one"\ntransport = "wss"\nport = 1000
@@ -124,7 +124,7 @@ max_byte_rate = "2KiB"\n`
 describe('relations between the keys of listeners', () => {
   const row = (lines: string): string => `[[listener]]\nname = "x"\nport = 1000\n${lines}\n`
 
-  it('no listener that others can reach without the decision to let everybody in', () => {
+  it('a non-loopback listener requires an explicit decision on anonymous access', () => {
     const exposed = ['[mqtt]\nbind = "0.0.0.0"', '[mqtt]\nbind = "0.0.0.0"\ntcp_port = 0', row('transport = "ws"\nbind = "::"')]
     for (const text of exposed) {
       assert.match(
@@ -137,7 +137,7 @@ describe('relations between the keys of listeners', () => {
     config(row('transport = "ws"\nbind = "127.0.0.9"'))
   })
 
-  it('certificate and key come together, and clients are verified against something', () => {
+  it('certificate and key are required together, and client verification requires a CA', () => {
     const wrong = [
       ['[tls]\ncert = "a"', 'c:1: tls.key = "": expected a private key'],
       ['[tls]\nkey = "a"', 'tls.cert = "": expected a certificate'],
@@ -154,7 +154,7 @@ describe('relations between the keys of listeners', () => {
     config(TLS + row('transport = "tls"\nca = "a"\nverify_client = "optional"'))
   })
 
-  it('keys without an effect are refused: somebody believes in them', () => {
+  it('keys that would have no effect are rejected', () => {
     assert.match(
       problems(row('transport = "tcp"\npath = "/x"')).join(),
       /neither path nor origins, because "tcp" is not a WebSocket transport/,
@@ -163,7 +163,7 @@ describe('relations between the keys of listeners', () => {
     assert.match(problems(row('transport = "ws"\nverify_client = "required"')).join(), /none of cert, key, ca, verify_client and identity/)
   })
 
-  it('ports are used once, also by the servers for administration and other nodes', () => {
+  it('ports are unique, including the admin and cluster ports', () => {
     const clash = (text: string): string => problems(text).join()
     assert.match(
       clash('[mqtt]\ntcp_port = 2000\nws_port = 2000'),
@@ -183,7 +183,7 @@ describe('relations between the keys of listeners', () => {
     config('[mqtt]\ntcp_port = 0\nws_port = 0')
   })
 
-  it('names are used once', () => {
+  it('names are unique', () => {
     assert.match(
       problems(row('transport = "tcp"') + row('transport = "tcp"')).join(),
       /^c:6: listener\[1\]\.name = "x": expected a name that no other/,

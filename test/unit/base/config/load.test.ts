@@ -22,7 +22,7 @@ function refused(layers: ConfigLayers): readonly string[] {
 }
 
 describe('configuration: layers', () => {
-  it('nothing at all is a configuration: every key has a default', () => {
+  it('an empty configuration is valid: every key has a default', () => {
     const config = loaded({})
     assert.equal(config.mqtt.tcpPort, 1883)
     assert.equal(config.mqtt.maxPacketSize, 16 * 1024 * 1024)
@@ -34,7 +34,7 @@ describe('configuration: layers', () => {
     assert.deepEqual(loaded({ file: file('') }), config)
   })
 
-  it('the file wins over defaults, the environment over the file, --set over all, the last one of them', () => {
+  it('precedence is defaults, file, environment, then --set, of which the last wins', () => {
     const layers = {
       file: file('node_id = 2\n[mqtt]\nmax_qos = 0\ntcp_port = 1\nreceive_maximum = 7'),
       environment: { ROBUSTMQ_MQTT__MAX_QOS: '1', ROBUSTMQ_MQTT__TCP_PORT: '2', PATH: '/bin' },
@@ -71,8 +71,8 @@ describe('configuration: layers', () => {
   })
 })
 
-describe('configuration: mistakes', () => {
-  it('all of them are told, each with place, key, value and what was expected', () => {
+describe('configuration: errors', () => {
+  it('all errors are reported, each with location, key, value and expectation', () => {
     const text = 'node_id = 0\n\n[mqtt]\nmax_qos = 3\ntcp_port = "x"\nmax_packet_size = "1Mbit"\n\n[log]\nlevel = "loud"\n'
     const problems = refused({ file: file(text), environment: { ROBUSTMQ_MQTT__CONNECT_TIMEOUT: '10' }, settings: ['mqtt.bind'] })
     assert.deepEqual(problems, [
@@ -86,7 +86,7 @@ describe('configuration: mistakes', () => {
     ])
   })
 
-  it('an unknown key is told with the known one it resembles: by spelling, or in another section', () => {
+  it('an unknown key gets a suggestion with a similar spelling or from another section', () => {
     const problems = refused({
       file: file('tcp_port = 1\n[mqtt]\nmax_qso = 1\n[engine.retention]\nzzz = 1\n[weather]\nsun = true'),
       environment: { ROBUSTMQ_MQTT_MAX_QOS: '1', ROBUSTMQ_DATA_PAHT: '/x' },
@@ -103,7 +103,7 @@ describe('configuration: mistakes', () => {
     ])
   })
 
-  it('a mistake in the file is told even where a later layer overrides it', () => {
+  it('an error in the file is reported even if a later layer overrides it', () => {
     assert.equal(refused({ file: file('[mqtt]\nmax_qos = 9'), settings: ['mqtt.max_qos=1'] }).length, 1)
   })
 
@@ -126,7 +126,7 @@ describe('configuration: mistakes', () => {
 })
 
 describe('configuration: relations between keys', () => {
-  it('a listener that others can reach needs the decision to let everybody in', () => {
+  it('a non-loopback listener requires an explicit decision on anonymous access', () => {
     const exposed = { file: file('[mqtt]\nbind = "0.0.0.0"') }
     assert.match(
       refused(exposed).join(),
@@ -138,7 +138,7 @@ describe('configuration: relations between keys', () => {
     assert.equal(refused({ settings: ['mqtt.bind=127.0.0.1.example.org'] }).length, 1)
   })
 
-  it('no log is smaller than the largest packet that somebody asks for', () => {
+  it('no log may be smaller than the configured maximum packet size', () => {
     const problems = refused({ settings: ['mqtt.max_packet_size=128MiB'] })
     assert.deepEqual(problems, ['default: engine.memory_bytes = "64MiB": expected at least mqtt.max_packet_size, which is "128MiB"'])
   })
@@ -148,7 +148,7 @@ describe('configuration: relations between keys', () => {
     loaded({ settings: ['mqtt.max_packet_size=256MiB', 'engine.memory_bytes=256MiB'] })
   })
 
-  it('a node on its own has all roles, and a member of a cluster any of them', () => {
+  it('a standalone node has all roles, and a cluster member any subset', () => {
     assert.match(refused({ settings: ['roles=meta'] }).join(), /^--set: roles = \["meta"\]: expected all three roles/)
     assert.deepEqual(loaded({ settings: ['roles=meta', 'meta_addrs=1=127.0.0.1:1228,2=127.0.0.1:1229'] }).roles, ['meta'])
     assert.deepEqual(loaded({ settings: ['meta_addrs=1=127.0.0.1:1228'] }).roles, ['meta', 'broker', 'engine'])

@@ -69,7 +69,7 @@ describe('the manual', () => {
     })
   }
 
-  it('has examples of authentication that a node takes as they are', () => {
+  it('has authentication examples that load unchanged', () => {
     const page = read('docs/operate/authentication.md')
     const examples = [...page.matchAll(/```toml\n(.*?)```/gs)].map(([, text = '']) => text)
     assert.equal(examples.length, 6)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// [[mqtt.rewrite]] and [[mqtt.auto_subscribe]]: which rules refuse the start.
+// [[mqtt.rewrite]] and [[mqtt.auto_subscribe]]: which rules are rejected at startup.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parse } from 'smol-toml'
@@ -29,7 +29,7 @@ test('a regex that is invalid, or could take forever, refuses the start', () => 
     assert.deepEqual(problems(rewrite(regex, 'b')), ['mqtt.rewrite[0].regex'], regex)
 })
 
-test('a template that names a group which is not there, or makes a wildcard of a topic, refuses the start', () => {
+test('a template that refers to a missing group, or puts a wildcard in a topic, fails startup', () => {
   assert.deepEqual(problems(rewrite('^a/(.+)$', '$1/$2')), ['mqtt.rewrite[0].to'])
   assert.deepEqual(problems(rewrite('^a/(.+)$', '$0')), ['mqtt.rewrite[0].to'])
   assert.deepEqual(problems(rewrite('^a/(.+)$', 'b/+', 'publish')), ['mqtt.rewrite[0].to'])

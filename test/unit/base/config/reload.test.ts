@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A configuration that is read again: what takes effect, what waits, and what does not go with what stays.
+// Configuration reloads: changes that apply, that need a restart, and that conflict with unchanged settings.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
@@ -35,14 +35,14 @@ describe('a reload', () => {
     assert.deepEqual(config.topic, [{ filter: 'a' }])
   })
 
-  it('sees a table that changed, moved or went', () => {
+  it('detects a changed, moved or removed table', () => {
     const running = load('[[topic]]\nfilter = "a"\n[[topic]]\nfilter = "b"')
     for (const text of ['[[topic]]\nfilter = "b"\n[[topic]]\nfilter = "a"', '[[topic]]\nfilter = "a"', '']) {
       assert.deepEqual(planReload(running, load(text)).applied, ['topic'], text)
     }
   })
 
-  it('names what waits again each time, until it is taken back', () => {
+  it('reports a change that needs a restart each time, until it is reverted', () => {
     const running = load('[mqtt]\ntcp_port = 1000')
     const first = planReload(running, load('[mqtt]\ntcp_port = 2000'))
     assert.ok(first.outcome.kind === 'loaded')
@@ -50,7 +50,7 @@ describe('a reload', () => {
     assert.deepEqual(planReload(first.outcome, load('[mqtt]\ntcp_port = 1000')).deferred, [])
   })
 
-  it('is refused when what would change does not go with what stays', () => {
+  it('is rejected if the reloadable changes conflict with the settings that stay', () => {
     const running = load('[mqtt]\nbind = "0.0.0.0"\n[security]\nallow_anonymous = true')
     const plan = planReload(running, load('[mqtt]\nbind = "127.0.0.1"'))
     assert.deepEqual(plan.deferred, ['mqtt.bind'])

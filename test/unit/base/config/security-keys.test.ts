@@ -57,7 +57,7 @@ action = "all"
   assert.deepEqual(second, { permission: 'allow', action: 'all' })
 })
 
-test('a user has one password, and a name of its own', () => {
+test('a user has one password and a unique name', () => {
   assert.match(refused(USER), /security\.users\[0\] = \{…\}: expected either password_hash or password/)
   assert.match(
     refused(`${USER}password = "x"\npassword_hash = "SCRAM-SHA-256$1"`),
@@ -89,7 +89,7 @@ for (const [name, line, expected] of [
     assert.match(refused(`[[security.acl]]\n${line}\n`), expected))
 }
 
-test('no secret is in a message, whatever is wrong with its key, nor in what is printed', () => {
+test('secrets never appear in error messages or in the printed configuration', () => {
   const problems = [
     refused(`${USER}password_hash = "hunter2"`),
     refused(`${USER}pasword = "hunter2"`),
@@ -103,7 +103,7 @@ test('no secret is in a message, whatever is wrong with its key, nor in what is 
   assert.ok(!printed.includes('hunter2'))
 })
 
-test('users decide whether clients without a name are let in, unless the key is set; a reload decides again', () => {
+test('anonymous access defaults by whether users exist, and is re-evaluated on reload', () => {
   const [none, some] = [loaded(''), loaded(`${USER}password = "x"`)]
   assert.deepEqual([none.config.security.allowAnonymous, some.config.security.allowAnonymous], [true, false])
   assert.equal(loaded(`[security]\nallow_anonymous = true\n${USER}password = "x"`).config.security.allowAnonymous, true)
@@ -114,7 +114,7 @@ test('users decide whether clients without a name are let in, unless the key is 
   assert.deepEqual([allowed(none, some), allowed(some, none)], [false, true])
 })
 
-test('with users, a listener may be one that others can reach', () => {
+test('with users, a listener may bind to a non-loopback address', () => {
   const exposed = '[mqtt]\nbind = "0.0.0.0"\n'
   assert.match(refused(exposed), /\[\[security\.users\]\]/)
   loaded(`${exposed}${USER}password = "x"`)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lists of tables: what a row becomes, where its mistakes are, and who may give one.
+// Arrays of tables: parsing, error locations, and the layers that can set them.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
@@ -24,7 +24,7 @@ function refused(layers: ConfigLayers): readonly string[] {
 }
 
 describe('lists of tables', () => {
-  it('no table is an empty list; tables keep their order; what is optional and left out is absent', () => {
+  it('the default is an empty list, tables keep their order, and omitted optional keys are absent', () => {
     assert.deepEqual(topics(''), [])
     const text =
       '[[topic]]\nfilter = "b/#"\noffline = false\n[mqtt]\nmax_qos = 1\n[[topic]]\nstore_qos0 = true\nfilter = "a"\nstorage = "memory"'
@@ -36,7 +36,7 @@ describe('lists of tables', () => {
     assert.ok(Object.isFrozen(rows) && rows.every(Object.isFrozen))
   })
 
-  it('a connector keeps the keys of its type as they are written; texts among them are not shown', () => {
+  it('a connector keeps its type-specific keys verbatim, and their string values are not printed', () => {
     const text = '[[connector]]\nname = "a"\ntype = "http"\nrate = 5\n[connector.headers]\nAccept = "x"'
     const outcome = loadConfig({ file: file(text) })
     assert.ok(outcome.kind === 'loaded')
@@ -51,7 +51,7 @@ describe('lists of tables', () => {
     assert.deepEqual(topics('topic = [{ filter = "a" }, { filter = "b" }]'), [{ filter: 'a' }, { filter: 'b' }])
   })
 
-  it('every mistake is told on the line of its own table, with the nearest key of the table', () => {
+  it("every error is reported on its own table's line, and suggests the closest key", () => {
     const text = `[[topic]]
 filter = "a"
 offlin = false
@@ -72,14 +72,14 @@ weather = 1
     ])
   })
 
-  it('what is inside an inline table is told on the line of the list', () => {
+  it('errors inside an inline table are reported on the line of the list', () => {
     const problems = refused({ file: file('node_id = 1\ntopic = [{ filter = "a" }, { filter = "" }]') })
     assert.deepEqual(problems, [
       'config.toml:2: topic[1].filter = "": expected a topic filter: "+" and "#" alone in their level, "#" in the last',
     ])
   })
 
-  it('one table, a value, a list of values, and a misspelled list are told what a list is', () => {
+  it('a single table, a value, a list of values and a misspelled list get a hint on list syntax', () => {
     for (const [text, shown] of [
       ['[topic]\nfilter = "a"', '{…}'],
       ['topic = 5', '5'],
@@ -92,7 +92,7 @@ weather = 1
     ])
   })
 
-  it('the environment and --set give one in JSON, as a whole; the later layer wins', () => {
+  it('the environment and --set replace the whole list as JSON, and the later layer wins', () => {
     const users = '[{"user_name": "ann", "password": "a,b"}, {"userName": "bob", "password": "x", "superuser": true}]'
     const environment = { ROBUSTMQ_SECURITY__USERS: users, ROBUSTMQ_TOPIC: '[{"filter": "b"}]' }
     const outcome = loadConfig({ file: file('[[topic]]\nfilter = "a"\n[[topic]]\nfilter = "c"'), environment })
@@ -106,7 +106,7 @@ weather = 1
     assert.deepEqual(last.config.topic, [])
   })
 
-  it('what is no list in JSON is told how one is written, and no value is repeated', () => {
+  it('an invalid JSON list gets a syntax hint that does not echo the value', () => {
     const words = 'a list in JSON, such as [{"filter": …}]; or [[topic]] in the file'
     const environment = { ROBUSTMQ_TOPIC: 'a', ROBUSTMQ_TOPIC__FILTER: 'a', ROBUSTMQ_SECURITY__USERS: '["ann:hunter2"]' }
     assert.deepEqual(refused({ environment, settings: ['topic[0].filter=a', 'topics={}', 'topic=[{"filter": 5}]'] }), [
@@ -119,13 +119,13 @@ weather = 1
     ])
   })
 
-  it('a filter that an earlier table has would never decide: it is refused', () => {
+  it('a filter that duplicates an earlier table is rejected, since it would never apply', () => {
     assert.deepEqual(refused({ file: file('[[topic]]\nfilter = "a"\n[[topic]]\nfilter = "b"\n[[topic]]\nfilter = "a"') }), [
       'config.toml:6: topic[2].filter = "a": expected a filter that topic[0] does not have already',
     ])
   })
 
-  it('the keys of a table are of the kinds that keys have', () => {
+  it('table keys have the same value types as ordinary keys', () => {
     const retries = tables('Retries.', {
       countMax: integer({ example: 3, min: 1, max: 9, text: 'How often.' }),
       pause: optional(duration({ example: '1s', min: '1ms', max: '1h', text: 'How long between two.' })),

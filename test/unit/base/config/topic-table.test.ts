@@ -11,14 +11,14 @@ const problemsOf = (table: Readonly<Record<string, unknown>>): readonly string[]
 }
 
 describe('a [[topic]] table that is not from a file', () => {
-  it('means what it would mean in one', () => {
+  it('has the same meaning as in a file', () => {
     const table = { filter: 'a/#', storage: 'segment', model: 'independent', max_age: '1h', max_bytes: '2KiB', offline: true }
     const file = loadConfig({ file: { name: 'config.toml', text: '', table: { topic: [table] } } })
     assert.ok(file.kind === 'loaded')
     assert.deepEqual(readTopicTable('raw', table), { kind: 'read', row: file.config.topic[0] })
   })
 
-  it('is refused as it would be there, with every mistake', () => {
+  it('is validated as in a file, with all errors reported', () => {
     const table = { storage: 'tape', max_age: '1', max_bites: 5 }
     const file = loadConfig({ file: { name: 'config.toml', text: '', table: { topic: [table] } } })
     assert.ok(file.kind === 'refused')

@@ -24,7 +24,7 @@ describe('durations', () => {
       assert.equal(parseDuration(text), durationMs, text)
   })
 
-  it('are refused where they may mean something else', () => {
+  it('are rejected if ambiguous', () => {
     for (const text of [
       '',
       '10',

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a worker runs with, and what [broker] workers goes together with.
+// A worker's derived configuration, and the constraints on [broker] workers.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
@@ -32,13 +32,13 @@ describe('workers in the configuration', () => {
     ])
   })
 
-  it('take ports that nothing else of the node may have', () => {
+  it('reserve ports that no other part of the node may use', () => {
     assert.deepEqual(problems(`${WORKERS}[mqtt]\ntcp_port = 1230`), [
       'c.toml:4: mqtt.tcp_port = 1230: expected a port of its own: broker.workers has 127.0.0.1:1230 already',
     ])
   })
 
-  it('join a node on its own by loopback, with a secret that nobody else has', () => {
+  it('join a standalone node over loopback, with a private secret', () => {
     const node = asMember(loaded(WORKERS), 'drawn_for_this_test')
     const { config } = workerConfig(node, 2)
     assert.deepEqual(node.config.metaAddrs, [{ node: 1, address: '127.0.0.1:1228' }])
@@ -65,7 +65,7 @@ describe('workers in the configuration', () => {
     assert.equal(workerConfig(loaded(WORKERS + RATES), 1).config.listener[0]?.maxMessageRate, 51)
   })
 
-  it('take a reload of the node over', () => {
+  it("apply the node's configuration reloads", () => {
     const of = (level: string): LoadedConfig =>
       workerConfig(asMember(loaded(`${WORKERS}[log]\nlevel = "${level}"`), 'drawn_for_this_test'), 1)
     const { outcome, applied, deferred, fixed } = planReload(of('info'), of('debug'))

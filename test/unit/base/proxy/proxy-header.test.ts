@@ -59,7 +59,7 @@ it('rejects what the specification forbids', () => {
   for (const start of ['\x10', '\x16', '\0', 'G', 'PO', 'proxy ']) assert.equal(parseProxyHeader(Buffer.from(start)).kind, 'missing')
 })
 
-it('decides mutated headers within its limit, and alike however they are split', () => {
+it('parses mutated headers within its limit, with the same result however they are split', () => {
   const random = new SimRandom(1)
   const input = random.bytes(PROXY_HEADER_BYTES_MAX)
   const kinds = new Set<string>()

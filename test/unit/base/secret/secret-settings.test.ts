@@ -65,18 +65,18 @@ test('a missing, empty or mistyped reference is refused in every secret setting'
   }
   for (const [text, cause] of Object.entries(causes)) {
     const tables = Object.values(plantSecrets(HOST, () => text))
-    const told = tables
+    const reported = tables
       .map((table) => problems(table, { environment: { EMPTY: '' } }))
       .join('\n')
       .replace(/\[\d+\]/g, '')
     for (const { path, key } of SETTINGS) {
       if (key.secret === undefined || (key.secret.isDeferred && !hasMistypedReference(text))) continue
-      assert.match(told, new RegExp(`${path} = .*${cause}`))
+      assert.match(reported, new RegExp(`${path} = .*${cause}`))
     }
   }
 })
 
-test('mistyped references are told from passwords', () => {
+test('mistyped references are distinguished from passwords', () => {
   const mistyped = [
     '${X}',
     '${env.X}',
@@ -127,13 +127,13 @@ test('a password in a URL may be escaped or not', () => {
   }
 })
 
-test('secrets in the wrong place are not repeated by problems', () => {
-  const told = problems({
+test('misplaced secrets are not echoed in errors', () => {
+  const reported = problems({
     mqtt: { bind: `mqtt://a:${MARKER}@b`, tcp_port: [{ password: MARKER }] },
     tls: { key: `-----BEGIN PRIVATE KEY-----\n${MARKER}` },
   })
-  assert.equal(told.split('\n').length, 3)
-  assert.doesNotMatch(told + explainSyntaxError(`${MARKER}==`, 1, 'invalid value').problem, new RegExp(MARKER))
+  assert.equal(reported.split('\n').length, 3)
+  assert.doesNotMatch(reported + explainSyntaxError(`${MARKER}==`, 1, 'invalid value').problem, new RegExp(MARKER))
 })
 
 test('URLs are shown without their credentials', () => {

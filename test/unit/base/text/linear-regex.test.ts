@@ -18,7 +18,7 @@ test('groups hold what they matched, and a group that took no part holds nothing
   assert.deepEqual(compiled('^(.)$').match('😀'), ['😀', '😀'])
 })
 
-test('what cannot be bounded, or is no pattern, is refused', () => {
+test('invalid patterns and patterns with unbounded cost are rejected', () => {
   const bad = [
     '(',
     ')',
@@ -68,7 +68,7 @@ const pattern = fc
   .tuple(fc.constantFrom('', '^'), fc.array(fc.tuple(plain, fc.boolean()), { minLength: 1, maxLength: 3 }), fc.constantFrom('', '$'))
   .map(([head, parts, tail]) => head + parts.map(([body, kept]) => (kept ? `(${body})` : `(?:${body})`)).join('') + tail)
 
-test('on everything else it finds what JavaScript finds', () => {
+test('all other patterns match as in JavaScript', () => {
   const text = fc.string({ unit: fc.constantFrom('a', 'b', '/', '-'), maxLength: 8 })
   fc.assert(
     fc.property(pattern, text, (source, subject) => {

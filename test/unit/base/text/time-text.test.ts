@@ -22,7 +22,7 @@ it('reads times as people and dashboards write them', () => {
   for (const [text, timeMs] of Object.entries(times)) assert.equal(parseTime(text, NOW), timeMs, text)
 })
 
-it('takes nothing for a time whose meaning would be a guess', () => {
+it('rejects ambiguous times', () => {
   for (const text of ['', 'today', 'now-', 'now-1M', 'now/d', '2026-02-30', '2026-01-31T09:30:00', '-5', '1.5', '999999999999999'])
     assert.equal(parseTime(text, NOW), undefined, text)
 })

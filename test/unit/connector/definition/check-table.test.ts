@@ -6,7 +6,7 @@ import { checkTable } from '../../../../src/connector/definition/check-table.ts'
 const check = async (table: Readonly<Record<string, unknown>>, environment = {}): Promise<readonly string[]> =>
   (await checkTable(table, environment)).map(({ key, problem }) => key + problem)
 
-it('every mistake in the table of a connector is told with its key', async () => {
+it("every error in a connector's table is reported with its key", async () => {
   const hook = { type: 'http', filter: 'a', url: 'http://host/' }
   assert.deepEqual(await check(hook), [])
   assert.deepEqual(await check({}), ['type is missing'])
@@ -20,7 +20,7 @@ it('every mistake in the table of a connector is told with its key', async () =>
   assert.deepEqual(keys.sort(), ['body', 'filter', 'headers.a b', 'set.x', 'url', 'where'])
 })
 
-it('a key with a secret that is not here is left to the node that has it', async () => {
+it('a secret that is unavailable here is left for the node that has it to validate', async () => {
   const rows = { type: 'postgresql', filter: 'a', url: '${env:CONNECTOR_PG}', sql: 'insert into t values (${id})' }
   assert.deepEqual(await check(rows), [])
   assert.match(String(await check(rows, { CONNECTOR_PG: 'host' })), /^url: expected an address/)

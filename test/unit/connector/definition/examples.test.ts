@@ -11,7 +11,7 @@ const places = {
   environment: { CONNECTOR_PASSWORD: 'secret', CONNECTOR_S3_KEY: 'key' },
 }
 
-it('the examples for targets are accepted, and show what becomes of a message', async () => {
+it('the sink examples are valid, and show how a message is transformed', async () => {
   const page = readFileSync('docs/data/sinks.md', 'utf8').replaceAll('\\\n', '')
   const examples = [...page.matchAll(/^robustmq ctl connectors set (\w+) (.*)$/gm)].map(
     ([, name = '', words = '']): [string, ConnectorTable] => [

@@ -18,14 +18,14 @@ it('`set` fails a record that it cannot evaluate, and `where` only one beyond a 
   assert.ok(recordJsonText(recordOf('t', deep)).includes(`"payload":${deep}`))
 })
 
-it('expressions that can never work have a defect', async () => {
+it('expressions that can never work are reported', async () => {
   for (const where of ['topic', 'topic.like("(")', 'timestamp(payload.t).getHours("Berlin") > 8', 'duration(payload.d) > duration("1d")'])
     assert.equal((await compileExpressions(where)).defects.length, 1, where)
   for (const where of ['payload.on', 'topic.like("a+")', 'timestamp(payload.t).getHours("Europe/Berlin") > int("8")'])
     assert.deepEqual((await compileExpressions(where)).defects, [], where)
 })
 
-it('placeholders that can never have a value have a defect', () => {
+it('placeholders that can never have a value are reported', () => {
   const defectsOf = (text: string): string => templateDefects({ headers: { a: parseTemplate(text) } }, ['known']).join()
   for (const text of [
     '${fields.typo}',

@@ -6,20 +6,20 @@ import type { Definition } from '../../../../src/connector/definition/definition
 import { deliveryProblems, lagProblems } from '../../../../src/connector/run/connector-health.ts'
 import type { ConnectorStats } from '../../../../src/connector/run/connector-supervisor.ts'
 
-const keeperWith = (figures: Partial<ConnectorStats>) => ({
+const healthWith = (figures: Partial<ConnectorStats>) => ({
   problem: undefined,
   definition: { batch: { waitMs: 600_000 } } as Definition,
   stats: () => figures as ConnectorStats,
 })
 
 it('a connector lags once a message has waited five minutes beyond batch_time', () => {
-  assert.deepEqual(lagProblems('c', keeperWith({}), 960_000), [])
-  assert.deepEqual(lagProblems('c', keeperWith({ oldestMs: 0 }), 900_000), [])
-  assert.match(lagProblems('c', keeperWith({ oldestMs: 0 }), 960_000).join(), /'c' is 16 minutes behind/)
-  assert.match(lagProblems('c', keeperWith({ oldestMs: 0, isHeld: true }), 960_000).join(), /waits for an open Kafka transaction/)
+  assert.deepEqual(lagProblems('c', healthWith({}), 960_000), [])
+  assert.deepEqual(lagProblems('c', healthWith({ oldestMs: 0 }), 900_000), [])
+  assert.match(lagProblems('c', healthWith({ oldestMs: 0 }), 960_000).join(), /'c' is 16 minutes behind/)
+  assert.match(lagProblems('c', healthWith({ oldestMs: 0, isHeld: true }), 960_000).join(), /waits for an open Kafka transaction/)
 })
 
 it('a run of ten dead letters is a problem', () => {
-  assert.deepEqual(deliveryProblems('c', keeperWith({ deadLettersInARow: 9 })), [])
-  assert.match(deliveryProblems('c', keeperWith({ deadLettersInARow: 10 })).join(), /dead-lettered its last 10 messages/)
+  assert.deepEqual(deliveryProblems('c', healthWith({ deadLettersInARow: 9 })), [])
+  assert.match(deliveryProblems('c', healthWith({ deadLettersInARow: 10 })).join(), /dead-lettered its last 10 messages/)
 })

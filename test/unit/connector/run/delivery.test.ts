@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What becomes of a batch when the target refuses records, is down, or wants to be set up.
+// Batch delivery when the sink rejects records, is down, or is misconfigured.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { PlatformError } from '#base/error'
@@ -23,7 +23,7 @@ function recordsOf(count: number): readonly StoredRecord[] {
   return Array.from({ length: count }, (_, at) => new StoredRecord(FRAME, progress, at, 't', Buffer.from(`${at}`), Buffer.alloc(0), stored))
 }
 
-/** A target that answers as `answer` says, and all that became of the records. `reach`: what it says before there are any. */
+/** A sink that responds with `answer`, and the outcome of every record. `reach`: the result of its initial connectivity check. */
 function setUp(answer: (records: readonly SinkRecord[]) => WriteOutcome | Error, reach?: () => Promise<WriteOutcome>) {
   const clock = new HandClock()
   const status = new ConnectorStatus('test', clock, LOGGER)
@@ -60,7 +60,7 @@ function setUp(answer: (records: readonly SinkRecord[]) => WriteOutcome | Error,
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-it('what is wrong with a target is known before there are records, until it is mended or written to', async () => {
+it('a sink problem is reported before any record arrives, until it is fixed or a write succeeds', async () => {
   const outcomes: WriteOutcome[] = [{ kind: 'retry', reason: 'down' }, { kind: 'blocked', reason: 'wrong password' }, { kind: 'done' }]
   const reach = async (): Promise<WriteOutcome> => outcomes.shift() ?? { kind: 'done' }
   const { clock, standing, delivery } = setUp(() => ({ kind: 'done' }), reach)
@@ -85,7 +85,7 @@ it('what is wrong with a target is known before there are records, until it is m
   assert.equal(other.standing.trouble, undefined)
 })
 
-it('a batch is halved until the record that the target refuses is alone', async () => {
+it('a batch is bisected until the rejected record is isolated', async () => {
   const { delivery, writes, letters, finished } = setUp((records) =>
     records.some(({ payload }) => payload.toString() === '5') ? { kind: 'refused', reason: 'no' } : { kind: 'done' },
   )
@@ -95,13 +95,13 @@ it('a batch is halved until the record that the target refuses is alone', async 
   assert.deepEqual(finished, ['0', '1', '2', '3', '4', '5', '6', '7'])
 })
 
-it('records that the target names go to the dead letters at once', async () => {
+it('records that the sink identifies as bad are dead-lettered immediately', async () => {
   const { delivery, writes, letters, finished } = setUp(() => ({ kind: 'done', refused: [{ index: 1, reason: 'bad' }] }))
   await delivery.deliver(recordsOf(3))
   assert.deepEqual([writes.length, letters, finished.length], [1, ['1: bad'], 3])
 })
 
-it('a target that is down is tried again after 1 s, then more and more rarely, and gets everything', async () => {
+it('a sink that is down is retried after 1 s with growing backoff, and receives everything', async () => {
   let isDown = true
   const { clock, delivery, standing, writes, finished } = setUp(() => (isDown ? new Error('refused') : { kind: 'done' }))
   const delivered = delivery.deliver(recordsOf(2))
@@ -123,7 +123,7 @@ it('a target that is down is tried again after 1 s, then more and more rarely, a
   assert.deepEqual(finished, ['0', '1'])
 })
 
-it('what the target took before the connection broke does not come again', async () => {
+it('records accepted before the connection broke are not resent', async () => {
   const outcomes: WriteOutcome[] = [
     { kind: 'retry', reason: 'closed', taken: { count: 2, refused: [{ index: 1, reason: 'bad' }] } },
     { kind: 'retry', reason: 'closed' },
@@ -156,7 +156,7 @@ it('a missing package blocks the connector, and loses nothing', async () => {
   assert.deepEqual([letters, finished], [[], ['0']])
 })
 
-it('what was not written when the connector stops is not finished', async () => {
+it('records unwritten when the connector stops are not marked as done', async () => {
   const { delivery, finished } = setUp(() => ({ kind: 'retry', reason: 'busy' }))
   const delivered = delivery.deliver(recordsOf(4))
   await settled()
@@ -165,7 +165,7 @@ it('what was not written when the connector stops is not finished', async () => 
   assert.deepEqual(finished, [])
 })
 
-it('a target that refuses everything has the connector wait after a hundred dead letters, until it is resumed', async () => {
+it('a sink that rejects everything pauses the connector after a hundred dead letters, until it is resumed', async () => {
   const { clock, delivery, standing, letters, finished } = setUp((records) => ({
     kind: 'done',
     refused: records.map((_, index) => ({ index, reason: 'no number' })),
@@ -187,7 +187,7 @@ it('a target that refuses everything has the connector wait after a hundred dead
 const SUSPECT: WriteOutcome = { kind: 'suspect', reason: 'error 500' }
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, at) => at)
 
-/** A lane with `count` queued records, in front of a target that gives an unknown error when `fails`. */
+/** A lane with `count` queued records, in front of a sink that gives an unknown error when `fails`. */
 function laneWith(count: number, batchSize: number, fails: (values: readonly number[]) => boolean, waitMs = 0) {
   const stored: number[] = []
   const parts = setUp((records) => {
@@ -252,7 +252,7 @@ it('whichever write an outage ends with, the last copies of the records are in o
   }
 })
 
-it('a target that fails at random makes no dead letter', async () => {
+it('a sink that fails at random makes no dead letter', async () => {
   for (const percent of [20, 50, 80]) {
     let seed = percent
     const { run, letters, finished } = laneWith(200, 1, () => {

@@ -4,7 +4,7 @@ import { it } from 'node:test'
 import { LogProgress } from '../../../../src/connector/run/log-progress.ts'
 import { StoredRecord } from '../../../../src/connector/run/stored-record.ts'
 
-it('the place to go on from is before the first record that is not finished', () => {
+it('the resume position is just before the first unfinished record', () => {
   const progress = new LogProgress(3, 10)
   const records = [10, 12, 15].map((position) => {
     const stored = { timeMs: 0, qos: 0, retain: false }

@@ -5,7 +5,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { connectionOutcome, hostListDefects, serverUrl } from '../../../../src/connector/sink/server.ts'
 
-it('an address has one of the schemes, and leads to no neighbour on the cable', () => {
+it('an address must have a supported scheme, and must not be link-local', () => {
   const url = serverUrl(['redis', 'rediss'], 'redis://host')
   for (const right of ['redis://host', 'rediss://a:b@[::1]:6379/0', 'redis://a:7@b@10.0.0.1:1,other:2/x'])
     assert.equal(url.safeParse(right).success, true, right)
@@ -13,7 +13,7 @@ it('an address has one of the schemes, and leads to no neighbour on the cable', 
     assert.equal(url.safeParse(wrong).success, false, wrong)
 })
 
-it('a certificate that nobody trusts and a missing package are no matter of time', () => {
+it('an untrusted certificate and a missing package are not transient errors', () => {
   assert.equal(connectionOutcome(new PlatformError(ERROR_CODES.platformUnsupported, 'the npm package x is missing')).kind, 'blocked')
   assert.equal(connectionOutcome(new Error('self-signed certificate')).kind, 'blocked')
   assert.deepEqual(connectionOutcome(Object.assign(new AggregateError([]), { code: 'ECONNREFUSED' })), {

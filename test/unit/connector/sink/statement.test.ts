@@ -8,20 +8,20 @@ import { recordOf } from '../sink-record.ts'
 const parse = (sql: string): Template => STATEMENT.parse(sql)
 const mark = (number: number): string => `$${number}`
 
-it('values go beside the statement, with types of their own', () => {
+it('values are sent as typed bind parameters', () => {
   const statement = parse("insert into t values (${id}, ${payload.temp}, ${payload.at}, 'a', ${payload.none})")
   assert.equal(statementText(statement, mark), "insert into t values ($1, $2, $3, 'a', $4)")
   const values = statement.places.map((place) => previewValue(valueAt(place, recordOf('t', { temp: 20.5, at: { x: [1] } }))))
   assert.deepEqual(values, ['7a7a7a7a-3-42', 20.5, '{"x":[1]}', null])
 })
 
-it('a value between quotes is refused, since the server would not put it there', () => {
+it('a quoted placeholder is rejected, since the server would not bind it', () => {
   for (const sql of ["select '${topic}'", "select 'it''s ${topic}'", 'select "${topic}"', 'select `${topic}`'])
     assert.equal(STATEMENT.safeParse(sql).success, false, sql)
   assert.equal(STATEMENT.safeParse("select 'a', ${topic}, 'b'").success, true)
 })
 
-it('the row of an insert is found, where it can stand there many times', () => {
+it('the VALUES row of an insert is detected where it can be repeated for batching', () => {
   const found = rowInsert(parse('INSERT INTO t (a, b)\nVALUES (${id}, lower(${topic}), 1) on duplicate key update a = a'))
   assert.deepEqual(found && [found.before, statementText(found.row, mark), found.after], [
     'INSERT INTO t (a, b)\nVALUES ',

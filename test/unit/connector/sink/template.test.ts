@@ -12,7 +12,7 @@ const RECORD = recordOf(
   { properties: { userProperties: [['unit', '°C']] }, fields: { warm: true } },
 )
 
-it('each place stands for a part of the record', () => {
+it('each placeholder expands to a part of the record', () => {
   const values = Object.entries({
     '${id}': RECORD.id,
     '${topic}': 'plant/7/temp',
@@ -29,21 +29,21 @@ it('each place stands for a part of the record', () => {
   for (const [text, value] of values) assert.deepEqual(valueAt(parseTemplate(text).places[0] ?? [], RECORD), value, text)
 })
 
-it('members that an object has by birth are no part of a record', () => {
+it('inherited object properties are not part of a record', () => {
   for (const text of ['${payload.constructor}', '${payload.__proto__.x}', '${fields.toString}', '${payload.temp.toFixed}'])
     assert.equal(valueAt(parseTemplate(text).places[0] ?? [], RECORD), undefined, text)
 })
 
-it('the text around places stays as it is', () => {
+it('text around placeholders is unchanged', () => {
   assert.equal(fillTemplate(parseTemplate('a ${topic.0}$b {${payload.temp}}'), RECORD, textOf), 'a plant$b {21.5}')
 })
 
-it('a place that can stand for nothing is refused when it is written', () => {
+it('a placeholder that can never have a value is rejected at definition', () => {
   for (const text of ['${temp}', '${}', '${payload..a}', '${constructor}'])
     assert.throws(() => parseTemplate(text), /is unknown: a placeholder/)
 })
 
-it('bytes that are no text stay bytes', () => {
+it('binary data stays binary', () => {
   const bytes = Buffer.of(0xff, 0x00)
   assert.equal(valueAt(['payload'], recordOf('t', bytes)), bytes)
   assert.equal(valueAt(['payload'], recordOf('t', 'grüße')), 'grüße')

@@ -7,11 +7,11 @@ import { S3_SINK } from '../../../../src/connector/sink/files/s3-sink.ts'
 import { HTTP_SINK } from '../../../../src/connector/sink/http/http-sink.ts'
 import { INFLUXDB_SINK } from '../../../../src/connector/sink/influxdb/influxdb-sink.ts'
 import { recordOf } from '../sink-record.ts'
-import { openOverHttp, startAnswering } from './answering-server.ts'
+import { openOverHttp, startMockServer } from './mock-server.ts'
 
 const POINT = { measurement: 'm', fields: { v: '${payload}' } }
 
-it('no database takes the 200 of another service for an acknowledgement', async (context) => {
+it("no database sink mistakes another service's 200 for an acknowledgement", async (context) => {
   const sinks = [
     [INFLUXDB_SINK, POINT],
     [CLICKHOUSE_SINK, {}],
@@ -19,7 +19,7 @@ it('no database takes the 200 of another service for an acknowledgement', async 
     [S3_SINK, { access_key: 'a', secret_key: 'b' }],
   ] as const
   for (const answer of [{}, { body: 'Ok.\n' }, { body: '{"items":[]}' }, { body: '<html></html>', headers: { etag: '"1"' } }]) {
-    const url = await startAnswering(context, () => ({ status: 200, ...answer }))
+    const url = await startMockServer(context, () => ({ status: 200, ...answer }))
     for (const [type, settings] of sinks)
       assert.equal(
         (await openOverHttp(context, type, { url, ...settings }).write([recordOf('t', '1')])).kind,
@@ -38,7 +38,7 @@ it('Retry-After is honoured for up to five minutes', async (context) => {
     soon: undefined,
   }
   for (const [header, afterMs] of Object.entries(waits)) {
-    const url = await startAnswering(context, () => ({ status: 429, headers: { 'retry-after': header } }))
+    const url = await startMockServer(context, () => ({ status: 429, headers: { 'retry-after': header } }))
     const outcome = await openOverHttp(context, HTTP_SINK, { url }).write([recordOf('t', '1')])
     assert.equal(outcome.kind === 'retry' && outcome.afterMs, afterMs, header)
   }

@@ -13,14 +13,14 @@ import { EngineNode, type SampleRecord, settled } from '../engine-node.ts'
 class TestSink implements ShareSink {
   readonly got: Position[] = []
   readonly lost: Position[] = []
-  room = Number.POSITIVE_INFINITY
+  capacity = Number.POSITIVE_INFINITY
   /** Called in the middle of an offer. */
   during: (position: Position) => void = () => {}
 
   offer(_log: LogId, _batch: RecordBatch, cursor: RecordCursor): boolean {
-    if (this.room <= 0) return false
+    if (this.capacity <= 0) return false
     this.during(cursor.position)
-    this.room--
+    this.capacity--
     this.got.push(cursor.position)
     return true
   }
@@ -78,16 +78,16 @@ suite('dispatch', () => {
 
   test('a refused record blocks later ones, and is offered again when there is capacity', async () => {
     const { node, taker, consumer } = await open()
-    taker.room = 2
+    taker.capacity = 2
     await node.write(LOG, records(5))
     await node.write(LOG, records(5))
     assert.deepEqual(taker.got, [0, 1])
     assert.equal(progressIn(consumer)?.next, 2)
-    taker.room = 4
+    taker.capacity = 4
     consumer.resume()
     await settled()
     assert.deepEqual(taker.got, upTo(6))
-    taker.room = Number.POSITIVE_INFINITY
+    taker.capacity = Number.POSITIVE_INFINITY
     consumer.resume()
     await settled()
     assert.deepEqual(taker.got, upTo(10))
@@ -97,10 +97,10 @@ suite('dispatch', () => {
 
   test('capacity freed during a log read is not missed', async () => {
     const { node, taker, consumer } = await open()
-    taker.room = 0
+    taker.capacity = 0
     await node.write(LOG, records(3))
     consumer.resume()
-    taker.room = 3
+    taker.capacity = 3
     consumer.resume()
     await settled()
     assert.deepEqual(taker.got, upTo(3))
@@ -108,9 +108,9 @@ suite('dispatch', () => {
 
   test('QoS 0 messages are offered once on arrival, even while the group lags', async () => {
     const { node, taker, consumer } = await open()
-    taker.room = 0
+    taker.capacity = 0
     await node.write(LOG, [{ topic: 't', qos: 0 }, { topic: 't' }, { topic: 't', qos: 0 }])
-    taker.room = Number.POSITIVE_INFINITY
+    taker.capacity = Number.POSITIVE_INFINITY
     await node.write(LOG, [{ topic: 't', qos: 0 }])
     assert.deepEqual(taker.got, [3])
     consumer.resume()
@@ -130,10 +130,10 @@ suite('dispatch', () => {
 
   test('nothing is offered after the close', async () => {
     const { node, taker, consumer } = await open()
-    taker.room = 0
+    taker.capacity = 0
     await node.write(LOG, records(1))
     consumer.close()
-    taker.room = 1
+    taker.capacity = 1
     consumer.resume()
     await node.write(LOG, records(1))
     await settled()
@@ -146,11 +146,11 @@ suite('a requeued record', () => {
     const { node, taker, consumer } = await open()
     await node.write(LOG, records(6))
     consumer.finish(LOG, 2)
-    taker.room = 0
+    taker.capacity = 0
     consumer.requeue(LOG, [4, 2, 0])
     await node.write(LOG, records(2))
     taker.got.length = 0
-    taker.room = Number.POSITIVE_INFINITY
+    taker.capacity = Number.POSITIVE_INFINITY
     consumer.resume()
     await settled()
     assert.deepEqual(taker.got, [0, 4, 6, 7])
@@ -242,7 +242,7 @@ test('Q17 under random operations, every record is dispatched once, plus once pe
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
       const { node, taker, consumer } = await open()
-      taker.room = 0
+      taker.capacity = 0
       const returns = new Map<Position, number>()
       const isWith = new Set<Position>()
       taker.during = (position) => void isWith.add(position)
@@ -253,7 +253,7 @@ test('Q17 under random operations, every record is dispatched once, plus once pe
           await node.write(LOG, records(count))
           written += count
         } else if (kind === 'room') {
-          taker.room = count
+          taker.capacity = count
           consumer.resume()
         } else if (kind === 'settle') await settled()
         else {
@@ -263,7 +263,7 @@ test('Q17 under random operations, every record is dispatched once, plus once pe
           else for (const position of some) consumer.finish(LOG, position)
         }
       }
-      taker.room = Number.POSITIVE_INFINITY
+      taker.capacity = Number.POSITIVE_INFINITY
       for (let round = 0; round < 3; round++) {
         consumer.resume()
         await settled()

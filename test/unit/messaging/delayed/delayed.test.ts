@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Delayed publish over a real meta node and a log whose commits the test makes.
+// Delayed publish on a real meta node, with a log whose commits the test controls.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -20,7 +20,7 @@ const NONE = Buffer.alloc(0)
 const SILENT: Logger = { log: () => undefined, scope: () => SILENT }
 const LIMITS = { delayedMax: 1_000_000, delayedMessagesMax: 1_000 }
 
-/** A log that remembers sequences, and what it was told to forget. */
+/** A log that tracks sequences and records their release. */
 class SequencedStore extends FakeShardStore {
   readonly released: number[] = []
 
@@ -52,7 +52,7 @@ async function setUp(meta?: MetaNode, limits = LIMITS, mayPublish: DelayedPermis
     delayed.accept({ ...message, payload: Buffer.from(text), delaySeconds, packetId: undefined, epoch: 0, ...changes }, { published }, 0)
     await node.idle()
   }
-  /** Lets time pass until everything that follows from it has come to rest. */
+  /** Advances time and waits for the resulting work to finish. */
   const pass = async (seconds: number): Promise<void> => {
     clock.advance(seconds * 1000)
     await node.idle()
@@ -60,7 +60,7 @@ async function setUp(meta?: MetaNode, limits = LIMITS, mayPublish: DelayedPermis
   return { node, clock, store, delayed, outcomes, accept, pass }
 }
 
-/** What is being appended, and commits it. */
+/** Commits the pending appends and returns their messages. */
 async function commitAll(store: FakeShardStore, node: MetaNode) {
   const records: { topic: string; text: string; publisher: number; sequence: number; expiryMs: number; retain: boolean; log: number }[] = []
   while (store.appends.length > 0) {
@@ -80,7 +80,7 @@ async function commitAll(store: FakeShardStore, node: MetaNode) {
   return records
 }
 
-test('a message is acknowledged when meta has it, published when its time has come and not before, and then gone', async () => {
+test('a delayed message is acknowledged once in the metadata, published no earlier than due, and then deleted', async () => {
   const { node, store, delayed, outcomes, accept, pass } = await setUp()
   await delayed.start()
   for (const group of node.data) group.held = true
@@ -98,7 +98,7 @@ test('a message is acknowledged when meta has it, published when its time has co
   assert.deepEqual([store.released, delayed.count], [[record?.sequence], 0])
 })
 
-test('messages come in the order of their times; the life of a message begins with its publication', async () => {
+test('messages are published in due order, and their expiry starts at publication', async () => {
   const { node, store, delayed, accept, pass } = await setUp()
   await delayed.start()
   await accept('late', 20, { messageExpirySeconds: 5, publisher: 8 })
@@ -116,7 +116,7 @@ test('messages come in the order of their times; the life of a message begins wi
   )
 })
 
-test('messages that have become due together keep their order, whatever their levels', async () => {
+test('messages that are due together keep their order across QoS levels', async () => {
   const { node, store, delayed, accept, pass } = await setUp()
   await delayed.start()
   const texts = ['on', 'off', 'on again', 'off again']
@@ -128,7 +128,7 @@ test('messages that have become due together keep their order, whatever their le
   )
 })
 
-test('the time of day is set back or forward: a message waits as long as it was to', async () => {
+test("a wall-clock jump in either direction does not change a message's delay", async () => {
   for (const hours of [-1, 1]) {
     const { node, clock, store, delayed, accept, pass } = await setUp()
     clock.set(1e12)
@@ -167,7 +167,7 @@ test('after a crash between the append and its removal the message is appended a
   assert.equal(third.store.appends.length, 0)
 })
 
-test('QoS 0 is taken before it is published: it never comes twice', async () => {
+test('a QoS 0 message is deleted before it is published, so it is never duplicated', async () => {
   const { node, store, delayed, accept, pass } = await setUp()
   await delayed.start()
   await accept('a', 1, { qos: 0 })
@@ -236,7 +236,7 @@ test('a message that comes due while the sequences of its session are being forg
   )
 })
 
-test('limits: a delay too long, one message too many', async () => {
+test('an excessive delay and a message over the count limit are refused', async () => {
   const { delayed, outcomes, accept } = await setUp(undefined, { delayedMax: 10_000, delayedMessagesMax: 2 })
   await delayed.start()
   await accept('too long', 11)
@@ -249,7 +249,7 @@ test('limits: a delay too long, one message too many', async () => {
   assert.equal(outcomes.at(-1), 'c appended')
 })
 
-test('Q1 an outcome that is not known is told as such; what fails is tried again', async () => {
+test('Q1 an unknown outcome is reported as unknown, and failures are retried', async () => {
   const { node, store, delayed, outcomes, accept, pass } = await setUp()
   await delayed.start()
   const refuse = (code: (typeof ERROR_CODES)['outcomeUnknown'] | undefined): void => {
@@ -272,7 +272,7 @@ test('Q1 an outcome that is not known is told as such; what fails is tried again
   assert.equal((await delayed.list(undefined, 10)).length, 0)
 })
 
-test('what waits can be listed and cancelled', async () => {
+test('pending messages can be listed and cancelled', async () => {
   const { node, store, delayed, accept, pass } = await setUp()
   await delayed.start()
   await accept('a', 10, { topic: 'x', publisher: 8 })
@@ -289,7 +289,7 @@ test('what waits can be listed and cancelled', async () => {
   )
 })
 
-test('Q22 a message whose author may not publish it any more is dropped when it comes due, and by whom it was given is known', async () => {
+test('Q22 a message records its author, and is dropped when due if the author has lost permission', async () => {
   const asked: string[] = []
   const { node, store, delayed, accept, pass } = await setUp(undefined, LIMITS, ({ topic, clientId, author }) => {
     asked.push(`${topic} ${clientId} ${author?.userName} ${author?.source} ${author?.address}`)
@@ -363,7 +363,7 @@ async function setUpCluster() {
   return { state, stored, on, accept, pass }
 }
 
-test('in a cluster the leader publishes what any broker has taken, and any of them can take it back', async () => {
+test('in a cluster the leader publishes messages accepted by any broker, and any broker can cancel them', async () => {
   const { stored, on, accept, pass } = await setUpCluster()
   await accept(2, 'a', 5)
   await accept(2, 'b', 5, { qos: 0 })
@@ -405,7 +405,7 @@ test('in a cluster a session is forgotten when another node has finished the mes
   assert.equal(isForgotten, true)
 })
 
-test('in a cluster a message that another node has finished does not wait again when its append fails here', async () => {
+test('in a cluster a failed append does not reschedule a message that another node has published', async () => {
   const { state, on, accept, pass } = await setUpCluster()
   await accept(2, 'a', 5)
   on(1).broker.isMute = true
@@ -417,7 +417,7 @@ test('in a cluster a message that another node has finished does not wait again 
   assert.deepEqual([on(1).delayed.count, on(2).delayed.count], [0, 0])
 })
 
-test('in a cluster a message does not wait again when it was taken back and the answer was lost', async (t) => {
+test('in a cluster a cancelled message is not rescheduled when the reply was lost', async (t) => {
   const { on, accept, pass } = await setUpCluster()
   await accept(2, 'a', 5)
   const { delayed, meta } = on(2)
@@ -433,7 +433,7 @@ test('in a cluster a message does not wait again when it was taken back and the 
   assert.deepEqual([on(1).delayed.count, delayed.count], [0, 0])
 })
 
-test('in a cluster a client finds the packet ids that another broker has taken from it', async () => {
+test("in a cluster a client's packet ids accepted by one broker are known to the others", async () => {
   const { on, accept } = await setUpCluster()
   await accept(1, 'a', 100, { qos: 2, packetId: 5 })
   assert.deepEqual(await on(2).delayed.unreleased(7), [5])
@@ -441,7 +441,7 @@ test('in a cluster a client finds the packet ids that another broker has taken f
   assert.deepEqual(await on(1).delayed.unreleased(7), [])
 })
 
-test('in a cluster what a node stores late, when its client has sent it again elsewhere, is not published twice', async () => {
+test('in a cluster a late write is not published twice after the client resent the message to another node', async () => {
   const { stored, on, accept, pass } = await setUpCluster()
   await accept(1, 'a', 5, { qos: 2, packetId: 5, epoch: 2 })
   await on(1).delayed.release(7, 5)

@@ -22,19 +22,19 @@ function fileWith(text: string): string {
 }
 
 describe('the secret of a cluster', () => {
-  it('is that of the configuration, or what its file holds without the white space around it', async () => {
+  it('comes from the configuration, or from its file with whitespace trimmed', async () => {
     assert.equal(await read('', 'of_the_configuration'), 'of_the_configuration')
     assert.equal(await read(fileWith(' \n0123456789abcdef\r\n\n')), '0123456789abcdef')
   })
 
-  it('a file that is missing, empty or something else is refused with its path and what to do', async () => {
+  it('a missing, empty or invalid file is rejected with its path and a remedy', async () => {
     const refused = (message: RegExp) => ({ code: ERROR_CODES.configInvalid, message })
     await assert.rejects(read('/none/secret'), refused(/^cluster\.secret_file: there is no file \/none\/secret: copy it .*--create-secret/))
     await assert.rejects(read(fileWith(' \n')), refused(/given is empty: expected 16 to 256 ASCII characters/))
     await assert.rejects(read(fileWith('two words that are long enough')), refused(/given holds something else: expected 16 to 256/))
   })
 
-  it('is created once by many who want it at the same moment, and belongs to this user', async () => {
+  it('is created once by concurrent callers, and is owned by the current user', async () => {
     const path = join(directory, 'drawn')
     const outcomes = await Promise.all(
       Array.from({ length: 20 }, async () => ({ created: await createSecretFile(path), found: await read(path) })),
@@ -46,7 +46,7 @@ describe('the secret of a cluster', () => {
     assert.deepEqual(readdirSync(directory).sort(), ['drawn', 'given'], 'nothing unfinished is left')
   })
 
-  it('a file that is there is left as it is', async () => {
+  it('an existing file is left unchanged', async () => {
     const path = fileWith('')
     chmodSync(path, 0o400)
     assert.equal(await createSecretFile(path), false)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The identity of a node's data (R35): drawn once, durable before any data is, and never replaced.
+// The identity of a node's data (R35): generated once, durable before any data is, and never replaced.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { loadConfig } from '#base/config/load'
@@ -31,7 +31,7 @@ async function withData(disk: SimDisk): Promise<SimDisk> {
 }
 
 describe('identity', () => {
-  it('is drawn at the first start and is the same at every later one', async () => {
+  it('is generated at the first start and is the same at every later one', async () => {
     const disk = new SimDisk()
     const first = await open(disk)
     assert.match(first.diskId, /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/)
@@ -40,7 +40,7 @@ describe('identity', () => {
     assert.deepEqual(disk.paths(), ['identity', 'wal/0'])
   })
 
-  it('settings that the data was laid out with are compared: all differences are told, with what to do', async () => {
+  it("all differences from the data's fixed settings are reported, with a remedy", async () => {
     const disk = new SimDisk()
     await open(disk, configOf('cluster_name=one', 'engine.stripes=2'))
     await assert.rejects(
@@ -62,14 +62,14 @@ describe('identity', () => {
     await open(disk, configOf('cluster_name=one', 'engine.stripes=2', 'mqtt.tcp_port=1'))
   })
 
-  it('missing beside data refuses the start: a blank identity would forget the votes of the old one', async () => {
+  it('that is missing beside existing data fails startup, since a new identity would forget earlier votes', async () => {
     await assert.rejects(
       open(await withData(new SimDisk())),
       refuses(ERROR_CODES.dataDamaged, /\.\/data\/identity is missing, but there is data in \.\/data\/wal/),
     )
   })
 
-  it('every flipped bit and every lost end is noticed', async () => {
+  it('every bit flip and truncation is detected', async () => {
     const disk = new SimDisk()
     await open(disk)
     const bytes = disk.bytes('identity')
@@ -89,7 +89,7 @@ describe('identity', () => {
     assert.equal(decodeIdentity(encodeIdentity({ diskId, settings: new Map([...settings, ['engine.colour', 1]]) })), 'newer')
   })
 
-  it('without a setting that is fixed only since then, the data was laid out by its default', async () => {
+  it('a fixed setting that older data does not record is assumed to have its default', async () => {
     const disk = new SimDisk()
     const file = await disk.open('identity', 'create')
     await file.write(0, [encodeIdentity({ diskId: 'd', settings: new Map([['node_id', 1]]) })])

@@ -18,16 +18,16 @@ async function type(...keys: readonly string[]) {
   return { password: password?.toString(), shown }
 }
 
-it('what is typed is the password, and is not shown', async () => {
+it('typed input is returned as the password, and is not echoed', async () => {
   const { password, shown } = await type('h', 'unter2', '\r', 'hunter2\r')
   assert.equal(password, 'hunter2')
   assert.equal(shown, 'Password (not shown): \nAgain: \n')
 })
 
-it('backspace takes a whole character back, Ctrl-U the line', async () =>
+it('backspace deletes a whole character, and Ctrl-U the line', async () =>
   assert.equal((await type('oops\x15schü\x7fön\r', 'schön\n')).password, 'schön'))
 
-it('two that differ, and Ctrl-C, give none', async () => {
+it('mismatched entries and Ctrl-C return no password', async () => {
   const { password, shown } = await type('one\r', 'two\r')
   assert.equal(password, undefined)
   assert.match(shown, /the passwords do not match\n$/)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the operator's commands are told of the terminal.
+// The terminal properties that CLI commands see.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { openShell } from '../../../../roles/command/shell.ts'

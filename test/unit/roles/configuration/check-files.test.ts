@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// --check finds in certificates and data what a start would refuse.
+// --check detects the certificate and data problems that would fail startup.
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -25,7 +25,7 @@ describe('certificates', { skip: withoutOpenssl }, () => {
   const authority = new Authority(directory)
   const [one, other] = [authority.issue('node-1'), authority.issue('other')]
 
-  it('that fit are found good; of those that do not, each problem is told once', async () => {
+  it('pass if valid, and otherwise each problem is reported once', async () => {
     assert.deepEqual(await check(`tls.cert=${one.cert}`, `tls.key=${one.key}`, `tls.ca=${authority.cert}`), [])
     const [mismatch, ...more] = await check(`tls.cert=${one.cert}`, `tls.key=${other.key}`)
     assert.match(mismatch ?? '', /^the private key .*other\.key does not match the certificate .*node-1\.crt$/)
@@ -34,12 +34,12 @@ describe('certificates', { skip: withoutOpenssl }, () => {
     assert.match((await check(`tls.cert=${one.key}`, `tls.key=${one.key}`)).join(), /^cannot use the certificate .*node-1\.key/)
   })
 
-  it('of the cluster are looked at too', async () => {
+  it('of the cluster are checked too', async () => {
     const cluster = ['cluster.tls_cert=/none.crt', `cluster.tls_key=${one.key}`, `cluster.tls_ca=${authority.cert}`]
     assert.match((await check(...cluster)).join(), /^cannot read \/none\.crt: ENOENT/)
   })
 
-  it('of a node with workers are for these, too', async () => {
+  it('of a node must also cover its workers', async () => {
     const settingsFor = (name: string, names: string): readonly string[] => {
       const { cert, key } = authority.issue(name, { names })
       return ['broker.workers=2', `cluster.tls_cert=${cert}`, `cluster.tls_key=${key}`, `cluster.tls_ca=${authority.cert}`]
@@ -49,7 +49,7 @@ describe('certificates', { skip: withoutOpenssl }, () => {
   })
 })
 
-it('data that was created with other fixed settings is told, and nothing is written', async () => {
+it('data that was created with other fixed settings is reported, and nothing is written', async () => {
   assert.deepEqual(await check(), [])
   mkdirSync(`${directory}/data`)
   writeFileSync(`${directory}/data/identity`, encodeIdentity({ diskId: 'x', settings: new Map([['engine.stripes', 4]]) }))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A configuration that another thread has read: nothing is lost on the way, no piece is long, and what has not changed is not kept twice.
+// A configuration parsed in another thread is transferred losslessly in small chunks, and unchanged parts are shared.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
@@ -27,7 +27,7 @@ function sent(reading: ConfigResult, running: LoadedConfig): ConfigResult {
 const NAMES = Array.from({ length: 1_000 }, (_, index) => `user-${index}`)
 const RUNNING = load(usersOf(NAMES))
 
-describe('a configuration in pieces', () => {
+describe('a chunked configuration', () => {
   it('arrives as it was, with the line of each key', () => {
     const read = load(`[mqtt]\nsession_expiry_max = "never"\n[[topic]]\nfilter = "a"\n${usersOf([...NAMES, 'new'])}`)
     const arrived = sent(read, RUNNING)
@@ -37,14 +37,14 @@ describe('a configuration in pieces', () => {
     assert.deepEqual(planReload(RUNNING, arrived).applied, ['topic', 'security.users'])
   })
 
-  it('has no piece with more than 50 tables', () => {
+  it('has no chunk with more than 50 tables', () => {
     for (const piece of configChunks(RUNNING)) {
       if (piece.kind === 'rows') assert.ok(piece.rows.length <= 50)
       if (piece.kind === 'setting') assert.ok(!Array.isArray(piece.setting.value) || piece.setting.value.length <= 50, piece.path)
     }
   })
 
-  it('tables that say the same as before are those that run, and so is a whole list', () => {
+  it("unchanged tables and lists reuse the running configuration's objects", () => {
     const same = sent(load(usersOf(NAMES)), RUNNING)
     assert.ok(same.kind === 'loaded')
     assert.equal(same.config.security.users, RUNNING.config.security.users)

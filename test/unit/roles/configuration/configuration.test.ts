@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Configuration files as people save them: what is read, and what is refused with its cause, its line and the way out.
+// Real-world configuration files: accepted, or rejected with the cause, line and remedy.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Config } from '#base/config/schema'
@@ -42,7 +42,7 @@ describe('encodings', () => {
       assert.deepEqual([mqtt.maxQos, security.acl[0]?.topics], [1, ['Gerät/#']])
     })
 
-  it('what is not UTF-8 is refused with the line and the encoding that it most likely has', () => {
+  it('invalid UTF-8 is rejected with its line and likely encoding', () => {
     assert.match(
       refused(Buffer.from(TEXT.replace('Süd', 'S'), 'latin1')),
       /^my\.toml:8: this is not UTF-8, but most likely Windows-1252 .*save it as UTF-8/,
@@ -53,7 +53,7 @@ describe('encodings', () => {
     assert.match(refused(utf16.subarray(0, -1)), /^my\.toml: this is corrupt UTF-16LE/)
   })
 
-  it('NUL characters at the end are what a broken copy leaves', () =>
+  it('trailing NUL characters are reported as a broken copy', () =>
     assert.match(refused(`${TEXT}\0\0\0\0`), /^my\.toml:9: NUL characters.*restore the file$/))
 })
 
@@ -69,7 +69,7 @@ describe('characters from web pages and documents', () => {
   ] as const)
     it(`${JSON.stringify(text)} names the character`, () => assert.match(refused(text), expected))
 
-  it('what belongs to a text is let alone: escapes, emoji, comments, strings of several lines', () => {
+  it('escapes, emoji, comments and multi-line strings are accepted unchanged', () => {
     const text = '# a\u00a0comment “here”\n[[topic]]\nfilter = "a\\u200B"\n[[topic]]\nfilter = "👨‍🎨/„x“"\n[[topic]]\nfilter = """\n“x”"""'
     assert.deepEqual(
       loaded(text).topic.map(({ filter }) => filter),
@@ -78,7 +78,7 @@ describe('characters from web pages and documents', () => {
   })
 })
 
-describe('files that are no TOML', () => {
+describe('files that are not TOML', () => {
   for (const [what, text, expected] of [
     ['JSON', '{\n  "mqtt": { "tcp_port": 1 }\n}', /^my\.toml:1: this looks like JSON; the configuration is TOML/],
     ['YAML', 'mqtt:\n  tcp_port: 1\n', /^my\.toml:1: this looks like YAML;/],
@@ -95,7 +95,7 @@ describe('files that are no TOML', () => {
     it(`${what}: ${JSON.stringify(text)}`, () => assert.match(refused(text), expected))
 })
 
-describe('slips', () => {
+describe('common syntax errors', () => {
   for (const [text, expected] of [
     ['[log]\nlevel = info', /^my\.toml:2: strings, .* must be quoted: level = "…"$/],
     ['[mqtt]\nkeep_alive_max = 90s', /^my\.toml:2: strings, durations, .* quoted: keep_alive_max = "…"$/],
@@ -111,7 +111,7 @@ describe('slips', () => {
   ] as const)
     it(JSON.stringify(text), () => assert.match(refused(text), expected))
 
-  it('no message repeats what may be a password', () => {
+  it('no error message echoes a possible password', () => {
     for (const text of [
       '[[security.users]]\npassword = hunter2',
       '[[security.users]]\npassword = "hunter2',

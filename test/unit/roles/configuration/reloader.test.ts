@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reloading: order, what is said, and that the old configuration stays when the new one is not accepted.
+// Reloading: order, log messages, and that the old configuration stays when the new one is not accepted.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { type LoadedConfig, loadConfig } from '#base/config/load'
@@ -16,7 +16,7 @@ function load(...settings: readonly string[]): { readonly kind: 'loaded' } & Loa
   return outcome
 }
 
-function stage(running: LoadedConfig = load()) {
+function setUp(running: LoadedConfig = load()) {
   const lines: string[] = []
   const logger: Logger = {
     log: (level, message, fields = {}) => void lines.push([level, message, ...Object.values(fields)].join(' | ')),
@@ -37,8 +37,8 @@ function stage(running: LoadedConfig = load()) {
 }
 
 describe('reloader', () => {
-  it('hands over what may change, and names what has to wait', async () => {
-    const { lines, given, state, reloader } = stage()
+  it('applies reloadable changes, and lists those that need a restart', async () => {
+    const { lines, given, state, reloader } = setUp()
     reloader.open()
     state.next = load('log.level=debug', 'mqtt.tcp_port=1', 'node_id=2')
     reloader.request()
@@ -55,7 +55,7 @@ describe('reloader', () => {
   })
 
   it('a configuration that is refused leaves the old one in force, and every problem is logged', async () => {
-    const { lines, given, state, reloader } = stage()
+    const { lines, given, state, reloader } = setUp()
     reloader.open()
     state.next = { kind: 'refused', problems: ['one', 'two'] }
     reloader.request()
@@ -67,8 +67,8 @@ describe('reloader', () => {
     assert.deepEqual(given, [])
   })
 
-  it('a change is measured against what runs, not against what was read last', async () => {
-    const { lines, given, state, reloader } = stage()
+  it('changes are compared with the running configuration, not the last one read', async () => {
+    const { lines, given, state, reloader } = setUp()
     reloader.open()
     for (const level of ['debug', 'debug', 'info']) {
       state.next = load(`log.level=${level}`)
@@ -84,7 +84,7 @@ describe('reloader', () => {
   })
 
   it('a request before the node runs is kept until it does', async () => {
-    const { given, state, reloader } = stage()
+    const { given, state, reloader } = setUp()
     state.next = load('log.level=debug')
     reloader.request()
     await settled()
@@ -94,8 +94,8 @@ describe('reloader', () => {
     assert.equal(given.length, 1)
   })
 
-  it('one at a time: requests during a reload make one more, which reads again', async () => {
-    const { given, state, reloader } = stage()
+  it('requests during a reload are coalesced into one further reload', async () => {
+    const { given, state, reloader } = setUp()
     reloader.open()
     let finish = (_problems: readonly string[]): void => undefined
     state.reload = () =>
@@ -119,8 +119,8 @@ describe('reloader', () => {
     )
   })
 
-  it('a component that fails to take it over is named', async () => {
-    const { lines, state, reloader } = stage()
+  it('a component that fails to apply the reload is named', async () => {
+    const { lines, state, reloader } = setUp()
     reloader.open()
     state.reload = async () => ['engine: no']
     state.next = load('log.level=debug')

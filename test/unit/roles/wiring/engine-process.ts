@@ -17,11 +17,11 @@ import type { ModelKv } from '../../engine/model-kv.ts'
 
 export const SEED = 20_261_121
 export const FIRST = 3
-/** In as many turns of the loop everything that can go on has done so. */
+/** The number of event-loop turns after which all runnable work has finished. */
 export const TURNS = 60
 
-/** The store, with what of it a power loss leaves for certain. */
-export class PowerlessKv implements Kv {
+/** A store that also tracks the state guaranteed to survive a power loss. */
+export class PowerLossKv implements Kv {
   readonly content: ModelKv
   synced: ModelKv
   readonly #enter: () => Promise<void> | undefined
@@ -46,7 +46,7 @@ export class PowerlessKv implements Kv {
   close = (): Promise<void> => this.content.close()
 }
 
-/** Lets none of the operations of a process return that come after the first so many. */
+/** Makes every operation of a process hang after the given count. */
 export class PowerCut {
   left: number
 
@@ -63,7 +63,7 @@ export class PowerCut {
 
 export interface Machine {
   readonly disk: SimDisk
-  readonly kv: PowerlessKv
+  readonly kv: PowerLossKv
   readonly catalogue: FakeCatalogue
 }
 
@@ -121,7 +121,7 @@ export class Process {
     await this.host.stop()
   }
 
-  /** Whether it was acknowledged. */
+  /** Resolves with whether the append was acknowledged. */
   async append(storage: StorageType, topic: string, payload: string): Promise<boolean> {
     let kind: string | undefined
     const log = this.engine.logOf(storage, topic, 'independent')
@@ -132,7 +132,7 @@ export class Process {
     return kind === 'appended'
   }
 
-  /** What is in the log that belongs to a topic. */
+  /** The contents of a topic's dedicated log. */
   async content(storage: StorageType, topic: string): Promise<readonly string[]> {
     const log = this.engine.logs().find((one) => one.storage === storage && one.topic === topic)
     if (log === undefined) return []

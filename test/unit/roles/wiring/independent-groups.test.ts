@@ -11,7 +11,7 @@ import { SimRandom } from '../../../sim/world/random.ts'
 import { settled } from '../../engine/engine-node.ts'
 import { FakeCatalogue } from '../../engine/fake-log-groups.ts'
 import { ModelKv } from '../../engine/model-kv.ts'
-import { type Machine, PowerCut, PowerlessKv, Process, SEED, TURNS } from './engine-process.ts'
+import { type Machine, PowerCut, PowerLossKv, Process, SEED, TURNS } from './engine-process.ts'
 
 type Step =
   | { readonly kind: 'append'; readonly storage: StorageType; readonly topic: string; readonly payload: string }
@@ -40,7 +40,7 @@ const HISTORY: readonly Step[] = [
   append('rocksdb', 'b', 'b4'),
 ]
 
-/** What is in the log of a topic, and what would be if that which is under way were done. No log is as good as an empty one. */
+/** A topic log's expected contents, without and with the operation in flight. A missing log equals an empty one. */
 interface Expected {
   readonly done: readonly string[]
   readonly begun: readonly string[]
@@ -52,11 +52,11 @@ interface Played {
   readonly isComplete: boolean
 }
 
-/** Plays the history until the power goes, after so many operations. */
+/** Runs the history, and cuts the power after the given number of operations. */
 async function play(operations: number): Promise<Played> {
   const power = new PowerCut(operations)
   const disk = new SimDisk({ delay: (operation) => (operation === 'read' || operation === 'list' ? undefined : power.enter()) })
-  const kv = new PowerlessKv(new ModelKv(), power.enter)
+  const kv = new PowerLossKv(new ModelKv(), power.enter)
   const machine = { disk, kv, catalogue: new FakeCatalogue() }
   const expected = new Map<string, Expected>()
   let isComplete = false
@@ -65,7 +65,7 @@ async function play(operations: number): Promise<Played> {
       isComplete = true
     },
     (error: unknown) => {
-      // What the process makes of it that nothing gets on any more is of no interest.
+      // Ignore how the process reacts once its operations hang.
       if (!power.isCut) throw error
     },
   )
@@ -93,12 +93,12 @@ async function playHistory(process: Process, expected: Map<string, Expected>): P
   await process.stop()
 }
 
-/** Starts on what a power loss has left, and looks at everything. */
+/** Restarts after a power loss, and verifies the recovered state. */
 async function check({ machine, expected }: Played, unsynced: Unsynced): Promise<void> {
   const { kv, catalogue } = machine
   const disk = machine.disk.crash(new SimRandom(SEED), unsynced, {})
   const left = unsynced === 'none' ? kv.synced : kv.content
-  const next = { disk, kv: new PowerlessKv(left, () => undefined), catalogue }
+  const next = { disk, kv: new PowerLossKv(left, () => undefined), catalogue }
   const process = new Process(next)
   await process.start()
   for (const [place, { done, begun }] of expected) {
@@ -120,7 +120,7 @@ async function check({ machine, expected }: Played, unsynced: Unsynced): Promise
   assert.deepEqual(process.crashes, [])
 }
 
-describe('logs that come and go, and power losses', () => {
+describe('power loss while logs are created and removed', () => {
   it('T19, R50: at every operation of creations, appends and removals', async () => {
     let operations = 0
     for (; ; operations++) {

@@ -11,7 +11,7 @@ import { FakeCatalogue } from '../../engine/fake-log-groups.ts'
 import { ModelKv } from '../../engine/model-kv.ts'
 import { JsonFormat, packedBatch } from '../../engine/packed-samples.ts'
 import { partitionOf } from '../../engine/service/partition/partition-node.ts'
-import { CONFIG, FIRST, type Machine, PowerCut, PowerlessKv, Process, SEED, TURNS } from './engine-process.ts'
+import { CONFIG, FIRST, type Machine, PowerCut, PowerLossKv, Process, SEED, TURNS } from './engine-process.ts'
 
 const FILE_BYTES = 16_384
 /** One such value makes a partition busy. */
@@ -27,7 +27,7 @@ function newMachine(power = new PowerCut(Number.POSITIVE_INFINITY)): Machine & {
       return power.enter()
     },
   })
-  return { disk, kv: new PowerlessKv(new ModelKv(), power.enter), catalogue: new FakeCatalogue(), syncs }
+  return { disk, kv: new PowerLossKv(new ModelKv(), power.enter), catalogue: new FakeCatalogue(), syncs }
 }
 
 async function start(machine: Machine): Promise<Process> {
@@ -103,7 +103,7 @@ test('a power loss at any step of a move loses no acknowledged record', async ()
     if (!isCut) assert.deepEqual(await machine.disk.clone().list('logs'), [String(FIRST)])
 
     const disk = machine.disk.crash(new SimRandom(SEED), 'none', {})
-    const next = { ...machine, disk, kv: new PowerlessKv(machine.kv.content, () => undefined) }
+    const next = { ...machine, disk, kv: new PowerLossKv(machine.kv.content, () => undefined) }
     // The second start finds no record in memory, and none in the write-ahead log.
     const second = await start(next)
     await second.host.eraseDurable()

@@ -6,7 +6,7 @@ import { FileSystemSpace } from '../../../../src/runtime/file/file-system-space.
 const MIB = 1024 * 1024
 const notAsked = (): Promise<string> => assert.fail('the system is not asked')
 
-test('blocks are counted in their own size, not in the one that suits reads: free space on virtiofs was 256 times too large', async () => {
+test('free space uses the fragment size, not the preferred I/O size, which was 256 times too large on virtiofs', async () => {
   let asked = 0
   const space = new FileSystemSpace(
     '/data',
@@ -21,7 +21,7 @@ test('blocks are counted in their own size, not in the one that suits reads: fre
   assert.equal(asked, 1)
 })
 
-test('where nobody can tell the size of a block, free space is rather too small than too large', async () => {
+test('free space is underestimated when the block size is unknown', async () => {
   const figures = async () => ({ bsize: MIB, blocks: 2048, bavail: 1024 })
   const silent = new FileSystemSpace('/data', figures, () => Promise.reject(new Error('there is no such command')))
   assert.equal((await silent.measure()).freeBytes, 4 * MIB)
@@ -29,9 +29,9 @@ test('where nobody can tell the size of a block, free space is rather too small 
   assert.equal((await strange.measure()).freeBytes, 4 * MIB)
 })
 
-test('nothing is asked where the usual block is used, or where Node.js tells its size', async () => {
+test('no extra lookup is made for the usual block size, or when Node.js reports the size', async () => {
   const usual = new FileSystemSpace('/data', async () => ({ bsize: 4096, blocks: 20, bavail: 10 }), notAsked)
   assert.deepEqual(await usual.measure(), { freeBytes: 40_960, sizeBytes: 81_920 })
-  const told = new FileSystemSpace('/data', async () => ({ bsize: MIB, frsize: 4096, blocks: 20, bavail: 10 }), notAsked)
-  assert.deepEqual(await told.measure(), { freeBytes: 40_960, sizeBytes: 81_920 })
+  const reported = new FileSystemSpace('/data', async () => ({ bsize: MIB, frsize: 4096, blocks: 20, bavail: 10 }), notAsked)
+  assert.deepEqual(await reported.measure(), { freeBytes: 40_960, sizeBytes: 81_920 })
 })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which writes of a real file the loop makes itself, and which it leaves to the thread pool (D-157).
+// Which file writes run inline on the event loop, and which in the thread pool (D-157).
 import assert from 'node:assert/strict'
 import { mkdtemp, open, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -10,7 +10,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { InlineWritePolicy } from '../../../../src/runtime/file/inline-write-policy.ts'
 import { NodeFile } from '../../../../src/runtime/file/node-file.ts'
 
-/** Each look at the clock takes `stepMs`: so long lasts a sync or a write. */
+/** Each clock read advances by `stepMs`, which is therefore the duration of a sync or write. */
 async function openFile(context: TestContext, flags = 'w+') {
   const directory = await mkdtemp(join(tmpdir(), 'robustmq-disk-'))
   const path = join(directory, 'log')
@@ -79,7 +79,7 @@ test('the loop does not write after a slow sync, nor long after a quick one', as
   assert.equal(await placeOfWrite(), 'loop')
 })
 
-test('the loop does not write while the file is synced, nor after a sync beside which it was written', async (context) => {
+test('no write runs inline during a sync, or after a sync that overlapped a write', async (context) => {
   const { file, placeOfWrite } = await openFile(context)
   await file.sync()
   const synced = file.sync()
@@ -88,7 +88,7 @@ test('the loop does not write while the file is synced, nor after a sync beside 
   assert.equal(await placeOfWrite(), 'pool')
 })
 
-test('a write that has held up the loop leaves the next minute to the pool', async (context) => {
+test('a write that blocked the event loop moves writes to the pool for a minute', async (context) => {
   const { file, time, placeOfWrite } = await openFile(context)
   await file.sync()
   time.stepMs = 30

@@ -50,7 +50,7 @@ describe('NodeDisk', () => {
 })
 
 /** A file handle of which each writev takes at most `most` bytes. */
-function reluctant(most: number, taken: Buffer[], fail?: NodeJS.ErrnoException): promises.FileHandle {
+function shortWriter(most: number, taken: Buffer[], fail?: NodeJS.ErrnoException): promises.FileHandle {
   const writev = async (buffers: readonly Buffer[], position: number) => {
     assert.equal(position, Buffer.concat(taken).length)
     if (fail !== undefined && taken.length > 0) throw fail
@@ -62,9 +62,9 @@ function reluctant(most: number, taken: Buffer[], fail?: NodeJS.ErrnoException):
 }
 
 describe('NodeFile', () => {
-  it('a short write goes on where it stopped, until all bytes are taken', async () => {
+  it('a short write continues until all bytes are written', async () => {
     const taken: Buffer[] = []
-    const file = new NodeFile('f', '/f', reluctant(4, taken))
+    const file = new NodeFile('f', '/f', shortWriter(4, taken))
     await file.write(
       0,
       ['abc', '', 'defgh', 'i'].map((part) => Buffer.from(part)),
@@ -74,12 +74,12 @@ describe('NodeFile', () => {
 
   it('a disk that is full after half of the bytes rejects with disk-full', async () => {
     const full = Object.assign(new Error('no room'), { code: 'ENOSPC' })
-    const file = new NodeFile('f', '/f', reluctant(4, [], full))
+    const file = new NodeFile('f', '/f', shortWriter(4, [], full))
     await assert.rejects(file.write(0, [Buffer.from('abcdefgh')]), (error: unknown) => isPlatformError(error, ERROR_CODES.diskFull))
   })
 
-  it('a file that takes nothing rejects instead of trying for ever', async () => {
-    const file = new NodeFile('f', '/f', reluctant(0, []))
+  it('a write that makes no progress rejects instead of retrying forever', async () => {
+    const file = new NodeFile('f', '/f', shortWriter(0, []))
     await assert.rejects(file.write(0, [Buffer.from('a')]), (error: unknown) => isPlatformError(error, ERROR_CODES.diskFailed))
   })
 
@@ -94,7 +94,7 @@ describe('NodeFile', () => {
     await assert.rejects(file.sync(), (error: unknown) => isPlatformError(error, ERROR_CODES.diskFailed))
   })
 
-  it('what is left of buffers begins inside the one that was cut', () => {
+  it('the remaining buffers start inside the partly written one', () => {
     const buffers = ['ab', 'cd', '', 'ef'].map((part) => Buffer.from(part))
     assert.deepEqual(withoutPrefix(buffers, 3).map(String), ['d', 'ef'])
     assert.deepEqual(withoutPrefix(buffers, 4).map(String), ['ef'])

@@ -14,7 +14,7 @@ function temporary(context: TestContext): string {
   return directory
 }
 
-it('reads whole files; one that is missing is told by its path', async (context) => {
+it('reads whole files, and reports a missing one by path', async (context) => {
   const path = join(temporary(context), 'a.pem')
   const reader = new NodeFileReader()
   await assert.rejects(reader.read(path), (error: unknown) => isPlatformError(error, ERROR_CODES.notFound) && error.message.includes(path))
@@ -24,7 +24,7 @@ it('reads whole files; one that is missing is told by its path', async (context)
   assert.equal((await reader.read(path)).length, 0)
 })
 
-it('what is no file of a reasonable size is refused', async (context) => {
+it('a non-regular or oversized file is rejected', async (context) => {
   const directory = temporary(context)
   const reader = new NodeFileReader()
   await assert.rejects(reader.read('/dev/zero'), (error: unknown) => isPlatformError(error, ERROR_CODES.tooLarge))

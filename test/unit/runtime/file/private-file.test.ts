@@ -26,7 +26,7 @@ const HOMELESS = {
 }
 
 for (const [how, homedir] of Object.entries(HOMELESS))
-  it(`a user without a home has no file, and is told so when one is to be written: ${how}`, async (context) => {
+  it(`without a home directory there is no file, and writing one fails with a message: ${how}`, async (context) => {
     context.mock.method(os, 'homedir', homedir)
     syncBuiltinESMExports()
     context.after(() => {

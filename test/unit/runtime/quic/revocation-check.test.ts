@@ -7,7 +7,7 @@ import { RevocationCheck } from '../../../../src/runtime/quic/revocation-check.t
 import { Authority, withoutOpenssl } from '../../../cluster/certificates.ts'
 import { temporaryDirectory } from '../../../cluster/server-process.ts'
 
-test('every CA of a chain needs a current list of its own, which must not name the chain', { skip: withoutOpenssl }, (context) => {
+test('every CA in a chain needs its own current CRL, which must not revoke the chain', { skip: withoutOpenssl }, (context) => {
   const directory = temporaryDirectory(context)
   const root = new Authority(directory, 'top')
   const middle = new Authority(directory, 'middle', root)

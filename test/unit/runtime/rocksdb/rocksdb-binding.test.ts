@@ -23,7 +23,7 @@ function scratch(context: TestContext): string {
   return directory
 }
 
-test('a library is marked in the one entry that names it, and once', () => {
+test('a library is patched once, in its SONAME entry', () => {
   const library = readFileSync(PREBUILT)
   const marked = bindToOwnSymbols(library)
   assert.ok(marked !== undefined)
@@ -35,7 +35,7 @@ test('a library is marked in the one entry that names it, and once', () => {
   assert.ok(bindToOwnSymbols(marked) === marked)
 })
 
-test('what is no whole 64-bit library is left alone', () => {
+test('a file that is not a complete 64-bit library is left unchanged', () => {
   const library = readFileSync(PREBUILT)
   const changed = (at: number, value: number): Buffer => {
     const copy = Buffer.from(library)
@@ -44,7 +44,7 @@ test('what is no whole 64-bit library is left alone', () => {
   }
   for (const length of [0, 3, 63, 64, 100, 500, 1_000_000])
     assert.ok(bindToOwnSymbols(library.subarray(0, length)) === undefined, `${length} bytes`)
-  // Its magic, its class, its byte order, its type, the place and size of its program headers.
+  // The offsets of the ELF magic, class, byte order, type, and program header offset and size.
   for (const at of [0, 4, 5, 16, 39, 54]) assert.ok(bindToOwnSymbols(changed(at, 0xee)) === undefined, `byte ${at}`)
 })
 

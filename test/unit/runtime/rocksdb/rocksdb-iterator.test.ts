@@ -10,7 +10,7 @@ import { sealValue } from '../../../../src/runtime/rocksdb/rocksdb-value.ts'
 const LARGE = Buffer.alloc(32 * 1024)
 const key = (at: number): Buffer => Buffer.from(`k${at}`)
 
-/** What the binding keeps of its pages, and when it is asked: as iterator.js of rocksdb 5.2.1 does it. All pairs come in one page, and the end with them. */
+/** Mimics the page caching of iterator.js in rocksdb 5.2.1. All pairs arrive in one page, together with the end flag. */
 class Source implements level.HandleIterator {
   cache: Buffer[] | null = null
   finished = false

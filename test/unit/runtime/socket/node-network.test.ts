@@ -8,7 +8,7 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ListenOptions, Transport } from '#base/port/network'
 import { withoutOpenssl } from '../../../cluster/certificates.ts'
-import { authority, Bench, pemPair, WEB_SOCKET } from '../channel-bench.ts'
+import { authority, Harness, pemPair, WEB_SOCKET } from '../channel-harness.ts'
 
 const ANYWHERE = { host: '127.0.0.1', port: 0 } as const
 
@@ -26,24 +26,24 @@ if (withoutOpenssl === false) {
 for (const [transport, options] of optionsOf) {
   describe(`listener for ${transport}`, () => {
     it('an address that is taken is reported with the address and what to do', async (context) => {
-      const bench = await Bench.open(context, options())
+      const harness = await Harness.open(context, options())
       const lines: string[] = []
-      await assert.rejects(Bench.open(context, { ...options(), port: bench.port }, lines), (error: unknown) => {
+      await assert.rejects(Harness.open(context, { ...options(), port: harness.port }, lines), (error: unknown) => {
         assert.ok(isPlatformError(error, ERROR_CODES.addressInUse))
-        assert.ok(error.message.includes(bench.listener.address))
+        assert.ok(error.message.includes(harness.listener.address))
         return true
       })
     })
 
     it('stop frees the port and leaves open channels open', async (context) => {
-      const bench = await Bench.open(context, options())
-      const { stream, peer } = await bench.pair()
-      await bench.listener.stop()
-      const [refusal] = await once(connect(bench.port, '127.0.0.1'), 'error')
+      const harness = await Harness.open(context, options())
+      const { stream, peer } = await harness.pair()
+      await harness.listener.stop()
+      const [refusal] = await once(connect(harness.port, '127.0.0.1'), 'error')
       assert.equal(refusal.code, 'ECONNREFUSED')
       stream.write('still here')
       await peer.until(() => peer.received === 'still here')
-      await bench.listener.stop()
+      await harness.listener.stop()
     })
   })
 }
@@ -54,7 +54,7 @@ const channelKinds = [...optionsOf].flatMap(([transport, options]) =>
 
 for (const { transport, options, borrows } of channelKinds) {
   describe(`channel over ${transport}${borrows ? ' whose owner borrows chunks' : ''}`, () => {
-    const open = (context: TestContext) => Bench.open(context, options(), [], borrows)
+    const open = (context: TestContext) => Harness.open(context, options(), [], borrows)
     const pair = async (context: TestContext) => (await open(context)).pair()
 
     it('carries bytes both ways, and names its peer and its transport', async (context) => {
@@ -91,11 +91,11 @@ for (const { transport, options, borrows } of channelKinds) {
     })
 
     it('pause holds back the bytes of the peer, resume lets them in', async (context) => {
-      const bench = await open(context)
-      const { stream, peer } = await bench.pair()
+      const harness = await open(context)
+      const { stream, peer } = await harness.pair()
       peer.channel.pause()
       stream.write('held')
-      await bench.barrier()
+      await harness.barrier()
       assert.equal(peer.received, '')
       peer.channel.resume()
       await peer.until(() => peer.received === 'held')
@@ -113,7 +113,7 @@ for (const { transport, options, borrows } of channelKinds) {
       assert.equal(peer.drains, 1)
     })
 
-    it('a drain follows however little had to wait', async (context) => {
+    it('drain fires however little was queued', async (context) => {
       const { stream, peer } = await pair(context)
       stream.pause()
       while (peer.channel.queuedBytes() === 0) peer.channel.write(Buffer.alloc(1000))
@@ -122,18 +122,18 @@ for (const { transport, options, borrows } of channelKinds) {
       assert.equal(peer.channel.queuedBytes(), 0)
     })
 
-    it('end delivers the last words even when the peer has sent what nobody wants to read', async (context) => {
+    it('end delivers the final bytes even with unread input from the peer', async (context) => {
       const { stream, peer } = await pair(context)
       peer.channel.pause()
       stream.write(Buffer.alloc(64 * 1024))
-      let heard = ''
+      let received = ''
       stream.on('data', (chunk) => {
-        heard += chunk.toString()
+        received += chunk.toString()
       })
       peer.channel.write(Buffer.from('last words'))
       peer.channel.end(60_000)
       await once(stream, 'end')
-      assert.equal(heard, 'last words')
+      assert.equal(received, 'last words')
       await peer.until(() => peer.closes.length > 0)
       assert.deepEqual(peer.closes, [undefined])
       assert.equal(peer.received, '', 'no bytes are told after end')
@@ -148,7 +148,7 @@ for (const { transport, options, borrows } of channelKinds) {
       assert.deepEqual(peer.closes, [undefined])
     })
 
-    it('destroy closes at once; the handler hears of it later, and once', async (context) => {
+    it('destroy closes immediately, and notifies the handler once, asynchronously', async (context) => {
       const { socket, peer } = await pair(context)
       const closed = once(socket, 'close')
       peer.channel.destroy()
@@ -162,8 +162,8 @@ for (const { transport, options, borrows } of channelKinds) {
 
 describe('bare sockets', () => {
   it('owners that borrow chunks get them in one buffer, on this version of Node.js', async (context) => {
-    const bench = await Bench.open(context, { ...ANYWHERE, transport: 'tcp' }, [], true)
-    const pairs = [await bench.pair(), await bench.pair()]
+    const harness = await Harness.open(context, { ...ANYWHERE, transport: 'tcp' }, [], true)
+    const pairs = [await harness.pair(), await harness.pair()]
     for (const { stream, peer } of pairs) {
       stream.write('lent')
       await peer.until(() => peer.received === 'lent')
@@ -172,13 +172,13 @@ describe('bare sockets', () => {
   })
 
   it('borrowed chunks keep their order and content through pauses, while others are read', async (context) => {
-    const bench = await Bench.open(context, { ...ANYWHERE, transport: 'tcp' }, [], true)
-    const { stream, peer } = await bench.pair()
+    const harness = await Harness.open(context, { ...ANYWHERE, transport: 'tcp' }, [], true)
+    const { stream, peer } = await harness.pair()
     const sent = Array.from({ length: 200_000 }, (_, at) => at).join()
     peer.channel.pause()
     stream.end(sent)
     while (peer.received.length < sent.length) {
-      await bench.barrier()
+      await harness.barrier()
       const { length } = peer.received
       peer.channel.resume()
       await peer.until(() => peer.received.length > length)
@@ -189,8 +189,8 @@ describe('bare sockets', () => {
     assert.ok(peer.received === sent)
   })
 
-  it('lent bytes are free when the system has taken them, and not before', async (context) => {
-    const { stream, peer } = await (await Bench.open(context, { ...ANYWHERE, transport: 'tcp' })).pair()
+  it('a lent buffer is released only after the kernel has accepted its bytes', async (context) => {
+    const { stream, peer } = await (await Harness.open(context, { ...ANYWHERE, transport: 'tcp' })).pair()
     stream.pause()
     const bytes = Buffer.alloc(10_000)
     let count = 0
@@ -202,7 +202,7 @@ describe('bare sockets', () => {
   })
 
   it('only the given length of a lent buffer is sent, whether at once, in part or from the queue', async (context) => {
-    const { stream, peer } = await (await Bench.open(context, { ...ANYWHERE, transport: 'tcp' })).pair()
+    const { stream, peer } = await (await Harness.open(context, { ...ANYWHERE, transport: 'tcp' })).pair()
     stream.pause()
     let count = 0
     for (let queued = 0; queued < 3; count++) if (peer.channel.lend?.(Buffer.alloc(16_384, count), 9_999) === false) queued++
@@ -211,13 +211,13 @@ describe('bare sockets', () => {
     assert.ok(Buffer.concat(await stream.toArray()).equals(Buffer.concat(expected)))
   })
 
-  it('a write that the system takes at once owes no drain', async (context) => {
-    const bench = await Bench.open(context, { ...ANYWHERE, transport: 'tcp' })
-    const { stream, peer } = await bench.pair()
+  it('a write that the kernel accepts immediately triggers no drain', async (context) => {
+    const harness = await Harness.open(context, { ...ANYWHERE, transport: 'tcp' })
+    const { stream, peer } = await harness.pair()
     peer.channel.write(Buffer.from('small'))
     assert.equal(peer.channel.queuedBytes(), 0)
     await once(stream, 'data')
-    await bench.barrier()
+    await harness.barrier()
     assert.equal(peer.drains, 0)
   })
 })

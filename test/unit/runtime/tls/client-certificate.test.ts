@@ -15,7 +15,7 @@ it('alternative names by kind; a name that imitates the list stays one name (CVE
   assert.deepEqual(emails, ['"q"@example.org'])
 })
 
-it('a list that cannot be read names nobody', () => {
+it('an unparsable list yields no names', () => {
   for (const list of ['DNS:a.example, nonsense', 'DNS:a.example,DNS:b.example', 'URI:"open', 'DNS:a"b"']) {
     assert.deepEqual(describeCertificate(certificate(list, 'CN=x', 'x')).dnsNames, [], list)
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// TLS: who is let in, what they are shown, and how certificates change while connections go on.
+// TLS: client verification, certificate selection, and certificate reloads with open connections.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -13,7 +13,7 @@ import type { ListenOptions, VerifyClient } from '#base/port/network'
 import { HANDSHAKE_MS_MAX } from '../../../../src/runtime/socket/socket.ts'
 import { TlsAcceptor } from '../../../../src/runtime/tls/tls-acceptor.ts'
 import { readPair, withoutOpenssl } from '../../../cluster/certificates.ts'
-import { authority, Bench, pem, pemPair } from '../channel-bench.ts'
+import { authority, Harness, pem, pemPair } from '../channel-harness.ts'
 
 describe('TLS', { skip: withoutOpenssl }, () => {
   const own = authority('own')
@@ -25,15 +25,15 @@ describe('TLS', { skip: withoutOpenssl }, () => {
   }
 
   /** Connects and completes the handshake; rejects when that fails. */
-  const dial = async (context: TestContext, bench: Bench, more: ConnectionOptions = {}): Promise<TLSSocket> => {
-    const socket = connect({ port: bench.port, host: '127.0.0.1', servername: 'localhost', ca: readFileSync(own.cert), ...more })
+  const dial = async (context: TestContext, harness: Harness, more: ConnectionOptions = {}): Promise<TLSSocket> => {
+    const socket = connect({ port: harness.port, host: '127.0.0.1', servername: 'localhost', ca: readFileSync(own.cert), ...more })
     context.after(() => socket.destroy())
     await once(socket, 'secureConnect')
     socket.on('error', () => undefined)
     return socket
   }
 
-  /** With or without an error. */
+  /** Resolves when the socket closes, with or without an error. */
   const closed = async (socket: TLSSocket): Promise<void> => {
     socket.on('error', () => undefined)
     await new Promise((resolve) => socket.resume().once('close', resolve))
@@ -41,29 +41,29 @@ describe('TLS', { skip: withoutOpenssl }, () => {
 
   const shown = (socket: TLSSocket): string => String(socket.getPeerCertificate().subject.CN)
 
-  it('versions before 1.2 are refused, 1.2 and 1.3 are spoken', async (context) => {
-    const bench = await Bench.open(context, options())
+  it('versions before 1.2 are refused, 1.2 and 1.3 are accepted', async (context) => {
+    const harness = await Harness.open(context, options())
     for (const version of ['TLSv1.2', 'TLSv1.3'] as const) {
-      const socket = await dial(context, bench, { minVersion: version, maxVersion: version })
+      const socket = await dial(context, harness, { minVersion: version, maxVersion: version })
       assert.equal(socket.getProtocol(), version)
     }
     const old = { minVersion: 'TLSv1', maxVersion: 'TLSv1.1', ciphers: 'DEFAULT@SECLEVEL=0' } as const
-    await assert.rejects(dial(context, bench, old), /protocol version/)
+    await assert.rejects(dial(context, harness, old), /protocol version/)
   })
 
   it('ALPN: mqtt is agreed on, no name at all is fine, another protocol is refused', async (context) => {
-    const bench = await Bench.open(context, options())
-    assert.equal((await dial(context, bench, { ALPNProtocols: ['x', 'mqtt'] })).alpnProtocol, 'mqtt')
-    assert.equal((await dial(context, bench)).alpnProtocol, false)
-    await assert.rejects(dial(context, bench, { ALPNProtocols: ['http/1.1'] }), /no application protocol/)
+    const harness = await Harness.open(context, options())
+    assert.equal((await dial(context, harness, { ALPNProtocols: ['x', 'mqtt'] })).alpnProtocol, 'mqtt')
+    assert.equal((await dial(context, harness)).alpnProtocol, false)
+    await assert.rejects(dial(context, harness, { ALPNProtocols: ['http/1.1'] }), /no application protocol/)
   })
 
-  it('a required client certificate: a verified one comes in with its names; none, a foreign and an expired one do not', async (context) => {
+  it('a required client certificate is accepted with its names if valid, and rejected if missing, untrusted or expired', async (context) => {
     const lines: string[] = []
-    const bench = await Bench.open(context, options('required'), lines)
+    const harness = await Harness.open(context, options('required'), lines)
     const names = 'DNS:meter.example,URI:urn:meter:7,email:meter@example.org'
-    const arrival = bench.arrival()
-    await dial(context, bench, readPair(own.issue('meter', { names, subject: '/O=Example, Inc/CN=meter-7' })))
+    const arrival = harness.arrival()
+    await dial(context, harness, readPair(own.issue('meter', { names, subject: '/O=Example, Inc/CN=meter-7' })))
     const { channel } = await arrival
     assert.deepEqual(channel.certificate, {
       commonName: 'meter-7',
@@ -73,55 +73,55 @@ describe('TLS', { skip: withoutOpenssl }, () => {
       emails: ['meter@example.org'],
     })
     const strangers = [{}, readPair(foreign.issue('meter')), readPair(own.issue('late', { days: -1 }))]
-    for (const stranger of strangers) await assertTurnedAway(context, bench, stranger)
+    for (const stranger of strangers) await assertRejected(context, harness, stranger)
     assert.equal(lines.filter((line) => line.includes('a TLS handshake failed')).length, 1, 'failures within a minute are one line')
   })
 
   /** With TLS 1.3 a client believes itself connected before the server has looked at its certificate. */
-  const assertTurnedAway = async (context: TestContext, bench: Bench, more: ConnectionOptions): Promise<void> => {
-    const socket = connect({ port: bench.port, host: '127.0.0.1', servername: 'localhost', ca: readFileSync(own.cert), ...more })
+  const assertRejected = async (context: TestContext, harness: Harness, more: ConnectionOptions): Promise<void> => {
+    const socket = connect({ port: harness.port, host: '127.0.0.1', servername: 'localhost', ca: readFileSync(own.cert), ...more })
     context.after(() => socket.destroy())
     await closed(socket)
-    assert.equal(bench.unclaimed, 0)
+    assert.equal(harness.unclaimed, 0)
   }
 
-  it('an optional client certificate: none is let in, one that cannot be verified is not', async (context) => {
+  it('an optional client certificate may be absent, but not invalid', async (context) => {
     const lines: string[] = []
-    const bench = await Bench.open(context, options('optional'), lines)
-    const arrival = bench.arrival()
-    await dial(context, bench)
+    const harness = await Harness.open(context, options('optional'), lines)
+    const arrival = harness.arrival()
+    await dial(context, harness)
     assert.equal((await arrival).channel.certificate, undefined)
-    const second = bench.arrival()
-    await dial(context, bench, readPair(own.issue('known')))
+    const second = harness.arrival()
+    await dial(context, harness, readPair(own.issue('known')))
     assert.equal((await second).channel.certificate?.commonName, 'known')
-    await assertTurnedAway(context, bench, readPair(foreign.issue('unknown')))
+    await assertRejected(context, harness, readPair(foreign.issue('unknown')))
     assert.match(lines.join('\n'), /a TLS handshake failed .*(SELF_SIGNED|UNABLE_TO|VERIFY)/)
   })
 
   it('a resumed session brings its client certificate along', async (context) => {
-    const bench = await Bench.open(context, options('required'))
+    const harness = await Harness.open(context, options('required'))
     const pair = readPair(own.issue('back'))
-    const arrival = bench.arrival()
-    const first = connect({ port: bench.port, host: '127.0.0.1', servername: 'localhost', ca: readFileSync(own.cert), ...pair })
+    const arrival = harness.arrival()
+    const first = connect({ port: harness.port, host: '127.0.0.1', servername: 'localhost', ca: readFileSync(own.cert), ...pair })
     const [session] = (await once(first, 'session')) as [Buffer]
     first.destroy()
     await arrival
-    const again = bench.arrival()
-    const second = await dial(context, bench, { ...pair, session })
+    const again = harness.arrival()
+    const second = await dial(context, harness, { ...pair, session })
     assert.ok(second.isSessionReused())
     assert.equal((await again).channel.certificate?.commonName, 'back')
   })
 
-  it('SNI: the first certificate that is for the host is shown, wildcards included; else the main one', async (context) => {
+  it('SNI selects the first certificate matching the host, including wildcards, and otherwise the default', async (context) => {
     const base = options() as Extract<ListenOptions, { transport: 'tls' }>
     const others = [
       own.issue('plain', { names: 'DNS:a.example' }),
       own.issue('wild', { names: 'DNS:*.b.example' }),
       own.issue('again', { names: 'DNS:a.example,DNS:localhost' }),
     ]
-    const bench = await Bench.open(context, { ...base, tls: { ...base.tls, others: others.map(pemPair) } })
+    const harness = await Harness.open(context, { ...base, tls: { ...base.tls, others: others.map(pemPair) } })
     const shownTo = async (servername: string): Promise<string> =>
-      shown(await dial(context, bench, { servername, rejectUnauthorized: false }))
+      shown(await dial(context, harness, { servername, rejectUnauthorized: false }))
     assert.equal(await shownTo('a.example'), 'plain')
     assert.equal(await shownTo('x.b.example'), 'wild')
     assert.equal(await shownTo('x.y.b.example'), 'server')
@@ -129,45 +129,45 @@ describe('TLS', { skip: withoutOpenssl }, () => {
     assert.equal(await shownTo('c.example'), 'server')
   })
 
-  it('SNI decides about the certificate that is shown, not about who is let in', async (context) => {
+  it('SNI selects the server certificate, and does not affect client verification', async (context) => {
     const base = options('required') as Extract<ListenOptions, { transport: 'tls' }>
     const others = [pemPair(own.issue('side', { names: 'DNS:side.example' }))]
-    const bench = await Bench.open(context, { ...base, tls: { ...base.tls, others } })
-    await assertTurnedAway(context, bench, { servername: 'side.example', ...readPair(foreign.issue('visitor')) })
-    const arrival = bench.arrival()
-    await dial(context, bench, { servername: 'side.example', ...readPair(own.issue('guest')) })
+    const harness = await Harness.open(context, { ...base, tls: { ...base.tls, others } })
+    await assertRejected(context, harness, { servername: 'side.example', ...readPair(foreign.issue('visitor')) })
+    const arrival = harness.arrival()
+    await dial(context, harness, { servername: 'side.example', ...readPair(own.issue('guest')) })
     assert.equal((await arrival).channel.certificate?.commonName, 'guest')
   })
 
-  it('new certificates are shown to new connections, old connections go on; unusable ones change nothing', async (context) => {
+  it('reloaded certificates apply to new connections only, and invalid ones change nothing', async (context) => {
     const base = options() as Extract<ListenOptions, { transport: 'tls' }>
-    const bench = await Bench.open(context, base)
-    const arrival = bench.arrival()
-    const old = await dial(context, bench)
+    const harness = await Harness.open(context, base)
+    const arrival = harness.arrival()
+    const old = await dial(context, harness)
     const peer = await arrival
     assert.equal(shown(old), 'server')
     const next = pemPair(own.issue('next'))
-    bench.listener.setTls({ ...base.tls, pair: next })
-    assert.equal(shown(await dial(context, bench)), 'next')
+    harness.listener.setTls({ ...base.tls, pair: next })
+    assert.equal(shown(await dial(context, harness)), 'next')
     const crossed = { cert: next.cert, key: base.tls.pair.key }
-    assert.throws(() => bench.listener.setTls({ ...base.tls, pair: crossed }), /the private key .*server\.key does not match .*next\.crt/)
-    assert.equal(shown(await dial(context, bench)), 'next')
+    assert.throws(() => harness.listener.setTls({ ...base.tls, pair: crossed }), /the private key .*server\.key does not match .*next\.crt/)
+    assert.equal(shown(await dial(context, harness)), 'next')
     old.write('still here')
     await peer.until(() => peer.received === 'still here')
   })
 
-  it('issuers that are no longer there are not believed, even by a session that is resumed', async (context) => {
+  it('a removed CA is no longer trusted, even for a resumed session', async (context) => {
     const base = options('required') as Extract<ListenOptions, { transport: 'tls' }>
-    const bench = await Bench.open(context, base)
+    const harness = await Harness.open(context, base)
     const pair = readPair(own.issue('gone'))
-    const first = connect({ port: bench.port, host: '127.0.0.1', servername: 'localhost', ca: readFileSync(own.cert), ...pair })
+    const first = connect({ port: harness.port, host: '127.0.0.1', servername: 'localhost', ca: readFileSync(own.cert), ...pair })
     const [session] = (await once(first, 'session')) as [Buffer]
     first.destroy()
-    bench.listener.setTls({ ...base.tls, ca: pem(foreign.cert) })
-    const unclaimed = bench.unclaimed
-    const second = connect({ port: bench.port, host: '127.0.0.1', servername: 'localhost', ca: readFileSync(own.cert), ...pair, session })
+    harness.listener.setTls({ ...base.tls, ca: pem(foreign.cert) })
+    const unclaimed = harness.unclaimed
+    const second = connect({ port: harness.port, host: '127.0.0.1', servername: 'localhost', ca: readFileSync(own.cert), ...pair, session })
     await closed(second)
-    assert.equal(bench.unclaimed, unclaimed)
+    assert.equal(harness.unclaimed, unclaimed)
   })
 
   it('files that cannot be used are named', async (context) => {
@@ -180,27 +180,27 @@ describe('TLS', { skip: withoutOpenssl }, () => {
       { ...base.tls, ca: junk },
     ]
     for (const tls of materials) {
-      await assert.rejects(Bench.open(context, { ...base, tls }), (error: unknown) => {
+      await assert.rejects(Harness.open(context, { ...base, tls }), (error: unknown) => {
         assert.ok(isPlatformError(error, ERROR_CODES.configInvalid))
         return error.message.includes(junk.path)
       })
     }
   })
 
-  it('whoever speaks no TLS, or goes away in the handshake, is no connection and no crash', async (context) => {
+  it('a non-TLS client or an aborted handshake causes neither a connection nor a crash', async (context) => {
     const lines: string[] = []
-    const bench = await Bench.open(context, options(), lines)
-    const plain = await bench.dialSocket()
+    const harness = await Harness.open(context, options(), lines)
+    const plain = await harness.dialSocket()
     plain.resume().write('\x10\x0c\x00\x04MQTT\x04\x02\x00\x00\x00\x00')
     await once(plain, 'close')
-    const gone = await bench.dialSocket()
+    const gone = await harness.dialSocket()
     gone.resetAndDestroy()
-    await bench.barrier()
-    assert.equal(bench.unclaimed, 0)
+    await harness.barrier()
+    assert.equal(harness.unclaimed, 0)
     assert.match(lines.join('\n'), /^info a TLS handshake failed \{"remote":"127\.0\.0\.1:\d+","error":"[^"]*wrong version number/)
   })
 
-  /** A front without a listener, and a client of it that has not said anything. */
+  /** A TLS acceptor without a listener, and a client that has sent nothing yet. */
   const meet = async (context: TestContext) => {
     const errors: unknown[] = []
     const logger: Logger = { log: (_level, _message, fields) => void errors.push(fields?.['error']), scope: () => logger }
@@ -224,13 +224,13 @@ describe('TLS', { skip: withoutOpenssl }, () => {
     const client = secure()
     const [socket] = (await once(front.server, 'secureConnection')) as [TLSSocket]
     assert.ok(readBefore.length === 1 && readBefore[0] !== 0)
-    const heard = once(socket, 'data')
+    const received = once(socket, 'data')
     client.write('still heard')
-    assert.equal(String(await heard), 'still heard')
+    assert.equal(String(await received), 'still heard')
     socket.destroy()
   })
 
-  it('whoever leaves without a word is closed', async (context) => {
+  it('a client that disconnects without sending is closed', async (context) => {
     const { front, client, accepted, errors } = await meet(context)
     front.take(accepted)
     client.end()
@@ -238,7 +238,7 @@ describe('TLS', { skip: withoutOpenssl }, () => {
     assert.deepEqual(errors, ['socket hang up'])
   })
 
-  it('whoever says nothing is closed when its time is over', async (context) => {
+  it('a silent client is closed at the handshake timeout', async (context) => {
     const { front, accepted, errors } = await meet(context)
     context.mock.timers.enable({ apis: ['setTimeout'] })
     front.take(accepted)

@@ -6,10 +6,10 @@ import type { Socket } from 'node:net'
 import { describe, it, mock, type TestContext } from 'node:test'
 import { WebSocket } from 'ws'
 import type { CloseReason, WebSocketOptions } from '#base/port/network'
-import { Bench, WEB_SOCKET } from '../channel-bench.ts'
+import { Harness, WEB_SOCKET } from '../channel-harness.ts'
 
-const open = (context: TestContext, options: Partial<WebSocketOptions> = {}, lines: string[] = []): Promise<Bench> =>
-  Bench.open(context, { transport: 'ws', host: '127.0.0.1', port: 0, webSocket: { ...WEB_SOCKET, ...options } }, lines)
+const open = (context: TestContext, options: Partial<WebSocketOptions> = {}, lines: string[] = []): Promise<Harness> =>
+  Harness.open(context, { transport: 'ws', host: '127.0.0.1', port: 0, webSocket: { ...WEB_SOCKET, ...options } }, lines)
 
 interface Answer {
   readonly status: number
@@ -17,10 +17,10 @@ interface Answer {
 }
 
 /** Sends one request and reads the answer until the server closes, or has upgraded. */
-async function ask(bench: Bench, request: string, headers: Readonly<Record<string, string | undefined>> = {}): Promise<Answer> {
+async function ask(harness: Harness, request: string, headers: Readonly<Record<string, string | undefined>> = {}): Promise<Answer> {
   const all = { Host: 'server', ...headers }
   const lines = Object.entries(all).map(([name, value]) => (value === undefined ? '' : `${name}: ${value}\r\n`))
-  const socket = await bench.dialSocket()
+  const socket = await harness.dialSocket()
   let head = ''
   socket.on('data', (chunk) => {
     head += chunk.toString('latin1')
@@ -42,9 +42,9 @@ const UPGRADE = {
 
 describe('a request for a WebSocket', () => {
   it('[MQTT-6.0.0-3] [MQTT-6.0.0-4] the subprotocol mqtt must be offered, and is chosen', async (context) => {
-    const bench = await open(context)
+    const harness = await open(context)
     const chosen = async (protocols: string | undefined): Promise<string> => {
-      const { status, head } = await ask(bench, 'GET /mqtt', { ...UPGRADE, 'Sec-WebSocket-Protocol': protocols })
+      const { status, head } = await ask(harness, 'GET /mqtt', { ...UPGRADE, 'Sec-WebSocket-Protocol': protocols })
       return status === 101 ? (/^sec-websocket-protocol: (.*)\r$/im.exec(head)?.[1] ?? 'none') : String(status)
     }
     assert.equal(await chosen('mqtt'), 'mqtt')
@@ -53,42 +53,42 @@ describe('a request for a WebSocket', () => {
     for (const refused of [undefined, 'chat', 'MQTT', 'mqtt5']) assert.equal(await chosen(refused), '400', refused)
   })
 
-  it('the path that is set is served, and those that clients ask for by default; others are told, whatever the query', async (context) => {
-    const bench = await open(context, { path: '/a/b' })
+  it('the configured path and common client defaults are served with any query, and other paths get an error', async (context) => {
+    const harness = await open(context, { path: '/a/b' })
     for (const path of ['/a/b', '/a/b?token=1', '/', '/mqtt', '/mqtt?token=1'])
-      assert.equal((await ask(bench, `GET ${path}`, UPGRADE)).status, 101, path)
+      assert.equal((await ask(harness, `GET ${path}`, UPGRADE)).status, 101, path)
     for (const path of ['/a', '/a/b/', '/A/b', '//a/b']) {
-      const { status, head } = await ask(bench, `GET ${path}`, UPGRADE)
+      const { status, head } = await ask(harness, `GET ${path}`, UPGRADE)
       assert.equal(status, 404, path)
       assert.match(head, /where MQTT is served: \/mqtt,/)
     }
   })
 
-  it('without an upgrade it is told what is needed', async (context) => {
-    const bench = await open(context)
-    const { status, head } = await ask(bench, 'GET /mqtt')
+  it('a request without an upgrade gets an explanation', async (context) => {
+    const harness = await open(context)
+    const { status, head } = await ask(harness, 'GET /mqtt')
     assert.equal(status, 426)
     assert.match(head, /^upgrade: websocket\r$/im)
-    assert.equal((await ask(bench, 'GET /other')).status, 404)
-    assert.equal((await ask(bench, 'POST /mqtt', { 'Content-Length': '0' })).status, 426)
+    assert.equal((await ask(harness, 'GET /other')).status, 404)
+    assert.equal((await ask(harness, 'POST /mqtt', { 'Content-Length': '0' })).status, 426)
   })
 
   it('a handshake that RFC 6455 does not allow is refused', async (context) => {
-    const bench = await open(context)
-    assert.equal((await ask(bench, 'POST /mqtt', UPGRADE)).status, 405)
-    assert.equal((await ask(bench, 'GET /mqtt', { ...UPGRADE, 'Sec-WebSocket-Key': 'short' })).status, 400)
-    assert.equal((await ask(bench, 'GET /mqtt', { ...UPGRADE, 'Sec-WebSocket-Version': '7' })).status, 400)
-    assert.equal((await ask(bench, 'GET /mqtt', { ...UPGRADE, Upgrade: 'h2c' })).status, 400)
+    const harness = await open(context)
+    assert.equal((await ask(harness, 'POST /mqtt', UPGRADE)).status, 405)
+    assert.equal((await ask(harness, 'GET /mqtt', { ...UPGRADE, 'Sec-WebSocket-Key': 'short' })).status, 400)
+    assert.equal((await ask(harness, 'GET /mqtt', { ...UPGRADE, 'Sec-WebSocket-Version': '7' })).status, 400)
+    assert.equal((await ask(harness, 'GET /mqtt', { ...UPGRADE, Upgrade: 'h2c' })).status, 400)
   })
 
   it('a page of an origin that is not in the list is refused; a client that names none is let in', async (context) => {
     const lines: string[] = []
-    const bench = await open(context, { origins: ['https://app.example'] }, lines)
-    assert.equal((await ask(bench, 'GET /mqtt', { ...UPGRADE, Origin: 'https://app.example' })).status, 101)
-    assert.equal((await ask(bench, 'GET /mqtt', { ...UPGRADE, Origin: 'https://APP.example' })).status, 101)
-    assert.equal((await ask(bench, 'GET /mqtt', UPGRADE)).status, 101)
+    const harness = await open(context, { origins: ['https://app.example'] }, lines)
+    assert.equal((await ask(harness, 'GET /mqtt', { ...UPGRADE, Origin: 'https://app.example' })).status, 101)
+    assert.equal((await ask(harness, 'GET /mqtt', { ...UPGRADE, Origin: 'https://APP.example' })).status, 101)
+    assert.equal((await ask(harness, 'GET /mqtt', UPGRADE)).status, 101)
     for (const origin of ['https://evil.example', 'http://app.example', 'https://app.example:8443', 'null', '']) {
-      assert.equal((await ask(bench, 'GET /mqtt', { ...UPGRADE, Origin: origin })).status, 403, origin)
+      assert.equal((await ask(harness, 'GET /mqtt', { ...UPGRADE, Origin: origin })).status, 403, origin)
     }
     assert.equal(lines.length, 1, 'refusals within a minute are one line')
     assert.match(lines[0] as string, /^warn refused a WebSocket .*"status":403.*mqtt\.ws_origins.*"origin":"https:..evil/)
@@ -96,16 +96,16 @@ describe('a request for a WebSocket', () => {
     assert.equal((await ask(any, 'GET /mqtt', { ...UPGRADE, Origin: 'https://evil.example' })).status, 101)
   })
 
-  it('without a list, pages of other hosts are let in only where a password is asked for; pages of the same host, and apps, always', async (context) => {
+  it('without an origin list, cross-origin pages are accepted only if a password is required, and same-host pages and apps always', async (context) => {
     let needsPassword = false
-    const bench = await open(context, { opensToPages: () => needsPassword })
+    const harness = await open(context, { opensToPages: () => needsPassword })
     const status = async (host: string, origin: string): Promise<number> =>
-      (await ask(bench, 'GET /mqtt', { ...UPGRADE, Host: host, Origin: origin })).status
-    const { port } = bench
+      (await ask(harness, 'GET /mqtt', { ...UPGRADE, Host: host, Origin: origin })).status
+    const { port } = harness
     const strangers = [
       ['127.0.0.1', 'https://evil.example'],
       [`127.0.0.1:${port}`, 'null'],
-      // Its name leads to this machine by now.
+      // DNS rebinding: the page's host name now resolves to this machine.
       [`evil.example:${port}`, 'http://evil.example'],
     ] as const
     for (const [host, origin] of strangers) assert.equal(await status(host, origin), 403, `${origin} at ${host}`)
@@ -122,7 +122,7 @@ describe('a request for a WebSocket', () => {
     for (const [host, origin] of strangers) assert.equal(await status(host, origin), 101, `${origin} at ${host}`)
   })
 
-  it('compression is never agreed on', async (context) => {
+  it('compression is never negotiated', async (context) => {
     const { status, head } = await ask(await open(context), 'GET /mqtt', {
       ...UPGRADE,
       'Sec-WebSocket-Extensions': 'permessage-deflate; client_max_window_bits',
@@ -131,29 +131,29 @@ describe('a request for a WebSocket', () => {
     assert.doesNotMatch(head, /extensions/i)
   })
 
-  it('what is no HTTP, or too long, is closed', async (context) => {
-    const bench = await open(context)
+  it('a non-HTTP or oversized request is closed', async (context) => {
+    const harness = await open(context)
     for (const bytes of ['\x10\x0c\x00\x04MQTT\x04\x02\x00\x00\x00\x00', `GET /mqtt HTTP/1.1\r\nX: ${'x'.repeat(64 * 1024)}\r\n`]) {
-      const socket = await bench.dialSocket()
+      const socket = await harness.dialSocket()
       socket.resume().write(bytes)
       await new Promise((resolve) => socket.once('close', resolve))
     }
-    await bench.barrier()
-    assert.equal(bench.unclaimed, 0)
+    await harness.barrier()
+    assert.equal(harness.unclaimed, 0)
   })
 
-  it('a request that does not come to its end is closed after 15 seconds, one that was upgraded is not', async (context) => {
+  it('an incomplete request is closed after 15 seconds, but an upgraded connection is not', async (context) => {
     mock.timers.enable({ apis: ['setTimeout'] })
     context.after(() => mock.timers.reset())
-    const bench = await open(context)
-    const { stream, peer } = await bench.pair()
-    const silent = await bench.dialSocket()
-    const slow = await bench.dialSocket()
+    const harness = await open(context)
+    const { stream, peer } = await harness.pair()
+    const silent = await harness.dialSocket()
+    const slow = await harness.dialSocket()
     slow.write('GET /mqtt HTTP/1.1\r\nHost:')
     const closed = [silent, slow].map((socket) => once(socket.resume(), 'close'))
-    await bench.barrier()
+    await harness.barrier()
     mock.timers.tick(14_999)
-    await bench.barrier()
+    await harness.barrier()
     assert.deepEqual([silent.closed, slow.closed], [false, false])
     mock.timers.tick(1)
     await Promise.all(closed)
@@ -161,11 +161,11 @@ describe('a request for a WebSocket', () => {
     await peer.until(() => peer.received === 'still here')
   })
 
-  it('requests in the air when the listener stops are refused', async (context) => {
-    const bench = await open(context)
-    const socket = await bench.dialSocket()
-    await bench.barrier()
-    await bench.listener.stop()
+  it('requests in flight when the listener stops are refused', async (context) => {
+    const harness = await open(context)
+    const socket = await harness.dialSocket()
+    await harness.barrier()
+    await harness.listener.stop()
     const lines = Object.entries(UPGRADE).map(([name, value]) => `${name}: ${value}\r\n`)
     socket.write(`GET /mqtt HTTP/1.1\r\nHost: server\r\n${lines.join('')}\r\n`)
     assert.match(String((await once(socket, 'data'))[0]), /^HTTP\/1\.1 503 /)
@@ -211,13 +211,13 @@ async function nextFrame(socket: Socket): Promise<Frame> {
 describe('WebSocket frames', () => {
   /** A connection that has been upgraded by hand, so that its frames can be anything. */
   const upgraded = async (context: TestContext, options: Partial<WebSocketOptions> = {}) => {
-    const bench = await open(context, options)
-    const arrival = bench.arrival()
-    const socket = await bench.dialSocket()
+    const harness = await open(context, options)
+    const arrival = harness.arrival()
+    const socket = await harness.dialSocket()
     const lines = Object.entries(UPGRADE).map(([name, value]) => `${name}: ${value}\r\n`)
     socket.write(`GET /mqtt HTTP/1.1\r\nHost: server\r\n${lines.join('')}\r\n`)
     assert.match(String((await once(socket, 'data'))[0]), /^HTTP\/1\.1 101 /)
-    return { bench, socket, peer: await arrival }
+    return { harness, socket, peer: await arrival }
   }
 
   it('[MQTT-6.0.0-2] the bytes are one stream, whatever the frames: one byte each, fragments, many in one write', async (context) => {
@@ -253,7 +253,7 @@ describe('WebSocket frames', () => {
     assert.match(String(peer.closes[0]), /text frame/)
   })
 
-  it('a message holds what browsers join, up to its bound; what comes before its end is told as a sign of life', async (context) => {
+  it('a fragmented message is accepted up to its size limit, and partial data counts as activity', async (context) => {
     const { socket, peer } = await upgraded(context, { messageBytesMax: 200_000 })
     const whole = frame(BINARY, 'x'.repeat(150_000))
     socket.write(whole.subarray(0, 100_000))
@@ -294,7 +294,7 @@ describe('WebSocket frames', () => {
     }
   })
 
-  it('a peer that has broken the rules and then says nothing is closed two seconds later', async (context) => {
+  it('a peer that goes silent after a protocol violation is closed two seconds later', async (context) => {
     const { socket, peer } = await upgraded(context)
     mock.timers.enable({ apis: ['setTimeout'] })
     context.after(() => mock.timers.reset())
@@ -334,10 +334,10 @@ describe('WebSocket frames', () => {
       ['failure', 1011],
       ['tryLater', 1013],
     ]
-    const bench = await open(context)
+    const harness = await open(context)
     for (const [reason, code] of codes) {
-      const arrival = bench.arrival()
-      const client = new WebSocket(`ws://127.0.0.1:${bench.port}/mqtt`, 'mqtt')
+      const arrival = harness.arrival()
+      const client = new WebSocket(`ws://127.0.0.1:${harness.port}/mqtt`, 'mqtt')
       const opened = once(client, 'open')
       const closed = once(client, 'close')
       const { channel } = await arrival
@@ -347,14 +347,14 @@ describe('WebSocket frames', () => {
     }
   })
 
-  it('a connection that is refused at once still hears the code', async (context) => {
+  it('a connection that is refused at once still receives the close code', async (context) => {
     const { socket, peer } = await upgraded(context)
     peer.channel.destroy('tryLater')
     assert.equal((await nextFrame(socket)).payload.readUInt16BE(0), 1013)
     await once(socket, 'close')
   })
 
-  it('a peer that says goodbye and keeps its socket is closed all the same', async (context) => {
+  it('a peer that sends a close frame but keeps its socket open is still closed', async (context) => {
     const { socket, peer } = await upgraded(context)
     mock.timers.enable({ apis: ['setTimeout'] })
     context.after(() => mock.timers.reset())

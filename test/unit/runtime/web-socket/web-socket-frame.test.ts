@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The frame reader is the first that sees what anybody sends: whatever comes, in whatever pieces, it says the same and never throws.
+// The frame reader parses untrusted input: it never throws, and its result does not depend on how the input is split.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -27,7 +27,7 @@ class Recorder implements FrameHandler {
   }
 }
 
-/** What is said of `bytes` when they come in pieces of these sizes, in turn. */
+/** Returns the reader's events for `bytes`, split into chunks that cycle through the given sizes. */
 function read(bytes: Uint8Array, sizes: readonly number[]): Recorder {
   const recorder = new Recorder()
   for (let at = 0, turn = 0; at < bytes.length; turn++) {
@@ -50,7 +50,7 @@ function masked(opcode: number, payload: Uint8Array, mask: Uint8Array, isFinal =
   return Buffer.concat([head, mask, payload.map((byte, at) => byte ^ (mask[at % 4] as number))])
 }
 
-test('payloads come out as they were, however frames and pieces divide them, and pings between fragments are told', () => {
+test('payloads survive any framing and chunking, and pings between fragments are reported', () => {
   const mask = fc.uint8Array({ minLength: 4, maxLength: 4 })
   const fragment = fc.record({ payload: fc.uint8Array({ maxLength: 400 }), mask, ping: fc.option(fc.uint8Array({ maxLength: 125 })) })
   fc.assert(
@@ -73,7 +73,7 @@ test('payloads come out as they were, however frames and pieces divide them, and
   )
 })
 
-test('any bytes are told the same in one piece and in many, with at most one end', () => {
+test('arbitrary bytes give the same events whole or split, with at most one close', () => {
   const first = fc.constantFrom(0x82, 0x02, 0x80, 0x00, 0x89, 0x88, 0x81, 0xc2, 0x8b)
   const bytes = fc
     .tuple(fc.array(first, { maxLength: 2 }), fc.uint8Array({ maxLength: 600 }))
@@ -88,7 +88,7 @@ test('any bytes are told the same in one piece and in many, with at most one end
   )
 })
 
-test('the head for a payload in several buffers is the one that ws writes, at every size of the length', () => {
+test('the frame header for a multi-buffer payload equals that of ws, for every length encoding', () => {
   for (const length of [0, 125, 126, 65_535, 65_536, 20_000_000])
     assert.deepEqual(binaryFrameHead(length), frameOf(OPCODE.binary, Buffer.allocUnsafe(length))[0], String(length))
 })

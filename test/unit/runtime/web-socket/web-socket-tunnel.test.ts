@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// WebSockets that pass through the admin port: who may, and what arrives at the listener.
+// WebSockets tunnelled through the admin port: authorization, and what reaches the listener.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
@@ -11,7 +11,7 @@ const allowed = new Set(['good'])
 let admin: Server
 let target: string | undefined
 let endTunnels: () => void
-/** Answers with what it gets. */
+/** An echo server. */
 const listener = createListener((socket) => {
   socket.on('error', () => socket.destroy())
   socket.pipe(socket)
@@ -45,7 +45,7 @@ async function ask(path: string, token: string, server = admin) {
   return { socket, text: bytes.toString() }
 }
 
-it('lets those pass who may, without their token, until they leave or all are ended', async () => {
+it('tunnels authorized callers without forwarding their token, until they disconnect or all tunnels are closed', async () => {
   const { socket, text } = await ask('/mqtt', 'good')
   assert.match(text, /^GET \/mqtt HTTP\/1\.1\r\n/)
   assert.match(text, /Sec-WebSocket-Protocol: mqtt\r\n/)
@@ -56,7 +56,7 @@ it('lets those pass who may, without their token, until they leave or all are en
   await once(socket, 'close')
 })
 
-it('refuses others, other paths, and everybody where no listener is', async () => {
+it('refuses unauthorized callers, other paths, and all requests when there is no listener', async () => {
   const statusOf = async (path: string, token: string): Promise<string | undefined> => {
     const { socket, text } = await ask(path, token)
     socket.destroy()

@@ -17,8 +17,8 @@ class Client {
   }
 }
 
-/** Remembers what it was given. */
-class Hand {
+/** A fake worker that records the connections it receives. */
+class FakeWorker {
   readonly clients = new Map<number, Client>()
 
   take(id: number, client: Client): void {
@@ -30,66 +30,66 @@ class Hand {
   }
 }
 
-function stage() {
-  const dealer = new ConnectionBalancer<Client>()
+function setUp() {
+  const balancer = new ConnectionBalancer<Client>()
   const clients = Array.from({ length: 6 }, () => new Client())
-  const [first, second] = [new Hand(), new Hand()]
-  return { dealer, clients, first, second }
+  const [first, second] = [new FakeWorker(), new FakeWorker()]
+  return { balancer, clients, first, second }
 }
 
-describe('dealing connections out to workers', () => {
+describe('distributing connections to workers', () => {
   it('each goes to the worker that has the fewest', () => {
-    const { dealer, clients, first, second } = stage()
-    dealer.add(first)
-    dealer.add(second)
-    dealer.open()
-    for (const client of clients.slice(0, 4)) dealer.assign(client)
-    assert.deepEqual(dealer.counts, [2, 2])
-    dealer.left(second, second.ids)
-    assert.deepEqual(dealer.counts, [2, 0])
-    for (const client of clients.slice(4)) dealer.assign(client)
-    assert.deepEqual(dealer.counts, [2, 2])
+    const { balancer, clients, first, second } = setUp()
+    balancer.add(first)
+    balancer.add(second)
+    balancer.open()
+    for (const client of clients.slice(0, 4)) balancer.assign(client)
+    assert.deepEqual(balancer.counts, [2, 2])
+    balancer.left(second, second.ids)
+    assert.deepEqual(balancer.counts, [2, 0])
+    for (const client of clients.slice(4)) balancer.assign(client)
+    assert.deepEqual(balancer.counts, [2, 2])
     assert.deepEqual(
       clients.map(({ closes }) => closes),
       [0, 1, 0, 1, 0, 0],
     )
   })
 
-  it('what comes before all workers are there waits, so that the first does not get it all', () => {
-    const { dealer, clients, first, second } = stage()
-    dealer.add(first)
-    for (const client of clients) dealer.assign(client)
-    assert.deepEqual(dealer.counts, [0])
-    dealer.add(second)
-    dealer.open()
-    assert.deepEqual(dealer.counts, [3, 3])
+  it('connections wait until all workers are ready, so that the first does not get them all', () => {
+    const { balancer, clients, first, second } = setUp()
+    balancer.add(first)
+    for (const client of clients) balancer.assign(client)
+    assert.deepEqual(balancer.counts, [0])
+    balancer.add(second)
+    balancer.open()
+    assert.deepEqual(balancer.counts, [3, 3])
   })
 
-  it('the connections of a worker end with it, once; the next worker gets new ones, and those that had not reached the first', () => {
-    const { dealer, clients, first, second } = stage()
+  it("a dead worker's connections close once, and its replacement gets new and undelivered ones", () => {
+    const { balancer, clients, first, second } = setUp()
     const [lost, unsent, waiting] = clients as [Client, Client, Client]
-    dealer.open()
-    dealer.add(first)
-    dealer.assign(lost)
-    dealer.taken(first, first.ids)
-    dealer.assign(unsent)
-    dealer.remove(first)
-    dealer.left(first, first.ids)
+    balancer.open()
+    balancer.add(first)
+    balancer.assign(lost)
+    balancer.taken(first, first.ids)
+    balancer.assign(unsent)
+    balancer.remove(first)
+    balancer.left(first, first.ids)
     assert.equal(lost.closes, 1)
-    dealer.assign(waiting)
-    dealer.add(second)
+    balancer.assign(waiting)
+    balancer.add(second)
     assert.deepEqual([...second.clients.values()], [unsent, waiting])
     assert.deepEqual([unsent.closes, waiting.closes], [0, 0])
   })
 
-  it('once it is closed, what waits is given back, and nothing more is dealt', () => {
-    const { dealer, clients, first } = stage()
-    dealer.open()
+  it('closing returns the queued connections, and stops distribution', () => {
+    const { balancer, clients, first } = setUp()
+    balancer.open()
     const [waiting, late] = clients as [Client, Client]
-    dealer.assign(waiting)
-    assert.deepEqual(dealer.close(), [waiting])
-    dealer.add(first)
-    dealer.assign(late)
-    assert.deepEqual(dealer.counts, [0])
+    balancer.assign(waiting)
+    assert.deepEqual(balancer.close(), [waiting])
+    balancer.add(first)
+    balancer.assign(late)
+    assert.deepEqual(balancer.counts, [0])
   })
 })

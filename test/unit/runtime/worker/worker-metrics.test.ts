@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { joinExpositions } from '../../../../src/runtime/worker/worker-metrics.ts'
 
-it('the samples of a name stand together, and those of workers say whose they are', () => {
+it('samples are grouped by metric name, and worker samples are labelled with their worker', () => {
   const own = '# HELP a_total Of all.\n# TYPE a_total counter\na_total 1\n\n# HELP b Size.\n# TYPE b gauge\nb{kind="x y"} 2\n'
   const worker =
     '# HELP b Size.\n# TYPE b gauge\nb{kind="x y"} 3\n# HELP a_total Of all.\n# TYPE a_total counter\na_total 4\n# HELP c New.\n# TYPE c gauge\nc 5'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The life of workers: started together, started again with growing pauses, and stopped with their node.
+// Worker lifecycle: started together, restarted with backoff, and stopped with their node.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isPlatformError } from '#base/error'
@@ -13,9 +13,9 @@ import { HandClock } from '../../hand-clock.ts'
 const LOGGER = { log: () => undefined, scope: () => LOGGER }
 const client = { isLocal: false, onTransferred: () => undefined, onClose: () => undefined }
 
-/** A process that does what the test says. */
+/** A fake worker process that the test controls. */
 class FakeWorker implements Worker<typeof client> {
-  readonly told: ToWorker['kind'][] = []
+  readonly reported: ToWorker['kind'][] = []
   readonly #follower: WorkerHandler
   taken = 0
 
@@ -32,7 +32,7 @@ class FakeWorker implements Worker<typeof client> {
   }
 
   send({ kind }: ToWorker): void {
-    this.told.push(kind)
+    this.reported.push(kind)
   }
 
   take(): void {
@@ -44,12 +44,12 @@ class FakeWorker implements Worker<typeof client> {
   }
 }
 
-function stage(count = 2) {
+function setUp(count = 2) {
   const clock = new HandClock()
   const begun: FakeWorker[] = []
   const events: string[] = []
-  const dealer = new ConnectionBalancer<typeof client>()
-  const team = new WorkerSupervisor<typeof client, FakeWorker>({ clock, logger: LOGGER }, dealer, {
+  const balancer = new ConnectionBalancer<typeof client>()
+  const team = new WorkerSupervisor<typeof client, FakeWorker>({ clock, logger: LOGGER }, balancer, {
     count,
     isAlone: true,
     spawn: (follower) => {
@@ -62,30 +62,30 @@ function stage(count = 2) {
     close: async () => void events.push('closed'),
     onMessage: () => undefined,
   })
-  return { clock, begun, events, dealer, team }
+  return { clock, begun, events, balancer, team }
 }
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 describe('the workers of a node', () => {
-  it('connections are dealt once every worker serves', async () => {
-    const { begun, dealer, team } = stage()
+  it('connections are distributed once every worker is ready', async () => {
+    const { begun, balancer, team } = setUp()
     const starting = team.start()
     const [first, second] = begun as [FakeWorker, FakeWorker]
-    dealer.assign(client)
+    balancer.assign(client)
     first.say({ kind: 'ready' })
     await turn()
     assert.equal(first.taken, 0)
     second.say({ kind: 'ready' })
     await starting
-    dealer.assign(client)
+    balancer.assign(client)
     assert.deepEqual([first.taken, second.taken], [1, 1])
     assert.equal(team.unready(), undefined)
     assert.deepEqual(team.warnings(), [])
   })
 
-  it('a worker that ends is buried, and another one takes its place', async () => {
-    const { clock, begun, events, team } = stage()
+  it('a worker that exits is cleaned up and replaced', async () => {
+    const { clock, begun, events, team } = setUp()
     const starting = team.start()
     const [first, second] = begun as [FakeWorker, FakeWorker]
     first.say({ kind: 'entered', node: 65_537 })
@@ -107,31 +107,31 @@ describe('the workers of a node', () => {
     )
   })
 
-  it('one that keeps ending waits longer each time, and not for ever', () => {
+  it('a crash-looping worker is restarted with capped backoff', () => {
     assert.deepEqual([0, 1, 2, 3, 4, 8, 1000].map(restartDelayMs), [0, 0, 500, 1000, 2000, 30_000, 30_000])
   })
 
-  it('the start fails when no worker can, and goes on when one can', async () => {
-    const { begun, team } = stage()
+  it('startup fails if no worker starts, and continues if one does', async () => {
+    const { begun, team } = setUp()
     const failing = team.start()
     for (const worker of begun) worker.end('exit code 2')
     await assert.rejects(failing, (error) => isPlatformError(error, ERROR_CODES.notReady))
-    const { begun: others, team: lucky } = stage()
+    const { begun: others, team: lucky } = setUp()
     const starting = lucky.start()
     others[0]?.end('exit code 2')
     others[1]?.say({ kind: 'ready' })
     await starting
   })
 
-  it('a stop waits for all of them, and kills those that hang', async () => {
-    const { clock, begun, events, team } = stage()
+  it('stopping waits for all workers, and kills those that hang', async () => {
+    const { clock, begun, events, team } = setUp()
     const starting = team.start()
     for (const worker of begun) worker.say({ kind: 'ready' })
     await starting
     const stopping = team.stop()
     await turn()
     assert.deepEqual(
-      begun.map(({ told }) => told),
+      begun.map(({ reported }) => reported),
       [['stop'], ['stop']],
     )
     assert.equal(events.at(-1), 'closed')
@@ -141,8 +141,8 @@ describe('the workers of a node', () => {
     assert.equal(begun.length, 2)
   })
 
-  it('a stop ends a start that waits', async () => {
-    const { begun, team } = stage()
+  it('stopping aborts a pending start', async () => {
+    const { begun, team } = setUp()
     const starting = team.start()
     team.interrupt()
     await assert.rejects(starting, (error) => isPlatformError(error, ERROR_CODES.stopping))

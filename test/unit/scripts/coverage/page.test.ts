@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The coverage page: what it counts, and that nothing which is not covered passes for covered.
+// The coverage page: its counts, and that uncovered statements are never shown as covered.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Coverage, cover, type Reason } from '../../../../scripts/coverage/page.ts'
@@ -15,7 +15,7 @@ const coverOf = (ids: readonly string[], reasons: readonly Reason[] = [], titles
   })
 const client = (...ids: readonly string[]): Reason => ({ kind: 'client', ids, reason: 'clients do' })
 
-test('a statement with a test or a reason is covered, and counted by what it has', () => {
+test('a statement with a test or an exemption is covered, and counted in that category', () => {
   const { page, problems } = coverOf(['MQTT-1.1.1-1', 'MQTT-1.1.1-2'], [client('MQTT-1.1.1-2')])
   assert.deepEqual(problems, [])
   assert.match(page, /^\| MQTT 5.0 \| 2 \| 1 \| 1 \| 0 \| 0 \| 0 \| 0 \|$/m)
@@ -29,11 +29,11 @@ test('a statement with neither is a problem, and the page says so', () => {
   assert.match(page, /MQTT-1.1.1-2 \| \*\*neither/)
 })
 
-test('a title that names what there is not is a problem', () => {
+test('a title that cites an unknown statement is a problem', () => {
   assert.match(coverOf([]).problems.join(), /names MQTT-1.1.1-1, which there is not/)
 })
 
-test('a reason must be needed, be the only one, be for something, and stand on a file that is there', () => {
+test('an exemption must be necessary and unique, and cite an existing statement and file', () => {
   const ids = ['MQTT-1.1.1-1', 'MQTT-1.1.1-2']
   assert.match(coverOf(ids, [client(...ids)]).problems.join(), /MQTT-1.1.1-1 has tests and needs no reason/)
   assert.match(coverOf(ids, [client('MQTT-1.1.1-2'), client('MQTT-1.1.1-2')]).problems.join(), /two reasons/)

@@ -16,7 +16,7 @@ test('ids of tests, groups and templates are read, one or several, in brackets o
   assert.deepEqual(idsOf(source), [['MQTT-1.1.1-1'], ['MQTT-1.1.1-2', 'MQTT-1.1.1-3'], ['MQTT-1.1.1-4']])
 })
 
-test('a range names all that are in it', () => {
+test('a range cites every id within it', () => {
   assert.deepEqual(idsIn('MQTT-4.3.2-9..11 x'), ['MQTT-4.3.2-9', 'MQTT-4.3.2-10', 'MQTT-4.3.2-11'])
 })
 
@@ -40,7 +40,7 @@ test('the rows of a table name its tests, those chosen by a condition too', () =
   assert.equal(titlesOf('test/x.test.ts', source)[0]?.title, 'MQTT-1.1.1-1 MQTT-1.1.1-2 MQTT-2.2.2-1 first is refused')
 })
 
-test('the folder decides of which version a statement is, then the title, then who has it', () => {
+test("a statement's MQTT version is taken from the folder, then the title, then the specification that has the id", () => {
   const known = { mqtt5: new Set(['MQTT-1-1', 'MQTT-1-5']), mqtt311: new Set(['MQTT-1-1', 'MQTT-1-3']) }
   const version = (file: string, title: string, id: string) => versionOf({ file, title, ids: [id] } satisfies Title, id, known)
   assert.equal(version('test/conformance/mqtt311/a.test.ts', 'x', 'MQTT-1-1'), 'mqtt311')

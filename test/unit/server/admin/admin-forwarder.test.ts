@@ -6,16 +6,16 @@ import { type Handler, Hono } from 'hono'
 import { NodeClock } from '#runtime'
 import { relayedAddressOf, withForwarding } from '#server'
 import { eventually } from '../../../cluster/eventually.ts'
-import { BenchNode } from '../grpc/grpc-bench.ts'
+import { GrpcTestNode } from '../grpc/grpc-bench.ts'
 
 const MIB = 1024 * 1024
 
 /** The app of node 1, which forwards everything. Node 2 has no admin port, and node 3 serves `handler`. */
 async function forwardingTo(context: TestContext, handler: Handler): Promise<Hono> {
-  const start = (nodeId: number) => BenchNode.start(context, { nodeId })
+  const start = (nodeId: number) => GrpcTestNode.start(context, { nodeId })
   const [entry, closed, serving] = await Promise.all([start(1), start(2), start(3)])
   entry.knows(closed, serving)
-  const appOf = ({ server, client }: BenchNode, app: Hono): Hono =>
+  const appOf = ({ server, client }: GrpcTestNode, app: Hono): Hono =>
     withForwarding(app, {
       server,
       client,

@@ -209,7 +209,7 @@ test('a node that is down blocks a shorter limit until it is drained, but not a 
   assert.deepEqual(cluster.ages(1, 2), [30 * DAY, 30 * DAY])
 })
 
-test('files that differ from the start keep the most, whichever node starts first', async () => {
+test('files that differ from the start resolve to the longest retention, whichever node starts first', async () => {
   const cluster = new Cluster()
   await cluster.start(1, [AGE('1s')])
   await cluster.start(2, [])

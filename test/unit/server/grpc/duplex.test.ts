@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Two-way streams over real sockets: the suite, how much a reader that does not read can cost, and connections that end in every way.
+// Duplex streams over real sockets: the contract suite, buffering for a stalled reader, and every kind of disconnect.
 import assert from 'node:assert/strict'
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -8,17 +8,17 @@ import { ERROR_CODES } from '#base/error-code'
 import type { DuplexHandler, RpcDuplex } from '#contract/client/cluster/rpc'
 import { TcpGate } from '../../../cluster/tcp-gate.ts'
 import { duplexSuite, fill, Side } from '../../../suite/duplex.ts'
-import { BenchNode, type BenchOptions, WITHOUT_SOCKETS } from './grpc-bench.ts'
+import { GrpcTestNode, type GrpcTestNodeOptions, WITHOUT_SOCKETS } from './grpc-bench.ts'
 
 const MIB = 1024 * 1024
 
 async function nodes(
   context: TestContext,
   duplex: ReadonlyMap<string, DuplexHandler>,
-  second: Partial<BenchOptions> = {},
-): Promise<readonly [BenchNode, BenchNode]> {
-  const one = await BenchNode.start(context, { nodeId: 1 })
-  const two = await BenchNode.start(context, { nodeId: 2, ...second })
+  second: Partial<GrpcTestNodeOptions> = {},
+): Promise<readonly [GrpcTestNode, GrpcTestNode]> {
+  const one = await GrpcTestNode.start(context, { nodeId: 1 })
+  const two = await GrpcTestNode.start(context, { nodeId: 2, ...second })
   two.server.register('Test', { unary: new Map(), serverStream: new Map(), duplex })
   one.knows(two, { nodeId: 3, address: '127.0.0.1:1' })
   return [one, two]
@@ -33,10 +33,10 @@ for (const [name, second] of [
     return (call, listener, to = 2) => one.client.duplex(to, call, listener)
   })
 
-/** A stream on which both sides have heard each other. */
+/** A stream on which both sides have exchanged a frame. */
 async function talking(
   context: TestContext,
-  one: BenchNode,
+  one: GrpcTestNode,
   service: Side,
 ): Promise<{ readonly stream: RpcDuplex; readonly caller: Side }> {
   const caller = new Side()
@@ -49,7 +49,7 @@ async function talking(
   return { stream, caller }
 }
 
-it('what is written to a reader that does not read is bounded, whatever the size of its frames', { timeout: 60_000 }, async (context) => {
+it('buffering for a stalled reader is bounded at any frame size', { timeout: 60_000 }, async (context) => {
   for (const size of [1024, 256 * 1024, 4 * MIB]) {
     const service = new Side()
     const [one] = await nodes(context, new Map([['talk', service.open]]))
@@ -57,7 +57,7 @@ it('what is written to a reader that does not read is bounded, whatever the size
     service.stream?.pause()
     const frame = Buffer.alloc(size)
     let written = fill(stream, frame)
-    // As long as the way takes something, it goes on; then a call has time to go there and back.
+    // Keep writing while the connection accepts data, and then wait one round trip.
     for (let drains = -1; drains < caller.drains; ) {
       drains = caller.drains
       for (let round = 0; round < 50 && drains === caller.drains; round++)
@@ -70,7 +70,7 @@ it('what is written to a reader that does not read is bounded, whatever the size
   }
 })
 
-it('a node that stops ends it on both sides, and the next stream finds its successor', async (context) => {
+it('stopping a node ends the stream on both sides, and the next stream reaches the restarted node', async (context) => {
   const service = new Side()
   const [one, two] = await nodes(context, new Map([['talk', service.open]]))
   const { caller, stream } = await talking(context, one, service)
@@ -98,7 +98,7 @@ it('a node that is killed ends the streams that it serves, and those that it has
   for (const side of [caller, service]) assert.ok(side.hasEndedWith(ERROR_CODES.unreachable))
 })
 
-it('a cut cable is noticed by both sides, one that pauses too', { timeout: 60_000 }, async (context) => {
+it('both sides detect a dead link, even while paused', { timeout: 60_000 }, async (context) => {
   const service = new Side()
   const [one, two] = await nodes(context, new Map([['talk', service.open]]))
   const gate = await TcpGate.open(context, two.port)
@@ -110,7 +110,7 @@ it('a cut cable is noticed by both sides, one that pauses too', { timeout: 60_00
   for (const side of [caller, service]) assert.ok(side.hasEndedWith(ERROR_CODES.unreachable))
 })
 
-it('a frame that is larger than nodes take is refused where it is written, and the stream goes on', async (context) => {
+it('an oversized frame is rejected by the writer, and the stream continues', async (context) => {
   const service = new Side()
   const [one] = await nodes(context, new Map([['talk', service.open]]))
   const { stream } = await talking(context, one, service)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Nodes that talk over real sockets on loopback. Each records what it is told; tests wait for what must come, never for time to pass.
+// Nodes that communicate over loopback sockets and record their events. Tests wait for conditions, never for a fixed time.
 import type { TestContext } from 'node:test'
 import type { LogFields } from '#base/port/logger'
 import type { Metrics } from '#base/port/metrics'
@@ -28,36 +28,36 @@ export class RememberedPeers implements KnownPeers {
   }
 }
 
-export interface BenchOptions {
+export interface GrpcTestNodeOptions {
   readonly nodeId: NodeId
   readonly clusterName?: string
   readonly diskId?: string
   readonly numbers?: ReadonlyMap<string, number>
   readonly bootEpoch?: number
-  /** What it speaks, when that is not what this program speaks. */
+  /** Overrides the protocol versions that the node supports. */
   readonly protocol?: { readonly min: number; readonly max: number }
   readonly programVersion?: number
   /** What a reload reads. */
   readonly readTls?: () => Promise<ClusterTls | undefined>
-  /** Where it says that it is reached. */
+  /** The node's advertised address. */
   readonly address?: string
   readonly protection?: ClusterProtection
   readonly known?: RememberedPeers
   readonly port?: number
   readonly messageBytesMax?: number
-  /** Given each frame after it was recorded. */
+  /** Called with each frame after it is recorded. */
   readonly onFrame?: (from: NodeId, frame: Buffer) => void
   readonly onSnapshot?: TransportHandler['onSnapshot']
 }
 
 export const OPEN: ClusterProtection = { secret: '', tls: undefined }
 
-/** A node of the release whose streams are all calls of gRPC. */
-export const WITHOUT_SOCKETS: Partial<BenchOptions> = { protocol: { min: 1, max: 1 } }
+/** Simulates the release that carries all streams over gRPC. */
+export const WITHOUT_SOCKETS: Partial<GrpcTestNodeOptions> = { protocol: { min: 1, max: 1 } }
 
 export const SOCKET_STREAMS = 'robustmq_grpc_socket_streams_total'
 
-export class BenchNode {
+export class GrpcTestNode {
   readonly nodeId: NodeId
   readonly transport: PeerTransport
   readonly client: RpcClient
@@ -69,15 +69,15 @@ export class BenchNode {
   readonly gone: NodeId[] = []
   readonly lines: { readonly message: string; readonly fields: LogFields }[] = []
   readonly crashes: Error[] = []
-  /** By name and values of labels. */
+  /** Metric values, by name and label values. */
   readonly counts = new Map<string, number>()
   readonly gauges = new Map<string, () => number>()
-  readonly #options: BenchOptions
+  readonly #options: GrpcTestNodeOptions
   #waiting: (() => void)[] = []
   #isStopped = false
 
-  static async start(context: Pick<TestContext, 'after'>, options: BenchOptions): Promise<BenchNode> {
-    const node = new BenchNode(options)
+  static async start(context: Pick<TestContext, 'after'>, options: GrpcTestNodeOptions): Promise<GrpcTestNode> {
+    const node = new GrpcTestNode(options)
     await node.server.start()
     await node.transport.start({
       onFrame: (from, frame) => {
@@ -99,7 +99,7 @@ export class BenchNode {
     return node
   }
 
-  private constructor(options: BenchOptions) {
+  private constructor(options: GrpcTestNodeOptions) {
     const { nodeId, clusterName = 'bench', diskId = `disk-${nodeId}`, bootEpoch = 1, protection = OPEN } = options
     this.#options = options
     this.nodeId = nodeId
@@ -166,7 +166,7 @@ export class BenchNode {
     return this.lines.map(({ fields }) => String(fields['reason']))
   }
 
-  /** Resolves once it holds. It is asked whenever this node is told something. */
+  /** Resolves once the condition holds. It is checked on every event of this node. */
   until(holds: () => boolean): Promise<void> {
     if (holds()) return Promise.resolve()
     return new Promise((resolve) => {
@@ -186,11 +186,11 @@ export class BenchNode {
     await this.server.stop()
   }
 
-  /** The same place, with what is different. */
-  async restart(context: TestContext, changes: Partial<BenchOptions>): Promise<BenchNode> {
+  /** Restarts the node at the same address, with the given option changes. */
+  async restart(context: TestContext, changes: Partial<GrpcTestNodeOptions>): Promise<GrpcTestNode> {
     const { port } = this
     await this.stop()
-    return BenchNode.start(context, { ...this.#options, port, known: this.known, ...changes })
+    return GrpcTestNode.start(context, { ...this.#options, port, known: this.known, ...changes })
   }
 
   #count(name: string, count: number): void {
@@ -207,11 +207,11 @@ export class BenchNode {
 /** Two nodes that know each other. */
 export async function pair(
   context: TestContext,
-  first: Partial<BenchOptions> = {},
-  second: Partial<BenchOptions> = {},
-): Promise<readonly [BenchNode, BenchNode]> {
-  const one = await BenchNode.start(context, { nodeId: 1, ...first })
-  const two = await BenchNode.start(context, { nodeId: 2, ...second })
+  first: Partial<GrpcTestNodeOptions> = {},
+  second: Partial<GrpcTestNodeOptions> = {},
+): Promise<readonly [GrpcTestNode, GrpcTestNode]> {
+  const one = await GrpcTestNode.start(context, { nodeId: 1, ...first })
+  const two = await GrpcTestNode.start(context, { nodeId: 2, ...second })
   one.knows(two)
   two.knows(one)
   return [one, two]

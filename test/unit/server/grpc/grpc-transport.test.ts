@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// The transport of consensus over real sockets (M3, M4, R17, R38, R40).
+// The Raft transport over real sockets (M3, M4, R17, R38, R40).
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { freePort } from '../../../cluster/server-process.ts'
-import { BenchNode, pair } from './grpc-bench.ts'
+import { GrpcTestNode, pair } from './grpc-bench.ts'
 
 const MIB = 1024 * 1024
 
-describe('transport of consensus', () => {
+describe('Raft transport', () => {
   it('M3 frames of both classes arrive, in the order of their class, under the name of their sender', async (context) => {
     const [one, two] = await pair(context)
     for (let ordinal = 0; ordinal < 100; ordinal++) {
@@ -35,9 +35,9 @@ describe('transport of consensus', () => {
     assert.ok(two.frames.every(({ frame }, ordinal) => frame.equals(frames[ordinal] ?? Buffer.alloc(0))))
   })
 
-  it('R9 what does not fit into the queue of its class is dropped and told; the other class has its own queue (R17)', async (context) => {
-    const one = await BenchNode.start(context, { nodeId: 1 })
-    // Nobody is there: what is sent can only wait.
+  it("R9 frames that overflow their class's queue are dropped and reported, without affecting the other class (R17)", async (context) => {
+    const one = await GrpcTestNode.start(context, { nodeId: 1 })
+    // The peer is down, so frames can only queue.
     one.transport.setPeers(new Map([[2, '127.0.0.1:1']]))
     const before = one.unreachable.length
     const frame = Buffer.alloc(MIB)
@@ -49,7 +49,7 @@ describe('transport of consensus', () => {
     assert.equal(one.unreachable.length, before + 1)
   })
 
-  it('R17 a peer that does not get to its entries still gets heartbeats', async (context) => {
+  it('R17 a peer with a backlog of entries still gets heartbeats', async (context) => {
     const [one, two] = await pair(context)
     const entries = Buffer.alloc(MIB)
     for (let count = 0; count < 16; count++) one.transport.send(2, 'append', entries)
@@ -58,8 +58,8 @@ describe('transport of consensus', () => {
     await two.until(() => two.frames.length === 17)
   })
 
-  it('a node that cannot be reached is told about, and logged once', async (context) => {
-    const one = await BenchNode.start(context, { nodeId: 1 })
+  it('an unreachable node is reported, and logged once', async (context) => {
+    const one = await GrpcTestNode.start(context, { nodeId: 1 })
     one.transport.setPeers(new Map([[2, '127.0.0.1:1']]))
     await one.until(() => one.unreachable.length >= 6)
     assert.ok(one.unreachable.every((node) => node === 2))
@@ -69,7 +69,7 @@ describe('transport of consensus', () => {
     assert.equal(one.unreachable.at(-1), 9)
   })
 
-  it('M4 a peer that starts again is found, and gets what is said from then on', async (context) => {
+  it('M4 a restarted peer is reconnected, and receives later frames', async (context) => {
     const [one, two] = await pair(context)
     one.send(2, 'before')
     await two.until(() => two.words().includes('before'))
@@ -79,8 +79,8 @@ describe('transport of consensus', () => {
     again.knows(one)
     let said = 0
     const speak = (): void => one.send(2, `after ${said++}`)
-    const heard = again.until(() => again.frames.length > 0)
-    // Anything said while the stream is not there may be lost, which is told: then it is said again.
+    const received = again.until(() => again.frames.length > 0)
+    // Frames sent while the stream is down may be lost. The loss is reported, and they are resent.
     speak()
     void one.until(() => {
       speak()
@@ -88,17 +88,17 @@ describe('transport of consensus', () => {
     })
     again.send(1, 'back')
     await one.until(() => one.words().includes('back'))
-    await heard
+    await received
     assert.match(again.words()[0] ?? '', /^after/)
   })
 
-  it('M4 once a newer incarnation of a peer has been met, frames of the older one are dropped', async (context) => {
-    const one = await BenchNode.start(context, { nodeId: 1 })
-    const older = await BenchNode.start(context, { nodeId: 2, bootEpoch: 7 })
+  it('M4 once a newer incarnation of a peer has connected, frames of the older one are dropped', async (context) => {
+    const one = await GrpcTestNode.start(context, { nodeId: 1 })
+    const older = await GrpcTestNode.start(context, { nodeId: 2, bootEpoch: 7 })
     older.knows(one)
     older.send(1, 'older')
     await one.until(() => one.words().includes('older'))
-    const newer = await BenchNode.start(context, { nodeId: 2, bootEpoch: 8 })
+    const newer = await GrpcTestNode.start(context, { nodeId: 2, bootEpoch: 8 })
     newer.knows(one)
     newer.send(1, 'newer')
     await one.until(() => one.words().includes('newer'))
@@ -124,10 +124,10 @@ describe('transport of consensus', () => {
     await two.until(() => two.words().includes('sense again'))
   })
 
-  it('R17 a node that is not known is answered where it says it is, as long as it sends frames', async (context) => {
-    const one = await BenchNode.start(context, { nodeId: 1 })
+  it('R17 an unknown node is answered at its advertised address while it keeps sending frames', async (context) => {
+    const one = await GrpcTestNode.start(context, { nodeId: 1 })
     const port = await freePort()
-    const stranger = await BenchNode.start(context, { nodeId: 9, port, address: `127.0.0.1:${port}` })
+    const stranger = await GrpcTestNode.start(context, { nodeId: 9, port, address: `127.0.0.1:${port}` })
     stranger.knows(one)
     stranger.send(1, 'who are you')
     await one.until(() => one.words().includes('who are you'))
@@ -135,14 +135,14 @@ describe('transport of consensus', () => {
     await stranger.until(() => stranger.words().includes('node 1'))
     assert.equal(one.gauges.get('robustmq_grpc_frame_streams')?.(), 2)
     await stranger.stop()
-    // Once nobody is heard any more, nothing is tried: what is sent is lost at once.
+    // Once the peer is silent, no reconnect is attempted and frames are dropped immediately.
     while (one.gauges.get('robustmq_grpc_frame_streams')?.() !== 0) await new Promise((resolve) => setImmediate(resolve))
     const before = one.unreachable.length
     one.send(9, 'gone')
     assert.equal(one.unreachable.length, before + 1)
   })
 
-  it('an address that was set counts more than what a node says of itself', async (context) => {
+  it("a configured address overrides a node's advertised address", async (context) => {
     const [one, two] = await pair(context, {}, { address: '127.0.0.1:1' })
     two.send(1, 'a word')
     await one.until(() => one.words().includes('a word'))
@@ -150,7 +150,7 @@ describe('transport of consensus', () => {
     await two.until(() => two.words().includes('an answer'))
   })
 
-  it('after stop nothing is told any more', async (context) => {
+  it('no events are delivered after stop', async (context) => {
     const [one, two] = await pair(context)
     one.send(2, 'a word')
     await two.until(() => two.frames.length === 1)
@@ -184,7 +184,7 @@ describe('snapshots', () => {
     assert.deepEqual(Buffer.concat(taken), Buffer.concat([Buffer.from('header'), ...chunks]))
   })
 
-  it('R40 a receiver that rejects in the middle is told to the sender, who stops reading its chunks', async (context) => {
+  it('R40 a mid-transfer rejection reaches the sender, which stops reading chunks', async (context) => {
     const onSnapshot = async (_from: number, _header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void> => {
       for await (const chunk of chunks) if (chunk.length > 1) break
       throw new PlatformError(ERROR_CODES.diskFull, 'no room')
@@ -204,7 +204,7 @@ describe('snapshots', () => {
     assert.ok(isClosed)
   })
 
-  it('R40 a sender that breaks off makes the iteration of the receiver throw', async (context) => {
+  it("R40 an aborted send makes the receiver's iterator throw", async (context) => {
     const failures: unknown[] = []
     const [one, two] = await pair(
       context,
@@ -243,8 +243,8 @@ describe('snapshots', () => {
     await Promise.all([first, second])
   })
 
-  it('to a node that nobody knows, or that is not there, it rejects as unreachable', async (context) => {
-    const one = await BenchNode.start(context, { nodeId: 1 })
+  it('sending to an unknown or stopped node rejects as unreachable', async (context) => {
+    const one = await GrpcTestNode.start(context, { nodeId: 1 })
     one.transport.setPeers(new Map([[2, '127.0.0.1:1']]))
     for (const node of [2, 3]) {
       const sent = one.transport.sendSnapshot(node, Buffer.alloc(1), chunksOf())

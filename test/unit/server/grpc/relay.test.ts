@@ -10,12 +10,12 @@ import { Authority, withoutOpenssl } from '../../../cluster/certificates.ts'
 import { eventually } from '../../../cluster/eventually.ts'
 import { temporaryDirectory } from '../../../cluster/server-process.ts'
 import { TcpGate } from '../../../cluster/tcp-gate.ts'
-import { BenchNode, OPEN, pair } from './grpc-bench.ts'
+import { GrpcTestNode, OPEN, pair } from './grpc-bench.ts'
 
 const CALL_MS = 30_000
 
 async function startCut(context: TestContext, protectionOf: (node: number) => ClusterProtection = () => OPEN) {
-  const start = (nodeId: number): Promise<BenchNode> => BenchNode.start(context, { nodeId, protection: protectionOf(nodeId) })
+  const start = (nodeId: number): Promise<GrpcTestNode> => GrpcTestNode.start(context, { nodeId, protection: protectionOf(nodeId) })
   const [one, two, ...others] = await Promise.all([start(1), start(2), start(3), start(4)])
   const echo: UnaryHandler = async (request, { nodeId }) => Buffer.concat([Buffer.of(nodeId), request])
   two.server.register('Test', { unary: new Map([['echo', echo]]), serverStream: new Map() })
@@ -34,7 +34,7 @@ async function startCut(context: TestContext, protectionOf: (node: number) => Cl
 }
 
 describe('a relay', { concurrency: true }, () => {
-  it('carries calls larger than all its buffers, and is left after the repair', async (context) => {
+  it('forwards calls larger than all its buffers, and is dropped once the direct link recovers', async (context) => {
     const { one, two, gate, delivers } = await startCut(context)
     assert.deepEqual([[...one.relays().keys()], two.relays().size], [[2], 0])
     const call = async (at: number): Promise<void> => {

@@ -5,7 +5,7 @@ import { describe, it, type TestContext } from 'node:test'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { RpcService, RpcSink, RpcSource, RpcStreamHandler } from '#contract/client/cluster/rpc'
-import { BenchNode } from './grpc-bench.ts'
+import { GrpcTestNode } from './grpc-bench.ts'
 
 const LONG_MS = 60_000
 
@@ -16,9 +16,9 @@ const fails =
 
 const NO_SOURCE: RpcSource = { onDrain: () => undefined, onCancel: () => undefined }
 
-async function callers(context: TestContext, service: Partial<RpcService>): Promise<readonly [BenchNode, BenchNode]> {
-  const one = await BenchNode.start(context, { nodeId: 1 })
-  const two = await BenchNode.start(context, { nodeId: 2, bootEpoch: 5 })
+async function callers(context: TestContext, service: Partial<RpcService>): Promise<readonly [GrpcTestNode, GrpcTestNode]> {
+  const one = await GrpcTestNode.start(context, { nodeId: 1 })
+  const two = await GrpcTestNode.start(context, { nodeId: 2, bootEpoch: 5 })
   two.server.register('Test', { unary: new Map(), serverStream: new Map(), ...service })
   one.knows(two)
   return [one, two]
@@ -49,13 +49,13 @@ describe('unary calls', () => {
     assert.equal((await one.client.unary(2, 'Test/ask', Buffer.alloc(0), LONG_MS)).toString(), ' from 1 of 1')
   })
 
-  it('a mebibyte goes there and back', async (context) => {
+  it('a mebibyte round-trips', async (context) => {
     const [one] = await callers(context, { unary: new Map([['echo', (request) => Promise.resolve(request)]]) })
     const request = Buffer.alloc(1024 * 1024, 7)
     assert.ok((await one.client.unary(2, 'Test/echo', request, LONG_MS)).equals(request))
   })
 
-  it('every code of the catalogue comes through with its words; a bug comes through as internal, without them', async (context) => {
+  it('every catalogued error arrives with its message, and a bug arrives as internal without one', async (context) => {
     const codes = Object.values(ERROR_CODES)
     const [one, two] = await callers(context, {
       unary: new Map([
@@ -116,7 +116,7 @@ describe('unary calls', () => {
     assert.equal(answer.toString(), 'back')
   })
 
-  it('a node that is not known, or not there, is unreachable; a service that is not there is not ready', async (context) => {
+  it('an unknown or stopped node is unreachable, and a missing service is not ready', async (context) => {
     const [one] = await callers(context, {})
     one.transport.setPeers(new Map([[3, '127.0.0.1:1']]))
     for (const node of [3, 3, 4])
@@ -126,7 +126,7 @@ describe('unary calls', () => {
   })
 })
 
-describe('streams of a server', () => {
+describe('server streams', () => {
   it('messages come in order, then the end', async (context) => {
     const [one] = await callers(context, {
       serverStream: new Map([
@@ -140,16 +140,16 @@ describe('streams of a server', () => {
         ],
       ]),
     })
-    const told = collect()
-    one.client.serverStream(2, 'Test/count', Buffer.from([100]), told)
-    assert.equal(await told.ended, undefined)
+    const reported = collect()
+    one.client.serverStream(2, 'Test/count', Buffer.from([100]), reported)
+    assert.equal(await reported.ended, undefined)
     assert.deepEqual(
-      told.messages,
+      reported.messages,
       Array.from({ length: 100 }, (_, ordinal) => String(ordinal)),
     )
   })
 
-  it('a failure ends it with its code, thrown or told', async (context) => {
+  it('a thrown or reported failure ends the stream with its code', async (context) => {
     const [one] = await callers(context, {
       serverStream: new Map([
         [
@@ -171,17 +171,17 @@ describe('streams of a server', () => {
     const thrown = collect()
     one.client.serverStream(2, 'Test/throw', Buffer.alloc(0), thrown)
     assert.ok(fails(ERROR_CODES.notLeader, /ask another/)(await thrown.ended))
-    const told = collect()
-    one.client.serverStream(2, 'Test/tell', Buffer.alloc(0), told)
-    assert.ok(fails(ERROR_CODES.fenced)(await told.ended))
-    assert.deepEqual(told.messages, ['first'])
+    const reported = collect()
+    one.client.serverStream(2, 'Test/tell', Buffer.alloc(0), reported)
+    assert.ok(fails(ERROR_CODES.fenced)(await reported.ended))
+    assert.deepEqual(reported.messages, ['first'])
   })
 
-  it('a caller that pauses holds the service up, and one that cancels is told to it', async (context) => {
+  it('a paused caller applies backpressure, and the service is notified of cancellation', async (context) => {
     let written = 0
-    let isHeldUp: () => void = () => undefined
-    const heldUp = new Promise<void>((resolve) => {
-      isHeldUp = resolve
+    let isBlocked: () => void = () => undefined
+    const blocked = new Promise<void>((resolve) => {
+      isBlocked = resolve
     })
     let isCancelled: () => void = () => undefined
     const cancelled = new Promise<void>((resolve) => {
@@ -196,7 +196,7 @@ describe('streams of a server', () => {
             const fill = (): void => {
               do written++
               while (sink.write(message))
-              isHeldUp()
+              isBlocked()
             }
             fill()
             return { onDrain: fill, onCancel: () => isCancelled() }
@@ -217,7 +217,7 @@ describe('streams of a server', () => {
       onEnd: () => assert.fail('a cancelled stream has no end'),
     })
     stream.pause()
-    await heldUp
+    await blocked
     stream.resume()
     await isEnough
     assert.ok(written >= received)
@@ -225,7 +225,7 @@ describe('streams of a server', () => {
     await cancelled
   })
 
-  it('a connection that breaks ends it as unreachable', async (context) => {
+  it('a broken connection ends the stream as unreachable', async (context) => {
     let begun: () => void = () => undefined
     const isBegun = new Promise<void>((resolve) => {
       begun = resolve
@@ -241,10 +241,10 @@ describe('streams of a server', () => {
         ],
       ]),
     })
-    const told = collect()
-    one.client.serverStream(2, 'Test/silent', Buffer.alloc(0), told)
+    const reported = collect()
+    one.client.serverStream(2, 'Test/silent', Buffer.alloc(0), reported)
     await isBegun
     await two.stop()
-    assert.ok(fails(ERROR_CODES.unreachable)(await told.ended))
+    assert.ok(fails(ERROR_CODES.unreachable)(await reported.ended))
   })
 })

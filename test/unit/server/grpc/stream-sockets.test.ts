@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Streams on sockets of their own: when they are used, who is let in, and what is read from them.
+// Streams on dedicated sockets: when they are used, authentication, and framing.
 
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
@@ -13,7 +13,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { directSocket, NodeClock } from '#runtime'
 import { ElementReader, encodeElement, encodePreface, HEADER_BYTES, KIND, MARK } from '../../../../src/server/grpc/wire/socket-codec.ts'
 import { SocketWire } from '../../../../src/server/grpc/wire/socket-wire.ts'
-import { BenchNode, pair, SOCKET_STREAMS, WITHOUT_SOCKETS } from './grpc-bench.ts'
+import { GrpcTestNode, pair, SOCKET_STREAMS, WITHOUT_SOCKETS } from './grpc-bench.ts'
 
 const MIB = 1024 * 1024
 
@@ -27,9 +27,9 @@ async function listen(context: TestContext, accept: (socket: Socket) => void): P
   return (server.address() as AddressInfo).port
 }
 
-/** Node 1 reaches node 2 through a proxy, which passes the connections whose first bytes it likes. */
-async function throughProxy(context: TestContext, passes: (first: Buffer) => boolean): Promise<readonly [BenchNode, BenchNode]> {
-  const [one, two] = [await BenchNode.start(context, { nodeId: 1 }), await BenchNode.start(context, { nodeId: 2 })]
+/** Node 1 reaches node 2 through a proxy that filters connections by their first bytes. */
+async function throughProxy(context: TestContext, passes: (first: Buffer) => boolean): Promise<readonly [GrpcTestNode, GrpcTestNode]> {
+  const [one, two] = [await GrpcTestNode.start(context, { nodeId: 1 }), await GrpcTestNode.start(context, { nodeId: 2 })]
   const port = await listen(context, (caller) =>
     caller.once('data', (first: Buffer) => {
       if (!passes(first)) return void caller.destroy()
@@ -43,7 +43,7 @@ async function throughProxy(context: TestContext, passes: (first: Buffer) => boo
   return [one, two]
 }
 
-async function sendBothClasses(from: BenchNode, to: BenchNode): Promise<void> {
+async function sendBothClasses(from: GrpcTestNode, to: GrpcTestNode): Promise<void> {
   const before = to.frames.length
   from.send(to.nodeId, 'a vote')
   from.send(to.nodeId, 'an entry', 'append')
@@ -51,7 +51,7 @@ async function sendBothClasses(from: BenchNode, to: BenchNode): Promise<void> {
 }
 
 /** Resolves with what the node has said, once it has closed the connection. */
-async function answerTo({ port }: BenchNode, bytes: Buffer): Promise<Buffer> {
+async function answerTo({ port }: GrpcTestNode, bytes: Buffer): Promise<Buffer> {
   const chunks: Buffer[] = []
   const socket = connect(port, '127.0.0.1').on('error', () => undefined)
   socket.on('data', (chunk: Buffer) => chunks.push(chunk)).end(bytes)
@@ -78,7 +78,7 @@ it('frames go by gRPC through a proxy that passes nothing else', async (context)
   assert.deepEqual(one.unreachable, [])
 })
 
-it('a ticket that was shown before, a made-up one and half a greeting are refused', async (context) => {
+it('a reused ticket, a forged ticket and a truncated greeting are refused', async (context) => {
   const greetings: Buffer[] = []
   const [one, two] = await throughProxy(context, (first) => first[0] !== MARK || greetings.push(first) > 0)
   await sendBothClasses(one, two)
@@ -121,7 +121,7 @@ for (const [what, bytes, code] of [
   ['a report of room without its number', element(KIND.credit, Buffer.alloc(0)), ERROR_CODES.invalid],
   ['more than there is room for', Buffer.concat(Array(10).fill(element(KIND.message, Buffer.alloc(MIB)))), ERROR_CODES.invalid],
 ] as const)
-  it(`${what} breaks the wire of a reader that pauses`, async (context) => {
+  it(`${what} closes the connection of a paused reader`, async (context) => {
     const socket = connect(await listen(context, (writer) => writer.resume().write(bytes)), '127.0.0.1')
     const broken = (reason: string): PlatformError => new PlatformError(ERROR_CODES.unreachable, reason)
     const wire = new SocketWire(socket, new NodeClock(), { messageBytesMax: MIB, directSocket, broken })
@@ -133,7 +133,7 @@ for (const [what, bytes, code] of [
     assert.equal(error.code, code)
   })
 
-it('messages arrive whole and in order when the system takes all of some, part of one and nothing of the next', async (context) => {
+it('messages arrive whole and in order across full, partial and blocked socket writes', async (context) => {
   const broken = (reason: string): PlatformError => new PlatformError(ERROR_CODES.unreachable, reason)
   const options = { messageBytesMax: 16 * MIB, directSocket, broken }
   // The large one is more than the buffers of a socket hold, and nobody reads while it is written.
@@ -147,10 +147,10 @@ it('messages arrive whole and in order when the system takes all of some, part o
   const wire = new SocketWire(socket, new NodeClock(), options)
   context.after(() => wire.cancel())
   wire.listen({ onMessage: () => assert.fail('a message'), onEnd: () => {}, onBreak: () => {} })
-  const told: number[] = []
-  const haveLeft = messages.map((message, at) => wire.write(message, () => told.push(at)))
+  const reported: number[] = []
+  const haveLeft = messages.map((message, at) => wire.write(message, () => reported.push(at)))
   assert.deepEqual(haveLeft, [true, false, false])
-  while (arrived.length < 3 || told.length < 2) await nextTurn()
-  assert.deepEqual(told, [1, 2])
+  while (arrived.length < 3 || reported.length < 2) await nextTurn()
+  assert.deepEqual(reported, [1, 2])
   assert.ok(messages.every((message, at) => asOneBuffer(message).equals(arrived[at] as Buffer)))
 })

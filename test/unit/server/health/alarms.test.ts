@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Alarms: when they are raised and cleared, what raises them at a node of any role, and how the webhook is told.
+// Alarms: when they are raised and cleared, what raises them at a node of any role, and how the webhook is notified.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
@@ -23,7 +23,7 @@ function setUp() {
 
 const names = ({ raised }: Alarms): readonly string[] => raised.map(({ name }) => name)
 
-it('an alarm is raised and cleared once its state has lasted, is logged once, and its last ones are remembered', async () => {
+it('an alarm is raised or cleared once its state persists, is logged once, and is kept in the recent history', async () => {
   const { clock, lines, metrics, alarms } = setUp()
   const seen: string[] = []
   alarms.watch(({ name, clearedMs }) => seen.push(`${name} ${clearedMs === undefined ? 'raised' : 'cleared'}`))
@@ -51,7 +51,7 @@ it('an alarm is raised and cleared once its state has lasted, is logged once, an
   assert.deepEqual(lines, ['error node 3 is away', 'info over: node 2 and 3 are away'])
 })
 
-it('a process that stands still, files that run out and copies that are missing raise alarms, which are warnings too', async () => {
+it('event-loop stalls, descriptor exhaustion and missing replicas raise alarms and warnings', async () => {
   const { clock, alarms } = setUp()
   let [used, absent]: [number, readonly number[]] = [899, []]
   const groups = () => [
@@ -82,7 +82,7 @@ it('a process that stands still, files that run out and copies that are missing 
   assert.equal(clock.timerCount, 0)
 })
 
-it('clocks that disagree are told by every node, until they are together again', async () => {
+it('every node reports clock skew until the clocks agree again', async () => {
   const { alarms, clock } = setUp()
   const hub = new NodeHub()
   const other = new HandClock(clock.nowMs + 2_500)
@@ -121,7 +121,7 @@ async function receiver(context: TestContext, statuses: number[]) {
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/hook`, bodies, until }
 }
 
-it('the webhook is told of each alarm, again when the server fails, and only of the newest state', async (context) => {
+it('the webhook receives each alarm, and retries after a failure carry only the latest state', async (context) => {
   const { clock, lines, logger, metrics, alarms } = setUp()
   const { url, bodies, until } = await receiver(context, [503, 200, 400])
   const outcome = loadConfig({ settings: [`alarm.webhook=${url}`] })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is asked of all nodes: who answers, who is named as missing, and what is told of things as they happen.
+// Cluster-wide queries and live feeds, including nodes that do not answer.
 
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
@@ -17,7 +17,7 @@ const greeter = (name: string) => ({
   },
 })
 
-it('asks all nodes, and names those that are silent or too old; one without the part has nothing to tell', async () => {
+it('queries all nodes and lists unresponsive or outdated ones, while a node without the component returns nothing', async () => {
   const hub = new NodeHub()
   const clock = new HandClock()
   const [first, second] = [hub.add(1, clock), hub.add(2, clock)]
@@ -38,7 +38,7 @@ it('asks all nodes, and names those that are silent or too old; one without the 
   await assert.rejects(part.at(2, 'greet', ['you', 1]), (error) => isPlatformError(error, ERROR_CODES.unreachable))
 })
 
-it('asks one node alone, and passes its refusal on; a node that there is not is a mistake of the caller', async () => {
+it('queries a single node and propagates its error, and an unknown node is a caller error', async () => {
   const hub = new NodeHub()
   const clock = new HandClock()
   const part = hub.add(1, clock).share('clients', greeter('one'))
@@ -49,7 +49,7 @@ it('asks one node alone, and passes its refusal on; a node that there is not is 
   await assert.rejects(part.all('refuse', [], { node: 2 }), /two has enough/)
 })
 
-it('joins what happens at all nodes, says once that one is silent, and goes on with it when it is back', async () => {
+it('merges events from all nodes, reports an unresponsive node once, and resumes when it returns', async () => {
   const hub = new NodeHub()
   const clock = new HandClock()
   const open = new Map<number, LiveFeed<string, string>>()
@@ -84,7 +84,7 @@ it('joins what happens at all nodes, says once that one is silent, and goes on w
   assert.equal(clock.timerCount, 0)
 })
 
-it('gives the feed once the other nodes tell too, so that nothing is missed from then on; one that is slow to begin is not waited for', async () => {
+it('returns the feed once the other nodes are streaming, so no event is missed, but does not wait for a slow node', async () => {
   const hub = new NodeHub()
   const clock = new HandClock()
   const begin = new Map<number, () => void>()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Calls between nodes that live in one process. A node can fall silent, or know no call at all as one of an older version.
+// RPC between in-process nodes. A node can become unresponsive, or support no calls, like an older release.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'

@@ -40,14 +40,14 @@ const refuses = (history: readonly RegisterOperation[]): void => assert.throws((
 describe('linearizability (T12)', () => {
   it('a read after a write sees it', () => accepts([write(0, 1, { a: 1 }, { a: 0 }), read(2, 3, { a: 1 })]))
 
-  it('a read after a write that sees what was before is refused', () => refuses([write(0, 1, { a: 1 }, { a: 0 }), read(2, 3, { a: 0 })]))
+  it('a stale read after a write is rejected', () => refuses([write(0, 1, { a: 1 }, { a: 0 }), read(2, 3, { a: 0 })]))
 
-  it('a read beside a write may see either', () => {
+  it('a read concurrent with a write may see either value', () => {
     accepts([write(0, 10, { a: 1 }, { a: 0 }), read(1, 2, { a: 0 }), read(3, 4, { a: 1 })])
     refuses([write(0, 10, { a: 1 }, { a: 0 }), read(1, 2, { a: 1 }), read(3, 4, { a: 0 })])
   })
 
-  it('a call that returns in the moment in which another begins may have met it', () =>
+  it('a call that returns at the instant another starts counts as concurrent', () =>
     accepts([write(0, 5, { a: 1 }, { a: 0 }), read(5, 6, { a: 0 })]))
 
   it('a value that nobody wrote is refused', () => refuses([read(0, 1, { a: 7 })]))
@@ -59,7 +59,7 @@ describe('linearizability (T12)', () => {
     refuses([unknown, read(1, 2, { a: 1 }), read(3, 4, { a: 0 })])
   })
 
-  it('a write that was refused and yet seen is refused: it is not in the history', () =>
+  it('observing a refused write is a violation, since it is not in the history', () =>
     refuses([write(0, 1, { a: 1 }, { a: 0 }), write(2, 3, { a: 2 }, { a: 9 })]))
 
   it('a compare that fails changes nothing', () => {
@@ -72,11 +72,11 @@ describe('linearizability (T12)', () => {
     const both = write(0, 10, { a: 1, b: 2 }, { a: 0, b: 0 })
     accepts([both, read(1, 2, { a: 0, b: 0 }), read(3, 4, { a: 1, b: 2 })])
     refuses([both, read(1, 2, { a: 1, b: 0 })])
-    // Each key by itself would be in order.
+    // Each key alone would be linearizable.
     refuses([both, read(1, 2, { a: 1 }), read(3, 4, { b: 0 })])
   })
 
-  it('a search that takes too many steps has not shown anything', () => {
+  it('a search over its step limit is inconclusive', () => {
     const history = Array.from({ length: 12 }, (_, at) => write(0, 100, { a: at + 1 }, { a: 50 }))
     assert.equal(checkLinearizable(registerModel, history, 10), 'unknown')
   })
@@ -104,7 +104,7 @@ function drawHistory(random: SimRandom): readonly RegisterOperation[] {
   })
 }
 
-/** The definition itself: an order that keeps who returned before whom was called, with unknown calls anywhere after their call, or left out. */
+/** Brute force by definition: an order that respects real time, with unknown-outcome calls placed anywhere after their start or omitted. */
 function someOrderFits(history: readonly RegisterOperation[]): boolean {
   const place = (state: ReadonlyMap<string, number>, left: readonly RegisterOperation[]): boolean => {
     if (left.every(({ output }) => output === undefined)) return true

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// A failing run is made small: what it does not need is left out, and what it needs stays (T6).
+// Minimizing a failing run keeps only what the failure needs (T6).
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { kindsOf, minimized, type Reduction } from '../../../sim/cluster/minimize.ts'
 
-it('T6: a failure that needs two kinds of faults for a while keeps these, for not much longer', async () => {
+it('T6: a failure that needs two fault types for some time keeps those two, for little more than that time', async () => {
   const tried: Reduction[] = []
   const fails = async (reduction: Reduction): Promise<boolean> => {
     tried.push(reduction)

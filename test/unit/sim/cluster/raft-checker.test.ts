@@ -64,7 +64,7 @@ describe('the invariants of a group', () => {
     breaks('monotonic', () => checker.status(1, 2, status('follower', 1, 0)))
   })
 
-  it('only a commit index is written without waiting for it (R5)', () => {
+  it('only a commit index may be written without a sync (R5)', () => {
     checker.deferred(1, { group: 1, entries: [], hardState: { term: 1, vote: 0, commit: 5 } })
     breaks('durability', () => checker.deferred(1, { group: 1, entries: [], hardState: { term: 1, vote: 2, commit: 0 } }))
     breaks('durability', () => checker.deferred(1, { group: 1, entries: [], hardState: { term: 2, vote: 0, commit: 0 } }))
@@ -93,12 +93,12 @@ describe('the invariants of a group', () => {
     breaks('log matching', () => write(2, [entry(1, 2), entry(2, 3)]))
   })
 
-  it('an index is applied with one entry', () => {
+  it('all replicas apply the same entry at an index', () => {
     checker.applied(1, entry(1, 1), 7)
     breaks('state machine safety', () => checker.applied(2, entry(1, 2), 7))
   })
 
-  it('one entry gives one state', () => {
+  it('applying the same entry gives the same state', () => {
     checker.applied(1, entry(1, 1), 7)
     breaks('state machine safety', () => checker.applied(2, entry(1, 1), 8))
   })
@@ -129,7 +129,7 @@ describe('the invariants of a group', () => {
     breaks('leader completeness', () => write(3, [entry(1, 3, '', 'empty')]))
   })
 
-  it('a leader has one change of the membership that is not committed', () => {
+  it('a leader has at most one uncommitted membership change', () => {
     for (const node of [1, 2]) write(node, [entry(1, 2, '', 'empty')])
     checker.status(1, 1, status('leader', 2, 1))
     write(1, [entry(2, 2, 'a', 'conf')])
@@ -149,7 +149,7 @@ describe('the invariants of a group', () => {
     breaks('membership', () => write(2, [entry(3, 3), entry(4, 3, 'change', 'conf')]))
   })
 
-  it('what a node acknowledged before its disk was lost counts for what is committed by that', () => {
+  it('acknowledgements from before a disk loss still count for the entries that they committed', () => {
     for (const node of [1, 2]) write(node, [entry(1, 2)])
     checker.lost(2)
     checker.status(1, 1, status('leader', 2, 1))

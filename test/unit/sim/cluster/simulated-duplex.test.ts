@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Simulated two-way streams: the suite of real ones, and what each side learns, and when, of processes and ways that fail.
+// Simulated duplex streams: the contract suite, and when each side detects process and link failures.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
@@ -11,11 +11,11 @@ import { World } from '../../../sim/world/world.ts'
 import { duplexSuite, Side } from '../../../suite/duplex.ts'
 
 const CONDITIONS = { delayMsMean: 1, tailRatio: 0, tailMs: 0, lossRatio: 0, breakRatio: 0, windowMessages: 32 }
-/** A ping each second, three more for its answer, and the way. */
+/** The ping interval of one second, its timeout of three, and the network delay. */
 const NOTICED_MS = 4500
 
-async function network(world: World, duplex: ReadonlyMap<string, DuplexHandler>, conditions = CONDITIONS, ways: Ways = FREE_WAYS) {
-  const rpc = new RpcNetwork(world, world.random.stream('rpc'), conditions, ways)
+async function network(world: World, duplex: ReadonlyMap<string, DuplexHandler>, conditions = CONDITIONS, links: Ways = FREE_WAYS) {
+  const rpc = new RpcNetwork(world, world.random.stream('rpc'), conditions, links)
   const caller = new Incarnation(1, 1)
   const called = new Incarnation(2, 1)
   const server = rpc.serverFor(called)
@@ -34,18 +34,18 @@ interface Talk {
   readonly caller: Side
   readonly service: Side
   readonly stream: RpcDuplex
-  readonly lives: readonly [Incarnation, Incarnation]
+  readonly incarnations: readonly [Incarnation, Incarnation]
 }
 
-async function talk(seed: number, conditions = CONDITIONS, ways = FREE_WAYS): Promise<Talk> {
+async function talk(seed: number, conditions = CONDITIONS, links = FREE_WAYS): Promise<Talk> {
   const world = new World({ seed })
   const service = new Side()
-  const { caller: life, called, client } = await network(world, new Map([['talk', service.open]]), conditions, ways)
+  const { caller: incarnation, called, client } = await network(world, new Map([['talk', service.open]]), conditions, links)
   const caller = new Side()
   const stream = client.duplex(2, 'Test/talk', caller)
   await world.runFor(100)
   assert.ok(service.stream !== undefined)
-  return { world, caller, service, stream, lives: [life, called] }
+  return { world, caller, service, stream, incarnations: [incarnation, called] }
 }
 
 const isCut = (side: Side): boolean => side.hasEndedWith(ERROR_CODES.unreachable)
@@ -53,9 +53,9 @@ const isCut = (side: Side): boolean => side.hasEndedWith(ERROR_CODES.unreachable
 it('a process that ends is noticed by the other side, at once or when it answers no ping', async () => {
   const outcomes = new Set<string>()
   for (let seed = 1; seed <= 40; seed++) {
-    const { world, caller, service, lives } = await talk(seed)
+    const { world, caller, service, incarnations } = await talk(seed)
     const dead = seed % 2
-    lives[dead]?.end()
+    incarnations[dead]?.end()
     await world.runFor(1)
     const [lost, left] = dead === 0 ? [caller, service] : [service, caller]
     await world.runFor(100)
@@ -67,11 +67,11 @@ it('a process that ends is noticed by the other side, at once or when it answers
   assert.deepEqual([...outcomes].sort(), ['at once', 'later'])
 })
 
-it('a way that is cut for a moment loses nothing; one that stays cut ends the stream on both sides, whichever direction it was', async () => {
+it('a brief partition loses nothing, and a long one in either direction ends the stream on both sides', async () => {
   for (const from of [1, 2]) {
     let isFree = true
-    const ways: Ways = { ...FREE_WAYS, passes: (sender) => isFree || sender !== from }
-    const { world, caller, service, stream } = await talk(from, CONDITIONS, ways)
+    const links: Ways = { ...FREE_WAYS, passes: (sender) => isFree || sender !== from }
+    const { world, caller, service, stream } = await talk(from, CONDITIONS, links)
     isFree = false
     stream.write(Buffer.from('question'))
     service.stream?.write(Buffer.from('answer'))
@@ -86,9 +86,9 @@ it('a way that is cut for a moment loses nothing; one that stays cut ends the st
   }
 })
 
-it('a process that stands still for a second goes on; one that does so for ten has lost the stream, and learns it last', async () => {
-  const { world, caller, service, stream, lives } = await talk(1)
-  const [, called] = lives
+it('a stream survives a one-second stall but not ten seconds, which the stalled process learns last', async () => {
+  const { world, caller, service, stream, incarnations } = await talk(1)
+  const [, called] = incarnations
   called.pauseUntil(world.nowUs + 1_000_000)
   for (let count = 0; count < 20; count++) stream.write(Buffer.from([count]))
   await world.runFor(900)
@@ -106,7 +106,7 @@ it('a process that stands still for a second goes on; one that does so for ten h
   assert.ok(isCut(service))
 })
 
-it('where connections break, both sides learn it, and what arrives is a beginning of what was written', async () => {
+it('both sides detect a broken connection, and the received data is a prefix of the written data', async () => {
   const arrived = new Set<number>()
   for (let seed = 1; seed <= 40; seed++) {
     const { world, caller, service, stream } = await talk(seed, { ...CONDITIONS, breakRatio: 0.1 })

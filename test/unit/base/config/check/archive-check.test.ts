@@ -20,7 +20,7 @@ const topic = (...lines: readonly string[]): string => `[[topic]]\nfilter = "a/#
 const COLD = archive('type = "directory"', 'path = "/mnt/nas"')
 const S3 = ['type = "MinIO"', 'bucket = "plant"', 'access_key = "${env:KEY}"', 'secret_key = "hunter2"']
 
-test('each type takes its own keys, and a place that can be one', () => {
+test('each archive type accepts only its own keys and a valid location', () => {
   const cases = [
     [COLD + COLD, /archive\[1\].name = "cold": expected a name that archive\[0\]/],
     [archive('type = "directory"'), /c.toml:1: archive\[0\].path is missing/],
@@ -38,7 +38,7 @@ test('each type takes its own keys, and a place that can be one', () => {
     assert.equal(problemsOf(archive('type = "directory"', `path = "${path}"`)), '')
 })
 
-test('a topic names an archive that there is, and nothing that contradicts it', () => {
+test('a topic must name an existing archive, without conflicting settings', () => {
   assert.equal(problemsOf(COLD + topic('archive = "cold"', 'keep_local = "1d"', 'max_age = "365d"')), '')
   assert.match(problemsOf(COLD + topic('archive = "Codl"')), /c.toml:7: topic\[0\].archive = "Codl": .*did you mean "cold"\?/)
   assert.match(problemsOf(topic('archive = "cold"')), /this node has none/)
@@ -61,7 +61,7 @@ test('a node without the role engine needs no archives', () => {
   assert.equal(problemsOf(member + topic('archive = "cold"')), '')
 })
 
-test('a type of archive in the place of a storage leads to archive', () => {
+test('an archive type given as the storage type suggests the archive key', () => {
   for (const [storage, type] of Object.entries({ S3: 's3', MinIO: 's3', Mysql: 'mysql', postgresql: 'postgresql', REDIS: 'redis' })) {
     const way = new RegExp(`\\[\\[archive\\]\\] table with a name and type = "${type}"`)
     assert.match(problemsOf(topic(`storage = "${storage}"`)), way)

@@ -32,7 +32,7 @@ describe('the effective configuration', () => {
     assert.deepEqual(load(shown).config, outcome.config)
   })
 
-  it('setting by setting, a list that is longer than a thousand tables ends with how many there are more', () => {
+  it('truncates a list of over a thousand tables in the per-setting view, and counts the rest', () => {
     const { settings } = load('[[security.acl]]\npermission = "deny"\naction = "all"\n'.repeat(1002))
     const rules = listEffective(settings).filter(({ path }) => path.startsWith('security.acl') && !path.startsWith('security.acl_default'))
     assert.equal(rules.length, 2001)

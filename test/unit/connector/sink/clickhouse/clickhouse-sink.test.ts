@@ -4,7 +4,7 @@ import { it } from 'node:test'
 import { CLICKHOUSE_SINK } from '../../../../../src/connector/sink/clickhouse/clickhouse-sink.ts'
 import { converterFor } from '../../../../../src/connector/sink/clickhouse/column-value.ts'
 import { recordOf } from '../../sink-record.ts'
-import { type Answer, openOverHttp, startAnswering } from '../answering-server.ts'
+import { type Answer, openOverHttp, startMockServer } from '../mock-server.ts'
 
 const failure = (code: number): Answer => ({ status: 500, body: `Code: ${code}. DB::Exception: as documented (version 25.8)` })
 const COLUMNS = {
@@ -24,10 +24,10 @@ const DESCRIPTION: Answer = {
     .join(''),
 }
 
-it('a missing table is made, and a batch has the same token when it comes again', async (context) => {
+it('a missing table is created, and a retried batch has the same deduplication token', async (context) => {
   const inserts: { readonly token: string | null; readonly rows: readonly Readonly<Record<string, unknown>>[] }[] = []
   let isThere = false
-  const url = await startAnswering(context, (request, body) => {
+  const url = await startMockServer(context, (request, body) => {
     const parameters = new URL(String(request.url), 'http://host').searchParams
     const query = String(parameters.get('query'))
     if (query.startsWith('create table if not exists `default`.`rooms` ')) isThere = true
@@ -56,10 +56,10 @@ it('a missing table is made, and a batch has the same token when it comes again'
   ])
 })
 
-it('codes say whether time, the set-up or a message has to change', async (context) => {
+it('error codes are classified as transient, configuration or record errors', async (context) => {
   const kinds = { 27: 'refused', 117: 'refused', 242: 'retry', 252: 'retry', 497: 'blocked', 516: 'blocked', 60: 'blocked', 691: 'suspect' }
   for (const [code, kind] of Object.entries(kinds)) {
-    const url = await startAnswering(context, (_, rows) => (rows === '' ? DESCRIPTION : failure(Number(code))))
+    const url = await startMockServer(context, (_, rows) => (rows === '' ? DESCRIPTION : failure(Number(code))))
     assert.equal((await openOverHttp(context, CLICKHOUSE_SINK, { url }).write([recordOf('t', '')])).kind, kind, code)
   }
   assert.equal(CLICKHOUSE_SINK.schema.safeParse({ url: 'http://host:8123', table: 'a`; drop table b' }).success, false)

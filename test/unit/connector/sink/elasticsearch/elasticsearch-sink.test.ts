@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { it, type TestContext } from 'node:test'
 import { ELASTICSEARCH_SINK } from '../../../../../src/connector/sink/elasticsearch/elasticsearch-sink.ts'
 import { recordOf } from '../../sink-record.ts'
-import { type Answer, openOverHttp, startAnswering } from '../answering-server.ts'
+import { type Answer, openOverHttp, startMockServer } from '../mock-server.ts'
 
 /** Answers `_bulk` as the documentation says: an item for each document, and 200 even when all are refused. `temp` is a number there. */
 async function startIndex(context: TestContext) {
@@ -11,7 +11,7 @@ async function startIndex(context: TestContext) {
   const requests: { readonly path: string | undefined; readonly authorization: string | undefined; readonly type: string | undefined }[] =
     []
   const error = (status: number, type: string) => ({ create: { status, error: { type, reason: 'as documented' } } })
-  const url = await startAnswering(context, ({ url: path, headers }, body): Answer => {
+  const url = await startMockServer(context, ({ url: path, headers }, body): Answer => {
     requests.push({ path, authorization: headers.authorization, type: headers['content-type'] })
     assert.ok(body.endsWith('\n'))
     const lines = body
@@ -34,7 +34,7 @@ async function startIndex(context: TestContext) {
   return { url, documents, requests }
 }
 
-it('documents are there once, and one that does not fit is named', async (context) => {
+it('documents are stored once, and a rejected one is identified', async (context) => {
   const { url, documents, requests } = await startIndex(context)
   const sink = openOverHttp(context, ELASTICSEARCH_SINK, { url: url.replace('//', '//user:pass@'), index: 'mqtt-${topic.0}' })
   const records = [1, 'warm', 3].map((temp, at) => recordOf('plant/a', { temp }, { id: `7a7a7a7a-3-${at}` }))
@@ -48,7 +48,7 @@ it('documents are there once, and one that does not fit is named', async (contex
   assert.equal(requests[0]?.type, 'application/x-ndjson')
 })
 
-it('answers say whether time, the set-up or a message has to change', async (context) => {
+it('responses are classified as transient, configuration or record errors', async (context) => {
   const { url } = await startIndex(context)
   const kinds = { full: 'retry', busy: 'retry', closed: 'blocked' }
   for (const [index, kind] of Object.entries(kinds)) {
@@ -62,7 +62,7 @@ it('answers say whether time, the set-up or a message has to change', async (con
     [413, 'refused'],
     [503, 'retry'],
   ] as const) {
-    const other = await startAnswering(context, () => ({ status, body: 'no JSON' }))
+    const other = await startMockServer(context, () => ({ status, body: 'no JSON' }))
     assert.equal((await openOverHttp(context, ELASTICSEARCH_SINK, { url: other }).write([recordOf('t', '')])).kind, kind, String(status))
   }
 })

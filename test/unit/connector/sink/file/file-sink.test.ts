@@ -11,7 +11,7 @@ import { FILE_SINK } from '../../../../../src/connector/sink/file/file-sink.ts'
 import type { SinkServices } from '../../../../../src/connector/sink/sink.ts'
 import { recordOf } from '../../sink-record.ts'
 
-it('each message is a line; what a crash left of one is replaced', async (context) => {
+it('each message is one line, and a partial line left by a crash is replaced', async (context) => {
   const directory = mkdtempSync(join(tmpdir(), 'robustmq-'))
   context.after(() => rmSync(directory, { recursive: true }))
   const services = { fileAppends: new Semaphore(1), disk: await NodeDisk.open(directory) } as unknown as SinkServices

@@ -6,7 +6,7 @@ import { INFLUXDB_SINK } from '../../../../../src/connector/sink/influxdb/influx
 import type { SinkServices } from '../../../../../src/connector/sink/sink.ts'
 import { recordOf } from '../../sink-record.ts'
 
-it('a message is a point; names and texts can not end what they stand in', async () => {
+it('a message becomes a point, with names and strings escaped', async () => {
   const requests: HttpRequest[] = []
   const send = async (request: HttpRequest) => {
     requests.push(request)

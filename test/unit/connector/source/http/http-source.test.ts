@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Requests as senders make them, answered by the route and the source of a connector, with a store that answers at once or by hand.
+// Ingest requests through a connector's route and source, with a store that completes immediately or on demand.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { PlatformError } from '#base/error'
@@ -131,13 +131,13 @@ it('tells the sender why a message will never be stored', async () => {
   assert.deepEqual([response.status, ((await response.json()) as { detail: string }).detail], [400, 'it has no temp'])
 })
 
-it('asks for the request again when something is perhaps not stored', async () => {
+it('asks the sender to retry when a message may not have been stored', async () => {
   const response = await setUp({}, false).send('1')
   assert.deepEqual([response.status, response.headers.get('retry-after')], [503, '5'])
   assert.equal(response.headers.get('content-type'), 'application/problem+json')
 })
 
-it('publishes a request once that comes again with its idempotency key, unless it was refused', async () => {
+it('deduplicates a retried request by its idempotency key, unless it was refused', async () => {
   const { send, messages } = setUp()
   for (const key of ['a', 'a', 'b']) assert.equal((await send('1', { 'idempotency-key': key })).status, 204)
   assert.equal(messages.length, 2)
@@ -146,7 +146,7 @@ it('publishes a request once that comes again with its idempotency key, unless i
   assert.equal(failing.messages.length, 2)
 })
 
-it('lets in keys that may send, and signatures', async () => {
+it('accepts API keys with send permission, and signatures', async () => {
   const { send, hashing, clock } = setUp({ keys: ['meters'], secret: SECRET })
   const statusOf = async (headers: Readonly<Record<string, string>>, body = 'x'): Promise<number> => (await send(body, headers)).status
   assert.equal(await statusOf({ authorization: 'meters viewer' }), 403)
@@ -164,7 +164,7 @@ it('lets in keys that may send, and signatures', async () => {
   }
 })
 
-it('keeps to its limits', async () => {
+it('enforces its limits', async () => {
   const { send, clock } = setUp({ rate: 10 })
   assert.equal((await send(`[${'1,'.repeat(20)}1]`)).status, 204)
   assert.equal((await send('1')).status, 429)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is said to the remote broker, and when: the packets of one connection, with a store that answers by hand.
+// The packets sent to the remote broker on one connection, with a store that the test completes.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { generate, type Packet, parser } from 'mqtt-packet'
@@ -13,14 +13,14 @@ interface SetUp {
   /** CPU time that publishing one message takes. */
   readonly publishMs?: number
   readonly settings?: Readonly<Record<string, unknown>>
-  /** Of QoS 2, stored before. */
+  /** The packet ids of QoS 2 messages that are already stored. */
   readonly sequences?: readonly number[]
   readonly filtersBefore?: readonly string[]
 }
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-/** A connection that is open; `said` has what the connector has sent since it was last looked at. */
+/** An open connection. `said` gives the packets that the connector has sent since the last check. */
 async function connected({ publishMs = 0, settings = {}, sequences = [], filtersBefore = ['plant/#'] }: SetUp = {}) {
   const options = { protocolVersion: settings['version'] === '3.1.1' ? 4 : 5 } as never
   const sent: Packet[] = []
@@ -90,7 +90,7 @@ const publish = (messageId: number, qos: number, rest: object = {}): object => (
   ...rest,
 })
 
-it('subscribes within a session that stays, and lets go of filters of before', async () => {
+it('subscribes in a persistent session, and unsubscribes from previous filters', async () => {
   const { said, hear, calls, address } = await connected({ filtersBefore: ['old/#', 'plant/#'] })
   assert.deepEqual([address.host, address.port, address.tls], ['other', 1884, undefined])
   assert.deepEqual(said(), ['connect robustmq-c1-in clean false'])
@@ -101,7 +101,7 @@ it('subscribes within a session that stays, and lets go of filters of before', a
   assert.deepEqual(calls, ['worked'])
 })
 
-it('acknowledges what is stored, in the order in which it came', async () => {
+it('acknowledges stored messages in arrival order', async () => {
   const { subscription, said, hear, calls } = await connected()
   await hear(CONNACK, publish(7, 1), publish(8, 2), publish(9, 1))
   said()
@@ -122,7 +122,7 @@ it('does not store a message of QoS 2 again that another node has stored', async
   assert.equal(said().at(-1), 'pubrec 8')
 })
 
-it('takes a packet id that is used anew for another message', async () => {
+it('treats a reused packet id as a new message', async () => {
   const { hear, calls } = await connected({ sequences: [8] })
   await hear(CONNACK, publish(8, 2), publish(9, 1))
   assert.deepEqual(calls, ['release 8', 'take 0 plant/1 qos 2 sequence 8', 'take 1 plant/1 qos 1 sequence -1'])
@@ -136,7 +136,7 @@ it('forgets the packet ids of a session that the remote broker has lost, before 
   assert.match(said().join(), /^subscribe/)
 })
 
-it('leaves out what has been in this cluster before', async () => {
+it('skips messages that have already passed through this cluster', async () => {
   const { said, hear, calls } = await connected()
   const been = { properties: { userProperties: { 'robustmq-via': 'c1' } } }
   const passed = { properties: { userProperties: { 'robustmq-hops': '1' } } }
@@ -145,7 +145,7 @@ it('leaves out what has been in this cluster before', async () => {
   assert.deepEqual(said().slice(-2), ['puback 7', 'puback 8'])
 })
 
-it('ends when a message could not be stored, so that it comes again', async () => {
+it('disconnects when a message cannot be stored, so that it is redelivered', async () => {
   const { subscription, end, said, hear } = await connected()
   await hear(CONNACK, publish(7, 1))
   said()
@@ -160,7 +160,7 @@ for (const [name, packet, kind] of [
   ['an unknown version', { ...CONNACK, reasonCode: 0x84, sessionPresent: false }, 'blocked'],
   ['another client with its id', { cmd: 'disconnect', reasonCode: 0x8e }, 'retry'],
 ] as const)
-  it(`tells ${name} from others`, async () => {
+  it(`distinguishes ${name} from other failures`, async () => {
     const { end, hear } = await connected()
     await hear(packet)
     assert.equal((await end).kind, kind)

@@ -101,8 +101,8 @@ for (const storage of ['rocksdb', 'segment'] as const) {
       // The writer abandoned batch 3.
       assert.deepEqual(await outcomes(log.send({ number: 4, lowest: 4 }, one('4'))), [appended(2)])
       assert.deepEqual(await outcomes(log.send({ number: 3, lowest: 3 }, one('x'))), [refused('outOfOrder')])
-      const newLife = log.send({ boot: 2, number: 1 }, one('new'))
-      assert.deepEqual(await outcomes(newLife, log.send({ boot: 1, number: 5 }, one('x'))), [appended(3), refused('fenced')])
+      const nextIncarnation = log.send({ boot: 2, number: 1 }, one('new'))
+      assert.deepEqual(await outcomes(nextIncarnation, log.send({ boot: 1, number: 5 }, one('x'))), [appended(3), refused('fenced')])
       assert.deepEqual(await outcomes(log.send({ boot: 1, number: 4 }, one('4'))), [refused('fenced')])
       for (let number = 2; number <= 12; number++) await outcomes(log.send({ boot: 2, number }, one(`new ${number}`)))
       assert.deepEqual(await outcomes(log.send({ boot: 2, number: 5 }, one('new 5')), log.send({ boot: 2, number: 4 }, one('x'))), [

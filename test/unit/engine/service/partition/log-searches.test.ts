@@ -21,11 +21,11 @@ for (const seed of [1, 2])
       const [count, newestMs] = [random.range(1, 5), random.range(0, 50) === 0 ? random.range(0, 9_000) : 10 * step + random.range(0, 99)]
       await produce(node, log, { count, newestMs, bytes: random.range(0, 10) === 0 ? 60_000 : 10 })
       records.push({ base: end, end: end + count, newestMs })
-      const dice = random.range(0, 100)
-      if (dice < 30) await node.flush()
-      else if (dice < 32) await trim(node, log, random.range(first, Math.min(first + 200, end + count + 1)))
-      else if (dice < 35) await pass(node, 60_000)
-      else if (dice < 37) node = await node.restart()
+      const rng = random.range(0, 100)
+      if (rng < 30) await node.flush()
+      else if (rng < 32) await trim(node, log, random.range(first, Math.min(first + 200, end + count + 1)))
+      else if (rng < 35) await pass(node, 60_000)
+      else if (rng < 37) node = await node.restart()
       if (random.range(0, 8) > 0) continue
       const start = node.engine.extent(log).first
       const kept = records.filter((record) => record.end > start)
@@ -76,10 +76,10 @@ for (const { storage, log } of STORED_LOGS) {
         batch.map((topic) => ({ topic })),
       )
       topics.push(...batch)
-      const dice = random.range(0, 100)
-      if (dice < 40) await node.flush()
-      else if (dice < 44) node = await node.restart()
-      else if (dice < 50) await pass(node, 1_000)
+      const rng = random.range(0, 100)
+      if (rng < 40) await node.flush()
+      else if (rng < 44) node = await node.restart()
+      else if (rng < 50) await pass(node, 1_000)
       for (const filter of ['#', 'rare/+', 'rare/1', 'busy/7', 'never/#']) {
         if (random.range(0, 6) > 0) continue
         const end = topics.findLastIndex((topic) => matches(filter, topic)) + 1

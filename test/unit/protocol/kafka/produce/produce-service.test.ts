@@ -29,7 +29,7 @@ function rig(filter?: string, table = {}) {
   const { open, alarms } = scopeRig(clock, table, topicLogs)
   const alarm = alarms.disk
   caller.scope = open('kafka')
-  /** What each append takes. */
+  /** The duration of each append. */
   const cost = { ms: 0 }
   const liveness = { hasMetadata: true }
   /** Values that were handed to the logs, in order. */
@@ -64,7 +64,7 @@ function rig(filter?: string, table = {}) {
   const send = async (records: Buffer, { index = 0, name = 'orders', acks = -1 } = {}): Promise<number | undefined> => {
     const bytes = Buffer.from(records)
     const request = { transactionalId: null, acks, timeoutMs: TIMEOUT_MS, topics: [{ name, partitions: [{ index, records: bytes }] }] }
-    // As when the next request is received into the same memory.
+    // Simulates the next request overwriting the same buffer.
     const call = { ...caller.call(11), releaseBytes: () => void bytes.fill(0xff) }
     return (await service.answer(request, call))?.topics[0]?.partitions[0]?.error
   }
@@ -121,14 +121,14 @@ test('a producer is told that there is no such partition only when the node is u
   assert.deepEqual(await Promise.all(sent), [none, KAFKA_ERROR.unknownTopicOrPartition, notEnoughReplicas])
 })
 
-test('batches that were with the log when the one before them was refused may come again; a gap that stays is out of order', async () => {
+test('batches in flight behind a rejected one are retriable, and a persistent sequence gap is out of order', async () => {
   const { clock, send, answers, answerAll } = rig()
   const gap: AppendOutcome = { kind: 'rejected', reason: 'sequence' }
-  const underWay = [99, 100, 101].map((sequence) => send(numbered(sequence)))
+  const inFlight = [99, 100, 101].map((sequence) => send(numbered(sequence)))
   await settled(clock)
   answers.shift()?.({ kind: 'rejected', reason: 'busy' })
   await answerAll(gap)
-  assert.deepEqual(await Promise.all(underWay), new Array(3).fill(notEnoughReplicas))
+  assert.deepEqual(await Promise.all(inFlight), new Array(3).fill(notEnoughReplicas))
   let code: number | undefined = notEnoughReplicas
   for (let attempt = 0; attempt < 10 && code === notEnoughReplicas; attempt++) {
     const again = send(numbered(100))
@@ -138,7 +138,7 @@ test('batches that were with the log when the one before them was refused may co
   assert.equal(code, KAFKA_ERROR.outOfOrderSequenceNumber)
 })
 
-test('the batches behind one that was not stored are refused until it comes again', async () => {
+test('batches after a failed one are rejected until it is resent', async () => {
   const { send, appended, answerAll } = rig()
   const first = send(numbered(0))
   await answerAll({ kind: 'rejected', reason: 'busy' })
@@ -154,7 +154,7 @@ test('the batches behind one that was not stored are refused until it comes agai
   )
 })
 
-test('a producer that has gone on elsewhere, or begins anew, is not refused for ever', async () => {
+test('a producer that continued on another node or restarted is not rejected forever', async () => {
   const { send, appended, answerAll } = rig()
   void send(numbered(0))
   await answerAll({ kind: 'unknown' })
@@ -180,7 +180,7 @@ test('while an alarm is raised batches wait, until it is lifted or their time is
   assert.deepEqual([await late, appended, caller.onClosed.size], [none, ['late'], 0])
 })
 
-test('what the log says, or that it says nothing, is answered with a code that makes clients do the right thing', async () => {
+test('log errors and timeouts map to error codes that clients handle correctly', async () => {
   const { clock, send, answerAll } = rig()
   const outcomes: readonly (readonly [AppendOutcome, number])[] = [
     [{ kind: 'unknown' }, requestTimedOut],
@@ -200,7 +200,7 @@ test('what the log says, or that it says nothing, is answered with a code that m
   assert.equal(await unanswered, requestTimedOut)
 })
 
-test('nothing is stored for a view, without the right, with wrong acks, or by a node that is cut off', async () => {
+test('nothing is stored for a view, without permission, with wrong acks, or by a node that is cut off', async () => {
   assert.equal(await rig('sensors/#').send(sentBatch(['a'])), KAFKA_ERROR.policyViolation)
   const { send, caller, standing, appended, waits } = rig()
   assert.equal(await send(sentBatch(['a']), { acks: 2 }), KAFKA_ERROR.invalidRequiredAcks)
@@ -241,7 +241,7 @@ test('a transactional batch needs a transactional id', async () => {
   assert.deepEqual(appended, [])
 })
 
-test('a log is told how much of the timeout of its request is left', async () => {
+test('an append receives the remaining timeout of its request', async () => {
   const { clock, alarm, send, timeoutsMs, answerAll } = rig()
   alarm.raise()
   void send(sentBatch(['a']))

@@ -74,7 +74,7 @@ async function setUp({ earlier, wallMs = NOW_MS, inCluster = false }: Options = 
   }
   const wills = new WillPublisher(scopeRig(clock, {}, store).scopes.deferred, store, durableLogsOf(store), meta, clock, () => true)
   const shares = { ending: async () => undefined, ended: () => undefined }
-  const away = new OfflineSessions(
+  const offline = new OfflineSessions(
     meta,
     store,
     wills,
@@ -84,17 +84,17 @@ async function setUp({ earlier, wallMs = NOW_MS, inCluster = false }: Options = 
     SILENT,
     inCluster ? { isFenced: () => false } : undefined,
   )
-  await away.start(A)
+  await offline.start(A)
   const open = async (will: Will | undefined, expirySeconds = EXPIRY_NEVER): Promise<Session> =>
     (await meta.openSession(opening('c', { will, expirySeconds }))).session
   /** Connects and disconnects the client, which starts any work that is due immediately. */
   const leave = async (will: Will | undefined, expirySeconds?: number): Promise<Session> => {
     const session = await open(will, expirySeconds)
-    void away.leave(session, true)
+    void offline.leave(session, true)
     await pass(0)
     return session
   }
-  const prepareOpen = async (cleanStart: boolean): Promise<number> => away.prepareOpen(await meta.sessionRecord(client('c')), cleanStart)
+  const prepareOpen = async (cleanStart: boolean): Promise<number> => offline.prepareOpen(await meta.sessionRecord(client('c')), cleanStart)
   const pass = async (ms: number): Promise<void> => {
     clock.advance(ms)
     await node.idle()
@@ -103,7 +103,7 @@ async function setUp({ earlier, wallMs = NOW_MS, inCluster = false }: Options = 
     store.commit()
     await node.idle()
   }
-  return { scenario, node, meta, store, clock, away, wills, open, leave, prepareOpen, pass, commit }
+  return { scenario, node, meta, store, clock, offline, wills, open, leave, prepareOpen, pass, commit }
 }
 
 test('Q13 a durable will message is stored before it is removed from its session, and its sequence is released last', async () => {
@@ -135,10 +135,10 @@ test('Q13 a will message claimed elsewhere is not published in memory, and keeps
 })
 
 test('a failed session close is retried until the metadata accepts it, and the will message follows', async () => {
-  const { scenario, meta, away, open, pass, commit } = await setUp()
+  const { scenario, meta, offline, open, pass, commit } = await setUp()
   const { closeSession } = meta
   meta.closeSession = () => Promise.reject(new PlatformError(ERROR_CODES.notLeader, 'nobody leads'))
-  await assert.rejects(away.leave(await open(willOf()), true), { code: ERROR_CODES.notLeader })
+  await assert.rejects(offline.leave(await open(willOf()), true), { code: ERROR_CODES.notLeader })
   await pass(1_000)
   assert.deepEqual(scenario, [])
   meta.closeSession = closeSession
@@ -254,11 +254,11 @@ test('after a restart a session waits for the rest of its interval by the wall c
 
 test('Q13 in a cluster DISCONNECT removes the will message immediately, since the client may reconnect elsewhere before the close', async () => {
   const alone = await setUp()
-  alone.away.dropWill(await alone.open(willOf()))
+  alone.offline.dropWill(await alone.open(willOf()))
   assert.deepEqual(alone.scenario, [])
-  const { scenario, away, open } = await setUp({ inCluster: true })
-  away.dropWill(await open(undefined))
+  const { scenario, offline, open } = await setUp({ inCluster: true })
+  offline.dropWill(await open(undefined))
   assert.deepEqual(scenario, [])
-  away.dropWill(await open(willOf()))
+  offline.dropWill(await open(willOf()))
   assert.deepEqual(scenario, ['take'])
 })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Wills and ends of sessions when several brokers share them: three brokers over one state of the metadata, and logs that remember sequences.
+// Will messages and session expiry on three brokers that share their metadata and deduplicating logs.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -19,12 +19,12 @@ import { ManualClock } from '../../../raft/log/manual-clock.ts'
 
 const SILENT: Logger = { log: () => undefined, scope: () => SILENT }
 
-/** What is in the logs, each sequence once until it is released. */
+/** The shared log contents, deduplicated by sequence until the sequence is released. */
 class Logs {
   readonly stored: string[] = []
   readonly #sequences = new Set<string>()
 
-  /** The end of one broker. While `isMute`, what it appends is stored and it never gets to know. */
+  /** One broker's access to the logs. While `isMute`, its appends are stored but never acknowledged. */
   endFor(broker: { isMute: boolean }): FakeShardStore {
     const logs = this
     class Store extends FakeShardStore {
@@ -68,7 +68,7 @@ async function createCluster() {
   const state = { leader: 1 }
   const fenced: BrokerIdentity[] = []
   const liveness: Pick<ClusterLiveness, 'isFenced'> = {
-    isFenced: ({ node: id, bootEpoch }) => fenced.some((life) => life.node === id && bootEpoch <= life.bootEpoch),
+    isFenced: ({ node: id, bootEpoch }) => fenced.some((incarnation) => incarnation.node === id && bootEpoch <= incarnation.bootEpoch),
   }
   const createBroker = async (id: number) => {
     const broker = { isMute: false }
@@ -85,7 +85,7 @@ async function createCluster() {
       const request = opening(clientId, { owner, will: will(clientId, delaySeconds), expirySeconds, nowMs: clock.realtime() })
       return (await meta.openSession(request)).session
     }
-    /** As a client does that comes while its earlier connection is open elsewhere. Nothing else is done for it. */
+    /** Opens the session while its previous connection is still open on another broker, and does nothing else. */
     const takeOver = async (clientId: string, delaySeconds = 0, cleanStart = false): Promise<Session> => {
       const owner = { node: id, bootEpoch: 1 }
       const request = opening(clientId, { owner, will: will(`${clientId}, taken over`, delaySeconds), cleanStart, nowMs: clock.realtime() })
@@ -143,7 +143,7 @@ test('a broker dies between storing the will and taking it out of the session: t
   await on(3).away.stop()
 })
 
-test('a broker publishes a will and stops while the one to which the client has come owes that will: it is stored once', async () => {
+test("a will message is stored once if its broker publishes it and stops while the client's new broker also has it pending", async () => {
   const { logs, on, finish } = await createCluster()
   const earlier = await on(2).open('c', 0)
   const session = await on(3).takeOver('c')
@@ -154,7 +154,7 @@ test('a broker publishes a will and stops while the one to which the client has 
   await finish()
 })
 
-test('a client comes to a broker that has not heard for minutes that its will is published: the will is stored once', async () => {
+test('a will message is stored once if the client reconnects to a broker whose metadata is minutes behind', async () => {
   const { logs, on, pass, finish } = await createCluster()
   const session = await on(2).open('c', 0)
   await on(2).away.leave(session, true)
@@ -179,7 +179,7 @@ test('a delayed will is published by whoever leads when it is due, also when the
   await finish()
 })
 
-test('a client that comes back on another node in time has no will, and its session does not end', async () => {
+test('reconnecting to another node in time cancels the will message and the session expiry', async () => {
   const { logs, on, pass, stored, finish } = await createCluster()
   await on(2).away.leave(await on(2).open('c', 5, 10), true)
   await pass(4)
@@ -210,7 +210,7 @@ test('the sessions of a dead broker are closed by the leader, whoever that is by
   await finish()
 })
 
-test('a broker takes a session over and does nothing more: the leader publishes the will of the connection before, once', async () => {
+test("if a broker stalls after a takeover, the leader publishes the previous connection's will message once", async () => {
   const { logs, on, pass, finish } = await createCluster()
   await on(2).open('c', 0)
   await on(2).open('delayed', 5)
@@ -229,7 +229,7 @@ test('a broker takes a session over and does nothing more: the leader publishes 
   await finish()
 })
 
-test('a broker dies after it has published the will of the connection before, or just before that: each will is stored once', async () => {
+test('each will message is stored once if a broker dies just before or after publishing that of the previous connection', async () => {
   for (const hasPublished of [true, false]) {
     const { logs, on, pass, fence, finish } = await createCluster()
     await on(2).open('c', 0)
@@ -246,7 +246,7 @@ test('a broker dies after it has published the will of the connection before, or
   }
 })
 
-test('a broker that was taken for dead closes its sessions minutes later: their wills are not published again', async () => {
+test('a broker that was presumed dead closes its sessions minutes later: their wills are not published again', async () => {
   const { logs, on, pass, fence, finish } = await createCluster()
   const session = await on(3).open('c', 0)
   await fence(3)
@@ -258,7 +258,7 @@ test('a broker that was taken for dead closes its sessions minutes later: their 
   await finish()
 })
 
-test('the clocks of the nodes differ by an hour: a session ends after the time that it was to wait', async () => {
+test('a session expires on time despite an hour of clock skew between nodes', async () => {
   const { clock, on, pass, stored, finish } = await createCluster()
   const session = await on(2).open('c', 60, 10)
   clock.set(1e12 - 3_600_000)

@@ -39,7 +39,7 @@ test('nodes that start together with the same password make one operator: a logi
       const { cost, salt, key } = await hashWithScrypt(hashing, Buffer.from(password), random.bytes(SALT_BYTES))
       const revision = String(++prepared)
       if (prepared === 2) bothPrepared()
-      // Each has seen that there is no operator before the other adds one.
+      // Each node has seen that there is no operator before the other adds one.
       await together
       return { role, password: formatStoredPassword({ kind: 'scrypt', cost, salt, key }), revision, createdMs: 0 }
     },

@@ -38,7 +38,7 @@ async function call(caller: Running, called: Running): Promise<void> {
   await called.registry.admit(request, true)
 }
 
-/** Of the first node, and of the second. */
+/** The outcomes for the first and the second node. */
 const verdicts = (a: Running, b: Running): readonly string[] =>
   [a.registry.compare(hello(b, a)), b.registry.compare(hello(a, b))].map(({ kind }) => kind)
 
@@ -49,7 +49,7 @@ async function members(name = 'ours'): Promise<readonly [Running, Running]> {
 }
 
 describe('evidence about disks', () => {
-  it('a stale copy is found however often it restarts and meets members that do not know better', async () => {
+  it('a stale disk is detected however often it restarts and connects to members without evidence', async () => {
     const [one, two] = await members()
     const copy = Buffer.from(two.disk.bytes(PEER_FILE))
     await call(await restart(two), one)
@@ -92,7 +92,7 @@ describe('evidence about disks', () => {
     await restarted.registry.admit({ ...previous, programVersion: 10 }, true)
   })
 
-  it('an empty disk stops, but not on the word of a node without data', async () => {
+  it('a node with an empty disk stops, but not on evidence from a node without data', async () => {
     const [one, two] = await members()
     const broker = await start(BROKER_NODES_FROM)
     await call(two, broker)

@@ -23,7 +23,7 @@ describe('a join token', () => {
     assert.equal(question.open(asked.encryptSecret()), SECRET)
   })
 
-  it('is worth nothing at another cluster, with a longer life, or with a changed question', () => {
+  it('is invalid at another cluster, with an extended expiry, or with a modified request', () => {
     assert.equal(verifyJoinRequest('another_secret_of_all', new JoinExchange(token).bytes), undefined)
     assert.equal(verifyJoinRequest(SECRET, new JoinExchange({ ...token, endsMs: 2000 }).bytes), undefined)
     const { bytes } = new JoinExchange(token)
@@ -35,7 +35,7 @@ describe('a join token', () => {
     for (const length of [0, 10, 50, bytes.length - 1]) assert.equal(verifyJoinRequest(SECRET, bytes.subarray(0, length)), undefined)
   })
 
-  it('opens only the answer to its own question, and only as a member has sealed it', () => {
+  it('decrypts only the unmodified reply of a member to its own request', () => {
     const [question, other] = [new JoinExchange(token), new JoinExchange(token)]
     const answer = verifyJoinRequest(SECRET, question.bytes)?.encryptSecret() ?? Buffer.alloc(0)
     const isRefused = (error: unknown): boolean => isPlatformError(error, ERROR_CODES.refusedByPeer)

@@ -26,7 +26,7 @@ import {
 
 const proto = protobuf.parse(readFileSync(new URL('../../../../../../src/contract/proto/peer.proto', import.meta.url), 'utf8')).root
 
-/** What protobufjs makes of our bytes, and our bytes' equal of what it writes. */
+/** Checks our encoding against protobufjs in both directions. */
 function compare(type: string, value: Record<string, unknown>, ours: Buffer): void {
   const message = proto.lookupType(`robustmq.${type}`)
   const plain = message.toObject(message.decode(ours), { longs: Number, bytes: Buffer })
@@ -56,7 +56,7 @@ const hello = record({
     .map((pairs) => new Map(pairs)),
 })
 
-/** With the names of peer.proto. */
+/** The message with the field names of peer.proto. */
 const named = ({ protocol, isOperator, numbers, ...rest }: Hello): Record<string, unknown> => ({
   ...rest,
   protocol: protocol.min,
@@ -92,7 +92,7 @@ describe('codec of peer.proto', () => {
     assert.deepEqual(decodeSnapshotPart(encodeSnapshotEnd(2 ** 40, data)), { kind: 'end', size: 2 ** 40, digest: data })
   })
 
-  it('R55 a node that says nothing of a range speaks one version, is no operator, and is nowhere reached', () => {
+  it('R55 omitted fields default to a single protocol version, no operator flag and no address', () => {
     const old = decodeHello(Buffer.from([0x08, 3, 0x18, 7]))
     assert.deepEqual([old.protocol, old.node, old.isOperator, old.address], [{ min: 3, max: 3 }, 7, false, ''])
   })
@@ -110,7 +110,7 @@ describe('codec of peer.proto', () => {
     }
   })
 
-  it('takes any bytes for a message, or refuses them: it never does anything else', () => {
+  it('arbitrary bytes are either decoded or rejected', () => {
     for (const decode of [decodeFrames, decodeHello, decodeSignedHello, decodeSnapshotPart])
       fc.assert(
         fc.property(bytes(60), (message) => {

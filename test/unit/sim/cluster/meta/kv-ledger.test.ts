@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The ledger of writes finds those that were lost, done twice, done in parts, done although refused, and those out of order (R54).
+// The write ledger detects lost, duplicated, partial, reordered and refused-but-applied writes (R54).
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { KvEvent } from '#contract/client/kv-client'
@@ -33,7 +33,7 @@ function check(
 
 const AB = write({ a: 1, b: 2 }, done(1))
 
-it('R54: writes that are there once, and unknown ones that are there or not, are accepted', () => {
+it('R54: writes applied once are accepted, and unknown-outcome writes may be present or absent', () => {
   check([AB, write({ a: 3 }, { kind: 'unknown' })], [[put('a', 1, 1), put('b', 2, 1)]], [2, 1])
   check([AB, write({ a: 3 }, { kind: 'unknown' })], [[put('a', 1, 1), put('b', 2, 1)], [put('a', 3, 2)]], [2, 2])
 })
@@ -63,7 +63,7 @@ it('R54: a value that nobody wrote is found', () => {
   assert.throws(() => check([], [[put('a', 1, 1)]]), WriteBroken)
 })
 
-it('R54: what nodes write of their own is not held against clients', () => {
+it("R54: the nodes' internal writes are not attributed to clients", () => {
   const item = { key: Buffer.from('table/fenced/1.1'), value: Buffer.from('{}'), createRevision: 1, modRevision: 1, version: 1 }
   const fenced: KvEvent = { kind: 'put', item, previous: undefined }
   check([write({ a: 1 }, done(3))], [[fenced], [fenced], [put('a', 1, 3)]])

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A web server for one test, in place of one that can't be had.
+// A per-test mock HTTP server, for services that cannot be run locally.
 import { once } from 'node:events'
 import { createServer, type IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -15,8 +15,8 @@ export interface Answer {
   readonly body?: string
 }
 
-/** The address at which `answer` is asked. */
-export async function startAnswering(context: TestContext, answer: (request: IncomingMessage, body: string) => Answer): Promise<string> {
+/** Starts a server that responds with `answer`, and returns its address. */
+export async function startMockServer(context: TestContext, answer: (request: IncomingMessage, body: string) => Answer): Promise<string> {
   const server = createServer((request, response) => {
     void text(request).then((asked) => {
       const { status, headers, body } = answer(request, asked)

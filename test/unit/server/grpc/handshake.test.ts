@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whom a node lets in: the handshake of nodes, secrets and certificates (M4, R35).
+// Peer authentication: the node handshake, secrets and certificates (M4, R35).
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -13,18 +13,18 @@ import type { ClusterProtection, ClusterTls } from '#server'
 import { checkClusterTls, createClusterGrpc } from '../../../../src/server/grpc/index.ts'
 import { encodeHello } from '../../../../src/server/grpc/wire/peer-codec.ts'
 import { Authority, withoutOpenssl } from '../../../cluster/certificates.ts'
-import { BenchNode, type BenchOptions, OPEN, pair, RememberedPeers, SOCKET_STREAMS } from './grpc-bench.ts'
+import { GrpcTestNode, type GrpcTestNodeOptions, OPEN, pair, RememberedPeers, SOCKET_STREAMS } from './grpc-bench.ts'
 
 const secret = (words: string): ClusterProtection => ({ secret: words, tls: undefined })
 
-/** Two nodes of which the first calls the second, and what that one's log says. */
+/** Has one node call another that refuses it, for checks of the logged reason. */
 async function refusedPair(
   context: TestContext,
-  first: Partial<BenchOptions>,
-  second: Partial<BenchOptions> = {},
-): Promise<readonly [BenchNode, BenchNode]> {
-  const one = await BenchNode.start(context, { nodeId: 1, ...first })
-  const two = await BenchNode.start(context, { nodeId: 2, ...second })
+  first: Partial<GrpcTestNodeOptions>,
+  second: Partial<GrpcTestNodeOptions> = {},
+): Promise<readonly [GrpcTestNode, GrpcTestNode]> {
+  const one = await GrpcTestNode.start(context, { nodeId: 1, ...first })
+  const two = await GrpcTestNode.start(context, { nodeId: 2, ...second })
   one.knows({ nodeId: 2, address: two.address })
   one.send(2, 'let me in')
   await one.until(() => one.lines.length + one.crashes.length > 0)
@@ -32,7 +32,7 @@ async function refusedPair(
   return [one, two]
 }
 
-describe('meeting of nodes', () => {
+describe('node handshake', () => {
   it('M4 a node of another cluster is refused, and both logs say what to correct', async (context) => {
     const [one, two] = await refusedPair(context, { clusterName: 'east' }, { clusterName: 'west' })
     assert.match(one.reasons()[0] ?? '', /node 1 .* belongs to cluster "east", node 2 to "west": correct cluster_name/)
@@ -54,16 +54,16 @@ describe('meeting of nodes', () => {
   })
 
   it('a node that is reached under the id of another is refused', async (context) => {
-    const one = await BenchNode.start(context, { nodeId: 1 })
-    const two = await BenchNode.start(context, { nodeId: 2 })
+    const one = await GrpcTestNode.start(context, { nodeId: 1 })
+    const two = await GrpcTestNode.start(context, { nodeId: 2 })
     one.knows({ nodeId: 3, address: two.address })
     await one.until(() => one.lines.length + one.crashes.length > 0)
     assert.match(one.reasons()[0] ?? '', /expected node 3 but reached node 2: correct the addresses in meta_addrs/)
   })
 
   it('a broker that took over the address of a dead one reports no misconfiguration', async (context) => {
-    const one = await BenchNode.start(context, { nodeId: 1 })
-    const successor = await BenchNode.start(context, { nodeId: 65_538 })
+    const one = await GrpcTestNode.start(context, { nodeId: 1 })
+    const successor = await GrpcTestNode.start(context, { nodeId: 65_538 })
     for (const caller of [one, successor]) {
       caller.knows({ nodeId: 65_537, address: successor.address })
       await caller.until(() => caller.lines.length > 0)
@@ -73,8 +73,8 @@ describe('meeting of nodes', () => {
   })
 
   it('two nodes of one id refuse each other', async (context) => {
-    const one = await BenchNode.start(context, { nodeId: 1 })
-    const two = await BenchNode.start(context, { nodeId: 1, diskId: 'another' })
+    const one = await GrpcTestNode.start(context, { nodeId: 1 })
+    const two = await GrpcTestNode.start(context, { nodeId: 1, diskId: 'another' })
     one.transport.setPeers(new Map([[2, two.address]]))
     await one.until(() => one.lines.length + one.crashes.length > 0)
     assert.match(one.reasons()[0] ?? '', /give each node its own/)
@@ -92,7 +92,7 @@ describe('meeting of nodes', () => {
     assert.equal(known.disks.get(1), 'the disk before')
   })
 
-  it('R35 a wiped peer is not talked to either, and that does not end the node which finds it', async (context) => {
+  it('R35 an outgoing connection to a wiped peer is refused too, without stopping the node that detects it', async (context) => {
     const known = new RememberedPeers()
     known.disks.set(2, 'the disk before')
     const [one, two] = await refusedPair(context, { known }, { diskId: 'a new disk' })
@@ -101,7 +101,7 @@ describe('meeting of nodes', () => {
     assert.deepEqual(one.crashes, [])
   })
 
-  it('nodes that count what they share differently refuse each other, and name the key and both values', async (context) => {
+  it('nodes with different group counts refuse each other, and name the key and both values', async (context) => {
     const numbers = (stripes: number) => ({ numbers: new Map([['engine.stripes', stripes]]) })
     const [one, two] = await refusedPair(context, numbers(4), numbers(8))
     const words = /engine.stripes = (8, node 1 has 4|4, node 2 has 8): all nodes of a cluster need the same/
@@ -117,13 +117,13 @@ describe('meeting of nodes', () => {
     assert.equal(two.known.disks.get(1), 'disk-1')
   })
 
-  it('R55 nodes of different releases talk where what they speak overlaps, and refuse each other where it does not', async (context) => {
+  it('R55 nodes of different releases connect only if their protocol versions overlap', async (context) => {
     const [one, two] = await pair(context, { protocol: { min: 1, max: 2 } }, { protocol: { min: 2, max: 3 } })
     one.send(2, 'a word')
     two.send(1, 'another')
     await Promise.all([two.until(() => two.frames.length === 1), one.until(() => one.frames.length === 1)])
     for (const node of [one, two]) assert.equal(node.gauges.get('robustmq_grpc_protocol')?.(), 2)
-    const three = await BenchNode.start(context, { nodeId: 3, protocol: { min: 3, max: 4 } })
+    const three = await GrpcTestNode.start(context, { nodeId: 3, protocol: { min: 3, max: 4 } })
     three.knows(one)
     await three.until(() => three.lines.length > 0)
     assert.match(three.reasons()[0] ?? '', /node 3 .* speaks protocol 3 to 4, node 1 speaks 1 to 2: upgrade the older one/)
@@ -150,8 +150,8 @@ describe('meeting of nodes', () => {
       assert.deepEqual(one.crashes, [])
     })
 
-  it('who has not proved the secret is served nothing, whatever it says of itself', async (context) => {
-    const two = await BenchNode.start(context, { nodeId: 2, protection: secret('kept') })
+  it('a caller that has not proved the secret is not served, whatever identity it claims', async (context) => {
+    const two = await GrpcTestNode.start(context, { nodeId: 2, protection: secret('kept') })
     two.server.register('Echo', { unary: new Map([['echo', (request) => Promise.resolve(request)]]), serverStream: new Map() })
     const client = new Client(two.address, credentials.createInsecure())
     context.after(() => client.close())
@@ -185,8 +185,8 @@ describe('meeting of nodes', () => {
     assert.equal(two.known.disks.get(1), undefined)
   })
 
-  it('a node that others can reach does not exist without a secret or certificates', async (context) => {
-    const node = await BenchNode.start(context, { nodeId: 1 })
+  it('a non-loopback node requires a secret or certificates', async (context) => {
+    const node = await GrpcTestNode.start(context, { nodeId: 1 })
     const logger = { log: () => undefined, scope: () => logger }
     const metrics = {
       counter: () => ({ add: () => undefined }),
@@ -225,32 +225,32 @@ describe('certificates of nodes', { skip: withoutOpenssl }, () => {
     assert.match(two.reasons()[0] ?? '', /is not one for "node-1"/)
   })
 
-  it('a node that is called and shows the certificate of another node is not talked to', async (context) => {
+  it("a server that presents another node's certificate is rejected", async (context) => {
     const [one] = await refusedPair(context, { protection: tls(own, 'node-1') }, { protection: tls(own, 'node-3') })
     assert.match(one.reasons()[0] ?? '', /cannot reach node 2 .*node-2/)
   })
 
-  it('a certificate of another issuer does not come in', async (context) => {
+  it('a certificate from another CA is rejected', async (context) => {
     const [one] = await refusedPair(context, { protection: tls(foreign, 'node-1') }, { protection: tls(own, 'node-2') })
     assert.match(one.reasons()[0] ?? '', /cannot reach node 2/)
   })
 
-  it('certificates that were replaced are shown and asked for after a reload, without a restart', async (context) => {
+  it('replaced certificates are presented and required after a reload, without a restart', async (context) => {
     const newly = (name: string): ClusterTls => {
       const { cert, key } = foreign.issue(`new-${name}`, { names: `DNS:${name}` })
       return { cert: pem(cert), key: pem(key), ca: pem(foreign.cert) }
     }
-    const two = await BenchNode.start(context, {
+    const two = await GrpcTestNode.start(context, {
       nodeId: 2,
       protection: tls(own, 'node-2'),
       readTls: () => Promise.resolve(newly('node-2')),
     })
-    const one = await BenchNode.start(context, { nodeId: 1, protection: { secret: '', tls: newly('node-1') } })
+    const one = await GrpcTestNode.start(context, { nodeId: 1, protection: { secret: '', tls: newly('node-1') } })
     one.knows(two)
     await one.until(() => one.unreachable.length > 0)
     await two.server.reload()
-    // What is said while there is no connection is lost, and told: then it is said again.
-    const speak = (from: BenchNode, to: BenchNode): void => {
+    // Frames sent while disconnected are lost. The loss is reported, and they are resent.
+    const speak = (from: GrpcTestNode, to: GrpcTestNode): void => {
       from.send(to.nodeId, 'a word')
       void from.until(() => {
         from.send(to.nodeId, 'a word')
@@ -274,7 +274,7 @@ describe('certificates of nodes', { skip: withoutOpenssl }, () => {
     assert.throws(() => checkClusterTls({ ...own1, ca: { path: 'ca', bytes: Buffer.alloc(0) }, cert: other.key }, 1), invalid(/cannot use/))
   })
 
-  it('who speaks without TLS does not come in', async (context) => {
+  it('a plaintext caller is rejected', async (context) => {
     const [one] = await refusedPair(context, {}, { protection: tls(own, 'node-2') })
     assert.match(one.reasons()[0] ?? '', /cannot reach node 2/)
   })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A listener of any transport, clients of it, and what the handlers of their connections were told.
+// A listener of any transport with test clients. Records the events that connection handlers receive.
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
@@ -14,17 +14,17 @@ import type { Channel, ChannelHandler, Listener, ListenOptions, PemFile, Transpo
 import { NodeNetwork } from '#runtime'
 import { Authority, type IssuedPair } from '../../cluster/certificates.ts'
 
-/** The server's end of a connection, and what its handler was told. */
+/** The server's end of a connection, and its handler's recorded events. */
 export class Peer implements ChannelHandler {
   readonly channel: Channel
   readonly closes: (Error | undefined)[] = []
   readonly borrowsChunks: boolean
-  /** In which chunks have come. */
+  /** The backing buffers in which chunks arrived. */
   readonly memories = new Set<ArrayBufferLike>()
   received = ''
   drains = 0
   ends = 0
-  /** Of messages that were not whole yet. */
+  /** The bytes received of incomplete messages. */
   partBytes = 0
   #wake: () => void = () => undefined
 
@@ -81,7 +81,7 @@ export interface Pair extends Dialled {
 
 export const WEB_SOCKET: WebSocketOptions = { path: '/mqtt', origins: [], opensToPages: () => false, messageBytesMax: 64 * 1024 * 1024 }
 
-export class Bench {
+export class Harness {
   readonly listener: Listener
   readonly transport: Transport
   readonly #arrivals: Peer[] = []
@@ -94,19 +94,19 @@ export class Bench {
   }
 
   /** What the listener logs goes to `lines`. */
-  static async open(context: TestContext, options: ListenOptions, lines: string[] = [], borrowsChunks = false): Promise<Bench> {
-    const bench = new Bench(new NodeNetwork(recordingLogger(lines)).listener(options), options.transport)
-    await bench.listener.start((channel) => {
+  static async open(context: TestContext, options: ListenOptions, lines: string[] = [], borrowsChunks = false): Promise<Harness> {
+    const harness = new Harness(new NodeNetwork(recordingLogger(lines)).listener(options), options.transport)
+    await harness.listener.start((channel) => {
       const peer = new Peer(channel, borrowsChunks)
-      bench.#arrivals.push(peer)
-      bench.#arrived()
+      harness.#arrivals.push(peer)
+      harness.#arrived()
       return peer
     })
     context.after(async () => {
-      await bench.listener.stop()
-      for (const client of bench.#clients) client.destroy()
+      await harness.listener.stop()
+      for (const client of harness.#clients) client.destroy()
     })
-    return bench
+    return harness
   }
 
   get port(): number {
@@ -159,7 +159,7 @@ export class Bench {
     return this.#arrivals.length
   }
 
-  /** A round trip on another connection: whatever the loop had to deliver before it has been delivered. */
+  /** Makes a round trip on another connection, so that all earlier events have been delivered. */
   async barrier(): Promise<void> {
     const { stream, peer } = await this.pair()
     stream.write('x')
@@ -176,7 +176,7 @@ export const pemPair = ({ cert, key }: IssuedPair): { readonly cert: PemFile; re
   key: pem(key),
 })
 
-/** One certificate authority for a test file, in a directory that goes with it. */
+/** One certificate authority per test file, in a temporary directory. */
 export function authority(name?: string): Authority {
   const directory = mkdtempSync(join(tmpdir(), 'robustmq-'))
   after(() => rmSync(directory, { recursive: true, force: true }))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Logs in memory that are read as those of the engine are, and threads that run in this one.
+// In-memory logs with the engine's read semantics, and worker threads simulated in-process.
 import type { Threads } from '#base/port/threads'
 import { matches } from '#base/topic-filter'
 import type { LogDescription, ReadRequest, ReadResult } from '#contract/client/engine-client'
@@ -16,7 +16,7 @@ export interface Stored {
 }
 
 /** Records that one read looks at. */
-const LOOKED_MAX = 300
+const SCANNED_MAX = 300
 
 export class MemoryLogs {
   readonly records: Stored[][] = []
@@ -50,7 +50,7 @@ export class MemoryLogs {
     const batches: RecordBatch[] = []
     const builder = new RecordBatchBuilder()
     let [next, bytes] = [from, 0]
-    for (const { topic, offset, timeMs, payload } of this.records[log]?.slice(from, from + LOOKED_MAX) ?? []) {
+    for (const { topic, offset, timeMs, payload } of this.records[log]?.slice(from, from + SCANNED_MAX) ?? []) {
       if (bytes >= bytesMax) break
       next++
       if (!filters.some((filter) => matches(filter, topic))) continue
@@ -72,12 +72,12 @@ export class LocalThreads implements Threads {
   beforeJob: (job: SearchJob) => Promise<void> | void = () => {}
 
   start(): ReturnType<Threads['start']> {
-    const sieve = new SearchEvaluator(async () => () => ({}))
+    const scanner = new SearchEvaluator(async () => () => ({}))
     this.started++
     return {
       run: async (job) => {
         await this.beforeJob(job as SearchJob)
-        return await sieve.run(job as SearchJob)
+        return await scanner.run(job as SearchJob)
       },
       end: async () => void this.ended++,
     }
