@@ -35,7 +35,10 @@ test('a fourth engine joins under load and takes its share, another is drained a
   for (const publisher of publishers) publisher.stopping = true
   const isShared = (logs: readonly GroupSummary[]): boolean =>
     logs.length >= TOPICS && logs.every(({ learners, voters }) => learners.length === 0 && voters.length === 3)
-  await until(async () => isShared(await logsOf(cluster)), { what: 'each log is whole on three of four nodes', timeoutMs: 180_000 })
+  await until(async () => isShared(await logsOf(cluster)), {
+    what: 'each log has full replicas on three of four nodes',
+    timeoutMs: 180_000,
+  })
   for (const { group, voters, partial } of await logsOf(cluster))
     assert.ok(!voters.some((node) => partial.includes(node)), `who votes in ${group} has all of it`)
   const all = publishers.reduce((sum, { sent }) => sum + sent, 0) * 5_000

@@ -71,7 +71,7 @@ test('Q9 Q13 clients change nodes, a node is paused and one is killed: sessions 
   await third.kill()
   const moved = await RawClient.connectPatiently(second.port, 'away in time', PERSISTENT)
   assert.equal(moved.connack.sessionPresent, true)
-  await until(() => seen.has('will/killed') && seen.has('later'), { what: 'what the killed node owed is published by the others' })
+  await until(() => seen.has('will/killed') && seen.has('later'), { what: "the other nodes publish the killed node's pending messages" })
   await pause(1_000)
   const once = ['later', 'will/killed', 'will/moved', 'will/paused']
   assert.deepEqual(

@@ -40,7 +40,7 @@ test('after a node is killed, a three-replica topic stays available and its sing
   await three.untilAcknowledged(three.acknowledged.size + 2 * WINDOW)
   const waiting = one.acknowledged.size
   await three.untilAcknowledged(three.acknowledged.size + SOME)
-  assert.equal(one.acknowledged.size, waiting, 'nobody but the node that is away could acknowledge')
+  assert.equal(one.acknowledged.size, waiting, 'only the node that is down could acknowledge')
 
   await (await cluster.spawn(voter)).untilReady()
   for (const publisher of publishers) publisher.destroy()

@@ -70,7 +70,7 @@ function idempotentProducer(context: TestScope): StoredState {
     return topics[0]?.partitions[0]?.baseOffset
   }
   return {
-    what: 'what a partition remembers of an idempotent producer',
+    what: 'the state of an idempotent producer',
     async write(port) {
       const wire = await WireClient.connect(context, port)
       await wire.call(CREATE_TOPICS, { topics: [{ name: 'payments' }] })

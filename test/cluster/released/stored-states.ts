@@ -140,7 +140,7 @@ function inFlightToSubscriber(): StoredState {
   const unfinished: number[] = []
   const idOf = ({ topic, packetId }: Publish): string => `${topic} ${packetId}`
   return {
-    what: 'what a subscriber has not acknowledged, with its packet ids, and nothing that it has',
+    what: "only a subscriber's unacknowledged messages, with their packet ids",
     async write(port) {
       const client = await newSession(port, 'busy', '+/+/parcel/#')
       await publishToEach(port, async (publisher, place) => {
@@ -183,7 +183,7 @@ function inFlightToSubscriber(): StoredState {
 
 function inFlightFromPublisher(): StoredState {
   return {
-    what: 'that a QoS 2 message was taken whose publisher does not know it: it is delivered once',
+    what: 'a QoS 2 message whose publisher missed the acknowledgement, delivered once',
     async write(port) {
       await (await newSession(port, 'counter', '+/+/once')).disconnect()
       const client = await newSession(port, 'sender', 'none')
@@ -263,7 +263,7 @@ function sharedGroup(): StoredState {
   const members = ['worker 1', 'worker 2']
   const jobs = [0, 1, 2, 3]
   return {
-    what: 'the work of a shared group, each job for one member',
+    what: 'the backlog of a shared subscription, each message for one member',
     async write(port) {
       for (const member of members) await (await newSession(port, member, '$share/crew/+/+/jobs', 1)).disconnect()
       await publishToEach(port, async (client, place) => {

@@ -31,7 +31,7 @@ test('MongoDB gets messages once each, and its errors are actionable', async (co
   }
   const part = (title: string, work: (part: TestContext) => Promise<void>): Promise<void> => context.test(title, work)
 
-  await part('a collection gets each message once, with types of its own', async (at) => {
+  await part('a collection gets each message once, with native types', async (at) => {
     const sink = await openSink(at, MONGODB_SINK, { url })
     const records = [recordAt(1, { $date: 'no date', 'a.b': [1] }), recordAt(2, 'text'), recordAt(3, Buffer.from([0, 255]))]
     for (const some of [records.slice(0, 2), records]) assert.deepEqual(await sink.write(some), { kind: 'done', refused: [] })
@@ -42,7 +42,7 @@ test('MongoDB gets messages once each, and its errors are actionable', async (co
     assert.deepEqual(found[0]?.['time'], new Date(Date.UTC(2026, 0, 31, 9, 30)))
   })
 
-  await part('documents that a rule of the collection refuses are named', async (at) => {
+  await part("documents that fail the collection's validator are identified", async (at) => {
     await ask({ create: 'rooms', validator: { 'payload.temp': { $lt: 100 } } })
     await ask({ createIndexes: 'rooms', indexes: [{ key: { 'payload.temp': 1 }, name: 'temp', unique: true }] })
     const sink = await openSink(at, MONGODB_SINK, { url, collection: 'rooms' })
@@ -51,7 +51,7 @@ test('MongoDB gets messages once each, and its errors are actionable', async (co
     assert.equal((await documents('rooms')).length, 2)
   })
 
-  await part('logins, rights and views are of the set-up', async (at) => {
+  await part('wrong logins, missing permissions and views are configuration errors', async (at) => {
     await ask({ createUser: 'reader', pwd: 'secret', roles: ['readAnyDatabase'] }, url, 'admin')
     await ask({ create: 'view', viewOn: 'rooms', pipeline: [] })
     const wrong = [{ url: urlOf('robustmq:wrong@') }, { url: urlOf('') }, { url: urlOf('reader:secret@') }, { url, collection: 'view' }]
@@ -61,7 +61,7 @@ test('MongoDB gets messages once each, and its errors are actionable', async (co
     }
   })
 
-  await part('a server that is gone gets them later', async (at) => {
+  await part('records are delivered after a server outage', async (at) => {
     const sink = await openSink(at, MONGODB_SINK, { url, collection: 'later', timeout: '1s' })
     // On a busy machine the login may take longer than this timeout.
     assert.equal((await writePatiently(sink, [recordAt(1)])).kind, 'done')

@@ -32,7 +32,7 @@ test('messages reach MariaDB once each, and its errors are actionable', async (c
   const rowSql = 'insert into rooms (id, at, temp, note) values (${id}, ${time}, ${payload.temp}, ${payload.note})'
   const part = (title: string, work: (part: TestContext) => Promise<void>): Promise<void> => context.test(title, work)
 
-  await part('a table is made, repeats change nothing, and bytes stay bytes', async (at) => {
+  await part('the table is created, retries are idempotent, and binary data is preserved', async (at) => {
     const sink = await openSink(at, MYSQL_SINK, { url })
     const records = [recordAt(1), recordAt(2, "it's; drop table mqtt_messages"), recordAt(3, Buffer.from([0, 255]))]
     for (const some of [records, records, records.slice(2)]) assert.deepEqual(await sink.write(some), { kind: 'done', refused: [] })
@@ -51,7 +51,7 @@ test('messages reach MariaDB once each, and its errors are actionable', async (c
     assert.equal((await sink.write(records)).kind, 'done')
   })
 
-  await part('records that do not fit are named, the others are kept', async (at) => {
+  await part('rejected records are identified, and the others are stored', async (at) => {
     await ask(
       'create table rooms (id varchar(40) primary key, at timestamp(3) null, temp int not null, note varchar(5), check (temp < 100))',
     )
@@ -80,7 +80,7 @@ test('messages reach MariaDB once each, and its errors are actionable', async (c
     )
   })
 
-  await part('a statement that takes one record at a time names those that do not fit', async (at) => {
+  await part('a single-record statement identifies the rejected records', async (at) => {
     await ask('create table counts (id varchar(40) primary key, n int not null)')
     const sink = await openSink(at, MYSQL_SINK, { url, sql: 'insert into counts select ${id}, ${payload.temp}' })
     const outcome = await sink.write([recordAt(1), recordAt(2, { temp: 'warm' }), recordAt(3)])
@@ -94,7 +94,7 @@ test('messages reach MariaDB once each, and its errors are actionable', async (c
     assert.deepEqual(await sink.write([recordAt(1)]), { kind: 'suspect', reason: 'odd' })
   })
 
-  await part('a payload that no packet can hold is refused alone', async (at) => {
+  await part('a payload over the packet limit is refused without failing the batch', async (at) => {
     const sink = await openSink(at, MYSQL_SINK, { url })
     const records = [recordAt(20), recordAt(21, 'x'.repeat(1_200_000))]
     assert.equal((await sink.write(records)).kind, 'refused')
@@ -102,7 +102,7 @@ test('messages reach MariaDB once each, and its errors are actionable', async (c
     assert.equal((await sink.write([records[0]!])).kind, 'done')
   })
 
-  await part('logins, databases, tables and rights are of the set-up', async (at) => {
+  await part('wrong logins, databases, tables and permissions are configuration errors', async (at) => {
     const wrong = [
       { url: urlOf(server.port, 'wrong') },
       { url: urlOf(server.port, PASSWORD, 'none') },
@@ -122,7 +122,7 @@ test('messages reach MariaDB once each, and its errors are actionable', async (c
   const root = await createConnection(`mysql://root@127.0.0.1:${server.port}`)
   root.on('error', () => undefined)
 
-  await part('a connection with TLS knows the authority that it was told', async (at) => {
+  await part('a TLS connection trusts the configured CA', async (at) => {
     await ask('create table ways (id varchar(40))')
     await root.query("alter user robustmq@'127.0.0.1' require ssl")
     const sink = await openSink(at, MYSQL_SINK, {
@@ -135,7 +135,7 @@ test('messages reach MariaDB once each, and its errors are actionable', async (c
     await root.query("alter user robustmq@'127.0.0.1' require none")
   })
 
-  await part('a server that only reads, or is gone, gets them later', async (at) => {
+  await part('writes to a read-only or unavailable server are retried', async (at) => {
     const sink = await openSink(at, MYSQL_SINK, { url, sql: rowSql })
     await root.query('set global read_only = 1')
     assert.equal((await sink.write([recordAt(30)])).kind, 'retry')

@@ -24,7 +24,7 @@ test('messages reach PostgreSQL once each, and its errors are actionable', async
   const part = (title: string, work: (part: TestContext) => Promise<void>): Promise<void> => context.test(title, work)
   const place = 'place bigserial, id text primary key'
 
-  await part('values of all kinds arrive as they were, in order, and repeats change nothing', async (at) => {
+  await part('values of every type arrive unchanged and in order, and retries are idempotent', async (at) => {
     await ask(`create table kinds (${place}, at timestamptz, temp float8, ok bool, whole jsonb, note text)`)
     const sql =
       'insert into kinds (id, at, temp, ok, whole, note) values (${id}, ${time}, ${payload.temp}, ${payload.ok}, ${payload}, ${payload.note}) on conflict do nothing'
@@ -46,7 +46,7 @@ test('messages reach PostgreSQL once each, and its errors are actionable', async
     )
   })
 
-  await part('a table of its own is made, and takes payloads of all kinds once each', async (at) => {
+  await part('the default table is created, and stores every kind of payload once', async (at) => {
     const sink = await openSink(at, POSTGRESQL_SINK, { url })
     assert.deepEqual(await sink.reach?.(), { kind: 'done' })
     const records = [{ temp: 21.5 }, 'warm', Buffer.from([0, 255]), Buffer.from('a\0b')].map((payload, position) =>
@@ -64,7 +64,7 @@ test('messages reach PostgreSQL once each, and its errors are actionable', async
     assert.equal((await ask('select count(*)::int as n from mqtt_messages'))[0]?.['n'], 4)
   })
 
-  await part('what is wrong with the set-up is known before there are messages', async (at) => {
+  await part('configuration errors are detected before any message is sent', async (at) => {
     const reach = async (settings: Readonly<Record<string, unknown>>): Promise<string> => {
       const outcome = await (await openSink(at, POSTGRESQL_SINK, { url, ...settings })).reach?.()
       return outcome?.kind === 'blocked' ? outcome.reason : String(outcome?.kind)
@@ -85,7 +85,7 @@ test('messages reach PostgreSQL once each, and its errors are actionable', async
     assert.equal(await reach({ url: guest, table: 'kept' }), 'done')
   })
 
-  await part('records that do not fit are named, the others are kept', async (at) => {
+  await part('rejected records are identified, and the others are stored', async (at) => {
     await ask(`create table rooms (${place}, temp int not null, note varchar(5), check (temp < 100))`)
     const sql = 'insert into rooms (id, temp, note) values (${id}, ${payload.temp}, ${payload.note}) on conflict do nothing'
     const sink = await openSink(at, POSTGRESQL_SINK, { url, sql })
@@ -134,7 +134,7 @@ test('messages reach PostgreSQL once each, and its errors are actionable', async
     )
   })
 
-  await part('a connection that breaks in the middle of a statement costs a repeat, and not the process', async (at) => {
+  await part('a connection that breaks during a statement causes a retry rather than a crash', async (at) => {
     await ask(`create table waiting (${place})`)
     const gate = await TcpGate.open(at, server.port)
     const sql = 'insert into waiting (id) values (${id}) on conflict do nothing'
@@ -151,7 +151,7 @@ test('messages reach PostgreSQL once each, and its errors are actionable', async
     assert.equal((await ask('select id from waiting')).length, 2)
   })
 
-  await part('a server that is gone gets them later', async (at) => {
+  await part('records are delivered after a server outage', async (at) => {
     const sql = 'insert into rooms (id, temp) values (${id}, ${payload.temp}) on conflict do nothing'
     const sink = await openSink(at, POSTGRESQL_SINK, { url, sql })
     const missing = await openSink(at, POSTGRESQL_SINK, { url, sql: sql.replace('rooms', 'none') })

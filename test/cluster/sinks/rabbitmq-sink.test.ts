@@ -25,7 +25,7 @@ test('RabbitMQ confirms messages, and its errors are actionable', async (context
   }
   const part = (title: string, work: (part: TestContext) => Promise<void>): Promise<void> => context.test(title, work)
 
-  await part('a queue is made, and keeps the messages', async (at) => {
+  await part('the queue is declared and stores the messages', async (at) => {
     const sink = await openSink(at, RABBITMQ_SINK, { url })
     assert.deepEqual(await sink.write([recordAt(1), recordAt(2)]), { kind: 'done', refused: [] })
     assert.deepEqual(await (await openSink(at, RABBITMQ_SINK, { url })).write([recordAt(3)]), { kind: 'done', refused: [] })
@@ -37,7 +37,7 @@ test('RabbitMQ confirms messages, and its errors are actionable', async (context
     assert.equal(await count('other'), 1)
   })
 
-  await part('a message that no queue takes is refused, unless none can be taken', async (at) => {
+  await part('an unroutable message is refused, unless no message can be routed', async (at) => {
     const exchange = 'amq.direct'
     const byTopic = await (await openSink(at, RABBITMQ_SINK, { url, exchange })).write([recordAt(1)])
     assert.equal(byTopic.kind === 'done' && byTopic.refused?.length, 1)
@@ -50,7 +50,7 @@ test('RabbitMQ confirms messages, and its errors are actionable', async (context
     })
   })
 
-  await part('logins, hosts and exchanges are of the set-up', async (at) => {
+  await part('wrong logins, virtual hosts and exchanges are configuration errors', async (at) => {
     const wrong = [{ url: url.replace(':guest@', ':wrong@') }, { url: `${url}/none` }, { url, exchange: 'none' }]
     for (const settings of wrong) {
       const outcome = await (await openSink(at, RABBITMQ_SINK, settings)).write([recordAt(1)])
@@ -58,7 +58,7 @@ test('RabbitMQ confirms messages, and its errors are actionable', async (context
     }
   })
 
-  await part('a server that is gone gets them later, and has kept the others', async (at) => {
+  await part('records are delivered after a server outage, and earlier ones survive it', async (at) => {
     const sink = await openSink(at, RABBITMQ_SINK, { url })
     assert.equal((await sink.write([recordAt(4)])).kind, 'done')
     server.process.kill('SIGKILL')

@@ -41,7 +41,7 @@ test('Redis gets messages once each, and its errors are actionable', async (cont
     )
   })
 
-  await part('a command gets values as words of their own, also where they look like more', async (at) => {
+  await part('each value is one command argument, even if it looks like several', async (at) => {
     const sink = await openSink(at, REDIS_SINK, { url, command: ['RPUSH', 'list:${topic.1}', '${payload.text}'] })
     const text = 'a b\r\nDEL mqtt "'
     const records = [recordAt(10, { text }), recordAt(11, { text: 'other' })]
@@ -50,14 +50,14 @@ test('Redis gets messages once each, and its errors are actionable', async (cont
     assert.equal(REDIS_SINK.schema.safeParse({ url, command: ['${payload.command}', 'x'] }).success, false)
   })
 
-  await part('a value that a command does not take is refused, and those behind it are done', async (at) => {
+  await part('a value that the command rejects is refused, and later ones are written', async (at) => {
     const sink = await openSink(at, REDIS_SINK, { url, command: ['INCRBY', 'sum', '${payload.temp}'] })
     const outcome = await sink.write([recordAt(20), recordAt(21, { temp: 'warm' }), recordAt(22)])
     assert.deepEqual(outcome.kind === 'done' && outcome.refused?.map(({ index }) => index), [1])
     assert.equal(await ask('GET', 'sum'), '42')
   })
 
-  await part('logins, commands and keys of another kind are of the set-up', async (at) => {
+  await part('wrong logins, commands and key types are configuration errors', async (at) => {
     const wrong = [{ url: urlOf('wrong') }, { url, command: ['NOTHING', 'x'] }, { url, command: ['SET', 'x'] }, { url, stream: 'sum' }]
     for (const settings of wrong) {
       const outcome = await (await openSink(at, REDIS_SINK, settings)).write([recordAt(1000)])
@@ -65,14 +65,14 @@ test('Redis gets messages once each, and its errors are actionable', async (cont
     }
   })
 
-  await part('a connection with TLS knows the authority that it was told', async (at) => {
+  await part('a TLS connection trusts the configured CA', async (at) => {
     const secure = url.replace('redis:', 'rediss:').replace(String(server.port), tlsPort)
     assert.equal((await (await openSink(at, REDIS_SINK, { url: secure })).write([recordAt(40)])).kind, 'blocked')
     const sink = await openSink(at, REDIS_SINK, { url: secure, ca: readFileSync(authority.cert, 'utf8') })
     assert.equal((await sink.write([recordAt(40)])).kind, 'done')
   })
 
-  await part('a server that is full, only reads, or is gone, gets them later', async (at) => {
+  await part('writes to a full, read-only or unavailable server are retried', async (at) => {
     const sink = await openSink(at, REDIS_SINK, { url, stream: 'later' })
     const records = [recordAt(30), recordAt(31)]
     await ask('CONFIG', 'SET', 'maxmemory', '1')

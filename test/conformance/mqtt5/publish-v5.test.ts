@@ -58,7 +58,7 @@ const UNALTERED: readonly (readonly [clause: string, what: string, properties: P
   ],
   [
     'MQTT-3.3.2-17',
-    'all of them at once',
+    'a combination of all properties',
     [
       ['userProperty', ['first', '1']],
       ['contentType', 'c'],

@@ -78,7 +78,7 @@ export async function runTopologies({ from, count, brief }: ClusterArguments): P
       return 1
     }
   }
-  process.stdout.write(`all ${TOPOLOGIES.length} topologies and ${SCENARIOS.length} stories passed with ${count} seeds\n`)
+  process.stdout.write(`all ${TOPOLOGIES.length} topologies and ${SCENARIOS.length} scenarios passed with ${count} seeds\n`)
   return 0
 }
 

@@ -12,10 +12,10 @@ const SEEDS = 8
 
 const FOUND: readonly (readonly [seed: number, what: string])[] = [
   [1, 'a snapshot is not offered while another one is being installed (R41)'],
-  [34, 'a command that the transport repeats is done once, and its answer is that of the first'],
-  [86, 'a ruined voter is replaced once faults are over, whatever the operator had planned'],
-  [198, 'a voter that was alone ticks again when it is given company'],
-  [90_029, 'a membership is settled on disks that sync for each entry, whatever clients ask for'],
+  [34, 'a command that the transport duplicates is applied once, and returns the first result'],
+  [86, 'a lost voter is replaced after the faults end, whatever the operator had planned'],
+  [198, 'a sole voter resumes ticking when a member is added'],
+  [90_029, 'a membership change completes under client load on disks that sync each entry'],
 ]
 
 const run = async (seed: number): Promise<void> => {

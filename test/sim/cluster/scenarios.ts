@@ -33,7 +33,7 @@ export interface Scenario {
 
 export const SCENARIOS: readonly Scenario[] = [
   {
-    name: 'an old disk, told by a heartbeat of the leader, who cannot hear it',
+    name: 'a stale disk, detected from the heartbeat of a leader that cannot hear the node',
     voters: 3,
     identified: false,
     play: async (stage) => {
@@ -47,7 +47,7 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     // The node needs a snapshot, so it stays stale for a while.
-    name: 'an old disk, told by a leader who has it from an earlier term',
+    name: "a stale disk, detected from a leader's knowledge of an earlier term",
     voters: 3,
     identified: false,
     play: async (stage) => {
@@ -65,7 +65,7 @@ export const SCENARIOS: readonly Scenario[] = [
     },
   },
   {
-    name: 'an old disk, which its node has written down, and nobody tells it again',
+    name: 'a stale disk that the node has recorded, and that no peer reports again',
     voters: 3,
     identified: false,
     play: async (stage) => {
@@ -89,7 +89,7 @@ export const SCENARIOS: readonly Scenario[] = [
     },
   },
   {
-    name: 'an empty disk under the old identity, told by the leader',
+    name: 'an empty disk under the old identity, detected through the leader',
     voters: 3,
     identified: false,
     play: async (stage) => {
@@ -157,7 +157,7 @@ interface Cast {
 
 async function begin(stage: Stage): Promise<Cast> {
   const { cluster } = stage
-  const a = must(cluster.leader(), 'the story begins with a leader')
+  const a = must(cluster.leader(), 'the scenario begins with a leader')
   const [b, x] = cluster.nodes().filter((node) => node !== a) as [RegisterNode, RegisterNode]
   await stage.until('all have met', () => cluster.nodes().every((node) => cluster.statusOf(node)?.leader === a.id && node.serving))
   x.kill()

@@ -35,7 +35,7 @@ export const TOPOLOGIES: readonly Topology[] = [
     electionsMax: 4,
   },
   {
-    name: 'of five, the fourth reaches only the second and the fifth only the third',
+    name: 'five nodes, of which the fourth reaches only the second and the fifth only the third',
     voters: 5,
     apply: (cluster) => {
       for (const [a, b] of [
@@ -51,7 +51,7 @@ export const TOPOLOGIES: readonly Topology[] = [
     electionsMax: 6,
   },
   {
-    name: 'a leader that sends and does not hear',
+    name: 'a leader that can send but not receive',
     voters: 3,
     apply: (cluster, leader) => {
       const others = othersThan(cluster, leader)
@@ -61,7 +61,7 @@ export const TOPOLOGIES: readonly Topology[] = [
     electionsMax: 4,
   },
   {
-    name: 'a leader that hears and does not send',
+    name: 'a leader that can receive but not send',
     voters: 3,
     apply: (cluster, leader) => {
       const others = othersThan(cluster, leader)
@@ -91,7 +91,7 @@ export const TOPOLOGIES: readonly Topology[] = [
     electionsMax: 4,
   },
   {
-    name: 'a follower that comes and goes',
+    name: 'a flapping follower',
     voters: 3,
     apply: (cluster, leader) => {
       const [other, third] = othersThan(cluster, leader)
@@ -115,7 +115,7 @@ export const TOPOLOGIES: readonly Topology[] = [
   },
   {
     // The receiver advances and compacts its log between a snapshot and its duplicate (R41).
-    name: 'a follower that comes and goes, and is sent every snapshot once more, late',
+    name: 'a flapping follower that gets a late duplicate of every snapshot',
     voters: 3,
     settings: SMALL_LOG,
     apply: (cluster, leader) => {

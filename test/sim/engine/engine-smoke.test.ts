@@ -8,7 +8,7 @@ const FIRST_SEED = 1
 const SEEDS = 12
 
 const FOUND: readonly (readonly [seed: number, what: string])[] = [
-  [50_094, 'a disk failure that has struck ends the process, also when another one is taken back'],
+  [50_094, 'a disk fault that has fired ends the process, even if another is cancelled'],
 ]
 
 const run = async (seed: number): Promise<void> => {

@@ -129,7 +129,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    scenario: 'logs of their own while a client is away',
+    scenario: 'per-topic logs are created',
     name: 'a-log-that-is-new-to-a-session-is-followed-from-its-end',
     rule: 'Q16',
     file: 'src/protocol/mqtt/session/session-cursors.js',
@@ -138,7 +138,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    scenario: 'the node of a device stands still until',
+    scenario: 'the node of a device is paused until',
     name: 'a-will-is-stored-before-the-fence',
     rule: 'Q13',
     file: 'src/engine/cluster/append-lanes.js',
@@ -284,7 +284,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    scenario: 'type rocksdb begins anew',
+    scenario: 'type rocksdb is rebuilt',
     name: 'a-snapshot-lacks-the-numbers-of-batches',
     rule: 'Q3',
     file: 'src/engine/log/replica/log-snapshot.js',
@@ -293,7 +293,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    scenario: 'type segment begins anew',
+    scenario: 'type segment is rebuilt',
     name: 'replicas-compare-numbers-when-they-apply',
     rule: 'Q1',
     file: 'src/engine/log/stripe-machine.js',
@@ -305,7 +305,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    scenario: 'batches wait for room',
+    scenario: 'batches wait for capacity',
     expected: ['second history'],
     name: 'a-batch-is-proposed-in-a-later-term',
     rule: 'L11',
@@ -316,7 +316,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    scenario: 'cannot save what it gives',
+    scenario: 'cannot save its assignments',
     name: 'a-shared-message-leaves-before-its-group-has-saved',
     rule: 'Q17',
     file: 'src/messaging/consumer/cursor-saver.js',

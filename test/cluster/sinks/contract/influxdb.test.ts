@@ -60,7 +60,7 @@ test('InfluxDB has a point for each message, and its errors are actionable', asy
   await ask("create user root with password 'secret' with all privileges")
   const part = (title: string, work: (part: TestContext) => Promise<void>): Promise<void> => context.test(title, work)
 
-  await part('a missing database and a login are of the set-up', async (at) => {
+  await part('a missing database and a failed login are configuration errors', async (at) => {
     for (const wrong of [url, `${address}/write`, `${address}/`, url.replace('secret', 'wrong')])
       assert.equal((await (await openSink(at, INFLUXDB_SINK, { url: wrong, ...ROOM })).write([recordAt(1)])).kind, 'blocked', wrong)
     await ask('create database plant')
@@ -96,7 +96,7 @@ test('InfluxDB has a point for each message, and its errors are actionable', asy
     )
   })
 
-  await part('messages of one millisecond stay apart, and repeats change nothing', async (at) => {
+  await part('messages of the same millisecond stay distinct, and retries are idempotent', async (at) => {
     const sink = await openSink(at, INFLUXDB_SINK, { url, ...ROOM })
     const records = [1, 2, 3].map((position) => recordAt(position))
     for (const some of [records, records, records.slice(1)]) assert.deepEqual(await sink.write(some), { kind: 'done', refused: [] })
@@ -107,7 +107,7 @@ test('InfluxDB has a point for each message, and its errors are actionable', asy
     await ask('drop measurement rooms')
   })
 
-  await part('names and texts arrive as they were, and what no line can hold is refused', async (at) => {
+  await part('names and strings arrive unchanged, and values that the line protocol cannot encode are refused', async (at) => {
     const sink = await openSink(at, INFLUXDB_SINK, { url, ...ROOM, measurement: '${payload.name}' })
     const texts = ['C:\\a b\\c', 'x,y=1 z', 'a\\ b', '"quoted" \\"', "it's"]
     const records = texts.map((text, position) => recordAt(position, { name: 'of texts, all', room: text, note: text }))
@@ -132,7 +132,7 @@ test('InfluxDB has a point for each message, and its errors are actionable', asy
     assert.equal((await ask('select * from rooms')).length, 2)
   })
 
-  await part('a server that is gone gets them later', async (at) => {
+  await part('records are delivered after a server outage', async (at) => {
     const sink = await openSink(at, INFLUXDB_SINK, { url, ...ROOM })
     server.process.kill('SIGKILL')
     const later = writePatiently(sink, [recordAt(30), recordAt(31)])

@@ -93,7 +93,7 @@ test('OpenSearch has each message once, and its errors are actionable', async (c
     assert.equal((await sink.write([recordAt(3)])).kind, 'blocked')
   })
 
-  await part('an index is made, repeats change nothing, and a document that does not fit is named', async (at) => {
+  await part('the index is created, retries are idempotent, and a rejected document is identified', async (at) => {
     const sink = await openSink(at, ELASTICSEARCH_SINK, { url, index: 'mqtt-${topic.0}' })
     const records = [recordAt(1), recordAt(2, { temp: 'warm' }), recordAt(3)]
     for (const _ of [1, 2]) {
@@ -113,7 +113,7 @@ test('OpenSearch has each message once, and its errors are actionable', async (c
     assert.equal(await count('stream-a'), 2)
   })
 
-  await part('a name that no index can have is of the message, or of the set-up', async (at) => {
+  await part('an invalid index name is attributed to the message or to the configuration', async (at) => {
     const byMessage = await openSink(at, ELASTICSEARCH_SINK, { url, index: '${payload.name}' })
     const outcome = await byMessage.write([recordAt(1, { name: 'A b' }), recordAt(2, { name: 'right' })])
     assert.deepEqual(outcome.kind === 'done' && outcome.refused?.map(({ index }) => index), [0], JSON.stringify(outcome))

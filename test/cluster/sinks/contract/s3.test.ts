@@ -22,7 +22,7 @@ test('a bucket gets each batch as one object, and its errors are actionable', as
     )
   const part = (title: string, work: (part: TestContext) => Promise<void>): Promise<void> => context.test(title, work)
 
-  await part('the same batch is the same object, another one never replaces it', async (at) => {
+  await part('a retried batch maps to the same object, which no other batch overwrites', async (at) => {
     const sink = await openSink(at, S3_SINK, settings)
     const records = [1, 2, 3, 4].map((position) => recordAt(position))
     for (const some of [records, records, [records[0]!, records[2]!, records[3]!]])
@@ -45,7 +45,7 @@ test('a bucket gets each batch as one object, and its errors are actionable', as
     )
   })
 
-  await part('keys and buckets are of the set-up', async (at) => {
+  await part('wrong keys and buckets are configuration errors', async (at) => {
     const wrong = [
       { ...settings, secret_key: 'wrong' },
       { ...settings, access_key: 'wrong' },

@@ -4,20 +4,20 @@ import { it } from 'node:test'
 import { BrokerSimulation } from './broker-simulation.ts'
 
 const FOUND: readonly (readonly [seed: number, what: string])[] = [
-  [9, 'a leader that cannot commit for a while does not give the positions of its batches to others'],
-  [1026, 'what a member of a shared group was given, and could not save, goes to others at QoS 2 too'],
-  [1070, 'a log that is created while a shared group is taken over is handed out from its beginning'],
-  [1028, 'a node that is starting says that it has no part in shared groups'],
-  [7001, 'a node gives up a client that another one has taken in, though nobody has asked it to'],
+  [9, 'a leader that temporarily cannot commit does not reuse the positions of its batches'],
+  [1026, 'messages whose assignment to a member could not be saved go to other members, even at QoS 2'],
+  [1070, "a log created during a shared subscription's failover is dispatched from its beginning"],
+  [1028, 'a starting node reports that it has no shared subscriptions'],
+  [7001, 'a node disconnects a client that another node has taken over, even without a request'],
   [7606, 'a delayed message is published while the session of its publisher ends, and again by another node'],
-  [50_060, 'a broker that takes over a shared group hands out messages of QoS 0 that it learns of late'],
-  [50_072, 'a node that is asked before it has started gives the id of a broker that was there before'],
-  [50_173, 'a session that is saved when it is over has a shared group found that others do not use, and a message of QoS 2 comes twice'],
-  [60_185, 'a message of QoS 2 is refused when it comes again, and the next one under its packet id is taken for it'],
-  [70_228, 'a node that has just started says that a log which it does not know yet is empty'],
-  [310_034, 'a message that an ended session left without an answer comes after those of the next session, as it may'],
-  [402_026, 'a node that is asked for a shared group before it has registered ends itself'],
-  [406_156, 'a broker node that is given a snapshot during a read takes the records that it has skipped for lost'],
+  [50_060, 'a new dispatcher delivers QoS 0 messages that it learns of late'],
+  [50_072, "a node that is queried before it has started returns an earlier broker's id"],
+  [50_173, 'saving an ended session creates a stray shared subscription, which duplicates a QoS 2 message'],
+  [60_185, 'a QoS 2 retransmission is refused, and the next message with its packet id is mistaken for it'],
+  [70_228, 'a node that has just started reports an unknown log as empty'],
+  [310_034, "an ended session's unacknowledged message may arrive after those of the next session"],
+  [402_026, 'a node exits when it is asked for a shared subscription before it has registered'],
+  [406_156, 'a broker node that installs a snapshot during a read treats the skipped records as lost'],
 ]
 
 for (const [seed, what] of FOUND)

@@ -66,7 +66,7 @@ async function runScenarios(named: string, { from, count, brief, tailLines }: Cl
   const scenarios = BROKER_SCENARIOS.filter(({ name }) => name.includes(named))
   for (let seed = from; seed < from + count; seed++)
     for (const scenario of scenarios) if (!(await play(seed, scenario, brief, tailLines))) return 1
-  process.stdout.write(`${scenarios.length} stories passed with ${count} seeds\n`)
+  process.stdout.write(`${scenarios.length} scenarios passed with ${count} seeds\n`)
   return scenarios.length === 0 ? 2 : 0
 }
 
@@ -79,7 +79,7 @@ async function play(seed: number, scenario: BrokerScenario, brief: boolean, tail
     const again = new ScenarioSimulation({ seed, scenario, recording: true })
     await explain(failure, {
       again,
-      name: `story ${seed}, ${scenario.name},`,
+      name: `scenario ${seed}, ${scenario.name},`,
       repeat: `--story '${scenario.name}' --seed ${seed}`,
       tailLines,
       sameBy: kindOf,

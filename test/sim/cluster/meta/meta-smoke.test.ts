@@ -7,11 +7,11 @@ import { MetaSimulation } from './meta-simulation.ts'
 const SEEDS = [1, 2, 3] as const
 
 const FOUND: readonly (readonly [seed: number, what: string])[] = [
-  [63, 'a node that loses the lead of a group while it starts goes on starting'],
-  [1046, 'a write of which the last sector is missing is cut off, though nothing but one bit of the record table was in there'],
-  [50_245, 'the operator does not take a cluster of which only a node that has just started answers for one without members'],
-  [70_357, 'a node whose registration is never answered in time finds it done'],
-  [93_064, 'a follower that has what a snapshot holds says so, and is sent what follows'],
+  [63, 'a node that loses a leadership during startup still finishes starting'],
+  [1046, 'a write that lacks its last sector is truncated, even if that sector held only one bit of the record table'],
+  [50_245, 'the operator does not mistake a cluster for empty when only a starting node answers'],
+  [70_357, 'a node whose registration always times out discovers that it was applied'],
+  [93_064, "a follower that already has a snapshot's contents reports that, and gets the following entries"],
 ]
 
 const run = async (seed: number): Promise<void> => {

@@ -97,7 +97,7 @@ export const FEED_SCENARIOS: readonly BrokerScenario[] = [
 function rolesIn(stage: Stage): { readonly broker: BrokerNode; readonly source: BrokerNode; readonly other: BrokerNode } {
   const broker = must(
     stage.cluster.servers().find(({ id }) => isBrokerNode(id)),
-    'the story has a broker-only node',
+    'the scenario has a broker-only node',
   )
   if (broker.program?.engine.machines().some(({ storage }) => storage !== 'memory'))
     throw new ScenarioFailure('a broker-only node has a replica of a stored log')

@@ -70,7 +70,7 @@ export const LATE_SCENARIOS: readonly BrokerScenario[] = [
     },
   },
   {
-    name: 'a will is late, and the node at which its client is back has published it already',
+    name: "a will is late, and the client's new node has already published it",
     settings: oneLog('segment'),
     play: async (stage) => {
       const { meta, leader, follower: slow } = await leadApart(stage, 'segment')
@@ -121,7 +121,7 @@ export const LATE_SCENARIOS: readonly BrokerScenario[] = [
   },
   ...(['rocksdb', 'segment'] as const).map(
     (storage): BrokerScenario => ({
-      name: `a replica of type ${storage} begins anew, and leads when a batch comes again`,
+      name: `a replica of type ${storage} is rebuilt, and leads when a batch is retried`,
       nodes: 4,
       // The Raft log is compacted past the replica: by size, or by retention if it holds the records.
       host: { segmentBytes: 16_384, walBytesMax: 32_768, trailingBytes: 4096 },
@@ -160,7 +160,7 @@ export const LATE_SCENARIOS: readonly BrokerScenario[] = [
     }),
   ),
   {
-    name: 'batches wait for room at a leader that stands still until another one leads',
+    name: 'batches wait for capacity at a leader that is paused until it is replaced',
     host: { uncommittedBytesMax: 200 },
     settings: [...oneLog('segment'), 'mqtt.receive_maximum=20'],
     play: async (stage) => {

@@ -31,7 +31,7 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
     },
   },
   {
-    name: 'a node does not reach the leader of a log: only that log waits there',
+    name: 'a node cannot reach the leader of one log, which blocks only that log',
     // With a small window, the subscriber would lag even without a fault.
     settings: ['engine.default_storage=rocksdb', 'engine.default_model=shared', 'engine.stripes=3', 'mqtt.inflight_max=100'],
     play: async (stage) => {
@@ -52,12 +52,12 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
         const next = `other:${other.published};`
         await stage.until('messages of other logs come', () => stage.oracle.hasArrived('guest', next), SUBACK_MS_MAX)
       }
-      if (guest.client.state !== 'online') throw new ScenarioFailure('a client of a node that has the metadata was sent away')
+      if (guest.client.state !== 'online') throw new ScenarioFailure('a node with access to the metadata disconnected a client')
     },
   },
   ...(['shared', 'independent'] as const).map(
     (model): BrokerScenario => ({
-      name: `a client goes on at a node that does not know yet what it has got, with ${model} logs`,
+      name: `a client resumes on a node that does not know yet of the messages it received, with ${model} logs`,
       settings: [`engine.default_model=${model}`],
       play: async (stage) => {
         const [leader, node] = await besideMetadata(stage)
@@ -83,7 +83,7 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
     }),
   ),
   {
-    name: 'topics get logs of their own while a client is away',
+    name: 'per-topic logs are created while a client is offline',
     settings: ['engine.default_model=independent'],
     play: async (stage) => {
       const listener = stage.player('listener', { subscriptions: ALL })
@@ -177,7 +177,7 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
     },
   },
   {
-    name: 'the node that hands out a shared group dies, and the next one does not know yet what was given',
+    name: 'the dispatcher of a shared group dies, and its successor does not know yet what was dispatched',
     play: async (stage) => {
       const [owner, next] = await besideMetadata(stage)
       const group = stage.group('t/#', 'worker-1')
@@ -204,7 +204,7 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
     },
   },
   {
-    name: 'the node that hands out a shared group stands still until others hand it out, and goes on',
+    name: 'the dispatcher of a shared group is paused until it is replaced, and then resumes',
     play: async (stage) => {
       const [owner, ...others] = await besideMetadata(stage)
       const group = stage.group('t/#', 'worker-1')
@@ -225,7 +225,7 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
     },
   },
   {
-    name: 'the node that hands out a shared group cannot save what it gives to a member without a stored session, and dies',
+    name: 'the dispatcher of a shared group cannot save its assignments to a non-persistent member, and dies',
     play: async (stage) => {
       const [owner, next] = await besideMetadata(stage)
       const meta = must(

@@ -18,7 +18,7 @@ const ARRIVAL_MS_MAX = 2_000
 export const NODE_SCENARIOS: readonly BrokerScenario[] = [
   {
     // A broker reads stored messages from its local replica with a cursor, so only the streams from other nodes can build a backlog.
-    name: 'a node reads slowly: what the others have for it does not pile up',
+    name: 'a node reads slowly, and its peers build no backlog for it',
     settings: ['engine.default_replicas=3'],
     play: async (stage) => {
       const slow = stage.random.pick(stage.cluster.nodes())
@@ -75,7 +75,7 @@ export const NODE_SCENARIOS: readonly BrokerScenario[] = [
     },
   },
   {
-    name: 'a message of QoS 0 is published at one node as soon as SUBACK has come from another, and the way between them is slow',
+    name: 'a QoS 0 message is published on one node as soon as SUBACK has come from another, over a slow link',
     play: async (stage) => {
       for (const home of stage.cluster.nodes()) {
         const far = stage.random.pick(stage.others(home))
@@ -95,7 +95,7 @@ export const NODE_SCENARIOS: readonly BrokerScenario[] = [
     },
   },
   {
-    name: 'a client subscribes to many filters in one packet, and a way is slow: it waits for the other nodes once, not for each filter',
+    name: 'a SUBSCRIBE with many filters waits for a slow link once, not once per filter',
     play: async (stage) => {
       const home = stage.random.pick(stage.cluster.nodes())
       const { client } = stage.player('listener', {}, { at: () => home.id })

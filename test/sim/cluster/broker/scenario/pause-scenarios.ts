@@ -23,12 +23,12 @@ type Strike = (stage: Stage, victim: BrokerNode) => void
 export const PAUSE_SCENARIOS: readonly BrokerScenario[] = [
   pause('a node is killed', KILLED_MS_MAX, (_stage, victim) => victim.kill()),
   pause('a node loses power', SILENT_MS_MAX, (_stage, victim) => victim.crash()),
-  pause('a node stands still', SILENT_MS_MAX, (_stage, victim) => victim.pause(10_000)),
+  pause('a node is paused', SILENT_MS_MAX, (_stage, victim) => victim.pause(10_000)),
   pause('a node is cut off', SILENT_MS_MAX, (stage, victim) => stage.isolate(victim)),
-  pause('a node sends and does not hear', SILENT_MS_MAX, (stage, victim) => {
+  pause('a node can send but not receive', SILENT_MS_MAX, (stage, victim) => {
     for (const other of stage.others(victim)) stage.cut(other, victim)
   }),
-  pause('a node hears and does not send', SILENT_MS_MAX, (stage, victim) => {
+  pause('a node can receive but not send', SILENT_MS_MAX, (stage, victim) => {
     for (const other of stage.others(victim)) stage.cut(victim, other)
   }),
   pause('a node stops', KILLED_MS_MAX, (_stage, victim) => victim.stop()),

@@ -11,13 +11,17 @@ for (const scenario of BROKER_SCENARIOS)
   })
 
 const FOUND: readonly (readonly [seed: number, name: string, what: string])[] = [
-  [60_002, 'members of a shared group and its nodes die', 'the end of a stream is noticed when the node has joined anew'],
-  [10, 'a broker loses a shared group while its member is being saved, answers the next one, and dies', 'what is saved is not withdrawn'],
-  [60_057, 'members of a shared group and its nodes die', 'a node that hung saves late what others have been given'],
+  [60_002, 'members of a shared group and its nodes die', 'the end of a stream is noticed after the node has rejoined'],
+  [
+    10,
+    'a broker loses a shared group while its member is being saved, answers the next one, and dies',
+    'a saved assignment is not withdrawn',
+  ],
+  [60_057, 'members of a shared group and its nodes die', 'a node that hung saves assignments that have since gone to other members'],
   [
     1,
     'clients subscribe to a busy topic, and their node dies after the first messages',
-    'what a new subscription passed over does not come later',
+    'messages that a new subscription skipped do not arrive later',
   ],
 ]
 
@@ -27,7 +31,7 @@ for (const [seed, name, what] of FOUND)
       seed,
       scenario: must(
         BROKER_SCENARIOS.find((scenario) => scenario.name === name),
-        'stories keep their names',
+        'scenarios keep their names',
       ),
     }).run()
   })

@@ -26,7 +26,7 @@ export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
     },
   },
   {
-    name: 'a client leaves a node that stands still or is cut off, and the node comes back',
+    name: 'a client leaves a node that is paused or isolated, and the node comes back',
     play: async (stage) => {
       const node = stage.random.pick(stage.cluster.nodes())
       stage.player('source', { topics: TOPICS, everyMs: 60 }, { at: () => stage.others(node)[0]?.id ?? 1 })
@@ -117,7 +117,7 @@ export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
     }),
   ),
   {
-    name: 'a node reaches neither of the others: it keeps its clients, and takes no new ones',
+    name: 'an isolated node keeps its clients and refuses new ones',
     play: async (stage) => {
       const node = stage.random.pick(stage.cluster.nodes())
       // A publisher that waits for an acknowledgement is eventually disconnected.
@@ -128,11 +128,11 @@ export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
       await stage.act(() => stage.isolate(node))
       await stage.runFor(LOST_MS_MAX)
       await refuses(stage, node)
-      if (guest.client.state !== 'online') throw new ScenarioFailure('a client was sent away by a node that is no worse off than any other')
+      if (guest.client.state !== 'online') throw new ScenarioFailure('a node that is no worse off than any other disconnected a client')
     },
   },
   {
-    name: 'a node reaches the others but for the leader of the metadata: its clients go there',
+    name: 'a node reaches every peer except the metadata leader, and its clients fail over',
     play: async (stage) => {
       const leader = stage.cluster.leaderOf(GROUP.metadata) ?? stage.random.pick(stage.cluster.nodes())
       const node = stage.random.pick(stage.others(leader))
@@ -151,7 +151,7 @@ export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
     },
   },
   {
-    name: 'two of three nodes are gone: clients of the third stay and hear each other at QoS 0',
+    name: 'two of three nodes are down: clients of the third stay connected and exchange QoS 0 messages',
     play: async (stage) => {
       const node = stage.random.pick(stage.cluster.nodes())
       const at = (): number => node.id

@@ -16,8 +16,8 @@ const PAUSE_MS = 70_000
 
 const FATES = [
   { fate: 'is cut off until it is fenced', awayMs: CUT_MS, moves: false },
-  { fate: 'stands still until it is fenced', awayMs: PAUSE_MS, moves: false },
-  { fate: 'stands still, is fenced when the device has left it', awayMs: PAUSE_MS, moves: true },
+  { fate: 'is paused until it is fenced', awayMs: PAUSE_MS, moves: false },
+  { fate: 'is paused, is fenced when the device has left it', awayMs: PAUSE_MS, moves: true },
 ] as const
 
 const FENCE_SCENARIOS: readonly BrokerScenario[] = FATES.map(
