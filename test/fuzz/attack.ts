@@ -21,12 +21,12 @@ export function attackOf(seed: number): Attack {
   const packets = attackSession(chance)
   // Some sessions stay valid, to reach states that corrupted ones never do.
   const mutations = chance.once(3) ? 0 : 1 + chance.below(4)
-  for (let left = mutations; left > 0 && packets.length > 0; left--) damage(chance, packets)
+  for (let left = mutations; left > 0 && packets.length > 0; left--) corrupt(chance, packets)
   return { chunks: cut(chance, Buffer.concat(packets)), ending: chance.once(3) ? 'destroy' : 'end', lingerMs: chance.pick([0, 1, 20, 60]) }
 }
 
 /** Corrupts one packet, or swaps two. */
-function damage(chance: Seeded, packets: Buffer[]): void {
+function corrupt(chance: Seeded, packets: Buffer[]): void {
   const at = chance.below(packets.length)
   const packet = packets[at] as Buffer
   const start = bodyStart(packet)

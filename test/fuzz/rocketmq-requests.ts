@@ -50,17 +50,17 @@ function encodeField(field: Protobuf.Field, body: Buffer, value: number): Buffer
     : Buffer.concat([varint(field.id * 8), varint(value)])
 }
 
-/** A well-formed message of about `room` bytes at most, whose fields repeat up to and beyond their limits. */
-function generate(random: Seeded, type: Protobuf.Type, room: number): Buffer {
+/** A well-formed message of about `budget` bytes at most, whose fields repeat up to and beyond their limits. */
+function generate(random: Seeded, type: Protobuf.Type, budget: number): Buffer {
   const parts = type.fieldsArray.map((field) => {
     if (random.once(3)) return EMPTY
     const limit = REQUEST_LIMITS.countsMax.get(`${type.name}.${field.name}`) ?? 1
     const wanted = random.once(40) ? limit * 16 + 1 : random.pick([1, 1, 1 + random.below(limit), limit])
-    const count = Math.max(1, Math.min(wanted, Math.floor(room / 2)))
+    const count = Math.max(1, Math.min(wanted, Math.floor(budget / 2)))
     const nested = nestedOf(field)
     const text = (): Buffer =>
-      Buffer.alloc(random.below(Math.min(room / count, random.pick([1, 12, 200, 5_000])) + 1), random.pick([0x61, 0xff]))
-    const body = nested === null ? text() : generate(random, nested, Math.floor(room / count))
+      Buffer.alloc(random.below(Math.min(budget / count, random.pick([1, 12, 200, 5_000])) + 1), random.pick([0x61, 0xff]))
+    const body = nested === null ? text() : generate(random, nested, Math.floor(budget / count))
     return repeat(encodeField(field, body, random.below(2 ** 31)), count)
   })
   return Buffer.concat(random.once(8) ? [...parts, delimited(UNKNOWN_FIELD, random.bytes(8))] : parts)

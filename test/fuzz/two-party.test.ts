@@ -36,7 +36,7 @@ const BYSTANDERS = 2
 const seedOf = (index: number): number => Math.imul(SEED + 1, 0x9e3779b1) ^ Math.imul(index + 1, 0x85ebca6b)
 
 class Attackers {
-  /** The attacks under way, and the last ones before them. */
+  /** The attacks in progress, and the most recent finished ones. */
   readonly #recent: number[] = []
   readonly #endMs: number
   #next = FIRST

@@ -43,7 +43,7 @@ export function logStoreSuite(name: string, traits: LogStoreTraits, fixture: () 
       surviving(scenario)
       droppingPermanently(scenario)
     } else
-      scenario('nothing survives', async (create) => {
+      scenario('a volatile store is empty after a restart', async (create) => {
         const store = await opened(create)
         await store.write([{ group: 1, entries: entries(1, 3, 1) }], SYNC)
         await store.close()
@@ -68,7 +68,7 @@ function appending(scenario: Scenario): void {
     await store.close()
   })
 
-  scenario('entries of all kinds and sizes come back as they were written', async (create) => {
+  scenario('entries of all types and sizes round-trip', async (create) => {
     const store = await opened(create)
     const written = [
       entry(1, 1, '', 'empty'),
@@ -156,7 +156,7 @@ function reading(scenario: Scenario): void {
 }
 
 function readingPieces(scenario: Scenario): void {
-  scenario('pieces are the bytes of their entries, wherever those are', async (create) => {
+  scenario('range reads return the right bytes of their entries, wherever those are stored', async (create) => {
     const store = await opened(create)
     const sizes = [40, 90_000, 700, 300_000, 0, 64, 5000]
     const written = sizes.map((size, at) => Buffer.from(Array.from({ length: size }, (_, byte) => (byte * 7 + at) & 0xff)))
@@ -181,7 +181,7 @@ function readingPieces(scenario: Scenario): void {
     await store.close()
   })
 
-  scenario('a piece of an entry that is not there is out of range, and one beyond the end of its entry is damage', async (create) => {
+  scenario("a range read of a missing entry is out of range, and one past its entry's end is corruption", async (create) => {
     const store = await opened(create)
     await store.write([{ group: 1, start: start(4, 2), entries: entries(5, 6, 2) }], SYNC)
     const piece = (index: number, length: number) => ({ index, offset: 1, length })
@@ -261,7 +261,7 @@ function starting(scenario: Scenario): void {
 }
 
 function freeing(scenario: Scenario): void {
-  scenario('compacting the holders to where they are asked to frees bytes', async (create) => {
+  scenario('compacting the groups that hold old files to the requested index frees space', async (create) => {
     const store = await opened(create)
     await store.write([{ group: 9, hardState: hardState(4, 2, 0), start: start(0, 0), entries: [] }], SYNC)
     for (let index = 1; index <= 40; index++) {

@@ -64,7 +64,7 @@ export async function packStoreSuite(context: TestContext, table: Table): Promis
       assert.ok(found[at]?.equals(bytes.subarray(offset, offset + length)), `${offset}+${length}`)
   })
 
-  await context.test('a range beyond the end is damage, whatever the size of the object', async () => {
+  await context.test('a range beyond the end is corruption, whatever the size of the object', async () => {
     for (const size of [0, 10, MIB]) {
       const name = `ends/${size}`
       await store.put(name, [noise(3, size)])
@@ -78,7 +78,7 @@ export async function packStoreSuite(context: TestContext, table: Table): Promis
     )
   })
 
-  await context.test('lists ascend by bytes, and a prefix is no pattern and need not end with a part', async () => {
+  await context.test('listings are in byte order, and a prefix is literal and may end inside a path segment', async () => {
     const names = [
       'order/a-1',
       'order/a.1',
@@ -100,7 +100,7 @@ export async function packStoreSuite(context: TestContext, table: Table): Promis
     assert.deepEqual(await namesIn(store, 'order/', 'p'), [])
   })
 
-  await context.test('what is removed is gone for all, and its neighbours stay', async () => {
+  await context.test('a removed object is gone for all nodes, and other objects stay', async () => {
     for (const name of ['gone/a', 'gone/ab']) await store.put(name, [noise(4, MIB + 1)])
     await other.remove(['gone/a', 'gone/never'])
     await failure(store.read('gone/a', [{ offset: MIB, length: 1 }]), 'notFound')
@@ -133,7 +133,7 @@ export async function networkSuite(
   const [direct, table] = [openStore(context, tableAt(port)), tableAt(proxy.port)]
   const bytes = noise(5, 3 * MIB)
 
-  await context.test('one connection serves call after call, and its loss is not noticed', async (part) => {
+  await context.test('one connection is reused across calls, and is transparently replaced when lost', async (part) => {
     const store = openStore(part, table)
     assert.equal(proxy.connections, 0)
     await store.put('net/kept', [bytes])
@@ -145,7 +145,7 @@ export async function networkSuite(
     await assertHolds(store, 'net/kept', bytes)
   })
 
-  await context.test('a write that is cut off leaves nothing, and the next one works', async (part) => {
+  await context.test('an interrupted write leaves nothing, and the next one succeeds', async (part) => {
     const store = openStore(part, table)
     proxy.inject({ kind: 'cut', afterBytes: 2.5 * MIB })
     await failure(store.put('net/cut', [bytes]), 'unreachable')
@@ -156,7 +156,7 @@ export async function networkSuite(
     await assertHolds(direct, 'net/cut', bytes)
   })
 
-  await context.test('a write whose answer is lost ends with the node, and can be repeated', async (part) => {
+  await context.test('a write whose reply is lost is aborted at shutdown, and can be retried', async (part) => {
     const archives = openArchives(part, { ...table, timeout: '1h' })
     proxy.inject({ kind: 'swallow', after: finalBytes })
     const ended = failure(storeOf(archives).put('net/lost', [bytes]), 'unreachable', /closed/)

@@ -141,7 +141,7 @@ function appending(scenario: Scenario): void {
     assert.deepEqual(positions(await harness.read(['#'])), [end, end + 1, end + 2])
   })
 
-  scenario('what is appended before an earlier append is answered comes after it', async (harness) => {
+  scenario('pipelined appends keep their order', async (harness) => {
     const bases: number[] = []
     for (let at = 0; at < 5; at++)
       harness.store.append(harness.log, batchOf([{ topic: SHARD, payload: String(at) }]), (outcome) => {
@@ -168,7 +168,7 @@ function reading(scenario: Scenario): void {
     assert.deepEqual(await harness.read(['nobody']), [])
   })
 
-  scenario('a read of few bytes returns at least one record, and the pages together are the whole', async (harness) => {
+  scenario('a read with a small limit returns at least one record, and paging returns all', async (harness) => {
     for (let at = 0; at < 30; at++) await harness.write(`t/${at % 7}`, `t/${at % 3}`, 'other')
     const whole = await harness.read(['t/+'])
     assert.equal(whole.length, 60)
@@ -179,7 +179,7 @@ function reading(scenario: Scenario): void {
     )
   })
 
-  scenario('a read at the end says so, and one from beyond it goes on at the end', async (harness) => {
+  scenario('a read reports the end of the log, and one beyond it resumes at the end', async (harness) => {
     await harness.write('a', 'b')
     const atEnd = await harness.store.read({ log: harness.log, from: 2, filters: ['#'], bytesMax: 1 })
     assert.deepEqual({ next: atEnd.next, atEnd: atEnd.atEnd, from: atEnd.from, batches: atEnd.batches.length }, END_AT_TWO)
@@ -198,7 +198,7 @@ function reading(scenario: Scenario): void {
     )
   })
 
-  scenario('the place of a time misses no record appended at or after it', async (harness) => {
+  scenario('timestamp lookup misses no record appended at or after that time', async (harness) => {
     for (let at = 0; at < 5; at++) {
       await harness.write('a')
       await harness.pass(1000)
@@ -241,33 +241,30 @@ function readingByKey(scenario: Scenario): void {
 }
 
 function following(scenario: Scenario): void {
-  scenario(
-    'a registered interest gets every record from the position it was told, in order, and none when it is taken back as often',
-    async (harness) => {
-      const sink = new NotingSink()
-      harness.store.attach(sink)
-      await harness.write('a/1')
-      await harness.store.register('a/+')
-      const [started] = (await harness.store.register('a/+')).filter(({ log }) => log === harness.log)
-      // The filter would not match the topic of a dedicated log. Only this suite writes other topics to such a log.
-      assert.equal(started?.position, harness.traits.model === 'shared' ? 1 : undefined)
-      await harness.write('a/1', 'b')
-      await harness.write('c')
-      harness.store.deregister('a/+')
-      await harness.write('a/2')
-      harness.store.deregister('a/+')
-      await harness.write('a/3')
-      assert.deepEqual(
-        sink.of(harness.log).filter(({ topic }) => topic.startsWith('a/')),
-        [
-          { position: 1, topic: 'a/1', payload: 'a/1' },
-          { position: 4, topic: 'a/2', payload: 'a/2' },
-        ],
-      )
-    },
-  )
+  scenario('a registered filter gets every record from its start position in order, and none once fully deregistered', async (harness) => {
+    const sink = new NotingSink()
+    harness.store.attach(sink)
+    await harness.write('a/1')
+    await harness.store.register('a/+')
+    const [started] = (await harness.store.register('a/+')).filter(({ log }) => log === harness.log)
+    // The filter would not match the topic of a dedicated log. Only this suite writes other topics to such a log.
+    assert.equal(started?.position, harness.traits.model === 'shared' ? 1 : undefined)
+    await harness.write('a/1', 'b')
+    await harness.write('c')
+    harness.store.deregister('a/+')
+    await harness.write('a/2')
+    harness.store.deregister('a/+')
+    await harness.write('a/3')
+    assert.deepEqual(
+      sink.of(harness.log).filter(({ topic }) => topic.startsWith('a/')),
+      [
+        { position: 1, topic: 'a/1', payload: 'a/1' },
+        { position: 4, topic: 'a/2', payload: 'a/2' },
+      ],
+    )
+  })
 
-  scenario('a record is handed on before its append is answered, and can be read by then', async (harness) => {
+  scenario('a record is delivered and readable before its append is acknowledged', async (harness) => {
     const order: string[] = []
     harness.store.attach({ onCommitted: () => order.push('handed on') })
     await harness.store.register('#')
@@ -295,7 +292,7 @@ function remembering(scenario: Scenario): void {
     assert.equal((await harness.read(['a'])).length, 4)
   })
 
-  scenario('what is forgotten of a publisher leaves those of others', async (harness) => {
+  scenario("forgetting one publisher's sequences keeps those of others", async (harness) => {
     await harness.append(once, { ...once, sequence: 12 }, { ...once, publisher: 8 })
     await finished(harness, harness.store.forget([7, 9]))
     assert.deepEqual(await harness.store.unreleased(7), [])
@@ -304,7 +301,7 @@ function remembering(scenario: Scenario): void {
 }
 
 function surviving(scenario: Scenario): void {
-  scenario('R8: what was answered is there after a crash: records, order, times and sequences', async (harness) => {
+  scenario('R8: acknowledged records survive a crash with their order, timestamps and sequences', async (harness) => {
     await harness.write('a', 'b')
     await harness.append({ topic: 'a', publisher: 7, sequence: 11 })
     const before = await harness.read(['#'])

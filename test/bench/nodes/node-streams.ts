@@ -7,7 +7,7 @@ import { once } from 'node:events'
 import type { DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
 import { CryptoRandom, directSocket, NodeClock } from '#runtime'
 import { createClusterGrpc } from '../../../src/server/grpc/index.ts'
-import { RememberedPeers } from '../../unit/server/grpc/grpc-bench.ts'
+import { RememberedPeers } from '../../unit/server/grpc/grpc-test-node.ts'
 
 const MIB = 1024 * 1024
 const SIZES = [100, 1024, 16 * 1024, 64 * 1024, 256 * 1024]

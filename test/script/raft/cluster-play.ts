@@ -1,22 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
-// The commands of the scripts about several replicas. Each answers with what changed, one line for each replica, and what came out.
-//   cluster voters=1,2,3 [learners=4] [spare=5] [inflight=N] [kept=BYTES]   a group that begins empty; a spare node has not heard of it
+// Commands of the multi-replica scripts. Each prints its output and one line per changed replica.
+//   cluster voters=1,2,3 [learners=4] [spare=5] [inflight=N] [kept=BYTES]   an empty group; a spare node is not a member yet
 //   cluster voters=1 spare=2 begun=alone     the same, but no entry of the log names the first voters
 //   given N log=1,1,2 [term=T] [commit=I]     before anything else: the terms of the entries that N has
-//   timeout N                                 N waits for a leader until it stands for election
-//   campaign N                                N stands at once, without asking first
+//   timeout N                                 N ticks until its election timeout
+//   campaign N                                N campaigns immediately, without a pre-vote
 //   tick N [COUNT]
-//   settle                                    everybody writes, applies and answers until all is quiet; no time passes
+//   settle                                    all nodes write, apply and reply until idle; no time passes
 //   elect N                                   the others hear of no leader for an election timeout, N longer; then settle
-//   write N | durable N | sync N | apply N    one step of that: taken to be written; is durable; both; one page is applied
-//   deliver A>B [KIND] | drop A>B [KIND]      messages that are under way: all of them, or those of a kind
+//   write N | durable N | sync N | apply N    start a write; complete it; both; apply one page
+//   deliver A>B [KIND] | drop A>B [KIND]      in-flight messages: all of them, or those of a kind
 //   copy A>B [KIND] | late A>B                the network keeps copies, and delivers them later
-//   cut A B ... | heal                        no two of these hear each other, unless joined by +: cut 1 2+3
+//   cut A B ... | heal                        partition these nodes, except those joined by +: cut 1 2+3
 //   propose N NAME | conf N +4 ~2 -1 | transfer N TO | read N | compact N INDEX | unreachable N OTHER
-//   snapshot A>B | fail A>B                   the transfer of a snapshot that A owes B is done, or is not
-//   crash N | behind N INDEX | restart N      behind: of the state machine only what is up to INDEX was durable
-//   forget N INDEX                            the disk loses entries above INDEX that it had promised to keep
-//   forgetful N                               whom N has found to have forgotten
+//   snapshot A>B | fail A>B                   the pending snapshot transfer from A to B succeeds, or fails
+//   crash N | behind N INDEX | restart N      behind: the state machine was durable only up to INDEX
+//   forget N INDEX                            the disk loses synced entries above INDEX
+//   forgetful N                               the peers that N knows to have lost entries
 //   queue | state
 import assert from 'node:assert/strict'
 import { type ConfChange, encodeConfChange } from '../../../src/raft/core/conf-change.ts'
@@ -267,7 +267,7 @@ export class ClusterPlayer {
   #transferSnapshot(link: string, isDone: boolean): void {
     const [from = 0, to = 0] = link.split('>').map(Number)
     const { up: core, snapshotsTo, applied } = this.#member(from)
-    assert.ok(snapshotsTo.includes(to), `node ${from} owes node ${to} a snapshot`)
+    assert.ok(snapshotsTo.includes(to), `node ${from} has a pending snapshot for node ${to}`)
     snapshotsTo.splice(snapshotsTo.indexOf(to), 1)
     if (!isDone) {
       core.snapshotDone(to, undefined)
@@ -326,7 +326,7 @@ export class ClusterPlayer {
 
   #member(node: NodeId): Member {
     const member = this.#members.get(node)
-    assert.ok(member, `node ${node} belongs to the story`)
+    assert.ok(member, `node ${node} belongs to the scenario`)
     return member
   }
 

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// The commands of the raft scripts. Each answers with what changed and what came out, one line each.
+// Commands of the single-replica scripts. Each prints its state changes and output, one per line.
 //   new [uncommitted=BYTES] [reads=COUNT]   a new group of which node 1 is the only voter
 //   lead                                    elected, and the first entry of the term is applied
 //   tick | campaign | propose NAME [bytes=N] | read | compact INDEX | state
-//   step KIND from=NODE term=TERM           a message from elsewhere
-//   write                                   takes what is ready; the disk is busy with it
-//   durable                                 the disk has it, and the core is told
-//   stored                                  the disk has it, and the core is not told
+//   step KIND from=NODE term=TERM           a message from another node
+//   write                                   starts writing the next Ready
+//   durable                                 the write is durable, and the core is notified
+//   stored                                  the write is durable, but the core is not notified
 //   apply [bytes=N]                         applies one page
 //   reads                                   the reads that are decided
-//   restart                                 the process ends and begins again
+//   restart                                 restarts the process
 import assert from 'node:assert/strict'
 import type { Message } from '../../../src/raft/core/message.ts'
 import type { Ready } from '../../../src/raft/core/ready.ts'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the operator's commands ask of which node, and in which order (R34, R35).
+// Which requests the cluster commands send to which node, and in what order (R34, R35).
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
@@ -29,7 +29,7 @@ async function run(cluster: FakeCluster, line: string, clock = new WaitingClock(
 }
 
 describe('ctl cluster status', () => {
-  it('finds all nodes from one, and shows who votes, learns, leads and lags', async () => {
+  it('discovers all nodes from one, and shows voters, learners, leaders and lag', async () => {
     const cluster = new FakeCluster([1, 2])
     cluster.groups[1]?.learners.push(3)
     cluster.addresses.set(3, 'h3:1')
@@ -62,7 +62,7 @@ describe('ctl cluster status', () => {
 })
 
 describe('ctl cluster add', () => {
-  it('tells the address first, then has the leader of each group add a learner; a second time there is nothing to do', async () => {
+  it("registers the address, then has each group's leader add a learner, and is idempotent", async () => {
     const cluster = new FakeCluster([1, 2])
     for (const group of cluster.groups) group.leader = group.group === 1 ? 1 : 2
     assert.ok((await run(cluster, 'add 3 h3:1')).isDone)
@@ -79,7 +79,7 @@ describe('ctl cluster add', () => {
     assert.deepEqual(cluster.changes, [])
   })
 
-  it('what passes is tried again, what does not pass ends it, and so does the time', async () => {
+  it('transient errors are retried until the timeout, and permanent ones fail the command', async () => {
     const cluster = new FakeCluster([1, 2])
     cluster.failures.push(ERROR_CODES.notLeader, ERROR_CODES.conflict, ERROR_CODES.outcomeUnknown, ERROR_CODES.proposalDropped)
     assert.ok((await run(cluster, 'add 3 h3:1')).isDone)
@@ -117,7 +117,7 @@ describe('ctl cluster, while nodes start', () => {
       assert.deepEqual(cluster.changes, changes)
     })
 
-  it('gives up when no leader is heard in time, and says so', async () => {
+  it('fails with a message when no leader is found in time', async () => {
     const cluster = new FakeCluster([2, 1])
     cluster.down.add(2)
     const { isDone, err } = await run(cluster, 'remove 3')
@@ -128,14 +128,14 @@ describe('ctl cluster, while nodes start', () => {
 })
 
 describe('ctl cluster promote', () => {
-  it('R34 a learner gets its vote once it has applied what was committed when it was asked for', async () => {
+  it('R34 a learner is promoted once it has applied everything committed before the request', async () => {
     const cluster = new FakeCluster([1, 2])
     await run(cluster, 'add 3 h3:1')
     cluster.applied.set(3, 9)
     const clock = new WaitingClock()
     clock.waits.push(() => {
       assert.ok(cluster.groups.every(({ voters }) => !voters.includes(3)))
-      // Others write on: that is not waited for.
+      // Later writes are not waited for.
       for (const group of cluster.groups) group.commit = 99
       cluster.applied.set(3, 10)
     })
@@ -145,7 +145,7 @@ describe('ctl cluster promote', () => {
     assert.deepEqual(cluster.changes.slice(-2), ['promote 1 3', 'promote 256 3'])
   })
 
-  it('of a node alone and two learners, both get their votes in one change, once both have caught up; after each step the next one is named', async () => {
+  it("a single node's two learners are promoted in one change once both have caught up, and each step names the next", async () => {
     const cluster = new FakeCluster([1])
     assert.match((await run(cluster, 'add 2 h2:1')).out, /Add a third node first, .* robustmq ctl cluster promote 2 NODE/)
     assert.match((await run(cluster, 'add 3 h3:1')).out, /nodes 2 and 3 in one change: robustmq ctl cluster promote 2 3\n/)
@@ -159,7 +159,7 @@ describe('ctl cluster promote', () => {
     assert.match((await run(cluster, 'add 4 h4:1')).out, /works as a learner/)
   })
 
-  it('a node of the metadata alone gets no vote in logs, which it does not have', async () => {
+  it('a meta-only node is not promoted in log groups', async () => {
     const cluster = new FakeCluster([1, 2], [1, 0x1000])
     cluster.withoutLogs.add(3)
     cluster.addresses.set(3, 'h3:1')
@@ -168,7 +168,7 @@ describe('ctl cluster promote', () => {
     assert.deepEqual(cluster.changes, ['addLearner 1 3', 'promote 1 3'])
   })
 
-  it('whoever promotes one of two nodes is told what is missing', async () => {
+  it('promoting one of two nodes reports what is missing', async () => {
     const cluster = new FakeCluster([1])
     await run(cluster, 'add 2 h2:1')
     assert.match(
@@ -177,7 +177,7 @@ describe('ctl cluster promote', () => {
     )
   })
 
-  it('R34 a node that does not answer, or was not added, gets none', async () => {
+  it('R34 a node that is unresponsive or was never added is not promoted', async () => {
     const cluster = new FakeCluster([1, 2])
     assert.match((await run(cluster, 'promote 3')).err, /node 3 is not in 2 groups.*first, robustmq ctl cluster add 3/)
     await run(cluster, 'add 3 h3:1')
@@ -188,7 +188,7 @@ describe('ctl cluster promote', () => {
 })
 
 describe('ctl cluster remove', () => {
-  it('R34 takes the vote first, then the place, that in the metadata last, and then the address', async () => {
+  it('R34 demotes the node, removes it from each group with the metadata last, and then removes its address', async () => {
     const cluster = new FakeCluster([1, 2, 3])
     cluster.down.add(3)
     assert.ok((await run(cluster, 'remove 3')).isDone)
@@ -196,7 +196,7 @@ describe('ctl cluster remove', () => {
     assert.match((await run(cluster, 'remove 3')).out, /nothing to do/)
   })
 
-  it('R37 a leader hands over to the voter that has got farthest before it goes', async () => {
+  it('R37 a leader transfers leadership to the most up-to-date voter before it is removed', async () => {
     const cluster = new FakeCluster([1, 2, 3], [1])
     cluster.applied.set(2, 5)
     assert.ok((await run(cluster, 'remove 1')).isDone)
@@ -220,7 +220,7 @@ describe('ctl cluster, and the logs of messages', () => {
     return { cluster, log }
   }
 
-  it('a node keeps its place in the metadata until no log needs its vote', async () => {
+  it('a node stays in the metadata group until no log needs its vote', async () => {
     const { cluster, log } = withLog([3], [1, 2])
     const clock = new WaitingClock()
     clock.waits.push(() => {
@@ -233,7 +233,7 @@ describe('ctl cluster, and the logs of messages', () => {
     assert.deepEqual(cluster.changes, ['addLearner 1 3', 'remove 1 3', 'no address 3'])
   })
 
-  it('the only node with a vote in a log is not removed while it is away, unless its messages are given up', async () => {
+  it("a log's only voter is not removed while it is down, unless its messages are abandoned", async () => {
     const { cluster, log } = withLog([3], [1, 2])
     log.leader = 0
     cluster.down.add(3)
@@ -278,7 +278,7 @@ describe('ctl cluster, and the logs of messages', () => {
     assert.deepEqual([clock.nowMs, cluster.changes, [...cluster.drained]], [0, [], []])
   })
 
-  it('who adds and promotes a node waits until the logs have followed, but for those whose voters are away', async () => {
+  it("add and promote wait for the logs' membership to follow, except logs whose voters are down", async () => {
     const { cluster, log } = withLog([1], [2, 3])
     log.votesMax = 5
     log.voters = [1, 2, 3]
@@ -293,7 +293,7 @@ describe('ctl cluster, and the logs of messages', () => {
 })
 
 describe('ctl cluster transfer', () => {
-  it('of all groups or of one, to a voter only', async () => {
+  it('transfers all groups or one, and only to a voter', async () => {
     const cluster = new FakeCluster([1, 2])
     assert.ok((await run(cluster, 'transfer 2 --group 256')).isDone)
     assert.deepEqual(
@@ -306,7 +306,7 @@ describe('ctl cluster transfer', () => {
     assert.match((await run(cluster, 'transfer 1 --group 7')).err, /there is no group 7/)
   })
 
-  it('--json tells of success and failure with a code', async () => {
+  it('--json reports success, or failure with an error code', async () => {
     const cluster = new FakeCluster([1, 2])
     const { node, done } = JSON.parse((await run(cluster, 'transfer 2 --json')).out) as Record<string, unknown>
     assert.deepEqual([node, done], [2, true])
@@ -315,7 +315,7 @@ describe('ctl cluster transfer', () => {
   })
 })
 
-it('a change outlasts a moment in which no node answers', async () => {
+it('a change survives a brief period in which no node answers', async () => {
   const cluster = new FakeCluster([1, 2])
   const clock = new WaitingClock()
   cluster.failures.push(ERROR_CODES.notLeader)

@@ -86,7 +86,7 @@ export class ModelKv implements Kv {
   }
 
   /** The keys, in latin1, that verification reports as corrupt. */
-  readonly damagedKeys = new Set<string>()
+  readonly corruptKeys = new Set<string>()
 
   async verify(range: KvRange): Promise<KvVerification> {
     const pairs = await this.scan(range)
@@ -94,7 +94,7 @@ export class ModelKv implements Kv {
     return {
       bytes: pairs.reduce((sum, { key, value }) => sum + key.length + value.length, 0),
       next: last && Buffer.concat([last, Buffer.alloc(1)]),
-      damaged: pairs.flatMap(({ key }) => (this.damagedKeys.has(key.toString('latin1')) ? [key] : [])),
+      damaged: pairs.flatMap(({ key }) => (this.corruptKeys.has(key.toString('latin1')) ? [key] : [])),
     }
   }
 

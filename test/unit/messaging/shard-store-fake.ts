@@ -86,7 +86,7 @@ export class FakeShardStore implements ShardStore {
     this.appends.push({ log, batch, done })
   }
 
-  /** Commits the oldest append that is under way, or a given one. */
+  /** Commits the oldest pending append, or the given one. */
   commit(append: Append | undefined = this.appends[0]): void {
     if (append === undefined) throw new Error('nothing is under way')
     this.appends.splice(this.appends.indexOf(append), 1)

@@ -12,7 +12,7 @@ import { MemoryKv } from './memory-kv.ts'
 export const NOW_MS = 1_700_000_000_000
 const FIRST_GROUP = { metadata: 1, offset: 100, data: 200 } as const
 
-/** A clock that stands still, and fires its timers when the test says so. */
+/** A frozen clock whose timers the test fires. */
 export class StoppedClock implements Clock {
   nowMs = NOW_MS
   readonly timers: { readonly delayMs: number; readonly fire: () => void; cancelled: boolean }[] = []
@@ -64,7 +64,7 @@ export interface MetaNode {
   readonly dataSignals: readonly AppliedSignal[]
   /** Creates another node's service on the same groups. `leads`: whether it leads the data groups. `clock`: its own clock. */
   another(leads: () => boolean, clock?: Clock, options?: { readonly seesWrites: boolean }): MetaService
-  /** Resolves when nothing is under way in any group. */
+  /** Resolves when all groups are idle. */
   idle(): Promise<void>
 }
 

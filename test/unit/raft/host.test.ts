@@ -307,7 +307,7 @@ test('log space is not reclaimed before the new start is durable', async () => {
   assert.equal(node.store.reclaims, 1)
 })
 
-test('proposals go on while the log is reclaimed', async () => {
+test('proposals continue while the log is reclaimed', async () => {
   const node = await startNode({ options: { walBytesMax: 1000 } })
   let finish: (index: number) => void = () => assert.fail('nothing was persisted')
   node.machine.persist = () => new Promise((resolve) => (finish = resolve))

@@ -11,7 +11,7 @@ import { Node, STOP_MS_MAX } from '../../../roles/node.ts'
 const LOGGER: Logger = { log: () => undefined, scope: () => LOGGER }
 
 /** A manually advanced clock. */
-class HandClock implements Clock {
+class ManualClock implements Clock {
   readonly #timers = new Set<{ readonly dueMs: number; readonly fire: () => void }>()
   #nowMs = 0
 
@@ -49,7 +49,7 @@ class HandClock implements Clock {
 
 function stage() {
   const events: string[] = []
-  const clock = new HandClock()
+  const clock = new ManualClock()
   const component = (name: string, rest: Partial<Component> = {}): Component => ({
     name,
     start: async () => void events.push(`start ${name}`),
@@ -79,7 +79,7 @@ describe('Node', () => {
     assert.deepEqual(node.unready(), ['node: stopping'])
   })
 
-  it('stop during the start lets the component under way finish, starts no other, and stops it', async () => {
+  it('stop during the start lets the starting component finish, starts no other, and stops it', async () => {
     const { events, component, node } = stage()
     let finish = (): void => undefined
     const slow = component('meta', {

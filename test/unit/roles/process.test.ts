@@ -97,7 +97,7 @@ describe('robustmq', () => {
     assert.equal(run.stdout.split('\n').length, 2, 'one line')
   })
 
-  it('a second node on the same data exits with 1 and names the directory; the first one goes on', async () => {
+  it('a second node on the same data exits with 1 and names the directory; the first one keeps running', async () => {
     const port = await freePort()
     const first = launch(options('shared', port))
     await ready(first)

@@ -20,7 +20,7 @@ const key = (text: string): Buffer => Buffer.from(text, 'latin1')
 const put = (name: string, value: string) => ({ key: key(name), value: key(value) })
 
 /** A manually advanced clock. */
-class HandClock {
+class ManualClock {
   #fire: (() => void) | undefined
   after(_delayMs: number, fire: () => void): Timer {
     this.#fire = fire
@@ -38,7 +38,7 @@ class Crashes {
     return this.reasons.at(-1) as PlatformError
   }
   readonly options = {
-    clock: new HandClock(),
+    clock: new ManualClock(),
     crash: (reason: Error): void => {
       this.reasons.push(reason as PlatformError)
     },

@@ -225,12 +225,12 @@ describe('a request', () => {
     logs.beforeRead = ({ from }) => {
       if (from < 200) throw new PlatformError(ERROR_CODES.notReady, 'the archive does not answer')
     }
-    const away = { code: ERROR_CODES.notReady, message: /try again later: the archive does not answer/ }
+    const down = { code: ERROR_CODES.notReady, message: /try again later: the archive does not answer/ }
     const first = await find({ range: { ...ALL, isNewestFirst: true } })
     assert.equal(first.messages.length, 256)
-    assert.match(first.cutShort ?? '', away.message)
-    await assert.rejects(find({ after: first.next }), away)
-    await assert.rejects(series(), away)
+    assert.match(first.cutShort ?? '', down.message)
+    await assert.rejects(find({ after: first.next }), down)
+    await assert.rejects(series(), down)
     logs.beforeRead = () => {}
     assert.equal((await find({ after: first.next })).messages.length, 244)
   })
@@ -256,7 +256,7 @@ describe('a request', () => {
     assert.equal(logs.reads, 2)
   })
 
-  it('is refused while too many are under way', async () => {
+  it('is refused while too many are running', async () => {
     const { find, fill } = open()
     fill(1)
     const running = Array.from({ length: REQUESTS_MAX }, () => find())

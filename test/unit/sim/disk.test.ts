@@ -185,7 +185,7 @@ describe('faults of the simulated disk', () => {
     assert.deepEqual(await disk.space(), { freeBytes: 1000, sizeBytes: 1000 })
   })
 
-  it('damage outlives a sync and a power loss', async () => {
+  it('corruption survives a sync and a power loss', async () => {
     const disk = await written(sectors(1, 1), 0, Buffer.alloc(0))
     disk.damage('file', 3, 0x80)
     await (await disk.open('file', 'open')).sync()

@@ -76,7 +76,7 @@ it('an unconfirmed write of a dead process may or may not be there, and its prom
   assert.deepEqual([...outcomes].sort(), ['', 'a=1'])
 })
 
-it('an iterator keeps its view over a hundred thousand keys while writes go on', async () => {
+it('an iterator keeps its view over a hundred thousand keys while writes continue', async () => {
   const world = new World({ seed: 1 })
   const kv = new SimKvStore(world, world.random.stream('kv'), CONDITIONS).open(new Incarnation(1, 1))
   const name = (at: number): string => `k${String(at).padStart(6, '0')}`

@@ -63,8 +63,8 @@ it('detects a client that does not acknowledge its messages', async () => {
 })
 
 it('reports an expired session, even after the client reconnects without its subscriptions', async () => {
-  const lasting = { clean: false, properties: { sessionExpiryInterval: 3 } }
-  const client = await node.connect('sleeper', lasting)
+  const persistent = { clean: false, properties: { sessionExpiryInterval: 3 } }
+  const client = await node.connect('sleeper', persistent)
   await client.subscribeAsync('news', { qos: 1 })
   await client.publishAsync('news', 'x', { qos: 1 })
   await client.endAsync()
@@ -72,7 +72,7 @@ it('reports an expired session, even after the client reconnects without its sub
   while ((await node.request('/sessions/sleeper')).status !== 404) last = (await diagnose('sleeper', 'news')).data[0]?.code ?? ''
   assert.equal(last, 'away')
   assert.match(await causeOf('sleeper', 'news'), /^session-expired: /)
-  await node.connect('sleeper', lasting)
+  await node.connect('sleeper', persistent)
   const codes = (await diagnose('sleeper', 'news')).data.map(({ code }) => code)
   assert.deepEqual(codes.slice(0, 2), ['session-expired', 'no-subscription'])
 })

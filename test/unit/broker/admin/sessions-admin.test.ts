@@ -12,8 +12,8 @@ interface Session {
 const node = new AdminNode()
 
 it('a session shows its subscriptions, whether persistent or not, and its backlog while offline', async () => {
-  const lasting = { clean: false, properties: { sessionExpiryInterval: 3600 } }
-  const [short, long] = [await node.connect('short', {}), await node.connect('long', lasting)]
+  const persistent = { clean: false, properties: { sessionExpiryInterval: 3600 } }
+  const [short, long] = [await node.connect('short', {}), await node.connect('long', persistent)]
   for (const client of [short, long]) await client.subscribeAsync('plant/#', { qos: 1 })
   const filtersOf = async (clientId: string) => (await node.get<Session>(`/sessions/${clientId}`)).subscriptions.map(({ filter }) => filter)
   for (const clientId of ['short', 'long']) assert.deepEqual(await filtersOf(clientId), ['plant/#'], clientId)

@@ -14,8 +14,12 @@ const node = new AdminNode()
 const figures = ({ name, members, inFlight, waiting }: Group) => [name, members.connected, members.away, inFlight, waiting.messages]
 
 it('lists shared subscriptions with their members and backlog', async () => {
-  const lasting = { clean: false, properties: { sessionExpiryInterval: 3600 } }
-  const [worker, other, publisher] = [await node.connect('worker', lasting), await node.connect('other'), await node.connect('publisher')]
+  const persistent = { clean: false, properties: { sessionExpiryInterval: 3600 } }
+  const [worker, other, publisher] = [
+    await node.connect('worker', persistent),
+    await node.connect('other'),
+    await node.connect('publisher'),
+  ]
   await worker.subscribeAsync({ '$share/press/orders/#': { qos: 1 }, '$share/a/x': { qos: 0 } })
   await other.subscribeAsync({ '$share/press/orders/#': { qos: 1 }, '$share/press/other/#': { qos: 1 } })
   const groups = () => node.all<Group>('/shared-groups', 2)

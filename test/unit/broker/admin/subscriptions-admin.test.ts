@@ -16,8 +16,8 @@ const named = (subscriptions: readonly Subscription[]): readonly string[] =>
   subscriptions.map(({ clientId, node, filter }) => `${node === undefined ? 'away' : 'here'} ${clientId} ${filter}`)
 
 it('lists subscriptions of online and offline clients at any page size', async () => {
-  const lasting = { clean: false, properties: { sessionExpiryInterval: 3600 } }
-  const [first, second, gone] = [await node.connect('ä=1', lasting), await node.connect('b'), await node.connect('away 1', lasting)]
+  const persistent = { clean: false, properties: { sessionExpiryInterval: 3600 } }
+  const [first, second, gone] = [await node.connect('ä=1', persistent), await node.connect('b'), await node.connect('away 1', persistent)]
   await first.subscribeAsync({ 'plant/+/heat': { qos: 1 }, 'a=b': { qos: 0 }, '$share/press/plant/#': { qos: 2 } })
   await second.subscribeAsync('#')
   await gone.subscribeAsync({ 'plant/#': { qos: 1 }, x: { qos: 1 }, y: { qos: 1 } })

@@ -91,5 +91,5 @@ test('the alarm also clears if the process grew right after a collection, so tha
   let checks = 1
   while (raisedWith(800, 100)) checks++
   assert.ok(checks < 10, `${checks} checks`)
-  assert.equal(raisedWith(900, 100), true, 'growth is measured anew')
+  assert.equal(raisedWith(900, 100), true, 'growth is measured from a new baseline')
 })

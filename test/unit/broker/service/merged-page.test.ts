@@ -39,7 +39,7 @@ it('pages from several nodes merge into one ordered list without duplicates, eve
         ORDER,
       )
       assert.ok(merged.entries.length <= limit)
-      assert.ok(merged.next === undefined || merged.next > place, 'each page goes on')
+      assert.ok(merged.next === undefined || merged.next > place, 'each page makes progress')
       listed.push(...merged.entries)
       after = merged.next
     }

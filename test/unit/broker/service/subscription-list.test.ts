@@ -33,16 +33,16 @@ const stored = (clientId: string, ...filters: readonly string[]): StoredSession 
 })
 const numbered = (count: number): readonly string[] => Array.from({ length: count }, (_, at) => `client ${String(at).padStart(5, '0')}`)
 
-function listOf(connected: ReadonlyMap<string, readonly string[]>, away: readonly StoredSession[]) {
+function listOf(connected: ReadonlyMap<string, readonly string[]>, offline: readonly StoredSession[]) {
   const looked = { at: 0 }
   const subscribersOf = (clientId: string) => connected.get(clientId)?.map(subscription)
   const list = new SubscriptionList(
     TENANT,
     new AllNodes(1, new NodeClock()),
     {
-      findSession: async ({ clientId }) => away.find(({ session }) => session.clientId === clientId),
+      findSession: async ({ clientId }) => offline.find(({ session }) => session.clientId === clientId),
       subscribers: async (after: SessionKey | undefined, count: number) => {
-        const page = away.filter(({ session }) => session.clientId > (after?.clientId ?? '')).slice(0, count)
+        const page = offline.filter(({ session }) => session.clientId > (after?.clientId ?? '')).slice(0, count)
         looked.at += page.length
         return page
       },
@@ -82,11 +82,11 @@ it('scans a bounded number of clients per page, and finds the one match among ma
   const ofConnected = await connected.all(10, { topic: 'b' })
   assert.deepEqual(ofConnected.found, [clients.at(-1)])
   assert.ok(ofConnected.pages > 1 && ofConnected.scannedMax < 15_000, JSON.stringify(ofConnected))
-  const away = listOf(
+  const offline = listOf(
     new Map(),
     clients.slice(-2_500).map((clientId) => stored(clientId, isLast(clientId) ? 'b' : 'a')),
   )
-  const ofOffline = await away.all(10, { topic: 'b' })
+  const ofOffline = await offline.all(10, { topic: 'b' })
   assert.deepEqual(ofOffline.found, [clients.at(-1)])
   assert.ok(ofOffline.pages > 1 && ofOffline.scannedMax <= 1_000, JSON.stringify(ofOffline))
 })

@@ -21,7 +21,7 @@ for (const { storage, log } of STORED_LOGS) {
     await one.write(log, MIXED, 3)
     for (const incarnation of [1, 2]) {
       for (const from of [0, 1, 59, 119, 120, 125])
-        assert.deepEqual(await one.read(log, ['#'], from), one.expected(log, '', from), `life ${incarnation}`)
+        assert.deepEqual(await one.read(log, ['#'], from), one.expected(log, '', from), `incarnation ${incarnation}`)
       assert.deepEqual(await one.read(log, ['plant/2'], 0, 1), one.expected(log, 'plant/2'))
       const fetched = await one.during(one.engine.fetch(log, [0, 1, 2, 100, 126]))
       assert.deepEqual(
@@ -32,7 +32,7 @@ for (const { storage, log } of STORED_LOGS) {
     }
   })
 
-  test(`${storage}: retention waits for an archive that is down, and readers are told of no loss afterwards`, async () => {
+  test(`${storage}: retention waits for an archive that is down, and readers see no loss afterwards`, async () => {
     const one = await ArchivingNode.start([PLANT], { retention: { maxAgeMs: 2 * SECOND, maxBytes: 1000, intervalMs: SECOND } })
     one.cold.isDown = true
     await one.write(log, MIXED, 30)

@@ -309,9 +309,9 @@ describe(`power loss at every operation of the engine (seed ${SEED})`, () => {
     let flip = 0
     for (const path of disk.paths())
       for (let offset = 0; offset < disk.bytes(path).length; offset += FLIP_STRIDE, flip++) {
-        const damaged = disk.clone({})
-        damaged.damage(path, offset + (flip % FLIP_STRIDE), 1 << (flip % 8))
-        const incarnation = new Incarnation(damaged, kv.killed(NO_GATE), clock)
+        const corrupted = disk.clone({})
+        corrupted.damage(path, offset + (flip % FLIP_STRIDE), 1 << (flip % 8))
+        const incarnation = new Incarnation(corrupted, kv.killed(NO_GATE), clock)
         outcomes[await outcomeOf(incarnation, expected, `${path} near ${offset}`)]++
       }
     assert.ok(outcomes.refused > 0 && outcomes.hidden > 0, JSON.stringify(outcomes))

@@ -133,7 +133,7 @@ test("batch flags summarize the batch's records, including copied ones", () => {
   const builder = new RecordBatchBuilder()
   builder.copy(source, cursor, builder.topic('a'), 0)
   assert.deepEqual(flagsOf(builder.build()), [false, true, 2])
-  // The builder begins anew with each batch.
+  // The builder resets for each batch.
   builder.append(builder.topic('a'), ATTRIBUTE.retain, 1, 0, -1, Buffer.alloc(0), Buffer.alloc(0), 0, 0)
   assert.deepEqual(flagsOf(builder.build()), [true, false, 0])
 })

@@ -89,7 +89,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.equal(await new EngineNode({ kv: node.kv.fork() }).group(LOG).machine.open(), 4)
     })
 
-    test('R8: persist while a write is under way covers what was applied before the call', async () => {
+    test('R8: persist while a write is in flight covers what was applied before the call', async () => {
       const node = await EngineNode.start()
       const { machine } = node.group(LOG)
       await node.write(LOG, [{ topic: 'a' }])

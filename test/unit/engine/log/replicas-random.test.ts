@@ -129,7 +129,7 @@ async function verifyRecovery(cluster: StripeCluster, writers: readonly TestWrit
       `node ${id} has a record at each position from ${machine.start} to ${machine.end}`,
     )
     reported.reduce((to, { from, to: next }, at) => {
-      assert.ok(at === 0 || from === to, `what node ${id} is told of has no gap`)
+      assert.ok(at === 0 || from === to, `the ranges reported to node ${id} have no gap`)
       return next
     }, 0)
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the model test leaves out: several consumers, lost sessions, limits, full disks and damaged logs.
+// What the model test leaves out: several consumers, lost sessions, limits, full disks and corrupt logs.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'

@@ -210,7 +210,7 @@ test("live QoS 0 messages do not overtake a blocked consumer's backlog, and are 
   assert.deepEqual(receiver.received, ['a', 'b', 'c', 'd'])
 })
 
-test('a closed consumer is offered nothing, not even by a read that is under way', async () => {
+test('a closed consumer is offered nothing, not even by a read in flight', async () => {
   const store = new FakeShardStore()
   store.store(DURABLE, batchOf('t', ['a']))
   const receiver = new Receiver(store, 't')

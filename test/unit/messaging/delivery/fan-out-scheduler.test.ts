@@ -201,7 +201,7 @@ test('only a publisher that outpaces the fan-out gets backpressure, and every me
   assert.equal(backpressure.holds(PUBLISHER), false)
 })
 
-test('subscribers of other topics are served at once while a burst is under way', () => {
+test('subscribers of other topics are served immediately during a burst', () => {
   const { store, join, listeners, endTurns } = setUp()
   const bystander = join(99, 'other')
   store.store(PASSING, batchOf('crowd', ['a'], 0))

@@ -120,7 +120,7 @@ describe('fields', () => {
     )
   })
 
-  it('with an integer beyond 2^53 are damaged', () => {
+  it('with an integer beyond 2^53 are corrupt', () => {
     const reader = new FieldReader(Buffer.from([1, 255, 255, 255, 255, 255, 255, 255, 255]), 1, 'a test value')
     assert.throws(() => reader.uint64(), refusedWith(ERROR_CODES.dataDamaged))
   })

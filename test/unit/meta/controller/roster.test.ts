@@ -36,7 +36,7 @@ async function started() {
       rolesOf: (node) => ROLES.get(node) ?? [],
       leads: () => self === 1,
     })
-    return { self, life: incarnation, roster }
+    return { self, identity: incarnation, roster }
   })
   for (const { self, roster } of nodes) if (self !== 9) await roster.start()
   /** The distinct sets of nodes that have a group's duties under this leader. */
@@ -68,7 +68,7 @@ it('the duties of a meta-only leader are spread over the started brokers, fail o
   assert.deepEqual(assignees(1), ['8'])
   fenced.add(8)
   assert.deepEqual(assignees(1), [''])
-  for (const { life } of nodes) life.bootEpoch = 2
+  for (const { identity } of nodes) identity.bootEpoch = 2
   clock.pass(1_000)
   assert.deepEqual(assignees(1), ['7', '8'])
 })

@@ -75,7 +75,7 @@ describe('R8: state and applied index', () => {
     await assert.rejects(async () => dataMachine(new MemoryKv()).apply([emptyEntry(2)]), AssertionError)
   })
 
-  it('become durable with persist, which leaves the applied index to a write that may be under way', async () => {
+  it('become durable with persist, which leaves the applied index to a write that may be in flight', async () => {
     const kv = new MemoryKv()
     const machine = dataMachine(kv)
     await machine.apply([emptyEntry(1)])

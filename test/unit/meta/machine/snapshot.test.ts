@@ -192,7 +192,7 @@ describe('R51: the hash of the state', () => {
     assert.deepEqual([one.stateHash?.(65), one.stateHash?.(320)], [undefined, undefined])
   })
 
-  it('goes on after a restart and from a snapshot', async () => {
+  it('continues after a restart and from a snapshot', async () => {
     const straight = machineOn(new MemoryKv())
     await straight.apply(entries)
     const kv = new MemoryKv()

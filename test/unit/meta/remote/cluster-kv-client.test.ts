@@ -135,7 +135,7 @@ describe('R54: a write of a cluster client', () => {
     await assert.rejects(client.put(bytes('k'), bytes('v'), { deadlineMs: 500 }), { code: ERROR_CODES.unreachable })
   })
 
-  it('goes on in a new session when the old one had ended before it', async () => {
+  it('is retried in a new session if the old one had already ended', async () => {
     const { client, clock } = await createCluster()
     await client.put(bytes('k'), bytes('1'))
     clock.nowMs += SESSION_IDLE_MS_MAX

@@ -85,7 +85,7 @@ test('thirty engines that join at once get thirty ids', async () => {
   assert.deepEqual([new Set(ids).size, cluster.ids.size], [30, 30])
 })
 
-test('a restart neither undoes a removal that is under way nor outlives a finished one', async () => {
+test('a restart neither undoes a removal in progress nor outlives a finished one', async () => {
   const cluster = new ModelCluster()
   const node = await admitEngine(cluster, engine('a'))
   cluster.learners[2] = []

@@ -189,7 +189,7 @@ describe('Q9: takeover is one compare-and-set', () => {
     assert.deepEqual(opened.cursors, [cursor(1, 10)])
     assert.deepEqual(asked, [[old.epoch, A, B]])
     await service.openSession(opening('c', { owner: { ...B, bootEpoch: B.bootEpoch + 1 } }), displace)
-    assert.equal(asked.length, 1, 'the earlier life of the own node is not asked')
+    assert.equal(asked.length, 1, "the node's own previous incarnation is not asked")
   })
 
   it('gives each of many concurrent openings an epoch of its own, and leaves one owner', async () => {
@@ -506,9 +506,9 @@ describe('cursors', () => {
     await node.idle()
     assert.equal(offset[0]?.entries.length, 0)
 
-    const lasting = await Promise.all(['ends by its farewell', 'comes back to end', 'starts clean'].map((name) => open(name, 60)))
-    await service.saveCursors(lasting.map(({ uid, epoch }) => ({ uid, epoch, cursors: [cursor(1, 5)] })))
-    await close(lasting[0] as Session)
+    const persistent = await Promise.all(['ends by its farewell', 'comes back to end', 'starts clean'].map((name) => open(name, 60)))
+    await service.saveCursors(persistent.map(({ uid, epoch }) => ({ uid, epoch, cursors: [cursor(1, 5)] })))
+    await close(persistent[0] as Session)
     await close(await open('comes back to end', 0))
     await close(await open('starts clean', 0, true))
     await node.idle()

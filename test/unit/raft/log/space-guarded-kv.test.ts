@@ -9,7 +9,7 @@ import { ManualClock } from './manual-clock.ts'
 
 const SIZE = 1 << 30
 
-test('writes wait in their order while the disk is full, and reads go on', async () => {
+test('writes wait in order while the disk is full, and reads continue', async () => {
   const clock = new ManualClock()
   const store = new ModelKv()
   let freeBytes = SIZE

@@ -13,12 +13,12 @@ const conf = (voters: readonly number[], learners: readonly number[] = []): Conf
 })
 
 /** Runs all reconciliation steps to completion. The leader is always a voter. */
-function match(guide: ConfState, from: ConfState, votesMax = 3, away: readonly number[] = []): ConfState {
+function match(guide: ConfState, from: ConfState, votesMax = 3, down: readonly number[] = []): ConfState {
   let now = from
   for (let step = 0; step < 10; step++) {
-    const leader = now.voters.find((node) => !away.includes(node)) ?? 0
+    const leader = now.voters.find((node) => !down.includes(node)) ?? 0
     const followers = [...guide.voters, ...guide.learners]
-    const change = changeTowards(now, { candidates: guide.voters, votesMax, followers, leader, isReady: (node) => !away.includes(node) })
+    const change = changeTowards(now, { candidates: guide.voters, votesMax, followers, leader, isReady: (node) => !down.includes(node) })
     if (change.length === 0) return now
     const next = changedConf(now, change)
     assert.ok(next, `a step that can be made: ${JSON.stringify(change)}`)

@@ -25,7 +25,7 @@ test('an entry of another term in the place of a proposal fails it: it can never
   assert.deepEqual(outcomes.notified, ['a failed: not-leader'])
 })
 
-test('thousands of proposals are settled in order, whoever adds more meanwhile', () => {
+test('thousands of proposals settle in order, even as more are added', () => {
   const proposals = new PendingProposals()
   const outcomes = new Outcomes()
   for (let index = 1; index <= 3000; index++) proposals.add(index, 1, outcomes.waiter(String(index)))

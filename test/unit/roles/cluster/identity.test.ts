@@ -74,9 +74,9 @@ describe('identity', () => {
     await open(disk)
     const bytes = disk.bytes('identity')
     for (let at = 0; at < bytes.length; at++) {
-      const damaged = Buffer.from(bytes)
-      damaged.writeUInt8(damaged.readUInt8(at) ^ (1 << (at % 8)), at)
-      assert.equal(decodeIdentity(damaged), 'damaged', `bit ${at % 8} of byte ${at}`)
+      const corrupted = Buffer.from(bytes)
+      corrupted.writeUInt8(corrupted.readUInt8(at) ^ (1 << (at % 8)), at)
+      assert.equal(decodeIdentity(corrupted), 'damaged', `bit ${at % 8} of byte ${at}`)
       assert.equal(decodeIdentity(bytes.subarray(0, at)), 'damaged', `${at} bytes`)
     }
     disk.damage('identity', 5, 0xff)

@@ -49,7 +49,7 @@ function setUp(count = 2) {
   const begun: FakeWorker[] = []
   const events: string[] = []
   const balancer = new ConnectionBalancer<typeof client>()
-  const team = new WorkerSupervisor<typeof client, FakeWorker>({ clock, logger: LOGGER }, balancer, {
+  const supervisor = new WorkerSupervisor<typeof client, FakeWorker>({ clock, logger: LOGGER }, balancer, {
     count,
     isAlone: true,
     spawn: (follower) => {
@@ -62,15 +62,15 @@ function setUp(count = 2) {
     close: async () => void events.push('closed'),
     onMessage: () => undefined,
   })
-  return { clock, begun, events, balancer, team }
+  return { clock, begun, events, balancer, supervisor }
 }
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 describe('the workers of a node', () => {
   it('connections are distributed once every worker is ready', async () => {
-    const { begun, balancer, team } = setUp()
-    const starting = team.start()
+    const { begun, balancer, supervisor } = setUp()
+    const starting = supervisor.start()
     const [first, second] = begun as [FakeWorker, FakeWorker]
     balancer.assign(client)
     first.say({ kind: 'ready' })
@@ -80,13 +80,13 @@ describe('the workers of a node', () => {
     await starting
     balancer.assign(client)
     assert.deepEqual([first.taken, second.taken], [1, 1])
-    assert.equal(team.unready(), undefined)
-    assert.deepEqual(team.warnings(), [])
+    assert.equal(supervisor.unready(), undefined)
+    assert.deepEqual(supervisor.warnings(), [])
   })
 
   it('a worker that exits is cleaned up and replaced', async () => {
-    const { clock, begun, events, team } = setUp()
-    const starting = team.start()
+    const { clock, begun, events, supervisor } = setUp()
+    const starting = supervisor.start()
     const [first, second] = begun as [FakeWorker, FakeWorker]
     first.say({ kind: 'entered', node: 65_537 })
     first.say({ kind: 'ready' })
@@ -94,12 +94,12 @@ describe('the workers of a node', () => {
     await starting
     first.end()
     assert.deepEqual(events, ['configured 1', 'configured 2', 'buried 65537'])
-    assert.equal(team.warnings().length, 1)
+    assert.equal(supervisor.warnings().length, 1)
     clock.pass(0)
     assert.equal(begun.length, 3)
     begun[2]?.say({ kind: 'ready' })
     assert.deepEqual(
-      [...team.serving],
+      [...supervisor.serving],
       [
         [1, begun[2]],
         [2, second],
@@ -112,11 +112,11 @@ describe('the workers of a node', () => {
   })
 
   it('startup fails if no worker starts, and continues if one does', async () => {
-    const { begun, team } = setUp()
-    const failing = team.start()
+    const { begun, supervisor } = setUp()
+    const failing = supervisor.start()
     for (const worker of begun) worker.end('exit code 2')
     await assert.rejects(failing, (error) => isPlatformError(error, ERROR_CODES.notReady))
-    const { begun: others, team: lucky } = setUp()
+    const { begun: others, supervisor: lucky } = setUp()
     const starting = lucky.start()
     others[0]?.end('exit code 2')
     others[1]?.say({ kind: 'ready' })
@@ -124,11 +124,11 @@ describe('the workers of a node', () => {
   })
 
   it('stopping waits for all workers, and kills those that hang', async () => {
-    const { clock, begun, events, team } = setUp()
-    const starting = team.start()
+    const { clock, begun, events, supervisor } = setUp()
+    const starting = supervisor.start()
     for (const worker of begun) worker.say({ kind: 'ready' })
     await starting
-    const stopping = team.stop()
+    const stopping = supervisor.stop()
     await turn()
     assert.deepEqual(
       begun.map(({ reported }) => reported),
@@ -142,11 +142,11 @@ describe('the workers of a node', () => {
   })
 
   it('stopping aborts a pending start', async () => {
-    const { begun, team } = setUp()
-    const starting = team.start()
-    team.interrupt()
+    const { begun, supervisor } = setUp()
+    const starting = supervisor.start()
+    supervisor.interrupt()
     await assert.rejects(starting, (error) => isPlatformError(error, ERROR_CODES.stopping))
-    const stopping = team.stop()
+    const stopping = supervisor.stop()
     await turn()
     for (const worker of begun) worker.end('exit code 0')
     await stopping

@@ -6,7 +6,7 @@ import { type Handler, Hono } from 'hono'
 import { NodeClock } from '#runtime'
 import { relayedAddressOf, withForwarding } from '#server'
 import { eventually } from '../../../cluster/eventually.ts'
-import { GrpcTestNode } from '../grpc/grpc-bench.ts'
+import { GrpcTestNode } from '../grpc/grpc-test-node.ts'
 
 const MIB = 1024 * 1024
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A node in a child process, for tests to kill. It greets node 2 at the given address, and echoes what it receives.
 import { Side } from '../../../suite/duplex.ts'
-import { GrpcTestNode } from './grpc-bench.ts'
+import { GrpcTestNode } from './grpc-test-node.ts'
 
 const [, , address = ''] = process.argv
 const node = await GrpcTestNode.start({ after: () => undefined }, { nodeId: 4 })

@@ -8,7 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { DuplexHandler, RpcDuplex } from '#contract/client/cluster/rpc'
 import { TcpGate } from '../../../cluster/tcp-gate.ts'
 import { duplexSuite, fill, Side } from '../../../suite/duplex.ts'
-import { GrpcTestNode, type GrpcTestNodeOptions, WITHOUT_SOCKETS } from './grpc-bench.ts'
+import { GrpcTestNode, type GrpcTestNodeOptions, WITHOUT_SOCKETS } from './grpc-test-node.ts'
 
 const MIB = 1024 * 1024
 

@@ -5,7 +5,7 @@ import { describe, it } from 'node:test'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { freePort } from '../../../cluster/server-process.ts'
-import { GrpcTestNode, pair } from './grpc-bench.ts'
+import { GrpcTestNode, pair } from './grpc-test-node.ts'
 
 const MIB = 1024 * 1024
 

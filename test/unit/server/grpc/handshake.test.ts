@@ -13,7 +13,7 @@ import type { ClusterProtection, ClusterTls } from '#server'
 import { checkClusterTls, createClusterGrpc } from '../../../../src/server/grpc/index.ts'
 import { encodeHello } from '../../../../src/server/grpc/wire/peer-codec.ts'
 import { Authority, withoutOpenssl } from '../../../cluster/certificates.ts'
-import { GrpcTestNode, type GrpcTestNodeOptions, OPEN, pair, RememberedPeers, SOCKET_STREAMS } from './grpc-bench.ts'
+import { GrpcTestNode, type GrpcTestNodeOptions, OPEN, pair, RememberedPeers, SOCKET_STREAMS } from './grpc-test-node.ts'
 
 const secret = (words: string): ClusterProtection => ({ secret: words, tls: undefined })
 

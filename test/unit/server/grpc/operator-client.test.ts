@@ -11,7 +11,7 @@ import { CryptoRandom, directSocket, NodeClock } from '#runtime'
 import type { ClusterProtection, OperatorClient } from '#server'
 import { createOperatorClient } from '../../../../src/server/grpc/index.ts'
 import { Authority, withoutOpenssl } from '../../../cluster/certificates.ts'
-import { GrpcTestNode } from './grpc-bench.ts'
+import { GrpcTestNode } from './grpc-test-node.ts'
 
 const SILENT = { log: () => undefined, scope: () => SILENT }
 const secret = (words: string): ClusterProtection => ({ secret: words, tls: undefined })

@@ -10,7 +10,7 @@ import { Authority, withoutOpenssl } from '../../../cluster/certificates.ts'
 import { eventually } from '../../../cluster/eventually.ts'
 import { temporaryDirectory } from '../../../cluster/server-process.ts'
 import { TcpGate } from '../../../cluster/tcp-gate.ts'
-import { GrpcTestNode, OPEN, pair } from './grpc-bench.ts'
+import { GrpcTestNode, OPEN, pair } from './grpc-test-node.ts'
 
 const CALL_MS = 30_000
 

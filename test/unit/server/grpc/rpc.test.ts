@@ -5,7 +5,7 @@ import { describe, it, type TestContext } from 'node:test'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { RpcService, RpcSink, RpcSource, RpcStreamHandler } from '#contract/client/cluster/rpc'
-import { GrpcTestNode } from './grpc-bench.ts'
+import { GrpcTestNode } from './grpc-test-node.ts'
 
 const LONG_MS = 60_000
 

@@ -13,7 +13,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { directSocket, NodeClock } from '#runtime'
 import { ElementReader, encodeElement, encodePreface, HEADER_BYTES, KIND, MARK } from '../../../../src/server/grpc/wire/socket-codec.ts'
 import { SocketWire } from '../../../../src/server/grpc/wire/socket-wire.ts'
-import { GrpcTestNode, pair, SOCKET_STREAMS, WITHOUT_SOCKETS } from './grpc-bench.ts'
+import { GrpcTestNode, pair, SOCKET_STREAMS, WITHOUT_SOCKETS } from './grpc-test-node.ts'
 
 const MIB = 1024 * 1024
 

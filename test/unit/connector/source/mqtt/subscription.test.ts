@@ -20,7 +20,7 @@ interface SetUp {
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-/** An open connection. `said` gives the packets that the connector has sent since the last check. */
+/** An open connection. `takeSent` gives the packets that the connector has sent since the last check. */
 async function connected({ publishMs = 0, settings = {}, sequences = [], filtersBefore = ['plant/#'] }: SetUp = {}) {
   const options = { protocolVersion: settings['version'] === '3.1.1' ? 4 : 5 } as never
   const sent: Packet[] = []
@@ -63,12 +63,12 @@ async function connected({ publishMs = 0, settings = {}, sequences = [], filters
   const end: Promise<SourceEnd> = subscription.receive(() => inlet)
   await turn()
   handler?.opened()
-  const said = (): string[] => sent.splice(0).map(wordsOf)
-  const hear = async (...packets: readonly object[]): Promise<void> => {
+  const takeSent = (): string[] => sent.splice(0).map(wordsOf)
+  const fromBroker = async (...packets: readonly object[]): Promise<void> => {
     for (const packet of packets) handler?.received(generate(packet as Packet, options))
     await turn()
   }
-  return { subscription, clock, end, said, hear, calls, address: address as SocketAddress }
+  return { subscription, clock, end, takeSent, fromBroker, calls, address: address as SocketAddress }
 }
 
 function wordsOf(packet: Packet): string {
@@ -91,67 +91,67 @@ const publish = (messageId: number, qos: number, rest: object = {}): object => (
 })
 
 it('subscribes in a persistent session, and unsubscribes from previous filters', async () => {
-  const { said, hear, calls, address } = await connected({ filtersBefore: ['old/#', 'plant/#'] })
+  const { takeSent, fromBroker, calls, address } = await connected({ filtersBefore: ['old/#', 'plant/#'] })
   assert.deepEqual([address.host, address.port, address.tls], ['other', 1884, undefined])
-  assert.deepEqual(said(), ['connect robustmq-c1-in clean false'])
-  await hear(CONNACK)
+  assert.deepEqual(takeSent(), ['connect robustmq-c1-in clean false'])
+  await fromBroker(CONNACK)
   const subscriptions = '[{"topic":"plant/#","qos":2,"nl":false,"rap":true,"rh":1}]'
-  assert.deepEqual(said(), ['unsubscribe old/#', `subscribe ${subscriptions}`])
-  await hear({ cmd: 'suback', messageId: 1, granted: [2] })
+  assert.deepEqual(takeSent(), ['unsubscribe old/#', `subscribe ${subscriptions}`])
+  await fromBroker({ cmd: 'suback', messageId: 1, granted: [2] })
   assert.deepEqual(calls, ['worked'])
 })
 
 it('acknowledges stored messages in arrival order', async () => {
-  const { subscription, said, hear, calls } = await connected()
-  await hear(CONNACK, publish(7, 1), publish(8, 2), publish(9, 1))
-  said()
+  const { subscription, takeSent, fromBroker, calls } = await connected()
+  await fromBroker(CONNACK, publish(7, 1), publish(8, 2), publish(9, 1))
+  takeSent()
   assert.deepEqual(calls, ['take 0 plant/1 qos 1 sequence -1', 'take 1 plant/1 qos 2 sequence 8', 'take 2 plant/1 qos 1 sequence -1'])
   subscription.settled(2, true)
   subscription.settled(1, true)
-  assert.deepEqual(said(), [], 'the first one is not stored yet')
+  assert.deepEqual(takeSent(), [], 'the first one is not stored yet')
   subscription.settled(0, true)
-  assert.deepEqual(said(), ['puback 7', 'pubrec 8', 'puback 9'])
-  await hear({ cmd: 'pubrel', messageId: 8 })
-  assert.deepEqual([calls.at(-1), said()], ['release 8', ['pubcomp 8']])
+  assert.deepEqual(takeSent(), ['puback 7', 'pubrec 8', 'puback 9'])
+  await fromBroker({ cmd: 'pubrel', messageId: 8 })
+  assert.deepEqual([calls.at(-1), takeSent()], ['release 8', ['pubcomp 8']])
 })
 
 it('does not store a message of QoS 2 again that another node has stored', async () => {
-  const { said, hear, calls } = await connected({ sequences: [8] })
-  await hear(CONNACK, publish(8, 2, { dup: true }))
+  const { takeSent, fromBroker, calls } = await connected({ sequences: [8] })
+  await fromBroker(CONNACK, publish(8, 2, { dup: true }))
   assert.deepEqual(calls, [])
-  assert.equal(said().at(-1), 'pubrec 8')
+  assert.equal(takeSent().at(-1), 'pubrec 8')
 })
 
 it('treats a reused packet id as a new message', async () => {
-  const { hear, calls } = await connected({ sequences: [8] })
-  await hear(CONNACK, publish(8, 2), publish(9, 1))
+  const { fromBroker, calls } = await connected({ sequences: [8] })
+  await fromBroker(CONNACK, publish(8, 2), publish(9, 1))
   assert.deepEqual(calls, ['release 8', 'take 0 plant/1 qos 2 sequence 8', 'take 1 plant/1 qos 1 sequence -1'])
 })
 
 it('forgets the packet ids of a session that the remote broker has lost, before it subscribes', async () => {
-  const { said, hear, calls } = await connected({ sequences: [8] })
-  said()
-  await hear({ ...CONNACK, sessionPresent: false })
+  const { takeSent, fromBroker, calls } = await connected({ sequences: [8] })
+  takeSent()
+  await fromBroker({ ...CONNACK, sessionPresent: false })
   assert.deepEqual(calls, ['forget'])
-  assert.match(said().join(), /^subscribe/)
+  assert.match(takeSent().join(), /^subscribe/)
 })
 
 it('skips messages that have already passed through this cluster', async () => {
-  const { said, hear, calls } = await connected()
+  const { takeSent, fromBroker, calls } = await connected()
   const been = { properties: { userProperties: { 'robustmq-via': 'c1' } } }
   const passed = { properties: { userProperties: { 'robustmq-hops': '1' } } }
-  await hear(CONNACK, publish(7, 1, been), publish(8, 1, passed))
+  await fromBroker(CONNACK, publish(7, 1, been), publish(8, 1, passed))
   assert.deepEqual(calls, [])
-  assert.deepEqual(said().slice(-2), ['puback 7', 'puback 8'])
+  assert.deepEqual(takeSent().slice(-2), ['puback 7', 'puback 8'])
 })
 
 it('disconnects when a message cannot be stored, so that it is redelivered', async () => {
-  const { subscription, end, said, hear } = await connected()
-  await hear(CONNACK, publish(7, 1))
-  said()
+  const { subscription, end, takeSent, fromBroker } = await connected()
+  await fromBroker(CONNACK, publish(7, 1))
+  takeSent()
   subscription.settled(0, false)
   assert.equal((await end).kind, 'retry')
-  assert.deepEqual(said(), ['disconnect'])
+  assert.deepEqual(takeSent(), ['disconnect'])
 })
 
 for (const [name, packet, kind] of [
@@ -161,28 +161,28 @@ for (const [name, packet, kind] of [
   ['another client with its id', { cmd: 'disconnect', reasonCode: 0x8e }, 'retry'],
 ] as const)
   it(`distinguishes ${name} from other failures`, async () => {
-    const { end, hear } = await connected()
-    await hear(packet)
+    const { end, fromBroker } = await connected()
+    await fromBroker(packet)
     assert.equal((await end).kind, kind)
   })
 
 it('is blocked when the remote broker refuses the filter', async () => {
-  const { end, hear } = await connected()
-  await hear(CONNACK, { cmd: 'suback', messageId: 1, granted: [0x87] })
+  const { end, fromBroker } = await connected()
+  await fromBroker(CONNACK, { cmd: 'suback', messageId: 1, granted: [0x87] })
   assert.deepEqual(await end, { kind: 'blocked', reason: 'the remote broker refuses the subscription to plant/#' })
 })
 
 it('pings within the Server Keep Alive', async () => {
-  const { said, hear, clock } = await connected()
-  await hear({ ...CONNACK, properties: { serverKeepAlive: 10 } }, { cmd: 'suback', messageId: 1, granted: [2] })
-  said()
+  const { takeSent, fromBroker, clock } = await connected()
+  await fromBroker({ ...CONNACK, properties: { serverKeepAlive: 10 } }, { cmd: 'suback', messageId: 1, granted: [2] })
+  takeSent()
   clock.pass(9000)
-  assert.deepEqual(said(), ['pingreq'])
+  assert.deepEqual(takeSent(), ['pingreq'])
 })
 
 it('yields to the event loop between costly messages, in order', async () => {
-  const { hear, calls, clock } = await connected({ publishMs: 20 })
-  await hear(CONNACK, publish(1, 2), publish(2, 2), publish(3, 2))
+  const { fromBroker, calls, clock } = await connected({ publishMs: 20 })
+  await fromBroker(CONNACK, publish(1, 2), publish(2, 2), publish(3, 2))
   for (const id of [1, 2, 3]) {
     assert.deepEqual(calls.splice(0), [`take ${id - 1} plant/1 qos 2 sequence ${id}`])
     clock.endTurn()

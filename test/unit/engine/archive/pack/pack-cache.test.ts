@@ -87,7 +87,7 @@ test('prefetched data survives streaming reads in a full cache until its reader 
   assert.ok((await requestsFor(expected[1])) > 0)
 })
 
-test('damaged, shortened and unreadable cache files fail no read', async () => {
+test('corrupt, truncated and unreadable cache files fail no read', async () => {
   const corruptions: ((disk: SimDisk, path: string) => void)[] = [
     (disk, path) => disk.damage(path, disk.bytes(path).length >> 1, 1),
     (disk, path) => disk.resize(path, 10),
@@ -213,8 +213,8 @@ test('when a store is found to be down, waiting readers fail immediately, and la
   const packs = Array.from({ length: 200 }, () => newPack())
   store.isDown = true
   reader.prefetch(newPack(), new FilterSet(['#']))
-  const isAway = (error: unknown): boolean => isPlatformError(error, ERROR_CODES.unreachable)
-  await Promise.all(packs.map((pack) => assert.rejects(readAll(reader, pack, ['#']), isAway)))
+  const isDown = (error: unknown): boolean => isPlatformError(error, ERROR_CODES.unreachable)
+  await Promise.all(packs.map((pack) => assert.rejects(readAll(reader, pack, ['#']), isDown)))
   assert.ok(store.reads.length < 50, `${store.reads.length} requests`)
   store.isDown = false
   assert.equal(await requestsFor(packs[0] as LocatedPack), 2)

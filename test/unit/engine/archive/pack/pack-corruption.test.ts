@@ -27,7 +27,7 @@ async function useEveryPiece(placed: LocatedPack): Promise<void> {
   await readPackHead(placed.store, { name, bytes })
 }
 
-test('damage to any byte of a pack is found, and the error names the object', async () => {
+test('corruption of any byte of a pack is detected, and the error names the object', async () => {
   const store = new MemoryStore()
   const placed = await putPack(store, sample(), SHAPE)
   const { name, directoryBytes } = placed.pack

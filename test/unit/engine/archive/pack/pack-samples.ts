@@ -140,7 +140,7 @@ export async function readAll(reader: PackReads, placed: LocatedPack, filters: r
   const batches: RecordBatch[] = []
   for (let from = reading.from ?? placed.pack.from; from < to; ) {
     const page = await reader.read(placed, { filters: new FilterSet(filters), from, to, bytesMax, recordsMax })
-    assert.ok(page.next > from && page.next <= to, `a page from ${from} to ${to} goes on at ${page.next}`)
+    assert.ok(page.next > from && page.next <= to, `a page from ${from} to ${to} continues at ${page.next}`)
     for (const batch of page.batches) batches.push(batch)
     from = page.next
   }

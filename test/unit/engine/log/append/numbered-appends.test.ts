@@ -112,7 +112,7 @@ for (const storage of ['rocksdb', 'segment'] as const) {
       assert.equal((await log.payloads()).includes('x'), false)
     })
 
-    test('a fence refuses earlier boots from the moment it is applied, also behind a batch under way and after a restart', async () => {
+    test('a fence rejects earlier boot epochs once applied, also behind an in-flight batch and after a restart', async () => {
       const log = await new Log(storage).start()
       const fenced = log.stripe.fence([{ node: 2, boot: 2 }])
       const before = log.send({ number: 1 }, one('before'))

@@ -20,7 +20,7 @@ async function threeEntries(node: EngineNode): Promise<void> {
 }
 
 for (const { storage, log } of STORED_LOGS) {
-  describe(`removal of damaged records from a log of type ${storage}`, () => {
+  describe(`removal of corrupt records from a log of type ${storage}`, () => {
     test('Q20: only the corrupt record is removed, and readers are notified and continue, also after a restart', async () => {
       const node = await EngineNode.start({ tailBytes: 0 })
       for (const topic of ['a', 'b', 'c']) {
@@ -79,7 +79,7 @@ for (const { storage, log } of STORED_LOGS) {
       assert.deepEqual(node.engine.warnings(), [])
     })
 
-    test('nothing is removed where nothing is damaged, and nothing outside of the range', async () => {
+    test('intact records and records outside the range are not removed', async () => {
       const node = await EngineNode.start({ tailBytes: 0 })
       for (const topic of ['a', 'b', 'c']) {
         await node.write(log, [{ topic, payload: topic.repeat(100) }])
@@ -108,7 +108,7 @@ for (const { storage, log } of STORED_LOGS) {
   })
 }
 
-describe('removal of damaged entries', () => {
+describe('removal of corrupt entries', () => {
   for (const entry of [2, 3, 4])
     test(`L27: the chunk is split around corrupt entry ${entry}, and every read plan returns all other records`, async () => {
       const node = await EngineNode.start({ tailBytes: 0 })
@@ -144,7 +144,7 @@ describe('removal of damaged entries', () => {
     assert.deepEqual(await payloadsOf(await node.restart(), SEGMENT_LOG, '+'), ['a0', 'c0', 'a2', 'c2'])
   })
 
-  test('when all entries of a chunk are damaged nothing is left of it', async () => {
+  test('a chunk whose entries are all corrupt is removed entirely', async () => {
     const node = await EngineNode.start({ tailBytes: 0 })
     await threeEntries(node)
     for (const entry of [2, 3, 4]) corruptEntry(node, SEGMENT_LOG, entry)
@@ -154,7 +154,7 @@ describe('removal of damaged entries', () => {
     assert.equal(node.engine.storage()[SEGMENT_LOG]?.bytes, 0)
   })
 
-  test('L27: a damaged reference is rebuilt, and no record is lost', async () => {
+  test('L27: a corrupt reference is rebuilt, and no record is lost', async () => {
     const node = await EngineNode.start({ tailBytes: 0 })
     await threeEntries(node)
     await corruptReference(node, SEGMENT_LOG, 1)

@@ -32,7 +32,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.deepEqual(result.lost, { records: 7, isExact: false })
       const lostOf = async (topic: string) => (await node.engine.read({ log: LOG, from: 0, filters: [topic], bytesMax: 100 })).lost
       assert.deepEqual(await lostOf('hour/1'), { records: 2, isExact: false }, 'no more than its part of the log had')
-      assert.equal(await lostOf('hour/9'), undefined, 'nobody is told of what others have lost')
+      assert.equal(await lostOf('hour/9'), undefined, 'a loss is reported only to the affected readers')
       assert.deepEqual(
         (await node.readAll(LOG, ['shared'], 0)).map(({ position }) => position),
         [11, 13, 15, 17, 19],

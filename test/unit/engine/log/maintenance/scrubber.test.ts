@@ -66,7 +66,7 @@ for (const { storage, log } of STORED_LOGS) {
       await settled()
       assert.deepEqual(node.engine.storage()[log]?.damaged, [{ log, from: 1, to: 2, topics: ['b'] }])
       await node.engine.removeTopic(storage, 'b')
-      assert.equal((await node.readAll(log, ['#'])).length, 2, 'without the damaged topic the log is whole again')
+      assert.equal((await node.readAll(log, ['#'])).length, 2, 'the log is intact once the corrupt topic is removed')
     })
 
     test('a rate of 0 reads nothing', async () => {
@@ -121,7 +121,7 @@ describe('scrubber of segment logs', () => {
     assert.deepEqual(node.crashes, [])
   })
 
-  test('a damaged reference is found too', async () => {
+  test('a corrupt reference is detected too', async () => {
     const node = await EngineNode.start({ tailBytes: 0, scrubRate: RATE })
     await oneRecordEach(node, SEGMENT_LOG, 'a', 'b')
     await corruptReference(node, SEGMENT_LOG, 1)
@@ -165,14 +165,14 @@ describe('scrubber of metadata and indexes', () => {
     await oneRecordEach(node, 0, 'a')
     await node.kv.write([{ key: Buffer.from('m/session'), value: Buffer.from('value') }], { sync: false })
     const topicKey = Buffer.concat([Buffer.from([0x65, 0, 0, 0, 0, 0x74]), Buffer.from('a')])
-    node.kv.damagedKeys.add('m/session').add(topicKey.toString('latin1'))
+    node.kv.corruptKeys.add('m/session').add(topicKey.toString('latin1'))
     await rounds(node)
     const warnings = node.engine.warnings()
     assert.ok(warnings.some((text) => text.startsWith('metadata: the value of key 6d2f73657373696f6e')))
     assert.ok(warnings.some((text) => text.startsWith('index of log 0: ')))
     assert.equal(warnings.length, 2)
     assert.deepEqual(node.crashes, [])
-    node.kv.damagedKeys.clear()
+    node.kv.corruptKeys.clear()
     await rounds(node)
     assert.deepEqual(node.engine.warnings(), [], 'what is whole again is told no more')
   })

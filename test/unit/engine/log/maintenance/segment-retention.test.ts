@@ -9,7 +9,7 @@ const IDLE = 5
 const HOUR_MS = 3_600_000
 const KEEP = { maxAgeMs: 0, maxBytes: 0, intervalMs: HOUR_MS }
 
-test('L28: a log without records lets go of all its entries, and one with records keeps the entries from the first of them on', async () => {
+test('L28: an empty log releases all its entries, and any other keeps them from its first record on', async () => {
   const node = await EngineNode.start({ stripes: 2, tailBytes: 0, retention: KEEP })
   await node.write(BUSY, [{ topic: 'a' }])
   await node.write(BUSY, [{ topic: 'a' }])

@@ -231,7 +231,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       })
     })
 
-    test('L26: damaged bytes in the store are found when they are read', async () => {
+    test('L26: corrupt bytes in the store are detected on read', async () => {
       const node = await EngineNode.start({ tailBytes: 0 })
       await node.write(LOG, [{ topic: 'a', payload: 'precious' }])
       await node.flush()

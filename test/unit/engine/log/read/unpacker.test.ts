@@ -95,7 +95,7 @@ test('the live feed unpacks a record only when its topic is wanted', async () =>
   assert.deepEqual(positionsOf(sink.seen), range(5, 10))
 })
 
-test('an engine without a format passes over packed records', async () => {
+test('an engine without a format skips packed records', async () => {
   const node = await EngineNode.start()
   await fill(node, 2, 2, 5)
   await node.write(2, [{ topic: 't' }])

@@ -194,7 +194,7 @@ describe('readers and subscribers', () => {
     assert.deepEqual(await concerned('c/#'), [0, 1, 2])
   })
 
-  test('D11: the consumer of a shared group follows new logs from their beginning, and forgets those that are removed', async () => {
+  test('D11: the consumer of a shared subscription follows new logs from their beginning, and forgets those that are removed', async () => {
     const node = await EngineNode.start()
     const offered: string[] = []
     const sink = {

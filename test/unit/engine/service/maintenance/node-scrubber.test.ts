@@ -25,7 +25,7 @@ function setUp(bytesPerSecond: number) {
   }
   const crash = (reason: Error): void => assert.fail(reason)
   const scrubber = new NodeScrubber({ kv, clock, logger, metrics, crash }, places, bytesPerSecond)
-  return { kv, clock, scrubber, damagedPlaces: () => gauges.get('robustmq_engine_damaged_places')?.() }
+  return { kv, clock, scrubber, corruptLocations: () => gauges.get('robustmq_engine_damaged_places')?.() }
 }
 
 const rate = (setting: string) => {
@@ -35,16 +35,16 @@ const rate = (setting: string) => {
 }
 
 test('L29: corrupt log files and metadata are logged as warnings and counted', async () => {
-  const { kv, clock, scrubber, damagedPlaces } = setUp(1 << 20)
+  const { kv, clock, scrubber, corruptLocations } = setUp(1 << 20)
   await kv.write([{ key: Buffer.from('m1'), value: Buffer.from('value') }], { sync: true })
-  kv.damagedKeys.add('m1')
+  kv.corruptKeys.add('m1')
   assert.deepEqual(scrubber.warnings(), [])
   await scrubber.start()
   await clock.pass(ROUND_MS)
   const [files, metadata, ...others] = scrubber.warnings()
   assert.match(files ?? '', /wal\/7 at byte 12: a frame is damaged/)
   assert.match(metadata ?? '', /metadata|m1/)
-  assert.deepEqual([others, damagedPlaces()], [[], 2])
+  assert.deepEqual([others, corruptLocations()], [[], 2])
   await scrubber.stop()
 })
 

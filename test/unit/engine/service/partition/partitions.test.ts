@@ -34,7 +34,7 @@ test('concurrent requests create a partition once, and it survives a restart', a
   assert.deepEqual(engine.describe(log), { id: log, storage: 'segment', model: 'independent', topic: 'orders', partition })
   assert.deepEqual([engine.partitions.find(partition), engine.extent(log)], [log, { first: 0, end: 3 }])
   assert.deepEqual(engine.partitions.replicaSetOf(log), { leader: 1, replicas: [1] })
-  assert.equal(engine.partitions.find(partitionOf('orders', 1, 'b')), undefined, 'a topic that is made anew has other logs')
+  assert.equal(engine.partitions.find(partitionOf('orders', 1, 'b')), undefined, 'a recreated topic has new logs')
 })
 
 test('a failed partition creation returns a retriable error, and the next call succeeds', async () => {

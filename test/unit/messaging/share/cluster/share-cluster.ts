@@ -199,7 +199,7 @@ export class ShareCluster {
     for (const wire of this.#wires) if (wire.from === id) wire.listener = undefined
   }
 
-  /** The streams between two nodes break, and can be opened anew. */
+  /** Breaks the streams between two nodes. They can be reopened. */
   breakStreams(one: number, other: number): void {
     for (const wire of this.#wires) if ([one, other].includes(wire.from) && [one, other].includes(wire.to)) wire.break(unreachable(wire.to))
   }
@@ -255,7 +255,7 @@ const METRICS = {
 
 export class ShareNode {
   readonly id: number
-  readonly life: BrokerIdentity
+  readonly identity: BrokerIdentity
   readonly table = new ShareTable()
   readonly shares: ClusterShares
   readonly saver: CursorSaver
@@ -269,7 +269,7 @@ export class ShareNode {
 
   constructor(cluster: ShareCluster, id: number, changes: Partial<ShareSettings>) {
     this.id = id
-    this.life = { node: id, bootEpoch: 1 }
+    this.identity = { node: id, bootEpoch: 1 }
     const { clock, log } = cluster
     const meta = cluster.meta.another(() => id === 1, clock)
     const store: ShareClient & { logs(): readonly [] } = {
@@ -321,8 +321,8 @@ export class ShareNode {
     const liveness = {
       hasMetadata: true,
       isIsolated: false,
-      incarnation: this.life,
-      renew: async () => this.life,
+      incarnation: this.identity,
+      renew: async () => this.identity,
       isFenced: ({ node }: BrokerIdentity) => cluster.fenced.has(node),
       watch: ({ fenced }: { fenced(): void }) => void cluster.fencedListeners.push(fenced),
     }

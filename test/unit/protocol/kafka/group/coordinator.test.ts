@@ -77,7 +77,7 @@ describe('a new coordinator after failover', () => {
     assert.equal((await two.call(HEARTBEAT, sender)).error, 0)
     assert.equal(await commit(one, 6, sender), KAFKA_ERROR.notCoordinator)
     assert.equal(await committed(two), 5)
-    assert.equal(await commit(one, 7, sender), 0, 'it takes the group up anew')
+    assert.equal(await commit(one, 7, sender), 0, 'the coordinator reloads the group')
     assert.equal(await committed(two), 'error 16')
     assert.equal(await committed(two), 7)
   })

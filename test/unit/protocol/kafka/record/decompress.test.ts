@@ -57,8 +57,8 @@ for (const [name, codec, base64] of SAMPLES) {
   test(`${name}, truncated or corrupted anywhere, is rejected or stays within the output limit`, () => {
     const random = new Seeded(codec)
     for (let at = 0; at < sample.length; at++) {
-      const damaged = [1, 2, 3].map(() => Buffer.from(sample).fill(random.below(256), at, at + 1))
-      for (const input of [sample.subarray(0, at), ...damaged]) {
+      const corrupted = [1, 2, 3].map(() => Buffer.from(sample).fill(random.below(256), at, at + 1))
+      for (const input of [sample.subarray(0, at), ...corrupted]) {
         try {
           assert.ok(open(codec, input, 10_000).length <= 10_000)
         } catch (error) {

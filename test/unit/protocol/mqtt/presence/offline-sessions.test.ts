@@ -222,7 +222,7 @@ for (const [what, hours] of [
     clock.set(NOW_MS + hours * 3_600_000)
     await pass(4_999)
     assert.deepEqual(scenario, [])
-    assert.equal(await prepareOpen(false), NOW_MS + 4_999, 'meta would go on with the session')
+    assert.equal(await prepareOpen(false), NOW_MS + 4_999, 'the metadata would resume the session')
     await pass(1)
     assert.deepEqual(scenario, ['append'])
     await commit()

@@ -54,7 +54,7 @@ test('a save includes logs whose cursor changed, and all logs with in-flight mes
   assert.deepEqual(saved(), [a, b])
   const { mark } = cursors.unsaved()
   cursors.mark(c)
-  assert.deepEqual(saved(), [a, c, b], 'a save that is under way has saved nothing yet')
+  assert.deepEqual(saved(), [a, c, b], 'a save in flight does not count as saved')
   cursors.saved(mark)
   assert.deepEqual(saved(), [c, b])
   outbound.finish(packetId)

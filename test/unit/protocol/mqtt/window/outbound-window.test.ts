@@ -31,7 +31,7 @@ test('packet ids of a previous connection are restored with their order and stat
   ]
   for (const { log, ...entry } of before) window.restore(entry, log)
   assert.deepEqual(window.entries(), before)
-  assert.equal(window.counted, 2, 'a release of an earlier connection takes no room (section 4.9)')
+  assert.equal(window.counted, 2, 'a release of an earlier connection uses no send quota (section 4.9)')
   window.finish(9)
   assert.equal(window.push(0, 10, 1), 702)
   assert.deepEqual(

@@ -80,7 +80,7 @@ async function removeIndexes(disk: SimDisk): Promise<void> {
   for (const path of indexes(disk)) await disk.remove(path)
 }
 
-/** Damages each byte of each file with each mask in turn, in a log that has lost its indexes. */
+/** Corrupts each byte of each file with each mask in turn, in a log that has lost its indexes. */
 async function sweep(ending: Ending, masks: (offset: number) => readonly number[], verify: Verifier): Promise<void> {
   const logs = await sample(ending)
   await removeIndexes(logs.disk)
@@ -92,7 +92,7 @@ async function sweep(ending: Ending, masks: (offset: number) => readonly number[
         disk.damage(path, offset, mask)
         const result = await outcome(disk)
         verify(result, `${path} byte ${offset} mask ${mask}`, path === logs.files.at(-1), offset, logs)
-        // A log that refuses to open has changed nothing, so that undoing the damage makes it whole again.
+        // A log that refuses to open changes nothing, so undoing the corruption restores it.
         if (result === 'refused') disk.damage(path, offset, mask)
         else disk = logs.disk.clone()
       }
@@ -107,7 +107,7 @@ const everyBit = (): readonly number[] => [1, 2, 4, 8, 16, 32, 64, 128]
 const oneBit = (offset: number): readonly number[] => [1 << (offset % 8)]
 const oneByte = (offset: number): readonly number[] => [[0xff, 0x81, 0x18][offset % 3]!]
 
-describe('damage to the log', () => {
+describe('log corruption', () => {
   it('one flipped bit anywhere is refused, also in the last frame, which nothing follows', async () => {
     await sweep('killed', everyBit, (outcome, where) => assert.equal(outcome, 'refused', where))
   })
@@ -118,7 +118,7 @@ describe('damage to the log', () => {
     })
   }
 
-  it('a damaged byte is refused when the log was closed', async () => {
+  it('a corrupt byte is refused after a clean shutdown', async () => {
     await sweep('closed', oneByte, (outcome, where) => assert.equal(outcome, 'refused', where))
   })
 
@@ -138,7 +138,7 @@ describe('damage to the log', () => {
   })
 })
 
-describe('damage to a log with indexes', () => {
+describe('corruption of a log with indexes', () => {
   it('L27: an index with a flipped bit is rebuilt byte for byte, without data loss', async () => {
     const logs = await sample('killed')
     assert.equal(indexes(logs.disk).length, 2)
@@ -167,7 +167,7 @@ describe('damage to a log with indexes', () => {
     }
   })
 
-  it('L29: a scrub says which entries a damaged file has, and up to where it has read those of each group', async () => {
+  it('L29: a scrub reports the entries in a corrupt file, and how far it has verified each group', async () => {
     const logs = await sample('closed')
     const store = new FileLogStore(logs.disk, new ManualClock(), OPTIONS)
     await store.open()

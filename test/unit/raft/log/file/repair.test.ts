@@ -31,7 +31,7 @@ async function opened(disk: SimDisk, copies?: EntryCopies): Promise<LogStore> {
   return store
 }
 
-/** Twelve entries in several files. Returns the first file as it was before the third entry was damaged. */
+/** Twelve entries in several files. Returns the first file as it was before the third entry was corrupted. */
 async function write(store: LogStore, disk: SimDisk): Promise<Buffer> {
   for (let index = 1; index <= 12; index++) await store.write([{ group: 1, entries: [entry(index, 1, DATA(index))] }], SYNC)
   const before = Buffer.from(disk.bytes(FIRST))

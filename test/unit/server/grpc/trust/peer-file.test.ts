@@ -57,7 +57,7 @@ describe('file of peers', () => {
     assert.deepEqual(numbers, [1000, 2000, 2001, 2002])
   })
 
-  it('a file that is damaged, or of a newer version, is refused', async () => {
+  it('a file that is corrupt, or of a newer version, is refused', async () => {
     const disk = new SimDisk()
     await open(disk)
     const file = await disk.open('peers', 'open')

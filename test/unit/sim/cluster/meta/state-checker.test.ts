@@ -10,7 +10,7 @@ import { MemoryKv } from '../../../meta/memory-kv.ts'
 const GROUP = 1
 const empty = (index: number) => ({ index, term: 1, kind: 'empty' as const, data: Buffer.alloc(0) })
 
-/** What a replica of the metadata stores after so many entries. */
+/** The stored state of a metadata replica after the given number of entries. */
 async function replica(entries: number): Promise<SortedMap> {
   const kv = new MemoryKv()
   const machine = createMetaMachine('metadata', GROUP, 0, 1, kv)
