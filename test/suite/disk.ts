@@ -122,7 +122,7 @@ function naming(disk: () => Disk): void {
     assert.equal(await disk().exists('names-not'), false)
   })
 
-  it('directories are made with their parents, list their names sorted, and may be made twice', async () => {
+  it('creating a directory is recursive and idempotent, and listings are sorted', async () => {
     await disk().makeDirectory('one/two/three')
     await disk().makeDirectory('one/two/three')
     await disk().makeDirectory('one/two')

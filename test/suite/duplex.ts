@@ -108,7 +108,7 @@ function carrying(create: DuplexFixture): void {
     await service.ended()
   })
 
-  it('frames of any size come as they were written, empty ones and those in pieces too', async (context) => {
+  it('frames of any size arrive unchanged, including empty and multi-buffer ones', async (context) => {
     const service = new Side((frame, { stream }) => stream?.write(frame))
     const open = await create(context, new Map([['echo', service.open]]))
     const caller = new Side()

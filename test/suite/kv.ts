@@ -103,7 +103,7 @@ function scans(kv: () => Kv): void {
     assert.equal(text(await kv().scan(range('s/', 's0'))), 's/a=1 s/a\0=2 s/b=3 s/\xff=4')
   })
 
-  it('reverse goes from the end, which stays exclusive', async () => {
+  it('a reverse scan starts at the range end, which stays exclusive', async () => {
     await kv().write([put('r/1', 'a'), put('r/2', 'b'), put('r/3', 'c')], LAZY)
     assert.equal(text(await kv().scan(range('r/1', 'r/3', { reverse: true }))), 'r/2=b r/1=a')
     assert.equal(text(await kv().scan(range('r/1', 'r/9', { reverse: true, limit: 1 }))), 'r/3=c')

@@ -25,7 +25,7 @@ test('the deadline ends an attempt that hangs', async () => {
   )
 })
 
-test('an error that is no failed assertion is not retried', async () => {
+test('only failed assertions are retried', async () => {
   await assert.rejects(
     eventually(() => JSON.parse('{')),
     SyntaxError,

@@ -151,7 +151,7 @@ test('a builder is empty after build, and does not touch the batch it gave', () 
   assert.deepEqual(first.bytes, kept)
 })
 
-test('a builder takes as many topics as an index can name, and says when it is full', () => {
+test('a builder accepts topics up to the limit of its topic index, and then reports that it is full', () => {
   const builder = new RecordBatchBuilder()
   for (let at = 0; at < BATCH_TOPICS_MAX; at++) assert.equal(builder.topic(`t${at}`), at)
   assert.equal(builder.topic('one more'), -1)

@@ -18,7 +18,7 @@ import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { ShardStore } from '#messaging'
 
 export const DURABLE: LogId = 0
-export const PASSING: LogId = 1
+export const IN_MEMORY: LogId = 1
 
 interface Append {
   readonly log: LogId
@@ -31,7 +31,7 @@ export class FakeShardStore implements ShardStore {
   readonly reads: ReadRequest[] = []
   readonly #logs: LogDescription[] = [
     { id: DURABLE, storage: 'rocksdb', model: 'shared' },
-    { id: PASSING, storage: 'memory', model: 'shared' },
+    { id: IN_MEMORY, storage: 'memory', model: 'shared' },
   ]
   readonly #batches: RecordBatch[][] = [[], []]
   readonly #ends = [0, 0]
@@ -50,7 +50,7 @@ export class FakeShardStore implements ShardStore {
   }
 
   logOf(storage: StorageType, topic: string, model: StorageModel = 'shared'): LogId {
-    if (model === 'shared') return storage === 'memory' ? PASSING : DURABLE
+    if (model === 'shared') return storage === 'memory' ? IN_MEMORY : DURABLE
     return this.#logs.find((log) => log.topic === topic && log.storage === storage)?.id ?? this.create(topic, storage)
   }
 

@@ -70,7 +70,7 @@ test('a proposal is rejected before the group is ready', async () => {
 })
 
 for (const kind of ['durable', 'own'] as const)
-  test(`an added group is restored from its store, and is not reported as unknown before that (${kind})`, async () => {
+  test(`an added group is restored from its store, and causes no unknown-group warning before that (${kind})`, async () => {
     const first = await startNode()
     const own = new FakeLogStore()
     const group = await add(first, new RecordingMachine(), kind === 'own' ? own : 'durable')

@@ -149,7 +149,7 @@ test('a full write leaves the remaining groups to the next one (R9)', async () =
   assert.deepEqual([commandsOf(node, writesBefore), commandsOf(node, writesBefore + 1)], [['first'], ['second']])
 })
 
-test('what is proposed during a large write is offered ahead, and acknowledged only after its own write', async () => {
+test('entries proposed during a large write are written ahead, and acknowledged only after their own write', async () => {
   const node = await startNode({ options: { aheadBytesMin: 5 } })
   const { store, outcomes } = node
   const offered = (): readonly string[] => store.offers.flat().flatMap(({ entries }) => entries.map(({ data }) => data.toString()))

@@ -46,7 +46,7 @@ it('an expression with unbounded cost is rejected at compile time', async () => 
   for (const [text, reason] of Object.entries(refused)) await assert.rejects(compileExpression(text), reason, text.slice(0, 60))
 })
 
-it('a size-limited expression cannot build a value many times larger than the message', async () => {
+it('a memory-bounded expression cannot build a value many times larger than the message', async () => {
   const refused = {
     'payload.list.map(x, payload.list).size() > 0': /map\(\)/,
     'payload.name.split("").join(payload.name) == ""': /join\(\)/,

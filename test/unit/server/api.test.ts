@@ -185,7 +185,7 @@ describe('the admin API', () => {
     assert.equal((await call('GET', '/api/v1/no-such', 'admin')).status, 404)
   })
 
-  it('writes who changed what into the log', async () => {
+  it('logs each change with its caller', async () => {
     const { call, lines } = setUp()
     await call('GET', '/api/v1/things', 'viewer')
     assert.deepEqual(lines, [])

@@ -171,7 +171,7 @@ describe('faults of the simulated disk', () => {
     assert.equal(disk.heal(), false)
   })
 
-  it('a full disk takes the part that fits and says so', async () => {
+  it('a full disk writes the part that fits, and reports the error', async () => {
     const disk = new SimDisk({ capacityBytes: 1000 })
     const file = await disk.open('file', 'create')
     await file.write(0, [Buffer.alloc(900, 1)])

@@ -83,7 +83,7 @@ it('a paused receiver applies backpressure: bytes queue at the writer, which is 
   assert.deepEqual([client.received.length, serverChannel.queuedBytes(), server.drains], [5000, 0, 1])
 })
 
-it('an end comes after the last byte, on both sides, and nothing comes after it', async () => {
+it('the close event follows the last byte on both sides, and is the final event', async () => {
   const { world, network, server, client, serverChannel } = await connected(3)
   serverChannel.write(Buffer.alloc(3000, 'x'))
   serverChannel.end(60_000)

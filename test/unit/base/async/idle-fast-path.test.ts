@@ -6,7 +6,7 @@ import { IdleFastPath } from '#base/async/idle-fast-path'
 import { NodeClock } from '#runtime'
 
 /** Whether a chunk of the given size would take the idle fast path now. */
-function isLone(lone: IdleFastPath, bytes = 100): boolean {
+function takesFastPath(lone: IdleFastPath, bytes = 100): boolean {
   const isBegun = lone.begin(bytes)
   if (isBegun) lone.end()
   return isBegun
@@ -21,7 +21,7 @@ test('deferred steps, including those they add, run once and in order at the end
   lone.tryDefer(() => ran.push('second'))
   assert.equal(ran.length, 0)
   lone.end()
-  assert.ok(isLone(lone))
+  assert.ok(takesFastPath(lone))
   assert.deepEqual(ran, ['second', 'added'])
 })
 
@@ -30,9 +30,9 @@ test('a small chunk takes the fast path if the event loop was idle before it and
   const lone = new IdleFastPath(() => sleptMs)
   const afterSleep = (bytes?: number): boolean => {
     sleptMs++
-    return isLone(lone, bytes)
+    return takesFastPath(lone, bytes)
   }
-  assert.deepEqual([afterSleep(), afterSleep(), isLone(lone), afterSleep(), afterSleep()], [true, true, false, false, true])
+  assert.deepEqual([afterSleep(), afterSleep(), takesFastPath(lone), afterSleep(), afterSleep()], [true, true, false, false, true])
   assert.deepEqual([afterSleep(64 * 1024), lone.tryDefer(assert.fail), afterSleep(), afterSleep()], [false, false, false, true])
 })
 
@@ -40,15 +40,15 @@ test('a nested chunk does not end the current fast-path chunk', () => {
   let sleptMs = 0
   const lone = new IdleFastPath(() => ++sleptMs)
   lone.begin(100)
-  assert.deepEqual([isLone(lone), lone.tryDefer(() => {})], [false, true])
+  assert.deepEqual([takesFastPath(lone), lone.tryDefer(() => {})], [false, true])
 })
 
 test('the Node.js clock detects that the event loop was idle', async () => {
   const { fastPath } = new NodeClock()
-  assert.deepEqual([isLone(fastPath), isLone(fastPath)], [true, false])
+  assert.deepEqual([takesFastPath(fastPath), takesFastPath(fastPath)], [true, false])
   // On a busy machine a timer may be due before the loop has gone to sleep.
   let tries = 0
   do await sleep(20)
-  while (!isLone(fastPath) && ++tries < 100)
+  while (!takesFastPath(fastPath) && ++tries < 100)
   assert.ok(tries < 100)
 })

@@ -28,7 +28,7 @@ const HEADERS: readonly string[] = [
   'kafka.offset',
 ]
 
-/** Fields of the answers of searches, which look like keys too. */
+/** Search response fields, which also look like keys. */
 const FIELDS: readonly string[] = ['meta.next', 'meta.reason', 'meta.scanned', 'meta.skipped']
 
 /** `mqtt.bind` and `mqtt.bind = "0.0.0.0"`, in text and in examples. */
@@ -58,7 +58,7 @@ describe('the manual', () => {
   const pages = readdirSync(new URL('docs', root), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.md'))
     .map((name) => `docs/${name}`)
-  // Fields of answers, which the page of the admin API names, look like keys.
+  // The admin API page lists response fields, which look like keys.
   for (const page of ['README.md', ...pages].filter((name) => !/\/(admin|http-api)\.md$/.test(name))) {
     it(`${page} names only keys that exist`, () => {
       const lists = [...settings.keys()]

@@ -127,7 +127,7 @@ test('an unresponsive node is waited for once, and again only after it has answe
   assert.equal(follow().mayProceed, false)
 })
 
-test('nobody waits for a stream that has ended, or for a node that does not want the topic', async () => {
+test('a closed stream, or a node without interest in the topic, is not waited for', async () => {
   const { target, settle, follow } = await setUp()
   assert.equal(follow('other').mayProceed, true)
   const stored = follow()

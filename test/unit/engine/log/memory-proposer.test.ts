@@ -30,7 +30,7 @@ test('entries are applied in order after propose returns, including one proposed
   assert.deepEqual(reported, ['leads in 1', '1 a@1/1', '2 b@2/1', '3 c@3/1'])
 })
 
-test('R53: an exception of the state machine ends the process, and nobody is told that the entry is committed', async () => {
+test('R53: a state machine exception ends the process, and the entry is not acknowledged', async () => {
   const { reported, propose } = proposerOf(() => {
     throw new Error('a gap')
   })

@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { NumberedOutcome } from '../../../../src/engine/log/append/append-number.ts'
 import { batchOf } from '../engine-node.ts'
-import { fill, order, passing } from './replica-moves.ts'
+import { fill, order, runUntilDone } from './replica-moves.ts'
 import { GROUP, type Replica, type StoredType, StripeCluster } from './stripe-cluster.ts'
 
 async function write(cluster: StripeCluster, from: number, count: number): Promise<void> {
@@ -65,7 +65,7 @@ for (const storage of ['rocksdb', 'segment'] as const)
       assert.equal(machine.isPartial, true)
       await write(cluster, 41, 3)
       await cluster.agreed()
-      await passing(cluster, fourth.retain(0))
+      await runUntilDone(cluster, fourth.retain(0))
       assert.equal(await kept(fourth), 0)
       assert.equal(machine.end, 86)
       await assert.rejects(fourth.records(), (error) => isPlatformError(error, ERROR_CODES.notReady))
@@ -76,7 +76,7 @@ for (const storage of ['rocksdb', 'segment'] as const)
     for (const isPowerLost of [false, true])
       test(`a partial replica is backfilled and promoted during writes and after a crash (${isPowerLost ? 'of the power' : 'of the process'})`, async () => {
         const { cluster, fourth } = await fourNodes(storage)
-        if (storage === 'segment') await passing(cluster, fourth.host.locations.move(GROUP, 'durable'))
+        if (storage === 'segment') await runUntilDone(cluster, fourth.host.locations.move(GROUP, 'durable'))
         await write(cluster, 41, 3)
         const restarted = cluster.restart(cluster.stop(4), isPowerLost)
         await cluster.until(() => restarted.stripe.machine.end === 86, 'the fourth is back')
@@ -91,7 +91,7 @@ for (const storage of ['rocksdb', 'segment'] as const)
         assert.equal(restarted.stripe.machine.isPartial, false)
         assert.equal(leader.stripe.machine.tables.holdings.isEmpty, true)
         assert.deepEqual(await restarted.records(), await leader.records())
-        await passing(cluster, restarted.retain(0))
+        await runUntilDone(cluster, restarted.retain(0))
         assert.deepEqual(await restarted.records(), await leader.records(), 'retention without limits leaves all of them')
         const byKey = (replica: Replica) =>
           replica.stripe.machine.keyReads.read({ topic: 't/1', key: Buffer.from('k0'), from: 0, bytesMax: 1e6 })
@@ -111,7 +111,7 @@ for (const storage of ['rocksdb', 'segment'] as const)
       await order(cluster, 'newest')
       await cluster.agreed()
       await assert.rejects(fourth.records(), (error) => isPlatformError(error, ERROR_CODES.notReady))
-      await passing(cluster, fourth.retain(0))
+      await runUntilDone(cluster, fourth.retain(0))
       assert.equal(await kept(fourth), 0)
       assert.equal(fourth.stripe.machine.stored?.writer.storedBytes, 0)
       assert.equal(fourth.stripe.machine.start, 0)
@@ -132,7 +132,7 @@ for (const storage of ['rocksdb', 'segment'] as const)
       await order(cluster, 'newest')
       await order(cluster, 'filling')
       await cluster.agreed()
-      await passing(cluster, fourth.stripe.completeBackfill(first))
+      await runUntilDone(cluster, fourth.stripe.completeBackfill(first))
       await cluster.agreed()
       assert.equal((await cluster.led()).stripe.machine.tables.holdings.get(4)?.holding, 'filling')
     })
@@ -144,13 +144,13 @@ test('a trim by any replica holds on all, also on those that are given a snapsho
   await write(cluster, 1, 40)
   const leader = await cluster.led()
   await cluster.agreed()
-  await passing(cluster, cluster.replica((leader.id % 3) + 1).stripe.trim(61))
-  await passing(cluster, leader.retain(0))
+  await runUntilDone(cluster, cluster.replica((leader.id % 3) + 1).stripe.trim(61))
+  await runUntilDone(cluster, leader.retain(0))
   assert.ok(leader.stripe.machine.start > 0 && leader.stripe.machine.start <= 61, 'the chunks before the trim have gone')
   await order(cluster, 'newest')
   for (const node of [4, 5]) {
     cluster.begin(node)
-    await passing(cluster, leader.group.changeMembers([{ kind: 'addLearner', node }]))
+    await runUntilDone(cluster, leader.group.changeMembers([{ kind: 'addLearner', node }]))
   }
   await cluster.agreed()
   assert.deepEqual(

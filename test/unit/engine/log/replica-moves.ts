@@ -16,7 +16,7 @@ export async function order(cluster: StripeCluster, holding: 'newest' | 'filling
 
 export async function fill(cluster: StripeCluster, replica: Replica, pageBytes = 2500): Promise<void> {
   const { machine } = replica.stripe
-  if (machine.entries !== undefined) await passing(cluster, replica.host.locations.move(GROUP, 'retained'))
+  if (machine.entries !== undefined) await runUntilDone(cluster, replica.host.locations.move(GROUP, 'retained'))
   const others: FullReplica = {
     readAll: async (_log, from, bytesMax) =>
       readForCopy((await cluster.led()).stripe.machine, from, Math.min(bytesMax, pageBytes), async () => {}),
@@ -27,15 +27,15 @@ export async function fill(cluster: StripeCluster, replica: Replica, pageBytes =
     assert.ok(steps < 200, 'filling comes to an end')
     const { own } = machine.tables.holdings
     assert.ok(own)
-    const step = await passing(cluster, filling.step(others))
+    const step = await runUntilDone(cluster, filling.step(others))
     if (step !== 'whole') continue
-    await passing(cluster, replica.stripe.completeBackfill(own))
+    await runUntilDone(cluster, replica.stripe.completeBackfill(own))
     return
   }
 }
 
 /** Time passes until `work` is done. */
-export async function passing<Result>(cluster: StripeCluster, work: Promise<Result>): Promise<Result> {
+export async function runUntilDone<Result>(cluster: StripeCluster, work: Promise<Result>): Promise<Result> {
   let isOver = false
   const over = work.finally(() => {
     isOver = true

@@ -112,7 +112,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       await node.engine.retainedUpTo(LOG, 4)
     })
 
-    test('Q14: what may be missing in meta after a crash is written again, before anybody reads the view', async () => {
+    test('Q14: after a crash, possibly missing values are rewritten to the metadata before the view is read', async () => {
       const node = await EngineNode.start()
       await node.write(LOG, [{ topic: 'a', payload: 'stored', retain: true }])
       await node.flush()

@@ -86,7 +86,7 @@ for (const { storage, log } of STORED_LOGS) {
       )
     })
 
-    test('what retention removes is not delivered out of memory either', async () => {
+    test('records deleted by retention are not delivered from memory either', async () => {
       const topics = [{ filter: 'short', maxAgeMs: HOUR_MS, maxBytes: 0 }]
       const node = await EngineNode.start({ retention: { maxAgeMs: 0, maxBytes: 0, intervalMs: 2 * HOUR_MS, topics } })
       await node.write(log, [{ topic: 'short' }, { topic: 'long' }])
@@ -128,7 +128,7 @@ for (const { storage, log } of STORED_LOGS) {
         assert.deepEqual(await one.readAll(log, ['busy']), [{ position: 1, topic: 'busy', payload: 'new' }])
     })
 
-    test('what is removed is no longer counted, and nothing is left of a log without topics', async () => {
+    test('removed records are no longer counted, and a log without topics stores nothing', async () => {
       const node = await EngineNode.start({ tailBytes: 0 })
       for (const topic of ['a', 'b', 'a']) {
         await node.write(log, [{ topic, payload: 'p'.repeat(500) }, { topic: 'c' }])

@@ -172,7 +172,7 @@ test('sequences of publishers that have ended are forgotten in every log that kn
   assert.equal((await node.engine.unreleased(8)).length, 1)
 })
 
-test('Q1: a release or append is refused while nobody leads, never answered from an incomplete table', async () => {
+test('Q1: a release or append is rejected without a leader, and never answered from an incomplete table', async () => {
   const node = new EngineNode()
   const refused = node.append(LOG, batchOf([{ topic: 'a' }]))
   await assert.rejects(node.engine.release(7, 1, LOG), { code: ERROR_CODES.notLeader })

@@ -205,7 +205,7 @@ for (const code of [ERROR_CODES.notLeader, ERROR_CODES.outcomeUnknown])
     assert.equal(await commitNext(writes), '1@5')
   })
 
-test('a save outlasts an outage of the metadata, and gives up when there is no leader long after it', async () => {
+test('a save survives a metadata outage, and fails if there is still no leader long afterwards', async () => {
   const { saver, clock, writes } = createSaver()
   let isOutage = true
   let hasFailed = false

@@ -14,7 +14,7 @@ import { DelayedMessages, type DelayedPermission, type DelayedPublish } from '..
 import { scopeRig } from '../../broker/client/scope-rig.ts'
 import { createMetaNode, type MetaNode, opening } from '../../meta/meta-node.ts'
 import { ManualClock } from '../../raft/log/manual-clock.ts'
-import { FakeShardStore, PASSING, payloadOf } from '../shard-store-fake.ts'
+import { FakeShardStore, IN_MEMORY, payloadOf } from '../shard-store-fake.ts'
 
 const NONE = Buffer.alloc(0)
 const SILENT: Logger = { log: () => undefined, scope: () => SILENT }
@@ -174,7 +174,7 @@ test('a QoS 0 message is deleted before it is published, so it is never duplicat
   await pass(1)
   assert.equal((await delayed.list(undefined, 1)).length, 0)
   const [record] = await commitAll(store, node)
-  assert.deepEqual([record?.log, record?.sequence], [PASSING, -1])
+  assert.deepEqual([record?.log, record?.sequence], [IN_MEMORY, -1])
 })
 
 test('D14 a repeated packet id stores nothing until it is released; sessions that have ended leave none behind', async () => {

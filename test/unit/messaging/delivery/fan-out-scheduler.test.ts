@@ -10,7 +10,7 @@ import { Delivery } from '../../../../src/messaging/delivery/delivery.ts'
 import { FanOutScheduler } from '../../../../src/messaging/delivery/fan-out-scheduler.ts'
 import { type Subscriber, SubscriptionTable, type Target } from '../../../../src/messaging/delivery/subscription-table.ts'
 import { HandClock } from '../../hand-clock.ts'
-import { batchOf, DURABLE, FakeShardStore, PASSING, payloadOf, settled } from '../shard-store-fake.ts'
+import { batchOf, DURABLE, FakeShardStore, IN_MEMORY, payloadOf, settled } from '../shard-store-fake.ts'
 
 const WIDTH = 3
 /** The publisher id in batches from `batchOf`. */
@@ -92,8 +92,8 @@ const receivedBy = (listeners: readonly Listener[], count: number): number =>
 
 test('a burst to many subscribers yields after a few of them, and each receives the whole burst at once', () => {
   const { clock, store, listeners, endTurns, writes } = setUp()
-  store.store(PASSING, batchOf('crowd', ['a', 'b'], 0))
-  store.store(PASSING, batchOf('crowd', ['c'], 0))
+  store.store(IN_MEMORY, batchOf('crowd', ['a', 'b'], 0))
+  store.store(IN_MEMORY, batchOf('crowd', ['c'], 0))
   assert.equal(receivedBy(listeners, 0), 10)
   clock.endTurn()
   assert.equal(receivedBy(listeners, 3), WIDTH)
@@ -120,7 +120,7 @@ function setUpTimed(eachMs: number) {
   const deliver = (): void => clock.pass(eachMs)
   for (let uid = 1; uid <= 5000; uid++)
     table.add({ uid, deliver }, { filter: 'crowd', qos: 0, noLocal: false, retainAsPublished: false, identifier: 0, since: [] })
-  store.store(PASSING, batchOf('crowd', ['a'], 0))
+  store.store(IN_MEMORY, batchOf('crowd', ['a'], 0))
   return (othersMs: number): number => {
     const before = late.size
     clock.pass(othersMs)
@@ -145,7 +145,7 @@ test('one long event-loop stall does not lengthen the next turn, but sustained o
 test('a burst too long for one pass reaches every subscriber once and in order, however they are grouped', () => {
   const { store, listeners, endTurns } = setUp()
   const burst = Array.from({ length: 3900 }, (_, at) => String(at))
-  for (let at = 0; at < burst.length; at += 1300) store.store(PASSING, batchOf('crowd', burst.slice(at, at + 1300), 0))
+  for (let at = 0; at < burst.length; at += 1300) store.store(IN_MEMORY, batchOf('crowd', burst.slice(at, at + 1300), 0))
   endTurns()
   for (const { received } of listeners) assert.deepEqual(received, burst)
 })
@@ -154,16 +154,16 @@ test('a single subscriber receives any number of messages immediately, since tha
   const { store, join, late } = setUp()
   const only = join(99, 'single')
   const payloads = Array.from({ length: 10_000 }, () => '')
-  for (let sent = 0; sent < 100_000; sent += payloads.length) store.store(PASSING, batchOf('single', payloads, 0))
+  for (let sent = 0; sent < 100_000; sent += payloads.length) store.store(IN_MEMORY, batchOf('single', payloads, 0))
   assert.deepEqual([only.received.length, late.size], [100_000, 0])
 })
 
 test('a large message is spread over turns even at a fan-out where a small one is delivered immediately', () => {
   const { store, listeners, endTurns } = setUp(WIDTH)
   const counts = (): readonly number[] => listeners.map(({ received }) => received.length)
-  store.store(PASSING, batchOf('crowd', ['small'], 0))
+  store.store(IN_MEMORY, batchOf('crowd', ['small'], 0))
   assert.deepEqual(counts(), [1, 1, 1])
-  store.store(PASSING, batchOf('crowd', ['x'.repeat(10_000_000)], 0))
+  store.store(IN_MEMORY, batchOf('crowd', ['x'.repeat(10_000_000)], 0))
   assert.deepEqual(counts(), [1, 1, 1])
   endTurns()
   assert.deepEqual(counts(), [2, 2, 2])
@@ -183,7 +183,7 @@ test('only a publisher that outpaces the fan-out gets backpressure, and every me
     for (let chunk = 0; chunk < 10 && !isHeld; chunk++) {
       const payload = String(sent.length)
       const batch = batchOf('crowd', [payload], 0)
-      store.store(PASSING, batch)
+      store.store(IN_MEMORY, batch)
       sent.push(payload)
       assert.ok(late.queuedBytes <= bytesMax + batch.bytes.length, 'one batch more than the bound at most')
       assert.equal(backpressure.holds(PUBLISHER + 1), false)
@@ -204,8 +204,8 @@ test('only a publisher that outpaces the fan-out gets backpressure, and every me
 test('subscribers of other topics are served immediately during a burst', () => {
   const { store, join, listeners, endTurns } = setUp()
   const bystander = join(99, 'other')
-  store.store(PASSING, batchOf('crowd', ['a'], 0))
-  store.store(PASSING, batchOf('other', ['b'], 0))
+  store.store(IN_MEMORY, batchOf('crowd', ['a'], 0))
+  store.store(IN_MEMORY, batchOf('other', ['b'], 0))
   assert.deepEqual(bystander.received, ['b'])
   endTurns()
   assert.equal(receivedBy(listeners, 1), 10)
@@ -217,20 +217,20 @@ test('a deferred subscriber receives later messages of other topics and logs in 
   const [first] = listeners as [Listener]
   table.add(first, { filter: 'other', qos: 1, noLocal: false, retainAsPublished: false, identifier: 0, since: [] })
   store.store(DURABLE, batchOf('crowd', ['a']))
-  store.store(PASSING, batchOf('other', ['b'], 0))
+  store.store(IN_MEMORY, batchOf('other', ['b'], 0))
   store.store(DURABLE, batchOf('crowd', ['c']))
   endTurns()
   assert.deepEqual(first.received, ['a', 'b', 'c'])
 })
 
-test('a subscriber that joins mid-burst gets only later messages, and one that settles first gets all earlier ones', () => {
+test('a subscriber that joins mid-burst gets only later messages, and one that is drained first gets all earlier ones', () => {
   const { store, join, late, listeners, endTurns } = setUp()
-  store.store(PASSING, batchOf('crowd', ['a'], 0))
+  store.store(IN_MEMORY, batchOf('crowd', ['a'], 0))
   const newcomer = join(99, 'crowd')
   const last = listeners.at(-1) as Listener
   late.drain(last)
   assert.deepEqual(last.received, ['a'])
-  store.store(PASSING, batchOf('crowd', ['b'], 0))
+  store.store(IN_MEMORY, batchOf('crowd', ['b'], 0))
   endTurns()
   assert.deepEqual(newcomer.received, ['b'])
   assert.deepEqual(last.received, ['a', 'b'])

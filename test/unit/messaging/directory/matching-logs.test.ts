@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MatchingLogs, startPositionIn } from '../../../../src/messaging/directory/matching-logs.ts'
-import { DURABLE, FakeShardStore, PASSING } from '../shard-store-fake.ts'
+import { DURABLE, FakeShardStore, IN_MEMORY } from '../shard-store-fake.ts'
 
 test('logs created after registration are included if their topic matches', async () => {
   const store = new FakeShardStore()
@@ -13,12 +13,12 @@ test('logs created after registration are included if their topic matches', asyn
   const positions = await concerned.register('a/+')
   assert.deepEqual(
     positions.map(({ log }) => log),
-    [DURABLE, PASSING, known],
+    [DURABLE, IN_MEMORY, known],
   )
   const later = store.create('a/2')
   store.create('b/2')
   const last = store.create('a/3')
-  assert.deepEqual(concerned.of('a/+'), [DURABLE, PASSING, known, later, last])
+  assert.deepEqual(concerned.of('a/+'), [DURABLE, IN_MEMORY, known, later, last])
 })
 
 test('a log created during registration is listed once', async () => {
@@ -26,7 +26,7 @@ test('a log created during registration is listed once', async () => {
   const concerned = new MatchingLogs(store)
   const created = store.create('a')
   await concerned.register('a')
-  assert.deepEqual(concerned.of('a'), [DURABLE, PASSING, created])
+  assert.deepEqual(concerned.of('a'), [DURABLE, IN_MEMORY, created])
 })
 
 test('a subscription starts at the end of existing logs, and at the first record of later ones', () => {
@@ -46,8 +46,8 @@ test('filters share one list only if they match the same logs at the same positi
   assert.deepEqual(
     [concerned.of('b/+'), concerned.of('c/+')],
     [
-      [DURABLE, PASSING],
-      [DURABLE, PASSING, own],
+      [DURABLE, IN_MEMORY],
+      [DURABLE, IN_MEMORY, own],
     ],
   )
 })

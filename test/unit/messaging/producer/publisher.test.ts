@@ -7,7 +7,7 @@ import { ShardRouter } from '#messaging'
 import { Draft, type OutgoingMessage } from '../../../../src/messaging/producer/draft.ts'
 import { LagTracker } from '../../../../src/messaging/producer/lag-tracker.ts'
 import { Publisher } from '../../../../src/messaging/producer/publisher.ts'
-import { DURABLE, FakeShardStore, PASSING, payloadOf } from '../shard-store-fake.ts'
+import { DURABLE, FakeShardStore, IN_MEMORY, payloadOf } from '../shard-store-fake.ts'
 
 const EMPTY = Buffer.alloc(0)
 
@@ -65,7 +65,7 @@ test('the messages of a turn are one batch for each log', () => {
     store.appends.map(({ log, batch }) => [log, payloads(batch)]),
     [
       [DURABLE, ['a', 'b']],
-      [PASSING, ['c']],
+      [IN_MEMORY, ['c']],
     ],
   )
 })
@@ -138,7 +138,7 @@ test('a stored message does not overtake earlier messages in the in-memory log',
     endTurn()
     assert.deepEqual(
       store.appends.map(({ log }) => log),
-      [PASSING, DURABLE],
+      [IN_MEMORY, DURABLE],
     )
   }
 })
@@ -152,7 +152,7 @@ test('a message at QoS 0 does not overtake one of its topic that is on its way i
   publish('elsewhere', { qos: 0, topic: 'u' })
   endTurn()
   assert.equal(logOf('off'), DURABLE)
-  assert.equal(logOf('elsewhere'), PASSING)
+  assert.equal(logOf('elsewhere'), IN_MEMORY)
   store.commit()
   publish('on again', { qos: 0 })
   endTurn()
@@ -160,7 +160,7 @@ test('a message at QoS 0 does not overtake one of its topic that is on its way i
   while (store.appends.length > 0) store.commit()
   publish('off again', { qos: 0 })
   endTurn()
-  assert.equal(logOf('off again'), PASSING)
+  assert.equal(logOf('off again'), IN_MEMORY)
 })
 
 test('while a client lags in a log, QoS 0 messages of topics stored there are appended to it too', () => {
@@ -171,18 +171,18 @@ test('while a client lags in a log, QoS 0 messages of topics stored there are ap
   store.commit()
   publish('passes', { qos: 0 })
   endTurn()
-  assert.equal(logOf('passes'), PASSING)
+  assert.equal(logOf('passes'), IN_MEMORY)
   laggards.add(DURABLE)
   publish('waits', { qos: 0 })
   publish('elsewhere', { qos: 0, topic: 'u' })
   endTurn()
   assert.equal(logOf('waits'), DURABLE)
-  assert.equal(logOf('elsewhere'), PASSING)
+  assert.equal(logOf('elsewhere'), IN_MEMORY)
   laggards.remove(DURABLE)
   while (store.appends.length > 0) store.commit()
   publish('passes again', { qos: 0 })
   endTurn()
-  assert.equal(logOf('passes again'), PASSING)
+  assert.equal(logOf('passes again'), IN_MEMORY)
 })
 
 test('with clients on other nodes, a topic that has stored messages uses the same log for QoS 0', () => {
@@ -190,7 +190,7 @@ test('with clients on other nodes, a topic that has stored messages uses the sam
   const logOf = (text: string): number | undefined => store.appends.find(({ batch }) => payloads(batch).includes(text))?.log
   publish('before', { qos: 0 })
   endTurn()
-  assert.equal(logOf('before'), PASSING)
+  assert.equal(logOf('before'), IN_MEMORY)
   publish('stored', { qos: 1 })
   endTurn()
   while (store.appends.length > 0) store.commit()
@@ -198,7 +198,7 @@ test('with clients on other nodes, a topic that has stored messages uses the sam
   publish('elsewhere', { qos: 0, topic: 'u' })
   endTurn()
   assert.equal(logOf('after'), DURABLE)
-  assert.equal(logOf('elsewhere'), PASSING)
+  assert.equal(logOf('elsewhere'), IN_MEMORY)
 })
 
 test("in a cluster a topic's batches are marked as following unstored messages until one is stored", () => {
@@ -211,7 +211,7 @@ test("in a cluster a topic's batches are marked as following unstored messages u
     return [append?.log, append?.batch.followsForwarded]
   }
   assert.deepEqual(send('never passed', { topic: 'u' }), [DURABLE, false])
-  assert.deepEqual(send('passed', { qos: 0 }), [PASSING, false])
+  assert.deepEqual(send('passed', { qos: 0 }), [IN_MEMORY, false])
   assert.deepEqual(send('first', {}, { kind: 'unknown' }), [DURABLE, true])
   assert.deepEqual(send('in its place', { qos: 0 }), [DURABLE, true])
   assert.deepEqual(send('later', {}), [DURABLE, false])
@@ -225,11 +225,11 @@ test('Q18 messages after a retained message use the same log until it is stored,
   endTurn()
   const logOf = (text: string): number | undefined => store.appends.find(({ batch }) => payloads(batch).includes(text))?.log
   assert.equal(logOf('after'), DURABLE)
-  assert.equal(logOf('elsewhere'), PASSING)
+  assert.equal(logOf('elsewhere'), IN_MEMORY)
   while (store.appends.length > 0) store.commit()
   publish('later', { qos: 0 })
   endTurn()
-  assert.equal(logOf('later'), PASSING)
+  assert.equal(logOf('later'), IN_MEMORY)
 })
 
 test('a large batch is sent before the end of the turn', () => {

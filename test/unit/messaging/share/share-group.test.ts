@@ -184,9 +184,9 @@ suite('dispatch', () => {
 
   test('MQTT-4.8.2-5 a QoS 2 message sent to a non-persistent session is never requeued', () => {
     const { group, consumer, offer } = createGroup()
-    const [passing, lasting] = [new Member(1, false), new Member(2, true)]
-    group.addMember(passing, passing.target(2))
-    group.addMember(lasting, lasting.target(2))
+    const [transientMember, persistentMember] = [new Member(1, false), new Member(2, true)]
+    group.addMember(transientMember, transientMember.target(2))
+    group.addMember(persistentMember, persistentMember.target(2))
     offer(2)
     offer(2)
     assert.deepEqual(consumer.finished, [0])

@@ -55,7 +55,7 @@ async function started() {
   return { entries, clock, members, fenced, nodes, assignees }
 }
 
-it('a leader that can publish keeps the duties, and nobody has them without a leader', async () => {
+it("a leader that can publish runs the group's timers itself, and no node does without a leader", async () => {
   const { assignees } = await started()
   assert.deepEqual(assignees(2), ['2'])
   assert.deepEqual(assignees(0), [''])

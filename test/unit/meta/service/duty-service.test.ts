@@ -76,7 +76,7 @@ test('a node counts its own delayed messages before it has polled, so the limit 
 })
 
 for (const laterTakeovers of [0, NOTICES_MAX + 1])
-  test(`Q9 a broker that nobody asks to yield closes the displaced connections, with ${laterTakeovers} later takeovers`, async () => {
+  test(`Q9 a broker closes displaced connections even without a takeover request, with ${laterTakeovers} later takeovers`, async () => {
     const node = await createMetaNode()
     const { meta, duties, poll } = await clientOf(node)
     const registry = new SessionRegistry()

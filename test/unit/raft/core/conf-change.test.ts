@@ -24,7 +24,7 @@ test('a configuration change round-trips through its log encoding', () => {
   assert.equal(decodeConfChange(Buffer.alloc(8)), undefined)
 })
 
-test('one operation on voters takes effect at once, any number on learners too (R32)', () => {
+test('a single voter change, or any number of learner changes, needs no joint consensus (R32)', () => {
   assert.deepEqual(changedConf(THREE, [add(4)]), { ...CONF_NONE, voters: [1, 2, 3, 4] })
   assert.deepEqual(changedConf(THREE, [remove(3), remove(4)]), { ...CONF_NONE, voters: [1, 2] })
   assert.deepEqual(changedConf(THREE, [learn(3)]), { ...CONF_NONE, voters: [1, 2], learners: [3, 4] })

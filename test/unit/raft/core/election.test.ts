@@ -37,7 +37,7 @@ test('votes of one term do not count in the next', () => {
   assert.equal(election.count(1, true, THREE), 'pending')
 })
 
-test('a later term takes leadership away and frees the vote (R12)', () => {
+test('a later term deposes the leader and resets the vote (R12)', () => {
   const election = new Election(1, 0, 0, () => 10)
   election.campaign()
   election.count(1, true, { incoming: [1], outgoing: [] })

@@ -169,7 +169,7 @@ test("the log's watermarks never decrease or cross each other (R10)", () => {
   assert.throws(() => openLog({ lastIndex: 1, commit: 2 }), /start <= applied <= commit <= last index/)
 })
 
-test('the start moves up to an applied entry and takes its term', () => {
+test("compaction moves the log start to an applied entry, and keeps that entry's term", () => {
   const log = openLog({ lastIndex: 3, commit: 3, applied: 2 })
   assert.equal(log.compact(2, ONE_VOTER), true)
   assert.deepEqual(log.start, { index: 2, term: 1, conf: ONE_VOTER })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A core with the disk and the state machine that a driver would give it, each step of which the test takes itself.
+// A Raft core with a fake disk and state machine. The test drives each step.
 import assert from 'node:assert/strict'
 import type { CommittedPage } from '../../../../src/raft/core/log.ts'
 import { CONF_NONE, type ConfState, type Entry, type HardState, type LogIndex, type LogStart } from '../../../../src/raft/core/message.ts'

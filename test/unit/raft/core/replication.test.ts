@@ -39,7 +39,7 @@ test('a new leader term resets follower progress', () => {
   assert.equal(log.commit, 0)
 })
 
-test('D-203: what is applied stays in memory until the last member has acknowledged it', () => {
+test('D-203: applied entries stay in memory until all members have acknowledged them', () => {
   const { log, replication } = lead()
   const heldFrom = (): number => {
     log.keepTrailing(1000, replication.firstUnacknowledged)

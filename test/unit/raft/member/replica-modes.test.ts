@@ -11,22 +11,22 @@ const conf = (voters: readonly number[], learners: readonly number[] = []): Conf
   learnersNext: [],
 })
 
-interface Standing {
+interface ReplicaStates {
   readonly newest?: readonly number[]
   readonly filling?: readonly number[]
-  readonly away?: readonly number[]
+  readonly down?: readonly number[]
   readonly early?: readonly number[]
 }
 
 /** Nodes 1 to 3 are assigned full replicas. */
-function target(partialReplicas: readonly number[], { newest = [], filling = [], away = [], early = [] }: Standing = {}): ModeTarget {
+function target(partialReplicas: readonly number[], { newest = [], filling = [], down = [], early = [] }: ReplicaStates = {}): ModeTarget {
   const modeOf = (node: number): ReplicaMode => (newest.includes(node) ? 'newest' : filling.includes(node) ? 'filling' : 'whole')
   return {
     fullReplicas: [1, 2, 3],
     partialReplicas,
     modeOf,
-    isReady: (node) => !away.includes(node) && modeOf(node) === 'whole',
-    isSpare: (node) => !away.includes(node) && !early.includes(node),
+    isReady: (node) => !down.includes(node) && modeOf(node) === 'whole',
+    isSpare: (node) => !down.includes(node) && !early.includes(node),
   }
 }
 
@@ -40,7 +40,7 @@ test('surplus full replicas become partial one at a time, after a delay', () => 
 })
 
 test('no replica becomes partial while an assigned full replica is down or incomplete', () => {
-  assert.equal(nextModeChange(MEMBERS, target([4, 5], { away: [2] })), undefined)
+  assert.equal(nextModeChange(MEMBERS, target([4, 5], { down: [2] })), undefined)
   assert.equal(nextModeChange(MEMBERS, target([4, 5], { filling: [3] })), undefined)
   assert.equal(nextModeChange({ ...MEMBERS, outgoing: [1, 2, 4] }, target([4, 5])), undefined)
 })
@@ -54,6 +54,6 @@ test('assigned full replicas are backfilled first', () => {
 })
 
 test('a joining node is backfilled only if it is assigned a full replica', () => {
-  assert.deepEqual(nextModeChange(conf([1, 2, 3]), target([4], { away: [2] })), { node: 4, mode: 'newest' })
+  assert.deepEqual(nextModeChange(conf([1, 2, 3]), target([4], { down: [2] })), { node: 4, mode: 'newest' })
   assert.equal(nextModeChange(conf([1, 2]), target([])), undefined)
 })

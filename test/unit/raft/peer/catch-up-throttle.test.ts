@@ -57,7 +57,7 @@ test('a learner catches up even if the log grows faster than the throttle rate',
   assert.ok(sent > 100 && sent <= 109, `${sent} MiB were sent while 100 were written`)
 })
 
-test('what was written before a learner came gives it no burst', () => {
+test('writes from before a learner joined give it no burst allowance', () => {
   const { clock, pace, feed, sentMiB } = openThrottle()
   pace.written(100 * MIB)
   feed(4, 1)

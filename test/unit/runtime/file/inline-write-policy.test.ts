@@ -54,7 +54,7 @@ test('the loop makes one small write after each quick sync, and the file has the
   assert.equal(await readFile(path, 'latin1'), 'one two three')
 })
 
-test('a large write goes to the pool, and so does one of more pieces than a system call takes', async (context) => {
+test('a write uses the thread pool if it is large, or has more buffers than one system call accepts', async (context) => {
   const { file, path, placeOfWrite } = await openFile(context)
   await file.sync()
   assert.equal(await placeOfWrite(0, ...Array(3000).fill(Buffer.from('x'))), 'pool')

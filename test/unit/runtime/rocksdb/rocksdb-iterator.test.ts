@@ -45,7 +45,7 @@ for (const { name, limit } of [
   { name: 'its limit', limit: 3 },
   { name: 'the end of its range', limit: 4 },
 ]) {
-  it(`an iterator that is closed at ${name} leaves no page with the binding, although the end came with that page`, async (context) => {
+  it(`an iterator that is closed at ${name} frees the binding's cached page, even if that was the last page`, async (context) => {
     const guard = new StoreGuard('kv', { clock: new NodeClock(), crash: (reason) => assert.fail(reason) })
     context.after(() => guard.close())
     const source = new Source(3)

@@ -38,7 +38,7 @@ function setUp() {
 }
 
 describe('distributing connections to workers', () => {
-  it('each goes to the worker that has the fewest', () => {
+  it('each connection goes to the worker with the fewest', () => {
     const { balancer, clients, first, second } = setUp()
     balancer.add(first)
     balancer.add(second)

@@ -35,7 +35,7 @@ function collect(): RpcStreamHandler & { readonly ended: Promise<PlatformError |
 }
 
 describe('unary calls', () => {
-  it('an answer comes back, and the service knows who asked', async (context) => {
+  it("a call returns its reply, and the service sees the caller's identity", async (context) => {
     const [one] = await callers(context, {
       unary: new Map([['ask', (request, peer) => Promise.resolve(Buffer.from(`${request} from ${peer.nodeId} of ${peer.bootEpoch}`))]]),
     })

@@ -71,13 +71,13 @@ describe('the invariants of a group', () => {
     breaks('durability', () => checker.deferred(1, { group: 1, entries: [entry(1, 1)] }))
   })
 
-  it('a vote is there after a restart', () => {
+  it('a vote survives a restart', () => {
     write(1, [], { term: 2, vote: 2, commit: 0 })
     const recovered = { group: 1, hardState: { term: 2, vote: 0, commit: 0 }, start: START, lastIndex: 0, confEntries: [] }
     breaks('monotonic', () => checker.opened(1, recovered, () => undefined))
   })
 
-  it('an entry that was synced is there after a restart', () => {
+  it('a synced entry survives a restart', () => {
     write(1, [entry(1, 1), entry(2, 1)])
     const recovered = { group: 1, hardState: { term: 1, vote: 0, commit: 0 }, start: START, lastIndex: 1, confEntries: [] }
     breaks('durability', () => checker.opened(1, recovered, () => 1))
@@ -103,7 +103,7 @@ describe('the invariants of a group', () => {
     breaks('state machine safety', () => checker.applied(2, entry(1, 1), 8))
   })
 
-  it('what is committed is durable on a majority', () => {
+  it('committed entries are durable on a quorum', () => {
     write(1, [entry(1, 2)])
     breaks('commit', () => checker.status(1, 1, status('leader', 2, 1)))
     write(3, [entry(1, 2)])

@@ -8,7 +8,7 @@ import { KEYS_MAX } from '../../../../../src/engine/log/compaction/latest-positi
 import { LogCompaction, type Step } from '../../../../../src/engine/log/compaction/log-compaction.ts'
 import { recordsOf } from '../../engine-node.ts'
 import { JsonFormat, packedBatch } from '../../packed-samples.ts'
-import { fill, order, passing } from '../replica-moves.ts'
+import { fill, order, runUntilDone } from '../replica-moves.ts'
 import { type Replica, StripeCluster } from '../stripe-cluster.ts'
 
 const HOUR_MS = 3_600_000
@@ -34,7 +34,7 @@ class Partition {
       for (let outcome: NumberedOutcome | undefined; outcome?.kind !== 'appended'; ) {
         const { stripe } = await this.cluster.led()
         const place = { node: 9, boot: 1, number, lowest: number }
-        outcome = await passing(
+        outcome = await runUntilDone(
           this.cluster,
           new Promise<NumberedOutcome>((done) => stripe.appendNumbered(place, packedBatch('t', texts), done)),
         )
@@ -49,9 +49,12 @@ class Partition {
     const { stripe } = await this.cluster.led()
     const owner = { producer: 1, epoch: 0, coordinatorEpoch: 0 }
     const marker = () => packedBatch('t', ['=marker'], { producer: 1, transaction: 'abort' })
-    await passing(this.cluster, stripe.transactions.begin(owner, marker))
-    await passing(this.cluster, new Promise((done) => stripe.append(packedBatch('t', [text], { producer: 1, transaction: 'data' }), done)))
-    await passing(this.cluster, stripe.transactions.end({ ...owner, isCommit: false }, marker))
+    await runUntilDone(this.cluster, stripe.transactions.begin(owner, marker))
+    await runUntilDone(
+      this.cluster,
+      new Promise((done) => stripe.append(packedBatch('t', [text], { producer: 1, transaction: 'data' }), done)),
+    )
+    await runUntilDone(this.cluster, stripe.transactions.end({ ...owner, isCommit: false }, marker))
     this.written.push(text, '=marker')
   }
 
@@ -60,7 +63,7 @@ class Partition {
     const files = { pressure: () => ({ bytes: 0, freedBytes: 0, holders: [] }), reclaim: () => replica.reclaim() }
     const deps = { kv: replica.kv, clock: replica.clock, files, keysMax, expiresMarkers: () => this.isUpgraded }
     const compaction = new LogCompaction(replica.stripe.machine, deps)
-    return passing(this.cluster, compaction.run({ ...EAGER, ...rules }, new JsonFormat(), step))
+    return runUntilDone(this.cluster, compaction.run({ ...EAGER, ...rules }, new JsonFormat(), step))
   }
 
   /** What a replica shows, each message as 'position key=value'. */
@@ -193,7 +196,7 @@ describe('compaction', () => {
     const { partition } = await written(['a=1', 'b=1'], ['a'], ['b=2'])
     const { cluster } = partition
     const fourth = cluster.begin(4)
-    await passing(cluster, (await cluster.led()).group.changeMembers([{ kind: 'addLearner', node: 4 }]))
+    await runUntilDone(cluster, (await cluster.led()).group.changeMembers([{ kind: 'addLearner', node: 4 }]))
     await partition.write(['c=1'])
     await cluster.agreed()
     await partition.compact(fourth)
@@ -213,7 +216,7 @@ describe('compaction', () => {
     await partition.compact(replica)
     await order(cluster, 'newest')
     const fourth = cluster.begin(4)
-    await passing(cluster, replica.group.changeMembers([{ kind: 'addLearner', node: 4 }]))
+    await runUntilDone(cluster, replica.group.changeMembers([{ kind: 'addLearner', node: 4 }]))
     await order(cluster, 'filling')
     await cluster.agreed()
     await fill(cluster, fourth, 100)
@@ -226,8 +229,9 @@ describe('compaction', () => {
     const { partition, replica } = await written(['a=1'])
     const { cluster } = partition
     const fourth = cluster.begin(4)
-    await passing(cluster, replica.group.changeMembers([{ kind: 'addLearner', node: 4 }]))
-    const isIndexed = async (): Promise<boolean> => (await passing(cluster, fourth.stripe.machine.aborted.overlapping(0, 4))).length > 0
+    await runUntilDone(cluster, replica.group.changeMembers([{ kind: 'addLearner', node: 4 }]))
+    const isIndexed = async (): Promise<boolean> =>
+      (await runUntilDone(cluster, fourth.stripe.machine.aborted.overlapping(0, 4))).length > 0
     await partition.abort('a=aborted')
     await partition.write(['b=1'])
     for (const isUpgraded of [false, true]) {
@@ -260,7 +264,7 @@ describe('compaction', () => {
         await partition.compact(replica, { tombstoneMs: 0 }, random.range(2, 20), async (work) =>
           stepsLeft-- > 0 ? await work() : undefined,
         )
-        if (random.chance(0.5)) await passing(cluster, replica.retain(0))
+        if (random.chance(0.5)) await runUntilDone(cluster, replica.retain(0))
         const again = random.chance(0.6) ? cluster.restart(cluster.stop(replica.id), true) : replica
         await cluster.until(() => again.stripe.machine.end === partition.written.length, 'the replica has caught up')
         await check(again)
@@ -268,7 +272,7 @@ describe('compaction', () => {
       const leader = await cluster.led()
       await partition.compact(leader)
       const fourth = cluster.begin(4)
-      await passing(cluster, leader.group.changeMembers([{ kind: 'addLearner', node: 4 }]))
+      await runUntilDone(cluster, leader.group.changeMembers([{ kind: 'addLearner', node: 4 }]))
       await partition.write(['last=1'])
       await cluster.agreed()
       assert.ok(fourth.reported.some(({ how }) => how === 'skipped'))

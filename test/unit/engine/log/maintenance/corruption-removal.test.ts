@@ -134,7 +134,7 @@ describe('removal of corrupt entries', () => {
       assert.equal(await reported(0, '#'), 3)
     })
 
-  test('what was removed from the chunk before stays removed', async () => {
+  test('records removed from the chunk earlier stay removed', async () => {
     const node = await EngineNode.start({ tailBytes: 0 })
     await threeEntries(node)
     await node.engine.removeTopic('segment', 'b')

@@ -31,7 +31,7 @@ async function positionsOf(node: EngineNode, log: number, topic: string, key: st
 
 for (const { storage, log: LOG } of STORED_LOGS) {
   describe(`log of type ${storage}`, () => {
-    test('E6: records whose keys have the same hash, or whose topic is another, are told apart, and each is found once', async () => {
+    test('E6: key lookups distinguish hash collisions and other topics, and find each record once', async () => {
       const [one, other] = collidingKeys()
       const node = await EngineNode.start({ tailBytes: 0 })
       for (let chunk = 0; chunk < 100; chunk++) {

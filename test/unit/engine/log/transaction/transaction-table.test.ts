@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import type { AppendOutcome } from '#contract/client/engine-client'
 import type { MarkerBuilder } from '../../../../../src/engine/log/transaction/transaction-writer.ts'
 import { packedBatch } from '../../packed-samples.ts'
-import { fill, order, passing } from '../replica-moves.ts'
+import { fill, order, runUntilDone } from '../replica-moves.ts'
 import { StripeCluster } from '../stripe-cluster.ts'
 
 const buildMarker: MarkerBuilder = ({ producer, epoch, isCommit }) =>
@@ -29,7 +29,7 @@ class Workload {
       const open = this.#open.get(producer)
       const owner = { producer, epoch: open?.epoch ?? ++this.#epoch, coordinatorEpoch: 0 }
       if (open === undefined) {
-        assert.equal(await passing(cluster, stripe.transactions.begin(owner, buildMarker)), 'done')
+        assert.equal(await runUntilDone(cluster, stripe.transactions.begin(owner, buildMarker)), 'done')
         this.#open.set(producer, { epoch: owner.epoch, positions: [] })
       } else if (open.positions.length < cluster.random.range(1, 3)) {
         const batch = packedBatch('t', ['=v'], {
@@ -38,12 +38,12 @@ class Workload {
           firstSequence: open.positions.length,
           transaction: 'data',
         })
-        const outcome = await passing(cluster, new Promise<AppendOutcome>((resolve) => stripe.append(batch, resolve)))
+        const outcome = await runUntilDone(cluster, new Promise<AppendOutcome>((resolve) => stripe.append(batch, resolve)))
         assert.equal(outcome.kind, 'appended')
         open.positions.push(outcome.basePosition)
       } else {
         const isCommit = cluster.random.range(1, 100) <= 40
-        assert.equal(await passing(cluster, stripe.transactions.end({ ...owner, isCommit }, buildMarker)), 'done')
+        assert.equal(await runUntilDone(cluster, stripe.transactions.end({ ...owner, isCommit }, buildMarker)), 'done')
         if (isCommit) this.#committed.push(...open.positions)
         this.#open.delete(producer)
       }
@@ -75,11 +75,11 @@ test('all replicas show exactly the committed records', async () => {
   await workload.verify()
 
   const leader = await cluster.led()
-  await passing(cluster, leader.retain(Math.floor((leader.stripe.machine.stored?.writer.storedBytes ?? 0) / 2)))
+  await runUntilDone(cluster, leader.retain(Math.floor((leader.stripe.machine.stored?.writer.storedBytes ?? 0) / 2)))
   await order(cluster, 'newest')
   for (const node of [4, 5]) {
     cluster.begin(node)
-    await passing(cluster, leader.group.changeMembers([{ kind: 'addLearner', node }]))
+    await runUntilDone(cluster, leader.group.changeMembers([{ kind: 'addLearner', node }]))
   }
   await workload.run(15)
   await order(cluster, 'filling')

@@ -110,7 +110,7 @@ describe('creation', () => {
     await node.write(other, [sample('b', '1')])
   })
 
-  test('a burst to a topic without a log waits for it, and is taken in its order', async () => {
+  test('a burst to a topic without a log waits for the log, and is appended in order', async () => {
     const node = await EngineNode.start()
     node.meta.catalogue.hold()
     const log = node.engine.logOf('memory', 'a', 'independent')

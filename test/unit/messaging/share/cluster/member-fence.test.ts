@@ -85,7 +85,7 @@ suite('a session that reconnects twice concurrently', { timeout: 120_000 }, () =
   ] as const) {
     const where = `on node ${earlierAt}, the later one on node ${laterAt}`
 
-    test(`an earlier connection takes nothing from a later one that the group knows of: ${where}`, async (t) => {
+    test(`an older connection cannot take messages from a newer one that the group knows: ${where}`, async (t) => {
       const { cluster, first, check } = await start(t, laterAt)
       await first.close()
       const earlier = await Connection.open(cluster.node(earlierAt), 1)

@@ -36,7 +36,7 @@ async function stall(t: TestContext) {
   t.mock.method(stalled.shares, 'dispatcherLost', () => undefined)
   cluster.breakStreams(owner.id, stalled.id)
 
-  /** The client connects to node 3. Its session has nothing saved, and takes nothing new. */
+  /** Reconnects the client to node 3, with no saved messages and no capacity for new ones. */
   const connect = async (): Promise<TestMember> => {
     const { session } = await cluster.meta.service.openSession(opening(PERSISTENT_MEMBER))
     const member = new TestMember(uid, { epoch: session.epoch, windowMax: 0, qos: 2, persistent: true })

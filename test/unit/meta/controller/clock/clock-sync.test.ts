@@ -83,7 +83,7 @@ it('a step does not count before the others confirm it, and a clock that is set 
   for (const { clock } of nodes) assert.equal(clock.realtime(), NOON_MS + DAY_MS + 5_000)
 })
 
-it('a node that reaches nobody starts all the same, and expires data by the checkpoint instead of its own clock', async () => {
+it('an isolated node still starts, and expires data by the checkpoint instead of its own clock', async () => {
   const { mesh, nodes, pass } = createNodes([0, DAY_MS, 0], { checkpointMs: NOON_MS })
   mesh.cut.add(2)
   const [, second] = nodes as [unknown, (typeof nodes)[number]]

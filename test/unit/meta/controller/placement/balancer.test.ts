@@ -94,7 +94,7 @@ test('replicas use as many machines as there are', () =>
       assert.equal(machines(hosts.filter(({ id }) => held.includes(id))), Math.min(held.length, machines(hosts)))
   }))
 
-test('an engine with keep_all has every group without adding a voter, and sheds them when the setting goes', () => {
+test('a keep_all engine replicates every group as a non-voter where needed, and drops the extras once that is unset', () => {
   const { groups } = settle(
     rotated(12, 6),
     engines(6, (id) => ({ keepsAll: id === 2 })),

@@ -23,7 +23,7 @@ function text(message: KvWatchMessage | undefined): string {
   return `${message.revision}: ${events.join(', ')}`
 }
 
-async function notified(watch: KvWatch, count: number): Promise<string[]> {
+async function receive(watch: KvWatch, count: number): Promise<string[]> {
   const texts: string[] = []
   while (texts.length < count) texts.push(text(await watch.next()))
   return texts
@@ -40,15 +40,15 @@ describe('T13: a watch', () => {
   it('emits changes from a given revision in order, grouped by revision, and reports its start', async () => {
     const { kv } = (await createMetaNode()).service
     await fill(kv)
-    assert.deepEqual(await notified(kv.watch(from(1)), 5), ['progress 0', '1: a=1', '2: a=2, b=1, c=1', '3: -b', '4: a=3'])
-    assert.deepEqual(await notified(kv.watch(from(3)), 3), ['progress 2', '3: -b', '4: a=3'])
+    assert.deepEqual(await receive(kv.watch(from(1)), 5), ['progress 0', '1: a=1', '2: a=2, b=1, c=1', '3: -b', '4: a=3'])
+    assert.deepEqual(await receive(kv.watch(from(3)), 3), ['progress 2', '3: -b', '4: a=3'])
   })
 
   it('without a revision emits the changes after the call', async () => {
     const { kv } = (await createMetaNode()).service
     await fill(kv)
     const watch = kv.watch(ALL)
-    assert.deepEqual(await notified(watch, 1), ['progress 4'])
+    assert.deepEqual(await receive(watch, 1), ['progress 4'])
     const next = watch.next()
     await kv.put(bytes('z'), bytes('1'))
     assert.equal(text(await next), '5: z=1')
@@ -57,7 +57,7 @@ describe('T13: a watch', () => {
   it('includes previous values on request', async () => {
     const { kv } = (await createMetaNode()).service
     await fill(kv)
-    assert.deepEqual(await notified(kv.watch(from(2, { previousValues: true })), 4), [
+    assert.deepEqual(await receive(kv.watch(from(2, { previousValues: true })), 4), [
       'progress 1',
       '2: a=2 was 1, b=1, c=1',
       '3: -b was 1',
@@ -69,7 +69,7 @@ describe('T13: a watch', () => {
     const { kv } = (await createMetaNode()).service
     await fill(kv)
     const watch = kv.watch(from(1, { gte: bytes('b'), lt: bytes('c') }))
-    assert.deepEqual(await notified(watch, 3), ['progress 0', '2: b=1', '3: -b'])
+    assert.deepEqual(await receive(watch, 3), ['progress 0', '2: b=1', '3: -b'])
   })
 
   it('reports progress while no change matches, so that it can resume from there', async () => {
@@ -77,7 +77,7 @@ describe('T13: a watch', () => {
     const watch = kv.watch(from(1, { gte: bytes('x'), lt: undefined }))
     for (let at = 0; at < 100; at++) await kv.put(bytes('a'), bytes(`${at}`))
     await kv.put(bytes('x'), bytes('1'))
-    assert.deepEqual(await notified(watch, 5), ['progress 0', 'progress 32', 'progress 64', 'progress 96', '101: x=1'])
+    assert.deepEqual(await receive(watch, 5), ['progress 0', 'progress 32', 'progress 64', 'progress 96', '101: x=1'])
   })
 
   it('from a compacted revision reports the oldest available one, and ends', async () => {
@@ -85,15 +85,15 @@ describe('T13: a watch', () => {
     const { kv } = node.service
     await kv.put(bytes('late'), bytes('x'))
     const slow = kv.watch(from(1))
-    assert.deepEqual(await notified(slow, 2), ['progress 0', '1: late=x'])
+    assert.deepEqual(await receive(slow, 2), ['progress 0', '1: late=x'])
     for (let round = 0; round < 70; round++)
       await Promise.all(Array.from({ length: 256 }, (_, at) => kv.put(bytes('k'), bytes(`${round} ${at}`))))
-    const [, compacted] = await notified(kv.watch(from(1)), 2)
+    const [, compacted] = await receive(kv.watch(from(1)), 2)
     assert.match(compacted ?? '', /^compacted, from \d+$/)
     const first = Number(compacted?.split(' ').at(-1))
-    const [, kept] = await notified(kv.watch(from(first)), 2)
+    const [, kept] = await receive(kv.watch(from(first)), 2)
     assert.ok(kept?.startsWith(`${first}: k=`))
-    assert.deepEqual(await notified(slow, 2), [compacted, 'end'])
+    assert.deepEqual(await receive(slow, 2), [compacted, 'end'])
   })
 
   it('waits for a revision that is not there yet, and never shows what is not applied', async () => {
@@ -101,7 +101,7 @@ describe('T13: a watch', () => {
     const { kv } = service
     await fill(kv)
     const watch = kv.watch(from(6))
-    assert.deepEqual(await notified(watch, 1), ['progress 5'])
+    assert.deepEqual(await receive(watch, 1), ['progress 5'])
     let seen = 'nothing'
     const next = watch.next().then((message) => {
       seen = text(message)
@@ -120,8 +120,8 @@ describe('T13: a watch', () => {
     const { service } = await createMetaNode()
     const closed = service.kv.watch(from(1))
     const open = service.kv.watch(from(1))
-    await notified(closed, 1)
-    await notified(open, 1)
+    await receive(closed, 1)
+    await receive(open, 1)
     const [end, failure] = [closed.next(), open.next()]
     failure.catch(() => undefined)
     await new Promise((resolve) => setImmediate(resolve))
@@ -135,7 +135,7 @@ describe('T13: a watch', () => {
     const node = await createMetaNode()
     const { kv } = node.service
     const watches = Array.from({ length: 50 }, () => kv.watch(from(1)))
-    await Promise.all(watches.map((watch) => notified(watch, 1)))
+    await Promise.all(watches.map((watch) => receive(watch, 1)))
     const next = watches.map((watch) => watch.next())
     await settle(node)
     node.kv.scans = 0

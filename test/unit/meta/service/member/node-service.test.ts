@@ -27,7 +27,7 @@ describe('the registration of a node', () => {
     assert.deepEqual(await registered, { node: 1, bootEpoch: 1 })
   })
 
-  it('is found when its answer does not come in time, and not repeated', async () => {
+  it('is looked up instead of repeated when its reply times out', async () => {
     const node = await createMetaNode({ program: NEW })
     await node.service.registerNode(1, NOW_MS)
     const before = node.metadata.entries.length

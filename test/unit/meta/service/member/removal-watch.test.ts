@@ -57,7 +57,7 @@ describe('an excluded node', () => {
     assert.match(String(fixture.ends[0]?.message), /empty data_path/)
   })
 
-  it('waits while nobody has a majority, while it is a member, and before it has ever been one', async () => {
+  it('waits while there is no quorum, while it is a member, and before it has ever joined', async () => {
     const fixture = new Fixture()
     await fixture.watch.start()
     for (const answer of [NO_QUORUM, 'member', 'stranger'] as const) {

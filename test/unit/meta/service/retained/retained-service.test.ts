@@ -321,7 +321,7 @@ describe('the count of retained messages', () => {
     await follower.stop()
   })
 
-  it('is there again after a restart', async () => {
+  it('survives a restart', async () => {
     const first = await createMetaNode({ dataGroups: 2 })
     await first.service.retain(Array.from({ length: 20 }, (_, at) => retainedWrite(`t/${at}`, at, 'x')))
     const second = await createMetaNode({ kv: first.kv.fork(), dataGroups: 2 })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Groups through their requests: what is stored, what the next coordinator finds, and what a former one can still do.
+// Group requests: stored state, coordinator failover, and fencing of the previous coordinator.
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'

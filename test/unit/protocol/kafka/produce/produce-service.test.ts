@@ -93,7 +93,7 @@ function rig(filter?: string, table = {}) {
 
 const numbered = (sequence: number, epoch = 0): Buffer => sentBatch([String(sequence)], { producer: 5, epoch, sequence })
 
-test('a batch does not overtake one that waits for its log, although the log is there by then', async () => {
+test('a batch does not overtake one that was queued while the log was being created', async () => {
   const { clock, send, appended, waits, makeLog, answerAll } = rig()
   const first = send(sentBatch(['first']), { index: 1 })
   await settled(clock)

@@ -88,7 +88,7 @@ describe('logging in', () => {
     ['removed', USERS.slice(1)],
     ['given another password', [{ ...ANN, password: 'other' }]],
   ] as const) {
-    test(`a user who is ${what} gets no answer to the request that waits`, async () => {
+    test(`a pending request is not answered once its user is ${what}`, async () => {
       const rig = new ConnectionRig({ security: { users: USERS } })
       const client = await loggedIn(rig)
       client.send(client.frame(READ, { count: 0 }))

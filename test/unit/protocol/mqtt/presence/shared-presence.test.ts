@@ -78,8 +78,8 @@ async function createCluster() {
     const sequences = sequencesOf(id, store, mesh, clock)
     const wills = new WillPublisher(scopeRig(clock, {}, store).scopes.deferred, sequences, durableLogsOf(store), meta, clock, () => true)
     const shares = { ending: async () => undefined, ended: () => undefined }
-    const away = new OfflineSessions(meta, sequences, wills, shares, { emit: () => undefined }, clock, SILENT, liveness)
-    await away.start({ node: id, bootEpoch: 1 })
+    const offline = new OfflineSessions(meta, sequences, wills, shares, { emit: () => undefined }, clock, SILENT, liveness)
+    await offline.start({ node: id, bootEpoch: 1 })
     const open = async (clientId: string, delaySeconds: number, expirySeconds = 3600): Promise<Session> => {
       const owner = { node: id, bootEpoch: 1 }
       const request = opening(clientId, { owner, will: will(clientId, delaySeconds), expirySeconds, nowMs: clock.realtime() })
@@ -93,7 +93,7 @@ async function createCluster() {
       assert.ok(!('foreign' in opened))
       return opened.session
     }
-    return { away, open, takeOver, meta, broker, sequences, wills }
+    return { offline, open, takeOver, meta, broker, sequences, wills }
   }
   const brokers = [await createBroker(1), await createBroker(2), await createBroker(3)]
   const on = (id: number) => brokers[id - 1] as (typeof brokers)[0]
@@ -109,8 +109,8 @@ async function createCluster() {
   }
   const stored = async (): Promise<readonly string[]> => (await node.service.sessions(undefined, 10_000)).map(({ clientId }) => clientId)
   const finish = async (): Promise<void> => {
-    for (const { away, meta } of brokers) {
-      await away.stop()
+    for (const { offline, meta } of brokers) {
+      await offline.stop()
       await meta.stop()
     }
   }
@@ -120,11 +120,11 @@ async function createCluster() {
 test('a will without a delay is published by the broker that has closed the session, at once and once', async () => {
   const { logs, on, pass, finish } = await createCluster()
   const session = await on(2).open('c', 0)
-  await on(2).away.leave(session, true)
+  await on(2).offline.leave(session, true)
   assert.deepEqual(logs.stored, ['will of c'])
   await pass(20)
   assert.deepEqual(logs.stored, ['will of c'])
-  assert.deepEqual([on(1).away.size, on(2).away.size, on(3).away.size], [1, 1, 1])
+  assert.deepEqual([on(1).offline.size, on(2).offline.size, on(3).offline.size], [1, 1, 1])
   await finish()
 })
 
@@ -132,15 +132,15 @@ test('a broker dies between storing the will and taking it out of the session: t
   const { logs, on, pass } = await createCluster()
   const session = await on(2).open('c', 0)
   on(2).broker.isMute = true
-  void on(2).away.leave(session, true)
+  void on(2).offline.leave(session, true)
   await pass(1)
   assert.deepEqual(logs.stored, ['will of c'])
   await pass(15)
   assert.deepEqual(logs.stored, ['will of c'])
   const [found] = await on(1).meta.sessions(undefined, 1)
   assert.equal(found?.will, undefined)
-  await on(1).away.stop()
-  await on(3).away.stop()
+  await on(1).offline.stop()
+  await on(3).offline.stop()
 })
 
 test("a will message is stored once if its broker publishes it and stops while the client's new broker also has it pending", async () => {
@@ -149,7 +149,7 @@ test("a will message is stored once if its broker publishes it and stops while t
   const session = await on(3).takeOver('c')
   await on(2).wills.publishHeld(earlier, will('c', 0))
   await on(2).sequences.stop()
-  await on(3).away.publishOwedWill(session)
+  await on(3).offline.publishOwedWill(session)
   assert.deepEqual(logs.stored, ['will of c'])
   await finish()
 })
@@ -157,16 +157,16 @@ test("a will message is stored once if its broker publishes it and stops while t
 test('a will message is stored once if the client reconnects to a broker whose metadata is minutes behind', async () => {
   const { logs, on, pass, finish } = await createCluster()
   const session = await on(2).open('c', 0)
-  await on(2).away.leave(session, true)
+  await on(2).offline.leave(session, true)
   await pass(120)
-  await on(3).away.prepareOpen({ ...session, owner: undefined }, false)
+  await on(3).offline.prepareOpen({ ...session, owner: undefined }, false)
   assert.deepEqual(logs.stored, ['will of c'])
   await finish()
 })
 
 test('a delayed will is published by whoever leads when it is due, also when the leader has just gone', async () => {
   const { state, logs, on, pass, finish } = await createCluster()
-  for (const id of ['a', 'b', 'c', 'd']) await on(2).away.leave(await on(2).open(id, 5), true)
+  for (const id of ['a', 'b', 'c', 'd']) await on(2).offline.leave(await on(2).open(id, 5), true)
   await pass(3)
   state.leader = 0
   await pass(4)
@@ -181,12 +181,12 @@ test('a delayed will is published by whoever leads when it is due, also when the
 
 test('reconnecting to another node in time cancels the will message and the session expiry', async () => {
   const { logs, on, pass, stored, finish } = await createCluster()
-  await on(2).away.leave(await on(2).open('c', 5, 10), true)
+  await on(2).offline.leave(await on(2).open('c', 5, 10), true)
   await pass(4)
   const session = await on(3).open('c', 60, 10)
   await pass(30)
-  assert.deepEqual([logs.stored, await stored(), on(1).away.size], [[], ['c'], 0])
-  await on(3).away.leave(session, true)
+  assert.deepEqual([logs.stored, await stored(), on(1).offline.size], [[], ['c'], 0])
+  await on(3).offline.leave(session, true)
   await pass(12)
   assert.deepEqual([logs.stored, await stored()], [['will of c'], []])
   await finish()
@@ -235,7 +235,7 @@ test('each will message is stored once if a broker dies just before or after pub
     await on(2).open('c', 0)
     const session = await on(3).takeOver('c')
     on(3).broker.isMute = true
-    if (hasPublished) void on(3).away.publishOwedWill(session)
+    if (hasPublished) void on(3).offline.publishOwedWill(session)
     await pass(1)
     assert.deepEqual(logs.stored, hasPublished ? ['will of c'] : [])
     await fence(3)
@@ -252,7 +252,7 @@ test('a broker that was presumed dead closes its sessions minutes later: their w
   await fence(3)
   await pass(120)
   assert.deepEqual(logs.stored, ['will of c'])
-  await on(3).away.leave(session, true)
+  await on(3).offline.leave(session, true)
   await pass(20)
   assert.deepEqual(logs.stored, ['will of c'])
   await finish()
@@ -262,7 +262,7 @@ test('a session expires on time despite an hour of clock skew between nodes', as
   const { clock, on, pass, stored, finish } = await createCluster()
   const session = await on(2).open('c', 60, 10)
   clock.set(1e12 - 3_600_000)
-  await on(2).away.leave(session, true)
+  await on(2).offline.leave(session, true)
   clock.set(1e12)
   await pass(9)
   assert.deepEqual(await stored(), ['c'])

@@ -8,12 +8,12 @@ import { durableLogsOf } from '../../../../../src/messaging/directory/durable-lo
 import { MatchingLogs } from '../../../../../src/messaging/directory/matching-logs.ts'
 import { SessionCursors } from '../../../../../src/protocol/mqtt/session/session-cursors.ts'
 import { OutboundWindow } from '../../../../../src/protocol/mqtt/window/outbound-window.ts'
-import { batchOf, DURABLE, FakeShardStore, PASSING } from '../../../messaging/shard-store-fake.ts'
+import { batchOf, DURABLE, FakeShardStore, IN_MEMORY } from '../../../messaging/shard-store-fake.ts'
 
 function setUp() {
   const store = new FakeShardStore()
   const restored: string[] = []
-  const followed = [DURABLE, PASSING]
+  const followed = [DURABLE, IN_MEMORY]
   const outbound = new OutboundWindow(10)
   const cursors = new SessionCursors({
     context: { store, durableLogs: durableLogsOf(store) },

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Entries that are offered while a write is synced: where they go, and what is left of them when they are replaced or the power fails.
+// Entries written ahead during a sync: their placement, and their state after an overwrite or a power loss.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'

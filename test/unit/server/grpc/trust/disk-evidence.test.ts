@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who is refused and who stops, over real peer files and encoded hellos (R35).
+// Which node is refused and which stops, using real peer files and encoded handshakes (R35).
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { BROKER_NODES_FROM } from '#base/node-kind'
@@ -62,7 +62,7 @@ describe('evidence about disks', () => {
     }
   })
 
-  it('a crash in the middle of a handshake, or one overtaken by another, makes nobody stale', async () => {
+  it('a crashed or overtaken handshake marks no disk as stale', async () => {
     const [one, two] = await members()
     await one.registry.admit(hello(await restart(two), one))
     const next = await restart(two)
