@@ -68,7 +68,7 @@ function coresUsed(): string {
 }
 
 /** Prints the acknowledgement latencies of this phase. */
-function tell(when: string): void {
+function report(when: string): void {
   const sorted = [...waits].sort((a, b) => a - b)
   const part = (share: number): number => sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? 0
   usualMs ??= part(0.99)
@@ -78,7 +78,7 @@ function tell(when: string): void {
 }
 
 /** Runs a `robustmq ctl cluster` command in-process, because spawning it would take a core from the nodes for a second. */
-async function give(order: CtlCommand['order']): Promise<void> {
+async function runCommand(order: CtlCommand['order']): Promise<void> {
   const options = { file: undefined, settings: [], via: undefined, timeoutMs: 120_000, isJson: false }
   const addresses = new Map([1, 2, 3].map((node) => [node, cluster.addressOf(node)]))
   const links = { admin: cluster.admin.bind(cluster), setPeers: () => {} }
@@ -92,26 +92,26 @@ async function untilLogs(count: number, isCounted: (log: MetaGroupStatus) => boo
 await sleep(2_000)
 beginPhase()
 await sleep(BEFORE_MS)
-tell('three engines')
+report('three engines')
 beginPhase()
 const joiner = await cluster.spawnJoiner(4, 1)
 nodes.push(joiner)
 await joiner.untilWritten('waiting to be made a member')
-tell('while the fourth process starts on the same cores')
+report('while the fourth process starts on the same cores')
 beginPhase()
 const joinedMs = performance.now()
 const since = (): string => `${((performance.now() - joinedMs) / 1000).toFixed(0)} s`
-await give({ action: 'add', node: 4, address: cluster.addressOf(4) })
+await runCommand({ action: 'add', node: 4, address: cluster.addressOf(4) })
 await joiner.untilReady()
-await give({ action: 'promote', nodes: [4] })
-tell(`from its adding until it is promoted (${since()})`)
+await runCommand({ action: 'promote', nodes: [4] })
+report(`from its adding until it is promoted (${since()})`)
 await untilLogs(VOTES, ({ voters }) => voters.includes(4))
-tell(`from its adding until it votes in its share of the logs (${since()})`)
+report(`from its adding until it votes in its share of the logs (${since()})`)
 await untilLogs(LEADS, ({ leader }) => leader === 4)
-tell(`from its adding until it leads its share too (${since()})`)
+report(`from its adding until it leads its share too (${since()})`)
 beginPhase()
 await sleep(BEFORE_MS)
-tell('four engines')
+report('four engines')
 clearInterval(timer)
 client.destroy()
 for (const end of endings) await end()

@@ -88,19 +88,19 @@ async function withEach(running: Map<string, Trial>, step: string, work: (trial:
 }
 
 async function disturb(nodes: Nodes, running: Map<string, Trial>, downMs: number): Promise<void> {
-  await withEach(running, 'at the start', (trial) => trial.goOnAfter('start'))
+  await withEach(running, 'at the start', (trial) => trial.untilProgressAfter('start'))
   for (const turn of [1, 2, 3]) {
     const change = turn === 1 ? 'join' : 'leave'
     for (const { clients } of running.values()) clients.changeGroup(change)
     await sleep(SETTLE_MS)
-    await withEach(running, `a member ${change}s`, (trial) => trial.goOnAfter(change))
+    await withEach(running, `a member ${change}s`, (trial) => trial.untilProgressAfter(change))
     const startAgain = await nodes.kill(turn)
     const killedMs = performance.now()
     await sleep(downMs)
     await startAgain()
     const step = `kill ${turn}, ${Math.round(performance.now() - killedMs)} ms down`
     await sleep(SETTLE_MS)
-    await withEach(running, step, (trial) => trial.goOnAfter('kill'))
+    await withEach(running, step, (trial) => trial.untilProgressAfter('kill'))
   }
   await withEach(running, 'to the end', ({ clients }) => clients.finish().then(() => 'done'))
 }

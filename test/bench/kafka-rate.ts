@@ -32,7 +32,7 @@ const RECORD_BYTES = 1024
 const BATCH_RECORDS = 64
 /** The number of producers. Like Java's, each has five requests in flight. */
 const PRODUCERS = 8
-const UNDER_WAY = 5
+const IN_FLIGHT = 5
 /** The defaults of Java's consumer. */
 const FETCH_LIMITS = { waitMsMax: 500, bytesMin: 1, bytesMax: 50 << 20 } as const
 const PARTITION_BYTES_MAX = 1 << 20
@@ -89,7 +89,7 @@ async function measureThroughput(context: TestScope, node: KafkaNode, megabytes:
     const first = number * count * BATCH_RECORDS
     left = count
     const megabytesIn = await rateOf(node, bytes, () =>
-      Promise.all(producers.flatMap((client) => Array.from({ length: UNDER_WAY }, () => keepSending(client)))),
+      Promise.all(producers.flatMap((client) => Array.from({ length: IN_FLIGHT }, () => keepSending(client)))),
     )
     const megabytesOut = await rateOf(node, bytes, () => consume(consumer, first, first + count * BATCH_RECORDS))
     print({ round, codec, batchBytes: batch.length, megabytesIn, megabytesOut })

@@ -75,7 +75,7 @@ export class LoadClient {
   }
 
   /** Publishes with QoS 0: nothing answers. */
-  publishUnanswered(messages: Iterable<LoadMessage>): void {
+  publishQos0(messages: Iterable<LoadMessage>): void {
     this.#socket.write(Buffer.concat(Array.from(messages, unnumbered)))
   }
 

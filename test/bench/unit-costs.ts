@@ -13,7 +13,7 @@ import { LoadClient } from './load-client.ts'
 
 const AT_ONCE = 200
 /** Long enough for background work to finish and unused memory to be released. */
-const REST_MS = 5_000
+const SETTLE_MS = 5_000
 const PINGS = 4
 
 const [sessions = 60_000, connections = 15_000] = process.argv.slice(2).map(Number)
@@ -35,10 +35,10 @@ async function connect(name: string, count: number, clean: boolean): Promise<rea
 }
 
 async function measure(what: string, count: number, work: () => Promise<unknown>): Promise<void> {
-  await sleep(REST_MS)
+  await sleep(SETTLE_MS)
   const before = { memory: residentKiB(server).now, disk: diskKiB(), processor: processorUs(server) }
   await work()
-  await sleep(REST_MS)
+  await sleep(SETTLE_MS)
   const each = (value: number, unit: number): string => ((value * unit) / count).toFixed(0)
   const memory = each(residentKiB(server).now - before.memory, 1024)
   const disk = each(diskKiB() - before.disk, 1024)

@@ -11,14 +11,14 @@ export class Bystander {
   readonly #publisher: RawClient
   readonly #subscriber: RawClient
   #stopping = false
-  readonly #talking: Promise<void>
+  readonly #exchanging: Promise<void>
 
   private constructor(publisher: RawClient, subscriber: RawClient) {
     this.#publisher = publisher
     this.#subscriber = subscriber
-    this.#talking = this.#talk()
+    this.#exchanging = this.#exchangeMessages()
     // `stop` reports the error. Until then it must not be an unhandled rejection.
-    this.#talking.catch(() => undefined)
+    this.#exchanging.catch(() => undefined)
   }
 
   static async start(port: number): Promise<Bystander> {
@@ -32,13 +32,13 @@ export class Bystander {
   /** Resolves after the given number of further round trips. Rejects if the exchange has failed. */
   async further(rounds: number): Promise<void> {
     const goal = this.rounds + rounds
-    while (this.rounds < goal) await Promise.race([this.#round, this.#talking])
+    while (this.rounds < goal) await Promise.race([this.#round, this.#exchanging])
   }
 
   /** Rejects when any message was lost, changed or repeated, or a connection ended. Returns a summary. */
   async stop(): Promise<string> {
     this.#stopping = true
-    await this.#talking
+    await this.#exchanging
     this.#publisher.destroy()
     this.#subscriber.destroy()
     assert.ok(this.rounds > 0)
@@ -47,7 +47,7 @@ export class Bystander {
 
   #round: Promise<void> = Promise.resolve()
 
-  async #talk(): Promise<void> {
+  async #exchangeMessages(): Promise<void> {
     while (!this.#stopping) {
       const since = performance.now()
       this.#round = this.#exchange(this.rounds + 1)

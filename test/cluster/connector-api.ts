@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { until } from './eventually.ts'
 
 export const PASSWORD = 'password of this test'
-const PASSING_STATUSES: readonly number[] = [503, 504]
+const TRANSIENT_STATUSES: readonly number[] = [503, 504]
 
 export interface Connector {
   readonly state: string
@@ -61,7 +61,7 @@ export class ConnectorApi {
       const { status, text } = await this.#send('GET', `/connectors/${name}`)
       last = text
       // While leaders change, a node may be unable to answer.
-      if (PASSING_STATUSES.includes(status)) return false
+      if (TRANSIENT_STATUSES.includes(status)) return false
       assert.equal(status, 200, text)
       const now = JSON.parse(text) as Connector
       return isSo(now) && now

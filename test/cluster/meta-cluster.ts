@@ -12,7 +12,7 @@ import type { OperatorClient } from '#server'
 import { createOperatorClient } from '../../src/server/grpc/index.ts'
 import { checkLinearizable, type Model, type Operation } from '../sim/cluster/checker/linearizability.ts'
 import { eventually, until } from './eventually.ts'
-import { pretending, type Release } from './release.ts'
+import { emulationEnvironment, type Release } from './release.ts'
 import { EXECUTABLE, freePort, ServerProcess, type TestScope, temporaryDirectory } from './server-process.ts'
 
 const SECRET = 'a_secret_of_this_test'
@@ -142,7 +142,7 @@ export class MetaCluster {
       { clusterName: 'robustmq', nodeId: 1 },
       { protection: { secret: SECRET, tls: undefined }, messageBytesMax: 1 << 24, directSocket },
     )
-    this.#meetOperator()
+    this.#updateOperatorPeers()
     context.after(() => this.#operator.close())
   }
 
@@ -177,7 +177,7 @@ export class MetaCluster {
       this.#ports.set(node, port)
       if (this.#reach !== undefined) this.#reached.set(node, await this.#reach(node, port))
     }
-    this.#meetOperator()
+    this.#updateOperatorPeers()
     const addresses = `${member}=${this.addressOf(member)},${node}=${this.addressOf(node)}`
     return this.#spawn(node, [`meta_addrs=${addresses}`, 'join=true', ...settings], undefined, executable)
   }
@@ -245,7 +245,7 @@ export class MetaCluster {
       ],
       ...(this.#config !== undefined && { config: this.#config }),
       ...(executable !== undefined && { executable }),
-      environment: release === undefined ? {} : pretending(release),
+      environment: release === undefined ? {} : emulationEnvironment(release),
       context: this.#context,
     })
     this.#processes.set(node, process)
@@ -269,7 +269,7 @@ export class MetaCluster {
   }
 
   /** Gives the test's admin client the direct address of every node, bypassing any gates. */
-  #meetOperator(): void {
+  #updateOperatorPeers(): void {
     this.#operator.setPeers(new Map([...this.#ports].map(([node, port]) => [node, `127.0.0.1:${port}`])))
   }
 

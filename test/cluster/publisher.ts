@@ -35,7 +35,7 @@ export class Publisher {
   /** Packet id to sequence, in order of sending. */
   readonly #inFlight = new Map<number, number>()
   /** QoS 2 messages that have their PUBREC and still need a PUBREL. */
-  readonly #owedReleases = new Map<number, number>()
+  readonly #pendingReleases = new Map<number, number>()
   #packetId = 0
   #wanted = Number.POSITIVE_INFINITY
   #reached = (): void => undefined
@@ -52,7 +52,7 @@ export class Publisher {
     this.#client = client
     client.onPacket = (packet) => this.#onPacket(packet)
     if (this.sent > 0) assert.ok(connack.sessionPresent, 'the session of a publisher that was connected is there again')
-    for (const messageId of this.#owedReleases.keys()) client.send({ cmd: 'pubrel', messageId })
+    for (const messageId of this.#pendingReleases.keys()) client.send({ cmd: 'pubrel', messageId })
     for (const [messageId, sequence] of this.#inFlight) this.#send(messageId, sequence, true)
     this.#fill()
   }
@@ -84,13 +84,13 @@ export class Publisher {
   }
 
   get outstanding(): number {
-    return this.#inFlight.size + this.#owedReleases.size
+    return this.#inFlight.size + this.#pendingReleases.size
   }
 
   /** Sends one message regardless of the window. With a window of 0, the caller sets the pace. */
   publish(): void {
     do this.#packetId = (this.#packetId % 65_535) + 1
-    while (this.#inFlight.has(this.#packetId) || this.#owedReleases.has(this.#packetId))
+    while (this.#inFlight.has(this.#packetId) || this.#pendingReleases.has(this.#packetId))
     this.#inFlight.set(this.#packetId, ++this.sent)
     this.#send(this.#packetId, this.sent, false)
   }
@@ -115,12 +115,12 @@ export class Publisher {
       const sequence = this.#inFlight.get(messageId)
       if (sequence !== undefined) {
         this.#inFlight.delete(messageId)
-        this.#owedReleases.set(messageId, sequence)
+        this.#pendingReleases.set(messageId, sequence)
         this.#acknowledge(sequence)
       }
       this.#client?.send({ cmd: 'pubrel', messageId })
     } else if (packet.cmd === 'pubcomp') {
-      this.#owedReleases.delete(messageId)
+      this.#pendingReleases.delete(messageId)
     } else if (packet.cmd === 'puback') {
       const sequence = this.#inFlight.get(messageId)
       assert.notEqual(sequence, undefined, 'a message is acknowledged once')

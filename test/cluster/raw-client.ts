@@ -50,7 +50,7 @@ export class RawClient {
     options: ConnectOptions = {},
   ): Promise<{ client: RawClient; connack: IConnackPacket }> {
     const client = await RawClient.open(port, (options.protocolVersion ?? 4) as 3 | 4 | 5)
-    return { client, connack: await client.introduce(clientId, options) }
+    return { client, connack: await client.handshake(clientId, options) }
   }
 
   /** Retries while the server reports that it is unavailable, as it may during leader changes. */
@@ -68,7 +68,7 @@ export class RawClient {
   }
 
   /** Sends CONNECT and waits for CONNACK. */
-  async introduce(clientId: string, options: ConnectOptions = {}): Promise<IConnackPacket> {
+  async handshake(clientId: string, options: ConnectOptions = {}): Promise<IConnackPacket> {
     this.send({
       cmd: 'connect',
       clientId,

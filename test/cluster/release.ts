@@ -7,12 +7,12 @@ import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
 
 export type Release = 'older' | 'newer'
 
-export const PRETENDED_VERSIONS: Readonly<Record<Release, number>> = { older: VERSION_FLOOR, newer: VERSION_FLOOR + 1 }
+export const EMULATED_VERSIONS: Readonly<Record<Release, number>> = { older: VERSION_FLOOR, newer: VERSION_FLOOR + 1 }
 
 const VARIABLE = 'PRETENDED_RELEASE'
 
 /** The environment variables that make a node emulate a release. */
-export const pretending = (release: Release): Readonly<Record<string, string>> => ({
+export const emulationEnvironment = (release: Release): Readonly<Record<string, string>> => ({
   NODE_OPTIONS: `--import=${import.meta.url}`,
   [VARIABLE]: release,
 })
@@ -27,7 +27,7 @@ const programVersion = (version: number): string => `
   export const THIS_PROGRAM = {
     version: ${version},
     floor: ${VERSION_FLOOR},
-    commandsSince: new Map([[32, ${PRETENDED_VERSIONS.newer}], [33, ${PRETENDED_VERSIONS.newer}]]),
+    commandsSince: new Map([[32, ${EMULATED_VERSIONS.newer}], [33, ${EMULATED_VERSIONS.newer}]]),
   }`
 
 const protocolUpTo = (max: number): string => `
@@ -42,14 +42,14 @@ const protocolUpTo = (max: number): string => `
 const MODULES: Readonly<Record<Release, Readonly<Record<string, string>>>> = {
   older: {
     ...SINGLE_MODULES,
-    '/src/meta/program-version.js': programVersion(PRETENDED_VERSIONS.older),
+    '/src/meta/program-version.js': programVersion(EMULATED_VERSIONS.older),
     '/src/server/grpc/wire/protocol-version.js': protocolUpTo(1),
     // An entry with a command that is unknown ends the process.
     '/src/meta/machine/member.js': 'export class MemberMachine { commandTypes = [] }',
   },
   newer: {
     ...SINGLE_MODULES,
-    '/src/meta/program-version.js': programVersion(PRETENDED_VERSIONS.newer),
+    '/src/meta/program-version.js': programVersion(EMULATED_VERSIONS.newer),
     '/src/server/grpc/wire/protocol-version.js': protocolUpTo(2),
   },
 }

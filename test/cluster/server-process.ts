@@ -26,7 +26,7 @@ export interface ServerOptions {
   /** Overrides the built executable. */
   readonly executable?: string
   /** Whether the executable is a single binary that runs without Node.js. */
-  readonly isOneFile?: boolean
+  readonly isSingleBinary?: boolean
   /** Put before the executable, e.g. a wrapper that limits what the process may do. */
   readonly prefix?: readonly string[]
   /** Reuses the ports of an earlier process. */
@@ -83,7 +83,7 @@ export class ServerProcess {
       environment = {},
       prefix = [],
       executable = EXECUTABLE,
-      isOneFile = false,
+      isSingleBinary = false,
       ports = { port: await freePort(), httpPort: await freePort() },
       context,
     } = options
@@ -92,7 +92,7 @@ export class ServerProcess {
     const file = join(directory, 'config.toml')
     if (config !== undefined) writeFileSync(file, config)
     const words = [...(config === undefined ? [] : ['--config', file]), ...all.flatMap((setting) => ['--set', setting]), ...further]
-    const program = isOneFile ? [executable] : [process.execPath, executable]
+    const program = isSingleBinary ? [executable] : [process.execPath, executable]
     const server = new ServerProcess(launch([...prefix, ...program, ...words], environment), port, httpPort, file)
     rememberLog(`${directory} (pid ${server.pid})`, () => server.stderr)
     context?.after(() => server.kill())

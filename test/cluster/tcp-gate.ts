@@ -9,19 +9,19 @@ import type { TestScope } from './server-process.ts'
 /** Finding the owners of connections blocks every gate of the test, so new connections are looked up in batches. */
 const BATCH_MS = 400
 
-interface Passage {
+interface GatedConnection {
   readonly client: Socket
   readonly server: Socket
   isOpen: boolean
   /** Stays set after its process has closed the socket, so that what it sent does not get through late. */
-  isShunned: boolean
+  isBlocked: boolean
 }
 
 export class TcpGate {
   readonly port: number
-  readonly #passages = new Set<Passage>()
+  readonly #connections = new Set<GatedConnection>()
   #isClosed = false
-  readonly #shunned = new Set<number>()
+  readonly #blockedPids = new Set<number>()
   readonly #delayMs: number
   #batch: NodeJS.Timeout | undefined
 
@@ -52,19 +52,19 @@ export class TcpGate {
 
   /** Blocks the traffic from one process. */
   closeTo(pid: number): void {
-    this.#shunned.add(pid)
+    this.#blockedPids.add(pid)
     this.#update()
   }
 
   /** Drops the open connections abruptly. */
   cut(): void {
-    for (const { client, server } of this.#passages) for (const socket of [client, server]) socket.destroy()
+    for (const { client, server } of this.#connections) for (const socket of [client, server]) socket.destroy()
   }
 
   reopen(): void {
     this.#isClosed = false
-    this.#shunned.clear()
-    for (const passage of this.#passages) passage.isShunned = false
+    this.#blockedPids.clear()
+    for (const passage of this.#connections) passage.isBlocked = false
     this.#update()
   }
 
@@ -78,31 +78,31 @@ export class TcpGate {
         socket.on('error', () => undefined).on('close', () => [client, server].map((end) => end.destroy()))
       return
     }
-    const passage: Passage = { client, server, isOpen: false, isShunned: false }
-    this.#passages.add(passage)
+    const passage: GatedConnection = { client, server, isOpen: false, isBlocked: false }
+    this.#connections.add(passage)
     const end = (): void => {
-      this.#passages.delete(passage)
+      this.#connections.delete(passage)
       client.destroy()
       server.destroy()
     }
     for (const socket of [client, server]) socket.on('error', end).on('close', end)
-    if (this.#shunned.size === 0) this.#updateOne(passage)
+    if (this.#blockedPids.size === 0) this.#updateOne(passage)
     else this.#batch ??= setTimeout(() => this.#update(), BATCH_MS)
   }
 
   #update(): void {
     clearTimeout(this.#batch)
     this.#batch = undefined
-    const ports = portsOf([...this.#shunned])
-    for (const passage of this.#passages) {
-      passage.isShunned ||= ports.has(passage.client.remotePort ?? 0)
+    const ports = portsOf([...this.#blockedPids])
+    for (const passage of this.#connections) {
+      passage.isBlocked ||= ports.has(passage.client.remotePort ?? 0)
       this.#updateOne(passage)
     }
   }
 
-  #updateOne(passage: Passage): void {
+  #updateOne(passage: GatedConnection): void {
     const { client, server } = passage
-    const isOpen = !this.#isClosed && !passage.isShunned
+    const isOpen = !this.#isClosed && !passage.isBlocked
     if (isOpen === passage.isOpen) return
     passage.isOpen = isOpen
     if (isOpen) {

@@ -4,7 +4,7 @@ import { inspect } from 'node:util'
 import type { World } from './world/world.ts'
 
 /** A run whose trace and log can be inspected afterwards. */
-export interface TellingRun {
+export interface InspectableRun {
   readonly world: World
   readonly log: { tail(): readonly string[] }
   readonly configuration: unknown
@@ -13,7 +13,7 @@ export interface TellingRun {
 
 export interface FailureContext {
   /** A fresh copy of the run with trace recording enabled. */
-  readonly again: TellingRun
+  readonly again: InspectableRun
   /** The run's name, such as 'cluster 7'. */
   readonly name: string
   /** The command-line options that reproduce the run. */
@@ -25,7 +25,7 @@ export interface FailureContext {
 }
 
 /** The run's error, or undefined if it passed. */
-export const failureOf = (run: Pick<TellingRun, 'run'>): Promise<unknown> =>
+export const failureOf = (run: Pick<InspectableRun, 'run'>): Promise<unknown> =>
   run.run().then(
     () => undefined,
     (failure: unknown) => failure,

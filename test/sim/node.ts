@@ -37,7 +37,7 @@ export interface NodeConditions {
 }
 
 /** The dependencies that all nodes of a world share. */
-export interface Surroundings {
+export interface NodeDependencies {
   readonly world: World
   readonly network: SimNetwork
   readonly log: LogCollector
@@ -50,7 +50,7 @@ export type Ending = 'kill' | 'crash' | 'exit' | 'stop'
 export class SimNode implements ServerHistory {
   readonly mayLag = false
   readonly id: number
-  readonly #surroundings: Surroundings
+  readonly #dependencies: NodeDependencies
   readonly #random: SimRandom
   readonly #conditions: NodeConditions
   readonly #compose: Compose
@@ -64,13 +64,13 @@ export class SimNode implements ServerHistory {
   /** An injected disk failure is about to end the process. */
   #exitExpected = false
 
-  constructor(id: number, surroundings: Surroundings, conditions: NodeConditions, compose: Compose) {
+  constructor(id: number, dependencies: NodeDependencies, conditions: NodeConditions, compose: Compose) {
     this.id = id
-    this.#surroundings = surroundings
-    this.#random = surroundings.world.random.stream(`node ${id}`)
+    this.#dependencies = dependencies
+    this.#random = dependencies.world.random.stream(`node ${id}`)
     this.#conditions = conditions
     this.#compose = compose
-    this.#kv = new SimKvStore(surroundings.world, this.#random.stream('kv'), conditions.kv)
+    this.#kv = new SimKvStore(dependencies.world, this.#random.stream('kv'), conditions.kv)
     this.#incarnation = new Incarnation(id, 0)
     this.#incarnation.end()
     this.#disk = new SimDisk()
@@ -83,7 +83,7 @@ export class SimNode implements ServerHistory {
 
   /** Whether all components have started and the process is not paused. */
   get serving(): boolean {
-    return this.#serving && this.#incarnation.alive && this.#incarnation.pausedUntilUs <= this.#surroundings.world.nowUs
+    return this.#serving && this.#incarnation.alive && this.#incarnation.pausedUntilUs <= this.#dependencies.world.nowUs
   }
 
   /** Processes that have run here, this one included. */
@@ -145,7 +145,7 @@ export class SimNode implements ServerHistory {
 
   /** Pauses the process, like a long garbage collection. */
   pause(durationMs: number): void {
-    const { world } = this.#surroundings
+    const { world } = this.#dependencies
     this.#note(`pause ${durationMs.toFixed(0)} ms`)
     this.#incarnation.pauseUntil(world.nowUs + Math.ceil(durationMs * 1000))
   }
@@ -192,7 +192,7 @@ export class SimNode implements ServerHistory {
     this.#incarnation.end()
     this.#serving = false
     if (ending !== 'stop') this.#deaths++
-    this.#surroundings.network.end(this.#incarnation, ending === 'crash')
+    this.#dependencies.network.end(this.#incarnation, ending === 'crash')
     if (ending === 'crash') {
       this.#kv.crash()
       this.#disk = this.#disk.crash(this.#random.stream('power loss'))
@@ -206,12 +206,12 @@ export class SimNode implements ServerHistory {
     work().catch((error: unknown) => {
       if (!incarnation.alive) return
       if (this.mayExit) this.#end('exit')
-      else this.#surroundings.world.fail(new SimFailure(`node ${this.id} could not start or stop: ${messageOf(error)}`, { cause: error }))
+      else this.#dependencies.world.fail(new SimFailure(`node ${this.id} could not start or stop: ${messageOf(error)}`, { cause: error }))
     })
   }
 
   #ports(incarnation: Incarnation): Ports {
-    const { world, network, log, probe } = this.#surroundings
+    const { world, network, log, probe } = this.#dependencies
     const random = this.#random.stream('process')
     this.#metrics = new SimMetrics()
     return {
@@ -234,7 +234,7 @@ export class SimNode implements ServerHistory {
 
   /** Simulates the process exiting. The current call is aborted, and errors thrown while it unwinds are ignored. */
   #exit(incarnation: Incarnation, reason: Error): void {
-    const { world } = this.#surroundings
+    const { world } = this.#dependencies
     if (incarnation.alive) {
       if (this.mayExit) this.#end('exit')
       else world.fail(new SimFailure(`node ${this.id} ended itself: ${reason.message}`, { cause: reason }))
@@ -244,7 +244,7 @@ export class SimNode implements ServerHistory {
   }
 
   #diskDelay(incarnation: Incarnation): (operation: DiskOperation) => Promise<void> {
-    const { world } = this.#surroundings
+    const { world } = this.#dependencies
     const random = this.#random.stream('disk')
     const { delayMs, syncDelayMs } = this.#conditions.disk
     return (operation) =>
@@ -256,7 +256,7 @@ export class SimNode implements ServerHistory {
   }
 
   #note(text: string): void {
-    const { world } = this.#surroundings
+    const { world } = this.#dependencies
     if (world.trace.recording)
       world.trace.line(`${world.nowMs.toFixed(3).padStart(12)} node ${this.id}.${this.#incarnation.number}: ${text}`)
   }

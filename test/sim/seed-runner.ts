@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs the seeds of a simulation, and reports a failure so that it can be repeated.
 import type { ClusterArguments } from './cluster/cluster-main.ts'
-import { explain, kindOf, type TellingRun } from './failure.ts'
+import { explain, type InspectableRun, kindOf } from './failure.ts'
 import { addReached, type Reached, reachedLine } from './reached.ts'
 
-interface ProbedRun extends TellingRun {
+interface ProbedRun extends InspectableRun {
   /** Resolves with the probes reached. */
   run(): Promise<ReadonlyMap<string, number>>
 }

@@ -2,12 +2,12 @@
 // One run of a single node and its clients: under faults, then healed until every delivery guarantee is met (T9).
 import { DeliveryOracle } from './checker/delivery-oracle.ts'
 import { drawConfiguration, type SimConfiguration } from './configuration.ts'
-import { LastLook } from './last-look.ts'
+import { FinalChecks } from './final-checks.ts'
 import { type Compose, SimNode } from './node.ts'
 import { LogCollector } from './port/logger.ts'
 import { SimNetwork } from './port/network.ts'
 import { SimProbe } from './port/probe.ts'
-import { ClientPool } from './workload/crowd.ts'
+import { ClientPool } from './workload/client-pool.ts'
 import { FaultSchedule } from './workload/fault-schedule.ts'
 import { SimFailure, World } from './world/world.ts'
 
@@ -48,7 +48,7 @@ export class Simulation {
   readonly #probe: SimProbe
   readonly #oracle: DeliveryOracle
   readonly #shares: boolean
-  readonly #crowd: ClientPool
+  readonly #clientPool: ClientPool
   #faults: FaultSchedule | undefined
 
   constructor({ seed, compose, recording = false, shares = false }: SimulationOptions) {
@@ -59,12 +59,12 @@ export class Simulation {
     this.log = new LogCollector(world)
     this.#network = new SimNetwork(world, world.random.stream('network'), this.configuration.network)
     this.#probe = new SimProbe(world.random.stream('probe'), this.configuration.probe)
-    const surroundings = { world, network: this.#network, log: this.log, probe: this.#probe }
-    this.#node = new SimNode(1, surroundings, this.configuration.node, compose(this.configuration))
+    const dependencies = { world, network: this.#network, log: this.log, probe: this.#probe }
+    this.#node = new SimNode(1, dependencies, this.configuration.node, compose(this.configuration))
     this.#oracle = new DeliveryOracle(this.#node, () => world.nowMs)
     const { workload } = this.configuration
     const [server, network, oracle] = [this.#node, this.#network, this.#oracle]
-    this.#crowd = new ClientPool({ world, network, workload, oracle, server, portOf: () => MQTT_PORT })
+    this.#clientPool = new ClientPool({ world, network, workload, oracle, server, portOf: () => MQTT_PORT })
   }
 
   /** Throws on the first violation. */
@@ -72,16 +72,16 @@ export class Simulation {
     const { world, configuration } = this
     this.#node.start()
     await this.#until('the node serves', 60_000, () => this.#node.serving)
-    this.#crowd.createClients(world.random.stream('clients'))
+    this.#clientPool.createClients(world.random.stream('clients'))
     if (this.#shares) {
       const isCalm = configuration.workload.workerLeavesMs === undefined && configuration.probe.enabledRatio === 0
-      this.#crowd.createWorkers(world.random.stream('workers'), isCalm)
+      this.#clientPool.createWorkers(world.random.stream('workers'), isCalm)
     }
     this.#faults = new FaultSchedule(world, world.random.stream('faults'), this.#node, configuration.faults)
     await world.runFor(configuration.workload.durationMs)
     await this.#heal()
-    const end = new LastLook(world, this.#network, this.#oracle, this.#crowd)
-    await end.keepPromises()
+    const end = new FinalChecks(world, this.#network, this.#oracle, this.#clientPool)
+    await end.awaitDeliveries()
     await end.checkKept(MQTT_PORT, MQTT_PORT)
     await this.#stop()
     return {
@@ -104,7 +104,7 @@ export class Simulation {
   async #heal(): Promise<void> {
     this.#faults?.heal()
     this.#probe.heal()
-    this.#crowd.settle()
+    this.#clientPool.settle()
     await this.#until('the node serves again', 60_000, () => this.#node.serving)
   }
 

@@ -8,7 +8,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { BridgeTraffic, type Place, pause } from '../../cluster/bridging/bridge-traffic.ts'
+import { type BridgedBroker, BridgeTraffic, pause } from '../../cluster/bridging/bridge-traffic.ts'
 import { Mosquitto } from '../../cluster/bridging/mosquitto.ts'
 import { ConnectorApi, PASSWORD } from '../../cluster/connector-api.ts'
 import { ServerProcess } from '../../cluster/server-process.ts'
@@ -22,7 +22,7 @@ const PATIENCE_MS = 300_000
 const QUIET_MESSAGES = 500
 
 /** A node that restarts with its data and its ports. */
-class LastingNode implements Place {
+class RestartableNode implements BridgedBroker {
   readonly name: string
   readonly #directory: string
   #server: ServerProcess
@@ -33,9 +33,9 @@ class LastingNode implements Place {
     this.#server = server
   }
 
-  static async start(name: string, directory: string): Promise<LastingNode> {
+  static async start(name: string, directory: string): Promise<RestartableNode> {
     mkdirSync(directory)
-    return new LastingNode(name, directory, await ServerProcess.start({ directory, settings: [`admin.password=${PASSWORD}`] }))
+    return new RestartableNode(name, directory, await ServerProcess.start({ directory, settings: [`admin.password=${PASSWORD}`] }))
   }
 
   get port(): number {
@@ -59,7 +59,7 @@ class LastingNode implements Place {
   }
 }
 
-async function bridge(from: LastingNode, others: readonly Place[]): Promise<void> {
+async function bridge(from: RestartableNode, others: readonly BridgedBroker[]): Promise<void> {
   const api = await ConnectorApi.login(from.httpPort)
   for (const { name, port } of others) {
     const common = { filter: 'bridged/#', url: `mqtt://127.0.0.1:${port}`, hops_max: 2 }
@@ -73,12 +73,12 @@ async function bridge(from: LastingNode, others: readonly Place[]): Promise<void
 async function soak(minutes: number, restartSeconds: number, directory: string): Promise<readonly string[]> {
   mkdirSync(join(directory, 'mosquitto'))
   const mosquitto = await Mosquitto.start(join(directory, 'mosquitto'))
-  const node = await LastingNode.start('node', join(directory, 'node'))
-  const other = await LastingNode.start('other', join(directory, 'other'))
+  const node = await RestartableNode.start('node', join(directory, 'node'))
+  const other = await RestartableNode.start('other', join(directory, 'other'))
   let traffic: BridgeTraffic | undefined
   try {
     const places = [{ name: 'mosquitto', port: mosquitto.port }, node, other]
-    await bridge(node, [places[0] as Place, other])
+    await bridge(node, [places[0] as BridgedBroker, other])
     traffic = await BridgeTraffic.open(places.map(({ name, port }) => ({ name, port })))
     const restarts = [
       async () => {
@@ -100,7 +100,7 @@ async function soak(minutes: number, restartSeconds: number, directory: string):
     }
     const count = await restarting
     await reporting
-    return await judge(traffic, count)
+    return await evaluate(traffic, count)
   } finally {
     await traffic?.close()
     await node.end()
@@ -129,7 +129,7 @@ async function report(traffic: BridgeTraffic, isOver: () => boolean): Promise<vo
   }
 }
 
-async function judge(traffic: BridgeTraffic, restarts: number): Promise<readonly string[]> {
+async function evaluate(traffic: BridgeTraffic, restarts: number): Promise<readonly string[]> {
   await traffic.arrived(PATIENCE_MS)
   const restless = traffic.figures()
   await traffic.publish(QUIET_MESSAGES)

@@ -29,7 +29,7 @@ const fieldsOf = (pid: number | string): readonly string[] => {
 }
 
 /** The CPU seconds of a process and its children. */
-function processorSeconds(pid: number): number {
+function cpuSeconds(pid: number): number {
   const all = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
   const own = all.map(fieldsOf).filter((fields) => fields[1] === String(pid))
   return [fieldsOf(pid), ...own].reduce((sum, fields) => sum + Number(fields[11] ?? 0) + Number(fields[12] ?? 0), 0) / TICKS
@@ -62,7 +62,7 @@ async function measure(context: TestContext, count: number, profile: string | un
   const client = await LoadClient.connect(node.port, 'publisher', { clean: true })
   await client.publish(messages(count))
   client.destroy()
-  const [nodeBefore, databaseBefore] = [node.pid, Number(server.process.pid)].map(processorSeconds) as [number, number]
+  const [nodeBefore, databaseBefore] = [node.pid, Number(server.process.pid)].map(cpuSeconds) as [number, number]
   const beganMs = performance.now()
   await api.set('readings', {
     ...settings,
@@ -70,7 +70,7 @@ async function measure(context: TestContext, count: number, profile: string | un
   })
   await api.until('readings', ({ written }) => written >= count)
   const seconds = (performance.now() - beganMs) / 1000
-  const [nodeAfter, databaseAfter] = [node.pid, Number(server.process.pid)].map(processorSeconds) as [number, number]
+  const [nodeAfter, databaseAfter] = [node.pid, Number(server.process.pid)].map(cpuSeconds) as [number, number]
   const { rows } = await database.query('select count(*)::int as count from readings')
   await database.end()
   await node.stop()

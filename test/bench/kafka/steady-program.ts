@@ -7,7 +7,7 @@ import { messageOf } from '#base/error'
 import { type Line, SEEK_OFFSET } from '../../cluster/kafka/steady-clients.ts'
 import type { Close, Library, OnMessage, Sender, Target } from './library.ts'
 
-const LOOK_MS = 100
+const POLL_MS = 100
 
 const [name = '', settings, bootstrap = '', topic = '', count, roundMs, ...codecs] = process.argv.slice(2)
 const partitions = Array.from({ length: Number(count) }, (_, partition) => partition)
@@ -22,36 +22,36 @@ async function load(target: Target): Promise<Library> {
   return (await import('./with-platformatic.ts')).withPlatformatic(target, name === 'platformatic' ? 'classic' : 'consumer')
 }
 
-function tell(kind: Line['kind'], fields: Partial<Line> = {}): void {
+function report(kind: Line['kind'], fields: Partial<Line> = {}): void {
   process.stdout.write(`${JSON.stringify({ kind, atMs: Math.round(performance.now()), ...fields })}\n`)
 }
 
-const tellRestart = (error: unknown): void => tell('restarted', { text: messageOf(error) })
+const reportRestart = (error: unknown): void => report('restarted', { text: messageOf(error) })
 
 const onConsumed: OnMessage = (partition, offset, value) => {
   numbers.consumed.add(Number(value))
-  tell('consumed', { partition, offset, number: Number(value) })
+  report('consumed', { partition, offset, number: Number(value) })
 }
 
 /** Resolves with false if the send has failed permanently. */
 async function send(sender: Sender, number: number): Promise<boolean> {
   const partition = number % partitions.length
-  tell('sent', { partition, number })
+  report('sent', { partition, number })
   try {
     const offset = await sender.send(partition, codecs[partition % codecs.length] ?? 'none', String(number))
     numbers.acknowledged.add(number)
     lastOffsets.set(partition, offset)
-    tell('acknowledged', { partition, offset, number })
+    report('acknowledged', { partition, offset, number })
     return true
   } catch (error) {
-    tell('refused', { text: messageOf(error) })
+    report('refused', { text: messageOf(error) })
     return false
   }
 }
 
 /** Replaces a producer after a failed send, because it would reuse the sequence and its next message would be dropped as a duplicate. */
 async function produce(library: Library): Promise<void> {
-  for (let number = 0; isProducing; await sleep(LOOK_MS)) {
+  for (let number = 0; isProducing; await sleep(POLL_MS)) {
     const sender = await library.sender().catch(() => undefined)
     for (let isSound = true; sender !== undefined && isSound && isProducing; number++) {
       const sending = send(sender, number)
@@ -65,10 +65,10 @@ async function produce(library: Library): Promise<void> {
 async function readFrom(library: Library, kind: 'stored' | 'sought', from: number): Promise<void> {
   const open = new Set(partitions)
   const close = await library.readFrom(partitions, from, (partition, offset, value) => {
-    tell(kind, { partition, offset, number: Number(value) })
+    report(kind, { partition, offset, number: Number(value) })
     if (offset === lastOffsets.get(partition)) open.delete(partition)
   })
-  while (open.size > 0) await sleep(LOOK_MS)
+  while (open.size > 0) await sleep(POLL_MS)
   await close()
 }
 
@@ -79,8 +79,8 @@ async function main(): Promise<void> {
     topic,
     tuned: { producers: settings !== 'none', consumers: settings === 'all' },
   })
-  const join = (): Promise<Close> => library.join(onConsumed, tellRestart)
-  const leave = (member: Promise<Close> | undefined): Promise<void> | undefined => member?.then((close) => close()).catch(tellRestart)
+  const join = (): Promise<Close> => library.join(onConsumed, reportRestart)
+  const leave = (member: Promise<Close> | undefined): Promise<void> | undefined => member?.then((close) => close()).catch(reportRestart)
   const producing = produce(library)
   const members = [join(), join()]
   for await (const line of createInterface(process.stdin)) {
@@ -90,9 +90,9 @@ async function main(): Promise<void> {
   isProducing = false
   await producing
   await Promise.all([readFrom(library, 'stored', 0), readFrom(library, 'sought', SEEK_OFFSET)])
-  while (![...numbers.acknowledged].every((number) => numbers.consumed.has(number))) await sleep(LOOK_MS)
+  while (![...numbers.acknowledged].every((number) => numbers.consumed.has(number))) await sleep(POLL_MS)
   await Promise.all(members.map(leave))
-  tell('done')
+  report('done')
 }
 
 await main()

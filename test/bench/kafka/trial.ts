@@ -10,7 +10,7 @@ export class Trial {
   readonly clients: SteadyClients
   readonly #longestMs = new Map<Disturbance, number>()
   /** Pauses that ended before this time have been recorded. */
-  #bookedMs = 0
+  #recordedUntilMs = 0
 
   constructor(clients: SteadyClients) {
     this.clients = clients
@@ -19,10 +19,10 @@ export class Trial {
   /**
    * Waits until the clients make progress, and records the pauses since the last call. Resolves with the longest one of the group, as text.
    */
-  async goOnAfter(disturbance: Disturbance): Promise<string> {
-    await this.clients.goOn()
-    const pauseMs = this.clients.longestPauseMs('consumed', this.#bookedMs)
-    this.#bookedMs = this.clients.nowMs
+  async untilProgressAfter(disturbance: Disturbance): Promise<string> {
+    await this.clients.untilProgress()
+    const pauseMs = this.clients.longestPauseMs('consumed', this.#recordedUntilMs)
+    this.#recordedUntilMs = this.clients.nowMs
     this.#longestMs.set(disturbance, Math.max(pauseMs, this.#longestMs.get(disturbance) ?? 0))
     return `${secondsOf(pauseMs)} s`
   }

@@ -53,7 +53,7 @@ async function gather(): Promise<void> {
   const payload = Buffer.alloc(Number(values.bytes), 'c')
   const messages = Array.from({ length: messageCount }, (_, at) => ({ topic: `crowd/${at % Number(values.topics)}`, payload }))
   const beganMs = performance.now()
-  if (values.qos === '0') publisher.publishUnanswered(messages)
+  if (values.qos === '0') publisher.publishQos0(messages)
   else void publisher.publish(messages)
   const owed = messageCount * subscriberCount
   const received = (): number => subscribers.reduce((sum, client) => sum + client.received, 0)
@@ -69,7 +69,7 @@ async function gather(): Promise<void> {
   process.exit()
 }
 
-async function stand(): Promise<void> {
+async function runBystander(): Promise<void> {
   const crowd = fork(fileURLToPath(import.meta.url), [...process.argv.slice(2), '--crowd'])
   await once(crowd, 'message')
   const pinging = await LoadClient.connect(port, 'bystander-ping', { clean: true })
@@ -107,4 +107,4 @@ async function stand(): Promise<void> {
   talking.destroy()
 }
 
-await (values.crowd ? gather() : stand())
+await (values.crowd ? gather() : runBystander())

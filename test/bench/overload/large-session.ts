@@ -21,7 +21,7 @@ const AFTER_MS = 4_000
  * Runs the bystander in its own thread, so that it does not wait for the large client. Answers each message with its longest wait since the
  * last one.
  */
-async function standBy(port: number): Promise<void> {
+async function runBystander(port: number): Promise<void> {
   const client = await Client.open(port, 4)
   await client.connect({ clientId: randomUUID() })
   let longestMs = 0
@@ -84,4 +84,4 @@ if (isMainThread) {
     },
   })
   await measure(Number(values.port), Number(values.filters), values.wildcards ? '/#' : '')
-} else await standBy(workerData)
+} else await runBystander(workerData)

@@ -85,7 +85,7 @@ async function flood(kind: string): Promise<void> {
   process.send?.(`${sent} sent, ${told || 'no answers'}, ${closed} connections closed`, () => process.exit())
 }
 
-async function stand(): Promise<void> {
+async function runBystander(): Promise<void> {
   const pinging = await LoadClient.connect(Number(values.port), 'bystander-ping', { clean: true })
   for (const kind of values.kinds.split(',')) {
     const flooding = fork(fileURLToPath(import.meta.url), [...process.argv.slice(2), '--flood', '--kinds', kind])
@@ -102,4 +102,4 @@ async function stand(): Promise<void> {
   await pinging.disconnect()
 }
 
-await (values.flood ? flood(values.kinds) : stand())
+await (values.flood ? flood(values.kinds) : runBystander())

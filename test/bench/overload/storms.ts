@@ -96,7 +96,7 @@ function gather(): void {
   })
 }
 
-async function stand(): Promise<void> {
+async function runBystander(): Promise<void> {
   const crowd = fork(fileURLToPath(import.meta.url), [...process.argv.slice(2), '--crowd'])
   const bystander = await LoadClient.connect(port, 'bystander-ping', { clean: true })
   const payload = Buffer.alloc(64, 'r')
@@ -119,4 +119,4 @@ async function stand(): Promise<void> {
   if (crowd.connected) crowd.disconnect()
 }
 
-await (values.crowd ? gather() : stand())
+await (values.crowd ? gather() : runBystander())

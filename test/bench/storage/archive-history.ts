@@ -21,7 +21,7 @@ import { ImageDisk } from './image-disk.ts'
 const PAYLOAD_BYTES = 1000
 const BURST = 2000
 const NOISE = randomBytes(1 << 20)
-const [type = 'directory', mb = '5000', topicsGiven = '1000', awaySeconds = '60', diskMiB = '2048', ...settings] = process.argv.slice(2)
+const [type = 'directory', mb = '5000', topicsGiven = '1000', outageSeconds = '60', diskMiB = '2048', ...settings] = process.argv.slice(2)
 const topics = Number(topicsGiven)
 const total = Math.ceil((Number(mb) * 1e6) / PAYLOAD_BYTES / BURST) * BURST
 
@@ -31,19 +31,19 @@ const topicOf = (number: number): string => `plant/${Math.floor((number % topics
 interface Backend {
   /** Tables of the configuration. */
   readonly config: string
-  setAway(isAway: boolean): void
+  setDown(isDown: boolean): void
 }
 
 async function openBackend(context: TestContext): Promise<Backend> {
   const topic = '[[topic]]\nfilter = "plant/#"\narchive = "cold"\nmax_age = "1825d"\n[[archive]]\nname = "cold"\n'
-  if (type === 'none') return { config: '[engine.retention]\nmax_bytes = "1TiB"\n', setAway: () => {} }
+  if (type === 'none') return { config: '[engine.retention]\nmax_bytes = "1TiB"\n', setDown: () => {} }
   if (type === 'directory') {
     const root = temporaryDirectory(context)
     const path = `${root}/cold`
     renameSync(temporaryDirectory(context), path)
     return {
       config: `${topic}type = "directory"\npath = "${path}"\n`,
-      setAway: (isAway) => renameSync(isAway ? path : `${path}.away`, isAway ? `${path}.away` : path),
+      setDown: (isDown) => renameSync(isDown ? path : `${path}.away`, isDown ? `${path}.away` : path),
     }
   }
   const server = await startSeaweedfs(context, 1024)
@@ -51,7 +51,7 @@ async function openBackend(context: TestContext): Promise<Backend> {
   await createBucket(server, 'plant')
   const proxy = await FaultProxy.open(context, server.port)
   const place = `type = "s3"\nurl = "http://127.0.0.1:${proxy.port}"\nbucket = "plant"\naccess_key = "admin"\nsecret_key = "secret"\n`
-  return { config: topic + place, setAway: (isAway) => (isAway ? proxy.inject({ kind: 'stop' }) : proxy.heal()) }
+  return { config: topic + place, setDown: (isDown) => (isDown ? proxy.inject({ kind: 'stop' }) : proxy.heal()) }
 }
 
 /** Each message begins with its number. */
@@ -115,19 +115,19 @@ test(`${mb} MB of ${topics} topics, archive ${type}`, async (context) => {
     await client.disconnect()
   }
   const beganMs = performance.now()
-  const [awayFrom, killedAt] = [0.2, 0.7].map((part) => Math.floor((total * part) / BURST) * BURST) as [number, number]
+  const [outageFrom, killedAt] = [0.2, 0.7].map((part) => Math.floor((total * part) / BURST) * BURST) as [number, number]
   let [lastMs, longestMs, freeMiB] = [beganMs, 0, Number.POSITIVE_INFINITY]
   const note = (next: number): void => {
     longestMs = Math.max(longestMs, performance.now() - lastMs)
     lastMs = performance.now()
     freeMiB = Math.min(freeMiB, disk?.freeMiB ?? 0)
-    if (next === awayFrom && disk !== undefined) void stayAway()
+    if (next === outageFrom && disk !== undefined) void runOutage()
   }
-  const stayAway = async (): Promise<void> => {
-    backend.setAway(true)
-    await pause(Number(awaySeconds) * 1000)
-    say(`after ${awaySeconds} s without the archive, ${disk?.freeMiB} MiB free: ${(await fetchText(server, '/health/ready')).text}`)
-    backend.setAway(false)
+  const runOutage = async (): Promise<void> => {
+    backend.setDown(true)
+    await pause(Number(outageSeconds) * 1000)
+    say(`after ${outageSeconds} s without the archive, ${disk?.freeMiB} MiB free: ${(await fetchText(server, '/health/ready')).text}`)
+    backend.setDown(false)
   }
   await publish(server.port, 0, killedAt, note)
   await server.kill()

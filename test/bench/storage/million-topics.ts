@@ -58,7 +58,7 @@ export async function measureTopics({ topics, retain = false, directory, setting
   let server = await ServerProcess.start({ directory, settings })
   try {
     const idleBytes = residentBytes(server)
-    if (!retain) for (const { id, filter } of sessions) await away(server.port, id, filter)
+    if (!retain) for (const { id, filter } of sessions) await offlineSession(server.port, id, filter)
     const publisher = await LoadClient.connect(server.port, 'publisher', { clean: true })
     const createMs = await timed(() => publisher.publish(messages(topics, side), { retain }))
     publisher.destroy()
@@ -88,7 +88,7 @@ export async function measureTopics({ topics, retain = false, directory, setting
 }
 
 /** A persistent session that has subscribed and left. */
-async function away(port: number, clientId: string, filter: string): Promise<void> {
+async function offlineSession(port: number, clientId: string, filter: string): Promise<void> {
   const client = await LoadClient.connect(port, clientId, { clean: false })
   await client.subscribe(filter, 1)
   await client.disconnect()

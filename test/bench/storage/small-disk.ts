@@ -10,8 +10,8 @@ import { LoadClient } from '../load-client.ts'
 import { ImageDisk } from './image-disk.ts'
 
 const PUBLISHERS = 4
-const SESSIONS_AWAY = 10
-const OWED_PER_SECOND = 100
+const OFFLINE_SESSIONS = 10
+const BACKLOG_PER_SECOND = 100
 const BURST_MS = 100
 const PAYLOAD = Buffer.alloc(1000, 'x')
 /** How long the disk stays full. The node is killed and restarted halfway through. */
@@ -23,7 +23,7 @@ const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 
 interface Stay {
   readonly stayMs: number
-  readonly awayMs: number
+  readonly offlineMs: number
   readonly clean: boolean
 }
 
@@ -93,7 +93,7 @@ class SmallDiskLoad {
   }
 
   /** Connects, reads the backlog and disconnects. */
-  async comeAndGo(clientId: string, filter: string, perSecond: number, { stayMs, awayMs, clean }: Stay): Promise<void> {
+  async reconnectRepeatedly(clientId: string, filter: string, perSecond: number, { stayMs, offlineMs, clean }: Stay): Promise<void> {
     await this.#again(async () => {
       const client = await LoadClient.connect(this.#server.port, clientId, { clean })
       if (!client.sessionPresent) await client.subscribe(filter, 1)
@@ -105,7 +105,7 @@ class SmallDiskLoad {
       } while (client.received - before > (1.5 * perSecond * stayMs) / 1000)
       this.received += client.received
       await client.disconnect()
-      await pause(awayMs)
+      await pause(offlineMs)
     })
   }
 
@@ -147,7 +147,7 @@ async function main([minutes = '10', mib = '1024', perSecond = '10000', ...setti
   const disk = new ImageDisk(Number(mib))
   const load = await SmallDiskLoad.start(disk, settings)
   try {
-    const away = Array.from({ length: SESSIONS_AWAY }, (_, at) => `away-${at}`)
+    const away = Array.from({ length: OFFLINE_SESSIONS }, (_, at) => `away-${at}`)
     for (const clientId of away) {
       const client = await LoadClient.connect(load.server.port, clientId, { clean: false })
       await client.subscribe('owed/#', 1)
@@ -157,10 +157,10 @@ async function main([minutes = '10', mib = '1024', perSecond = '10000', ...setti
     const rate = Number(perSecond) / PUBLISHERS
     const working = [
       ...Array.from({ length: PUBLISHERS }, (_, at) => load.publish(`live/${at}`, rate, (count) => (load.acknowledged += count))),
-      load.publish('owed', OWED_PER_SECOND, (count) => (load.owed += count)),
-      load.comeAndGo('reader-0', 'live/0/#', rate, { stayMs: 5_000, awayMs: 5_000, clean: false }),
-      load.comeAndGo('reader-1', 'live/1/#', rate, { stayMs: 2_000, awayMs: 10_000, clean: false }),
-      load.comeAndGo('visitor', 'live/2/#', rate, { stayMs: 3_000, awayMs: 3_000, clean: true }),
+      load.publish('owed', BACKLOG_PER_SECOND, (count) => (load.owed += count)),
+      load.reconnectRepeatedly('reader-0', 'live/0/#', rate, { stayMs: 5_000, offlineMs: 5_000, clean: false }),
+      load.reconnectRepeatedly('reader-1', 'live/1/#', rate, { stayMs: 2_000, offlineMs: 10_000, clean: false }),
+      load.reconnectRepeatedly('visitor', 'live/2/#', rate, { stayMs: 3_000, offlineMs: 3_000, clean: true }),
     ]
     void sample(load, disk, beganMs)
     const halfMs = (Number(minutes) * 60_000 - FULL_MS) / 2

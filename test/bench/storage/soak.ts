@@ -99,7 +99,7 @@ class Soak {
   }
 
   /** A persistent session that is offline most of the time. */
-  async comeAndGo(kind: string): Promise<void> {
+  async reconnectRepeatedly(kind: string): Promise<void> {
     for (let visit = 0; this.#running; visit++) {
       const client = await LoadClient.connect(this.#server.port, `session-${kind}`, { clean: false })
       if (visit === 0) await client.subscribe(`soak/${kind}/+/7`, 1)
@@ -148,7 +148,7 @@ export async function soak(minutes: number, directory: string, onSample: (sample
         await pause(1000)
       }
     })()
-    await Promise.all(KINDS.flatMap((kind) => [load.publish(kind), load.comeAndGo(kind), load.visit(kind)]))
+    await Promise.all(KINDS.flatMap((kind) => [load.publish(kind), load.reconnectRepeatedly(kind), load.visit(kind)]))
     ended = true
     await sampling
     await sample()

@@ -11,13 +11,13 @@ import { gather, idleTally, Peer } from './peer.ts'
 import type { Figures, Readings, Row } from './row.ts'
 
 /** `first` clients connect before the measurement, so that one-time costs are not attributed to connections. */
-interface Crowd {
+interface ClientLoad {
   readonly first: number
   readonly count: number
   readonly isTls: boolean
 }
 
-function idleRow(name: string, crowd: Crowd): Row {
+function idleRow(name: string, crowd: ClientLoad): Row {
   const measure = async (contenders: Contenders): Promise<Readings> => {
     const authority = crowd.isTls ? new Authority(contenders.newDirectory()) : undefined
     const options = authority === undefined ? {} : { tls: authority.issue('broker') }
@@ -32,7 +32,7 @@ function idleRow(name: string, crowd: Crowd): Row {
 }
 
 /** Stops the contender. */
-async function holdIdle({ port, pids, stop }: Contender, { first, count }: Crowd, ca: Buffer | undefined): Promise<Figures> {
+async function holdIdle({ port, pids, stop }: Contender, { first, count }: ClientLoad, ca: Buffer | undefined): Promise<Figures> {
   const broker = { pid: must(pids[0], 'a broker has a process') }
   const tally = idleTally()
   const connect = (index: number): Promise<Peer> => Peer.connect(ca === undefined ? { port } : { port, ca }, `idle-${index}`, 4, tally)

@@ -48,7 +48,7 @@ const WINDOWS = { 1: 100, 2: 20 } as const
 /** Messages of one write. */
 const BURST = 256
 /** The limit on undelivered messages per publisher. A higher one would make brokers drop messages. */
-const UNDER_WAY_MAX = 1024
+const IN_FLIGHT_MAX = 1024
 /** Outstanding messages count as missing after this much silence. */
 const SILENCE_MS = 2000
 /** Messages that an overloaded broker has not delivered this long after a run count as missing. */
@@ -177,7 +177,7 @@ class Load implements Tally {
     this.#isFloodDue = false
     if (!this.#isFlooding) return
     const { qos, isClosedLoop = false } = this.#traffic
-    const underWayMax = isClosedLoop ? 1 : UNDER_WAY_MAX
+    const underWayMax = isClosedLoop ? 1 : IN_FLIGHT_MAX
     const arrivedOfEach = Math.floor(this.received / this.#copies / this.#publishers.length)
     for (const peer of this.#publishers) {
       const room = Math.min(underWayMax, qos === 0 ? BURST : WINDOWS[qos] - (peer.sent - peer.acknowledged))

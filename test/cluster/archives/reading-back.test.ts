@@ -44,7 +44,7 @@ async function untilWarned(nodes: readonly ServerProcess[], warning: RegExp): Pr
 test('an archive behind three nodes', { timeout: 900_000 }, async (context) => {
   const path = `${temporaryDirectory(context)}/cold`
   renameSync(temporaryDirectory(context), path)
-  const setAway = (isAway: boolean): void => renameSync(isAway ? path : `${path}.away`, isAway ? `${path}.away` : path)
+  const setDown = (isDown: boolean): void => renameSync(isDown ? path : `${path}.away`, isDown ? `${path}.away` : path)
   const { cluster, bootstrap } = await startKafkaCluster(context, { config: configOf(path), settings: SETTINGS })
   const all = (): readonly ServerProcess[] => cluster.nodes.map((node) => cluster.process(node))
   const api = await ConnectorApi.login(cluster.process(1).httpPort)
@@ -56,11 +56,11 @@ test('an archive behind three nodes', { timeout: 900_000 }, async (context) => {
   const publisher = new Publisher('p1', { qos: 2, window: 5, payloadBytes: 300 })
   await publisher.connect(cluster.process(1).port)
   await publisher.untilAcknowledged(300)
-  setAway(true)
+  setDown(true)
   await untilWarned(all(), /fails at writing.*'cold'/)
   await cluster.process(3).kill()
   await publisher.untilAcknowledged(publisher.acknowledged.size + 200)
-  setAway(false)
+  setDown(false)
   await (await cluster.spawn(3)).untilReady()
   publisher.destroy()
   await publisher.finish(cluster.process(2).port)
@@ -73,12 +73,12 @@ test('an archive behind three nodes', { timeout: 900_000 }, async (context) => {
   await context.test(
     'a session that resumes during an archive outage stays connected, can publish, and gets its backlog afterwards',
     async () => {
-      setAway(true)
+      setDown(true)
       const { client } = await RawClient.connect(cluster.process(3).port, 'patient', { clean: false })
       await untilWarned([cluster.process(3)], /fails at reading/)
       client.send({ cmd: 'publish', topic: 'status', payload: 'here', qos: 1, dup: false, retain: false, messageId: 1 })
       await client.next('puback')
-      setAway(false)
+      setDown(false)
       assert.match((await client.next('publish')).payload.toString('latin1'), /^p1:1\./)
       client.destroy()
       await assertAll(cluster.process(1).port, 'patient')

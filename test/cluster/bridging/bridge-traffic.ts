@@ -5,7 +5,7 @@ import { connectAsync, type IClientOptions, type MqttClient } from 'mqtt'
 import { until } from '../eventually.ts'
 
 /** A broker, as clients see it. Its port stays the same over restarts. */
-export interface Place {
+export interface BridgedBroker {
   readonly name: string
   readonly port: number
 }
@@ -28,11 +28,11 @@ const SESSION = { clean: false, reconnectPeriod: 200, protocolVersion: 5, proper
 class Publisher {
   /** Messages so far, by topic. */
   readonly counts: number[] = Array.from({ length: TOPICS }, () => 0)
-  readonly place: Place
+  readonly place: BridgedBroker
   readonly #client: MqttClient
   #open = 0
 
-  constructor(place: Place, client: MqttClient) {
+  constructor(place: BridgedBroker, client: MqttClient) {
     this.place = place
     this.#client = client
   }
@@ -61,12 +61,12 @@ class Publisher {
 
 /** Subscribes to all messages of one broker. */
 class Observer {
-  readonly place: Place
+  readonly place: BridgedBroker
   readonly #client: MqttClient
   /** Copies of each message, by publisher and topic, then by number. */
   readonly #copies = new Map<string, number[]>()
 
-  constructor(place: Place, client: MqttClient) {
+  constructor(place: BridgedBroker, client: MqttClient) {
     this.place = place
     this.#client = client
     client.on('message', (topic, payload) => {
@@ -108,7 +108,7 @@ export class BridgeTraffic {
     this.#observers = observers
   }
 
-  static async open(places: readonly Place[]): Promise<BridgeTraffic> {
+  static async open(places: readonly BridgedBroker[]): Promise<BridgeTraffic> {
     const publishers = places.map(async (place) => new Publisher(place, await connect(place, 'publisher', SESSION)))
     const observers = places.map(async (place) => {
       const client = await connect(place, 'observer', SESSION)
@@ -156,7 +156,7 @@ export class BridgeTraffic {
   }
 }
 
-async function retainedAt(place: Place): Promise<ReadonlyMap<string, string>> {
+async function retainedAt(place: BridgedBroker): Promise<ReadonlyMap<string, string>> {
   const client = await connect(place, 'reader', { clean: true, protocolVersion: 5 })
   const values = new Map<string, string>()
   client.on('message', (topic, payload, { retain }) => {
@@ -172,7 +172,7 @@ async function retainedAt(place: Place): Promise<ReadonlyMap<string, string>> {
   return values
 }
 
-async function connect({ name, port }: Place, role: string, options: IClientOptions): Promise<MqttClient> {
+async function connect({ name, port }: BridgedBroker, role: string, options: IClientOptions): Promise<MqttClient> {
   const client = await connectAsync({ host: '127.0.0.1', port, clientId: `${role}-${name}`, ...options })
   // The client reconnects automatically.
   client.on('error', () => undefined)

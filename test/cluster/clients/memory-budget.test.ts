@@ -20,7 +20,7 @@ async function subscribe(server: ServerProcess, clientId: string): Promise<RawCl
   return client
 }
 
-async function subscribeDeaf(server: ServerProcess, count: number): Promise<readonly RawClient[]> {
+async function subscribeWithoutReading(server: ServerProcess, count: number): Promise<readonly RawClient[]> {
   const clients = await Promise.all(Array.from({ length: count }, (_, at) => subscribe(server, `deaf${at}`)))
   for (const client of clients) client.stopReading()
   return clients
@@ -31,7 +31,7 @@ const MESSAGE = generate({ cmd: 'publish', topic: 'f', payload: Buffer.alloc(PAY
 test('mqtt.write_queue_total is shared by clients that never read, and a reading client loses nothing', async (context) => {
   const totalBytes = 8 * MIB
   const server = await serve(context, `mqtt.write_queue_total=${totalBytes}`)
-  const deaf = await subscribeDeaf(server, 20)
+  const deaf = await subscribeWithoutReading(server, 20)
   const reader = await subscribe(server, 'reader')
   const { client: publisher } = await RawClient.connect(server.port, 'publisher')
   // More than each client's kernel buffers plus its share of the total.
@@ -50,7 +50,7 @@ test('mqtt.write_queue_total is shared by clients that never read, and a reading
 
 test('limits.memory_high: publishers resume once the clients that filled memory are gone, although RSS stays high', async (context) => {
   const server = await serve(context, 'limits.memory_high=320MiB', 'mqtt.write_queue_total=1GiB')
-  const deaf = await subscribeDeaf(server, 40)
+  const deaf = await subscribeWithoutReading(server, 40)
   const { client: publisher } = await RawClient.connect(server.port, 'publisher')
   const flood = Buffer.concat(Array.from({ length: 100 }, () => MESSAGE))
   const isRaised = async (): Promise<boolean> => (await metric(server, 'robustmq_memory_alarm')) === 1
@@ -84,7 +84,7 @@ test('subscriptions and clients are refused before the heap is full, and accepte
   await greedy.disconnect()
   for (;;) {
     const client = await RawClient.open(server.port, 5)
-    const { reasonCode } = await client.introduce('other', { protocolVersion: 5 })
+    const { reasonCode } = await client.handshake('other', { protocolVersion: 5 })
     if (reasonCode === 0 && !(await subscribeMore(client, 0)).includes(quotaExceeded)) break
     client.destroy()
   }

@@ -55,7 +55,7 @@ async function visit(port: number, churner: number, round: number): Promise<void
     if (packet.qos === 1) client.send({ cmd: 'puback', messageId: packet.messageId as number })
     return true
   }
-  await client.introduce(clientId, { clean: !persistent, ...(round % 3 === 0 ? { will } : {}) })
+  await client.handshake(clientId, { clean: !persistent, ...(round % 3 === 0 ? { will } : {}) })
   client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: `churn/${churner}/+`, qos: 1 }] })
   await client.next('suback')
   for (let messageId = 2; messageId < 5; messageId++) {

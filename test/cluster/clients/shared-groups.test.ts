@@ -10,7 +10,7 @@ import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 const NAME = '$share/workers/jobs/#'
 const PERSISTENT: ConnectOptions = { protocolVersion: 5, clean: false, properties: { sessionExpiryInterval: 600 } }
-const PASSING: ConnectOptions = { protocolVersion: 5, clean: true }
+const NON_PERSISTENT: ConnectOptions = { protocolVersion: 5, clean: true }
 
 async function work(port: number, clientId: string, options: ConnectOptions, qos: 0 | 1 | 2): Promise<RawClient> {
   const { client } = await RawClient.connect(port, clientId, options)
@@ -39,7 +39,7 @@ const messagesOf = async (client: RawClient): Promise<readonly IPublishPacket[]>
   (await client.drain()).filter((packet): packet is IPublishPacket => packet.cmd === 'publish')
 
 /** Each client's messages, once their total reaches the count. Delivery may lag behind the publisher's acknowledgement. */
-async function dealtTo(clients: readonly RawClient[], count: number): Promise<readonly (readonly IPublishPacket[])[]> {
+async function dispatchedTo(clients: readonly RawClient[], count: number): Promise<readonly (readonly IPublishPacket[])[]> {
   const dealt = clients.map((): IPublishPacket[] => [])
   await eventually(async () => {
     for (const [at, client] of clients.entries()) dealt[at]?.push(...(await messagesOf(client)))
@@ -66,9 +66,9 @@ test("Q17 kill -9: a lost member's in-flight messages and the backlog go to the 
   const directory = temporaryDirectory(context)
   const first = await ServerProcess.start({ directory, context })
   const keeper = await work(first.port, 'keeper', PERSISTENT, 1)
-  const passing = await work(first.port, 'passing', PASSING, 1)
+  const passing = await work(first.port, 'passing', NON_PERSISTENT, 1)
   const sent = await publish(first.port, 0, 20, 1)
-  assert.equal(new Set(payloadsOf((await dealtTo([keeper, passing], sent.length)).flat())).size, sent.length)
+  assert.equal(new Set(payloadsOf((await dispatchedTo([keeper, passing], sent.length)).flat())).size, sent.length)
   keeper.destroy()
   await first.kill()
 
@@ -76,7 +76,7 @@ test("Q17 kill -9: a lost member's in-flight messages and the backlog go to the 
   const more = await publish(second.port, 20, 20, 1)
   const { client, connack } = await RawClient.connect(second.port, 'keeper', PERSISTENT)
   assert.equal(connack.sessionPresent, true)
-  const other = await work(second.port, 'other', PASSING, 1)
+  const other = await work(second.port, 'other', NON_PERSISTENT, 1)
   const got = new Set<string>()
   await collect([client, other], got, sent.length + more.length)
   assert.deepEqual([...got].toSorted(), [...sent, ...more].toSorted())
@@ -88,9 +88,9 @@ test('MQTT-4.8.2-4 kill -9: an in-flight QoS 2 message is completed with its ori
   const first = await ServerProcess.start({ directory, settings, context })
   const a = await work(first.port, 'a', PERSISTENT, 2)
   const b = await work(first.port, 'b', PERSISTENT, 2)
-  const passing = await work(first.port, 'passing', PASSING, 2)
+  const passing = await work(first.port, 'passing', NON_PERSISTENT, 2)
   await publish(first.port, 0, 12, 2)
-  const [ofA = [], ofB = [], ofPassing = []] = await dealtTo([a, b, passing], 12)
+  const [ofA = [], ofB = [], ofPassing = []] = await dispatchedTo([a, b, passing], 12)
   assert.deepEqual([ofA.length, ofB.length, ofPassing.length], [4, 4, 4])
   // Completes one message, which must not be redelivered to any member.
   const done = ofA[0] as IPublishPacket
@@ -105,7 +105,7 @@ test('MQTT-4.8.2-4 kill -9: an in-flight QoS 2 message is completed with its ori
   const other = await RawClient.connect(second.port, 'b', PERSISTENT)
   const marker = await publish(second.port, 100, 2, 2)
   // The PUBREL of a completed message may be sent again, if the completion was not saved; the message itself may not.
-  const [toA = [], toB = []] = await dealtTo([again.client, other.client], ofA.length - 1 + ofB.length + marker.length)
+  const [toA = [], toB = []] = await dispatchedTo([again.client, other.client], ofA.length - 1 + ofB.length + marker.length)
   const seen = { a: payloadsOf(toA), b: payloadsOf(toB) }
   assert.deepEqual(
     seen.a.filter((payload) => !marker.includes(payload)),
@@ -121,23 +121,23 @@ test('mqtt.shared_persistent: a group without persistent sessions keeps its posi
   const directory = temporaryDirectory(context)
   const settings = ['mqtt.shared_persistent=true']
   const first = await ServerProcess.start({ directory, settings, context })
-  const worker = await work(first.port, 'worker', PASSING, 1)
+  const worker = await work(first.port, 'worker', NON_PERSISTENT, 1)
   const sent = await publish(first.port, 0, 3, 1)
-  assert.equal((await dealtTo([worker], 3)).flat().length, 3)
+  assert.equal((await dispatchedTo([worker], 3)).flat().length, 3)
   worker.destroy()
   const missed = await publish(first.port, 3, 3, 1)
   await first.kill()
 
   const second = await ServerProcess.start({ directory, settings, context })
   const got = new Set<string>()
-  await collect([await work(second.port, 'other', PASSING, 1)], got, 6)
+  await collect([await work(second.port, 'other', NON_PERSISTENT, 1)], got, 6)
   assert.deepEqual([...got].toSorted(), [...sent, ...missed].toSorted())
 })
 
 test('mqtt.shared_groups_max limits the groups, and an ended group frees its slot', async (context) => {
   const settings = ['mqtt.shared_groups_max=2']
   const server = await ServerProcess.start({ directory: temporaryDirectory(context), settings, context })
-  const { client } = await RawClient.connect(server.port, 'greedy', PASSING)
+  const { client } = await RawClient.connect(server.port, 'greedy', NON_PERSISTENT)
   const subscribe = async (messageId: number, ...groups: readonly string[]): Promise<unknown> => {
     client.send({ cmd: 'subscribe', messageId, subscriptions: groups.map((group) => ({ topic: `$share/${group}/t`, qos: 1 })) })
     return (await client.next('suback')).granted
@@ -154,7 +154,7 @@ test('a group whose members are all parked keeps its backlog through a kill, and
   const loader = await ServerProcess.run([directory, '3', 'member-{n}', NAME], program)
   assert.equal(await loader.exited, 0, loader.stderr)
   const end = async (port: number, clientId: string): Promise<void> =>
-    (await RawClient.connect(port, clientId, PASSING)).client.disconnect()
+    (await RawClient.connect(port, clientId, NON_PERSISTENT)).client.disconnect()
   const first = await ServerProcess.start({ directory, context })
   // The loader parks all members but its template.
   await end(first.port, 'member-0')
@@ -163,10 +163,10 @@ test('a group whose members are all parked keeps its backlog through a kill, and
 
   const { port } = await ServerProcess.start({ directory, context })
   const { client } = await RawClient.connect(port, 'member-1', PERSISTENT)
-  assert.deepEqual(payloadsOf((await dealtTo([client], sent.length)).flat()).toSorted(), sent)
+  assert.deepEqual(payloadsOf((await dispatchedTo([client], sent.length)).flat()).toSorted(), sent)
   await end(port, 'member-1')
   await end(port, 'member-2')
-  const newcomer = await work(port, 'newcomer', PASSING, 1)
+  const newcomer = await work(port, 'newcomer', NON_PERSISTENT, 1)
   const later = await publish(port, sent.length, 3, 1)
-  assert.deepEqual(payloadsOf((await dealtTo([newcomer], later.length)).flat()).toSorted(), later)
+  assert.deepEqual(payloadsOf((await dispatchedTo([newcomer], later.length)).flat()).toSorted(), later)
 })

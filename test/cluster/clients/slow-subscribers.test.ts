@@ -24,12 +24,12 @@ const ALLOCATOR = { MALLOC_ARENA_MAX: '2', MALLOC_MMAP_THRESHOLD_: '131072', MAL
 /** Allows for a slow, busy machine. */
 const TIMEOUT_MS = 400_000
 /** On a slow machine, a subscriber's socket stays full for longer than the default timeout. */
-const PATIENT = ['mqtt.write_stall_timeout=10m']
+const LONG_STALL_TIMEOUT = ['mqtt.write_stall_timeout=10m']
 
 async function serve(context: TestContext) {
   const garbage = new GarbageCollection(context)
   const environment = { ...ALLOCATOR, ...garbage.environment }
-  const server = await ServerProcess.start({ directory: temporaryDirectory(context), settings: PATIENT, environment, context })
+  const server = await ServerProcess.start({ directory: temporaryDirectory(context), settings: LONG_STALL_TIMEOUT, environment, context })
   const bystander = await Bystander.start(server.port)
   await bystander.further(200)
   const idleKiB = residentKiB(server).now
@@ -54,7 +54,7 @@ async function subscribeAndLeave(port: number, clientId: string, topic: string):
   await client.disconnect()
 }
 
-async function subscribeDeaf(port: number, clientId: string, topic: string, qos: 0 | 1, clean: boolean): Promise<RawClient> {
+async function subscribeWithoutReading(port: number, clientId: string, topic: string, qos: 0 | 1, clean: boolean): Promise<RawClient> {
   const { client } = await RawClient.connect(port, clientId, { clean })
   client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic, qos }] })
   await client.next('suback')
@@ -105,8 +105,8 @@ test('D5 five stalled QoS 1 subscribers with a 200 MiB backlog cost no memory, b
   timeout: TIMEOUT_MS,
 }, async (context) => {
   const { server, bystander, idleKiB, assertLittleHeld } = await serve(context)
-  const clean = await subscribeDeaf(server.port, 'deaf-clean', 'flood/1', 1, true)
-  const persistent = await subscribeDeaf(server.port, 'deaf-persistent', 'flood/1', 1, false)
+  const clean = await subscribeWithoutReading(server.port, 'deaf-clean', 'flood/1', 1, true)
+  const persistent = await subscribeWithoutReading(server.port, 'deaf-persistent', 'flood/1', 1, false)
   const away = ['away-1', 'away-2', 'away-3']
   for (const clientId of away) await subscribeAndLeave(server.port, clientId, 'flood/1')
   const since = performance.now()
@@ -141,7 +141,7 @@ test('write_queue_bytes: a stalled QoS 0 subscriber costs no memory under 200 Mi
   timeout: TIMEOUT_MS,
 }, async (context) => {
   const { server, bystander, idleKiB, assertLittleHeld } = await serve(context)
-  const deaf = await subscribeDeaf(server.port, 'deaf', 'flood/0', 0, true)
+  const deaf = await subscribeWithoutReading(server.port, 'deaf', 'flood/0', 0, true)
   const since = performance.now()
   await flood(server.port, 'flood/0', 0)
   const tookMs = performance.now() - since
@@ -178,7 +178,7 @@ test('a subscriber that never reads and keeps reconnecting does not block publis
   const since = performance.now()
   const roundsBefore = bystander.rounds
   for (let visit = 0; visit < 20; visit++) {
-    const deaf = await subscribeDeaf(server.port, `deaf${visit}`, 'flood/0', 0, true)
+    const deaf = await subscribeWithoutReading(server.port, `deaf${visit}`, 'flood/0', 0, true)
     await bystander.further(5)
     deaf.destroy()
   }
@@ -198,7 +198,7 @@ test('D-578 slow subscribers share one copy of a large message, whether live, st
   const image = randomBytes(8 * KIB * KIB)
   const names = (kind: string): readonly string[] => Array.from({ length: 8 }, (_, at) => `${kind}-${at}`)
   const devices: RawClient[] = []
-  for (const name of names('live')) devices.push(await subscribeDeaf(server.port, name, 'image', 1, true))
+  for (const name of names('live')) devices.push(await subscribeWithoutReading(server.port, name, 'image', 1, true))
   for (const name of names('away')) await subscribeAndLeave(server.port, name, 'image')
   const sentBefore = await metric(server, 'robustmq_bytes_sent_total')
   const { client: publisher } = await RawClient.connect(server.port, 'publisher')
@@ -209,7 +209,7 @@ test('D-578 slow subscribers share one copy of a large message, whether live, st
     client.stopReading()
     devices.push(client)
   }
-  for (const name of names('late')) devices.push(await subscribeDeaf(server.port, name, 'image', 1, true))
+  for (const name of names('late')) devices.push(await subscribeWithoutReading(server.port, name, 'image', 1, true))
   await untilMetric(server, 'robustmq_bytes_sent_total', (bytes) => bytes - sentBefore >= devices.length * image.length)
   await assertLittleHeld()
   for (const device of devices) {

@@ -11,12 +11,12 @@ import { assertDelivery, Publisher, subscribeAndLeave } from '../publisher.ts'
 import { RawClient } from '../raw-client.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 import {
+  applyDamage,
   copyData,
   type Damage,
   describeDamage,
   type FileKind,
   filesByKind,
-  inflict,
   logIsMarked,
   SeededRandom,
   sampleDamages,
@@ -84,7 +84,7 @@ async function judge(context: TestContext, directory: string, { settings, publis
   try {
     await server.untilReady()
   } catch {
-    return judgeEnd(server, 'refused', await server.exited)
+    return assertRefusal(server, 'refused', await server.exited)
   }
   try {
     await assertBacklog(server, publishers)
@@ -97,7 +97,7 @@ async function judge(context: TestContext, directory: string, { settings, publis
     const reaction = await reactionOf(server)
     if (reaction === 'quarantines') return { kind: 'quarantined', words: '' }
     if (reaction === 'none') return { kind: 'WRONG', words: `goes on without serving: ${words}; ${lastLine(server)}` }
-    return judgeEnd(server, 'ended', await server.exited)
+    return assertRefusal(server, 'ended', await server.exited)
   } finally {
     await server.kill()
   }
@@ -117,7 +117,7 @@ async function reactionOf(server: ServerProcess): Promise<'ends' | 'quarantines'
 const lastLine = ({ stderr }: ServerProcess): string => stderr.trimEnd().split('\n').at(-1) ?? ''
 
 /** Asserts that a refusal names the file or group, and a remedy. */
-function judgeEnd(server: ServerProcess, kind: 'refused' | 'ended', code: number | string): Outcome {
+function assertRefusal(server: ServerProcess, kind: 'refused' | 'ended', code: number | string): Outcome {
   const words = lastLine(server)
   // RocksDB may fail its own assertion on a block that iterators do not verify. The node then serves nothing, but cannot explain why.
   if (code === 'SIGABRT' && /rocksdb.*Assertion/.test(server.stderr)) return { kind, words }
@@ -195,7 +195,7 @@ async function tryDamage(
   random: SeededRandom,
 ): Promise<Outcome> {
   copyData(content.directory, directory, damage.file)
-  inflict(directory, damage, random)
+  applyDamage(directory, damage, random)
   try {
     return await judge(context, directory, content)
   } finally {

@@ -126,7 +126,7 @@ export function copyData(from: string, to: string, damaged?: string): void {
   }
 }
 
-export function inflict(directory: string, { kind, file, at }: Damage, random: SeededRandom): void {
+export function applyDamage(directory: string, { kind, file, at }: Damage, random: SeededRandom): void {
   const path = join(directory, file)
   if (kind === 'delete') unlinkSync(path)
   else if (kind === 'truncate') truncateSync(path, at)

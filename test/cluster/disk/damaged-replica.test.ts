@@ -32,7 +32,7 @@ function damageMessages(directory: string): ReadonlyMap<string, Buffer> {
 }
 
 /** Appends filler messages and waits until the node has them, because corruption at the very end of a log looks like a lost disk. */
-async function writeOn(port: number): Promise<void> {
+async function appendFiller(port: number): Promise<void> {
   await subscribeAndLeave(port, 'end-reader', 1, 'end/#')
   const last = new Publisher('end', { qos: 1, window: 10, topicOf: (sequence) => `end/${sequence}` })
   await last.connect(port)
@@ -58,7 +58,7 @@ for (const [ending, count] of [
       await publisher.untilAcknowledged(publisher.sent)
       publisher.destroy()
     }
-    await writeOn(cluster.process(DAMAGED).port)
+    await appendFiller(cluster.process(DAMAGED).port)
     if (ending === 'killed') await cluster.process(DAMAGED).kill()
     else assert.equal(await cluster.process(DAMAGED).stop(), 0)
     const files = damageMessages(join(cluster.directoryOf(DAMAGED), 'segments'))

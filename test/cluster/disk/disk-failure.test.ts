@@ -57,7 +57,7 @@ for (const { storage, model } of [
     const publishers = await connected(server, 1_000)
     for (let round = 1; round <= 2; round++) {
       await whileAlive(server, untilMore(publishers, 500))
-      await holdOut(server, disk)
+      await surviveFullDisk(server, disk)
       disk.clear()
     }
     await whileAlive(server, untilMore(publishers, 500))
@@ -87,7 +87,7 @@ for (const { storage, model } of [
     server = await ServerProcess.spawn({ directory, settings, context })
     await server.untilWritten('The node starts as soon as space is freed')
     assert.ok(server.stderr.includes(directory), 'the log names the directory')
-    await untilReadyTells(server, /the disk .* is full/, 503)
+    await untilReadinessReports(server, /the disk .* is full/, 503)
     disk.clear()
     await server.untilReady()
     await assertNothingLost(server, publishers)
@@ -105,7 +105,7 @@ test('R49 a full disk refuses new clients with a reason and keeps existing ones;
   // Also fills any space that the node releases.
   const filling = setInterval(() => disk.fill(), 50)
   try {
-    await untilReadyTells(server, /clients cannot connect/)
+    await untilReadinessReports(server, /clients cannot connect/)
     const { connack: old } = await RawClient.connect(server.port, 'late', { protocolVersion: 4 })
     assert.equal(old.returnCode, 3)
     const { connack } = await RawClient.connect(server.port, 'late', { protocolVersion: 5 })
@@ -146,7 +146,7 @@ test('R49 retained messages fill the disk: their publisher is blocked, a consume
     assert.deepEqual((await consumer.next('publish')).payload, payload)
   }
   const publishing = publishAll()
-  await untilReadyTells(server, /publishers are paused/)
+  await untilReadinessReports(server, /publishers are paused/)
   await whileAlive(server, assertRetained(1))
   disk.resize(8 * sizeMiB)
   await whileAlive(server, publishing)
@@ -160,18 +160,18 @@ async function whileAlive(server: ServerProcess, work: Promise<unknown>): Promis
 }
 
 /** Fills the disk from outside. The node must stay up and report it. */
-async function holdOut(server: ServerProcess, disk: SmallDisk): Promise<void> {
+async function surviveFullDisk(server: ServerProcess, disk: SmallDisk): Promise<void> {
   disk.fill()
-  await untilReadyTells(server, /disk/)
+  await untilReadinessReports(server, /disk/)
   // Also fills any space that the node releases.
   disk.fill()
-  await untilReadyTells(server, /the disk is nearly full/)
+  await untilReadinessReports(server, /the disk is nearly full/)
   const { status } = await fetchText(server, '/health/live')
   assert.equal(status, 200)
 }
 
 /** Polls /health/ready until it gives the expected answer. */
-async function untilReadyTells(server: ServerProcess, words: RegExp, wanted = 200): Promise<void> {
+async function untilReadinessReports(server: ServerProcess, words: RegExp, wanted = 200): Promise<void> {
   const tells = async (): Promise<boolean> => {
     const answer = await fetchText(server, '/health/ready').catch(() => undefined)
     return answer?.status === wanted && words.test(answer.text)

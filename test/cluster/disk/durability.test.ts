@@ -17,7 +17,7 @@ const KILL_AFTER = 5_000
 /** Small enough that each incarnation creates and deletes several files. */
 const RETENTION = ['engine.retention.max_bytes=1MiB', 'engine.retention.check_interval=1s']
 
-const PLACES = (['rocksdb', 'segment'] as const).flatMap((storage) =>
+const STORAGE_VARIANTS = (['rocksdb', 'segment'] as const).flatMap((storage) =>
   (['shared', 'independent'] as const).map((model) => ({
     storage,
     where: `type ${storage}, model ${model}`,
@@ -71,7 +71,7 @@ async function publishAndKill(
   return { server: await ServerProcess.start({ directory, settings, context }), publishers }
 }
 
-for (const { storage, where, settings } of PLACES) {
+for (const { storage, where, settings } of STORAGE_VARIANTS) {
   test(`Q1 kill -9 under load loses no acknowledged QoS 2 message of ${where}; the offline subscriber gets each exactly once, in order`, async (context) => {
     const { server, publishers } = await publishAndKill(context, { qos: 2, settings })
     const sent = publishers.reduce((sum, publisher) => sum + publisher.sent, 0)

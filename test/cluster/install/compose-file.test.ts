@@ -40,15 +40,18 @@ test('no service depends on another, which would deadlock the start', () => {
 
 test('the broker service scales: each replica joins automatically, and only brokers serve clients', async (context) => {
   const services = servicesOf('docker-compose.scaled.yml')
-  const keepers = Object.keys(services).filter((name) => name !== 'broker')
+  const storageNodes = Object.keys(services).filter((name) => name !== 'broker')
   const brokers = ['broker-1', 'broker-2']
-  const hosts = NamedHosts.open(context, [...keepers, ...brokers])
+  const hosts = NamedHosts.open(context, [...storageNodes, ...brokers])
   if (hosts === undefined) return context.skip('hosts of their own take Linux, root and iproute2')
   const containers = new Containers(context, services, hosts)
-  for (const [index, name] of [...keepers, ...brokers].entries()) hosts.join(name, `10.213.0.${index + 21}`)
-  const processes = await Promise.all([...keepers.map((name) => containers.start(name)), ...brokers.map((name) => containers.start(name))])
+  for (const [index, name] of [...storageNodes, ...brokers].entries()) hosts.join(name, `10.213.0.${index + 21}`)
+  const processes = await Promise.all([
+    ...storageNodes.map((name) => containers.start(name)),
+    ...brokers.map((name) => containers.start(name)),
+  ])
   await Promise.all(processes.map((process) => process.untilReady()))
-  for (const name of keepers) containers.checkHealth(name)
+  for (const name of storageNodes) containers.checkHealth(name)
   for (const name of brokers) containers.checkHealth(name)
   assert.deepEqual(
     processes.map(({ stdout }) => / mqtt /.test(stdout)),

@@ -17,7 +17,7 @@ test('a global installation from a git URL runs the example of the README', asyn
   execFileSync('npm', ['install', '-g', '--prefix', prefix, `git+${ROOT.href}#${commit}`], { cwd: prefix, env, stdio: 'pipe' })
 
   const executable = join(prefix, 'bin/robustmq')
-  const server = await ServerProcess.start({ directory: join(prefix, 'data'), executable, isOneFile: true, context })
+  const server = await ServerProcess.start({ directory: join(prefix, 'data'), executable, isSingleBinary: true, context })
   const example = readFileSync(new URL('README.md', ROOT), 'utf8').match(/(?<=^npx )robustmq (pub|sub) .*/gm) ?? []
   const shell = { cwd: prefix, env: { ...env, PATH: join(prefix, 'bin') + delimiter + env['PATH'] }, timeout: 60_000 }
   const printed = example.map((line) => execSync(line.replace(/pub|sub/, `$& -p ${server.port}`), shell).toString())

@@ -49,7 +49,7 @@ suite('the single binary', { skip: process.platform !== 'linux' && 'it is made f
     execFileSync('mkdir', [directory])
     const rocketmqPort = await freePort()
     const settings = [`rocketmq.port=${rocketmqPort}`]
-    const server = await ServerProcess.start({ directory, config, settings, executable, isOneFile: true, prefix: inRoot, context })
+    const server = await ServerProcess.start({ directory, config, settings, executable, isSingleBinary: true, prefix: inRoot, context })
     const to = ['-p', String(server.port), '-q', '1']
     run(['sub', ...to, '-i', 'archive', '-c', '-t', 'plant/#', '-E'])
     run(['pub', ...to, '-t', 'plant/line1', '-m', 'hello'])
@@ -112,7 +112,7 @@ base = "dc=example"
 `
     const directory = join(made, 'users')
     execFileSync('mkdir', [directory])
-    const server = await ServerProcess.start({ directory, config, executable, isOneFile: true, prefix: inRoot, context })
+    const server = await ServerProcess.start({ directory, config, executable, isSingleBinary: true, prefix: inRoot, context })
     const publish = ['pub', '-p', String(server.port), '-q', '1', '-t', 'a', '-m', 'b', '-P', 'right', '-u']
     for (const name of ['ann', 'bob']) run([...publish, name])
     assert.throws(() => run([...publish, 'carl']))

@@ -19,7 +19,7 @@ import type { TestScope } from '../server-process.ts'
 import { startKafkaCluster, startKafkaNode } from './kafka-nodes.ts'
 import { WireClient } from './wire-client.ts'
 
-const PATIENT = { timeout: 120_000 }
+const LONG_STALL_TIMEOUT = { timeout: 120_000 }
 const PARTITIONS = [0, 1, 2, 3]
 
 /** Connects an admin client and a producer, and creates the topic 'orders'. */
@@ -54,7 +54,7 @@ async function operator(scope: TestScope, bootstrap: string) {
 }
 
 describe('a consumer group', () => {
-  it('of kafkajs grows and shrinks, and resumes at its offsets after the node was killed', PATIENT, async (t) => {
+  it('of kafkajs grows and shrinks, and resumes at its offsets after the node was killed', LONG_STALL_TIMEOUT, async (t) => {
     const node = await startKafkaNode(t)
     const { kafka, admin, send, committed, shares } = await operator(t, node.bootstrap)
     const read: string[] = []
@@ -85,7 +85,7 @@ describe('a consumer group', () => {
     await third.disconnect()
   })
 
-  it('of the consumer protocol is given its partitions by the node', PATIENT, async (t) => {
+  it('of the consumer protocol is given its partitions by the node', LONG_STALL_TIMEOUT, async (t) => {
     const node = await startKafkaNode(t, { settings: ['kafka.consumer_heartbeat_interval=100ms'] })
     const { send, committed, shares } = await operator(t, node.bootstrap)
     const read = new Set<string>()
@@ -125,7 +125,7 @@ describe('a consumer group', () => {
     }
   })
 
-  it('of the consumer protocol loses the members that an admin client removes', PATIENT, async (t) => {
+  it('of the consumer protocol loses the members that an admin client removes', LONG_STALL_TIMEOUT, async (t) => {
     const node = await startKafkaNode(t)
     await operator(t, node.bootstrap)
     const client = await WireClient.connect(t, node.kafkaPort)
@@ -148,7 +148,7 @@ describe('a consumer group', () => {
     assert.deepEqual((await join('c', null)).assignment?.topics[0]?.partitions, PARTITIONS)
   })
 
-  it('keeps its generation and offsets when its coordinator is killed', PATIENT, async (t) => {
+  it('keeps its generation and offsets when its coordinator is killed', LONG_STALL_TIMEOUT, async (t) => {
     const { cluster, bootstrap, kafkaPortOf } = await startKafkaCluster(t)
     const { admin } = await operator(t, bootstrap)
     await until(async () => (await admin.describeCluster()).brokers.length === 3)

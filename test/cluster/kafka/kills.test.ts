@@ -16,12 +16,12 @@ test('while each node is killed in turn nothing acknowledged is lost, nothing is
   const { leaders } = await clients.until(({ kind }) => kind === 'led')
   assert.ok(new Set(leaders).size > 1, `the partitions are led by different nodes: ${leaders}`)
   await clients.until(({ kind, count }) => kind === 'assigned' && count === PARTITIONS.length / 2)
-  await clients.goOn()
+  await clients.untilProgress()
   for (const node of cluster.nodes) {
     await cluster.process(node).kill()
-    await clients.goOn()
+    await clients.untilProgress()
     await (await cluster.spawn(node)).untilReady()
-    await clients.goOn()
+    await clients.untilProgress()
   }
   await clients.finish()
   assert.deepEqual(clients.lines('failed'), [])

@@ -83,7 +83,7 @@ test('Kafka records', async (context) => {
     const found = (await wire.call(LIST_OFFSETS, { topics: [{ name, partitions: [{ index, timeMs }] }] }, version)).topics[0]?.partitions[0]
     return [found?.error, found?.offset, found?.timeMs]
   }
-  const AWAY = { clientId: 'away', clean: false, properties: { sessionExpiryInterval: 3600 } }
+  const OFFLINE = { clientId: 'away', clean: false, properties: { sessionExpiryInterval: 3600 } }
   const mixed = ['kcat', 'python'].flatMap((client) => CODECS.flatMap((codec) => valuesOf(client, codec)))
   const assertMixed = (packets: readonly IPublishPacket[]): void =>
     assert.deepEqual(
@@ -95,7 +95,7 @@ test('Kafka records', async (context) => {
     'batches from kcat and Python stay compressed with every codec, and reach both clients and an MQTT subscriber',
     async () => {
       await create('mixed')
-      const away = await mqtt(AWAY)
+      const away = await mqtt(OFFLINE)
       await away.subscribeAsync('mixed', { qos: 1 })
       await away.endAsync()
       const live = await mqtt()
@@ -248,7 +248,7 @@ test('Kafka records', async (context) => {
       assert.ok((await newProducer()) > producer)
       assert.deepEqual(await kcat('-C -t mixed -e'), mixed)
       assert.deepEqual(await readView(), VIEWED)
-      const back = connect(`mqtt://127.0.0.1:${node.process.port}`, { protocolVersion: 5, reconnectPeriod: 0, ...AWAY })
+      const back = connect(`mqtt://127.0.0.1:${node.process.port}`, { protocolVersion: 5, reconnectPeriod: 0, ...OFFLINE })
       context.after(() => void back.end(true))
       assertMixed(await received(back, mixed.length))
     },

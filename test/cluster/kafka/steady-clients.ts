@@ -83,7 +83,7 @@ export class SteadyClients {
   }
 
   /** Resolves when a new message has been produced to each partition and consumed by the group. */
-  async goOn(): Promise<void> {
+  async untilProgress(): Promise<void> {
     const last = (this.lines('sent').at(-1)?.number ?? 0) + 2 * PARTITIONS.length
     for (const kind of ['acknowledged', 'consumed'])
       for (const partition of PARTITIONS)

@@ -14,7 +14,7 @@ interface Newcomer {
 }
 
 /** Starts a node that is configured with only the token. */
-async function come(context: TestContext, token: string, ...settings: readonly string[]): Promise<Newcomer> {
+async function startWithToken(context: TestContext, token: string, ...settings: readonly string[]): Promise<Newcomer> {
   const directory = `${temporaryDirectory(context)}/node`
   mkdirSync(directory)
   const [port, secretFile] = [await freePort(), `${directory}/secret`]
@@ -28,20 +28,20 @@ test('a token admits one new node, which keeps the secret for its next start', a
   const cluster = await MetaCluster.start(context, { nodes: 1, settings: ['roles=meta,broker,engine'] })
   const tokenOf = async (...words: readonly string[]): Promise<string> => (await done(cluster.ctl('token', ...words))).trim()
   const token = await tokenOf()
-  const { node, secretFile } = await come(context, token, 'roles=broker')
+  const { node, secretFile } = await startWithToken(context, token, 'roles=broker')
   await node.untilReady()
   assert.equal(readFileSync(secretFile, 'utf8').trim(), 'a_secret_of_this_test')
   assert.equal(statSync(secretFile).mode & 0o777, 0o600)
 
-  const { node: second } = await come(context, token, 'roles=broker')
+  const { node: second } = await startWithToken(context, token, 'roles=broker')
   assert.equal(await second.exited, 2)
   assert.match(second.stderr, /cluster\.join_token: another node has used the join token: create a new one with robustmq ctl cluster token/)
 
-  const { node: late } = await come(context, await tokenOf('--valid', '1ms'), 'roles=broker')
+  const { node: late } = await startWithToken(context, await tokenOf('--valid', '1ms'), 'roles=broker')
   assert.equal(await late.exited, 2)
   assert.match(late.stderr, /the join token has expired/)
 
-  const { node: engine, address } = await come(context, await tokenOf('--valid', '10m'), 'node_id=2')
+  const { node: engine, address } = await startWithToken(context, await tokenOf('--valid', '10m'), 'node_id=2')
   await done(cluster.ctl('add', '2', address))
   await engine.untilReady()
 })

@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { MetaMembers } from '#contract/client/meta-admin-client'
 import { until } from '../eventually.ts'
 import { MetaCluster, Registers } from '../meta-cluster.ts'
-import { PRETENDED_VERSIONS } from '../release.ts'
+import { EMULATED_VERSIONS } from '../release.ts'
 
 test('R55 after a rolling upgrade of three nodes under load, the version gate opens and the older release is refused', async (context) => {
   const cluster = await MetaCluster.start(context, { release: 'older' })
@@ -23,8 +23,8 @@ test('R55 after a rolling upgrade of three nodes under load, the version gate op
     await Promise.race([cluster.spawn(node, 'newer').then((process) => process.untilReady()), ended])
     await Promise.race([registers.progress(30), ended])
     const { clusterVersion, members } = await cluster.admin(node).members()
-    assert.equal(clusterVersion, PRETENDED_VERSIONS.older)
-    assert.equal(members.find((member) => member.node === node)?.programVersion, PRETENDED_VERSIONS.newer)
+    assert.equal(clusterVersion, EMULATED_VERSIONS.older)
+    assert.equal(members.find((member) => member.node === node)?.programVersion, EMULATED_VERSIONS.newer)
     await assert.rejects(cluster.admin(node).setAddress(9, 'nowhere:1'), (error) => isPlatformError(error, ERROR_CODES.notReady))
   }
   await cluster.process(1).kill()
@@ -32,7 +32,7 @@ test('R55 after a rolling upgrade of three nodes under load, the version gate op
   await (await cluster.spawn(1, 'newer')).untilReady()
   await registers.progress(30)
   const isDone = ({ clusterVersion, members }: MetaMembers): boolean =>
-    clusterVersion === PRETENDED_VERSIONS.newer && members.every(({ node, address }) => address === cluster.addressOf(node))
+    clusterVersion === EMULATED_VERSIONS.newer && members.every(({ node, address }) => address === cluster.addressOf(node))
   for (const node of cluster.nodes) await until(async () => isDone(await cluster.admin(node).members()))
   await registers.stop()
   assert.ok(registers.check() > 100)

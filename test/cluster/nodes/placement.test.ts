@@ -12,7 +12,7 @@ import { assertDelivery, lastReached, Publisher, readAll, subscribeAndLeave } fr
 const LAYOUT = { founders: Array<string>(4).fill('meta,engine'), joiners: ['engine', 'engine'], brokers: 1 }
 const PAYLOAD_BYTES = 32_000
 const MESSAGES_EACH = 16
-const PATIENTLY = { timeoutMs: 180_000 }
+const LONG_WAIT = { timeoutMs: 180_000 }
 
 test('six engines share the logs, and three of four meta nodes the sessions', { timeout: 600_000 }, async (context) => {
   const cluster = await MetaCluster.startLayout(context, LAYOUT, {
@@ -104,7 +104,7 @@ async function untilLogsPerNode(cluster: MetaCluster, expected: readonly number[
       expected,
     )
     assert.equal(replicas.flat().length, cluster.nodes.length + 3 * assignments.length)
-  }, PATIENTLY)
+  }, LONG_WAIT)
   return await picture(cluster)
 }
 

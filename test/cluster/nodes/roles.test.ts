@@ -8,13 +8,13 @@ import { type CommandOutcome, MetaCluster } from '../meta-cluster.ts'
 import { assertDelivery, distinctReached, lastReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
 import { RawClient } from '../raw-client.ts'
 
-const KEEPERS = ['roles=meta,engine']
+const STORAGE_NODES = ['roles=meta,engine']
 /** Messages acknowledged between two events. */
 const STEP = 2_000
 
 for (const qos of [1, 2] as const) {
   test(`a broker-only node is killed and another one added under load at QoS ${qos}: nothing acknowledged is lost`, async (context) => {
-    const cluster = await MetaCluster.start(context, { settings: KEEPERS })
+    const cluster = await MetaCluster.start(context, { settings: STORAGE_NODES })
     const brokers = await Promise.all([cluster.spawnBroker('a'), cluster.spawnBroker('b')])
     await Promise.all(brokers.map((broker) => broker.untilReady()))
     const [first, second] = brokers as [(typeof brokers)[0], (typeof brokers)[0]]
@@ -43,7 +43,7 @@ for (const qos of [1, 2] as const) {
 }
 
 test('a broker-only node fetches from the engines the messages that predate it or have left its cache', async (context) => {
-  const cluster = await MetaCluster.start(context, { settings: KEEPERS })
+  const cluster = await MetaCluster.start(context, { settings: STORAGE_NODES })
   const first = await cluster.spawnBroker('a')
   await first.untilReady()
   await subscribeAndLeave(first.port, 'reader', 1)
@@ -60,7 +60,7 @@ test('a broker-only node fetches from the engines the messages that predate it o
 })
 
 test("a will message is published once when its client's broker-only node is killed", async (context) => {
-  const cluster = await MetaCluster.start(context, { settings: KEEPERS })
+  const cluster = await MetaCluster.start(context, { settings: STORAGE_NODES })
   const [first, second] = await Promise.all([cluster.spawnBroker('a'), cluster.spawnBroker('b')])
   await Promise.all([first.untilReady(), second.untilReady()])
   const { client: watcher } = await RawClient.connect(second.port, 'watcher')
@@ -77,7 +77,7 @@ test("a will message is published once when its client's broker-only node is kil
 })
 
 test('a fourth engine joins under load and gets its share, and another one is drained and removed: nothing acknowledged is lost', async (context) => {
-  const cluster = await MetaCluster.start(context, { settings: KEEPERS })
+  const cluster = await MetaCluster.start(context, { settings: STORAGE_NODES })
   const broker = await cluster.spawnBroker('a')
   await broker.untilReady()
   await subscribeAndLeave(broker.port, 'reader', 1)

@@ -27,7 +27,7 @@ const PAYLOADS = {
   avro: avsc.Type.forSchema(AVRO as avsc.Schema).toBuffer(VALUE),
   protobuf: Buffer.from(reading.encode(reading.create(VALUE)).finish()),
 } as const
-const MISFIT = Buffer.from('21.5 degrees')
+const INVALID_PAYLOAD = Buffer.from('21.5 degrees')
 
 /** Calls the admin API of one node. */
 async function apiOf(port: number): Promise<(method: string, path: string, body: unknown) => Promise<void>> {
@@ -66,7 +66,7 @@ test('a schema is enforced on every node, for MQTT.js and mosquitto_pub', { skip
     const client = await connectAsync(`mqtt://127.0.0.1:${port}`, { protocolVersion: 5 })
     context.after(() => void client.end(true))
     for (const [type, payload] of Object.entries(PAYLOADS)) {
-      await until(async () => !(await isTaken(client, `${type}/probe`, MISFIT)))
+      await until(async () => !(await isTaken(client, `${type}/probe`, INVALID_PAYLOAD)))
       assert.equal(await isTaken(client, `${type}/${node}`, payload), true, `${type} on node ${node}`)
       expected.push(`${type}/${node} ${payload.toString('hex')}`)
     }

@@ -13,7 +13,7 @@ import type { TestScope } from '../server-process.ts'
 
 const MESSAGES = 5_000
 /** Messages that are published at the same time. */
-const TOGETHER = 50
+const CONCURRENT_PUBLISHES = 50
 const PACKET_ID_NOT_FOUND = 0x92
 // Into a pipe mosquitto_sub writes whole blocks, unless stdbuf tells it otherwise.
 const withoutMosquitto = spawnSync('stdbuf', ['-oL', 'mosquitto_sub', '--help']).status === 127 && 'there is no mosquitto_sub command here'
@@ -21,7 +21,7 @@ const withoutMosquitto = spawnSync('stdbuf', ['-oL', 'mosquitto_sub', '--help'])
 type Qos = 0 | 1 | 2
 
 /** Counts the deliveries of each message. */
-class Account {
+class DeliveryCounts {
   readonly #counts = new Map<string, number>()
 
   readonly note = (payload: string): void => {
@@ -61,7 +61,7 @@ async function connect(context: TestScope, ports: readonly number[], clientId: s
   return client
 }
 
-async function join(context: TestScope, ports: readonly number[], name: string, qos: Qos, account: Account): Promise<void> {
+async function join(context: TestScope, ports: readonly number[], name: string, qos: Qos, account: DeliveryCounts): Promise<void> {
   const client = await connect(context, ports, `member at ${ports[0]} of ${name}`)
   client.on('message', (_topic, payload) => account.note(payload.toString()))
   await client.subscribeAsync(name, { qos })
@@ -79,7 +79,7 @@ async function publish(client: MqttClient, topic: string, qos: Qos, from: number
       }
     }
   }
-  await Promise.all(Array.from({ length: TOGETHER }, work))
+  await Promise.all(Array.from({ length: CONCURRENT_PUBLISHES }, work))
 }
 
 async function start(context: TestScope) {
@@ -94,7 +94,7 @@ test('members on three nodes get each message once, whatever its QoS', async (co
   const { from } = await start(context)
   const publisher = await connect(context, from(2), 'publisher')
   for (const qos of [0, 1, 2] as const) {
-    const account = new Account()
+    const account = new DeliveryCounts()
     for (const node of [1, 2, 3]) await join(context, from(node), `$share/g/qos/${qos}`, qos, account)
     await publish(publisher, `qos/${qos}`, qos, 0, MESSAGES)
     await account.reaches(MESSAGES)
@@ -105,7 +105,7 @@ test('members on three nodes get each message once, whatever its QoS', async (co
 for (const qos of [1, 2] as const) {
   test(`the dispatching node is killed under load at QoS ${qos}: the members continue, and nothing is lost`, async (context) => {
     const { cluster, from } = await start(context)
-    const account = new Account()
+    const account = new DeliveryCounts()
     // The first member creates the group, so its broker becomes the dispatcher.
     for (const node of [1, 2, 3]) await join(context, from(node), '$share/g/work', qos, account)
     const publisher = await connect(context, from(2), 'publisher')
@@ -145,7 +145,7 @@ test('a parked member gets the backlog of its group after the dispatching node i
 
 test('the dispatching node is paused for ten seconds under load: no QoS 2 message is lost or duplicated', async (context) => {
   const { cluster, from } = await start(context)
-  const account = new Account()
+  const account = new DeliveryCounts()
   for (const node of [1, 2, 3]) await join(context, from(node), '$share/g/work', 2, account)
   const publisher = await connect(context, from(2), 'publisher')
   const published = publish(publisher, 'work', 2, 0, MESSAGES)
@@ -161,7 +161,7 @@ test('the dispatching node is paused for ten seconds under load: no QoS 2 messag
 
 test('mosquitto_sub on each node: messages are distributed among the three', { skip: withoutMosquitto }, async (context) => {
   const { from } = await start(context)
-  const account = new Account()
+  const account = new DeliveryCounts()
   const counts = [0, 0, 0]
   const subscribed = [1, 2, 3].map((node, at) => {
     const words = ['-oL', 'mosquitto_sub', '-p', String(from(node)[0]), '-V', '5', '-q', '1', '-t', '$share/m/jobs/#', '-d']

@@ -61,7 +61,7 @@ class Flow {
     for (let count = 0; count < IN_FLIGHT; count++) publish()
   }
 
-  goOn(): Promise<void> {
+  untilProgress(): Promise<void> {
     return this.#untilReceived(this.sent + PROGRESS)
   }
 
@@ -85,7 +85,7 @@ test('killing one node of each role loses no acknowledged message and duplicates
   const kafka = new SteadyClients(context, CONFLUENT_PROGRAM, { bootstrap, topic: 'steady', roundMs: 50, codecs: ['none'] })
   const { leaders } = await kafka.until(({ kind }) => kind === 'led')
   assert.deepEqual(new Set(leaders), new Set([victim.id, survivor.id]))
-  await kafka.goOn()
+  await kafka.untilProgress()
   const flows: Flow[] = []
   for (const qos of [1, 2] as const) {
     for (const [from, to] of [brokers, [survivor, victim] as const]) {
@@ -94,16 +94,16 @@ test('killing one node of each role loses no acknowledged message and duplicates
       flows.push(flow)
     }
   }
-  const goOn = () => Promise.all([kafka, ...flows].map((load) => load.goOn()))
-  await goOn()
+  const untilProgress = () => Promise.all([kafka, ...flows].map((load) => load.untilProgress()))
+  await untilProgress()
 
   await cluster.process(await cluster.leader(META_NODES)).kill()
-  await goOn()
+  await untilProgress()
   const logLeader = (await cluster.status(ENGINES[0])).find(({ votesMax, leader }) => votesMax > 0 && leader !== 0)?.leader
   await cluster.process(logLeader ?? assert.fail('a log has a leader')).kill()
-  await goOn()
+  await untilProgress()
   await victim.process.kill()
-  await goOn()
+  await untilProgress()
   await Promise.all([kafka, ...flows].map((load) => load.finish()))
 
   for (const { topic, qos, sent, received } of flows) {

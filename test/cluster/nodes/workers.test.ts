@@ -26,14 +26,14 @@ const workersOf = ({ pid }: ServerProcess): readonly number[] =>
   readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1').trim().split(' ').map(Number)
 
 async function untilGone(pids: readonly number[]): Promise<void> {
-  const lives = (pid: number): boolean => {
+  const isAlive = (pid: number): boolean => {
     try {
       return process.kill(pid, 0)
     } catch {
       return false
     }
   }
-  await until(() => !pids.some(lives))
+  await until(() => !pids.some(isAlive))
 }
 
 /** Resolves with the first `count` publishers whose connections close. */
@@ -103,7 +103,7 @@ test('limits apply to the total across workers', async (context) => {
   // The node learns of the close a moment later, and refuses new clients until then.
   for (let isIn = false; !isIn; ) {
     const client = await RawClient.open(server.port)
-    isIn = await client.introduce('late').then(
+    isIn = await client.handshake('late').then(
       ({ returnCode }) => returnCode === 0,
       () => false,
     )

@@ -8,11 +8,11 @@ import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 import {
   type ApiDocument,
   type ApiRequest,
-  type ClumsyRequest,
-  clumsyRequests,
+  type FuzzedRequest,
+  fuzzedRequests,
   type Operation,
   operationsOf,
-  properRequest,
+  validRequest,
 } from './admin-requests.ts'
 
 /** The same requests in every run; API_SEED=n tries others. */
@@ -93,7 +93,7 @@ const NOT_FOR_OTHERS = /\n\s+at |node:internal|node_modules|\/dist\/|\.[jt]s:\d+
 /** Describes what is wrong with a response, if anything. */
 function flawOf(
   statuses: readonly number[],
-  { what, field, isWrong, ...request }: ClumsyRequest,
+  { what, field, isWrong, ...request }: FuzzedRequest,
   { status, type, text }: Reply,
 ): string | undefined {
   const told = `${what} in ${request.method} ${request.path.slice(0, 100)} gives ${status} ${text.slice(0, 300)}`
@@ -114,7 +114,7 @@ describe(`the admin API (seed ${SEED})`, () => {
     const wrong: string[] = []
     for (const operation of operations) {
       const { method, path, role, statuses } = operation
-      const request = properRequest(operation)
+      const request = validRequest(operation)
       for (const who of ['nobody', 'expired', 'damaged', ...ROLES, ...ROLES.map((name) => `key of a ${name}`)]) {
         const { status, text } = await call(request, who)
         const rank = ROLES.findIndex((name) => who.endsWith(name))
@@ -157,7 +157,7 @@ describe(`the admin API (seed ${SEED})`, () => {
     const random = new Seeded(SEED)
     const flaws: string[] = []
     for (const operation of operations) {
-      for (const request of clumsyRequests(operation, random)) {
+      for (const request of fuzzedRequests(operation, random)) {
         const flaw = flawOf(operation.statuses, request, await call(request, 'admin'))
         if (flaw !== undefined) flaws.push(flaw)
       }

@@ -55,7 +55,7 @@ export interface ApiRequest {
   readonly body: string | undefined
 }
 
-export interface ClumsyRequest extends ApiRequest {
+export interface FuzzedRequest extends ApiRequest {
   /** Describes the request in failure messages. */
   readonly what: string
   /** The invalid or unusual field, which a refusal must name. */
@@ -90,12 +90,12 @@ function resolve(schema: Schema, named: Readonly<Record<string, Schema>>): Schem
 }
 
 /** A valid request that refers to nonexistent resources. */
-export function properRequest(operation: Operation): ApiRequest {
+export function validRequest(operation: Operation): ApiRequest {
   return requestOf(operation, new Map(), operation.body && JSON.stringify(sample(operation.body)))
 }
 
-export function clumsyRequests(operation: Operation, random: Seeded): readonly ClumsyRequest[] {
-  return [...clumsyPlaces(operation, random), ...(operation.body === undefined ? [] : clumsyBodies(operation, operation.body, random))]
+export function fuzzedRequests(operation: Operation, random: Seeded): readonly FuzzedRequest[] {
+  return [...fuzzedParameters(operation, random), ...(operation.body === undefined ? [] : fuzzedBodies(operation, operation.body, random))]
 }
 
 /** `given` has the parameter values as they appear in the URL. */
@@ -164,9 +164,9 @@ const LONG = 'x'.repeat(100_000)
 const URL_PART_LENGTH = 8000
 
 /** Requests with invalid or unusual parameters. */
-function clumsyPlaces(operation: Operation, random: Seeded): readonly ClumsyRequest[] {
-  const body = properRequest(operation).body
-  const make = (what: string, field: string, text: string, isWrong: boolean): ClumsyRequest => ({
+function fuzzedParameters(operation: Operation, random: Seeded): readonly FuzzedRequest[] {
+  const body = validRequest(operation).body
+  const make = (what: string, field: string, text: string, isWrong: boolean): FuzzedRequest => ({
     ...requestOf(operation, new Map([[field.replace(/^\w+\./, ''), text]]), body),
     what: `${what} as ${field}`,
     field,
@@ -194,9 +194,9 @@ function clumsyPlaces(operation: Operation, random: Seeded): readonly ClumsyRequ
 }
 
 /** Requests with invalid or unusual bodies. */
-function clumsyBodies(operation: Operation, schema: Schema, random: Seeded): readonly ClumsyRequest[] {
+function fuzzedBodies(operation: Operation, schema: Schema, random: Seeded): readonly FuzzedRequest[] {
   const proper = JSON.stringify(sample(schema))
-  const make = (what: string, body: string, field: string, isWrong: boolean): ClumsyRequest => ({
+  const make = (what: string, body: string, field: string, isWrong: boolean): FuzzedRequest => ({
     ...requestOf(operation, new Map(), body),
     what,
     field,

@@ -33,7 +33,7 @@ interface ExportRequest {
   }[]
 }
 
-interface ToldAlarm {
+interface ReportedAlarm {
   readonly alarm: string
   readonly state: string
   readonly node: number
@@ -42,7 +42,7 @@ interface ToldAlarm {
 const ending: (() => Promise<void> | void)[] = []
 const clients: MqttClient[] = []
 const spans: SentSpan[] = []
-const told: ToldAlarm[] = []
+const told: ReportedAlarm[] = []
 let collector: Server
 let cluster: MetaCluster
 
@@ -53,7 +53,7 @@ async function openCollector(): Promise<string> {
     request.on('data', (chunk: Buffer) => chunks.push(chunk))
     request.on('end', () => {
       const body = JSON.parse(Buffer.concat(chunks).toString()) as unknown
-      if (request.url === '/alarm') told.push(body as ToldAlarm)
+      if (request.url === '/alarm') told.push(body as ReportedAlarm)
       else spans.push(...spansIn(body as ExportRequest))
       response.writeHead(200, { 'content-type': 'application/json' }).end('{}')
     })
@@ -110,7 +110,7 @@ function expressions(): readonly string[] {
 }
 
 /** Names that Prometheus adds itself. */
-const OF_PROMETHEUS: readonly string[] = ['instance', 'job']
+const ADDED_BY_PROMETHEUS: readonly string[] = ['instance', 'job']
 
 it('every metric and label that the dashboard and alert rules use exists', async () => {
   const api = await ConnectorApi.login(cluster.process(1).httpPort, PASSWORD)
@@ -128,7 +128,7 @@ it('every metric and label that the dashboard and alert rules use exists', async
     assert.ok(names.length > 0 || expression.startsWith('up{'), expression)
     const [, grouped = ''] = /\bby \(([^)]*)\)/.exec(expression) ?? []
     const selected = [...expression.matchAll(/[{,](\w+)[!=]=?~?"/g)].map(([, label = '']) => label)
-    const wanted = [...grouped.split(/, */), ...selected].filter((label) => label !== '' && !OF_PROMETHEUS.includes(label))
+    const wanted = [...grouped.split(/, */), ...selected].filter((label) => label !== '' && !ADDED_BY_PROMETHEUS.includes(label))
     for (const name of names) {
       const labels = labelsOf.get(name)
       assert.ok(labels !== undefined, `${name} of ${expression}`)

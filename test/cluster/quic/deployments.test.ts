@@ -25,7 +25,7 @@ const INSTALLATIONS: Readonly<Record<string, (directory: string) => Partial<Serv
   },
   'the single binary': (directory) => {
     execFileSync(process.execPath, [join(ROOT, 'dist/scripts/package.js'), directory])
-    return { executable: join(directory, 'robustmq'), isOneFile: true }
+    return { executable: join(directory, 'robustmq'), isSingleBinary: true }
   },
 }
 

@@ -16,10 +16,10 @@ export interface StoredState<Target = number> {
 const STORAGES = ['segment', 'rocksdb', 'memory']
 const MODELS = ['shared', 'independent']
 /** The storage variants. Each topic is prefixed with the name of its variant. */
-const PLACES: readonly string[] = STORAGES.flatMap((storage) => MODELS.map((model) => `${storage}/${model}`))
+const STORAGE_VARIANTS: readonly string[] = STORAGES.flatMap((storage) => MODELS.map((model) => `${storage}/${model}`))
 /** Logs in memory end with the process. Retained messages and subscriptions of such topics do not. */
 const isPersistent = ({ topic }: Pick<Publish, 'topic'>): boolean => !topic.startsWith('memory/')
-const PERSISTENT: readonly string[] = PLACES.filter((place) => isPersistent({ topic: place }))
+const PERSISTENT: readonly string[] = STORAGE_VARIANTS.filter((place) => isPersistent({ topic: place }))
 
 /** The topic tables that configure each storage variant. `ofPersistent` has extra keys for the on-disk ones. */
 export const topicTables = (ofPersistent = ''): string =>
@@ -59,7 +59,7 @@ async function sameSession(port: number, clientId: string): Promise<Client> {
   return client
 }
 
-async function passingClient(port: number): Promise<Client> {
+async function transientClient(port: number): Promise<Client> {
   const client = await Client.open(port)
   await client.connect({})
   return client
@@ -68,11 +68,11 @@ async function passingClient(port: number): Promise<Client> {
 /** Publishes concurrently, with one publisher per storage variant. */
 async function publishToEach(port: number, publish: (client: Client, place: string) => Promise<void>): Promise<void> {
   const toOne = async (place: string): Promise<void> => {
-    const client = await passingClient(port)
+    const client = await transientClient(port)
     await publish(client, place)
     await client.disconnect()
   }
-  await Promise.all(PLACES.map(toOne))
+  await Promise.all(STORAGE_VARIANTS.map(toOne))
 }
 
 /** Receives messages until every topic has delivered the payload. */
@@ -117,7 +117,7 @@ function backlog(): StoredState {
       await publishToEach(port, async (publisher, place) => {
         await publisher.publish(`${place}/backlog`, 'today', { qos: 1 })
       })
-      const messages = await receiveUntilEach(client, topicsOf(PLACES, 'backlog'), 'today')
+      const messages = await receiveUntilEach(client, topicsOf(STORAGE_VARIANTS, 'backlog'), 'today')
       for (const place of PERSISTENT) {
         const found = messages.filter(({ topic }) => topic === `${place}/backlog`)
         assert.deepEqual(
@@ -153,7 +153,7 @@ function inFlightToSubscriber(): StoredState {
           await publisher.publish(`${place}/parcel/${name}`, '', { qos })
         }
       })
-      for (let count = 4 * PLACES.length; count > 0; count--) {
+      for (let count = 4 * STORAGE_VARIANTS.length; count > 0; count--) {
         const message = await client.take('publish')
         if (message.topic.endsWith('done')) await client.acknowledge(message)
         else if (message.topic.endsWith('half')) {
@@ -187,19 +187,19 @@ function inFlightFromPublisher(): StoredState {
     async write(port) {
       await (await newSession(port, 'counter', '+/+/once')).disconnect()
       const client = await newSession(port, 'sender', 'none')
-      for (const [at, place] of PLACES.entries()) {
+      for (const [at, place] of STORAGE_VARIANTS.entries()) {
         client.send(encodePublish(5, { topic: `${place}/once`, qos: 2, packetId: 100 + at }))
         await client.take('pubrec')
       }
     },
     async read(port) {
       const sender = await sameSession(port, 'sender')
-      for (const [at, place] of PLACES.entries()) {
+      for (const [at, place] of STORAGE_VARIANTS.entries()) {
         await sender.publish(`${place}/once`, '', { qos: 2, packetId: 100 + at, dup: true })
       }
       const counter = await sameSession(port, 'counter')
       // Each topic needs its own end marker: logs are not ordered relative to each other, and archived ones are slower.
-      const marker = await passingClient(port)
+      const marker = await transientClient(port)
       for (const topic of topicsOf(PERSISTENT, 'once')) await marker.publish(topic, 'end', { qos: 1 })
       const messages = await receiveUntilEach(counter, topicsOf(PERSISTENT, 'once'), 'end')
       const topics = messages
@@ -225,7 +225,7 @@ function subscriptionOptions(): StoredState {
     async read(port) {
       const client = await sameSession(port, 'particular')
       await client.publish('options/own', 'own', { qos: 1 })
-      const other = await passingClient(port)
+      const other = await transientClient(port)
       await other.publish('options/other', 'other', { qos: 1, retain: true })
       const message = await client.receive()
       assert.deepEqual([message.payload, message.retain, propertyOf(message, 'subscriptionIdentifier')], ['other', true, identifier])
@@ -246,12 +246,12 @@ function retainedMessages(): StoredState {
       })
     },
     async read(port) {
-      const client = await passingClient(port)
+      const client = await transientClient(port)
       await client.subscribe('+/+/kept/+', 2)
-      const messages = await receiveUntilEach(client, topicsOf(PLACES, 'kept/2'), 'kept 2')
+      const messages = await receiveUntilEach(client, topicsOf(STORAGE_VARIANTS, 'kept/2'), 'kept 2')
       const rest = (await client.drain()).filter((packet) => packet.type === 'publish')
       const all = [...messages, ...rest]
-      const expected = PLACES.flatMap((place) => [0, 1, 2].map((qos) => `${place}/kept/${qos} kept ${qos}`))
+      const expected = STORAGE_VARIANTS.flatMap((place) => [0, 1, 2].map((qos) => `${place}/kept/${qos} kept ${qos}`))
       assert.deepEqual(namesOf(all), expected.toSorted())
       assert.ok(all.every(({ retain }) => retain))
       await client.disconnect()
@@ -315,7 +315,7 @@ function delayedWills(): StoredState {
     what: 'wills that come due later',
     async write(port) {
       await (await newSession(port, 'heir', '+/+/will')).disconnect()
-      for (const place of PLACES) {
+      for (const place of STORAGE_VARIANTS) {
         const client = await Client.open(port)
         const properties: Properties = [['willDelay', DUE_SECONDS]]
         await client.connect({

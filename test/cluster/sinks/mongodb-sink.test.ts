@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test'
 import { MongoClient } from 'mongodb'
 import { MONGODB_SINK } from '../../../src/connector/sink/mongodb/mongodb-sink.ts'
 import { startMongodb } from './message-servers.ts'
-import { openSink, recordAt, writePatiently } from './open-sink.ts'
+import { openSink, recordAt, writeWithRetry } from './open-sink.ts'
 
 test('MongoDB gets messages once each, and its errors are actionable', async (context) => {
   const server = await startMongodb(context, ['--auth'])
@@ -64,10 +64,10 @@ test('MongoDB gets messages once each, and its errors are actionable', async (co
   await part('records are delivered after a server outage', async (at) => {
     const sink = await openSink(at, MONGODB_SINK, { url, collection: 'later', timeout: '1s' })
     // On a busy machine the login may take longer than this timeout.
-    assert.equal((await writePatiently(sink, [recordAt(1)])).kind, 'done')
+    assert.equal((await writeWithRetry(sink, [recordAt(1)])).kind, 'done')
     server.process.kill('SIGKILL')
     assert.equal((await sink.write([recordAt(2)])).kind, 'retry')
-    const later = writePatiently(sink, [recordAt(2)])
+    const later = writeWithRetry(sink, [recordAt(2)])
     await server.restart()
     assert.equal((await later).kind, 'done')
     assert.equal((await documents('later')).length, 2)

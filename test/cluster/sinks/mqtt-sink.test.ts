@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { MQTT_SINK } from '../../../src/connector/sink/mqtt/mqtt-sink.ts'
 import { Mosquitto, withoutMosquitto } from '../bridging/mosquitto.ts'
 import { temporaryDirectory } from '../server-process.ts'
-import { openSink, recordAt, writePatiently } from './open-sink.ts'
+import { openSink, recordAt, writeWithRetry } from './open-sink.ts'
 
 test('a message that is too large for the remote broker is refused, and the next one is accepted', {
   skip: withoutMosquitto,
@@ -15,7 +15,7 @@ test('a message that is too large for the remote broker is refused, and the next
   assert.deepEqual(await sink.reach?.(), { kind: 'done' })
   const records = [recordAt(1), recordAt(2, 'x'.repeat(300)), recordAt(3)]
   assert.deepEqual(await sink.write([records[0]!]), { kind: 'done', refused: [] })
-  const outcome = await writePatiently(sink, records)
+  const outcome = await writeWithRetry(sink, records)
   assert.deepEqual(outcome.kind === 'done' && outcome.refused?.map(({ index }) => index), [1], JSON.stringify(outcome))
   assert.deepEqual(await sink.write([records[2]!]), { kind: 'done', refused: [] })
 })

@@ -7,7 +7,7 @@ import { MYSQL_SINK } from '../../../src/connector/sink/mysql/mysql-sink.ts'
 import { Authority } from '../certificates.ts'
 import { temporaryDirectory } from '../server-process.ts'
 import { PASSWORD, startMariadb } from '../sources/user-servers.ts'
-import { openSink, recordAt, refusedOf, writePatiently } from './open-sink.ts'
+import { openSink, recordAt, refusedOf, writeWithRetry } from './open-sink.ts'
 
 const urlOf = (port: number, password = PASSWORD, database = 'users'): string =>
   `mysql://robustmq:${encodeURIComponent(password)}@127.0.0.1:${port}/${database}`
@@ -143,7 +143,7 @@ test('messages reach MariaDB once each, and its errors are actionable', async (c
     assert.equal((await sink.write([recordAt(30)])).kind, 'done')
     server.process.kill('SIGKILL')
     assert.equal((await sink.write([recordAt(31), recordAt(32)])).kind, 'retry')
-    const later = writePatiently(sink, [recordAt(31), recordAt(32)])
+    const later = writeWithRetry(sink, [recordAt(31), recordAt(32)])
     await server.restart()
     assert.equal((await later).kind, 'done')
     assert.equal((await ask('select count(*) as n from rooms where temp > 29'))[0]?.['n'], 3)

@@ -38,7 +38,7 @@ export const recordAt = (position: number, payload: unknown = { temp: position }
   recordOf(`plant/${position % 3}`, payload, { id: `7a7a7a7a-3-${position}`, ...parts })
 
 /** Repeats the write until its outcome is not 'retry'. */
-export async function writePatiently(sink: Sink, records: readonly SinkRecord[]): Promise<WriteOutcome> {
+export async function writeWithRetry(sink: Sink, records: readonly SinkRecord[]): Promise<WriteOutcome> {
   return await until(async () => {
     const outcome = await sink.write(records)
     return outcome.kind !== 'retry' && outcome

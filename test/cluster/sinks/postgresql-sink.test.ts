@@ -6,7 +6,7 @@ import pg from 'pg'
 import { POSTGRESQL_SINK } from '../../../src/connector/sink/postgresql/postgresql-sink.ts'
 import { PASSWORD, startPostgresql } from '../sources/user-servers.ts'
 import { TcpGate } from '../tcp-gate.ts'
-import { openSink, recordAt, writePatiently } from './open-sink.ts'
+import { openSink, recordAt, writeWithRetry } from './open-sink.ts'
 
 test('messages reach PostgreSQL once each, and its errors are actionable', async (context) => {
   const server = await startPostgresql(context)
@@ -147,7 +147,7 @@ test('messages reach PostgreSQL once each, and its errors are actionable', async
     gate.cut()
     gate.reopen()
     assert.equal((await broken).kind, 'retry')
-    assert.equal((await writePatiently(sink, [recordAt(1)])).kind, 'done')
+    assert.equal((await writeWithRetry(sink, [recordAt(1)])).kind, 'done')
     assert.equal((await ask('select id from waiting')).length, 2)
   })
 
@@ -161,7 +161,7 @@ test('messages reach PostgreSQL once each, and its errors are actionable', async
     server.process.kill('SIGQUIT')
     await once(server.process, 'exit')
     assert.equal((await sink.write([recordAt(32), recordAt(33)])).kind, 'retry')
-    const later = writePatiently(sink, [recordAt(32), recordAt(33)])
+    const later = writeWithRetry(sink, [recordAt(32), recordAt(33)])
     await server.restart()
     assert.equal((await later).kind, 'done')
     assert.equal((await ask('select count(*)::int as n from rooms where temp > 29'))[0]?.['n'], 4)

@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test'
 import { connect } from 'amqplib'
 import { RABBITMQ_SINK } from '../../../src/connector/sink/rabbitmq/rabbitmq-sink.ts'
 import { startRabbitmq } from './message-servers.ts'
-import { openSink, recordAt, writePatiently } from './open-sink.ts'
+import { openSink, recordAt, writeWithRetry } from './open-sink.ts'
 
 test('RabbitMQ confirms messages, and its errors are actionable', async (context) => {
   const server = await startRabbitmq(context)
@@ -33,7 +33,7 @@ test('RabbitMQ confirms messages, and its errors are actionable', async (context
     const other = await openSink(at, RABBITMQ_SINK, { url, queue: 'other' })
     assert.equal((await other.write([recordAt(1)])).kind, 'done')
     await remove('other')
-    assert.equal((await writePatiently(other, [recordAt(2)])).kind, 'done')
+    assert.equal((await writeWithRetry(other, [recordAt(2)])).kind, 'done')
     assert.equal(await count('other'), 1)
   })
 
@@ -63,7 +63,7 @@ test('RabbitMQ confirms messages, and its errors are actionable', async (context
     assert.equal((await sink.write([recordAt(4)])).kind, 'done')
     server.process.kill('SIGKILL')
     assert.equal((await sink.write([recordAt(5)])).kind, 'retry')
-    const later = writePatiently(sink, [recordAt(5)])
+    const later = writeWithRetry(sink, [recordAt(5)])
     await server.restart()
     assert.equal((await later).kind, 'done')
     assert.equal(await count('mqtt'), 5)

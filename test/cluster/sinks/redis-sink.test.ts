@@ -7,7 +7,7 @@ import { REDIS_SINK } from '../../../src/connector/sink/redis/redis-sink.ts'
 import { Authority } from '../certificates.ts'
 import { freePort, temporaryDirectory } from '../server-process.ts'
 import { PASSWORD, startRedis } from '../sources/user-servers.ts'
-import { openSink, recordAt, writePatiently } from './open-sink.ts'
+import { openSink, recordAt, writeWithRetry } from './open-sink.ts'
 
 test('Redis gets messages once each, and its errors are actionable', async (context) => {
   const authority = new Authority(temporaryDirectory(context))
@@ -85,7 +85,7 @@ test('Redis gets messages once each, and its errors are actionable', async (cont
     assert.equal(await ask('XLEN', 'later'), 2)
     server.process.kill('SIGKILL')
     assert.equal((await sink.write(records)).kind, 'retry')
-    const later = writePatiently(sink, records)
+    const later = writeWithRetry(sink, records)
     await server.restart()
     assert.equal((await later).kind, 'done')
     assert.equal(await ask('XLEN', 'later'), 2)

@@ -15,7 +15,7 @@ import { eventually } from '../eventually.ts'
 import { FaultProxy } from '../fault-proxy.ts'
 import { temporaryDirectory } from '../server-process.ts'
 import { PASSWORD, startMariadb, startPostgresql } from '../sources/user-servers.ts'
-import { openSink, recordAt, writePatiently } from './open-sink.ts'
+import { openSink, recordAt, writeWithRetry } from './open-sink.ts'
 import { mysqlSession, mysqlUrl, postgresqlSession, postgresqlUrl } from './sql-servers.ts'
 
 /** The column `v` of an authentication query, or the error message. */
@@ -85,11 +85,11 @@ test('connections to PostgreSQL', async (context) => {
       table: 'moved',
       timeout: '3s',
     })
-    await writePatiently(sink, [recordAt(1, 'before')])
+    await writeWithRetry(sink, [recordAt(1, 'before')])
     await askFirst('alter system set default_transaction_read_only = on')
     await askFirst('select pg_reload_conf()')
     await eventually(async () => assert.equal(await lookUp(url, "select current_setting('transaction_read_only') as v"), 'on'))
-    await writePatiently(sink, [recordAt(2, 'after')])
+    await writeWithRetry(sink, [recordAt(2, 'after')])
     const query = 'select payload as v from moved'
     assert.deepEqual([await askFirst(query), await askSecond(query)], [['before'], ['after']])
     const both = postgresqlUrl(first.port, second.port)

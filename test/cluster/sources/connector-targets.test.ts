@@ -84,7 +84,7 @@ suite('connector sinks', () => {
     const start = async () => {
       const process = spawn('/usr/sbin/mosquitto', ['-p', String(port)], { stdio: 'ignore' })
       context.after(() => process.kill('SIGKILL'))
-      const reader = await connectWhenThere(port)
+      const reader = await connectWhenReady(port)
       context.after(() => reader.end(true))
       const message = new Promise<readonly unknown[]>((resolve) => {
         reader.once('message', (topic, payload, { properties }) => resolve([topic, String(payload), properties?.userProperties?.['unit']]))
@@ -127,7 +127,7 @@ suite('connector sinks', () => {
   })
 })
 
-async function connectWhenThere(port: number): Promise<MqttClient> {
+async function connectWhenReady(port: number): Promise<MqttClient> {
   return await until(() =>
     connectAsync(`mqtt://127.0.0.1:${port}`, { protocolVersion: 5, reconnectPeriod: 0 }, false).catch(() => undefined),
   )

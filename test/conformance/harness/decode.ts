@@ -37,7 +37,7 @@ export interface SubscriptionAck {
   readonly properties: Properties
 }
 
-export interface Farewell {
+export interface Disconnect {
   readonly type: 'disconnect' | 'auth'
   readonly reasonCode: number
   readonly properties: Properties
@@ -47,7 +47,7 @@ export interface Pingresp {
   readonly type: 'pingresp'
 }
 
-export type Packet = Connack | Publish | Ack | SubscriptionAck | Farewell | Pingresp
+export type Packet = Connack | Publish | Ack | SubscriptionAck | Disconnect | Pingresp
 export type PacketType = Packet['type']
 
 /** A property's value; undefined when the packet does not have it. */

@@ -5,8 +5,8 @@ import { test } from 'node:test'
 import { Broker } from '../harness/broker.ts'
 import { encodePublish, type PublishFields } from '../harness/wire.ts'
 
-const PLACES = ['segment', 'rocksdb', 'memory'].map((storage, at) => ({ storage, model: at === 0 ? 'independent' : 'shared' }))
-const tables = PLACES.map(
+const STORAGE_VARIANTS = ['segment', 'rocksdb', 'memory'].map((storage, at) => ({ storage, model: at === 0 ? 'independent' : 'shared' }))
+const tables = STORAGE_VARIANTS.map(
   ({ storage, model }) => `[[topic]]\nfilter = "${storage}/${model}/#"\nstorage = "${storage}"\nmodel = "${model}"\n`,
 )
 const SIZES = '[mqtt]\nmax_packet_size = "64MiB"\nretained_max_payload = "64MiB"\n\n[engine]\nmemory_bytes = "128MiB"\n\n'
@@ -28,7 +28,7 @@ async function burst(fields: Omit<PublishFields, 'payload' | 'packetId'>): Promi
   }
 }
 
-for (const { storage, model } of PLACES) {
+for (const { storage, model } of STORAGE_VARIANTS) {
   const name = (): string => `${storage}/${model}/${broker.name()}`
 
   test(`a burst of messages to a new topic is fully accepted: ${storage}, ${model}`, () => burst({ topic: name(), qos: 1 }))

@@ -9,7 +9,7 @@ import type { Publish } from '../harness/decode.ts'
 import { encodePublish, type Properties } from '../harness/wire.ts'
 
 /** The storage settings in the order applied. The last repeats the first. */
-const PLACES = [
+const STORAGE_VARIANTS = [
   ['rocksdb', 'shared'],
   ['rocksdb', 'independent'],
   ['segment', 'independent'],
@@ -20,7 +20,7 @@ const PLACES = [
 const EACH = 10
 
 const configOf = (place: number): string => {
-  const [storage, model] = PLACES[place] as (typeof PLACES)[number]
+  const [storage, model] = STORAGE_VARIANTS[place] as (typeof STORAGE_VARIANTS)[number]
   return `[[topic]]\nfilter = "moving/#"\nstorage = "${storage}"\nmodel = "${model}"\n`
 }
 
@@ -28,17 +28,17 @@ const broker = new Broker(5, [], configOf(0))
 
 const EARLIEST: Properties = [['userProperty', ['replay-from', 'earliest']]]
 const textOf = (place: number, at: number): string => `${place}:${at}`
-const ALL = PLACES.flatMap((_, place) => Array.from({ length: EACH }, (_, at) => textOf(place, at)))
+const ALL = STORAGE_VARIANTS.flatMap((_, place) => Array.from({ length: EACH }, (_, at) => textOf(place, at)))
 
 /** Publishes under each storage setting, and switches while the last messages are in flight. */
 async function publishWhileMoving(topic: string, qos: 1 | 2): Promise<void> {
   const publisher = await broker.client()
-  for (const place of PLACES.keys()) {
+  for (const place of STORAGE_VARIANTS.keys()) {
     if (place > 0) await broker.reload(configOf(place))
     for (let at = 0; at < EACH - 1; at++) assert.equal(await publisher.publish(topic, textOf(place, at), { qos }), 0)
     const packetId = publisher.packetId()
     publisher.send(encodePublish(5, { topic, payload: textOf(place, EACH - 1), qos, packetId }))
-    if (place + 1 < PLACES.length) await broker.reload(configOf(place + 1))
+    if (place + 1 < STORAGE_VARIANTS.length) await broker.reload(configOf(place + 1))
     if (qos === 1) await publisher.take('puback')
     else {
       await publisher.take('pubrec')
@@ -58,7 +58,7 @@ async function receiveAll(client: Client): Promise<readonly Publish[]> {
 function assertComplete(messages: readonly Publish[]): void {
   const payloads = messages.map(({ payload }) => payload)
   assert.deepEqual([...payloads].sort(), [...ALL].sort())
-  for (const place of PLACES.keys()) {
+  for (const place of STORAGE_VARIANTS.keys()) {
     const ofPlace = payloads.filter((payload) => payload.startsWith(`${place}:`)).map((payload) => Number(payload.split(':')[1]))
     assert.deepEqual(
       ofPlace,
@@ -72,15 +72,15 @@ for (const qos of [1, 2] as const) {
     const topic = `moving/${broker.name()}`
     const live = await broker.client()
     await live.subscribe('moving/+', qos)
-    const away = await broker.persistent()
-    await away.client.subscribe(topic, qos)
+    const offline = await broker.persistent()
+    await offline.client.subscribe(topic, qos)
     const wide = await broker.persistent()
     await wide.client.subscribe('moving/#', qos)
     await wide.client.disconnect()
-    await away.client.disconnect()
+    await offline.client.disconnect()
     await publishWhileMoving(topic, qos)
     assertComplete(await receiveAll(live))
-    for (const { clientId } of [away, wide]) {
+    for (const { clientId } of [offline, wide]) {
       const { client } = await broker.persistent({ clientId })
       assertComplete(await receiveAll(client))
       await client.disconnect()
@@ -95,7 +95,7 @@ for (const qos of [1, 2] as const) {
 test('D10 after a topic has moved, every new subscriber gets its latest retained message', async () => {
   const topic = `moving/${broker.name()}`
   const publisher = await broker.client()
-  for (const place of PLACES.keys()) {
+  for (const place of STORAGE_VARIANTS.keys()) {
     await broker.reload(configOf(place))
     await publisher.publish(topic, textOf(place, 0), { qos: 1, retain: true })
     const subscriber = await broker.client()

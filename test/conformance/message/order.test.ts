@@ -7,8 +7,10 @@ import type { Client } from '../harness/client.ts'
 import type { Publish } from '../harness/decode.ts'
 import { encodePublish, type Properties, type PublishFields } from '../harness/wire.ts'
 
-const PLACES = ['rocksdb', 'segment', 'memory'].flatMap((storage) => ['shared', 'independent'].map((model) => ({ storage, model })))
-const tables = PLACES.map(
+const STORAGE_VARIANTS = ['rocksdb', 'segment', 'memory'].flatMap((storage) =>
+  ['shared', 'independent'].map((model) => ({ storage, model })),
+)
+const tables = STORAGE_VARIANTS.map(
   ({ storage, model }) => `[[topic]]\nfilter = "${storage}/${model}/#"\nstorage = "${storage}"\nmodel = "${model}"\n`,
 )
 const broker = new Broker(5, [], tables.join('\n'))
@@ -43,7 +45,7 @@ function publishAll(publisher: Client, topic: string, payloads: readonly string[
   publisher.send(...fields.map((publish) => encodePublish(publisher.version, publish)))
 }
 
-for (const { storage, model } of PLACES) {
+for (const { storage, model } of STORAGE_VARIANTS) {
   suite(`${storage}, ${model}`, { concurrency: true }, () => {
     const name = (): string => `${storage}/${model}/${broker.name()}`
     const sent = Array.from({ length: 5 * LEVELS.length }, (_, at) => String(at))

@@ -10,7 +10,7 @@ import { encodePublish } from '../harness/wire.ts'
 const PASSWORD = 'password-of-the-operator'
 const ACTIONS = ['reject', 'drop', 'disconnect', 'dead-letter', 'count'] as const
 const TABLES = ACTIONS.map((action) => `[[topic]]\nfilter = "${action}/#"\nschema = "reading"\non_invalid = "${action}"\n`)
-const FITS = '{"temp":1}'
+const VALID_PAYLOAD = '{"temp":1}'
 const MISFIT = '{"temp":"warm"}'
 const PROBLEM = "the payload does not fit the schema 'reading': temp: must be number"
 const INVALID = 0x99
@@ -60,13 +60,19 @@ for (const version of [4, 5] as const) {
       for (const action of ['reject', 'drop', 'dead-letter', 'count'])
         answers.push(
           await publisher.publish(`${action}/${name}`, MISFIT, { qos }),
-          await publisher.publish(`${action}/${name}`, FITS, { qos }),
+          await publisher.publish(`${action}/${name}`, VALID_PAYLOAD, { qos }),
         )
       assert.deepEqual(answers, [version === 5 && qos > 0 ? INVALID : 0, 0, 0, 0, 0, 0, 0, 0])
       await publisher.publish(`free/${name}`, 'end', { qos: 2 })
       const messages = [...(await watcher.receiveUntil('end'))].filter(({ payload }) => payload !== 'end')
       const regular = messages.filter(({ topic }) => !topic.startsWith('$'))
-      assert.deepEqual(payloads(regular), [`reject ${FITS}`, `drop ${FITS}`, `dead-letter ${FITS}`, `count ${MISFIT}`, `count ${FITS}`])
+      assert.deepEqual(payloads(regular), [
+        `reject ${VALID_PAYLOAD}`,
+        `drop ${VALID_PAYLOAD}`,
+        `dead-letter ${VALID_PAYLOAD}`,
+        `count ${MISFIT}`,
+        `count ${VALID_PAYLOAD}`,
+      ])
       const dead = messages.find(({ topic }) => topic.startsWith('$')) ?? (await watcher.receive())
       assert.deepEqual([dead.topic, dead.payload, dead.qos], ['$dlq/schema/reading', MISFIT, Math.max(1, qos)])
       const properties = dead.properties.map(([, value]) => value)
@@ -79,7 +85,7 @@ for (const version of [4, 5] as const) {
   test(`version ${version}: a client is disconnected for an invalid message`, async () => {
     const topic = `disconnect/${broker.name()}`
     const client = await broker.client({ version })
-    assert.equal(await client.publish(topic, FITS, { qos: 1 }), 0)
+    assert.equal(await client.publish(topic, VALID_PAYLOAD, { qos: 1 }), 0)
     client.send(encodePublish(version, { topic, payload: MISFIT, qos: 1, packetId: 9 }))
     assert.equal(await client.closeReason(), version === 5 ? INVALID : undefined)
   })
@@ -100,10 +106,10 @@ test('a QoS 2 message is dead-lettered once, however often it is retransmitted',
 test('only a valid message is retained, and an empty payload removes it', async () => {
   const topic = `reject/${broker.name()}`
   const client = await broker.client()
-  assert.equal(await client.publish(topic, FITS, { qos: 1, retain: true }), 0)
+  assert.equal(await client.publish(topic, VALID_PAYLOAD, { qos: 1, retain: true }), 0)
   assert.equal(await client.publish(topic, MISFIT, { qos: 1, retain: true }), INVALID)
   const late = await watch(topic)
-  assert.equal((await late.receive()).payload, FITS)
+  assert.equal((await late.receive()).payload, VALID_PAYLOAD)
   assert.equal(await client.publish(topic, '', { qos: 1 }), INVALID)
   assert.equal(await client.publish(topic, '', { qos: 1, retain: true }), 0)
   assert.equal((await late.receive()).payload, '')
@@ -116,13 +122,13 @@ test('a will is validated when it is published', async () => {
   for (const [action, payload] of [
     ['reject', MISFIT],
     ['dead-letter', MISFIT],
-    ['reject', FITS],
+    ['reject', VALID_PAYLOAD],
   ] as const) {
     const dying = await broker.client({ will: { topic: `${action}/${name}`, payload, qos: 1 } })
     dying.destroy()
     if (action === 'dead-letter') assert.equal((await watcher.receive()).topic, '$dlq/schema/reading')
   }
-  assert.equal((await watcher.receive()).payload, FITS)
+  assert.equal((await watcher.receive()).payload, VALID_PAYLOAD)
 })
 
 test('a delayed message is validated on arrival and again on publication', async () => {
@@ -131,9 +137,9 @@ test('a delayed message is validated on arrival and again on publication', async
   const client = await broker.client()
   assert.equal(await client.publish(`$delayed/1/reject/${name}`, MISFIT, { qos: 1 }), INVALID)
   assert.equal(await client.publish(`$delayed/2/later/${name}`, MISFIT, { qos: 1 }), 0)
-  assert.equal(await client.publish(`$delayed/2/later/${name}`, FITS, { qos: 1 }), 0)
+  assert.equal(await client.publish(`$delayed/2/later/${name}`, VALID_PAYLOAD, { qos: 1 }), 0)
   await change('PUT', `/topic-settings/${name}`, { settings: { filter: `later/${name}`, schema: 'reading' } })
-  assert.equal((await watcher.receive()).payload, FITS)
+  assert.equal((await watcher.receive()).payload, VALID_PAYLOAD)
 })
 
 test('new settings apply immediately to a connected publisher, even through an alias', async () => {

@@ -21,7 +21,7 @@ const broker = new Broker(5, [
   'mqtt.connect_timeout=2s',
 ])
 
-const TOLD: readonly (readonly [clause: string, name: PropertyName, value: number])[] = [
+const ADVERTISED: readonly (readonly [clause: string, name: PropertyName, value: number])[] = [
   ['3.2.2.3.2', 'sessionExpiry', 60],
   ['3.2.2.3.3', 'receiveMaximum', 5],
   ['MQTT-3.2.2-9', 'maximumQos', 1],
@@ -31,7 +31,7 @@ const TOLD: readonly (readonly [clause: string, name: PropertyName, value: numbe
   ['3.2.2.3.13', 'sharedAvailable', 0],
   ['3.2.2.3.14', 'serverKeepAlive', 3],
 ]
-for (const [clause, name, value] of TOLD) {
+for (const [clause, name, value] of ADVERTISED) {
   test(`${clause} CONNACK advertises ${name}`, async () => {
     const { connack } = await broker.connect({ keepAliveSeconds: 3600, properties: [['sessionExpiry', 0xffffffff]] })
     assert.equal(propertyOf(connack, name), value)

@@ -30,7 +30,7 @@ const payloadsOf = (messages: readonly Publish[]): readonly string[] => messages
 const dropped = (reason: string): Promise<number> => metric(broker.server, `robustmq_messages_dropped_total{reason="${reason}"}`)
 
 /** Publishes while a persistent subscriber is offline. */
-async function whileAway(filter: string, publish: (publisher: Client) => Promise<void>): Promise<Client> {
+async function whileOffline(filter: string, publish: (publisher: Client) => Promise<void>): Promise<Client> {
   const { client, clientId } = await broker.persistent()
   await client.subscribe(filter, 1)
   await client.disconnect()
@@ -62,7 +62,7 @@ test('message_expiry is the default and maximum Message Expiry Interval', async 
 test('Q20 a reconnecting client gets the newest messages, and the dropped ones are counted', async () => {
   const topic = broker.name()
   const before = await dropped('offline_count')
-  const back = await whileAway(topic, async (publisher) => {
+  const back = await whileOffline(topic, async (publisher) => {
     for (let at = 0; at < 12; at++) await publisher.publish(topic, String(at), { qos: 1 })
   })
   assert.deepEqual(payloadsOf(await back.receiveUntil('11')), ['7', '8', '9', '10', '11'])
@@ -70,7 +70,7 @@ test('Q20 a reconnecting client gets the newest messages, and the dropped ones a
 })
 
 test('Q20 a per-topic limit applies separately to each topic that its filter matches', async () => {
-  const back = await whileAway('few/#', async (publisher) => {
+  const back = await whileOffline('few/#', async (publisher) => {
     for (const payload of ['1', '2', '3']) for (const topic of ['few/a', 'few/b']) await publisher.publish(topic, payload, { qos: 1 })
   })
   const messages: string[] = []

@@ -279,16 +279,16 @@ suite('message expiry', { concurrency: true }, () => {
   for (const qos of [1, 2] as const) {
     test(`MQTT-3.3.2-5 MQTT-3.3.2-6 only unexpired queued QoS ${qos} messages are delivered, with their remaining expiry interval`, async () => {
       const topic = broker.name()
-      const away = await broker.persistent()
-      await away.client.subscribe(topic, qos)
-      await away.client.disconnect()
+      const offline = await broker.persistent()
+      await offline.client.subscribe(topic, qos)
+      await offline.client.disconnect()
       const publisher = await broker.client()
       await publisher.publish(topic, 'short-lived', { qos, properties: [['messageExpiry', 1]] })
       await publisher.publish(topic, 'long-lived', { qos, properties: [['messageExpiry', 100]] })
       await publisher.publish(topic, 'short-lived too', { qos, properties: [['messageExpiry', 1]] })
       await publisher.publish(topic, 'for ever', { qos })
       await broker.secondsPass(2)
-      const { client } = await broker.persistent({ clientId: away.clientId })
+      const { client } = await broker.persistent({ clientId: offline.clientId })
       const messages = await client.receiveUntil('for ever')
       assert.deepEqual(
         messages.map(({ payload }) => payload),

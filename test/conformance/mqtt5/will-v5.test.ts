@@ -9,7 +9,7 @@ import { type ConnectFields, frame, type Properties, type WillFields } from '../
 
 const broker = new Broker(5)
 
-const LIVES: Properties = [['sessionExpiry', 600]]
+const LONG_SESSION: Properties = [['sessionExpiry', 600]]
 const delayed = (seconds: number): Properties => [['willDelay', seconds]]
 
 /** Returns a will topic and a client subscribed to it. */
@@ -120,11 +120,11 @@ test('MQTT-3.1.3-10 a will keeps its properties, user properties in order', asyn
 
 test('MQTT-3.1.2-8 a will is published once', async () => {
   const { topic, watcher } = await watch()
-  const fields = withWill(topic, {}, { clientId: broker.name('client'), cleanStart: false, properties: LIVES })
+  const fields = withWill(topic, {}, { clientId: broker.name('client'), cleanStart: false, properties: LONG_SESSION })
   const client = await broker.client(fields)
   client.destroy()
   assert.equal((await watcher.receive()).payload, 'will')
-  const again = await broker.client({ clientId: String(fields.clientId), cleanStart: false, properties: LIVES })
+  const again = await broker.client({ clientId: String(fields.clientId), cleanStart: false, properties: LONG_SESSION })
   again.destroy()
   await broker.client({ clientId: String(fields.clientId), cleanStart: true })
   assert.deepEqual(await arrivedBeforeMarker(watcher, topic), [])
@@ -133,9 +133,9 @@ test('MQTT-3.1.2-8 a will is published once', async () => {
 test("MQTT-3.1.2-10 a connection without a will does not inherit the previous connection's", async () => {
   const { topic, watcher } = await watch()
   const clientId = broker.name('client')
-  const first = await broker.client(withWill(topic, {}, { clientId, cleanStart: false, properties: LIVES }))
+  const first = await broker.client(withWill(topic, {}, { clientId, cleanStart: false, properties: LONG_SESSION }))
   await first.disconnect()
-  const second = await broker.client({ clientId, cleanStart: false, properties: LIVES })
+  const second = await broker.client({ clientId, cleanStart: false, properties: LONG_SESSION })
   second.destroy()
   await broker.client({ clientId, cleanStart: false })
   assert.deepEqual(await arrivedBeforeMarker(watcher, topic), [])
@@ -144,9 +144,9 @@ test("MQTT-3.1.2-10 a connection without a will does not inherit the previous co
 test("MQTT-3.1.2-7 a new connection's will replaces the previous one", async () => {
   const { topic, watcher } = await watch()
   const clientId = broker.name('client')
-  const first = await broker.client(withWill(topic, { payload: 'first' }, { clientId, cleanStart: false, properties: LIVES }))
+  const first = await broker.client(withWill(topic, { payload: 'first' }, { clientId, cleanStart: false, properties: LONG_SESSION }))
   await first.disconnect()
-  const second = await broker.client(withWill(topic, { payload: 'second' }, { clientId, cleanStart: false, properties: LIVES }))
+  const second = await broker.client(withWill(topic, { payload: 'second' }, { clientId, cleanStart: false, properties: LONG_SESSION }))
   second.destroy()
   assert.equal((await watcher.receive()).payload, 'second')
   assert.deepEqual(await arrivedBeforeMarker(watcher, topic), [])
@@ -156,8 +156,8 @@ suite('takeover', () => {
   test('MQTT-3.1.4-3 MQTT-3.1.2-8 the will of a connection that is taken over is published', async () => {
     const { topic, watcher } = await watch()
     const clientId = broker.name('client')
-    const first = await broker.client(withWill(topic, {}, { clientId, cleanStart: false, properties: LIVES }))
-    await broker.client({ clientId, cleanStart: false, properties: LIVES })
+    const first = await broker.client(withWill(topic, {}, { clientId, cleanStart: false, properties: LONG_SESSION }))
+    await broker.client({ clientId, cleanStart: false, properties: LONG_SESSION })
     assert.equal(await first.closeReason(), 0x8e)
     assert.deepEqual(await arrivedBeforeMarker(watcher, topic), ['will'])
   })
@@ -165,8 +165,10 @@ suite('takeover', () => {
   test('MQTT-3.1.3-9 a takeover that resumes the session cancels a delayed will', async () => {
     const { topic, watcher } = await watch()
     const clientId = broker.name('client')
-    const first = await broker.client(withWill(topic, { properties: delayed(2) }, { clientId, cleanStart: false, properties: LIVES }))
-    await broker.client({ clientId, cleanStart: false, properties: LIVES })
+    const first = await broker.client(
+      withWill(topic, { properties: delayed(2) }, { clientId, cleanStart: false, properties: LONG_SESSION }),
+    )
+    await broker.client({ clientId, cleanStart: false, properties: LONG_SESSION })
     assert.equal(await first.closeReason(), 0x8e)
     await broker.secondsPass(3)
     assert.deepEqual(await arrivedBeforeMarker(watcher, topic), [])
@@ -175,7 +177,9 @@ suite('takeover', () => {
   test('Q12 a delayed will is published at once when the new connection begins a new session', async () => {
     const { topic, watcher } = await watch()
     const clientId = broker.name('client')
-    const first = await broker.client(withWill(topic, { properties: delayed(600) }, { clientId, cleanStart: false, properties: LIVES }))
+    const first = await broker.client(
+      withWill(topic, { properties: delayed(600) }, { clientId, cleanStart: false, properties: LONG_SESSION }),
+    )
     await broker.client({ clientId, cleanStart: true })
     assert.equal(await first.closeReason(), 0x8e)
     assert.deepEqual(await arrivedBeforeMarker(watcher, topic), ['will'])
@@ -195,7 +199,7 @@ suite('takeover', () => {
 suite('delay', { concurrency: true }, () => {
   test('MQTT-3.1.2-8 a will waits for its delay, and for no longer', async () => {
     const { topic, watcher } = await watch()
-    const client = await broker.client(withWill(topic, { properties: delayed(2) }, { properties: LIVES }))
+    const client = await broker.client(withWill(topic, { properties: delayed(2) }, { properties: LONG_SESSION }))
     const start = performance.now()
     client.destroy()
     assert.deepEqual(await arrivedBeforeMarker(watcher, topic), [])
@@ -219,7 +223,7 @@ suite('delay', { concurrency: true }, () => {
 
   test('3.14.2.2.2 DISCONNECT 0x04 that ends the session ends the delay', async () => {
     const { topic, watcher } = await watch()
-    const client = await broker.client(withWill(topic, { properties: delayed(600) }, { properties: LIVES }))
+    const client = await broker.client(withWill(topic, { properties: delayed(600) }, { properties: LONG_SESSION }))
     await client.disconnect(0x04, [['sessionExpiry', 0]])
     assert.equal((await watcher.receive()).payload, 'will')
   })
@@ -227,9 +231,11 @@ suite('delay', { concurrency: true }, () => {
   test('MQTT-3.1.3-9 reconnecting within the delay cancels the will', async () => {
     const { topic, watcher } = await watch()
     const clientId = broker.name('client')
-    const client = await broker.client(withWill(topic, { properties: delayed(3) }, { clientId, cleanStart: false, properties: LIVES }))
+    const client = await broker.client(
+      withWill(topic, { properties: delayed(3) }, { clientId, cleanStart: false, properties: LONG_SESSION }),
+    )
     client.destroy()
-    await broker.client({ clientId, cleanStart: false, properties: LIVES })
+    await broker.client({ clientId, cleanStart: false, properties: LONG_SESSION })
     await broker.secondsPass(4)
     assert.deepEqual(await arrivedBeforeMarker(watcher, topic), [])
   })
@@ -237,7 +243,9 @@ suite('delay', { concurrency: true }, () => {
   test('MQTT-3.1.2-8 a client that reconnects with clean start ends the session, and the delay with it', async () => {
     const { topic, watcher } = await watch()
     const clientId = broker.name('client')
-    const client = await broker.client(withWill(topic, { properties: delayed(600) }, { clientId, cleanStart: false, properties: LIVES }))
+    const client = await broker.client(
+      withWill(topic, { properties: delayed(600) }, { clientId, cleanStart: false, properties: LONG_SESSION }),
+    )
     client.destroy()
     await broker.client({ clientId, cleanStart: true })
     assert.equal((await watcher.receive()).payload, 'will')
@@ -252,13 +260,13 @@ suite('delay', { concurrency: true }, () => {
 
   test('MQTT-4.5.0-1 a will is queued for an offline subscriber', async () => {
     const topic = broker.name('will')
-    const away = await broker.persistent()
-    await away.client.subscribe(topic, 1)
-    await away.client.disconnect()
-    const client = await broker.client(withWill(topic, { properties: delayed(1) }, { properties: LIVES }))
+    const offline = await broker.persistent()
+    await offline.client.subscribe(topic, 1)
+    await offline.client.disconnect()
+    const client = await broker.client(withWill(topic, { properties: delayed(1) }, { properties: LONG_SESSION }))
     client.destroy()
     await broker.secondsPass(2)
-    const again = await broker.persistent({ clientId: away.clientId })
+    const again = await broker.persistent({ clientId: offline.clientId })
     assert.equal((await again.client.receive()).payload, 'will')
   })
 })

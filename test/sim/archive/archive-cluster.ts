@@ -91,7 +91,7 @@ export class ArchiveCluster {
 
   disturb(): void {
     this.nodes.disturb()
-    this.nodes.beginTrouble()
+    this.nodes.beginFaultPhase()
     for (const backend of this.backends.values()) backend.conditions = this.configuration.backend
   }
 

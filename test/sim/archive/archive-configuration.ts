@@ -32,11 +32,11 @@ export interface NodeSizes {
 
 export interface ArchiveFaultRates {
   /** Mean time between two periods in which a backend is slow, down or read-only; undefined for none. */
-  readonly spellMs: number | undefined
+  readonly outagePeriodMs: number | undefined
   /** The probability that a node dies at an archiving step. */
   readonly deathRatio: number
   /** The probability that a node is isolated during a put, so that the next leader packs the same records. */
-  readonly rivalRatio: number
+  readonly isolationRatio: number
 }
 
 export interface ArchiveConfiguration {
@@ -60,7 +60,7 @@ const KIB = 1024
 const SESSIONS_RATIO = 0.2
 
 /** Whether retention or a small disk removes unarchived records. */
-export const isPressed = ({ retentionMs, diskBytes }: NodeSizes): boolean => retentionMs > 0 || diskBytes !== undefined
+export const isUnderPressure = ({ retentionMs, diskBytes }: NodeSizes): boolean => retentionMs > 0 || diskBytes !== undefined
 
 export function drawArchiveConfiguration(random: SimRandom): ArchiveConfiguration {
   const hasSessions = random.stream('sessions').chance(SESSIONS_RATIO)
@@ -76,7 +76,7 @@ export function drawArchiveConfiguration(random: SimRandom): ArchiveConfiguratio
     tables: hasSessions ? [{ filter: '#', archive: 'first', keep_local: '1s' }] : drawTables(random.stream('tables'), sizes),
     topics: hasSessions ? [] : drawTopics(random.stream('topics')),
     backend: { delayMs: own.pick([1, 10, 60]), lossRatio: ratio(0.05, 0.3), lateRatio: ratio(0.05, 0.3), listLagMs: ratio(500, 5_000) },
-    faults: { spellMs: ratio(4_000, 12_000) || undefined, deathRatio: ratio(0.005, 0.03), rivalRatio: ratio(0.03, 0.15) },
+    faults: { outagePeriodMs: ratio(4_000, 12_000) || undefined, deathRatio: ratio(0.005, 0.03), isolationRatio: ratio(0.03, 0.15) },
     orderMs: own.pick([0, 2_000, 5_000]) || undefined,
     appendMs: own.pick([40, 100]),
     payloadBytesMax: sizes.diskBytes === undefined ? own.pick([40, 400]) : 2_500,
@@ -112,7 +112,7 @@ function drawSizes(random: SimRandom, hasSessions: boolean): NodeSizes {
 /** Under retention or disk pressure, local copies may be kept until that pressure removes them. */
 function drawTables(random: SimRandom, sizes: NodeSizes): readonly TopicTable[] {
   const archived = (): TopicTable => {
-    const keepLocal = random.pick(['1s', '1s', '3s', ...(isPressed(sizes) ? ['never', 'never'] : [])])
+    const keepLocal = random.pick(['1s', '1s', '3s', ...(isUnderPressure(sizes) ? ['never', 'never'] : [])])
     return { archive: random.pick(ARCHIVE_NAMES), ...(keepLocal !== 'never' && { keep_local: keepLocal }) }
   }
   return [

@@ -5,14 +5,14 @@ import type { SimRandom } from '../world/random.ts'
 import type { ArchiveCluster } from './archive-cluster.ts'
 import type { BackendCall } from './backend.ts'
 
-const SPELL_MS_MEAN = 3_000
+const OUTAGE_MS_MEAN = 3_000
 /** Long enough for the others to elect a leader, and for the new leader to write a pack. */
-const RIVAL_MS = 4_000
+const ISOLATION_MS = 4_000
 
 export class ArchiveFaults {
   readonly #cluster: ArchiveCluster
   readonly #random: SimRandom
-  #hasRival = false
+  #isIsolating = false
   #isStopped = false
 
   constructor(cluster: ArchiveCluster, random: SimRandom) {
@@ -20,7 +20,7 @@ export class ArchiveFaults {
     this.#random = random
     cluster.onCall = (call, incarnation) => this.#onCall(call, incarnation)
     cluster.probe.onStep = () => this.#mayDie(cluster.world.eventIncarnation, 2)
-    this.#spellLater()
+    this.#scheduleOutage()
   }
 
   /** Stops injecting faults. The cluster heals the active ones. */
@@ -31,19 +31,20 @@ export class ArchiveFaults {
   #onCall(call: BackendCall, incarnation: Incarnation): number {
     const { backend, faults, cluster } = this.#cluster.configuration
     if (call !== 'read' || this.#random.chance(0.1)) this.#mayDie(incarnation, 2 * backend.delayMs)
-    if (call !== 'put' || this.#hasRival || this.#isStopped || cluster.voters === 1 || !this.#random.chance(faults.rivalRatio)) return 0
+    if (call !== 'put' || this.#isIsolating || this.#isStopped || cluster.voters === 1 || !this.#random.chance(faults.isolationRatio))
+      return 0
     const { peers } = this.#cluster.nodes
     const others = this.#cluster.nodes.nodes().filter(({ id }) => id !== incarnation.node)
-    const ways = others.flatMap(({ id }) => [[id, incarnation.node] as const, [incarnation.node, id] as const])
-    this.#hasRival = true
+    const links = others.flatMap(({ id }) => [[id, incarnation.node] as const, [incarnation.node, id] as const])
+    this.#isIsolating = true
     this.#cluster.probe.reached('fault.rival')
-    for (const [from, to] of ways) peers.cut(from, to)
-    this.#later(RIVAL_MS, () => {
-      this.#hasRival = false
-      for (const [from, to] of ways) peers.restore(from, to)
+    for (const [from, to] of links) peers.cut(from, to)
+    this.#later(ISOLATION_MS, () => {
+      this.#isIsolating = false
+      for (const [from, to] of links) peers.restore(from, to)
     })
     // The old leader's proposal may arrive before or after the new leader's.
-    return this.#random.fraction() * 2 * RIVAL_MS
+    return this.#random.fraction() * 2 * ISOLATION_MS
   }
 
   /** `withinMs`: about as long as the step takes. */
@@ -57,20 +58,20 @@ export class ArchiveFaults {
     })
   }
 
-  #spellLater(): void {
-    const { spellMs } = this.#cluster.configuration.faults
-    if (spellMs === undefined) return
-    this.#later(this.#random.delayMs(spellMs), () => {
+  #scheduleOutage(): void {
+    const { outagePeriodMs } = this.#cluster.configuration.faults
+    if (outagePeriodMs === undefined) return
+    this.#later(this.#random.delayMs(outagePeriodMs), () => {
       const backend = this.#random.pick([...this.#cluster.backends.values()])
       const spell = this.#random.pick(['slow', 'down', 'read-only', 'cut-off'] as const)
       this.#cluster.probe.reached(`fault.backend-${spell}`)
       if (spell === 'cut-off') backend.cutOff.add(this.#random.pick(this.#cluster.nodes.nodes()).id)
       else backend.state = spell
-      this.#later(this.#random.delayMs(SPELL_MS_MEAN), () => {
+      this.#later(this.#random.delayMs(OUTAGE_MS_MEAN), () => {
         backend.state = 'up'
         backend.cutOff.clear()
       })
-      this.#spellLater()
+      this.#scheduleOutage()
     })
   }
 

@@ -37,7 +37,7 @@ export async function runArchives({ from, count, hash, brief, tailLines }: Clust
 export async function runLongHistory({ from, count, brief, tailLines }: ClusterArguments): Promise<number> {
   for (let seed = from; seed < from + count; seed++) {
     try {
-      process.stdout.write(`history ${seed} passed: ${sentenceOf(await new LongHistory({ seed }).run())}\n`)
+      process.stdout.write(`history ${seed} passed: ${summaryOf(await new LongHistory({ seed }).run())}\n`)
     } catch (error) {
       const again = new LongHistory({ seed, recording: true })
       if (brief) process.stdout.write(`found ${seed} ${kindOf(error)}\n`)
@@ -48,7 +48,7 @@ export async function runLongHistory({ from, count, brief, tailLines }: ClusterA
   return 0
 }
 
-const sentenceOf = (result: HistoryResult): string =>
+const summaryOf = (result: HistoryResult): string =>
   [
     `${result.storage}; ${result.historyBytes} bytes in ${result.packs} packs`,
     `at most ${result.usedBytesMax} on a disk of ${result.diskBytes}`,

@@ -4,15 +4,15 @@ import { DeliveryOracle } from '../checker/delivery-oracle.ts'
 import { portOf } from '../cluster/broker/broker-program.ts'
 import { compareReplicas } from '../cluster/broker/replica-checker.ts'
 import { ClusterFaults } from '../cluster/cluster-faults.ts'
-import { LastLook } from '../last-look.ts'
+import { FinalChecks } from '../final-checks.ts'
 import type { LogCollector } from '../port/logger.ts'
-import { ClientPool } from '../workload/crowd.ts'
+import { ClientPool } from '../workload/client-pool.ts'
 import { World } from '../world/world.ts'
 import { ArchiveCluster } from './archive-cluster.ts'
-import { type ArchiveConfiguration, drawArchiveConfiguration, isPressed } from './archive-configuration.ts'
+import { type ArchiveConfiguration, drawArchiveConfiguration, isUnderPressure } from './archive-configuration.ts'
 import { ArchiveFaults } from './archive-faults.ts'
 import { Calls } from './calls.ts'
-import { Ending } from './ending.ts'
+import { FinalPhase } from './final-phase.ts'
 import { Ledger } from './ledger.ts'
 import { Workload } from './workload.ts'
 
@@ -41,7 +41,7 @@ export class ArchiveSimulation {
     this.#cluster = new ArchiveCluster(this.world, this.configuration)
     this.log = this.#cluster.log
     this.#calls = new Calls(this.#cluster)
-    this.#ledger = new Ledger(() => this.#cluster.realtimeMs, isPressed(this.configuration.sizes))
+    this.#ledger = new Ledger(() => this.#cluster.realtimeMs, isUnderPressure(this.configuration.sizes))
   }
 
   /** Throws on the first violation. */
@@ -57,10 +57,10 @@ export class ArchiveSimulation {
     await world.runFor(configuration.durationMs)
     for (const part of [ofNodes, ofArchives, this.#calls]) part.stop()
     cluster.heal()
-    sessions?.crowd.settle()
+    sessions?.clientPool.settle()
     await cluster.allServe()
-    await sessions?.end.keepPromises()
-    const ending = new Ending(cluster, this.#calls)
+    await sessions?.end.awaitDeliveries()
+    const ending = new FinalPhase(cluster, this.#calls)
     await ending.catchUp()
     await ending.sweep()
     await (sessions === undefined ? ending.readAll(this.#ledger) : this.#readHistory(sessions.end))
@@ -74,19 +74,19 @@ export class ArchiveSimulation {
   }
 
   /** MQTT clients, with the checkers that they have in any other run. */
-  #createSessions(): { readonly crowd: ClientPool; readonly oracle: DeliveryOracle; readonly end: LastLook } {
+  #createSessions(): { readonly clientPool: ClientPool; readonly oracle: DeliveryOracle; readonly end: FinalChecks } {
     const { world } = this
     const { nodes, network, probe } = this.#cluster
     const { workload } = this.configuration.cluster
     const oracle = new DeliveryOracle(nodes, () => world.nowMs)
-    const crowd = new ClientPool({ world, workload, network, oracle, server: nodes, portOf: (client) => nodes.portFor(client) })
-    crowd.createClients(world.random.stream('clients'))
-    crowd.createWorkers(world.random.stream('workers'), false)
+    const clientPool = new ClientPool({ world, workload, network, oracle, server: nodes, portOf: (client) => nodes.portFor(client) })
+    clientPool.createClients(world.random.stream('clients'))
+    clientPool.createWorkers(world.random.stream('workers'), false)
     probe.reached('run.sessions')
-    return { crowd, oracle, end: new LastLook(world, network, oracle, crowd) }
+    return { clientPool, oracle, end: new FinalChecks(world, network, oracle, clientPool) }
   }
 
-  async #readHistory(end: LastLook): Promise<void> {
+  async #readHistory(end: FinalChecks): Promise<void> {
     const serving = this.#cluster.serving()
     await end.checkHistory(portOf(this.world.random.stream('reader').pick(serving).id))
     await this.world.runUntil(

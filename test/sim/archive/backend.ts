@@ -109,8 +109,8 @@ export class SimBackend {
     answer: (outcome: { readonly result: Result } | { readonly error: PlatformError }) => void,
   ): void {
     const reply = (outcome: Parameters<typeof answer>[0]): void =>
-      void this.#world.schedule('network', incarnation, this.#wayMs(), () => answer(outcome))
-    this.#world.schedule('network', undefined, this.#wayMs() + this.#observer.onCall(call, incarnation), () => {
+      void this.#world.schedule('network', incarnation, this.#latencyMs(), () => answer(outcome))
+    this.#world.schedule('network', undefined, this.#latencyMs() + this.#observer.onCall(call, incarnation), () => {
       try {
         this.#admit(call, incarnation.node)
         const result = work()
@@ -124,7 +124,7 @@ export class SimBackend {
     })
   }
 
-  #wayMs(): number {
+  #latencyMs(): number {
     return this.#random.delayMs(this.state === 'slow' ? 1_000 : this.conditions.delayMs)
   }
 

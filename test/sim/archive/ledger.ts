@@ -42,16 +42,16 @@ export class Ledger {
   /** Whether a settings change has ended one series and begun another. A node may then not know the topic of records removed earlier. */
   hasOtherSettings = false
   readonly #nowMs: () => number
-  readonly #isPressed: boolean
+  readonly #isUnderPressure: boolean
   readonly #records: LedgerRecord[] = []
   /** Records by log and position. */
   readonly #logs = new Map<LogId, (LedgerRecord | undefined)[]>()
   readonly #removals = new Map<string, Removals>()
 
-  /** `isPressed`: retention, or lack of space, may remove unarchived records. */
-  constructor(nowMs: () => number, isPressed: boolean) {
+  /** `isUnderPressure`: retention, or lack of space, may remove unarchived records. */
+  constructor(nowMs: () => number, isUnderPressure: boolean) {
     this.#nowMs = nowMs
-    this.#isPressed = isPressed
+    this.#isUnderPressure = isUnderPressure
   }
 
   get logs(): readonly LogId[] {
@@ -98,10 +98,10 @@ export class Ledger {
   }
 
   /** Whether the record must still exist. */
-  isOwed({ topic, sentMs }: LedgerRecord): boolean {
+  mustExist({ topic, sentMs }: LedgerRecord): boolean {
     const kind = kindOfTopic(topic)
     if (kind === 'brief') return this.#nowMs() - sentMs < BRIEF_MS - CHUNK_MS
-    if (kind !== 'gone') return kind === 'kept' || !this.#isPressed
+    if (kind !== 'gone') return kind === 'kept' || !this.#isUnderPressure
     const removals = this.#removals.get(topic)
     return removals === undefined || (removals.underWay === 0 && sentMs > removals.mayReachMs + CHUNK_MS)
   }
@@ -138,7 +138,7 @@ export class Ledger {
   /** `end` is the end of the log on that node at the time of the request. */
   checkPositionAt(who: string, log: LogId, timeMs: number, position: Position, end: Position): void {
     const before = this.recordsOf(log).slice(0, Math.min(position, end))
-    const missed = before.find((record) => record !== undefined && record.sentMs >= timeMs && this.isOwed(record))
+    const missed = before.find((record) => record !== undefined && record.sentMs >= timeMs && this.mustExist(record))
     if (missed !== undefined)
       throw new ArchiveViolation('time', `${who} is told to begin at ${position} for the time ${timeMs}, and misses ${describe(missed)}`)
   }
@@ -178,7 +178,7 @@ export class Ledger {
     isWanted: (topic: string) => boolean,
   ): void {
     const got = new Set(found)
-    const lost = passed.find((record) => record !== undefined && !got.has(record) && isWanted(record.topic) && this.isOwed(record))
+    const lost = passed.find((record) => record !== undefined && !got.has(record) && isWanted(record.topic) && this.mustExist(record))
     if (lost !== undefined) throw new ArchiveViolation('lost', `${what}: it does not get ${describe(lost)}`)
   }
 }

@@ -12,7 +12,7 @@ import { World } from '../world/world.ts'
 import { ArchiveCluster, storeBytesOf } from './archive-cluster.ts'
 import { type ArchiveConfiguration, drawArchiveConfiguration } from './archive-configuration.ts'
 import { Calls } from './calls.ts'
-import { Ending } from './ending.ts'
+import { FinalPhase } from './final-phase.ts'
 import { Ledger } from './ledger.ts'
 import { ArchiveViolation } from './violation.ts'
 import { append } from './workload.ts'
@@ -89,7 +89,7 @@ export class LongHistory {
     node.crash()
     await this.#acknowledge(this.#historyBytes)
     this.#calls.stop()
-    const ending = new Ending(cluster, this.#calls)
+    const ending = new FinalPhase(cluster, this.#calls)
     await ending.catchUp()
     await ending.readAll(this.#ledger)
     await ending.sweep()

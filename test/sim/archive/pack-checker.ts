@@ -11,7 +11,7 @@ import type { World } from '../world/world.ts'
 import type { SimBackend } from './backend.ts'
 import { ArchiveViolation } from './violation.ts'
 
-const LOOK_MS = 500
+const POLL_MS = 500
 
 /** The packs of a log as of an entry. */
 interface Listing {
@@ -27,7 +27,7 @@ export class PackChecker {
   /** The most recent listing that any node has stored. */
   readonly #listings = new Map<LogId, Listing>()
   /** Topics whose deletion has started. A per-topic log is deleted with all its packs. */
-  readonly #doomed = new Set<string>()
+  readonly #pendingDeletion = new Set<string>()
   /** The topic of each per-topic log. */
   readonly #topics = new Map<LogId, string>()
   /** Ranges at which more than one object starts. */
@@ -38,11 +38,11 @@ export class PackChecker {
     this.#nodes = nodes
     this.#backends = backends
     this.#probe = probe
-    this.#lookLater()
+    this.#pollLater()
   }
 
-  doom(topic: string): void {
-    this.#doomed.add(topic)
+  markForDeletion(topic: string): void {
+    this.#pendingDeletion.add(topic)
   }
 
   /** A node is about to put a pack of one of its logs. */
@@ -55,7 +55,7 @@ export class PackChecker {
   checkRemoval(names: readonly string[]): void {
     for (const name of names) {
       const log = parsePackName(name)?.log
-      if (log !== undefined && !this.#isDoomed(log) && this.#latest(log).names.has(name))
+      if (log !== undefined && !this.#isPendingDeletion(log) && this.#latest(log).names.has(name))
         this.#world.fail(new ArchiveViolation('objects', `${name} is deleted, and its log lists it`))
     }
   }
@@ -74,8 +74,8 @@ export class PackChecker {
         throw new ArchiveViolation('objects', `log ${log} lists ${name}, and there is no such object`)
   }
 
-  #isDoomed(log: LogId): boolean {
-    return this.#doomed.has(this.#topics.get(log) ?? '')
+  #isPendingDeletion(log: LogId): boolean {
+    return this.#pendingDeletion.has(this.#topics.get(log) ?? '')
   }
 
   #objects(): readonly { readonly name: string; readonly log: LogId; readonly place: string }[] {
@@ -87,9 +87,9 @@ export class PackChecker {
       })
   }
 
-  #lookLater(): void {
+  #pollLater(): void {
     // A standalone node has a long history and no competing leader.
-    const everyMs = this.#nodes().length === 1 ? 10 * LOOK_MS : LOOK_MS
+    const everyMs = this.#nodes().length === 1 ? 10 * POLL_MS : POLL_MS
     this.#world.schedule('check', undefined, everyMs, () => {
       const logs = new Set(this.#listings.keys())
       const places = new Set<string>()
@@ -101,8 +101,8 @@ export class PackChecker {
         }
         places.add(place)
       }
-      for (const log of logs) if (!this.#isDoomed(log)) this.checkListed(log)
-      this.#lookLater()
+      for (const log of logs) if (!this.#isPendingDeletion(log)) this.checkListed(log)
+      this.#pollLater()
     })
   }
 

@@ -9,7 +9,7 @@ import { World } from '../world/world.ts'
 import { ArchiveCluster } from './archive-cluster.ts'
 import { type ArchiveConfiguration, drawArchiveConfiguration } from './archive-configuration.ts'
 import { Calls } from './calls.ts'
-import { Ending } from './ending.ts'
+import { FinalPhase } from './final-phase.ts'
 import { Ledger } from './ledger.ts'
 import { append } from './workload.ts'
 
@@ -18,7 +18,7 @@ const SMALL_DISK_BYTES = DISK_BYTES / 2
 const RECORD_BYTES = 8_000
 const APPEND_MS = 200
 /** Longer than publishers take to fill the small disk. */
-const SPELL_MS = 60_000
+const OUTAGE_MS = 60_000
 const TOPIC = 'kept/0'
 
 export class SmallFollower {
@@ -46,7 +46,7 @@ export class SmallFollower {
     return this.#play(async () => {
       const backend = must(this.#cluster.backends.get('first'), 'the topic has an archive')
       backend.state = 'down'
-      await this.#world.runFor(SPELL_MS)
+      await this.#world.runFor(OUTAGE_MS)
       await this.#restart()
       backend.state = 'up'
       await this.#acknowledge(SMALL_DISK_BYTES / 2)
@@ -75,7 +75,7 @@ export class SmallFollower {
     this.#calls.stop()
     await this.#cluster.until('all calls end', () => this.#calls.waiting)
     await this.#cluster.until('all replicas catch up', () => this.#behind())
-    await new Ending(this.#cluster, this.#calls).readAll(this.#ledger)
+    await new FinalPhase(this.#cluster, this.#calls).readAll(this.#ledger)
   }
 
   #behind(): readonly string[] {

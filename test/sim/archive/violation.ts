@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The failure that the archive checkers throw.
 
-export type ArchivePromise =
+export type ArchiveGuarantee =
   /** A reader skipped a record that it must receive. */
   | 'lost'
   /** A record comes twice, out of order, or outside of what was asked for. */
@@ -23,9 +23,9 @@ export type ArchivePromise =
 
 export class ArchiveViolation extends Error {
   override readonly name = 'ArchiveViolation'
-  readonly checker: ArchivePromise
+  readonly checker: ArchiveGuarantee
 
-  constructor(checker: ArchivePromise, message: string) {
+  constructor(checker: ArchiveGuarantee, message: string) {
     super(`${checker}: ${message}`)
     this.checker = checker
   }

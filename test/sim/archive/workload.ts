@@ -7,7 +7,7 @@ import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import type { BrokerProgram } from '../cluster/broker/broker-program.ts'
 import type { SimRandom } from '../world/random.ts'
 import { type ArchiveCluster, settingsOf } from './archive-cluster.ts'
-import { isPressed, type PlacedTopic } from './archive-configuration.ts'
+import { isUnderPressure, type PlacedTopic } from './archive-configuration.ts'
 import type { Calls } from './calls.ts'
 import { type Ledger, type LedgerRecord, payloadOf } from './ledger.ts'
 import { ARCHIVE_NAMES, kindOfTopic } from './topics.ts'
@@ -132,7 +132,7 @@ export class Workload {
     const name = filter.replace(/\W/g, '-')
     const archived: TopicTable = { filter, archive: random.pick(ARCHIVE_NAMES), keep_local: random.pick(['1s', '2s']) }
     // Under retention or disk pressure, a topic without an archive loses its records.
-    const table = !isPressed(sizes) && random.chance(0.25) ? { filter } : archived
+    const table = !isUnderPressure(sizes) && random.chance(0.25) ? { filter } : archived
     this.#ledger.hasOtherSettings = true
     if (random.chance(0.2)) await settingsOf(program).remove(name)
     else await settingsOf(program).set({ name, order, table })
@@ -140,7 +140,7 @@ export class Workload {
   }
 
   async #remove({ engine }: BrokerProgram, { name, storage }: PlacedTopic): Promise<void> {
-    this.#cluster.packs.doom(name)
+    this.#cluster.packs.markForDeletion(name)
     const done = this.#ledger.beginRemoval(name)
     if (await engine.removeTopic(storage, name)) done()
     this.#cluster.probe.reached('operator.removal')

@@ -42,11 +42,11 @@ export class Lifetimes {
 
   /** The rule that a delivery violates, if any. A message first sent before its expiry may be retransmitted after it. */
   violation(message: TestMessage, delivered: DeliveredMessage, nowMs: number): string | undefined {
-    const { lifetimeSeconds, tellsLifetime, duplicate, connectingSinceMs } = delivered
+    const { lifetimeSeconds, supportsExpiry, duplicate, connectingSinceMs } = delivered
     const lifetime = this.#lifetimes.get(message.payload)
     if (lifetime === undefined) return lifetimeSeconds === undefined ? undefined : 'it has a lifetime that nobody gave it'
     if (!duplicate && this.isOver(message, connectingSinceMs)) return 'it had expired before its receiver connected [MQTT-3.3.2-5]'
-    if (!tellsLifetime) return undefined
+    if (!supportsExpiry) return undefined
     if (lifetimeSeconds === undefined) return 'what is left of its lifetime is not told [MQTT-3.3.2-6]'
     const { lifetimeMs, sentMs, acknowledgedMs } = lifetime
     const waitedMsMin = Math.max(0, connectingSinceMs - acknowledgedMs)

@@ -24,7 +24,7 @@ export class ShareChecker implements ClientObserver {
   readonly name: string
   readonly #filter: string
   /** The member that keeps its session and subscription, unless an unanswered clean start forces a new session. */
-  readonly #keeper: string
+  readonly #permanentMember: string
   readonly #server: ServerHistory
   readonly #messages = new Map<string, Tracked>()
   /** The highest granted QoS, by member. */
@@ -33,10 +33,10 @@ export class ShareChecker implements ClientObserver {
   readonly #calm: boolean
   #effective = false
 
-  constructor(group: string, filter: string, keeper: string, calm: boolean, server: ServerHistory) {
+  constructor(group: string, filter: string, permanentMember: string, calm: boolean, server: ServerHistory) {
     this.name = `$share/${group}/${filter}`
     this.#filter = filter
-    this.#keeper = keeper
+    this.#permanentMember = permanentMember
     this.#calm = calm
     this.#server = server
   }
@@ -67,7 +67,7 @@ export class ShareChecker implements ClientObserver {
   }
 
   subscribed(client: string): void {
-    if (client === this.#keeper) this.#effective = true
+    if (client === this.#permanentMember) this.#effective = true
   }
 
   sessionBegan(client: string): void {
@@ -122,7 +122,7 @@ export class ShareChecker implements ClientObserver {
 
   /** Undelivered messages may be discarded with the group's last session. */
   #ended(client: string): void {
-    if (client !== this.#keeper) return
+    if (client !== this.#permanentMember) return
     this.#effective = false
     for (const tracked of this.#messages.values()) tracked.wanted = false
   }

@@ -11,7 +11,7 @@ import { SimFailure, type World } from '../world/world.ts'
 /** The client drops the connection if PINGREQ or CONNECT is unanswered for this long. */
 const ANSWER_MS_MAX = 20_000
 /** The timeout of a graceful disconnect, longer than any network stall. */
-const FAREWELL_MS = 120_000
+const DISCONNECT_MS_MAX = 120_000
 
 export interface ConnectionOptions {
   readonly client: string
@@ -24,7 +24,7 @@ export interface ConnectionOptions {
 export interface ConnectionOwner {
   opened(): void
   packet(packet: Packet): void
-  /** Called once when the connection ends, except after `drop`. It is the only callback after `farewell`. */
+  /** Called once when the connection ends, except after `drop`. It is the only callback after `closeWith`. */
   lost(reason: string): void
 }
 
@@ -92,11 +92,11 @@ export class ClientConnection {
   }
 
   /** Sends the last packet and waits for the end of the connection. */
-  farewell(packet: Packet): void {
+  closeWith(packet: Packet): void {
     this.send(packet)
     this.#over = true
     this.#leaving = true
-    this.#endpoint?.end(FAREWELL_MS)
+    this.#endpoint?.end(DISCONNECT_MS_MAX)
   }
 
   #opened(endpoint: Endpoint) {

@@ -42,8 +42,8 @@ export class ClientInbound {
     this.#receiveMaximum = receiveMaximum
   }
 
-  /** Starts a connection. With `givesAway`, unacknowledged QoS 1 messages may have been reassigned to another client. */
-  begin(present: boolean, serverDied: boolean, givesAway = false): void {
+  /** Starts a connection. With `mayReassign`, unacknowledged QoS 1 messages may have been reassigned to another client. */
+  begin(present: boolean, serverDied: boolean, mayReassign = false): void {
     this.#restoreOrder()
     this.#connection++
     this.#present = present
@@ -52,7 +52,8 @@ export class ClientInbound {
     this.#releasedHere.clear()
     this.#acks.length = this.#records.length = this.#completions.length = 0
     if (!present) this.#unfinished.clear()
-    if (serverDied || givesAway) for (const entry of [...this.#unfinished.values()]) if (entry.qos === 1) this.#unfinished.delete(entry.id)
+    if (serverDied || mayReassign)
+      for (const entry of [...this.#unfinished.values()]) if (entry.qos === 1) this.#unfinished.delete(entry.id)
     this.#expected = [...this.#unfinished.values()].filter((entry) => entry.phase === 'received')
   }
 

@@ -27,7 +27,7 @@ export interface DeliveredMessage {
   /** The Message Expiry Interval of the packet: what is left of the lifetime. Undefined when it has none. */
   readonly lifetimeSeconds: number | undefined
   /** Whether the receiver's MQTT version has a Message Expiry Interval. */
-  readonly tellsLifetime: boolean
+  readonly supportsExpiry: boolean
   /** When the receiver sent the CONNECT of this connection: the packet was written after it. */
   readonly connectingSinceMs: number
 }

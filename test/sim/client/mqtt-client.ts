@@ -27,7 +27,7 @@ export interface MqttClientOptions extends OutboundOptions {
   /** The number of topic aliases that the server may assign. MQTT 5 only. */
   readonly topicAliasMaximum: number
   /** Whether the client assigns topic aliases, if the server allows them. */
-  readonly givesAliases: boolean
+  readonly assignsAliases: boolean
   /** Whether all of the client's subscriptions are shared. */
   readonly shares?: boolean
   /** Mean time after which a received message is acknowledged. */
@@ -84,7 +84,7 @@ export class MqttClient {
   #serverSessionUnanswered: ServerSession = 'none'
   #cleanStart = true
   /** A CONNECT that may have begun another session was sent and not answered. */
-  #cleanStartOwed = false
+  #needsCleanStart = false
   /** Until this time, an unanswered CONNECT may still create a persistent session, even after a later CONNECT to another node. */
   #lateConnectUntilMs = 0
   #will: Will | undefined
@@ -144,7 +144,7 @@ export class MqttClient {
     const { id, version, port, keepAliveSeconds } = this.options
     // MQTT 3.1.1 has one flag, so a non-persistent session also starts clean [MQTT-3.1.2-6]. After an unanswered CONNECT, the server's
     // session may not match the client's in-flight state, and Session Present would not reveal that.
-    this.#cleanStart = cleanStart || this.#cleanStartOwed || (version === 4 && !this.persistent)
+    this.#cleanStart = cleanStart || this.#needsCleanStart || (version === 4 && !this.persistent)
     this.#will = will
     this.#serverSessionUnanswered = this.#serverSession
     this.#state = 'connecting'
@@ -168,7 +168,7 @@ export class MqttClient {
     if (this.#state !== 'online') return
     const packet: Packet = this.options.version === 5 ? { cmd: 'disconnect', reasonCode: 0 } : { cmd: 'disconnect' }
     this.#state = 'leaving'
-    this.#connection?.farewell(packet)
+    this.#connection?.closeWith(packet)
   }
 
   drop(how: 'reset' | 'vanish'): void {
@@ -231,7 +231,7 @@ export class MqttClient {
     }
     if (version === 5) packet.properties = { sessionExpiryInterval: sessionExpirySeconds, receiveMaximum, topicAliasMaximum }
     this.#connectingSinceMs = this.#world.nowMs
-    this.#cleanStartOwed = this.#cleanStart || this.#serverSession !== 'there' || this.#mayHaveExpired()
+    this.#needsCleanStart = this.#cleanStart || this.#serverSession !== 'there' || this.#mayHaveExpired()
     this.#observer.connectSent(id)
     if (will !== undefined) {
       const { topic, payload, qos, retain } = will.message
@@ -306,7 +306,7 @@ export class MqttClient {
       return
     }
     this.#checkPresent(packet.sessionPresent)
-    this.#cleanStartOwed = false
+    this.#needsCleanStart = false
     const serverDied = this.#deathsSeen !== this.#server.deaths
     this.#deathsSeen = this.#server.deaths
     this.#serverSession = 'there'
@@ -318,7 +318,7 @@ export class MqttClient {
       this.#subscribed.clear()
       this.#observer.sessionBegan(this.options.id)
     } else this.#observer.sessionResumed(this.options.id)
-    if (this.options.givesAliases) this.#aliases.begin(packet.properties?.topicAliasMaximum ?? 0)
+    if (this.options.assignsAliases) this.#aliases.begin(packet.properties?.topicAliasMaximum ?? 0)
     const { packets, repeated } = this.#outbound.begin(packet.properties?.receiveMaximum ?? RECEIVE_MAXIMUM_DEFAULT)
     for (const message of repeated) this.#observer.publishRepeated(message)
     for (const resent of packets) this.#send(resent)
@@ -342,7 +342,7 @@ export class MqttClient {
     if (!accepted) return
     const { qos, dup: duplicate, retain } = packet
     const lifetimeSeconds = packet.properties?.messageExpiryInterval
-    const tellsLifetime = this.options.version === 5
+    const supportsExpiry = this.options.version === 5
     const connectingSinceMs = this.#connectingSinceMs
     this.#observer.delivered(this.options.id, {
       topic,
@@ -351,7 +351,7 @@ export class MqttClient {
       duplicate,
       retain,
       lifetimeSeconds,
-      tellsLifetime,
+      supportsExpiry,
       connectingSinceMs,
     })
   }

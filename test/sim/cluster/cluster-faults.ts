@@ -22,7 +22,7 @@ export interface FaultTarget {
   running(): readonly FaultyNode[]
   leader(): FaultyNode | undefined
   canSpare(node: FaultyNode): boolean
-  ruin(node: FaultyNode): void
+  loseData(node: FaultyNode): void
 }
 
 export class ClusterFaults {
@@ -110,19 +110,19 @@ export class ClusterFaults {
     const lonely = random.chance(0.5) ? (this.#leaderOr(random)?.id ?? ids[0]) : undefined
     const left = new Set(lonely === undefined ? ids.filter(() => random.chance(0.5)) : [lonely])
     const direction = random.pick(['both', 'both', 'in', 'out'])
-    const ways: (readonly [number, number])[] = []
+    const links: (readonly [number, number])[] = []
     for (const a of ids) {
       for (const b of ids) {
         if (!left.has(a) || left.has(b)) continue
-        if (direction !== 'in') ways.push([a, b])
-        if (direction !== 'out') ways.push([b, a])
+        if (direction !== 'in') links.push([a, b])
+        if (direction !== 'out') links.push([b, a])
       }
     }
-    this.#note(`cut ${ways.map(([a, b]) => `${a}>${b}`).join(' ')}`)
-    for (const [a, b] of ways) this.#cluster.peers.cut(a, b)
+    this.#note(`cut ${links.map(([a, b]) => `${a}>${b}`).join(' ')}`)
+    for (const [a, b] of links) this.#cluster.peers.cut(a, b)
     this.#later(random.delayMs(random.pick([CUT_MS_MEAN, 4 * CUT_MS_MEAN])), () => {
       this.#note('restore')
-      for (const [a, b] of ways) this.#cluster.peers.restore(a, b)
+      for (const [a, b] of links) this.#cluster.peers.restore(a, b)
     })
   }
 
@@ -161,7 +161,7 @@ export class ClusterFaults {
 
   #lostDisk(random: SimRandom): void {
     const node = this.#any(random)
-    if (node !== undefined && this.#cluster.canSpare(node)) this.#cluster.ruin(node)
+    if (node !== undefined && this.#cluster.canSpare(node)) this.#cluster.loseData(node)
   }
 
   #later(delayMs: number, act: () => void): void {

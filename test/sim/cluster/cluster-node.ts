@@ -39,7 +39,7 @@ export interface MachineConditions {
   readonly disk: { readonly delayMs: number; readonly syncDelayMs: number }
 }
 
-export interface ClusterSurroundings {
+export interface ClusterDependencies {
   readonly world: World
   readonly peers: PeerNetwork
   /** The client-facing network. */
@@ -77,7 +77,7 @@ const OPERATION_MS_MAX = 30_000
 export class ClusterNode<P extends Program> {
   readonly id: number
   readonly time: NodeTime
-  readonly #surroundings: ClusterSurroundings
+  readonly #dependencies: ClusterDependencies
   readonly #random: SimRandom
   readonly #conditions: MachineConditions
   readonly #compose: ComposeProgram<P>
@@ -90,16 +90,16 @@ export class ClusterNode<P extends Program> {
   /** A disk that fails may end the process. */
   #exitAllowed = false
   #damaged = false
-  #ruined = false
+  #hasLostData = false
   #slowness = 1
   #storeSlowness = 1
   #stall: (DiskStall & { readonly endMs: number }) | undefined
 
-  constructor(id: number, surroundings: ClusterSurroundings, time: NodeTime, conditions: MachineConditions, compose: ComposeProgram<P>) {
+  constructor(id: number, dependencies: ClusterDependencies, time: NodeTime, conditions: MachineConditions, compose: ComposeProgram<P>) {
     this.id = id
     this.time = time
-    this.#surroundings = surroundings
-    this.#random = surroundings.world.random.stream(`node ${id}`)
+    this.#dependencies = dependencies
+    this.#random = dependencies.world.random.stream(`node ${id}`)
     this.#conditions = conditions
     this.#compose = compose
     const slowness = (): number => this.#storeSlowness
@@ -110,7 +110,7 @@ export class ClusterNode<P extends Program> {
       syncDelayMs: conditions.kv.syncDelayMs,
       stallMs: (isSync: boolean) => this.#stallMs('store', isSync),
     }
-    this.#kv = new SimKvStore(surroundings.world, this.#random.stream('kv'), kv)
+    this.#kv = new SimKvStore(dependencies.world, this.#random.stream('kv'), kv)
     this.#incarnation = new Incarnation(id, 0)
     this.#incarnation.end()
   }
@@ -124,7 +124,7 @@ export class ClusterNode<P extends Program> {
   }
 
   get paused(): boolean {
-    return this.#incarnation.pausedUntilUs > this.#surroundings.world.nowUs
+    return this.#incarnation.pausedUntilUs > this.#dependencies.world.nowUs
   }
 
   /** Whether the process has started and is not paused. */
@@ -157,13 +157,13 @@ export class ClusterNode<P extends Program> {
   }
 
   /** Whether the node has lost durable state and must never restart. */
-  get ruined(): boolean {
-    return this.#ruined
+  get hasLostData(): boolean {
+    return this.#hasLostData
   }
 
   /** Whether the node's data is untouched by faults. */
-  get sound(): boolean {
-    return !this.#ruined && !this.#damaged
+  get isIntact(): boolean {
+    return !this.#hasLostData && !this.#damaged
   }
 
   start(): void {
@@ -174,7 +174,7 @@ export class ClusterNode<P extends Program> {
     this.note('start')
     const ports = this.#ports(incarnation)
     const process = new Node(ports.clock, ports.logger)
-    const program = this.#compose(this.id, ports, this.#surroundings.peers.forIncarnation(incarnation))
+    const program = this.#compose(this.id, ports, this.#dependencies.peers.forIncarnation(incarnation))
     this.#process = process
     this.#program = program
     this.#run(incarnation, async () => {
@@ -213,12 +213,12 @@ export class ClusterNode<P extends Program> {
   pause(durationMs: number): void {
     if (!this.alive) return
     this.note(`pause ${durationMs.toFixed(0)} ms`)
-    this.#incarnation.pauseUntil(this.#surroundings.world.nowUs + Math.ceil(durationMs * 1000))
+    this.#incarnation.pauseUntil(this.#dependencies.world.nowUs + Math.ceil(durationMs * 1000))
   }
 
   /** Ends an infinite pause. */
   resume(): void {
-    if (this.#incarnation.pausedUntilUs === Number.POSITIVE_INFINITY) this.#surroundings.world.resume(this.#incarnation)
+    if (this.#incarnation.pausedUntilUs === Number.POSITIVE_INFINITY) this.#dependencies.world.resume(this.#incarnation)
   }
 
   /** The next sync of a file fails; the process must end itself (R48). */
@@ -251,7 +251,7 @@ export class ClusterNode<P extends Program> {
   /** Operations that began during a hang end with `durationMs`, even if the node is healed earlier. */
   stallDisk(stall: DiskStall, durationMs: number): void {
     this.note(`disk stalls for ${durationMs.toFixed(0)} ms: ${JSON.stringify(stall)}`)
-    this.#stall = { ...stall, endMs: this.#surroundings.world.nowMs + durationMs }
+    this.#stall = { ...stall, endMs: this.#dependencies.world.nowMs + durationMs }
   }
 
   /** Slows down the key-value store, and with it the applying of entries. */
@@ -287,10 +287,10 @@ export class ClusterNode<P extends Program> {
   }
 
   /** Marks the node's data as lost. It never runs again and must be replaced. */
-  ruin(): void {
+  loseData(): void {
     this.#end('crash')
-    if (this.#ruined) return
-    this.#ruined = true
+    if (this.#hasLostData) return
+    this.#hasLostData = true
     this.note('ruined')
   }
 
@@ -305,7 +305,7 @@ export class ClusterNode<P extends Program> {
   }
 
   note(text: string): void {
-    const { world } = this.#surroundings
+    const { world } = this.#dependencies
     if (world.trace.recording)
       world.trace.line(`${world.nowMs.toFixed(3).padStart(12)} node ${this.id}.${this.#incarnation.number}: ${text}`)
   }
@@ -316,8 +316,8 @@ export class ClusterNode<P extends Program> {
     this.#incarnation.end()
     this.#serving = false
     this.#program = undefined
-    this.#surroundings.peers.end(this.#incarnation, ending === 'crash')
-    this.#surroundings.network.end(this.#incarnation, ending === 'crash')
+    this.#dependencies.peers.end(this.#incarnation, ending === 'crash')
+    this.#dependencies.network.end(this.#incarnation, ending === 'crash')
     if (ending === 'crash') {
       this.#kv.crash()
       this.#disk = this.#disk.crash(this.#random.stream('power loss'))
@@ -337,14 +337,14 @@ export class ClusterNode<P extends Program> {
   #failed(error: unknown): void {
     this.note(`failed: ${messageOf(error)}`)
     const damageFound = this.#damaged && isPlatformError(error) && error.code === ERROR_CODES.dataDamaged
-    const isLeaving = isPlatformError(error, ERROR_CODES.refusedByPeer) && (this.#surroundings.isLeaving?.(this.id) ?? false)
-    if (damageFound) this.ruin()
+    const isLeaving = isPlatformError(error, ERROR_CODES.refusedByPeer) && (this.#dependencies.isLeaving?.(this.id) ?? false)
+    if (damageFound) this.loseData()
     else if (isLeaving || this.#exitAllowed || (isPlatformError(error) && error.code === ERROR_CODES.stopping)) this.#end('exit')
-    else this.#surroundings.world.fail(new SimFailure(`node ${this.id} ended itself: ${messageOf(error)}`, { cause: error }))
+    else this.#dependencies.world.fail(new SimFailure(`node ${this.id} ended itself: ${messageOf(error)}`, { cause: error }))
   }
 
   #ports(incarnation: Incarnation): Ports {
-    const { world, network, log, probe } = this.#surroundings
+    const { world, network, log, probe } = this.#dependencies
     const random = this.#random.stream('process')
     const clock: Clock = this.time.clock(world, incarnation, random.stream('turns'))
     return {
@@ -366,14 +366,14 @@ export class ClusterNode<P extends Program> {
   }
 
   #exit(incarnation: Incarnation, reason: Error): void {
-    const { world } = this.#surroundings
+    const { world } = this.#dependencies
     if (incarnation.alive) this.#failed(reason)
     world.processEnded()
     throw reason
   }
 
   #diskDelay(incarnation: Incarnation): (operation: DiskOperation) => Promise<void> {
-    const { world } = this.#surroundings
+    const { world } = this.#dependencies
     const random = this.#random.stream('disk')
     const { delayMs, syncDelayMs } = this.#conditions.disk
     return (operation) =>
@@ -386,6 +386,6 @@ export class ClusterNode<P extends Program> {
 
   #stallMs(target: 'files' | 'store', isSync: boolean): number {
     const stall = this.#stall
-    return stall === undefined ? 0 : stallDelayMs(stall, stall.endMs - this.#surroundings.world.nowMs, target, isSync)
+    return stall === undefined ? 0 : stallDelayMs(stall, stall.endMs - this.#dependencies.world.nowMs, target, isSync)
   }
 }

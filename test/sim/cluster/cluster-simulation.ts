@@ -21,7 +21,7 @@ import type { Scenario } from './scenarios.ts'
 import { SMALL_LOG, type Topology } from './topologies.ts'
 
 /** Calls of each client that must be answered. */
-const CALLS_OWED = 5
+const CALLS_REQUIRED = 5
 
 export interface ClusterOptions extends Partial<Reduction> {
   readonly seed: number
@@ -112,7 +112,7 @@ export class ClusterSimulation {
   /** Liveness check: a healed quorum must serve while the other nodes stay broken or get worse. */
   async #prove(operator: MembershipActor, random: SimRandom): Promise<void> {
     const { faults } = this.configuration
-    const changing = faults.membership !== undefined || this.#cluster.nodes().some((node) => !node.sound)
+    const changing = faults.membership !== undefined || this.#cluster.nodes().some((node) => !node.isIntact)
     const freezes = faults.frozen !== undefined && this.configuration.voters > 2
     if (changing || !freezes) {
       this.#cluster.heal()
@@ -181,7 +181,7 @@ export class ClusterSimulation {
 
   /** Waits until every client has completed several more calls. */
   #served(): Promise<void> {
-    const owed = this.#clients.map((client) => client.done + CALLS_OWED)
+    const owed = this.#clients.map((client) => client.done + CALLS_REQUIRED)
     return this.#until('every client is served', () => this.#clients.every((client, at) => client.done >= (owed[at] as number)))
   }
 
@@ -209,7 +209,7 @@ export class ClusterSimulation {
     const conf = this.#cluster.conf()
     if (conf === undefined) return []
     // Corruption may be detected only at the last start, when nodes are no longer replaced.
-    return [...conf.voters, ...conf.learners].filter((id) => this.#cluster.node(id)?.ruined === false)
+    return [...conf.voters, ...conf.learners].filter((id) => this.#cluster.node(id)?.hasLostData === false)
   }
 
   #keys(): readonly string[] {

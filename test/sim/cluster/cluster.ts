@@ -74,8 +74,8 @@ export class Cluster {
     const random = this.#random.stream(`machine ${id}`)
     const rate = 1 + (random.fraction() * 2 - 1) * configuration.driftMax
     const time = new NodeTime(rate, random.range(-HOUR_MS, HOUR_MS), configuration.turnMsMax)
-    const surroundings = { world, peers: this.peers, network: this.#network, log: this.#log, probe: this.#probe }
-    const node: RegisterNode = new ClusterNode(id, surroundings, time, configuration.machine, (_, ports, transport) =>
+    const dependencies = { world, peers: this.peers, network: this.#network, log: this.#log, probe: this.#probe }
+    const node: RegisterNode = new ClusterNode(id, dependencies, time, configuration.machine, (_, ports, transport) =>
       composeRegisters(id, this.#initial, ports, transport, configuration, this.#observers(id)),
     )
     this.#nodes.set(id, node)
@@ -127,13 +127,13 @@ export class Cluster {
   }
 
   /** Marks a node's data as lost. */
-  ruin(node: RegisterNode): void {
-    node.ruin()
+  loseData(node: RegisterNode): void {
+    node.loseData()
     this.checker.lost(node.id)
   }
 
   /** Replaces a stopped node's data with an earlier copy or an empty disk. */
-  turnBack(node: RegisterNode, copy: DataCopy | undefined): void {
+  rollBack(node: RegisterNode, copy: DataCopy | undefined): void {
     node.replaceData(copy)
     this.checker.lost(node.id)
   }
@@ -156,14 +156,14 @@ export class Cluster {
   canSpare(node: RegisterNode): boolean {
     const conf = this.conf()
     if (conf === undefined || this.membershipOpen || conf.outgoing.length > 0) return false
-    const sound = conf.voters.filter((id) => id !== node.id && this.#nodes.get(id)?.sound && this.knows(id, conf))
-    return isQuorum(conf, new Set(sound))
+    const isIntact = conf.voters.filter((id) => id !== node.id && this.#nodes.get(id)?.isIntact && this.knows(id, conf))
+    return isQuorum(conf, new Set(isIntact))
   }
 
   /** Whether a node runs with this membership. A node that missed the last change still needs the previous voters. */
   knows(id: NodeId, conf: ConfState): boolean {
     const node = this.#nodes.get(id)
-    const status = node === undefined || node.ruined ? undefined : this.statusOf(node)
+    const status = node === undefined || node.hasLostData ? undefined : this.statusOf(node)
     return status !== undefined && JSON.stringify(status.conf) === JSON.stringify(conf)
   }
 
@@ -178,7 +178,7 @@ export class Cluster {
       const status = this.statusOf(node)
       const state = this.#retired.has(node.id)
         ? 'retired'
-        : node.ruined
+        : node.hasLostData
           ? 'ruined'
           : node.paused
             ? 'paused'
@@ -231,7 +231,7 @@ export class Cluster {
     const incarnation = this.world.eventIncarnation
     const node = incarnation === undefined ? undefined : this.#nodes.get(incarnation.node)
     if (node === undefined || node.incarnation !== incarnation) return
-    if (node.ruined) this.checker.lost(node.id)
+    if (node.hasLostData) this.checker.lost(node.id)
     const status = this.statusOf(node)
     if (status !== undefined) this.checker.status(node.id, node.incarnation.number, status)
   }
@@ -239,12 +239,13 @@ export class Cluster {
   /** Restarts failed nodes after a delay. */
   #supervise(): void {
     for (const node of this.nodes()) {
-      if (node.alive || node.ruined || this.#retired.has(node.id) || this.#frozen.has(node.id) || this.#restarting.has(node.id)) continue
+      if (node.alive || node.hasLostData || this.#retired.has(node.id) || this.#frozen.has(node.id) || this.#restarting.has(node.id))
+        continue
       this.#restarting.add(node.id)
       const delayMs = node.incarnation.number === 0 ? this.#random.fraction() * 500 : this.#random.delayMs(RESTART_MS_MEAN)
       this.world.schedule('fault', undefined, delayMs, () => {
         this.#restarting.delete(node.id)
-        if (!node.alive && !node.ruined && !this.#retired.has(node.id) && !this.#frozen.has(node.id)) node.start()
+        if (!node.alive && !node.hasLostData && !this.#retired.has(node.id) && !this.#frozen.has(node.id)) node.start()
       })
     }
     this.world.schedule('fault', undefined, SUPERVISE_MS, () => this.#supervise())

@@ -17,7 +17,7 @@ export interface MembershipPeriods {
 
 const REPAIR_MS = 1_000
 /** The probability that a second change is requested concurrently. */
-const HASTY_RATIO = 0.3
+const CONCURRENT_CHANGE_RATIO = 0.3
 
 export class MembershipActor {
   readonly #cluster: Cluster
@@ -81,7 +81,7 @@ export class MembershipActor {
       const view = this.#view()
       const change = view === undefined || this.#calls > 0 || view.conf.outgoing.length > 0 ? undefined : this.#draw(view.conf)
       if (view !== undefined && change !== undefined) this.#change(view.leader, change)
-      if (view !== undefined && change !== undefined && this.#hasty.chance(HASTY_RATIO)) this.#changeToo(view.leader, view.conf)
+      if (view !== undefined && change !== undefined && this.#hasty.chance(CONCURRENT_CHANGE_RATIO)) this.#changeToo(view.leader, view.conf)
       this.#again(this.#settling ? REPAIR_MS : (this.#periods.membershipMs ?? REPAIR_MS))
     })
   }
@@ -106,16 +106,16 @@ export class MembershipActor {
   /** Chooses the next change: replaces a lost node first, and otherwise keeps a quorum of intact members. */
   #draw(conf: ConfState): ConfChange | undefined {
     const members = this.#members(conf)
-    const ruined = members.find((id) => this.#cluster.node(id)?.ruined)
+    const hasLostData = members.find((id) => this.#cluster.node(id)?.hasLostData)
     const learner = conf.learners.find((id) => this.#isCaughtUp(id))
-    if (ruined !== undefined) {
-      if (!conf.voters.includes(ruined)) return [{ kind: 'remove', node: ruined }]
+    if (hasLostData !== undefined) {
+      if (!conf.voters.includes(hasLostData)) return [{ kind: 'remove', node: hasLostData }]
       if (learner !== undefined && this.#random.chance(0.5))
         return [
           { kind: 'addVoter', node: learner },
-          { kind: 'remove', node: ruined },
+          { kind: 'remove', node: hasLostData },
         ]
-      if (conf.voters.length > 1 && this.#random.chance(0.3)) return [{ kind: 'remove', node: ruined }]
+      if (conf.voters.length > 1 && this.#random.chance(0.3)) return [{ kind: 'remove', node: hasLostData }]
       return learner === undefined ? this.#addLearner(members) : [{ kind: 'addVoter', node: learner }]
     }
     if (this.#settling || this.#periods.membershipMs === undefined) {
@@ -129,7 +129,7 @@ export class MembershipActor {
   #drawFreely(conf: ConfState, members: readonly NodeId[], learner: NodeId | undefined): ConfChange | undefined {
     const { voters } = conf
     // One node may turn out to be corrupt when it starts, so the others must remain.
-    if (!voters.every((id) => this.#cluster.node(id)?.sound)) return undefined
+    if (!voters.every((id) => this.#cluster.node(id)?.isIntact)) return undefined
     const voter = this.#random.pick(voters)
     const canLeave = voters.length > 2
     switch (this.#random.range(0, 5)) {
@@ -167,7 +167,7 @@ export class MembershipActor {
 
   #addLearner(members: readonly NodeId[]): ConfChange | undefined {
     if (members.length >= MEMBERS_MAX) return undefined
-    if (this.#spare === undefined || this.#spare.ruined || this.#cluster.isRetired(this.#spare.id)) {
+    if (this.#spare === undefined || this.#spare.hasLostData || this.#cluster.isRetired(this.#spare.id)) {
       if (this.#cluster.nextId() > MACHINES_MAX) return undefined
       this.#spare = this.#cluster.add(this.#cluster.nextId())
     }
@@ -212,7 +212,7 @@ export class MembershipActor {
   #isCaughtUp(id: NodeId): boolean {
     const node = this.#cluster.node(id)
     const status = node === undefined ? undefined : this.#cluster.statusOf(node)
-    return status !== undefined && !node?.ruined && status.applied > 0 && status.applied + 10 >= this.#cluster.checker.commit
+    return status !== undefined && !node?.hasLostData && status.applied > 0 && status.applied + 10 >= this.#cluster.checker.commit
   }
 
   #members({ voters, learners, outgoing }: ConfState): readonly NodeId[] {

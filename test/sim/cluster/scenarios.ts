@@ -42,7 +42,7 @@ export const SCENARIOS: readonly Scenario[] = [
       cluster.peers.cut(cast.x.id, cast.a.id)
       comeBack(stage, cast, cast.copy)
       await stage.runFor(stage.electionMs / 2)
-      await tempt(stage, cast)
+      await provokeElection(stage, cast)
     },
   },
   {
@@ -61,7 +61,7 @@ export const SCENARIOS: readonly Scenario[] = [
       comeBack(stage, cast, cast.copy)
       await stage.until('the leader leads again', () => cluster.statusOf(cast.a)?.role === 'leader')
       await stage.runFor(stage.electionMs / 2)
-      await tempt(stage, cast)
+      await provokeElection(stage, cast)
     },
   },
   {
@@ -74,7 +74,7 @@ export const SCENARIOS: readonly Scenario[] = [
       await stage.runFor(stage.electionMs)
       isolate(stage.cluster, cast.a.id)
       if (!cast.x.alive) cast.x.start()
-      await tempt(stage, cast)
+      await provokeElection(stage, cast)
     },
   },
   {
@@ -85,7 +85,7 @@ export const SCENARIOS: readonly Scenario[] = [
       const cast = await begin(stage)
       isolate(stage.cluster, cast.a.id)
       comeBack(stage, cast, undefined)
-      await tempt(stage, cast)
+      await provokeElection(stage, cast)
     },
   },
   {
@@ -95,8 +95,8 @@ export const SCENARIOS: readonly Scenario[] = [
     play: async (stage) => {
       const cast = await begin(stage)
       comeBack(stage, cast, undefined)
-      await stage.until('the empty node has ended', () => cast.x.ruined)
-      await tempt(stage, cast)
+      await stage.until('the empty node has ended', () => cast.x.hasLostData)
+      await provokeElection(stage, cast)
     },
   },
   {
@@ -142,12 +142,12 @@ export const SCENARIOS: readonly Scenario[] = [
 function restartTorn(cluster: Cluster, nodes: readonly RegisterNode[]): void {
   for (const node of nodes) {
     node.kill()
-    cluster.turnBack(node, withTornTails(node.copyData()))
+    cluster.rollBack(node, withTornTails(node.copyData()))
     node.start()
   }
 }
 
-interface Cast {
+interface NodeRoles {
   readonly a: RegisterNode
   readonly b: RegisterNode
   readonly x: RegisterNode
@@ -155,7 +155,7 @@ interface Cast {
   readonly copy: DataCopy
 }
 
-async function begin(stage: Stage): Promise<Cast> {
+async function begin(stage: Stage): Promise<NodeRoles> {
   const { cluster } = stage
   const a = must(cluster.leader(), 'the scenario begins with a leader')
   const [b, x] = cluster.nodes().filter((node) => node !== a) as [RegisterNode, RegisterNode]
@@ -172,14 +172,14 @@ async function begin(stage: Stage): Promise<Cast> {
 }
 
 /** X dies, and is started at once on other data. */
-function comeBack({ cluster }: Stage, { x }: Cast, data: DataCopy | undefined): void {
+function comeBack({ cluster }: Stage, { x }: NodeRoles, data: DataCopy | undefined): void {
   x.kill()
-  cluster.turnBack(x, data)
+  cluster.rollBack(x, data)
   x.start()
 }
 
 /** Connects B and X without A for many election timeouts. Then heals the network, and the remaining nodes must serve. */
-async function tempt(stage: Stage, { a, b, x }: Cast): Promise<void> {
+async function provokeElection(stage: Stage, { a, b, x }: NodeRoles): Promise<void> {
   const { cluster } = stage
   isolate(cluster, a.id)
   for (const [from, to] of [

@@ -3,7 +3,7 @@
 import type { Ports } from '#base/port/ports'
 import type { LogId } from '#contract/client/engine-client'
 import type { EngineService } from '#engine'
-import { SimNode, type Surroundings } from '../node.ts'
+import { type NodeDependencies, SimNode } from '../node.ts'
 import { EPOCH_MS } from '../port/clock.ts'
 import type { SimRandom } from '../world/random.ts'
 import { LogChecker, RecordBook } from './checker/log-checker.ts'
@@ -24,7 +24,7 @@ export interface EngineProcess {
 export class EngineNode {
   readonly machine: SimNode
   readonly rules: RemovalRules
-  readonly #surroundings: Surroundings
+  readonly #dependencies: NodeDependencies
   readonly #configuration: EngineSimConfiguration
   readonly #meta: FakeMeta
   readonly #random: SimRandom
@@ -38,17 +38,17 @@ export class EngineNode {
   readonly #memory = new Map<number, Map<string, LogChecker>>()
   #damages = 0
 
-  constructor(surroundings: Surroundings, configuration: EngineSimConfiguration, meta: FakeMeta) {
-    this.#surroundings = surroundings
+  constructor(dependencies: NodeDependencies, configuration: EngineSimConfiguration, meta: FakeMeta) {
+    this.#dependencies = dependencies
     this.#configuration = configuration
     this.#meta = meta
-    this.#random = surroundings.world.random.stream('engine node')
+    this.#random = dependencies.world.random.stream('engine node')
     this.rules = new RemovalRules(configuration.engine, configuration.workload.retainRatio > 0)
-    this.machine = new SimNode(1, surroundings, configuration.node, (ports) => this.#compose(ports))
+    this.machine = new SimNode(1, dependencies, configuration.node, (ports) => this.#compose(ports))
   }
 
   get nowMs(): number {
-    return this.#surroundings.world.nowMs
+    return this.#dependencies.world.nowMs
   }
 
   get records(): number {

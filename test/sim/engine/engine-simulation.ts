@@ -104,16 +104,16 @@ export class EngineSimulation {
   #createActors(): void {
     const { world, configuration } = this
     const { workload } = configuration
-    const surroundings = { world, node: this.#node, plan: this.#plan, workload }
+    const dependencies = { world, node: this.#node, plan: this.#plan, workload }
     const random = world.random.stream('actors')
-    for (let at = 1; at <= workload.producers; at++) this.#actors.push(new ProducerActor(surroundings, random.stream(`producer ${at}`), at))
+    for (let at = 1; at <= workload.producers; at++) this.#actors.push(new ProducerActor(dependencies, random.stream(`producer ${at}`), at))
     for (let at = 1; at <= workload.sequencers; at++)
-      this.#actors.push(new SequenceActor(surroundings, random.stream(`sequencer ${at}`), 100 + at))
-    for (let at = 1; at <= this.#packers; at++) this.#actors.push(new PackedActor(surroundings, random.stream(`packer ${at}`), at))
+      this.#actors.push(new SequenceActor(dependencies, random.stream(`sequencer ${at}`), 100 + at))
+    for (let at = 1; at <= this.#packers; at++) this.#actors.push(new PackedActor(dependencies, random.stream(`packer ${at}`), at))
     for (let at = 1; at <= workload.readers; at++)
-      this.#readers.push(new ReaderActor(surroundings, random.stream(`reader ${at}`), workload.actionMs))
-    this.#actors.push(...this.#readers, new FollowerActor(surroundings, random.stream('follower')))
-    if (workload.removalMs !== undefined) this.#actors.push(new RemoverActor(surroundings, random.stream('remover'), workload.removalMs))
+      this.#readers.push(new ReaderActor(dependencies, random.stream(`reader ${at}`), workload.actionMs))
+    this.#actors.push(...this.#readers, new FollowerActor(dependencies, random.stream('follower')))
+    if (workload.removalMs !== undefined) this.#actors.push(new RemoverActor(dependencies, random.stream('remover'), workload.removalMs))
   }
 
   /** Checks every log in full. Only the engine's background work may still be running. */

@@ -28,7 +28,7 @@ export class FakeMeta {
   readonly #values = new Map<string, RetainedValue>()
   readonly #logs = new Map<string, CataloguedLog>()
   #nextId: LogId = 0
-  #awayUntilMs = 0
+  #downUntilMs = 0
   #healed = false
 
   constructor(world: World, random: SimRandom, conditions: RetainConditions) {
@@ -46,7 +46,7 @@ export class FakeMeta {
   /** Ends delays and outages. */
   heal(): void {
     this.#healed = true
-    this.#awayUntilMs = 0
+    this.#downUntilMs = 0
   }
 
   /** One process's handle on the service. Its pending calls end with the process. */
@@ -65,7 +65,7 @@ export class FakeMeta {
     const slow = !this.#healed && random.chance(this.#conditions.slowRatio)
     const delayMs = slow ? random.fraction() * SLOW_MS_MAX : random.delayMs(this.#conditions.delayMs)
     const early = random.chance(0.5)
-    const away = this.#world.nowMs < this.#awayUntilMs
+    const away = this.#world.nowMs < this.#downUntilMs
     const code = random.pick(REFUSALS)
     const isDone = !away || (code === ERROR_CODES.outcomeUnknown && random.chance(0.5))
     let answer = isDone && early ? work() : undefined
@@ -77,7 +77,7 @@ export class FakeMeta {
 
   /** Waits for the end of an outage: a node does not start without meta. */
   async #catalogue(clock: Clock): Promise<LogCatalogue> {
-    const delayMs = Math.max(0, this.#awayUntilMs - this.#world.nowMs) + this.#random.delayMs(this.#conditions.delayMs)
+    const delayMs = Math.max(0, this.#downUntilMs - this.#world.nowMs) + this.#random.delayMs(this.#conditions.delayMs)
     await new Promise<void>((resolve) => clock.after(delayMs, resolve))
     return { logs: [...this.#logs.values()].sort((a, b) => a.id - b.id), nextId: this.#nextId }
   }
@@ -112,7 +112,7 @@ export class FakeMeta {
     if (outageMs === undefined) return
     this.#world.schedule('fault', undefined, this.#random.delayMs(outageMs), () => {
       if (this.#healed) return
-      this.#awayUntilMs = this.#world.nowMs + this.#random.fraction() * OUTAGE_MS_MAX
+      this.#downUntilMs = this.#world.nowMs + this.#random.fraction() * OUTAGE_MS_MAX
       this.#scheduleOutage()
     })
   }

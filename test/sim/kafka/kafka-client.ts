@@ -84,7 +84,7 @@ export class KafkaClient {
       const port = this.#ports.get(key) ?? (await this.#discover(call.to))
       if (port === undefined) continue
       this.#ports.set(key, port)
-      if (call.onStray !== undefined && cluster.isUnderFire && random.chance(configuration.duplicateRatio)) this.sendLate(call)
+      if (call.onStray !== undefined && cluster.isInFaultPhase && random.chance(configuration.duplicateRatio)) this.sendLate(call)
       const response = await this.#connectionTo(port).send(call)
       const result = response && call.result(response)
       if (result !== undefined && !RETRIABLE.includes(result.error)) {

@@ -78,7 +78,7 @@ export class Transformer {
   async #transform({ partition, to, records }: Page): Promise<boolean> {
     const { random, ledger, cluster } = this.#client.context
     const producer = this.#producer
-    const isCommit = !(cluster.isUnderFire && random.chance(ABORT_RATIO))
+    const isCommit = !(cluster.isInFaultPhase && random.chance(ABORT_RATIO))
     const transaction: Transaction = { status: 'uncommitted' }
     await producer.begin()
     for (const [index, inputs] of groupBy(records, () => random.pick(PARTITIONS))) {
@@ -103,7 +103,7 @@ export class Transformer {
 
   #isFaultDue(): boolean {
     const { random, cluster, configuration } = this.#client.context
-    return cluster.isUnderFire && random.chance(configuration.applicationFaultRatio)
+    return cluster.isInFaultPhase && random.chance(configuration.applicationFaultRatio)
   }
 
   async #injectFault(): Promise<void> {

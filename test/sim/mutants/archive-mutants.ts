@@ -7,7 +7,7 @@ const SEEDS_MAX = 200
 
 type ArchiveMutant = Pick<Mutant, 'name' | 'file' | 'from' | 'to' | 'expected' | 'seedFirst'>
 
-const PLANTED: readonly ArchiveMutant[] = [
+const INJECTED: readonly ArchiveMutant[] = [
   {
     name: 'archive-takes-packs-without-a-fence',
     file: 'src/engine/log/archived/archive-table.js',
@@ -122,7 +122,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
 ]
 
-export const ARCHIVE_MUTANTS: readonly Mutant[] = PLANTED.map((planted) => ({
+export const ARCHIVE_MUTANTS: readonly Mutant[] = INJECTED.map((planted) => ({
   ...planted,
   rule: 'archives',
   hunt: 'archive',

@@ -26,7 +26,7 @@ const SEEDS_MAX = 200
 
 type EngineMutant = Pick<Mutant, 'name' | 'rule' | 'file' | 'from' | 'to' | 'seedFirst'>
 
-const PLANTED: readonly EngineMutant[] = [
+const INJECTED: readonly EngineMutant[] = [
   {
     name: 'retention-passes-the-retained-watermark',
     rule: 'L28',
@@ -205,7 +205,7 @@ const PLANTED: readonly EngineMutant[] = [
   },
 ]
 
-export const ENGINE_MUTANTS: readonly Mutant[] = PLANTED.map((planted) => ({
+export const ENGINE_MUTANTS: readonly Mutant[] = INJECTED.map((planted) => ({
   ...planted,
   hunt: 'engine',
   expected: CHECKERS,

@@ -103,7 +103,7 @@ export class PartitionSimulation {
     if (!this.#random.chance(0.5 / this.configuration.cluster.voters)) return
     const ending = this.#random.pick(['crash', 'crash', 'kill', 'stop'] as const)
     const delayMs = this.#random.fraction() * MOVE_SYNCS * this.configuration.cluster.machine.disk.syncDelayMs
-    this.world.schedule('fault', undefined, delayMs, () => void (nodes.isUnderFire && node?.[ending]()))
+    this.world.schedule('fault', undefined, delayMs, () => void (nodes.isInFaultPhase && node?.[ending]()))
   }
 
   /** No request wakes a group while a step is awaited. */

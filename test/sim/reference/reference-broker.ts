@@ -164,7 +164,7 @@ export class ReferenceBroker implements Component {
   /** The client is gone. */
   #leave(session: StoredSession, willIsDue: boolean): void {
     session.connected = false
-    session.awaySinceMs = this.#ports.clock.realtime()
+    session.offlineSinceMs = this.#ports.clock.realtime()
     if (!willIsDue && this.#bug !== 'publishes the will after a farewell') session.will = undefined
     if (session.expirySeconds === 0) this.#endSession(session)
     else if (session.will?.delaySeconds === 0 || this.#bug === 'ignores the will delay') this.#publishWill(session)
@@ -174,11 +174,11 @@ export class ReferenceBroker implements Component {
 
   /** Publishes the will and ends the session when their times come, unless the client is back. */
   #watch(session: StoredSession): void {
-    const since = session.awaySinceMs
+    const since = session.offlineSinceMs
     const elapsedMs = this.#ports.clock.realtime() - since
     const later = (seconds: number, act: () => void): void => {
       this.#ports.clock.after(Math.max(0, seconds * 1000 - elapsedMs), () => {
-        if (!session.connected && session.awaySinceMs === since && this.#state.sessions.includes(session)) act()
+        if (!session.connected && session.offlineSinceMs === since && this.#state.sessions.includes(session)) act()
       })
     }
     if (session.will !== undefined) later(Math.min(session.will.delaySeconds, session.expirySeconds), () => this.#publishWill(session))

@@ -48,7 +48,7 @@ export interface StoredSession {
   /** The maximum number of in-flight messages. */
   window: number
   connected: boolean
-  awaySinceMs: number
+  offlineSinceMs: number
   will: StoredWill | undefined
 }
 
@@ -78,7 +78,7 @@ export function newSession(id: string): StoredSession {
     expirySeconds: 0,
     window: WINDOW_DEFAULT,
     connected: false,
-    awaySinceMs: 0,
+    offlineSinceMs: 0,
     will: undefined,
   }
 }
@@ -104,7 +104,7 @@ export function attach(session: StoredSession, packet: IConnectPacket): void {
 
 export function hasExpired(session: StoredSession, nowMs: number): boolean {
   if (session.connected || session.expirySeconds === EXPIRY_NEVER_SECONDS) return false
-  return nowMs >= session.awaySinceMs + session.expirySeconds * 1000
+  return nowMs >= session.offlineSinceMs + session.expirySeconds * 1000
 }
 
 /** The highest QoS of the matching subscriptions; undefined when none matches. */

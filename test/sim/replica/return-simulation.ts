@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Replicas of stripes, partitions, a queue log and meta groups leave their nodes and return, because an operator drains nodes and takes
 // them back. Nodes die at each step of that, disks stall and snapshots are slow, so that background work outlasts its replica.
-import type { BrokerNode, ClusterOrder } from '../cluster/broker/broker-cluster.ts'
+import type { BrokerNode, ClusterCommand } from '../cluster/broker/broker-cluster.ts'
 import type { BrokerConfiguration } from '../cluster/broker/broker-configuration.ts'
 import { LivenessBroken } from '../cluster/liveness.ts'
 import { calm } from '../cluster/network/conditions.ts'
@@ -110,7 +110,7 @@ export class ReturnSimulation {
   }
 
   /** Retries a command that a kill has interrupted. */
-  async #order(order: ClusterOrder): Promise<void> {
+  async #order(order: ClusterCommand): Promise<void> {
     const { nodes, run } = this.#cluster
     for (let attempt = 0; attempt < ORDER_ATTEMPTS; attempt++) if (await run.finish('an order ends', nodes.order(order))) return
     throw new LivenessBroken(`the order ${JSON.stringify(order)} keeps failing\n  ${nodes.describe()}`)
@@ -124,7 +124,7 @@ export class ReturnSimulation {
   async #runFaults(): Promise<void> {
     const { nodes } = this.#cluster
     const stalls = this.world.random.stream('return stalls')
-    nodes.beginTrouble()
+    nodes.beginFaultPhase()
     for (const endMs = this.world.nowMs + DURATION_MS; this.world.nowMs < endMs; ) {
       await this.world.runFor(2 * STALL_MS.every * stalls.fraction())
       this.#setSnapshotSpeed(stalls.chance(0.2) ? 'slow' : 'quick')

@@ -19,7 +19,7 @@ export interface ActorOptions {
   readonly steady: readonly ClientSubscription[]
   readonly publishes: boolean
   /** Whether the client never disconnects voluntarily. */
-  readonly faithful: boolean
+  readonly staysConnected: boolean
   /** Never asks for a clean start. */
   readonly keepsSession: boolean
 }
@@ -101,7 +101,7 @@ export class ClientActor {
 
   #allows(action: keyof ActionWeights): boolean {
     if (action === 'publish') return this.#options.publishes
-    return !this.#options.faithful || action === 'subscribe' || action === 'stall'
+    return !this.#options.staysConnected || action === 'subscribe' || action === 'stall'
   }
 
   #perform(action: keyof ActionWeights): void {

@@ -12,7 +12,7 @@ const WATCH_MS = 500
 const PAUSE_MS_MAX = 8_000
 const FULL_MS_MAX = 3_000
 /** The maximum free space on a disk that is about to fill up. */
-const ROOM_BYTES_MAX = 20_000
+const FREE_BYTES_MAX = 20_000
 
 export class FaultSchedule {
   readonly #world: World
@@ -47,7 +47,7 @@ export class FaultSchedule {
   }
 
   /** Each fault kind has its own random stream. */
-  #repeat(periodMs: number | undefined, strike: () => void): void {
+  #repeat(periodMs: number | undefined, injectFault: () => void): void {
     if (periodMs === undefined) return
     const random = this.#random.stream('period')
     const next = (): void => {
@@ -55,7 +55,7 @@ export class FaultSchedule {
         if (this.#healed) return
         if (this.#node.alive) {
           this.#faults++
-          strike()
+          injectFault()
         }
         next()
       })
@@ -68,7 +68,7 @@ export class FaultSchedule {
   }
 
   #fillDisk(): void {
-    this.#node.limitDisk(this.#random.range(0, ROOM_BYTES_MAX))
+    this.#node.limitDisk(this.#random.range(0, FREE_BYTES_MAX))
     this.#world.schedule('fault', undefined, this.#random.fraction() * FULL_MS_MAX, () => {
       if (!this.#healed) this.#node.limitDisk(undefined)
     })

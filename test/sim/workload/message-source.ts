@@ -18,13 +18,13 @@ export class MessageSource {
   readonly #delays: SimRandom
   readonly #lifetimes: SimRandom
   /** Whether the publisher's MQTT version has a Message Expiry Interval. */
-  readonly #tellsLifetime: boolean
+  readonly #supportsExpiry: boolean
   #sequence = 0
 
-  constructor(random: SimRandom, configuration: WorkloadConfiguration, publisher: string, tellsLifetime: boolean) {
+  constructor(random: SimRandom, configuration: WorkloadConfiguration, publisher: string, supportsExpiry: boolean) {
     this.#random = random
     this.#lifetimes = random.stream('lifetimes')
-    this.#tellsLifetime = tellsLifetime
+    this.#supportsExpiry = supportsExpiry
     this.#delays = random.stream('delays')
     this.#configuration = configuration
     this.#publisher = publisher
@@ -44,7 +44,7 @@ export class MessageSource {
     const removes = retain && random.chance(0.15)
     const message = this.#message(this.#publisher, topic, removes ? 1 : random.pick(QOS), retain, removes)
     if (delayed) return { ...message, delaySeconds: this.#delays.pick(DELAYS_SECONDS) }
-    const expires = this.#tellsLifetime && !removes && this.#lifetimes.chance(this.#configuration.expiryRatio)
+    const expires = this.#supportsExpiry && !removes && this.#lifetimes.chance(this.#configuration.expiryRatio)
     return expires ? { ...message, expirySeconds: this.#lifetimes.pick(LIFETIMES_SECONDS) } : message
   }
 

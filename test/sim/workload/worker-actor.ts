@@ -9,7 +9,7 @@ import type { World } from '../world/world.ts'
 export interface WorkerOptions {
   readonly qos: Qos
   /** Keeps its session and its subscription for the whole run. */
-  readonly keeper: boolean
+  readonly isPermanent: boolean
   /** Mean time between two departures; undefined for a worker that never leaves by itself. */
   readonly leavesMs: number | undefined
 }
@@ -49,9 +49,9 @@ export class WorkerActor {
 
   #act(): void {
     const { client } = this
-    const { leavesMs, keeper } = this.#options
+    const { leavesMs, isPermanent } = this.#options
     if (client.state === 'offline') {
-      const cleanStart = !keeper && !this.#settling && this.#random.chance(0.2)
+      const cleanStart = !isPermanent && !this.#settling && this.#random.chance(0.2)
       client.connect(cleanStart, undefined)
     } else if (client.state === 'online' && client.ready && !client.isSubscribed(this.#checker.name)) {
       client.subscribe([{ filter: this.#checker.name, qos: this.#options.qos }])
@@ -62,8 +62,8 @@ export class WorkerActor {
 
   #leave(): void {
     const { client } = this
-    const ways = ['disconnect', 'reset', 'vanish', 'takeover', ...(this.#options.keeper ? [] : ['unsubscribe'])] as const
-    switch (this.#random.pick(ways)) {
+    const links = ['disconnect', 'reset', 'vanish', 'takeover', ...(this.#options.isPermanent ? [] : ['unsubscribe'])] as const
+    switch (this.#random.pick(links)) {
       case 'disconnect':
         client.disconnect()
         break

@@ -43,7 +43,7 @@ function twoSessions(isCluster: boolean): DeliveryOracle {
 }
 
 function deliver(oracle: DeliveryOracle, sequences: readonly number[]): void {
-  const fields = { duplicate: false, lifetimeSeconds: undefined, tellsLifetime: true, connectingSinceMs: 0 }
+  const fields = { duplicate: false, lifetimeSeconds: undefined, supportsExpiry: true, connectingSinceMs: 0 }
   for (const sequence of sequences) oracle.delivered('listener', { ...messageOf(sequence), ...fields, retain: false })
 }
 

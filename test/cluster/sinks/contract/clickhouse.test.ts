@@ -9,44 +9,44 @@ import { behindRateLimiter } from './rate-limiter.ts'
 import { linesIn } from './record-files.ts'
 import { sinkContract } from './sink-contract.ts'
 
-const MISFIT = /does not fit the column v/
+const INVALID_PAYLOAD = /does not fit the column v/
 const COLUMNS: ColumnCases = {
   UInt8: [
     ['255', '255'],
     ['21.0', '21'],
     ['"7"', '7'],
     ['true', '1'],
-    ['256', MISFIT],
-    ['-1', MISFIT],
-    ['21.5', MISFIT],
-    ['null', MISFIT],
+    ['256', INVALID_PAYLOAD],
+    ['-1', INVALID_PAYLOAD],
+    ['21.5', INVALID_PAYLOAD],
+    ['null', INVALID_PAYLOAD],
   ],
   Int64: [
     ['-9007199254740993', '-9007199254740993'],
     ['1e3', '1000'],
-    ['9223372036854775808', MISFIT],
+    ['9223372036854775808', INVALID_PAYLOAD],
   ],
   UInt64: [['18446744073709551615', '18446744073709551615']],
   'Nullable(Int16)': [
     ['null', '\\N'],
     ['-5', '-5'],
-    ['40000', MISFIT],
+    ['40000', INVALID_PAYLOAD],
   ],
   Float32: [
     ['21.5', '21.5'],
-    ['16777217', MISFIT],
-    ['1e39', MISFIT],
+    ['16777217', INVALID_PAYLOAD],
+    ['1e39', INVALID_PAYLOAD],
   ],
   Float64: [
     ['48.137154', '48.137154'],
-    ['9007199254740993', MISFIT],
-    ['12E45678', MISFIT],
+    ['9007199254740993', INVALID_PAYLOAD],
+    ['12E45678', INVALID_PAYLOAD],
   ],
   'Decimal(18, 2)': [
     ['1234567890123456.78', '1234567890123456.78'],
     ['1.250', '1.25'],
-    ['1.255', MISFIT],
-    ['1e16', MISFIT],
+    ['1.255', INVALID_PAYLOAD],
+    ['1e16', INVALID_PAYLOAD],
   ],
   String: [
     ['"温度"', '温度'],
@@ -59,20 +59,20 @@ const COLUMNS: ColumnCases = {
   ],
   Date: [
     ['"2026-01-31"', '2026-01-31'],
-    ['"1960-01-01"', MISFIT],
-    ['"2026-02-30"', MISFIT],
+    ['"1960-01-01"', INVALID_PAYLOAD],
+    ['"2026-02-30"', INVALID_PAYLOAD],
   ],
   DateTime: [
     ['1769851800', '2026-01-31 09:30:00'],
     ['1769851801000', '2026-01-31 09:30:01'],
     ['"2026-01-31T10:30:02+01:00"', '2026-01-31 09:30:02'],
     ['"2026-01-31 09:30:03"', '2026-01-31 09:30:03'],
-    ['1769851800500', MISFIT],
-    ['"2200-01-01T00:00:00Z"', MISFIT],
+    ['1769851800500', INVALID_PAYLOAD],
+    ['"2200-01-01T00:00:00Z"', INVALID_PAYLOAD],
   ],
   'Array(UInt8)': [
     ['[1,2]', '[1,2]'],
-    ['[1,300]', MISFIT],
+    ['[1,300]', INVALID_PAYLOAD],
   ],
 }
 

@@ -4,7 +4,7 @@ import { isUtf8 } from 'node:buffer'
 import { type TestContext, test } from 'node:test'
 import { INFLUXDB_SINK } from '../../../../src/connector/sink/influxdb/influxdb-sink.ts'
 import { until } from '../../eventually.ts'
-import { openSink, recordAt, writePatiently } from '../open-sink.ts'
+import { openSink, recordAt, writeWithRetry } from '../open-sink.ts'
 import { startInfluxdb, startVictoriaMetrics } from '../web-servers.ts'
 import type { ColumnCases, DestinationOptions } from './adapter.ts'
 import { behindRateLimiter } from './rate-limiter.ts'
@@ -135,7 +135,7 @@ test('InfluxDB has a point for each message, and its errors are actionable', asy
   await part('records are delivered after a server outage', async (at) => {
     const sink = await openSink(at, INFLUXDB_SINK, { url, ...ROOM })
     server.process.kill('SIGKILL')
-    const later = writePatiently(sink, [recordAt(30), recordAt(31)])
+    const later = writeWithRetry(sink, [recordAt(30), recordAt(31)])
     assert.equal((await sink.write([recordAt(30)])).kind, 'retry')
     await server.restart()
     assert.equal((await later).kind, 'done')

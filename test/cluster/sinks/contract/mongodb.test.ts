@@ -5,7 +5,7 @@ import { BSON, MongoClient } from 'mongodb'
 import { payloadOf } from '#contract/record/payload'
 import { MONGODB_SINK } from '../../../../src/connector/sink/mongodb/mongodb-sink.ts'
 import { startMongodb } from '../message-servers.ts'
-import { openSink, recordAt, writePatiently } from '../open-sink.ts'
+import { openSink, recordAt, writeWithRetry } from '../open-sink.ts'
 import type { DestinationOptions } from './adapter.ts'
 import { sinkContract } from './sink-contract.ts'
 
@@ -81,7 +81,7 @@ test('the MongoDB sink keeps the contract', async (context) => {
     const records = [recordAt(1), recordAt(2, { _bsontype: 'Long' }, { fields: { ts: 1_769_851_801 } }), recordAt(3)]
     for (const batch of [records.slice(0, 2), records, records]) {
       const sink = await openSink(at, MONGODB_SINK, { url: urlOf(server.port), collection: 'series' })
-      assert.deepEqual(await writePatiently(sink, batch), { kind: 'done', refused: [] })
+      assert.deepEqual(await writeWithRetry(sink, batch), { kind: 'done', refused: [] })
     }
     const times = await find('series', { $toString: '$ts' })
     assert.deepEqual(times.toSorted(), ['2026-01-31T09:30:00.000Z', '2026-01-31T09:30:00.000Z', '2026-01-31T09:30:01.000Z'])

@@ -7,7 +7,7 @@ import { MQTT_SINK } from '../../../../src/connector/sink/mqtt/mqtt-sink.ts'
 import { Mosquitto, withoutMosquitto } from '../../bridging/mosquitto.ts'
 import { Authority } from '../../certificates.ts'
 import { freePort, temporaryDirectory } from '../../server-process.ts'
-import { openSink, recordAt, writePatiently } from '../open-sink.ts'
+import { openSink, recordAt, writeWithRetry } from '../open-sink.ts'
 import type { DestinationOptions } from './adapter.ts'
 import { sinkContract } from './sink-contract.ts'
 
@@ -71,7 +71,7 @@ test('the MQTT sink keeps the contract', { skip: withoutMosquitto }, async (cont
       [readFileSync(authority.cert, 'utf8'), 'done'],
     ]) {
       const sink = await openSink(at, MQTT_SINK, { url: `mqtts://127.0.0.1:${tlsPort}`, ca })
-      assert.equal((await writePatiently(sink, [recordAt(1)])).kind, kind)
+      assert.equal((await writeWithRetry(sink, [recordAt(1)])).kind, kind)
     }
   })
 })

@@ -9,25 +9,25 @@ import type { ColumnCases, DestinationOptions } from './adapter.ts'
 import { type Envelope, parseDigits, payloadIn } from './record-files.ts'
 import { sinkContract } from './sink-contract.ts'
 
-const MISFIT = /parsing_exception/
+const INVALID_PAYLOAD = /parsing_exception/
 /** Read back from doc values, which hold what was indexed. */
 const MAPPINGS: ColumnCases = {
   long: [
     ['9007199254740993', { number: '9007199254740993' }],
-    ['9223372036854775808', MISFIT],
+    ['9223372036854775808', INVALID_PAYLOAD],
   ],
   double: [
     ['48.137154', { number: '48.137154' }],
-    ['12E45678', MISFIT],
+    ['12E45678', INVALID_PAYLOAD],
   ],
   keyword: [
     ['21.0', '21.0'],
     ['89490200001234567891', '89490200001234567891'],
-    ['{"a":1}', MISFIT],
+    ['{"a":1}', INVALID_PAYLOAD],
   ],
   date: [
     ['1769851800123', '2026-01-31T09:30:00.123Z'],
-    ['"soon"', MISFIT],
+    ['"soon"', INVALID_PAYLOAD],
   ],
 }
 
@@ -78,7 +78,7 @@ test('OpenSearch has each message once, and its errors are actionable', async (c
         read: () => indexed(options.name, 'payload.v'),
       }),
     },
-    poison: async (options) => ({ ...(await destination(options)), payload: '{"v":"warm"}', reason: MISFIT }),
+    poison: async (options) => ({ ...(await destination(options)), payload: '{"v":"warm"}', reason: INVALID_PAYLOAD }),
     throttled: async (options) => ({
       ...(await destination(options, { settings: { 'index.blocks.write': true } })),
       release: () => ask('PUT', `/${options.name}/_settings`, { 'index.blocks.write': false }),

@@ -5,7 +5,7 @@ import { connect } from 'amqplib'
 import { RABBITMQ_SINK } from '../../../../src/connector/sink/rabbitmq/rabbitmq-sink.ts'
 import { until } from '../../eventually.ts'
 import { startRabbitmq } from '../message-servers.ts'
-import { openSink, recordAt, writePatiently } from '../open-sink.ts'
+import { openSink, recordAt, writeWithRetry } from '../open-sink.ts'
 import type { DestinationOptions } from './adapter.ts'
 import { sinkContract } from './sink-contract.ts'
 
@@ -69,7 +69,7 @@ test('the RabbitMQ sink keeps the contract', async (context) => {
         ],
       },
     ] as const
-    const outcome = await writePatiently(
+    const outcome = await writeWithRetry(
       sink,
       cases.map((properties, position) => recordAt(position, 'x', { properties })),
     )

@@ -5,7 +5,7 @@ import { createClient, RESP_TYPES } from 'redis'
 import { REDIS_SINK } from '../../../../src/connector/sink/redis/redis-sink.ts'
 import { FaultProxy } from '../../fault-proxy.ts'
 import { PASSWORD, startRedis } from '../../sources/user-servers.ts'
-import { openSink, recordAt, writePatiently } from '../open-sink.ts'
+import { openSink, recordAt, writeWithRetry } from '../open-sink.ts'
 import type { DestinationOptions } from './adapter.ts'
 import { sinkContract } from './sink-contract.ts'
 
@@ -65,7 +65,7 @@ test('the Redis sink keeps the contract', async (context) => {
     await ask('REPLICAOF', '127.0.0.1', String(server.port))
     assert.equal((await sink.write([recordAt(200)])).kind, 'retry')
     await ask('REPLICAOF', 'NO', 'ONE')
-    assert.equal((await writePatiently(sink, [recordAt(200)])).kind, 'done')
+    assert.equal((await writeWithRetry(sink, [recordAt(200)])).kind, 'done')
     assert.equal(proxy.connections, 2)
   })
 })

@@ -13,7 +13,7 @@ import { Incarnation } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
 import type { FaultTarget } from '../cluster-faults.ts'
-import { ClusterNode, type ClusterSurroundings } from '../cluster-node.ts'
+import { type ClusterDependencies, ClusterNode } from '../cluster-node.ts'
 import { GroupStatuses } from '../meta/group-statuses.ts'
 import { calmRpc } from '../meta/meta-configuration.ts'
 import { addressOf, SimAddressBook } from '../meta/meta-program.ts'
@@ -24,16 +24,16 @@ import { PeerNetwork } from '../network/peer-network.ts'
 import { NodeTime } from '../node-time.ts'
 import { Supervisor } from '../supervisor.ts'
 import type { BrokerConfiguration } from './broker-configuration.ts'
+import { BrokerOnlyNodes } from './broker-only-nodes.ts'
 import { type BrokerProgram, composeBrokerNode, portOf } from './broker-program.ts'
-import { DatalessBrokers } from './dataless-brokers.ts'
-import { HoldingChecker } from './holding-checker.ts'
+import { FullReplicaChecker } from './full-replica-checker.ts'
 import { Moves } from './moves.ts'
 import { PlacementChecker } from './placement-checker.ts'
 import { rolesOf } from './role-layout.ts'
 
 export type BrokerNode = ClusterNode<BrokerProgram>
 
-export type ClusterOrder = Parameters<typeof runCtl>[0]['order']
+export type ClusterCommand = Parameters<typeof runCtl>[0]['order']
 
 const ASK_MS = 500
 const ORDER_MS = 60_000
@@ -42,9 +42,9 @@ const OPERATOR = 999
 const CLOCK_OFFSET_MS_MAX = 3_600_000
 /** The time after which the effects of a fault, such as a node's stale view, have passed. */
 const AFTERMATH_US = 15_000_000
-const LOOK_MS = 50
+const POLL_MS = 50
 /** The probability that a client reconnects to its previous node, if that node is up. */
-const LOYAL_RATIO = 0.5
+const SAME_NODE_RATIO = 0.5
 
 export class BrokerCluster implements FaultTarget, ServerHistory {
   readonly mayLag = true
@@ -55,9 +55,9 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
   readonly #random: SimRandom
   readonly #nodes: BrokerNode[]
   readonly #createNode: (id: NodeId) => BrokerNode
-  readonly #brokers: DatalessBrokers
+  readonly #brokers: BrokerOnlyNodes
   /** Undefined where every node has every log. */
-  readonly holdings: HoldingChecker | undefined
+  readonly holdings: FullReplicaChecker | undefined
   readonly placement: PlacementChecker | undefined
   readonly #statuses: GroupStatuses
   readonly #frozen = new Set<NodeId>()
@@ -66,7 +66,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
   /** The node that each client has connected to last. */
   readonly #homes = new Map<string, BrokerNode>()
   #disturbedAtUs = Number.NEGATIVE_INFINITY
-  #isUnderFire = false
+  #isInFaultPhase = false
 
   constructor(world: World, configuration: BrokerConfiguration, network: SimNetwork, log: LogCollector, probe: SimProbe) {
     this.world = world
@@ -78,32 +78,32 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     const realtimeOffsetMs = this.#random.range(-CLOCK_OFFSET_MS_MAX, CLOCK_OFFSET_MS_MAX)
     // A broker-only node that was unreachable for long may find that it has been removed.
     const isLeaving = (id: NodeId): boolean => isBrokerNode(id) || this.#removed.has(id)
-    const surroundings = { world, peers: this.peers, network, log, probe, isLeaving }
-    this.#createNode = (id) => this.#create(id, surroundings, realtimeOffsetMs)
+    const dependencies = { world, peers: this.peers, network, log, probe, isLeaving }
+    this.#createNode = (id) => this.#create(id, dependencies, realtimeOffsetMs)
     this.#nodes = Array.from({ length: configuration.layout?.length ?? configuration.voters }, (_, at) => this.#createNode(at + 1))
-    this.#brokers = new DatalessBrokers(world, world.random.stream('brokers'), {
+    this.#brokers = new BrokerOnlyNodes(world, world.random.stream('brokers'), {
       count: configuration.brokers,
       admit: () => this.#operator().admitBroker('broker:1228'),
       create: this.#createNode,
-      isDisturbed: () => this.#isUnderFire && configuration.sparesBrokers !== true,
+      isDisturbed: () => this.#isInFaultPhase && configuration.sparesBrokers !== true,
     })
     if (configuration.moves)
       new Moves(world, world.random.stream('moves'), {
         ids: this.#nodes.map(({ id }) => id),
-        isDisturbed: () => this.#isUnderFire,
+        isDisturbed: () => this.#isInFaultPhase,
         drain: (node, isDrained) => this.#operator().drain(node, isDrained),
       })
     const scales = configuration.scaling !== undefined
     this.placement = configuration.moves || scales ? new PlacementChecker(world, () => this.#nodes) : undefined
-    this.holdings = this.placement && new HoldingChecker(world, () => this.#nodes, this.placement)
+    this.holdings = this.placement && new FullReplicaChecker(world, () => this.#nodes, this.placement)
     new Supervisor(
       world,
       this.#random,
       () => this.#nodes,
-      ({ id, ruined }) => !this.#frozen.has(id) && !ruined,
+      ({ id, hasLostData }) => !this.#frozen.has(id) && !hasLostData,
     )
     this.#askLater()
-    this.#lookLater()
+    this.#pollLater()
   }
 
   nodes(): readonly BrokerNode[] {
@@ -117,13 +117,13 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     return node
   }
 
-  get isUnderFire(): boolean {
-    return this.#isUnderFire
+  get isInFaultPhase(): boolean {
+    return this.#isInFaultPhase
   }
 
   /** Whether all nodes are serving, except permanently lost ones. */
   get isServing(): boolean {
-    return this.#nodes.every(({ serving, ruined }) => serving || ruined) && this.#brokers.isServing
+    return this.#nodes.every(({ serving, hasLostData }) => serving || hasLostData) && this.#brokers.isServing
   }
 
   /** The running nodes that accept clients. */
@@ -152,13 +152,13 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     return false
   }
 
-  ruin(): void {}
+  loseData(): void {}
 
   /** Where a client connects to next. It knows all nodes, and tries those that answer. */
   portFor(client: string): number {
     const home = this.#homes.get(client)
     const running = this.servers()
-    const isLoyal = home?.alive === true && this.#random.chance(LOYAL_RATIO)
+    const isLoyal = home?.alive === true && this.#random.chance(SAME_NODE_RATIO)
     const next = isLoyal ? home : this.#random.pick(running.length === 0 ? this.#nodes : running)
     this.#homes.set(client, next)
     return portOf(next.id)
@@ -181,16 +181,16 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     const { peers, rpc, faults, scaling } = this.configuration
     this.peers.conditions = peers
     this.rpc.conditions = rpc
-    this.#isUnderFire = Object.keys(faults).length > 0 || scaling !== undefined
+    this.#isInFaultPhase = Object.keys(faults).length > 0 || scaling !== undefined
   }
 
   /** Makes clients tolerate the effects of faults at all times, until the cluster is healed. */
-  beginTrouble(): void {
-    this.#isUnderFire = true
+  beginFaultPhase(): void {
+    this.#isInFaultPhase = true
   }
 
   /** Whether the node may have a stale view: it is paused, one of its links is cut or slow, or there is no quorum. */
-  isHeldUp(node: NodeId): boolean {
+  mayBeStale(node: NodeId): boolean {
     const isFree = (from: NodeId, to: NodeId): boolean => this.peers.passes(from, to) && this.peers.extraDelayMs(from, to) === 0
     const serving = this.#nodes.filter((one) => one.serving)
     if (serving.length * 2 <= this.#nodes.length || ![...serving, ...this.#servingBrokers()].some(({ id }) => id === node)) return true
@@ -206,7 +206,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
   /** An admin client that may ask any node. */
   #operator(): RpcAdminClient {
     const client = this.rpc.clientFor({ nodeId: OPERATOR, bootEpoch: 1 }, new Incarnation(OPERATOR, 1))
-    return new RpcAdminClient(client, this.#random.pick(this.#nodes.filter(({ ruined }) => !ruined)).id, ASK_MS * 10)
+    return new RpcAdminClient(client, this.#random.pick(this.#nodes.filter(({ hasLostData }) => !hasLostData)).id, ASK_MS * 10)
   }
 
   /** The node that leads a Raft group, as of the last status poll. */
@@ -223,7 +223,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
   }
 
   /** Runs a `robustmq ctl cluster` command. Resolves with whether it succeeded. */
-  order(order: ClusterOrder): Promise<boolean> {
+  order(order: ClusterCommand): Promise<boolean> {
     if (order.action === 'remove') this.#removed.add(order.node)
     const incarnation = new Incarnation(OPERATOR, 1)
     const client = this.rpc.clientFor({ nodeId: OPERATOR, bootEpoch: 1 }, incarnation)
@@ -242,7 +242,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     this.peers.heal()
     for (const node of [...this.#nodes, ...this.#brokers.running]) node.heal()
     this.#disturbedAtUs = this.world.nowUs
-    this.#isUnderFire = false
+    this.#isInFaultPhase = false
   }
 
   // Clients tolerate redeliveries when these counters change, so they advance continuously during a disturbance.
@@ -252,7 +252,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
   }
 
   get deaths(): number {
-    if (this.#isUnderFire) return this.world.nowUs
+    if (this.#isInFaultPhase) return this.world.nowUs
     return Math.max(0, Math.min(this.world.nowUs, this.#disturbedAtUs + AFTERMATH_US))
   }
 
@@ -265,7 +265,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
       .join('\n  ')
   }
 
-  #create(id: NodeId, surroundings: ClusterSurroundings, realtimeOffsetMs: number): BrokerNode {
+  #create(id: NodeId, dependencies: ClusterDependencies, realtimeOffsetMs: number): BrokerNode {
     const { configuration, rpc } = this
     const time = new NodeTime(1, realtimeOffsetMs, configuration.turnMsMax)
     const book = new SimAddressBook()
@@ -275,7 +275,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
       const program = composeBrokerNode(node.incarnation, ports, configuration, { transport: identified, book, rpc })
       return { ...program, components: [identified.identity, ...program.components] }
     }
-    const node: BrokerNode = new ClusterNode(id, surroundings, time, configuration.machine, (_, ports, transport) =>
+    const node: BrokerNode = new ClusterNode(id, dependencies, time, configuration.machine, (_, ports, transport) =>
       compose(node, ports, transport),
     )
     return node
@@ -288,10 +288,10 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     })
   }
 
-  #lookLater(): void {
-    this.world.schedule('check', undefined, LOOK_MS, () => {
+  #pollLater(): void {
+    this.world.schedule('check', undefined, POLL_MS, () => {
       if (!this.isServing) this.#disturbedAtUs = this.world.nowUs
-      this.#lookLater()
+      this.#pollLater()
     })
   }
 }

@@ -34,7 +34,7 @@ export async function runBrokerClusters(given: BrokerArguments): Promise<number>
       result = await new BrokerSimulation(options).run()
     } catch (error) {
       if (brief) process.stdout.write(`found ${seed} ${kindOf(error)}\n`)
-      else await tell(minimize ? await smallest(options, error) : options, tailLines, error)
+      else await reportFailure(minimize ? await smallest(options, error) : options, tailLines, error)
       return 1
     }
     const scenario = scales ? undefined : scenarioOf(seed)
@@ -97,7 +97,7 @@ async function smallest(whole: BrokerOptions, failure: unknown): Promise<BrokerO
 }
 
 /** Repeats the failed run and prints its trace. */
-const tell = (options: BrokerOptions, tailLines: number, error: unknown): Promise<void> =>
+const reportFailure = (options: BrokerOptions, tailLines: number, error: unknown): Promise<void> =>
   explain(error, {
     again: new BrokerSimulation({ ...options, recording: true }),
     name: `cluster of brokers ${options.seed}`,

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // One run of an MQTT cluster: under faults, then with a minority down, then healed until every delivery guarantee is met (T9).
 import { DeliveryOracle } from '../../checker/delivery-oracle.ts'
-import { LastLook } from '../../last-look.ts'
+import { FinalChecks } from '../../final-checks.ts'
 import { LogCollector } from '../../port/logger.ts'
 import { SimNetwork } from '../../port/network.ts'
 import { SimProbe } from '../../port/probe.ts'
-import { ClientPool } from '../../workload/crowd.ts'
+import { ClientPool } from '../../workload/client-pool.ts'
 import type { SimRandom } from '../../world/random.ts'
 import { World } from '../../world/world.ts'
 import type { FaultKind } from '../cluster-configuration.ts'
@@ -54,7 +54,7 @@ export class BrokerSimulation {
   readonly #probe: SimProbe
   readonly #cluster: BrokerCluster
   readonly #oracle: DeliveryOracle
-  readonly #crowd: ClientPool
+  readonly #clientPool: ClientPool
 
   constructor({
     seed,
@@ -79,7 +79,7 @@ export class BrokerSimulation {
     this.#probe = new SimProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
     this.#cluster = new BrokerCluster(world, this.configuration, this.#network, this.log, this.#probe)
     this.#oracle = new DeliveryOracle(this.#cluster, () => world.nowMs)
-    this.#crowd = new ClientPool({
+    this.#clientPool = new ClientPool({
       world,
       workload,
       network: this.#network,
@@ -89,8 +89,8 @@ export class BrokerSimulation {
     })
     new OwnerChecker(
       world,
-      () => this.#crowd.clients,
-      (node) => this.#cluster.isHeldUp(node),
+      () => this.#clientPool.clients,
+      (node) => this.#cluster.mayBeStale(node),
     )
   }
 
@@ -99,10 +99,10 @@ export class BrokerSimulation {
     const { world, configuration } = this
     if (configuration.layout !== undefined) await assembleLayout(this.#cluster)
     await this.#allServe()
-    this.#crowd.createClients(world.random.stream('clients'))
+    this.#clientPool.createClients(world.random.stream('clients'))
     const { scaling, faults, workload } = configuration
     const isCalm = scaling === undefined && Object.keys(faults).length === 0 && workload.workerLeavesMs === undefined
-    this.#crowd.createWorkers(world.random.stream('workers'), isCalm)
+    this.#clientPool.createWorkers(world.random.stream('workers'), isCalm)
     this.#cluster.disturb()
     const injected = new ClusterFaults(this.#cluster, world.random.stream('faults'), faults)
     const operator = scaling && new ScalingOperator(this.#cluster, world.random.stream('operator'), scaling)
@@ -117,11 +117,11 @@ export class BrokerSimulation {
       )
     // A log with one replica waits for its node.
     const isReplicated = !configuration.settings.includes('engine.default_replicas=1')
-    if ('frozen' in configuration.faults && isReplicated) await this.#proveMajority(world.random.stream('frozen'))
-    this.#crowd.settle()
+    if ('frozen' in configuration.faults && isReplicated) await this.#checkQuorumServes(world.random.stream('frozen'))
+    this.#clientPool.settle()
     await this.#allServe()
-    const end = new LastLook(world, this.#network, this.#oracle, this.#crowd)
-    await end.keepPromises()
+    const end = new FinalChecks(world, this.#network, this.#oracle, this.#clientPool)
+    await end.awaitDeliveries()
     const reader = world.random.stream('reader')
     const anyPort = (): number => portOf(reader.pick(this.#cluster.servers()).id)
     await end.checkKept(anyPort(), anyPort())
@@ -155,14 +155,14 @@ export class BrokerSimulation {
   }
 
   /** Keeps the largest possible minority down until the clients have run for a while and all their messages are acknowledged. */
-  async #proveMajority(random: SimRandom): Promise<void> {
+  async #checkQuorumServes(random: SimRandom): Promise<void> {
     const left: BrokerNode[] = [...this.#cluster.nodes()]
     const down: BrokerNode[] = []
     while ((down.length + 1) * 2 < this.configuration.voters) down.push(...left.splice(random.range(0, left.length - 1), 1))
     this.#cluster.freeze(down)
     await this.world.runFor(MINORITY_MS)
-    this.#crowd.settle()
-    await this.#until('a majority answers every client', () => this.#crowd.isSettled)
+    this.#clientPool.settle()
+    await this.#until('a majority answers every client', () => this.#clientPool.isSettled)
     this.#cluster.thaw()
   }
 
@@ -170,7 +170,7 @@ export class BrokerSimulation {
     return this.#until('all nodes serve', () => this.#cluster.isServing)
   }
 
-  #until(what: string, holds: () => boolean, details = () => this.#crowd.restless()): Promise<void> {
+  #until(what: string, holds: () => boolean, details = () => this.#clientPool.unsettledClients()): Promise<void> {
     return waitUntil(this.world, this.configuration.host, what, holds, () => [this.#cluster.describe(), ...details()].join('\n  '))
   }
 }

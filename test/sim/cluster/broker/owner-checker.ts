@@ -9,7 +9,7 @@ import { SimFailure, type World } from '../../world/world.ts'
 const FENCED_MS = 6_000
 /** Slack for the periodic checks and notifications, and for disk and network latency. */
 const TURNS_MS = 3_000
-const LOOK_MS = 100
+const POLL_MS = 100
 
 /** An accepted connection, and the time since which its node should know that it was taken over. */
 interface Taken {
@@ -24,22 +24,22 @@ class OwnerFailure extends SimFailure {
 export class OwnerChecker {
   readonly #world: World
   readonly #clients: () => readonly MqttClient[]
-  readonly #isHeldUp: (node: number) => boolean
+  readonly #mayBeStale: (node: number) => boolean
   /** Accepted connections by client, oldest first. */
   readonly #taken = new Map<MqttClient, Taken[]>()
 
-  /** `isHeldUp` returns whether a node may have a stale view of the cluster. */
-  constructor(world: World, clients: () => readonly MqttClient[], isHeldUp: (node: number) => boolean) {
+  /** `mayBeStale` returns whether a node may have a stale view of the cluster. */
+  constructor(world: World, clients: () => readonly MqttClient[], mayBeStale: (node: number) => boolean) {
     this.#world = world
     this.#clients = clients
-    this.#isHeldUp = isHeldUp
-    this.#lookLater()
+    this.#mayBeStale = mayBeStale
+    this.#pollLater()
   }
 
-  #lookLater(): void {
-    this.#world.schedule('check', undefined, LOOK_MS, () => {
+  #pollLater(): void {
+    this.#world.schedule('check', undefined, POLL_MS, () => {
       for (const client of this.#clients()) this.#look(client)
-      this.#lookLater()
+      this.#pollLater()
     })
   }
 
@@ -53,7 +53,7 @@ export class OwnerChecker {
     for (const old of before.slice(0, -1)) {
       const node = old.connection.servedBy
       const latest = before.at(-1) as Taken
-      if (node === undefined || this.#isHeldUp(node)) old.owedSinceMs = nowMs
+      if (node === undefined || this.#mayBeStale(node)) old.owedSinceMs = nowMs
       const owedMs = nowMs - Math.max(old.owedSinceMs, latest.owedSinceMs)
       if (owedMs > FENCED_MS + TURNS_MS)
         throw new OwnerFailure(

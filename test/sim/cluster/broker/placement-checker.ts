@@ -7,7 +7,7 @@ import { SimFailure, type World } from '../../world/world.ts'
 import type { ClusterNode } from '../cluster-node.ts'
 import type { BrokerProgram } from './broker-program.ts'
 
-const LOOK_MS = 50
+const POLL_MS = 50
 
 interface SeenReplica {
   /** The last term in which the replica followed a leader as a voter. */
@@ -27,7 +27,7 @@ export class PlacementChecker {
   constructor(world: World, nodes: () => readonly ClusterNode<BrokerProgram>[]) {
     this.#world = world
     this.#nodes = nodes
-    this.#lookLater()
+    this.#pollLater()
   }
 
   /** Describes the replicas that are joining their group, or have left it and still exist. */
@@ -45,14 +45,14 @@ export class PlacementChecker {
     )
   }
 
-  #lookLater(): void {
-    this.#world.schedule('check', undefined, LOOK_MS, () => {
+  #pollLater(): void {
+    this.#world.schedule('check', undefined, POLL_MS, () => {
       // A node that is still starting can lead too.
       for (const { program } of this.#nodes())
         for (const group of program?.host.replicas.values() ?? [])
           if (group.applied > (this.#latest.get(group.id)?.applied ?? 0)) this.#latest.set(group.id, group.status())
       for (const { node, groups } of this.#replicas()) this.#check(node, groups)
-      this.#lookLater()
+      this.#pollLater()
     })
   }
 

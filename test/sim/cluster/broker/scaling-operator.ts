@@ -5,13 +5,13 @@ import type { GroupStatus } from '#raft'
 import { GROUP } from '../../../../roles/wiring/group-ids.ts'
 import type { SimRandom } from '../../world/random.ts'
 import { addressOf } from '../meta/meta-program.ts'
-import type { BrokerCluster, BrokerNode, ClusterOrder } from './broker-cluster.ts'
+import type { BrokerCluster, BrokerNode, ClusterCommand } from './broker-cluster.ts'
 import { DISK_FREE_MIN_BYTES, type Scaling } from './broker-configuration.ts'
 import { sharedGroupsOf } from './broker-program.ts'
 
 const PAUSE_MS_MEAN = 1_000
 const FILL_MS_MAX = 10_000
-const LOOK_MS = 100
+const POLL_MS = 100
 /** Below the required free space, yet mostly empty, so the node does not drop unread messages to free space. */
 const LIMITED_DISK_BYTES = DISK_FREE_MIN_BYTES / 2
 
@@ -55,13 +55,13 @@ export class ScalingOperator {
     await this.#give({ action: 'add', node: fresh.id, address: addressOf(fresh.id) })
     if (replaced !== undefined) await this.#give({ action: 'promote', nodes: [fresh.id] })
     this.#steps.set('nodes', `votes of node ${fresh.id} in logs`)
-    while (!groupsOf(fresh).some(({ id, conf }) => id >= GROUP.log && conf.voters.includes(fresh.id))) await this.#wait(LOOK_MS)
+    while (!groupsOf(fresh).some(({ id, conf }) => id >= GROUP.log && conf.voters.includes(fresh.id))) await this.#wait(POLL_MS)
     this.#count('votes')
     const leaving = replaced ?? fresh
     await this.#give({ action: 'drain', node: leaving.id })
     await this.#give({ action: 'remove', node: leaving.id })
     await this.#wait(this.#random.delayMs(PAUSE_MS_MEAN))
-    leaving.ruin()
+    leaving.loseData()
   }
 
   async #fillDisk(nodes: readonly BrokerNode[]): Promise<void> {
@@ -69,16 +69,16 @@ export class ScalingOperator {
     const node = nodes.find((one) => groupsOf(one).some(({ leader }) => leader === one.id)) ?? this.#random.pick(nodes)
     this.#steps.set('disk', `other leaders than node ${node.id}, whose disk is at its limit`)
     const follows = (): boolean => node.serving && groupsOf(node).every(({ leader }) => leader !== 0 && leader !== node.id)
-    for (let wasUnderFire: boolean | undefined; wasUnderFire === undefined || !follows(); await this.#wait(LOOK_MS)) {
+    for (let wasUnderFire: boolean | undefined; wasUnderFire === undefined || !follows(); await this.#wait(POLL_MS)) {
       // Healing restores every disk's capacity.
-      if (wasUnderFire !== this.#cluster.isUnderFire) node.limitDisk(LIMITED_DISK_BYTES)
-      wasUnderFire = this.#cluster.isUnderFire
+      if (wasUnderFire !== this.#cluster.isInFaultPhase) node.limitDisk(LIMITED_DISK_BYTES)
+      wasUnderFire = this.#cluster.isInFaultPhase
     }
     node.limitDisk(undefined)
     this.#count('disk')
   }
 
-  async #give(order: ClusterOrder): Promise<void> {
+  async #give(order: ClusterCommand): Promise<void> {
     this.#steps.set('nodes', Object.values(order).join(' '))
     do await this.#wait(this.#random.delayMs(PAUSE_MS_MEAN))
     while (!(await this.#cluster.order(order)))
@@ -87,7 +87,7 @@ export class ScalingOperator {
 
   #count(step: string): void {
     this.#counts.set(`operator.${step}`, 1)
-    if (this.#cluster.isUnderFire) this.#counts.set(`operator.${step}.under-fire`, 1)
+    if (this.#cluster.isInFaultPhase) this.#counts.set(`operator.${step}.under-fire`, 1)
   }
 
   #wait(delayMs: number): Promise<void> {

@@ -63,7 +63,7 @@ export class WorkloadRun {
     const cluster = this.#cluster
     const finished = clients.run().catch((error: unknown) => world.fail(error))
     cluster.disturb()
-    cluster.beginTrouble()
+    cluster.beginFaultPhase()
     const faults = new ClusterFaults(cluster, world.random.stream('faults'), cluster.configuration.faults)
     for (const endMs = world.nowMs + durationMs; world.nowMs < endMs; ) {
       await world.runFor(2 * FAULT_MS * this.#random.fraction())

@@ -261,7 +261,7 @@ export class RaftChecker {
    * committed (R6).
    */
   #checkCommit(node: NodeId, { commit, conf, term, role }: GroupStatus): void {
-    const entryTerm = role === 'leader' ? term : this.#termOnMost(commit)
+    const entryTerm = role === 'leader' ? term : this.#termOnQuorum(commit)
     for (const half of [conf.voters, conf.outgoing]) {
       const holders = half.filter((voter) => (this.#logs.get(voter) ?? this.#lostLogs.get(voter))?.holds(commit, entryTerm))
       if (half.length > 0 && holders.length * 2 <= half.length) {
@@ -277,7 +277,7 @@ export class RaftChecker {
     if (last === undefined || last.term <= term) this.#commits.push({ term, index: commit })
   }
 
-  #termOnMost(index: LogIndex): Term {
+  #termOnQuorum(index: LogIndex): Term {
     const counts = new Map<Term, number>()
     for (const log of this.#logs.values()) {
       const term = log.term(index)

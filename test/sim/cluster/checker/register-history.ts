@@ -12,7 +12,7 @@ export class LinearizabilityBroken extends SimFailure {
   readonly checker = 'linearizability'
 }
 
-const OPERATIONS_TOLD_MAX = 40
+const OPERATIONS_SHOWN_MAX = 40
 
 export const registerModel: Model<Registers, RegisterCall, RegisterReply> = {
   initial: new Map(),
@@ -40,7 +40,7 @@ export function checkRegisters(operations: readonly RegisterOperation[]): void {
     if (verdict === 'linearizable') continue
     const told = [...part]
       .sort((a, b) => a.called - b.called)
-      .slice(-OPERATIONS_TOLD_MAX)
+      .slice(-OPERATIONS_SHOWN_MAX)
       .map(describe)
     throw new LinearizabilityBroken([`the history of ${keysIn(part).join(', ')} is ${verdict}; its last calls:`, ...told].join('\n  '))
   }

@@ -7,16 +7,16 @@ import type { DuplexListener, RpcDuplex, RpcPeer, RpcService } from '#contract/c
 import type { Incarnation } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
-import { ByteWay, type WaySurroundings } from './byte-way.ts'
+import { BytePipe, type PipeDependencies } from './byte-pipe.ts'
 import { DuplexSide } from './duplex-side.ts'
 
 /** The fault state of the links between nodes. */
-export interface Ways {
+export interface Links {
   passes(from: NodeId, to: NodeId): boolean
   extraDelayMs(from: NodeId, to: NodeId): number
 }
 
-export const FREE_WAYS: Ways = { passes: () => true, extraDelayMs: () => 0 }
+export const HEALTHY_LINKS: Links = { passes: () => true, extraDelayMs: () => 0 }
 
 export interface DuplexConditions {
   readonly delayMsMean: number
@@ -31,7 +31,7 @@ export interface Serving {
   readonly services: ReadonlyMap<string, RpcService>
 }
 
-export interface DuplexSurroundings {
+export interface DuplexDependencies {
   readonly conditions: DuplexConditions
   endpoint(node: NodeId): Serving | undefined
 }
@@ -48,26 +48,26 @@ const HANDSHAKE_MS = 5000
 const ATTEMPT_MS = 200
 const SPLIT_RATIO = 0.1
 
-export class DuplexNetwork implements WaySurroundings {
+export class DuplexNetwork implements PipeDependencies {
   readonly world: World
   readonly #random: SimRandom
-  readonly #ways: Ways
-  readonly #surroundings: DuplexSurroundings
+  readonly #links: Links
+  readonly #dependencies: DuplexDependencies
   /** The client and server side of each connection. */
   readonly #connections = new Set<readonly [DuplexSide, DuplexSide]>()
 
-  constructor(world: World, random: SimRandom, ways: Ways, surroundings: DuplexSurroundings) {
+  constructor(world: World, random: SimRandom, links: Links, dependencies: DuplexDependencies) {
     this.world = world
     this.#random = random
-    this.#ways = ways
-    this.#surroundings = surroundings
+    this.#links = links
+    this.#dependencies = dependencies
   }
 
   open(incarnation: Incarnation, peer: RpcPeer, to: NodeId, call: string, listener: DuplexListener): RpcDuplex {
     const caller = this.#side(incarnation)
     caller.listen(listener)
     this.world.schedule('timer', incarnation, HANDSHAKE_MS, () => caller.hasBegun || caller.break(`node ${to} was not reached in time`))
-    this.#attempt({ caller, peer, to, call }, this.#random.delayMs(this.#surroundings.conditions.delayMsMean))
+    this.#attempt({ caller, peer, to, call }, this.#random.delayMs(this.#dependencies.conditions.delayMsMean))
     return caller
   }
 
@@ -97,11 +97,11 @@ export class DuplexNetwork implements WaySurroundings {
   }
 
   delayMs(from: Incarnation, to: Incarnation): number {
-    return this.#random.delayMs(this.#surroundings.conditions.delayMsMean) + this.#ways.extraDelayMs(from.node, to.node)
+    return this.#random.delayMs(this.#dependencies.conditions.delayMsMean) + this.#links.extraDelayMs(from.node, to.node)
   }
 
   passes(from: Incarnation, to: Incarnation): boolean {
-    return this.#ways.passes(from.node, to.node)
+    return this.#links.passes(from.node, to.node)
   }
 
   #side(incarnation: Incarnation): DuplexSide {
@@ -109,8 +109,8 @@ export class DuplexNetwork implements WaySurroundings {
     return new DuplexSide({
       world,
       incarnation,
-      windowFrames: () => this.#surroundings.conditions.windowMessages,
-      breaks: () => this.#random.chance(this.#surroundings.conditions.breakRatio),
+      windowFrames: () => this.#dependencies.conditions.windowMessages,
+      breaks: () => this.#random.chance(this.#dependencies.conditions.breakRatio),
       loses: () => this.#random.chance(0.5),
       splits: () => this.#random.chance(SPLIT_RATIO),
     })
@@ -120,9 +120,9 @@ export class DuplexNetwork implements WaySurroundings {
     const { caller, to } = opening
     this.world.schedule('network', caller.incarnation, delayMs, () => {
       const from = caller.incarnation.node
-      const serving = this.#surroundings.endpoint(to)
+      const serving = this.#dependencies.endpoint(to)
       if (caller.isClosed) return
-      if (!this.#ways.passes(from, to) || !this.#ways.passes(to, from)) this.#attempt(opening, ATTEMPT_MS)
+      if (!this.#links.passes(from, to) || !this.#links.passes(to, from)) this.#attempt(opening, ATTEMPT_MS)
       else if (serving === undefined) caller.break(`node ${to} is not there`)
       else
         this.world.schedule('network', serving.incarnation, this.delayMs(caller.incarnation, serving.incarnation), () =>
@@ -134,7 +134,7 @@ export class DuplexNetwork implements WaySurroundings {
   /** Runs in the server's process. */
   #serve({ caller, peer, to, call }: Opening, { incarnation, services }: Serving): void {
     if (caller.isClosed) return
-    const back = new ByteWay(this, incarnation, caller.incarnation)
+    const back = new BytePipe(this, incarnation, caller.incarnation)
     const refuse = (error: PlatformError): void => back.send(() => caller.refuse(error))
     const [service = '', method = ''] = call.split('/')
     const handler = services.get(service)?.duplex?.get(method)
@@ -151,7 +151,7 @@ export class DuplexNetwork implements WaySurroundings {
       return
     }
     this.#connections.add([caller, served])
-    back.send(() => caller.begin(served, new ByteWay(this, caller.incarnation, incarnation)))
+    back.send(() => caller.begin(served, new BytePipe(this, caller.incarnation, incarnation)))
     served.begin(caller, back)
   }
 }

@@ -6,7 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
 import type { Incarnation } from '../../world/incarnation.ts'
 import type { World } from '../../world/world.ts'
-import type { ByteWay } from './byte-way.ts'
+import type { BytePipe } from './byte-pipe.ts'
 
 /** Production's keepalive: a ping one second after the last response, with a three-second timeout. */
 const PING_MS = 1000
@@ -32,7 +32,7 @@ export class DuplexSide implements RpcDuplex {
   readonly incarnation: Incarnation
   readonly #options: SideOptions
   #listener: DuplexListener | undefined
-  #way: ByteWay | undefined
+  #pipe: BytePipe | undefined
   #other: DuplexSide | undefined
   /** Frames written before the connection was established. */
   #early: Arrival[] = []
@@ -44,7 +44,7 @@ export class DuplexSide implements RpcDuplex {
   #ahead = 0
   #isFull = false
   #isPaused = false
-  #isTelling = false
+  #isDelivering = false
   #isOver = false
   /** This side holds the connection no longer. */
   #isClosed = false
@@ -64,7 +64,7 @@ export class DuplexSide implements RpcDuplex {
   }
 
   get hasBegun(): boolean {
-    return this.#way !== undefined
+    return this.#pipe !== undefined
   }
 
   listen(listener: DuplexListener): void {
@@ -72,10 +72,10 @@ export class DuplexSide implements RpcDuplex {
   }
 
   /** Called when the connection is established. */
-  begin(other: DuplexSide, way: ByteWay): void {
+  begin(other: DuplexSide, pipe: BytePipe): void {
     if (this.#isClosed) return
     this.#other = other
-    this.#way = way
+    this.#pipe = pipe
     for (const arrival of this.#early) this.#send(arrival)
     this.#early = []
     this.#ping()
@@ -106,7 +106,7 @@ export class DuplexSide implements RpcDuplex {
 
   resume(): void {
     this.#isPaused = false
-    this.#options.world.schedule('network', this.incarnation, 0, () => this.#tell())
+    this.#options.world.schedule('network', this.incarnation, 0, () => this.#deliver())
   }
 
   /** Breaks the connection. Must run in this side's process. */
@@ -115,22 +115,22 @@ export class DuplexSide implements RpcDuplex {
     this.#isClosed = true
     this.#inbox = []
     this.hangUp()
-    this.#tellEnd(new PlatformError(ERROR_CODES.unreachable, text))
+    this.#deliverEnd(new PlatformError(ERROR_CODES.unreachable, text))
   }
 
   /** Closes the socket as the kernel does on close or exit. The peer notices only if the link works. */
   hangUp(): void {
     const other = this.#other
     if (other === undefined) return
-    other.#way?.cut()
-    if (this.#options.loses()) this.#way?.cut()
-    this.#way?.send(() => other.break('the other side has let go of the connection'))
+    other.#pipe?.cut()
+    if (this.#options.loses()) this.#pipe?.cut()
+    this.#pipe?.send(() => other.break('the other side has let go of the connection'))
   }
 
   /** The other side has answered the call with a failure. */
   refuse(error: PlatformError): void {
     this.#isClosed = true
-    this.#tellEnd(new PlatformError(error.code, error.message))
+    this.#deliverEnd(new PlatformError(error.code, error.message))
   }
 
   /** Frames written in one event usually form one batch, as those of one event-loop turn do in production. */
@@ -143,7 +143,7 @@ export class DuplexSide implements RpcDuplex {
       const pack = [arrival]
       this.#pack = pack
       this.#packedInEvent = world.events
-      this.#way?.send(() => {
+      this.#pipe?.send(() => {
         for (const packed of pack) other.#arrive(packed)
       })
     }
@@ -159,12 +159,12 @@ export class DuplexSide implements RpcDuplex {
       // Copies at delivery: the listener owns the frame, and a writer that has modified it since is exposed.
       this.#inbox.push(Buffer.from(arrival))
     } else this.#taken()
-    this.#tell()
+    this.#deliver()
   }
 
-  #tell(): void {
-    if (this.#isTelling) return
-    this.#isTelling = true
+  #deliver(): void {
+    if (this.#isDelivering) return
+    this.#isDelivering = true
     try {
       while (!this.#isPaused && !this.#isOver) {
         const arrival = this.#inbox.shift()
@@ -174,7 +174,7 @@ export class DuplexSide implements RpcDuplex {
           this.#listener?.onMessage(arrival)
         } else {
           this.#close()
-          this.#tellEnd(arrival.error)
+          this.#deliverEnd(arrival.error)
         }
       }
     } catch (error) {
@@ -183,7 +183,7 @@ export class DuplexSide implements RpcDuplex {
       this.end(error)
       if (!isTold) this.#listener?.onEnd(error)
     } finally {
-      this.#isTelling = false
+      this.#isDelivering = false
     }
   }
 
@@ -192,7 +192,7 @@ export class DuplexSide implements RpcDuplex {
     const other = this.#other
     if (other === undefined) return
     other.#ahead--
-    if (other.#isFull && other.#ahead * 2 <= this.#options.windowFrames()) this.#way?.send(() => other.#drained())
+    if (other.#isFull && other.#ahead * 2 <= this.#options.windowFrames()) this.#pipe?.send(() => other.#drained())
   }
 
   #drained(): void {
@@ -201,7 +201,7 @@ export class DuplexSide implements RpcDuplex {
     this.#listener?.onDrain()
   }
 
-  #tellEnd(error: PlatformError | undefined): void {
+  #deliverEnd(error: PlatformError | undefined): void {
     if (this.#isOver) return
     this.#isOver = true
     this.#listener?.onEnd(error)
@@ -211,7 +211,7 @@ export class DuplexSide implements RpcDuplex {
   #close(): void {
     const other = this.#other
     this.#isClosed = true
-    this.#way?.send(() => {
+    this.#pipe?.send(() => {
       if (other !== undefined) other.#isClosed = true
     })
   }
@@ -227,8 +227,8 @@ export class DuplexSide implements RpcDuplex {
     const other = this.#other
     if (this.#isClosed || other === undefined) return
     const late = world.schedule('timer', this.incarnation, PONG_MS, () => this.break('no answer to a ping'))
-    this.#way?.send(() => {
-      other.#way?.send(() => {
+    this.#pipe?.send(() => {
+      other.#pipe?.send(() => {
         late.run = undefined
         world.schedule('timer', this.incarnation, PING_MS, () => this.#ping())
       })

@@ -50,7 +50,7 @@ export class KvLedger {
     const revisions = new Map<number, KvRevision>()
     for (const [revision, events] of changes) {
       for (const event of events) {
-        if (event.kind === 'delete' || isOfTheNodes(event)) continue
+        if (event.kind === 'delete' || isInternalKey(event)) continue
         const value = writtenValue(event)
         const before = revisions.get(value)
         if (before !== undefined) throw new WriteBroken(`the write of ${value} was done at revision ${before} and again at ${revision}`)
@@ -92,6 +92,6 @@ export class KvLedger {
 }
 
 /** Whether a key is internal, such as the list of dead brokers. Only internal keys have a path prefix. */
-const isOfTheNodes = ({ item }: KvEvent): boolean => item.key.includes('/')
+const isInternalKey = ({ item }: KvEvent): boolean => item.key.includes('/')
 
 const writtenValue = ({ item }: KvEvent): number => Number(item.value.toString())

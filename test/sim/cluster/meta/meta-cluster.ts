@@ -8,7 +8,7 @@ import type { SimProbe } from '../../port/probe.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
 import type { FaultTarget } from '../cluster-faults.ts'
-import { ClusterNode, type ClusterSurroundings, type Program } from '../cluster-node.ts'
+import { type ClusterDependencies, ClusterNode, type Program } from '../cluster-node.ts'
 import { PeerNetwork } from '../network/peer-network.ts'
 import { NodeTime } from '../node-time.ts'
 import { Supervisor } from '../supervisor.ts'
@@ -36,7 +36,7 @@ export class MetaCluster implements FaultTarget {
   readonly peers: PeerNetwork
   readonly rpc: RpcNetwork
   readonly #random: SimRandom
-  readonly #surroundings: ClusterSurroundings
+  readonly #dependencies: ClusterDependencies
   readonly #sessions: SessionWorkload
   readonly #nodes = new Map<NodeId, MetaNode>()
   /** The voters of all groups, as of the last change that is finished. */
@@ -59,7 +59,7 @@ export class MetaCluster implements FaultTarget {
     this.#statuses = new GroupStatuses(world, this.rpc)
     const unused = { delayMs: 1, splitRatio: 0, stallRatio: 0, stallMsMax: 1, windowBytes: 65_536, halfOpenRatio: 0 }
     const network = new SimNetwork(world, world.random.stream('network'), unused)
-    this.#surroundings = { world, peers: this.peers, network, log, probe, isLeaving: (id) => this.#leaving.has(id) }
+    this.#dependencies = { world, peers: this.peers, network, log, probe, isLeaving: (id) => this.#leaving.has(id) }
     this.#sessions = sessions
     this.#members = Array.from({ length: configuration.voters }, (_, at) => at + 1)
     for (const id of this.#members) this.#create(id, { founders: this.#members, joins: false })
@@ -97,7 +97,7 @@ export class MetaCluster implements FaultTarget {
   }
 
   /** How many nodes may yet be added. */
-  get room(): number {
+  get spareCount(): number {
     return this.configuration.voters + ADDED_MAX - this.#nodes.size
   }
 
@@ -139,12 +139,12 @@ export class MetaCluster implements FaultTarget {
   /** Whether a quorum would survive the permanent loss of another member (T10), with enough spare nodes to replace all losses. */
   canSpare(node: MetaNode): boolean {
     const members = this.members()
-    const sound = members.filter((member) => member !== node && member.sound).length
-    return this.isSettled && sound * 2 > members.length && members.length - sound <= this.room
+    const isIntact = members.filter((member) => member !== node && member.isIntact).length
+    return this.isSettled && isIntact * 2 > members.length && members.length - isIntact <= this.spareCount
   }
 
-  ruin(node: MetaNode): void {
-    node.ruin()
+  loseData(node: MetaNode): void {
+    node.loseData()
   }
 
   readonly note = (text: string): void => {
@@ -172,13 +172,13 @@ export class MetaCluster implements FaultTarget {
   /** Whether every node is serving and all replicas are equal. */
   agreed(): boolean {
     // Corruption may be detected only at the last start, when nodes are no longer replaced.
-    return this.members().every(({ serving, ruined }) => serving || ruined) && this.#compare()
+    return this.members().every(({ serving, hasLostData }) => serving || hasLostData) && this.#compare()
   }
 
   describe(): string {
     return this.nodes()
       .map((node) => {
-        const gone = this.#retired.has(node.id) ? 'retired' : node.ruined ? 'ruined' : undefined
+        const gone = this.#retired.has(node.id) ? 'retired' : node.hasLostData ? 'ruined' : undefined
         const state = gone ?? (node.paused ? 'paused' : node.serving ? 'serving' : node.alive ? 'starting' : 'down')
         return `node ${node.id} ${state}${this.#frozen.has(node.id) ? ' frozen' : ''}; ${this.#statuses.describe(node.id)}`
       })
@@ -198,7 +198,7 @@ export class MetaCluster implements FaultTarget {
 
   /** The members to compare. Excludes lost, joining and leaving nodes, which may never catch up. */
   #standing(): readonly MetaNode[] {
-    return this.members().filter(({ ruined }) => !ruined)
+    return this.members().filter(({ hasLostData }) => !hasLostData)
   }
 
   #compareLater(): void {
@@ -209,8 +209,8 @@ export class MetaCluster implements FaultTarget {
     })
   }
 
-  #mayRun({ id, ruined }: MetaNode): boolean {
-    return !ruined && !this.#retired.has(id) && !this.#frozen.has(id)
+  #mayRun({ id, hasLostData }: MetaNode): boolean {
+    return !hasLostData && !this.#retired.has(id) && !this.#frozen.has(id)
   }
 
   #create(id: NodeId, place: ClusterPlace): MetaNode {
@@ -219,7 +219,7 @@ export class MetaCluster implements FaultTarget {
     const rate = 1 + (random.fraction() * 2 - 1) * configuration.driftMax
     const time = new NodeTime(rate, random.range(-CLOCK_OFFSET_MS_MAX, CLOCK_OFFSET_MS_MAX), configuration.turnMsMax)
     const book = new SimAddressBook()
-    const node: MetaNode = new ClusterNode(id, this.#surroundings, time, configuration.machine, (_, ports, transport) =>
+    const node: MetaNode = new ClusterNode(id, this.#dependencies, time, configuration.machine, (_, ports, transport) =>
       composeMetaNode(node.incarnation, place, ports, configuration.host, { transport, book, rpc: this.rpc, sessions: this.#sessions }),
     )
     this.#nodes.set(id, node)

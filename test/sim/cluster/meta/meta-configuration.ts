@@ -17,7 +17,7 @@ export interface MetaWorkload {
   readonly durationMs: number
 }
 
-export interface SessionHabits {
+export interface SessionBehaviour {
   /** The client ids that all brokers contend for. */
   readonly clients: number
   /** Mean time between two takeovers by one broker. */
@@ -31,7 +31,7 @@ export interface SessionHabits {
 export interface MetaConfiguration extends Omit<ClusterConfiguration, 'workload'> {
   readonly rpc: RpcConditions
   readonly workload: MetaWorkload
-  readonly sessions: SessionHabits
+  readonly sessions: SessionBehaviour
 }
 
 /** A transaction with its padding must fit in. */
@@ -49,7 +49,7 @@ const VISIT_SYNCS_MIN = 20
 
 export function drawMetaConfiguration(random: SimRandom): MetaConfiguration {
   const drawn = drawClusterConfiguration(random)
-  const host = relieved(drawn)
+  const host = withEnoughThroughput(drawn)
   const syncTicks = Math.ceil((SYNC_TAIL * drawn.machine.disk.syncDelayMs) / host.tickMs)
   const electionTicks = Math.max(host.timing.electionTicks, ELECTION_TICKS_MIN, syncTicks)
   return {
@@ -63,7 +63,7 @@ export function drawMetaConfiguration(random: SimRandom): MetaConfiguration {
 }
 
 /** Adjusts the settings so that the cluster can keep up with the workload. */
-function relieved({ host: drawn, machine }: ClusterConfiguration): HostSettings {
+function withEnoughThroughput({ host: drawn, machine }: ClusterConfiguration): HostSettings {
   const host = { ...drawn, uncommittedBytesMax: Math.max(drawn.uncommittedBytesMax, UNCOMMITTED_BYTES_MIN) }
   if (drawn.inflightMessagesMax === 1 || drawn.inflightBytesMax < MESSAGE_BYTES_MIN)
     host.messageBytesMax = Math.max(drawn.messageBytesMax, MESSAGE_BYTES_MIN)
@@ -97,7 +97,7 @@ function drawWorkload(random: SimRandom): MetaWorkload {
   }
 }
 
-function drawSessions(random: SimRandom, visitMsMin: number): SessionHabits {
+function drawSessions(random: SimRandom, visitMsMin: number): SessionBehaviour {
   const clients = random.range(1, 3)
   const listRatio = random.pick([0.1, 0.8])
   const visitMs = listRatio < 0.5 ? random.pick([300, 1000, 3000]) : 100

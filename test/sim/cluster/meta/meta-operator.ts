@@ -82,7 +82,7 @@ export class MetaOperator {
   async #act(): Promise<void> {
     this.#acting = true
     this.#replacement ??= this.#begin()
-    if (this.#replacement !== undefined) await this.#carryOn(this.#replacement)
+    if (this.#replacement !== undefined) await this.#continueReplacement(this.#replacement)
     this.#acting = false
   }
 
@@ -91,21 +91,21 @@ export class MetaOperator {
   }
 
   #lost(): MetaNode | undefined {
-    return this.#cluster.members().find(({ ruined }) => ruined)
+    return this.#cluster.members().find(({ hasLostData }) => hasLostData)
   }
 
   #begin(): Replacement | undefined {
     const members = this.#cluster.members()
     const lost = this.#lost()
-    const isRotated = !this.#settling && this.#periods.membershipMs !== undefined && members.every(({ sound }) => sound)
+    const isRotated = !this.#settling && this.#periods.membershipMs !== undefined && members.every(({ isIntact }) => isIntact)
     const old = lost ?? (isRotated ? this.#random.pick(members) : undefined)
-    if (old === undefined || this.#cluster.room === 0) return undefined
+    if (old === undefined || this.#cluster.spareCount === 0) return undefined
     this.#cluster.openMembership()
     return { old, fresh: this.#cluster.add(), removesFirst: members.length > 2 && this.#random.chance(REMOVE_FIRST_RATIO) }
   }
 
   /** Continues the replacement until a step fails. */
-  async #carryOn(replacement: Replacement): Promise<void> {
+  async #continueReplacement(replacement: Replacement): Promise<void> {
     const { old, fresh, removesFirst } = replacement
     const removes: Order = { action: 'remove', node: old.id }
     const adds: readonly Order[] = [
@@ -114,7 +114,7 @@ export class MetaOperator {
     ]
     for (const order of removesFirst ? [removes, ...adds] : [...adds, removes]) {
       if (order === removes) this.#cluster.leave(old.id)
-      if (this.#stopped || !(await this.#give(order))) return
+      if (this.#stopped || !(await this.#runCommand(order))) return
       // The removed node does not know of its removal, and must not be treated as a member that is merely down.
       if (order === removes) this.#cluster.retire(old.id)
     }
@@ -129,7 +129,7 @@ export class MetaOperator {
       const group = this.#random.chance(ALL_GROUPS_RATIO) ? undefined : this.#random.pick(META_GROUPS)
       const { id } = this.#random.pick(this.#cluster.members())
       this.#transfers++
-      void this.#give({ action: 'transfer', node: id, group }).then(() => {
+      void this.#runCommand({ action: 'transfer', node: id, group }).then(() => {
         this.#transfers--
         this.#transferLater(periodMs)
       })
@@ -137,7 +137,7 @@ export class MetaOperator {
   }
 
   /** Sends a command, and resolves with whether it succeeded. */
-  #give(order: Order): Promise<boolean> {
+  #runCommand(order: Order): Promise<boolean> {
     const { note } = this.#cluster
     note(`order: ${Object.values(order).join(' ')}`)
     const options = { file: undefined, settings: [], via: undefined, timeoutMs: ORDER_MS, isJson: false }

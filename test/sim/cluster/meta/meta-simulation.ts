@@ -27,7 +27,7 @@ import { WatchActor } from './watch-actor.ts'
 import { WatchChecker } from './watch-checker.ts'
 
 /** Calls of each client that must be answered. */
-const CALLS_OWED = 3
+const CALLS_REQUIRED = 3
 /** Client ids start above all node ids. */
 const FIRST_CLIENT = 1000
 
@@ -90,7 +90,7 @@ export class MetaSimulation {
     this.#cluster.heal()
     await this.#until('the membership is settled', () => operator.settled && this.#cluster.members().every(({ serving }) => serving))
     operator.stop()
-    if (configuration.voters > 2 && Object.keys(faults).length > 0) await this.#proveMajority(world.random.stream('frozen'))
+    if (configuration.voters > 2 && Object.keys(faults).length > 0) await this.#checkQuorumServes(world.random.stream('frozen'))
     await this.#served()
     for (const actor of this.#actors) actor.stop()
     await this.#until('all calls have ended', () => this.#actors.every(({ idle }) => idle))
@@ -126,7 +126,7 @@ export class MetaSimulation {
   }
 
   /** Keeps the largest possible minority down until the quorum has served the clients. */
-  async #proveMajority(random: SimRandom): Promise<void> {
+  async #checkQuorumServes(random: SimRandom): Promise<void> {
     const nodes = this.#cluster.members().map(({ id }) => id)
     const down: number[] = []
     while (down.length < Math.ceil(this.configuration.voters / 2) - 1) {
@@ -138,7 +138,7 @@ export class MetaSimulation {
   }
 
   #served(): Promise<void> {
-    const owed = this.#done().map((done) => done + CALLS_OWED)
+    const owed = this.#done().map((done) => done + CALLS_REQUIRED)
     return this.#until('every client is served', () => this.#done().every((done, at) => done >= (owed[at] as number)))
   }
 
@@ -162,8 +162,8 @@ export class MetaSimulation {
         previousValues: at === 1 || own.chance(0.5),
       }
       const observer = this.#watchChecker.watch(`watch ${at}`, scope, at === 1 || own.chance(0.5) ? 1 : undefined)
-      const habits = { readMs: own.pick([0.1, 5, 50]), leaveRatio: own.pick([0, 0.02, 0.2]) }
-      this.#watches.push(new WatchActor(world, own.stream('actor'), this.#client(own), observer, habits))
+      const behaviour = { readMs: own.pick([0.1, 5, 50]), leaveRatio: own.pick([0, 0.02, 0.2]) }
+      this.#watches.push(new WatchActor(world, own.stream('actor'), this.#client(own), observer, behaviour))
     }
   }
 

@@ -5,7 +5,7 @@ import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
 import type { WatchObserver } from './watch-checker.ts'
 
-export interface WatchHabits {
+export interface WatchBehaviour {
   /** The mean processing time per message. */
   readonly readMs: number
   /** The probability of closing the watch after a message. */
@@ -20,22 +20,22 @@ export class WatchActor {
   readonly #random: SimRandom
   readonly #client: KvClient
   readonly #observer: WatchObserver
-  #habits: WatchHabits
+  #behaviour: WatchBehaviour
   #watch: KvWatch | undefined
   #stopped = false
 
-  constructor(world: World, random: SimRandom, client: KvClient, observer: WatchObserver, habits: WatchHabits) {
+  constructor(world: World, random: SimRandom, client: KvClient, observer: WatchObserver, behaviour: WatchBehaviour) {
     this.#world = world
     this.#random = random
     this.#client = client
     this.#observer = observer
-    this.#habits = habits
+    this.#behaviour = behaviour
     this.#openLater()
   }
 
   /** Reads at full speed from now on, because a slow consumer might never catch up. */
   hurry(): void {
-    this.#habits = { readMs: HURRY_MS, leaveRatio: 0 }
+    this.#behaviour = { readMs: HURRY_MS, leaveRatio: 0 }
   }
 
   stop(): void {
@@ -67,12 +67,12 @@ export class WatchActor {
 
   #took(watch: KvWatch, message: KvWatchMessage | undefined): void {
     if (message !== undefined && !this.#told(message)) return
-    if (message === undefined || this.#random.chance(this.#habits.leaveRatio)) {
+    if (message === undefined || this.#random.chance(this.#behaviour.leaveRatio)) {
       watch.close()
       this.#openLater()
       return
     }
-    this.#world.schedule('client', undefined, this.#random.delayMs(this.#habits.readMs), () => {
+    this.#world.schedule('client', undefined, this.#random.delayMs(this.#behaviour.readMs), () => {
       if (!this.#stopped) this.#read(watch)
     })
   }

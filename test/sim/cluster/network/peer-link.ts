@@ -8,7 +8,7 @@ import type { World } from '../../world/world.ts'
 import type { PeerConditions } from './conditions.ts'
 
 /** What a link needs from its network. */
-export interface LinkSurroundings {
+export interface LinkDependencies {
   readonly world: World
   readonly random: SimRandom
   currentConditions(): PeerConditions
@@ -26,7 +26,7 @@ export class PeerLink {
   readonly #from: NodeId
   readonly #to: NodeId
   readonly #class: TrafficClass
-  readonly #network: LinkSurroundings
+  readonly #network: LinkDependencies
   /** The process whose connection this is. */
   #sender: Incarnation | undefined
   /** The connection's generation. Frames in flight on an earlier one are lost. */
@@ -38,7 +38,7 @@ export class PeerLink {
   #brokenUntilUs = 0
   #noticePending = false
 
-  constructor(from: NodeId, to: NodeId, traffic: TrafficClass, network: LinkSurroundings) {
+  constructor(from: NodeId, to: NodeId, traffic: TrafficClass, network: LinkDependencies) {
     this.#from = from
     this.#to = to
     this.#class = traffic

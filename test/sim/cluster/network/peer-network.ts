@@ -6,7 +6,7 @@ import type { Incarnation } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
 import type { PeerConditions } from './conditions.ts'
-import { type LinkSurroundings, PeerLink } from './peer-link.ts'
+import { type LinkDependencies, PeerLink } from './peer-link.ts'
 import { SnapshotStream } from './snapshot-stream.ts'
 
 /** An upper bound on node ids, including those of broker-only nodes. */
@@ -20,7 +20,7 @@ interface Endpoint {
   readonly heard: Map<NodeId, Incarnation>
 }
 
-export class PeerNetwork implements LinkSurroundings {
+export class PeerNetwork implements LinkDependencies {
   readonly world: World
   readonly random: SimRandom
   #conditions: PeerConditions
@@ -30,7 +30,7 @@ export class PeerNetwork implements LinkSurroundings {
   /** The cut links, one entry per direction. */
   readonly #cut = new Set<number>()
   /** Machines that have lost their power. */
-  readonly #dark = new Set<NodeId>()
+  readonly #poweredOff = new Set<NodeId>()
   readonly #slow = new Map<number, number>()
   /** The relay of each direction that has one. */
   readonly #relays = new Map<number, NodeId>()
@@ -69,8 +69,8 @@ export class PeerNetwork implements LinkSurroundings {
   /** Called when a process ends. Its peers notice immediately, except after a power loss. */
   end(incarnation: Incarnation, powerLost: boolean): void {
     if (this.#endpoints.get(incarnation.node)?.incarnation === incarnation) this.#endpoints.delete(incarnation.node)
-    if (powerLost) this.#dark.add(incarnation.node)
-    else this.#dark.delete(incarnation.node)
+    if (powerLost) this.#poweredOff.add(incarnation.node)
+    else this.#poweredOff.delete(incarnation.node)
     for (const [key, link] of this.#links) {
       if (fromOf(key) === incarnation.node) link.senderEnded()
       else if (toOf(key) === incarnation.node) link.break(powerLost ? this.#conditions.noticeMs : this.#conditions.delayMsMin)
@@ -168,7 +168,7 @@ export class PeerNetwork implements LinkSurroundings {
     if (endpoint?.incarnation !== incarnation) return
     endpoint.handler.onUnreachable(peer)
     // A machine without power sends no reset.
-    if (!this.#endpoints.has(peer) && !this.#dark.has(peer) && this.passes(incarnation.node, peer)) endpoint.handler.onGone(peer)
+    if (!this.#endpoints.has(peer) && !this.#poweredOff.has(peer) && this.passes(incarnation.node, peer)) endpoint.handler.onGone(peer)
   }
 
   async #sendSnapshot(incarnation: Incarnation, to: NodeId, header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void> {

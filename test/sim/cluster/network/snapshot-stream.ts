@@ -6,7 +6,7 @@ import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
 import type { SnapshotConditions } from './conditions.ts'
 
-export interface StreamSurroundings {
+export interface StreamDependencies {
   readonly world: World
   readonly random: SimRandom
   passes(from: NodeId, to: NodeId): boolean
@@ -15,14 +15,14 @@ export interface StreamSurroundings {
 export class SnapshotStream {
   readonly from: NodeId
   readonly to: NodeId
-  readonly #network: StreamSurroundings
+  readonly #network: StreamDependencies
   readonly #sender: Incarnation
   readonly #receiver: Incarnation
   readonly #conditions: SnapshotConditions
   #broken: Error | undefined
   readonly #onBroken: ((reason: Error) => void)[] = []
 
-  constructor(network: StreamSurroundings, sender: Incarnation, receiver: Incarnation, conditions: SnapshotConditions) {
+  constructor(network: StreamDependencies, sender: Incarnation, receiver: Incarnation, conditions: SnapshotConditions) {
     this.from = sender.node
     this.to = receiver.node
     this.#network = network

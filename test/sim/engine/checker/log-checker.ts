@@ -6,7 +6,7 @@ import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { FakeMeta } from '../fake-meta.ts'
 import { idOf, type RecordContent, SentRecord } from '../sent-record.ts'
 import { CHUNK_SPAN_MS, type CheckedLog, type RemovalRules } from './removal-rules.ts'
-import { EngineViolation, type Promised } from './violation.ts'
+import { EngineViolation, type Guarantee } from './violation.ts'
 
 /** Everything that was sent in a run. */
 export class RecordBook {
@@ -229,10 +229,10 @@ export class LogChecker implements CheckedLog {
 
   /** Whether the record may legitimately be gone. */
   mayLack(record: SentRecord): boolean {
-    return !this.keeps(record) || this.#options.rules.excuses(this, record, this.#options.nowMs())
+    return !this.keeps(record) || this.#options.rules.mayBeGone(this, record, this.#options.nowMs())
   }
 
-  fail(rule: Promised, message: string): never {
+  fail(rule: Guarantee, message: string): never {
     throw new EngineViolation(rule, `${this.storage} log ${this.log}: ${message}`)
   }
 

@@ -80,7 +80,7 @@ export class RemovalRules {
   }
 
   /** Whether the record may legitimately be gone by now. */
-  excuses(log: CheckedLog, record: SentRecord, nowMs: number): boolean {
+  mayBeGone(log: CheckedLog, record: SentRecord, nowMs: number): boolean {
     if (this.#excused.has(record)) return true
     const excused = log.storage === 'memory' ? this.#isEvicted(log) : this.#isRetired(log, record, nowMs)
     if (excused) this.#excused.add(record)

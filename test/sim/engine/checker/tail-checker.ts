@@ -22,7 +22,7 @@ export class TailChecker implements TailSink {
   readonly #logOf: (log: LogId) => LogChecker | undefined
   readonly #registrations: Registration[] = []
   /** The reference counts of temporary filters. */
-  readonly #passing = new Map<string, number>()
+  readonly #temporary = new Map<string, number>()
   readonly #delivered = new Map<LogId, Delivered>()
   #batches = 0
 
@@ -40,7 +40,7 @@ export class TailChecker implements TailSink {
 
   /** `count` is 1 before registering a temporary filter, and -1 after unregistering it. */
   pass(filter: string, count: 1 | -1): void {
-    this.#passing.set(filter, (this.#passing.get(filter) ?? 0) + count)
+    this.#temporary.set(filter, (this.#temporary.get(filter) ?? 0) + count)
   }
 
   onCommitted(log: LogId, batch: RecordBatch): void {
@@ -86,7 +86,7 @@ export class TailChecker implements TailSink {
 
   #wants(topic: string): boolean {
     if (this.#registrations.some(({ filter }) => matches(filter, topic))) return true
-    return [...this.#passing].some(([filter, count]) => count > 0 && matches(filter, topic))
+    return [...this.#temporary].some(([filter, count]) => count > 0 && matches(filter, topic))
   }
 
   #of(log: LogId): Delivered | undefined {

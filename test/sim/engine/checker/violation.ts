@@ -2,7 +2,7 @@
 // The failure that the engine checkers throw.
 
 /** The violated guarantee, as named in rules T14 and T15. */
-export type Promised =
+export type Guarantee =
   | 'answers'
   | 'positions'
   | 'phantom'
@@ -19,9 +19,9 @@ export type Promised =
 
 export class EngineViolation extends Error {
   override readonly name = 'EngineViolation'
-  readonly checker: Promised
+  readonly checker: Guarantee
 
-  constructor(checker: Promised, message: string) {
+  constructor(checker: Guarantee, message: string) {
     super(`${checker}: ${message}`)
     this.checker = checker
   }

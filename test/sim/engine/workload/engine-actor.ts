@@ -6,7 +6,7 @@ import type { EngineWorkload } from '../engine-configuration.ts'
 import type { EngineNode, EngineProcess } from '../engine-node.ts'
 import type { TopicPlan } from './topic-plan.ts'
 
-export interface ActorSurroundings {
+export interface ActorDependencies {
   readonly world: World
   readonly node: EngineNode
   readonly plan: TopicPlan
@@ -21,7 +21,7 @@ export abstract class EngineActor {
   protected readonly random: SimRandom
   protected settling = false
 
-  constructor({ world, node, plan, workload }: ActorSurroundings, random: SimRandom, periodMs: number) {
+  constructor({ world, node, plan, workload }: ActorDependencies, random: SimRandom, periodMs: number) {
     this.world = world
     this.node = node
     this.plan = plan
@@ -29,7 +29,7 @@ export abstract class EngineActor {
     this.random = random
     const next = (): void => {
       world.schedule('client', undefined, random.delayMs(periodMs), () => {
-        this.lookAfterLost()
+        this.abandonLostCalls()
         const { process } = node
         if (process !== undefined) this.act(process)
         next()
@@ -47,7 +47,7 @@ export abstract class EngineActor {
   abstract get settled(): boolean
 
   /** Called before each action to abandon the calls of dead processes. */
-  protected abstract lookAfterLost(): void
+  protected abstract abandonLostCalls(): void
 
   protected abstract act(process: EngineProcess): void
 

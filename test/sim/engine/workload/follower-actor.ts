@@ -3,22 +3,22 @@
 
 import type { SimRandom } from '../../world/random.ts'
 import type { EngineProcess } from '../engine-node.ts'
-import { type ActorSurroundings, EngineActor } from './engine-actor.ts'
+import { type ActorDependencies, EngineActor } from './engine-actor.ts'
 
 const ACTION_MS = 100
 /** The maximum number of temporary filters. */
-const PASSING_MAX = 3
+const TEMPORARY_MAX = 3
 
 export class FollowerActor extends EngineActor {
   readonly #filters: readonly string[]
   #process: EngineProcess | undefined
   /** How many of the filters are registered with the current process. */
   #registered = 0
-  #passing: string[] = []
+  #temporary: string[] = []
 
-  constructor(surroundings: ActorSurroundings, random: SimRandom) {
-    super(surroundings, random, ACTION_MS)
-    const some = Array.from({ length: random.range(1, 4) }, () => surroundings.plan.drawFilters(random)[0] as string)
+  constructor(dependencies: ActorDependencies, random: SimRandom) {
+    super(dependencies, random, ACTION_MS)
+    const some = Array.from({ length: random.range(1, 4) }, () => dependencies.plan.drawFilters(random)[0] as string)
     this.#filters = random.chance(0.6) ? ['#', ...some] : some
   }
 
@@ -26,20 +26,20 @@ export class FollowerActor extends EngineActor {
     return true
   }
 
-  protected lookAfterLost(): void {}
+  protected abandonLostCalls(): void {}
 
   protected act(process: EngineProcess): void {
     if (this.#process !== process) {
       this.#process = process
       this.#registered = 0
-      this.#passing = []
+      this.#temporary = []
     }
     const filter = this.#filters[this.#registered]
     if (filter !== undefined && (this.#registered === 0 || this.random.chance(0.3))) {
       this.#registered++
       this.#register(process, filter)
-    } else if (this.#passing.length < PASSING_MAX && this.random.chance(0.2)) this.#pass(process)
-    else if (this.random.chance(0.2)) this.#takeBack(process)
+    } else if (this.#temporary.length < TEMPORARY_MAX && this.random.chance(0.2)) this.#pass(process)
+    else if (this.random.chance(0.2)) this.#unregisterTemporary(process)
   }
 
   #register(process: EngineProcess, filter: string): void {
@@ -60,7 +60,7 @@ export class FollowerActor extends EngineActor {
 
   #pass(process: EngineProcess): void {
     const filter = this.plan.drawFilters(this.random)[0] as string
-    this.#passing.push(filter)
+    this.#temporary.push(filter)
     process.tail.pass(filter, 1)
     const failed = (error: unknown): void => {
       throw error
@@ -68,8 +68,8 @@ export class FollowerActor extends EngineActor {
     this.after(process, process.engine.register(filter), () => undefined, failed)
   }
 
-  #takeBack(process: EngineProcess): void {
-    const filter = this.#passing.shift()
+  #unregisterTemporary(process: EngineProcess): void {
+    const filter = this.#temporary.shift()
     if (filter === undefined) return
     process.engine.deregister(filter)
     process.tail.pass(filter, -1)

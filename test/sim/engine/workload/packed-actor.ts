@@ -8,7 +8,7 @@ import type { SimRandom } from '../../world/random.ts'
 import type { LogChecker } from '../checker/log-checker.ts'
 import type { EngineProcess } from '../engine-node.ts'
 import { encodeRecords, type SentRecord } from '../sent-record.ts'
-import { type ActorSurroundings, EngineActor } from './engine-actor.ts'
+import { type ActorDependencies, EngineActor } from './engine-actor.ts'
 import { drawPayload } from './producer-actor.ts'
 
 const WINDOW = 5
@@ -33,18 +33,18 @@ export class PackedActor extends EngineActor {
   #sequence: number
   #left: number
 
-  constructor(surroundings: ActorSurroundings, random: SimRandom, producer: number) {
-    super(surroundings, random, surroundings.workload.actionMs)
+  constructor(dependencies: ActorDependencies, random: SimRandom, producer: number) {
+    super(dependencies, random, dependencies.workload.actionMs)
     this.#producer = producer
     this.#sequence = random.pick([0, SEQUENCE_MAX - 20])
-    this.#left = surroundings.workload.recordsPerProducer
+    this.#left = dependencies.workload.recordsPerProducer
   }
 
   get settled(): boolean {
     return this.#window.every(({ asked, base }) => asked === undefined && base !== undefined)
   }
 
-  protected lookAfterLost(): void {
+  protected abandonLostCalls(): void {
     for (const produced of this.#window)
       if (produced.asked !== undefined && !this.node.isAlive(produced.asked)) this.#end(produced, { kind: 'unknown' })
   }

@@ -5,7 +5,7 @@ import type { EngineWorkload } from '../engine-configuration.ts'
 import type { EngineProcess } from '../engine-node.ts'
 import type { RecordContent } from '../sent-record.ts'
 import { Appender } from './appender.ts'
-import { type ActorSurroundings, EngineActor } from './engine-actor.ts'
+import { type ActorDependencies, EngineActor } from './engine-actor.ts'
 
 export class ProducerActor extends EngineActor {
   readonly #name: string
@@ -13,19 +13,19 @@ export class ProducerActor extends EngineActor {
   readonly #appender: Appender
   #left: number
 
-  constructor(surroundings: ActorSurroundings, random: SimRandom, publisher: number) {
-    super(surroundings, random, surroundings.workload.actionMs)
+  constructor(dependencies: ActorDependencies, random: SimRandom, publisher: number) {
+    super(dependencies, random, dependencies.workload.actionMs)
     this.#name = `producer ${publisher}`
     this.#publisher = publisher
-    this.#appender = new Appender(surroundings.node)
-    this.#left = surroundings.workload.recordsPerProducer
+    this.#appender = new Appender(dependencies.node)
+    this.#left = dependencies.workload.recordsPerProducer
   }
 
   get settled(): boolean {
     return this.#appender.open === 0
   }
 
-  protected lookAfterLost(): void {
+  protected abandonLostCalls(): void {
     this.#appender.giveUpLost()
   }
 

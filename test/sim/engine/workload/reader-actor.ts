@@ -39,7 +39,7 @@ export class ReaderActor extends EngineActor {
     return this.#reads
   }
 
-  protected lookAfterLost(): void {
+  protected abandonLostCalls(): void {
     if (this.#asked !== undefined && !this.node.isAlive(this.#asked)) this.#asked = undefined
   }
 

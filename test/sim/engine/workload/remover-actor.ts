@@ -4,14 +4,14 @@ import { must } from '#base/assert'
 import type { SimRandom } from '../../world/random.ts'
 import type { LogChecker } from '../checker/log-checker.ts'
 import type { EngineProcess } from '../engine-node.ts'
-import { type ActorSurroundings, EngineActor } from './engine-actor.ts'
+import { type ActorDependencies, EngineActor } from './engine-actor.ts'
 
 export class RemoverActor extends EngineActor {
   #asked: { readonly process: EngineProcess; readonly giveUp: () => void } | undefined
   #removals = 0
 
-  constructor(surroundings: ActorSurroundings, random: SimRandom, periodMs: number) {
-    super(surroundings, random, periodMs)
+  constructor(dependencies: ActorDependencies, random: SimRandom, periodMs: number) {
+    super(dependencies, random, periodMs)
   }
 
   get settled(): boolean {
@@ -23,7 +23,7 @@ export class RemoverActor extends EngineActor {
     return this.#removals
   }
 
-  protected lookAfterLost(): void {
+  protected abandonLostCalls(): void {
     if (this.#asked === undefined || this.node.isAlive(this.#asked.process)) return
     this.#asked.giveUp()
     this.#asked = undefined

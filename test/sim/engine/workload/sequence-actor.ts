@@ -7,12 +7,12 @@ import type { LogChecker } from '../checker/log-checker.ts'
 import type { EngineProcess } from '../engine-node.ts'
 import type { SentRecord } from '../sent-record.ts'
 import { Appender } from './appender.ts'
-import { type ActorSurroundings, EngineActor } from './engine-actor.ts'
+import { type ActorDependencies, EngineActor } from './engine-actor.ts'
 import { drawPayload, keyOf } from './producer-actor.ts'
 
 const WINDOWS = [1, 4, 20] as const
 /** The probability of resending a record whose previous attempt is still pending. */
-const IMPATIENT_RATIO = 0.05
+const EARLY_RETRY_RATIO = 0.05
 const FORGET_RATIO = 0.01
 /** The spacing of publisher ids, which keeps those of different sessions distinct. */
 const SESSIONS_MAX = 1000
@@ -37,12 +37,12 @@ export class SequenceActor extends EngineActor {
   #forgetting: EngineProcess | undefined
   #mustForget = false
 
-  constructor(surroundings: ActorSurroundings, random: SimRandom, publisher: number) {
-    super(surroundings, random, surroundings.workload.actionMs)
+  constructor(dependencies: ActorDependencies, random: SimRandom, publisher: number) {
+    super(dependencies, random, dependencies.workload.actionMs)
     this.#base = publisher * SESSIONS_MAX
-    this.#appender = new Appender(surroundings.node)
+    this.#appender = new Appender(dependencies.node)
     this.#window = random.pick(WINDOWS)
-    this.#left = surroundings.workload.recordsPerProducer
+    this.#left = dependencies.workload.recordsPerProducer
   }
 
   get settled(): boolean {
@@ -53,7 +53,7 @@ export class SequenceActor extends EngineActor {
     return this.#base + this.#session
   }
 
-  protected lookAfterLost(): void {
+  protected abandonLostCalls(): void {
     this.#appender.giveUpLost()
     if (this.#forgetting !== undefined && !this.node.isAlive(this.#forgetting)) this.#forgetting = undefined
     for (const item of this.#items.values()) {
@@ -96,7 +96,7 @@ export class SequenceActor extends EngineActor {
   }
 
   #isDue(record: SentRecord): boolean {
-    return !record.acknowledged && (record.open === 0 || this.random.chance(IMPATIENT_RATIO))
+    return !record.acknowledged && (record.open === 0 || this.random.chance(EARLY_RETRY_RATIO))
   }
 
   #create(log: LogChecker, topic: string): SentRecord | undefined {

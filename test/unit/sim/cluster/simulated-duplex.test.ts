@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
 import type { DuplexHandler, RpcDuplex } from '#contract/client/cluster/rpc'
-import { FREE_WAYS, type Ways } from '../../../sim/cluster/duplex/duplex-network.ts'
+import { HEALTHY_LINKS, type Links } from '../../../sim/cluster/duplex/duplex-network.ts'
 import { RpcNetwork } from '../../../sim/cluster/meta/rpc/rpc-network.ts'
 import { Incarnation } from '../../../sim/world/incarnation.ts'
 import { World } from '../../../sim/world/world.ts'
@@ -14,7 +14,7 @@ const CONDITIONS = { delayMsMean: 1, tailRatio: 0, tailMs: 0, lossRatio: 0, brea
 /** The ping interval of one second, its timeout of three, and the network delay. */
 const NOTICED_MS = 4500
 
-async function network(world: World, duplex: ReadonlyMap<string, DuplexHandler>, conditions = CONDITIONS, links: Ways = FREE_WAYS) {
+async function network(world: World, duplex: ReadonlyMap<string, DuplexHandler>, conditions = CONDITIONS, links: Links = HEALTHY_LINKS) {
   const rpc = new RpcNetwork(world, world.random.stream('rpc'), conditions, links)
   const caller = new Incarnation(1, 1)
   const called = new Incarnation(2, 1)
@@ -37,7 +37,7 @@ interface Talk {
   readonly incarnations: readonly [Incarnation, Incarnation]
 }
 
-async function talk(seed: number, conditions = CONDITIONS, links = FREE_WAYS): Promise<Talk> {
+async function talk(seed: number, conditions = CONDITIONS, links = HEALTHY_LINKS): Promise<Talk> {
   const world = new World({ seed })
   const service = new Side()
   const { caller: incarnation, called, client } = await network(world, new Map([['talk', service.open]]), conditions, links)
@@ -70,7 +70,7 @@ it('a process that ends is noticed by the other side, at once or when it answers
 it('a brief partition loses nothing, and a long one in either direction ends the stream on both sides', async () => {
   for (const from of [1, 2]) {
     let isFree = true
-    const links: Ways = { ...FREE_WAYS, passes: (sender) => isFree || sender !== from }
+    const links: Links = { ...HEALTHY_LINKS, passes: (sender) => isFree || sender !== from }
     const { world, caller, service, stream } = await talk(from, CONDITIONS, links)
     isFree = false
     stream.write(Buffer.from('question'))

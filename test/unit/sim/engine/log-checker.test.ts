@@ -8,7 +8,7 @@ import { LogChecker, RecordBook } from '../../../sim/engine/checker/log-checker.
 import { checkFetch, checkPositionAt, checkRead, wantedByFilters } from '../../../sim/engine/checker/read-checker.ts'
 import { RemovalRules } from '../../../sim/engine/checker/removal-rules.ts'
 import { TailChecker } from '../../../sim/engine/checker/tail-checker.ts'
-import { EngineViolation, type Promised } from '../../../sim/engine/checker/violation.ts'
+import { EngineViolation, type Guarantee } from '../../../sim/engine/checker/violation.ts'
 import { drawEngineConfiguration, type EngineSettings } from '../../../sim/engine/engine-configuration.ts'
 import { FakeMeta } from '../../../sim/engine/fake-meta.ts'
 import { encodeRecords, type SentRecord } from '../../../sim/engine/sent-record.ts'
@@ -71,7 +71,7 @@ class Harness {
   }
 }
 
-const breaks = (promise: Promised, work: () => void): void =>
+const breaks = (promise: Guarantee, work: () => void): void =>
   assert.throws(work, (error: unknown) => error instanceof EngineViolation && error.checker === promise)
 
 describe('log checker', () => {

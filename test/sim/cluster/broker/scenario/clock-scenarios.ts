@@ -58,9 +58,9 @@ async function keepBacklog(stage: Stage, wrong: readonly BrokerNode[], stepMs: n
   const step = (byMs: number): void => {
     for (const { time } of wrong) time.step(byMs)
   }
-  const subscriber = (id: string) => stage.player(id, { subscriptions: [{ filter: '#', qos: 1 }] }, { sessionExpirySeconds: 7_200 })
+  const subscriber = (id: string) => stage.client(id, { subscriptions: [{ filter: '#', qos: 1 }] }, { sessionExpirySeconds: 7_200 })
   const [early, late] = [subscriber('early'), subscriber('late')]
-  const publish = (id: string) => stage.player(id, { topics: TOPICS, everyMs: 200 })
+  const publish = (id: string) => stage.client(id, { topics: TOPICS, everyMs: 200 })
   // Append times never decrease, so a clock that is behind shows only in logs that were empty.
   const sources = stepMs > 0 ? [publish('before')] : []
   await stage.ready()
@@ -82,7 +82,7 @@ async function keepBacklog(stage: Stage, wrong: readonly BrokerNode[], stepMs: n
 
 async function restartAll(stage: Stage): Promise<void> {
   const { cluster } = stage
-  cluster.beginTrouble()
+  cluster.beginFaultPhase()
   await stage.act(() => cluster.freeze(cluster.nodes()))
   cluster.thaw()
   await stage.until('all nodes serve again', () => cluster.isServing)

@@ -16,20 +16,20 @@ export const DISK_SCENARIOS: readonly BrokerScenario[] = [
       name: `wrong disk: a node returns ${kind} to a running cluster`,
       identified: true,
       play: async (stage) => {
-        const { healthy, odd } = drawCast(stage)
+        const { healthy, odd } = drawNodeRoles(stage)
         await startTraffic(stage, healthy)
         const copy = await copyOf(stage, odd)
         await stage.until('the copied node is back', () => odd.serving)
         await stage.runFor(stage.random.range(500, 3_000))
         await replaceDisk(stage, odd, kind === 'stale' ? copy : undefined)
-        await stage.until('the node is refused or resynchronized', () => odd.ruined || (kind === 'stale' && odd.serving))
+        await stage.until('the node is refused or resynchronized', () => odd.hasLostData || (kind === 'stale' && odd.serving))
       },
     }),
   ),
   {
     name: 'wrong disk: a truncated node and a lagging one start before the node that has everything',
     play: async (stage) => {
-      const { healthy, lagging, odd } = drawCast(stage)
+      const { healthy, lagging, odd } = drawNodeRoles(stage)
       await startTraffic(stage, healthy)
       await keepDown(stage, lagging)
       await stage.runFor(3_000)
@@ -49,7 +49,7 @@ export const DISK_SCENARIOS: readonly BrokerScenario[] = [
     // A snapshot would replace the first history without comparing it.
     host: { walBytesMax: 1 << 29 },
     play: async (stage) => {
-      const { healthy, lagging, odd } = drawCast(stage)
+      const { healthy, lagging, odd } = drawNodeRoles(stage)
       const isFirstLonger = stage.random.chance(0.6)
       await publishAt(stage, healthy, 'shared', 20)
       // If the lagging node misses the next election, both histories use the same terms.
@@ -68,14 +68,14 @@ export const DISK_SCENARIOS: readonly BrokerScenario[] = [
       if (isFirstLonger && !isReported) throw new ScenarioFailure(`no node reports the conflict\n  ${stage.cluster.describe()}`)
       // The operator keeps the second history, and restarts its nodes in case they were quarantined.
       await stage.act(() => {
-        healthy.ruin()
+        healthy.loseData()
         for (const node of [lagging, odd]) node.kill()
       })
     },
   },
 ]
 
-function drawCast(stage: Stage): Readonly<Record<'healthy' | 'lagging' | 'odd', BrokerNode>> {
+function drawNodeRoles(stage: Stage): Readonly<Record<'healthy' | 'lagging' | 'odd', BrokerNode>> {
   const healthy = stage.random.pick(stage.cluster.nodes())
   const odd = stage.random.pick(stage.others(healthy))
   return { healthy, odd, lagging: stage.random.pick(stage.others(healthy).filter((node) => node !== odd)) }
@@ -84,16 +84,16 @@ function drawCast(stage: Stage): Readonly<Record<'healthy' | 'lagging' | 'odd', 
 /** Starts a continuous publisher, and a persistent session that stays offline until the scenario ends. */
 async function startTraffic(stage: Stage, node: BrokerNode): Promise<void> {
   const at = (): number => node.id
-  const listener = stage.player('listener', { subscriptions: [{ filter: '#', qos: 2 }] }, { at })
-  stage.player('source', { topics: TOPICS, qos: [1, 2], everyMs: 100 }, { at })
+  const listener = stage.client('listener', { subscriptions: [{ filter: '#', qos: 2 }] }, { at })
+  stage.client('source', { topics: TOPICS, qos: [1, 2], everyMs: 100 }, { at })
   await stage.ready()
   await stage.act(() => listener.leave('farewell'))
 }
 
 /** Publishes some acknowledged messages that have no subscriber. */
 async function publishAt(stage: Stage, node: BrokerNode, client: string, count: number): Promise<void> {
-  const at = (): number => (node.ruined ? stage.random.pick(stage.others(node)) : node).id
-  const source = stage.player(client, { topics: TOPICS, qos: [1], everyMs: 50 }, { at, sessionExpirySeconds: 0 })
+  const at = (): number => (node.hasLostData ? stage.random.pick(stage.others(node)) : node).id
+  const source = stage.client(client, { topics: TOPICS, qos: [1], everyMs: 50 }, { at, sessionExpirySeconds: 0 })
   await stage.until('messages are published', () => source.published >= count)
   source.silence()
   await stage.until('they are acknowledged', () => source.client.backlog === 0)

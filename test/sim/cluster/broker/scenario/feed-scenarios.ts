@@ -30,9 +30,9 @@ export const FEED_SCENARIOS: readonly BrokerScenario[] = [
     name: 'the source of a feed fails while messages flow',
     play: async (stage) => {
       const { broker, source, other } = rolesIn(stage)
-      const remote = stage.player('remote', { topics: TOPICS, everyMs: 20 }, { ...FAST, at: () => other.id })
-      stage.player('local', { topics: TOPICS, everyMs: 20 }, { ...FAST, at: () => broker.id })
-      stage.player('reader', { subscriptions: [{ filter: 't/#', qos: 2 }] }, { ...FAST, at: () => broker.id })
+      const remote = stage.client('remote', { topics: TOPICS, everyMs: 20 }, { ...FAST, at: () => other.id })
+      stage.client('local', { topics: TOPICS, everyMs: 20 }, { ...FAST, at: () => broker.id })
+      stage.client('reader', { subscriptions: [{ filter: 't/#', qos: 2 }] }, { ...FAST, at: () => broker.id })
       await stage.ready()
       await stage.runFor(500)
       await failSource(stage, broker, source)
@@ -47,8 +47,8 @@ export const FEED_SCENARIOS: readonly BrokerScenario[] = [
     play: async (stage) => {
       const { broker, source, other } = rolesIn(stage)
       const subscriber = (filter: string) =>
-        stage.player(`reader of ${filter}`, { subscriptions: [{ filter, qos: 2 }] }, { ...FAST, at: () => broker.id })
-      for (const id of ['one', 'two']) stage.player(id, { topics: TOPICS, everyMs: 20 }, { ...FAST, at: () => other.id })
+        stage.client(`reader of ${filter}`, { subscriptions: [{ filter, qos: 2 }] }, { ...FAST, at: () => broker.id })
+      for (const id of ['one', 'two']) stage.client(id, { topics: TOPICS, everyMs: 20 }, { ...FAST, at: () => other.id })
       // Each client has its own filter, which the broker registers only while that client is connected.
       const resuming = TOPICS.slice(0, 2).map(subscriber)
       const reconnect = async (): Promise<void> => {
@@ -75,8 +75,8 @@ export const FEED_SCENARIOS: readonly BrokerScenario[] = [
     name: 'a feed falls behind the tail of its source',
     play: async (stage) => {
       const { broker, source } = rolesIn(stage)
-      stage.player('writer', { topics: TOPICS, everyMs: 20 }, { ...FAST, at: () => source.id })
-      stage.player('reader', { subscriptions: [{ filter: 't/#', qos: 2 }] }, { ...FAST, at: () => broker.id })
+      stage.client('writer', { topics: TOPICS, everyMs: 20 }, { ...FAST, at: () => source.id })
+      stage.client('reader', { subscriptions: [{ filter: 't/#', qos: 2 }] }, { ...FAST, at: () => broker.id })
       const bulk = new ScriptedClient(stage, 'bulk')
       await bulk.connect(source)
       await stage.ready()

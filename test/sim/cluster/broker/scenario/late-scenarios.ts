@@ -75,8 +75,8 @@ export const LATE_SCENARIOS: readonly BrokerScenario[] = [
     play: async (stage) => {
       const { meta, leader, follower: slow } = await leadApart(stage, 'segment')
       let home = slow.id
-      stage.player('watcher', { subscriptions: [{ filter: 'will/#', qos: 2 }] }, { at: () => meta.id })
-      const mortal = stage.player('mortal', { will: { qos: 2, delaySeconds: 0 } }, { at: () => home })
+      stage.client('watcher', { subscriptions: [{ filter: 'will/#', qos: 2 }] }, { at: () => meta.id })
+      const mortal = stage.client('mortal', { will: { qos: 2, delaySeconds: 0 } }, { at: () => home })
       await stage.ready()
       await stage.act(() => stage.cluster.peers.slow(slow.id, leader.id, LATE_MS))
       mortal.leave('reset')
@@ -133,7 +133,7 @@ export const LATE_SCENARIOS: readonly BrokerScenario[] = [
         const listener = await listen(stage, meta)
         const source = new ScriptedClient(stage, 'source')
         await source.connect(deaf)
-        const fillers = Array.from({ length: 3 }, (_, at) => stage.player(`filler-${at}`, { topics: ['t'] }, { at: () => leader.id }))
+        const fillers = Array.from({ length: 3 }, (_, at) => stage.client(`filler-${at}`, { topics: ['t'] }, { at: () => leader.id }))
         await stage.act(() => stage.isolate(behind))
         // Retention deletes whole files.
         for (let count = 0; count < 3; count++) {
@@ -165,10 +165,10 @@ export const LATE_SCENARIOS: readonly BrokerScenario[] = [
     settings: [...oneLog('segment'), 'mqtt.receive_maximum=20'],
     play: async (stage) => {
       const { meta, leader } = await leadApart(stage, 'segment')
-      stage.player('listener', { subscriptions: [{ filter: 't', qos: 1 }] }, { at: () => meta.id, receiveMaximum: 1000 })
+      stage.client('listener', { subscriptions: [{ filter: 't', qos: 1 }] }, { at: () => meta.id, receiveMaximum: 1000 })
       const sources = stage.cluster
         .nodes()
-        .map(({ id }) => stage.player(`source-${id}`, { topics: ['t'], qos: [1], everyMs: 0 }, { at: () => id, window: 20 }))
+        .map(({ id }) => stage.client(`source-${id}`, { topics: ['t'], qos: [1], everyMs: 0 }, { at: () => id, window: 20 }))
       await stage.ready()
       // Nothing is committed, so the leader gives positions to batches that it cannot propose yet.
       await stage.act(() => {
@@ -184,7 +184,7 @@ export const LATE_SCENARIOS: readonly BrokerScenario[] = [
   },
 ]
 
-interface Cast {
+interface NodeRoles {
   readonly log: number
   /** The leader of all metadata groups. */
   readonly meta: BrokerNode
@@ -197,7 +197,7 @@ interface Cast {
 }
 
 /** Separates the leaders, so that the link to the log can fail while the metadata stays reachable. */
-async function leadApart(stage: Stage, storage: StorageType): Promise<Cast> {
+async function leadApart(stage: Stage, storage: StorageType): Promise<NodeRoles> {
   const nodes = stage.cluster.nodes()
   const { engine, host } = must(nodes[0]?.program, 'all nodes serve')
   const log = must(engine.logOf(storage, TOPIC), 'stripes are there from the start')

@@ -3,9 +3,9 @@
 import { must } from '#base/assert'
 import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
-import type { Player } from './player.ts'
-import { Rivals } from './rivals.ts'
+import { CompetingClients } from './competing-clients.ts'
 import type { BrokerScenario } from './scenario.ts'
+import type { ScenarioClient } from './scenario-client.ts'
 import { ScenarioFailure, type Stage } from './stage.ts'
 
 const DAY_MS = 86_400_000
@@ -21,11 +21,11 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
     play: async (stage) => {
       const victim = stage.cluster.leader() ?? stage.random.pick(stage.cluster.nodes())
       const at = (): number => stage.random.pick(stage.others(victim)).id
-      stage.player('source', { topics: TOPICS, everyMs: 30 }, { at })
+      stage.client('source', { topics: TOPICS, everyMs: 30 }, { at })
       await stage.ready()
       await stage.act(() => (stage.random.chance(0.5) ? victim.kill() : victim.crash()))
       await stage.runFor(stage.random.fraction() * 300)
-      const listeners = Array.from({ length: 4 }, (_, index) => stage.player(`listener-${index}`, { subscriptions: ALL }, { at }))
+      const listeners = Array.from({ length: 4 }, (_, index) => stage.client(`listener-${index}`, { subscriptions: ALL }, { at }))
       await stage.until('all are subscribed', () => listeners.every(({ isReady }) => isReady), SUBACK_MS_MAX)
       await stage.runFor(3_000)
     },
@@ -41,10 +41,10 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
         return stage.cluster.leaderOf(GROUP.log + log) !== leader
       }
       const free = TOPICS.filter(isFree)
-      stage.player('source', { topics: TOPICS, everyMs: 40 }, { at: () => leader.id })
-      const other = stage.player('other', { topics: free, qos: [1], everyMs: 40 }, { at: () => node.id })
+      stage.client('source', { topics: TOPICS, everyMs: 40 }, { at: () => leader.id })
+      const other = stage.client('other', { topics: free, qos: [1], everyMs: 40 }, { at: () => node.id })
       const quick = { receiveMaximum: 1000, acknowledgeDelayMs: 0 }
-      const guest = stage.player('guest', { subscriptions: ALL }, { ...quick, at: () => node.id })
+      const guest = stage.client('guest', { subscriptions: ALL }, { ...quick, at: () => node.id })
       await stage.ready()
       await stage.act(() => stage.cutBoth(node, leader))
       for (let second = 0; second < 10 && free.length > 0; second++) {
@@ -62,11 +62,11 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
       play: async (stage) => {
         const [leader, node] = await besideMetadata(stage)
         let home = leader.id
-        const play = (id: string): Player => stage.player(id, { topics: TOPICS, everyMs: 20 }, { at: () => leader.id })
+        const play = (id: string): ScenarioClient => stage.client(id, { topics: TOPICS, everyMs: 20 }, { at: () => leader.id })
         const sources = stage.random.chance(0.5) ? [play('early')] : []
         // The lagging node does not have the in-flight messages either.
         const acknowledgeDelayMs = stage.random.pick([0, 3_000])
-        const mover = stage.player('mover', { subscriptions: ALL }, { at: () => home, receiveMaximum: 1000, acknowledgeDelayMs })
+        const mover = stage.client('mover', { subscriptions: ALL }, { at: () => home, receiveMaximum: 1000, acknowledgeDelayMs })
         await stage.ready()
         await stage.runFor(2_000)
         await stage.act(() => stage.cutBoth(node, leader))
@@ -86,12 +86,12 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
     name: 'per-topic logs are created while a client is offline',
     settings: ['engine.default_model=independent'],
     play: async (stage) => {
-      const listener = stage.player('listener', { subscriptions: ALL })
+      const listener = stage.client('listener', { subscriptions: ALL })
       await stage.ready()
       await stage.act(() => listener.leave('farewell'))
       await stage.runFor(stage.random.fraction() * 200)
       for (const { id } of stage.cluster.nodes())
-        stage.player(`source-${id}`, { topics: [`new/${id}`, 'new/all', `new/${id}/more`], everyMs: 50 }, { at: () => id })
+        stage.client(`source-${id}`, { topics: [`new/${id}`, 'new/all', `new/${id}/more`], everyMs: 50 }, { at: () => id })
       await stage.runFor(stage.random.fraction() * 2_000)
       await stage.act(() => stage.random.chance(0.5) && stage.random.pick(stage.cluster.nodes()).kill())
       await stage.runFor(stage.random.fraction() * 2_000)
@@ -104,14 +104,14 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
     settings: ['engine.default_storage=rocksdb', 'engine.retention.max_age=5s', 'engine.retention.check_interval=1s'],
     play: async (stage) => {
       const [here, there] = stage.cluster.nodes() as [BrokerNode, BrokerNode]
-      const before = new Rivals(stage, 't/#', [here])
+      const before = new CompetingClients(stage, 't/#', [here])
       await stage.until('it has subscribed', () => before.isSubscribed)
       before.close()
-      const source = stage.player('source', { topics: TOPICS, everyMs: 500 })
+      const source = stage.client('source', { topics: TOPICS, everyMs: 500 })
       // Followers are told once a minute what they may remove.
       await stage.runFor(75_000)
       await stage.act(() => stage.random.chance(0.5) && stage.random.pick(stage.cluster.nodes()).kill())
-      const back = new Rivals(stage, 't/#', [there])
+      const back = new CompetingClients(stage, 't/#', [there])
       await stage.runFor(3_000)
       const later = source.published
       await stage.until('messages of now come', () => back.got.has(`source:${later};`), 10_000)
@@ -125,8 +125,8 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
     play: async (stage) => {
       const victim = stage.cluster.leader() ?? stage.random.pick(stage.cluster.nodes())
       const [one, other] = stage.others(victim) as [BrokerNode, BrokerNode]
-      const listener = stage.player('listener', { subscriptions: ALL }, { at: () => one.id })
-      stage.player('source', { topics: TOPICS, everyMs: 30 }, { at: () => other.id })
+      const listener = stage.client('listener', { subscriptions: ALL }, { at: () => one.id })
+      stage.client('source', { topics: TOPICS, everyMs: 30 }, { at: () => other.id })
       await stage.ready()
       listener.leave('farewell')
       await stage.runFor(2_000)
@@ -138,7 +138,7 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
       })
       await stage.runFor(6_000)
       stage.cluster.peers.heal()
-      await stage.until('the node has found out that it lacks what it had', () => victim.ruined)
+      await stage.until('the node has found out that it lacks what it had', () => victim.hasLostData)
     },
   },
   {
@@ -146,8 +146,8 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
     play: async (stage) => {
       const victim = stage.cluster.leader() ?? stage.random.pick(stage.cluster.nodes())
       const [one, other] = stage.others(victim) as [BrokerNode, BrokerNode]
-      stage.player('listener', { subscriptions: ALL }, { at: () => one.id })
-      const source = stage.player('source', { topics: ['t/0/0'], qos: [0], everyMs: 50 }, { at: () => other.id })
+      stage.client('listener', { subscriptions: ALL }, { at: () => one.id })
+      const source = stage.client('source', { topics: ['t/0/0'], qos: [0], everyMs: 50 }, { at: () => other.id })
       await stage.ready()
       await stage.runFor(1_000)
       await stage.act(() => (stage.random.chance(0.5) ? victim.kill() : victim.crash()))
@@ -165,8 +165,8 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
       const subscriptions = [{ filter: group.name, qos: 2 }] as const
       const workers = stage.cluster
         .nodes()
-        .map((_, at) => stage.player(`worker-${at + 1}`, { subscriptions }, { group, acknowledgeDelayMs: 50 }))
-      stage.player('source', { topics: TOPICS, everyMs: 25 })
+        .map((_, at) => stage.client(`worker-${at + 1}`, { subscriptions }, { group, acknowledgeDelayMs: 50 }))
+      stage.client('source', { topics: TOPICS, everyMs: 25 })
       await stage.ready()
       for (let blow = 0; blow < 4; blow++) {
         await stage.runFor(500 + stage.random.fraction() * 2_500)
@@ -185,10 +185,10 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
       const acknowledgeDelayMs = stage.random.pick([0, 50, 500])
       let isDead = false
       const options = { group, acknowledgeDelayMs, receiveMaximum: 20 }
-      stage.player('worker-1', { subscriptions }, { ...options, at: () => (isDead ? next : owner).id })
+      stage.client('worker-1', { subscriptions }, { ...options, at: () => (isDead ? next : owner).id })
       await stage.ready()
-      stage.player('worker-2', { subscriptions }, { ...options, at: () => next.id })
-      const source = stage.player(
+      stage.client('worker-2', { subscriptions }, { ...options, at: () => next.id })
+      const source = stage.client(
         'source',
         { topics: TOPICS, everyMs: 20 },
         { at: () => stage.others(owner).find((node) => node !== next)?.id ?? 1 },
@@ -213,11 +213,11 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
       const nodes = [owner, ...stage.others(owner)]
       // The first member creates the group, so its broker becomes the dispatcher.
       for (const [at, { id }] of nodes.entries()) {
-        stage.player(`worker-${at + 1}`, { subscriptions }, { ...options, at: () => id })
+        stage.client(`worker-${at + 1}`, { subscriptions }, { ...options, at: () => id })
         await stage.ready()
       }
-      stage.player('source', { topics: TOPICS, qos: [2], everyMs: 20 }, { at: () => (others[0] as BrokerNode).id })
-      stage.player('other source', { topics: TOPICS, qos: [2], everyMs: 20 }, { at: () => owner.id, keepAliveSeconds: 60 })
+      stage.client('source', { topics: TOPICS, qos: [2], everyMs: 20 }, { at: () => (others[0] as BrokerNode).id })
+      stage.client('other source', { topics: TOPICS, qos: [2], everyMs: 20 }, { at: () => owner.id, keepAliveSeconds: 60 })
       await stage.ready()
       await stage.runFor(1_000 + stage.random.fraction() * 1_000)
       await stage.act(() => owner.pause(10_000))
@@ -235,10 +235,10 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
       const group = stage.group('t/#', 'keeper')
       const subscriptions = [{ filter: group.name, qos: 2 }] as const
       const quick = { group, acknowledgeDelayMs: 0, receiveMaximum: 1000 }
-      stage.player('visitor', { subscriptions }, { ...quick, sessionExpirySeconds: 0, at: () => owner.id })
+      stage.client('visitor', { subscriptions }, { ...quick, sessionExpirySeconds: 0, at: () => owner.id })
       await stage.ready()
-      stage.player('keeper', { subscriptions }, { ...quick, at: () => next.id })
-      stage.player('source', { topics: TOPICS, qos: [2], everyMs: 20 }, { at: () => next.id, window: 100 })
+      stage.client('keeper', { subscriptions }, { ...quick, at: () => next.id })
+      stage.client('source', { topics: TOPICS, qos: [2], everyMs: 20 }, { at: () => next.id, window: 100 })
       await stage.ready()
       await stage.runFor(500)
       await stage.act(() => stage.cut(owner, meta))
@@ -254,8 +254,8 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
       play: async (stage) => {
         const node = stage.random.pick(stage.cluster.nodes())
         const hour = { sessionExpirySeconds: 3600 }
-        const away = Array.from({ length: 4 }, (_, at) => stage.player(`away-${at}`, { subscriptions: ALL }, hour))
-        const source = stage.player('source', { topics: TOPICS, everyMs: 50 }, { at: () => stage.random.pick(stage.others(node)).id })
+        const away = Array.from({ length: 4 }, (_, at) => stage.client(`away-${at}`, { subscriptions: ALL }, hour))
+        const source = stage.client('source', { topics: TOPICS, everyMs: 50 }, { at: () => stage.random.pick(stage.others(node)).id })
         await stage.ready()
         for (const player of away.slice(2)) player.leave('farewell')
         await stage.runFor(2_000)

@@ -8,11 +8,11 @@ const ALL = [{ filter: '#', qos: 2 }] as const
 const TOPICS = Array.from({ length: 8 }, (_, at) => `t/${at}`)
 /** Short enough that the slow node's streams stay open. Closing them would discard their backlog. */
 const SLOW_MS = 2_500
-const LOOK_MS = 50
+const POLL_MS = 50
 /** The frames that are exempt from backpressure: responses and filters. */
 const ANSWERS_MAX = 40
 /** A link delay that is longer than a client's, but within the timeouts. */
-const SLOW_WAY_MS = 200
+const SLOW_LINK_MS = 200
 const ARRIVAL_MS_MAX = 2_000
 
 export const NODE_SCENARIOS: readonly BrokerScenario[] = [
@@ -24,18 +24,18 @@ export const NODE_SCENARIOS: readonly BrokerScenario[] = [
       const slow = stage.random.pick(stage.cluster.nodes())
       const busy = stage.random.pick(stage.others(slow))
       const group = stage.group('t/#', 'worker')
-      const listener = stage.player('listener', { subscriptions: ALL }, { at: () => slow.id })
-      stage.player('worker', { subscriptions: [{ filter: group.name, qos: 1 }] }, { group, at: () => slow.id })
+      const listener = stage.client('listener', { subscriptions: ALL }, { at: () => slow.id })
+      stage.client('worker', { subscriptions: [{ filter: group.name, qos: 1 }] }, { group, at: () => slow.id })
       const sources = Array.from({ length: 6 }, (_, at) =>
-        stage.player(`source-${at}`, { topics: [`t/${at}`], qos: at % 3 === 0 ? [1] : [0], everyMs: 20 }, { at: () => busy.id }),
+        stage.client(`source-${at}`, { topics: [`t/${at}`], qos: at % 3 === 0 ? [1] : [0], everyMs: 20 }, { at: () => busy.id }),
       )
       await stage.ready()
       await stage.runFor(1_000)
       const framesMax = stage.cluster.rpc.conditions.windowMessages + ANSWERS_MAX
       for (let time = 0; time < 3; time++) {
         await stage.act(() => slow.pause(SLOW_MS))
-        for (let waitedMs = 0; waitedMs < SLOW_MS; waitedMs += LOOK_MS) {
-          await stage.runFor(LOOK_MS)
+        for (let waitedMs = 0; waitedMs < SLOW_MS; waitedMs += POLL_MS) {
+          await stage.runFor(POLL_MS)
           const frames = stage.cluster.rpc.framesFor(slow.id)
           if (frames > framesMax) throw new ScenarioFailure(`${frames} frames wait in one stream for node ${slow.id}, which reads slowly`)
         }
@@ -56,21 +56,21 @@ export const NODE_SCENARIOS: readonly BrokerScenario[] = [
       const dying = stage.random.pick(stage.others(leaving))
       const staying = stage.others(leaving).filter((node) => node !== dying)
       const at = (): number => stage.random.pick(staying).id
-      stage.player('source', { topics: TOPICS, everyMs: 30 }, { at })
-      const listener = stage.player('listener', { subscriptions: ALL }, { at })
+      stage.client('source', { topics: TOPICS, everyMs: 30 }, { at })
+      const listener = stage.client('listener', { subscriptions: ALL }, { at })
       await stage.ready()
       await stage.act(() => listener.leave('farewell'))
       await stage.runFor(1_000)
       const removal = stage.cluster.order({ action: 'remove', node: leaving.id })
       await stage.runFor(stage.random.fraction() * 4_000)
-      await stage.act(() => dying.ruin())
+      await stage.act(() => dying.loseData())
       // The leaving node keeps its vote in a log whose only replacement died before catching up, until the dead node is removed.
       const toRemove = (await stage.world.runUntil(removal)) ? [] : [dying, leaving]
       for (const { id } of toRemove) {
         const isRemoved = await stage.world.runUntil(stage.cluster.order({ action: 'remove', node: id }))
         if (!isRemoved) throw new ScenarioFailure(`node ${id} could not be removed`)
       }
-      await stage.act(() => leaving.ruin())
+      await stage.act(() => leaving.loseData())
       await stage.runFor(2_000)
     },
   },
@@ -80,10 +80,10 @@ export const NODE_SCENARIOS: readonly BrokerScenario[] = [
       for (const home of stage.cluster.nodes()) {
         const far = stage.random.pick(stage.others(home))
         const [receiver, publisher, topic] = [`listener-${home.id}`, `source-${home.id}`, `t/${home.id}`]
-        const listener = stage.player(receiver, {}, { at: () => home.id, sessionExpirySeconds: 0 })
-        const source = stage.player(publisher, {}, { at: () => far.id })
+        const listener = stage.client(receiver, {}, { at: () => home.id, sessionExpirySeconds: 0 })
+        const source = stage.client(publisher, {}, { at: () => far.id })
         await stage.ready()
-        stage.cluster.peers.slow(home.id, far.id, SLOW_WAY_MS)
+        stage.cluster.peers.slow(home.id, far.id, SLOW_LINK_MS)
         const filter = stage.random.pick([topic, `${topic}/#`])
         listener.client.subscribe([{ filter, qos: 0 }])
         await stage.until('SUBACK has come', () => listener.client.isSubscribed(filter))
@@ -98,9 +98,9 @@ export const NODE_SCENARIOS: readonly BrokerScenario[] = [
     name: 'a SUBSCRIBE with many filters waits for a slow link once, not once per filter',
     play: async (stage) => {
       const home = stage.random.pick(stage.cluster.nodes())
-      const { client } = stage.player('listener', {}, { at: () => home.id })
+      const { client } = stage.client('listener', {}, { at: () => home.id })
       await stage.ready()
-      stage.cluster.peers.slow(home.id, stage.random.pick(stage.others(home)).id, SLOW_WAY_MS)
+      stage.cluster.peers.slow(home.id, stage.random.pick(stage.others(home)).id, SLOW_LINK_MS)
       client.subscribe(Array.from({ length: 100 }, (_, at) => ({ filter: `t/${at}`, qos: 1 })))
       await stage.until('SUBACK has come', () => client.ready && client.isSubscribed('t/0'), ARRIVAL_MS_MAX)
     },

@@ -18,7 +18,7 @@ class PauseFailure extends SimFailure {
   readonly checker = 'pause'
 }
 
-type Strike = (stage: Stage, victim: BrokerNode) => void
+type InjectFault = (stage: Stage, victim: BrokerNode) => void
 
 export const PAUSE_SCENARIOS: readonly BrokerScenario[] = [
   pause('a node is killed', KILLED_MS_MAX, (_stage, victim) => victim.kill()),
@@ -34,10 +34,10 @@ export const PAUSE_SCENARIOS: readonly BrokerScenario[] = [
   pause('a node stops', KILLED_MS_MAX, (_stage, victim) => victim.stop()),
 ]
 
-function pause(name: string, pauseMsMax: number, strike: Strike): BrokerScenario {
+function pause(name: string, pauseMsMax: number, injectFault: InjectFault): BrokerScenario {
   const play = async (stage: Stage): Promise<void> => {
     const victim = stage.cluster.leader() ?? stage.random.pick(stage.cluster.nodes())
-    await checkPause(stage, { victim, pauseMsMax, name }, () => strike(stage, victim))
+    await checkPause(stage, { victim, pauseMsMax, name }, () => injectFault(stage, victim))
   }
   return { name: `${name}: publishers at the other nodes are answered again within ${pauseMsMax} ms`, play }
 }
@@ -45,14 +45,14 @@ function pause(name: string, pauseMsMax: number, strike: Strike): BrokerScenario
 async function checkPause(
   stage: Stage,
   { victim, pauseMsMax, name }: { readonly victim: BrokerNode; readonly pauseMsMax: number; readonly name: string },
-  strike: () => void,
+  injectFault: () => void,
 ): Promise<void> {
   const others = stage.others(victim)
-  const pulses = Array.from({ length: TOPICS }, (_, at) => stage.pulse(stage.random.pick(others), `t/${at}`))
+  const pulses = Array.from({ length: TOPICS }, (_, at) => stage.latencyProbe(stage.random.pick(others), `t/${at}`))
   await stage.until('all topics are published to', () => pulses.every(({ isBeating }) => isBeating))
   await stage.runFor(PULSING_MS)
   for (const pulse of pulses) pulse.begin()
-  await stage.act(strike)
+  await stage.act(injectFault)
   await stage.runFor(SCENARIO_MS)
   const held = pulses.filter(({ longestMs }) => longestMs > pauseMsMax).map(({ topic }) => topic)
   const longestMs = Math.max(...pulses.map((pulse) => pulse.longestMs))

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs one scenario. Afterwards the cluster is healed, every delivery guarantee must be met, and all log replicas must be equal.
 import { DeliveryOracle } from '../../../checker/delivery-oracle.ts'
-import { LastLook } from '../../../last-look.ts'
+import { FinalChecks } from '../../../final-checks.ts'
 import { LogCollector } from '../../../port/logger.ts'
 import { SimNetwork } from '../../../port/network.ts'
 import { SimProbe } from '../../../port/probe.ts'
@@ -49,7 +49,7 @@ export class ScenarioSimulation {
     new OwnerChecker(
       world,
       () => stage.clients,
-      (node) => cluster.isHeldUp(node),
+      (node) => cluster.mayBeStale(node),
     )
   }
 
@@ -62,7 +62,7 @@ export class ScenarioSimulation {
     this.#cluster.heal()
     this.#stage.settle()
     await this.#allServe()
-    await new LastLook(this.world, this.#network, this.#oracle, this.#stage).keepPromises()
+    await new FinalChecks(this.world, this.#network, this.#oracle, this.#stage).awaitDeliveries()
     const nodes = this.#cluster.nodes()
     const replicas = nodes.flatMap(({ id, program }) => (program === undefined ? [] : [{ node: id, engine: program.engine }]))
     await this.world.runUntil(compareReplicas(replicas))

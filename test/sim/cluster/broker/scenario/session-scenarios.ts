@@ -2,7 +2,7 @@
 // Sessions and wills when nodes die or are partitioned.
 import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
-import { Rivals } from './rivals.ts'
+import { CompetingClients } from './competing-clients.ts'
 import type { BrokerScenario } from './scenario.ts'
 import { ScenarioFailure, type Stage } from './stage.ts'
 
@@ -16,8 +16,8 @@ export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
   {
     name: 'a client moves from node to node while its messages are in flight',
     play: async (stage) => {
-      stage.player('source', { topics: TOPICS, everyMs: 60 })
-      const mover = stage.player('mover', { subscriptions: ALL, topics: TOPICS, everyMs: 100 })
+      stage.client('source', { topics: TOPICS, everyMs: 60 })
+      const mover = stage.client('mover', { subscriptions: ALL, topics: TOPICS, everyMs: 100 })
       await stage.ready()
       for (let moves = 0; moves < 15; moves++) {
         await stage.runFor(stage.random.fraction() * 600)
@@ -29,23 +29,23 @@ export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
     name: 'a client leaves a node that is paused or isolated, and the node comes back',
     play: async (stage) => {
       const node = stage.random.pick(stage.cluster.nodes())
-      stage.player('source', { topics: TOPICS, everyMs: 60 }, { at: () => stage.others(node)[0]?.id ?? 1 })
+      stage.client('source', { topics: TOPICS, everyMs: 60 }, { at: () => stage.others(node)[0]?.id ?? 1 })
       let home = node.id
       // The node sees neither a close nor a keep-alive timeout on the earlier connection.
       const options = { at: (): number => home, keepAliveSeconds: 0 }
-      const mover = stage.player('mover', { subscriptions: ALL, topics: TOPICS, everyMs: 60 }, options)
+      const mover = stage.client('mover', { subscriptions: ALL, topics: TOPICS, everyMs: 60 }, options)
       // This client never saves state, so no refused write reveals the takeover.
-      const idler = stage.player('idler', {}, options)
+      const idler = stage.client('idler', {}, options)
       await stage.ready()
       await stage.runFor(1_000)
-      const awayMs = stage.random.pick([2_000, 4_000, 9_000])
-      await stage.act(() => (stage.random.chance(0.5) ? node.pause(awayMs) : stage.isolate(node)))
+      const downMs = stage.random.pick([2_000, 4_000, 9_000])
+      await stage.act(() => (stage.random.chance(0.5) ? node.pause(downMs) : stage.isolate(node)))
       home = stage.random.pick(stage.others(node)).id
       await stage.act(() => {
         mover.move()
         idler.move()
       })
-      await stage.runFor(awayMs)
+      await stage.runFor(downMs)
       stage.cluster.peers.heal()
       await stage.runFor(20_000)
     },
@@ -56,13 +56,13 @@ export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
       const node = stage.random.pick(stage.cluster.nodes())
       const elsewhere = (): number => stage.random.pick(stage.others(node)).id
       for (let at = 0; at < 6; at++)
-        stage.player(`source-${at}`, { topics: ['t/0/0'], qos: [1], everyMs: 0 }, { at: elsewhere, window: 100 })
+        stage.client(`source-${at}`, { topics: ['t/0/0'], qos: [1], everyMs: 0 }, { at: elsewhere, window: 100 })
       await stage.ready()
       await stage.runFor(1_000)
       let home = node.id
       // Messages published while a subscription is being committed must not arrive after later ones.
       const options = { at: (): number => home, receiveMaximum: 1000 }
-      const latecomers = Array.from({ length: 6 }, (_, at) => stage.player(`latecomer-${at}`, { subscriptions: ALL }, options))
+      const latecomers = Array.from({ length: 6 }, (_, at) => stage.client(`latecomer-${at}`, { subscriptions: ALL }, options))
       await stage.until('one of them has subscribed', () => latecomers.some(({ isReady }) => isReady))
       await stage.runFor(60)
       home = elsewhere()
@@ -72,14 +72,14 @@ export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
   {
     name: 'three devices have one client id',
     play: async (stage) => {
-      const source = stage.player('source', { topics: TOPICS, qos: [1], everyMs: 50 })
-      const rivals = new Rivals(stage, 't/#')
+      const source = stage.client('source', { topics: TOPICS, qos: [1], everyMs: 50 })
+      const rivals = new CompetingClients(stage, 't/#')
       await stage.until('all is subscribed', () => rivals.isSubscribed)
       const before = source.published
       await stage.runFor(6_000)
       source.silence()
       await stage.until('all is published', () => source.isSettled)
-      rivals.leaveItToOne()
+      rivals.keepOnlyOne()
       await stage.until('one of them is served, and no other', () => rivals.servedCount === 1, 10_000)
       const owed = Array.from({ length: source.published - before }, (_, at) => `source:${before + at};`)
       await stage.until('each message has reached one of them', () => owed.every((payload) => rivals.got.has(payload)))
@@ -92,9 +92,9 @@ export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
       play: async (stage) => {
         const home = stage.random.pick(stage.cluster.nodes())
         const delaySeconds = stage.random.pick([0, 1, 3])
-        const watcher = stage.player('watcher', { subscriptions: WILLS }, { at: () => stage.random.pick(stage.others(home)).id })
+        const watcher = stage.client('watcher', { subscriptions: WILLS }, { at: () => stage.random.pick(stage.others(home)).id })
         const will = { qos: stage.random.pick([1, 2] as const), delaySeconds }
-        const mortals = Array.from({ length: 5 }, (_, at) => stage.player(`mortal-${at}`, { will }, { at: () => home.id }))
+        const mortals = Array.from({ length: 5 }, (_, at) => stage.client(`mortal-${at}`, { will }, { at: () => home.id }))
         await stage.ready()
         await stage.runFor(500)
         const roles = {
@@ -121,9 +121,9 @@ export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
     play: async (stage) => {
       const node = stage.random.pick(stage.cluster.nodes())
       // A publisher that waits for an acknowledgement is eventually disconnected.
-      stage.player('publisher', { topics: TOPICS, everyMs: 200 }, { at: () => node.id })
-      const guest = stage.player('guest', { subscriptions: ALL }, { at: () => node.id })
-      stage.player('source', { topics: TOPICS, everyMs: 60 }, { at: () => stage.random.pick(stage.others(node)).id })
+      stage.client('publisher', { topics: TOPICS, everyMs: 200 }, { at: () => node.id })
+      const guest = stage.client('guest', { subscriptions: ALL }, { at: () => node.id })
+      stage.client('source', { topics: TOPICS, everyMs: 60 }, { at: () => stage.random.pick(stage.others(node)).id })
       await stage.ready()
       await stage.act(() => stage.isolate(node))
       await stage.runFor(LOST_MS_MAX)
@@ -137,12 +137,12 @@ export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
       const leader = stage.cluster.leaderOf(GROUP.metadata) ?? stage.random.pick(stage.cluster.nodes())
       const node = stage.random.pick(stage.others(leader))
       let isLeft = false
-      const guest = stage.player(
+      const guest = stage.client(
         'guest',
         { subscriptions: ALL, topics: TOPICS, everyMs: 200 },
         { at: () => (isLeft ? leader.id : node.id) },
       )
-      stage.player('source', { topics: TOPICS, everyMs: 60 }, { at: () => leader.id })
+      stage.client('source', { topics: TOPICS, everyMs: 60 }, { at: () => leader.id })
       await stage.ready()
       await stage.act(() => stage.cutBoth(node, leader))
       isLeft = true
@@ -155,8 +155,8 @@ export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
     play: async (stage) => {
       const node = stage.random.pick(stage.cluster.nodes())
       const at = (): number => node.id
-      const listener = stage.player('listener', { subscriptions: ALL }, { at })
-      const talker = stage.player('talker', { topics: TOPICS, qos: [0], everyMs: 100 }, { at })
+      const listener = stage.client('listener', { subscriptions: ALL }, { at })
+      const talker = stage.client('talker', { topics: TOPICS, qos: [0], everyMs: 100 }, { at })
       await stage.ready()
       await stage.act(() => stage.cluster.freeze(stage.others(node)))
       await stage.runFor(LOST_MS_MAX)
@@ -170,7 +170,7 @@ export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
 
 /** Checks that the node refuses a new client. */
 async function refuses(stage: Stage, node: BrokerNode): Promise<void> {
-  const late = stage.player('late', {}, { at: () => node.id })
+  const late = stage.client('late', {}, { at: () => node.id })
   await stage.runFor(2_000)
   if (late.client.state === 'online') throw new ScenarioFailure(`node ${node.id} has opened a session without the metadata`)
 }

@@ -16,7 +16,7 @@ export const SHARE_SCENARIOS: readonly BrokerScenario[] = [
       const group = stage.group('t/#', 'worker')
       // The first node's broker remains the group's dispatcher.
       let home = random.pick(nodes)
-      const worker = stage.player(
+      const worker = stage.client(
         'worker',
         { subscriptions: [{ filter: group.name, qos: 2 }], topics: ['results'], everyMs: 100 },
         { group, at: () => home.id, keepAliveSeconds: 60 },
@@ -28,13 +28,13 @@ export const SHARE_SCENARIOS: readonly BrokerScenario[] = [
       await stage.ready()
       await moveTo(random.pick(nodes))
       const [left, next] = [home, random.pick(stage.others(home))]
-      stage.player('source', { topics: TOPICS, everyMs: 50 }, { at: () => next.id })
+      stage.client('source', { topics: TOPICS, everyMs: 50 }, { at: () => next.id })
       await stage.ready()
       await stage.runFor(500)
-      const awayMs = 500 + random.fraction() * 5_000
-      await stage.act(random.pick([() => left.pause(awayMs), () => stage.isolate(left), () => stage.cutBoth(left, next)]))
+      const downMs = 500 + random.fraction() * 5_000
+      await stage.act(random.pick([() => left.pause(downMs), () => stage.isolate(left), () => stage.cutBoth(left, next)]))
       await moveTo(next)
-      await stage.runFor(awayMs)
+      await stage.runFor(downMs)
       stage.cluster.peers.heal()
       await stage.runFor(3_000)
     },
@@ -51,10 +51,10 @@ export const SHARE_SCENARIOS: readonly BrokerScenario[] = [
       const subscriptions = [{ filter: group.name, qos: 2 }] as const
       const quick = { group, acknowledgeDelayMs: 0, receiveMaximum: 1000 }
       // The first member's broker becomes the group's dispatcher.
-      stage.player('first', { subscriptions }, { ...quick, at: () => owner.id })
+      stage.client('first', { subscriptions }, { ...quick, at: () => owner.id })
       await stage.ready()
-      stage.player('keeper', { subscriptions }, { ...quick, at: () => meta.id })
-      stage.player('source', { topics: TOPICS, qos: [2], everyMs: 20 }, { at: () => meta.id, window: 100 })
+      stage.client('keeper', { subscriptions }, { ...quick, at: () => meta.id })
+      stage.client('source', { topics: TOPICS, qos: [2], everyMs: 20 }, { at: () => meta.id, window: 100 })
       await stage.ready()
       await stage.act(() => cluster.peers.slow(meta.id, owner.id, 200))
       await stage.runFor(1_000 + random.fraction() * 500)

@@ -6,14 +6,14 @@ import { ShareChecker } from '../../../checker/share-checker.ts'
 import { ClientConnection, type ConnectionOwner } from '../../../client/client-connection.ts'
 import type { ClientObserver } from '../../../client/client-observer.ts'
 import { EXPIRY_NEVER_SECONDS, MqttClient, type MqttClientOptions } from '../../../client/mqtt-client.ts'
-import type { Company } from '../../../last-look.ts'
+import type { CheckedClients } from '../../../final-checks.ts'
 import type { SimNetwork } from '../../../port/network.ts'
 import type { SimRandom } from '../../../world/random.ts'
 import { SimFailure, type World } from '../../../world/world.ts'
 import type { BrokerCluster, BrokerNode } from '../broker-cluster.ts'
 import { portOf } from '../broker-program.ts'
-import { type Part, Player } from './player.ts'
-import { Pulse } from './pulse.ts'
+import { LatencyProbe } from './latency-probe.ts'
+import { type ClientBehaviour, ScenarioClient } from './scenario-client.ts'
 
 const UNTIL_MS_MAX = 60_000
 const POLL_MS = 20
@@ -23,21 +23,21 @@ export class ScenarioFailure extends SimFailure {
   readonly checker = 'story'
 }
 
-export interface PlayerOptions extends Partial<MqttClientOptions> {
+export interface ScenarioClientOptions extends Partial<MqttClientOptions> {
   /** Chooses the node for each connection. Defaults to any running node, preferring the previous one. */
   readonly at?: () => NodeId
   /** Makes the client a member of this shared subscription. */
   readonly group?: ShareChecker
 }
 
-export class Stage implements Company {
+export class Stage implements CheckedClients {
   readonly world: World
   readonly cluster: BrokerCluster
   readonly random: SimRandom
   readonly oracle: DeliveryOracle
   readonly #network: SimNetwork
-  readonly #players: Player[] = []
-  readonly #pulses: Pulse[] = []
+  readonly #clients: ScenarioClient[] = []
+  readonly #latencyProbes: LatencyProbe[] = []
 
   constructor(cluster: BrokerCluster, network: SimNetwork, oracle: DeliveryOracle) {
     this.world = cluster.world
@@ -48,10 +48,10 @@ export class Stage implements Company {
   }
 
   get clients(): readonly MqttClient[] {
-    return this.#players.map(({ client }) => client)
+    return this.#clients.map(({ client }) => client)
   }
 
-  player(id: string, part: Part, { at, group, ...options }: PlayerOptions = {}): Player {
+  client(id: string, part: ClientBehaviour, { at, group, ...options }: ScenarioClientOptions = {}): ScenarioClient {
     const { world, random, cluster } = this
     const own = random.stream(`player ${id}`)
     const observer: ClientObserver = group ?? this.oracle
@@ -66,28 +66,28 @@ export class Stage implements Company {
       window: own.pick([1, 10, 100]),
       reuseIds: own.chance(0.5),
       topicAliasMaximum: 0,
-      givesAliases: false,
+      assignsAliases: false,
       shares: group !== undefined,
       ...options,
     }
     const client = new MqttClient(world, this.#network, own.stream('protocol'), all, observer, cluster)
-    const player = new Player(world, own.stream('player'), client, part)
-    this.#players.push(player)
-    return player
+    const created = new ScenarioClient(world, own.stream('player'), client, part)
+    this.#clients.push(created)
+    return created
   }
 
-  /** Creates a shared subscription. `keeper` is the id of a member that never leaves it. */
-  group(filter: string, keeper: string): ShareChecker {
-    const group = new ShareChecker('workers', filter, keeper, false, this.cluster)
+  /** Creates a shared subscription. `permanentMember` is the id of a member that never leaves it. */
+  group(filter: string, permanentMember: string): ShareChecker {
+    const group = new ShareChecker('workers', filter, permanentMember, false, this.cluster)
     this.oracle.shares.push(group)
     return group
   }
 
   /** Starts measuring acknowledgement gaps for a topic on a healthy node. */
-  pulse(node: BrokerNode, topic: string): Pulse {
-    const pulse = new Pulse(this.world, this.#network, this.random.stream('pulse'), portOf(node.id), topic)
-    this.#pulses.push(pulse)
-    return pulse
+  latencyProbe(node: BrokerNode, topic: string): LatencyProbe {
+    const latencyProbe = new LatencyProbe(this.world, this.#network, this.random.stream('pulse'), portOf(node.id), topic)
+    this.#latencyProbes.push(latencyProbe)
+    return latencyProbe
   }
 
   /** Opens a bare connection that the oracle does not track. */
@@ -124,7 +124,7 @@ export class Stage implements Company {
 
   /** Applies a fault or another change to the cluster. */
   async act(does: () => void): Promise<void> {
-    this.cluster.beginTrouble()
+    this.cluster.beginFaultPhase()
     this.world.schedule('fault', undefined, 0, does)
     await this.world.runFor(1)
   }
@@ -136,34 +136,34 @@ export class Stage implements Company {
   /** Waits for a condition, and fails on timeout. */
   async until(what: string, holds: () => boolean, limitMs = UNTIL_MS_MAX): Promise<void> {
     if (await this.world.reaches(limitMs, POLL_MS, holds)) return
-    throw new ScenarioFailure([`not within ${limitMs} ms: ${what}`, this.cluster.describe(), ...this.restless()].join('\n  '))
+    throw new ScenarioFailure([`not within ${limitMs} ms: ${what}`, this.cluster.describe(), ...this.unsettledClients()].join('\n  '))
   }
 
   /** Waits until all clients are connected and subscribed. */
   ready(): Promise<void> {
-    return this.until('all players are there', () => this.#players.every(({ isReady }) => isReady))
+    return this.until('all players are there', () => this.#clients.every(({ isReady }) => isReady))
   }
 
   // At the end of a scenario, all clients reconnect and stop publishing.
 
   settle(): void {
-    for (const pulse of this.#pulses) pulse.close()
-    for (const player of this.#players) {
-      player.silence()
-      player.comeBack()
+    for (const latencyProbe of this.#latencyProbes) latencyProbe.close()
+    for (const client of this.#clients) {
+      client.silence()
+      client.comeBack()
     }
   }
 
   get backlog(): number {
-    return this.#players.reduce((sum, { client }) => sum + client.backlog, 0)
+    return this.#clients.reduce((sum, { client }) => sum + client.backlog, 0)
   }
 
   get isSettled(): boolean {
-    return this.#players.every(({ isSettled }) => isSettled)
+    return this.#clients.every(({ isSettled }) => isSettled)
   }
 
-  restless(): readonly string[] {
-    return this.#players
+  unsettledClients(): readonly string[] {
+    return this.#clients
       .filter(({ isSettled }) => !isSettled)
       .map(({ client }) => `${client.options.id} is ${client.state}, ${client.backlog} unacknowledged`)
   }

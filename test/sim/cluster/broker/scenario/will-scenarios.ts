@@ -15,13 +15,13 @@ const CUT_MS = 9_000
 const PAUSE_MS = 70_000
 
 const FATES = [
-  { fate: 'is cut off until it is fenced', awayMs: CUT_MS, moves: false },
-  { fate: 'is paused until it is fenced', awayMs: PAUSE_MS, moves: false },
-  { fate: 'is paused, is fenced when the device has left it', awayMs: PAUSE_MS, moves: true },
+  { fate: 'is cut off until it is fenced', downMs: CUT_MS, moves: false },
+  { fate: 'is paused until it is fenced', downMs: PAUSE_MS, moves: false },
+  { fate: 'is paused, is fenced when the device has left it', downMs: PAUSE_MS, moves: true },
 ] as const
 
 const FENCE_SCENARIOS: readonly BrokerScenario[] = FATES.map(
-  ({ fate, awayMs, moves }): BrokerScenario => ({
+  ({ fate, downMs, moves }): BrokerScenario => ({
     name: `the node of a device ${fate}, and comes back with a message from before the will`,
     settings: ['engine.default_storage=segment'],
     play: async (stage) => {
@@ -33,10 +33,10 @@ const FENCE_SCENARIOS: readonly BrokerScenario[] = FATES.map(
       device.retain(STATUS, 'starting', 1)
       await device.gets('puback')
       await stage.runFor(1_000)
-      await stage.act(() => (awayMs === CUT_MS ? stage.isolate(node) : node.pause(awayMs)))
+      await stage.act(() => (downMs === CUT_MS ? stage.isolate(node) : node.pause(downMs)))
       device.retain(STATUS, 'online', stage.random.pick([0, 1, 2] as const))
       if (moves) await new ScriptedClient(stage, 'device').connect(meta)
-      await stage.runFor(awayMs - 1)
+      await stage.runFor(downMs - 1)
       listener.checkGot('starting', 'offline')
       stage.cluster.peers.heal()
       await stage.until('the node has closed the connection', () => device.isLost)

@@ -69,10 +69,10 @@ export class MetaClientSimulation {
     const unused = { delayMs: 1, splitRatio: 0, stallRatio: 0, stallMsMax: 1, windowBytes: 65_536, halfOpenRatio: 0 }
     const network = new SimNetwork(world, world.random.stream('network'), unused)
     const probe = new SimProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
-    const surroundings = { world, peers: this.#peers, network, log: this.log, probe }
+    const dependencies = { world, peers: this.#peers, network, log: this.log, probe }
     this.#nodes = [...FOUNDERS, MOVER, CLIENT].map(
       (id) =>
-        new ClusterNode(id, surroundings, new NodeTime(1, 0, 0), MACHINE, (_, ports, transport) => this.#compose(id, ports, transport)),
+        new ClusterNode(id, dependencies, new NodeTime(1, 0, 0), MACHINE, (_, ports, transport) => this.#compose(id, ports, transport)),
     )
   }
 

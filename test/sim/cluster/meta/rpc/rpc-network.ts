@@ -9,9 +9,9 @@ import type { RpcClient, RpcPeer, RpcServer, RpcService } from '#contract/client
 import type { Incarnation } from '../../../world/incarnation.ts'
 import type { SimRandom } from '../../../world/random.ts'
 import type { World } from '../../../world/world.ts'
-import { DuplexNetwork, FREE_WAYS, type Ways } from '../../duplex/duplex-network.ts'
+import { DuplexNetwork, HEALTHY_LINKS, type Links } from '../../duplex/duplex-network.ts'
 import type { RpcConditions } from './rpc-conditions.ts'
-import { RpcCallStream, type StreamSurroundings } from './rpc-stream.ts'
+import { RpcCallStream, type StreamDependencies } from './rpc-stream.ts'
 
 export interface Endpoint {
   readonly incarnation: Incarnation
@@ -25,7 +25,7 @@ interface ServedCall {
   readonly broken: () => void
 }
 
-export class RpcNetwork implements StreamSurroundings {
+export class RpcNetwork implements StreamDependencies {
   readonly world: World
   readonly random: SimRandom
   conditions: RpcConditions
@@ -33,15 +33,15 @@ export class RpcNetwork implements StreamSurroundings {
   readonly #served = new Set<ServedCall>()
   readonly #streams = new Set<RpcCallStream>()
   readonly #duplex: DuplexNetwork
-  readonly #ways: Ways
+  readonly #links: Links
 
-  /** `ways` are the links between nodes, used by calls and bidirectional streams. */
-  constructor(world: World, random: SimRandom, conditions: RpcConditions, ways = FREE_WAYS) {
+  /** `links` are the links between nodes, used by calls and bidirectional streams. */
+  constructor(world: World, random: SimRandom, conditions: RpcConditions, links = HEALTHY_LINKS) {
     this.world = world
     this.random = random
     this.conditions = conditions
-    this.#ways = ways
-    this.#duplex = new DuplexNetwork(world, random.stream('duplex'), ways, this)
+    this.#links = links
+    this.#duplex = new DuplexNetwork(world, random.stream('duplex'), links, this)
     world.addChecker(() => this.#look())
   }
 
@@ -122,9 +122,9 @@ export class RpcNetwork implements StreamSurroundings {
       this.later(Math.max(0, deadlineMs), unknown)
       if (this.random.chance(this.conditions.breakRatio)) this.later(this.delayMs(), unknown)
       if (this.random.chance(this.conditions.lossRatio)) return
-      this.later(this.#delayMs() + this.#ways.extraDelayMs(peer.nodeId, to), () => {
+      this.later(this.#delayMs() + this.#links.extraDelayMs(peer.nodeId, to), () => {
         const endpoint = this.#endpointAt(to)
-        if (!this.#ways.passes(peer.nodeId, to)) return
+        if (!this.#links.passes(peer.nodeId, to)) return
         if (endpoint === undefined) return this.later(this.delayMs(), () => fail(ERROR_CODES.unreachable, `node ${to} is not there`))
         served = { incarnation: endpoint.incarnation, broken: unknown }
         if (!settled) this.#served.add(served)
@@ -145,8 +145,8 @@ export class RpcNetwork implements StreamSurroundings {
   ): void {
     const answer = (act: () => void): void => {
       const { node } = endpoint.incarnation
-      if (this.random.chance(this.conditions.lossRatio) || !this.#ways.passes(node, peer.nodeId)) return
-      this.later(this.delayMs() + this.#ways.extraDelayMs(node, peer.nodeId), () => settle(act))
+      if (this.random.chance(this.conditions.lossRatio) || !this.#links.passes(node, peer.nodeId)) return
+      this.later(this.delayMs() + this.#links.extraDelayMs(node, peer.nodeId), () => settle(act))
     }
     const handler = endpoint.services.get(serviceOf(call))?.unary.get(methodOf(call))
     if (handler === undefined) {

@@ -8,7 +8,7 @@ import type { SimRandom } from '../../../world/random.ts'
 import type { RpcConditions } from './rpc-conditions.ts'
 
 /** The underlying network. */
-export interface StreamSurroundings {
+export interface StreamDependencies {
   readonly random: SimRandom
   readonly conditions: RpcConditions
   later(delayMs: number, act: () => void, incarnation?: Incarnation): void
@@ -18,7 +18,7 @@ export interface StreamSurroundings {
 }
 
 export class RpcCallStream implements RpcStream, RpcSink {
-  readonly #network: StreamSurroundings
+  readonly #network: StreamDependencies
   readonly #handler: RpcStreamHandler
   #incarnation: Incarnation | undefined
   #source: RpcSource | undefined
@@ -32,7 +32,7 @@ export class RpcCallStream implements RpcStream, RpcSink {
   /** Nothing reaches the caller any more. */
   #over = false
 
-  constructor(network: StreamSurroundings, handler: RpcStreamHandler) {
+  constructor(network: StreamDependencies, handler: RpcStreamHandler) {
     this.#network = network
     this.#handler = handler
   }

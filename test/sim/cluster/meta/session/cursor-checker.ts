@@ -3,10 +3,10 @@
 // change owner through a separate claim after the takeover.
 import type { Cursor } from '#contract/record/session'
 import { epochOf, listOf, SessionBroken, type SessionHistory } from './session-history.ts'
-import type { CursorSaving, ToldOpening } from './session-ledger.ts'
+import type { AnsweredOpening, CursorSaving } from './session-ledger.ts'
 
 /** A cursor value that was saved, or observed by a takeover. */
-interface Place {
+interface CursorValue {
   readonly epoch: number
   /** Undefined if there was no cursor. */
   readonly next: number | undefined
@@ -17,7 +17,7 @@ interface Place {
 export function checkCursors(history: SessionHistory): void {
   const savings = new Map<number, CursorSaving[]>()
   for (const saving of history.ledger.savings) if (saving.outcome !== 'refused') listOf(savings, saving.uid).push(saving)
-  const openings = new Map<number, ToldOpening[]>()
+  const openings = new Map<number, AnsweredOpening[]>()
   for (const opening of history.told) listOf(openings, opening.told.session.uid).push(opening)
   for (const [uid, ofUid] of openings) {
     const logs = new Set(
@@ -32,10 +32,10 @@ export function checkCursors(history: SessionHistory): void {
 
 function checkTakeover(
   history: SessionHistory,
-  opening: ToldOpening,
+  opening: AnsweredOpening,
   log: number,
   saved: readonly CursorSaving[],
-  openings: readonly ToldOpening[],
+  openings: readonly AnsweredOpening[],
 ): void {
   const found = opening.told.cursors.find((cursor) => cursor.log === log)
   const saving = saved.find(({ cursor }) => cursor.next === found?.next)
@@ -48,31 +48,31 @@ function checkTakeover(
     if (saving.called >= opening.returned) broken(opening, log, `${found?.next}, which was saved later`)
     return
   }
-  for (const place of placesBefore(history, opening, log, saved, openings)) {
+  for (const place of valuesBefore(history, opening, log, saved, openings)) {
     if (place.next === found?.next) continue
     const isOlder = saving === undefined ? place.next !== undefined : saving.epoch < place.epoch || saving.returned < place.called
     if (isOlder) broken(opening, log, `${found?.next}, after ${place.next} of epoch ${place.epoch}`)
   }
 }
 
-function mayHaveEnded(history: SessionHistory, opening: ToldOpening): boolean {
+function mayHaveEnded(history: SessionHistory, opening: AnsweredOpening): boolean {
   const { clientId } = opening.request
   if (history.mayHaveEnded(clientId, epochOf(opening), opening.returned)) return true
-  const later = history.toldOf(clientId).filter((other) => epochOf(other) > epochOf(opening))
+  const later = history.answeredOf(clientId).filter((other) => epochOf(other) > epochOf(opening))
   const isNext = later[0]?.told.previous?.epoch === epochOf(opening)
   if (isNext && later[0] !== undefined && later[0].called >= opening.returned) return false
   return [...later.filter(({ told }) => !told.present), ...history.unknownOf(clientId)].some(({ called }) => called < opening.returned)
 }
 
 /** The cursor values that certainly predate the open: saved by their owner at the time, or observed by a takeover. */
-function placesBefore(
+function valuesBefore(
   history: SessionHistory,
-  opening: ToldOpening,
+  opening: AnsweredOpening,
   log: number,
   saved: readonly CursorSaving[],
-  openings: readonly ToldOpening[],
-): readonly Place[] {
-  const places: Place[] = []
+  openings: readonly AnsweredOpening[],
+): readonly CursorValue[] {
+  const places: CursorValue[] = []
   for (const { epoch, cursor, called, returned, outcome } of saved) {
     if (outcome !== 'done' || epoch >= epochOf(opening) || returned >= opening.called) continue
     if (!mayBeFenced(history, epoch, returned, openings)) places.push({ epoch, next: cursor.next, called, returned })
@@ -89,14 +89,14 @@ function placesBefore(
  * Whether a later owner may have existed by then. An unacknowledged owner is visible to its successor, unless another one came between
  * them.
  */
-function mayBeFenced(history: SessionHistory, epoch: number, atMs: number, openings: readonly ToldOpening[]): boolean {
+function mayBeFenced(history: SessionHistory, epoch: number, atMs: number, openings: readonly AnsweredOpening[]): boolean {
   const next = openings.find((other) => epochOf(other) > epoch)
   if (next === undefined || next.called < atMs) return true
   if (next.told.previous?.epoch === epoch) return false
   return history.unknownOf(next.request.clientId).some(({ called }) => called < atMs)
 }
 
-function broken(opening: ToldOpening, log: number, what: string): never {
+function broken(opening: AnsweredOpening, log: number, what: string): never {
   const { session } = opening.told
   throw new SessionBroken(`epoch ${session.epoch} of ${session.clientId}, uid ${session.uid}, finds the cursor of log ${log} at ${what}`)
 }

@@ -3,7 +3,7 @@
 // takeover.
 import type { Cursor, Session } from '#contract/record/session'
 import type { SimRandom } from '../../../world/random.ts'
-import type { SessionHabits } from '../meta-configuration.ts'
+import type { SessionBehaviour } from '../meta-configuration.ts'
 import type { CallOutcome, SessionAction, SessionLedger } from './session-ledger.ts'
 
 export const FILTERS = ['a/#', 'b/+', 'c'] as const
@@ -15,12 +15,12 @@ const SUBSCRIBE_RATIO = 0.7
 const SAME_EXPIRY_RATIO = 0.6
 const KEEP_WILL_RATIO = 0.6
 /** The probability that a broker keeps writing after it learns of a takeover. */
-const STUBBORN_RATIO = 0.3
+const STALE_WRITER_RATIO = 0.3
 
 /** The broker that holds the session. */
-export interface SessionKeeper {
+export interface SessionHost {
   readonly random: SimRandom
-  readonly habits: SessionHabits
+  readonly behaviour: SessionBehaviour
   readonly ledger: SessionLedger
   write(session: Session, action: SessionAction): Promise<CallOutcome>
   saveCursor(session: Session, cursor: Cursor): Promise<void>
@@ -29,11 +29,11 @@ export interface SessionKeeper {
 }
 
 export class HeldSession {
-  readonly #broker: SessionKeeper
+  readonly #broker: SessionHost
   readonly #session: Session
   #ended = false
 
-  constructor(broker: SessionKeeper, session: Session) {
+  constructor(broker: SessionHost, session: Session) {
     this.#broker = broker
     this.#session = session
   }
@@ -51,7 +51,7 @@ export class HeldSession {
     const subscribes = random.chance(SUBSCRIBE_RATIO)
     const set = new Map(filters.map((filter) => [filter, subscribes ? ledger.nextValue() : 0]))
     const outcome = await this.#broker.write(this.#session, { kind: 'subscriptions', set })
-    if (outcome === 'fenced' && !random.chance(STUBBORN_RATIO)) this.#ended = true
+    if (outcome === 'fenced' && !random.chance(STALE_WRITER_RATIO)) this.#ended = true
     else this.#pause(() => this.#writeSubscriptions(left - 1))
   }
 
@@ -82,9 +82,9 @@ export class HeldSession {
   }
 
   #pause(act: () => Promise<void>): void {
-    const { random, habits } = this.#broker
-    this.#broker.later(random.delayMs(habits.pauseMs), async () => {
-      if (!this.#ended || random.chance(STUBBORN_RATIO)) await act()
+    const { random, behaviour } = this.#broker
+    this.#broker.later(random.delayMs(behaviour.pauseMs), async () => {
+      if (!this.#ended || random.chance(STALE_WRITER_RATIO)) await act()
     })
   }
 }

@@ -11,8 +11,8 @@ import { type BrokerIdentity, type Cursor, EXPIRY_NEVER, type Session, type Sess
 import type { Incarnation } from '../../../world/incarnation.ts'
 import type { SimRandom } from '../../../world/random.ts'
 import type { World } from '../../../world/world.ts'
-import type { SessionHabits } from '../meta-configuration.ts'
-import { HeldSession, type SessionKeeper } from './held-session.ts'
+import type { SessionBehaviour } from '../meta-configuration.ts'
+import { HeldSession, type SessionHost } from './held-session.ts'
 import { bootEpochOf, type CallOutcome, type SessionAction, type SessionCall, type SessionLedger, taggedOwner } from './session-ledger.ts'
 
 const TENANT = 'default'
@@ -25,11 +25,11 @@ const PAGE = 2
 /** Errors that guarantee that the call never takes effect. */
 const REFUSED: readonly unknown[] = [ERROR_CODES.notLeader, ERROR_CODES.notReady, ERROR_CODES.proposalDropped, ERROR_CODES.stopping]
 
-export class SessionBroker implements Component, SessionKeeper {
+export class SessionBroker implements Component, SessionHost {
   readonly name = 'sessions'
   readonly incarnation: Incarnation
   readonly random: SimRandom
-  readonly habits: SessionHabits
+  readonly behaviour: SessionBehaviour
   readonly ledger: SessionLedger
   readonly #world: World
   readonly #clock: Clock
@@ -45,7 +45,7 @@ export class SessionBroker implements Component, SessionKeeper {
     clock: Clock,
     meta: MetaClient,
     ledger: SessionLedger,
-    habits: SessionHabits,
+    behaviour: SessionBehaviour,
   ) {
     this.#world = world
     this.random = random
@@ -53,7 +53,7 @@ export class SessionBroker implements Component, SessionKeeper {
     this.#clock = clock
     this.#meta = meta
     this.ledger = ledger
-    this.habits = habits
+    this.behaviour = behaviour
   }
 
   /** Does not wait, so that the node starts even if the broker cannot register or list sessions. */
@@ -155,7 +155,7 @@ export class SessionBroker implements Component, SessionKeeper {
 
   /** Startup recovery: closes the sessions of earlier incarnations, and schedules the timers of unowned ones. */
   async #begin(): Promise<void> {
-    const { incarnation, habits } = this
+    const { incarnation, behaviour } = this
     const identity = await this.#tried(() => this.#meta.registerNode(incarnation.node, this.now()))
     if (typeof identity === 'string') return
     this.#identity = identity
@@ -163,7 +163,7 @@ export class SessionBroker implements Component, SessionKeeper {
       if (session.owner === undefined) this.settle(session)
       else if (session.owner.node === incarnation.node && bootEpochOf(session.owner) < identity.bootEpoch) await this.leave(session, true)
     }
-    this.later(this.random.delayMs(habits.visitMs), () => this.#act())
+    this.later(this.random.delayMs(behaviour.visitMs), () => this.#act())
   }
 
   async leave(session: Session, keepWill: boolean, expirySeconds = session.expirySeconds): Promise<void> {
@@ -174,12 +174,12 @@ export class SessionBroker implements Component, SessionKeeper {
   }
 
   async #act(): Promise<void> {
-    const { random, habits } = this
-    const clientId = clientOf(random.range(0, habits.clients - 1))
+    const { random, behaviour } = this
+    const clientId = clientOf(random.range(0, behaviour.clients - 1))
     // Not awaited, because a broker serves many clients concurrently.
-    if (random.chance(habits.listRatio)) void this.#list()
+    if (random.chance(behaviour.listRatio)) void this.#list()
     else void this.visit(clientId, random.chance(CLEAN_RATIO))
-    this.later(random.delayMs(habits.visitMs), () => this.#act())
+    this.later(random.delayMs(behaviour.visitMs), () => this.#act())
   }
 
   /** Lists all sessions, or none if the read fails. */

@@ -6,14 +6,14 @@ import { EXPIRY_NEVER, type Session } from '#contract/record/session'
 import { checkCursors } from './cursor-checker.ts'
 import { FILTERS } from './held-session.ts'
 import { epochOf, SessionBroken, SessionHistory } from './session-history.ts'
-import type { Listing, SessionAction, SessionCall, SessionLedger, ToldOpening } from './session-ledger.ts'
+import type { AnsweredOpening, Listing, SessionAction, SessionCall, SessionLedger } from './session-ledger.ts'
 
 /** Throws on the first violation. */
 export function checkSessions(ledger: SessionLedger): void {
   const history = new SessionHistory(ledger)
   checkOrder(history)
   for (const clientId of history.clients()) {
-    const openings = history.toldOf(clientId)
+    const openings = history.answeredOf(clientId)
     for (const [at, opening] of openings.entries()) {
       checkPrevious(history, opening, openings[at - 1])
       checkOwed(history, opening, openings[at + 1])
@@ -41,7 +41,7 @@ function checkOrder({ told }: SessionHistory): void {
 }
 
 /** `last` is the latest acknowledged open before this one. */
-function checkPrevious(history: SessionHistory, opening: ToldOpening, last: ToldOpening | undefined): void {
+function checkPrevious(history: SessionHistory, opening: AnsweredOpening, last: AnsweredOpening | undefined): void {
   const { told, request } = opening
   const { previous, present, isRecovered } = told
   if (isRecovered) return
@@ -61,7 +61,7 @@ function checkPrevious(history: SessionHistory, opening: ToldOpening, last: Told
 }
 
 /** A pending will passes from open to open until it is taken or the session ends. */
-function checkOwed(history: SessionHistory, { told }: ToldOpening, next: ToldOpening | undefined): void {
+function checkOwed(history: SessionHistory, { told }: AnsweredOpening, next: AnsweredOpening | undefined): void {
   const { owed, clientId, epoch } = told.session
   if (owed === undefined || next === undefined || next.told.session.owed?.epoch === owed.epoch) return
   const isTaken = history.callsOf(owed.epoch).some(({ action, called }) => isTake(action) && called < next.returned)
@@ -70,7 +70,7 @@ function checkOwed(history: SessionHistory, { told }: ToldOpening, next: ToldOpe
 }
 
 /** Checks that the state left by an owner includes all its acknowledged writes. */
-function checkLeft(history: SessionHistory, opening: ToldOpening, last: ToldOpening, left: Session): void {
+function checkLeft(history: SessionHistory, opening: AnsweredOpening, last: AnsweredOpening, left: Session): void {
   const calls = history.callsOf(left.epoch).filter(({ called }) => called < opening.returned)
   const closes = calls.flatMap(({ action, outcome }) => (action.kind === 'close' ? [{ ...action, outcome }] : []))
   const isClosed = left.owner === undefined
@@ -89,7 +89,7 @@ function checkLeft(history: SessionHistory, opening: ToldOpening, last: ToldOpen
 /**
  * Each filter must have the last owner's last acknowledged value, its inherited value if it wrote none, or that of an unacknowledged write.
  */
-function checkSubscriptions(history: SessionHistory, opening: ToldOpening, last: ToldOpening | undefined): void {
+function checkSubscriptions(history: SessionHistory, opening: AnsweredOpening, last: AnsweredOpening | undefined): void {
   const { session } = opening.told
   const before = last?.told.session.uid === session.uid ? last : undefined
   const writes = before === undefined ? [] : history.callsOf(epochOf(before)).filter(({ called }) => called < opening.returned)
@@ -106,14 +106,14 @@ function checkSubscriptions(history: SessionHistory, opening: ToldOpening, last:
 }
 
 /** 0 when there is no such subscription. */
-const identifierOf = ({ told }: ToldOpening, filter: string): number =>
+const identifierOf = ({ told }: AnsweredOpening, filter: string): number =>
   told.subscriptions.find((subscription) => subscription.filter === filter)?.identifier ?? 0
 
 /** A call must be fenced after a higher epoch was acknowledged. It may be fenced only if one may exist or the session has ended. */
 function checkFence(history: SessionHistory, call: SessionCall): void {
   const { clientId, epoch, action, outcome } = call
   if ((outcome !== 'done' && outcome !== 'fenced') || action.kind === 'takeOwed') return
-  const openings = history.toldOf(clientId)
+  const openings = history.answeredOf(clientId)
   const current = openings.findLast(({ returned }) => returned < call.called)
   const told = `${action.kind} of ${clientId} in the name of epoch ${epoch}`
   if (outcome === 'done') {
@@ -132,7 +132,7 @@ function checkFence(history: SessionHistory, call: SessionCall): void {
 
 /** Whether this call must return the will: one was set, and no other call can have taken it. */
 function isWillOwed(history: SessionHistory, asked: SessionCall): boolean {
-  const opening = history.toldOf(asked.clientId).find((candidate) => epochOf(candidate) === asked.epoch)
+  const opening = history.answeredOf(asked.clientId).find((candidate) => epochOf(candidate) === asked.epoch)
   if (opening?.request.will === undefined) return false
   return !history
     .callsOf(asked.epoch)
@@ -142,7 +142,7 @@ function isWillOwed(history: SessionHistory, asked: SessionCall): boolean {
 /** A session that existed throughout a listing must appear in it. */
 function checkListing(history: SessionHistory, { called, returned, sessions }: Listing): void {
   for (const clientId of history.clients()) {
-    const last = history.toldOf(clientId).findLast((opening) => opening.returned < called)
+    const last = history.answeredOf(clientId).findLast((opening) => opening.returned < called)
     if (last === undefined || history.mayHaveEnded(clientId, epochOf(last), returned)) continue
     const listed = sessions.find((session) => session.clientId === clientId)
     if (listed === undefined || listed.epoch < epochOf(last))
@@ -189,6 +189,6 @@ function describe(session: Session | undefined): string {
   return `epoch ${epoch} of uid ${uid} (${owner === undefined ? `away since ${disconnectedAtMs}` : 'open'}, expiry ${expirySeconds} s)`
 }
 
-function broken({ tag, called, request, told }: ToldOpening, text: string): never {
+function broken({ tag, called, request, told }: AnsweredOpening, text: string): never {
   throw new SessionBroken(`opening ${tag} of ${called.toFixed(3)}, epoch ${told.session.epoch} of ${request.clientId}, ${text}`)
 }

@@ -4,7 +4,7 @@
 import { must } from '#base/assert'
 import type { Session } from '#contract/record/session'
 import { SimFailure } from '../../../world/world.ts'
-import { type Opening, type SessionCall, type SessionLedger, type ToldOpening, tagOf } from './session-ledger.ts'
+import { type AnsweredOpening, type Opening, type SessionCall, type SessionLedger, tagOf } from './session-ledger.ts'
 
 export class SessionBroken extends SimFailure {
   readonly checker = 'sessions'
@@ -13,8 +13,8 @@ export class SessionBroken extends SimFailure {
 export class SessionHistory {
   readonly ledger: SessionLedger
   /** Acknowledged opens, ordered by epoch. */
-  readonly told: readonly ToldOpening[]
-  readonly #byClient = new Map<string, ToldOpening[]>()
+  readonly told: readonly AnsweredOpening[]
+  readonly #byClient = new Map<string, AnsweredOpening[]>()
   readonly #byTag = new Map<number, Opening>()
   readonly #calls = new Map<number, SessionCall[]>()
   /** Maps epochs to opens, and back. */
@@ -42,7 +42,7 @@ export class SessionHistory {
   }
 
   /** A client's acknowledged opens, ordered by epoch. */
-  toldOf(clientId: string): readonly ToldOpening[] {
+  answeredOf(clientId: string): readonly AnsweredOpening[] {
     return this.#byClient.get(clientId) ?? []
   }
 
@@ -57,7 +57,7 @@ export class SessionHistory {
   }
 
   /** Whether a concurrent or unacknowledged open may have been applied before this one, possibly more than once. */
-  mayFollowOther({ tag, request: { clientId }, called, returned }: ToldOpening): boolean {
+  mayFollowOther({ tag, request: { clientId }, called, returned }: AnsweredOpening): boolean {
     return this.ledger.openings.some(
       (other) =>
         other.tag !== tag &&
@@ -104,9 +104,9 @@ export class SessionHistory {
   }
 }
 
-export const epochOf = ({ told }: ToldOpening): number => told.session.epoch
+export const epochOf = ({ told }: AnsweredOpening): number => told.session.epoch
 
-const isTold = (opening: Opening): opening is ToldOpening => opening.told !== undefined
+const isTold = (opening: Opening): opening is AnsweredOpening => opening.told !== undefined
 
 export function listOf<K, V>(lists: Map<K, V[]>, key: K): V[] {
   const known = lists.get(key)

@@ -38,7 +38,7 @@ export interface Opening extends Call {
   told: OpenedSession | undefined
 }
 
-export interface ToldOpening extends Opening {
+export interface AnsweredOpening extends Opening {
   readonly told: OpenedSession
 }
 
@@ -114,11 +114,11 @@ export class SessionLedger {
     opening.told = told
     opening.returned = at
     const { clientId } = opening.request
-    this.#told.set(clientId, this.toldOf(clientId) + 1)
+    this.#told.set(clientId, this.answeredOf(clientId) + 1)
   }
 
   /** A client's acknowledged opens. */
-  toldOf(clientId: string): number {
+  answeredOf(clientId: string): number {
     return this.#told.get(clientId) ?? 0
   }
 }

@@ -6,7 +6,7 @@ import type { MetaClient } from '#contract/client/meta-client'
 import type { Incarnation } from '../../../world/incarnation.ts'
 import type { SimRandom } from '../../../world/random.ts'
 import type { World } from '../../../world/world.ts'
-import type { SessionHabits } from '../meta-configuration.ts'
+import type { SessionBehaviour } from '../meta-configuration.ts'
 import { clientOf, SessionBroker } from './session-broker.ts'
 import { SessionLedger } from './session-ledger.ts'
 
@@ -14,21 +14,21 @@ export class SessionWorkload {
   readonly ledger = new SessionLedger()
   readonly #world: World
   readonly #random: SimRandom
-  readonly #habits: SessionHabits
+  readonly #behaviour: SessionBehaviour
   /** The brokers of running processes. */
   readonly #brokers = new Map<number, SessionBroker>()
   #resting = false
 
-  constructor(world: World, random: SimRandom, habits: SessionHabits) {
+  constructor(world: World, random: SimRandom, behaviour: SessionBehaviour) {
     this.#world = world
     this.#random = random
-    this.#habits = habits
+    this.#behaviour = behaviour
   }
 
   /** Creates the broker of a starting process. */
   brokerFor(incarnation: Incarnation, clock: Clock, meta: MetaClient): SessionBroker {
     const random = this.#random.stream(`broker ${incarnation.node}`)
-    const broker = new SessionBroker(this.#world, random, incarnation, clock, meta, this.ledger, this.#habits)
+    const broker = new SessionBroker(this.#world, random, incarnation, clock, meta, this.ledger, this.#behaviour)
     if (this.#resting) broker.rest()
     this.#brokers.set(incarnation.node, broker)
     return broker
@@ -36,7 +36,7 @@ export class SessionWorkload {
 
   /** How often each client was taken over. */
   visits(): readonly number[] {
-    return this.#clients().map((clientId) => this.ledger.toldOf(clientId))
+    return this.#clients().map((clientId) => this.ledger.answeredOf(clientId))
   }
 
   rest(): void {
@@ -55,6 +55,6 @@ export class SessionWorkload {
   }
 
   #clients(): readonly string[] {
-    return Array.from({ length: this.#habits.clients }, (_, at) => clientOf(at))
+    return Array.from({ length: this.#behaviour.clients }, (_, at) => clientOf(at))
   }
 }

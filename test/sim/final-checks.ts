@@ -9,7 +9,7 @@ import { SimFailure, type World } from './world/world.ts'
 
 /** The virtual time that a healed node and its clients may spend without progress. */
 const STANDSTILL_MS_MAX = 120_000
-const MISSING_TOLD_MAX = 10
+const MISSING_SHOWN_MAX = 10
 /** How long to watch for duplicate or unexpected messages, after all deliveries and the last delayed message's due time. */
 const AFTERMATH_MS = 8_000
 /** Longer than any stall of the network. */
@@ -19,31 +19,31 @@ const READING_MS_MAX = 3_600_000
 const POLL_MS = 250
 
 /** What the final checks need from the clients. */
-export interface Company {
+export interface CheckedClients {
   /** The number of queued or unacknowledged messages. */
   readonly backlog: number
   readonly isSettled: boolean
   /** Describes the clients that have not settled. */
-  restless(): readonly string[]
+  unsettledClients(): readonly string[]
 }
 
-export class LastLook {
+export class FinalChecks {
   readonly #world: World
   readonly #network: SimNetwork
   readonly #oracle: DeliveryOracle
-  readonly #crowd: Company
+  readonly #clientPool: CheckedClients
 
-  constructor(world: World, network: SimNetwork, oracle: DeliveryOracle, crowd: Company) {
+  constructor(world: World, network: SimNetwork, oracle: DeliveryOracle, clientPool: CheckedClients) {
     this.#world = world
     this.#network = network
     this.#oracle = oracle
-    this.#crowd = crowd
+    this.#clientPool = clientPool
   }
 
   /** Waits as long as the outstanding work shrinks. A slow client on a slow link may take an hour. */
-  async keepPromises(): Promise<void> {
-    const left = (): number => this.#crowd.backlog + this.#oracle.missingCount
-    const settled = (): boolean => this.#crowd.isSettled && left() === 0
+  async awaitDeliveries(): Promise<void> {
+    const left = (): number => this.#clientPool.backlog + this.#oracle.missingCount
+    const settled = (): boolean => this.#clientPool.isSettled && left() === 0
     for (let least = Number.POSITIVE_INFINITY; !(await this.#world.reaches(STANDSTILL_MS_MAX, POLL_MS, settled)); least = left()) {
       if (left() >= least) throw new SimFailure(this.#unsettled())
     }
@@ -85,6 +85,6 @@ export class LastLook {
 
   #unsettled(): string {
     const title = `${STANDSTILL_MS_MAX} ms without progress after everything was healed, ${this.#oracle.missingCount} deliveries are owed:`
-    return [title, ...this.#oracle.missing(MISSING_TOLD_MAX), ...this.#crowd.restless()].join('\n  ')
+    return [title, ...this.#oracle.missing(MISSING_SHOWN_MAX), ...this.#clientPool.unsettledClients()].join('\n  ')
   }
 }

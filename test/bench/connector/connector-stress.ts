@@ -3,7 +3,7 @@
 // every QoS keep arriving and the connector's nodes are killed. Prints a table row. No message may be missing, reordered, or duplicated in
 // a sink that deduplicates by id.
 //
-//   node dist/test/bench/connector/judged-connector.js TYPE [--messages 200000] [--outage SECONDS = 120] [--kills 2]
+//   node dist/test/bench/connector/connector-stress.js TYPE [--messages 200000] [--outage SECONDS = 120] [--kills 2]
 //
 // TYPE is http, postgresql, mysql, influxdb, redis or mqtt. Messages are spread evenly from shortly before the outage until shortly after
 // it. On a busy machine the outage may last longer than requested.
@@ -13,8 +13,8 @@ import { connect, type MqttClient } from 'mqtt'
 import { type Connector, ConnectorApi, PASSWORD } from '../../cluster/connector-api.ts'
 import { MetaCluster } from '../../cluster/meta-cluster.ts'
 import { residentKiB } from '../../cluster/process-figures.ts'
-import { type Arrival, JUDGED_TARGETS, type JudgedTarget } from './judged-target.ts'
-import { openUnreliableWay } from './unreliable-way.ts'
+import { openLossyProxy } from './lossy-proxy.ts'
+import { type Arrival, STRESS_TARGETS, type StressTarget } from './stress-target.ts'
 
 const NAME = 'judged'
 const KEYS = 60
@@ -25,9 +25,9 @@ const TICK_MS = 50
 const UNCERTAIN_MS = 5000
 const LATEST_MAX = 20_000
 /** The share of messages that is published before the outage, and after it. */
-const AROUND = 0.1
+const SHARE_OUTSIDE_OUTAGE = 0.1
 const CATCH_UP_MS_MAX = 3_600_000
-const WEATHER = { delayMs: 5, lossMs: 2000 }
+const PROXY_FAULTS = { delayMs: 5, lossMs: 2000 }
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 const say = (line: string): void => void process.stderr.write(`${new Date().toISOString().slice(11, 19)} ${line}\n`)
@@ -47,7 +47,7 @@ class Publisher {
   #client: MqttClient
   #port: number
   #isMoving = false
-  readonly #underWay = new Set<number>()
+  readonly #inFlight = new Set<number>()
   sent = 0
   /** Messages that were in flight when the connection ended, and may not have been stored. */
   readonly uncertain = new Set<number>()
@@ -65,7 +65,7 @@ class Publisher {
     const beganMs = performance.now()
     while (this.sent < this.#count) {
       const due = Math.min(this.#count, ((performance.now() - beganMs) * perSecond) / 1000)
-      while (this.sent < due && this.#underWay.size < WINDOW && !this.#isMoving) this.#publish(++this.sent)
+      while (this.sent < due && this.#inFlight.size < WINDOW && !this.#isMoving) this.#publish(++this.sent)
       await pause(TICK_MS)
     }
     await this.#settled()
@@ -90,13 +90,13 @@ class Publisher {
   /** The client's own reconnect would resend in-flight messages one at a time, which takes minutes. */
   #watch(): void {
     this.#client.once('close', () => {
-      if (this.#isMoving || (this.sent >= this.#count && this.#underWay.size === 0)) return
+      if (this.#isMoving || (this.sent >= this.#count && this.#inFlight.size === 0)) return
       this.#isMoving = true
       say('the publisher has lost its connection')
       this.#client.end(true)
       for (const { n, atMs } of this.#latest) if (performance.now() - atMs < UNCERTAIN_MS) this.uncertain.add(n)
-      for (const n of this.#underWay) this.uncertain.add(n)
-      this.#underWay.clear()
+      for (const n of this.#inFlight) this.uncertain.add(n)
+      this.#inFlight.clear()
       void this.#connect()
     })
   }
@@ -105,19 +105,19 @@ class Publisher {
   #publish(n: number): void {
     const key = n % KEYS
     const payload = JSON.stringify({ n, v: n % REFUSED_EVERY === 0 ? this.#refused : n })
-    this.#underWay.add(n)
+    this.#inFlight.add(n)
     if (key % 3 === 0) {
       this.#latest.push({ n, atMs: performance.now() })
       if (this.#latest.length > 2 * LATEST_MAX) this.#latest = this.#latest.slice(-LATEST_MAX)
     }
     this.#client.publish(`${NAME}/${key}`, payload, { qos: (key % 3) as 0 | 1 | 2 }, (error) => {
       if (error) this.uncertain.add(n)
-      this.#underWay.delete(n)
+      this.#inFlight.delete(n)
     })
   }
 
   async #settled(): Promise<void> {
-    while (this.#underWay.size > 0) await pause(TICK_MS)
+    while (this.#inFlight.size > 0) await pause(TICK_MS)
   }
 }
 
@@ -140,7 +140,7 @@ interface Verdict {
   readonly misplaced: number
 }
 
-function judge(arrivals: readonly Arrival[], count: number, uncertain: ReadonlySet<number>): Verdict {
+function evaluate(arrivals: readonly Arrival[], count: number, uncertain: ReadonlySet<number>): Verdict {
   const seen = new Set<number>()
   const last = new Map<string, number>()
   let misplaced = 0
@@ -157,19 +157,19 @@ function judge(arrivals: readonly Arrival[], count: number, uncertain: ReadonlyS
 }
 
 async function run(context: TestContext, type: string, count: number, outageMs: number, kills: number): Promise<void> {
-  const open = JUDGED_TARGETS[type]
-  if (open === undefined) throw new Error(`TYPE is one of ${Object.keys(JUDGED_TARGETS).join(', ')}`)
-  const target: JudgedTarget = await open(context)
-  const way = await openUnreliableWay(context, target.port, WEATHER)
+  const open = STRESS_TARGETS[type]
+  if (open === undefined) throw new Error(`TYPE is one of ${Object.keys(STRESS_TARGETS).join(', ')}`)
+  const target: StressTarget = await open(context)
+  const way = await openLossyProxy(context, target.port, PROXY_FAULTS)
   const cluster = await MetaCluster.start(context, { settings: ['roles=meta,broker,engine', `admin.password=${PASSWORD}`] })
   const api = await ConnectorApi.login(cluster.process(1).httpPort)
   await api.set(NAME, { ...target.settings(way), filter: `${NAME}/#` })
   const { node: first } = await api.until(NAME, ({ state }) => state === 'running')
   const other = cluster.process((Number(first) % cluster.nodes.length) + 1)
   const publisher = new Publisher(await connectTo(other.port), other.port, count, target.refused)
-  const publishing = publisher.run((count * (1 - 2 * AROUND) * 1000) / outageMs)
+  const publishing = publisher.run((count * (1 - 2 * SHARE_OUTSIDE_OUTAGE) * 1000) / outageMs)
 
-  while (publisher.sent < count * AROUND) await pause(TICK_MS)
+  while (publisher.sent < count * SHARE_OUTSIDE_OUTAGE) await pause(TICK_MS)
   const memory: string[] = []
   const noteMemory = (): void => {
     memory.push(cluster.nodes.map((node) => Math.round(residentKiB(cluster.process(node)).now / 1024)).join('/'))
@@ -186,7 +186,7 @@ async function run(context: TestContext, type: string, count: number, outageMs: 
     await pause(Math.min(30_000, Math.max(0, backAtMs - performance.now())))
     noteMemory()
   }
-  while (publisher.sent < count * (1 - AROUND)) await pause(TICK_MS)
+  while (publisher.sent < count * (1 - SHARE_OUTSIDE_OUTAGE)) await pause(TICK_MS)
   noteMemory()
   await target.restart()
   say('the target is back')
@@ -212,7 +212,7 @@ async function run(context: TestContext, type: string, count: number, outageMs: 
   const seconds = (performance.now() - backMs) / 1000
   const arrivals = await target.arrivals()
   noteMemory()
-  const { missing, twice, misplaced } = judge(arrivals, count, publisher.uncertain)
+  const { missing, twice, misplaced } = evaluate(arrivals, count, publisher.uncertain)
   const repeats = arrivals.length - new Set(arrivals.map(({ n }) => n)).size
   const letters = `${end.deadLetters} of ${Math.floor(count / REFUSED_EVERY)}`
   const figures = [type, count, `${outageMs / 1000} s`, kills, missing, twice, misplaced, repeats, letters]

@@ -24,11 +24,11 @@ export interface ClientPoolDependencies {
 }
 
 export class ClientPool {
-  readonly #surroundings: ClientPoolDependencies
+  readonly #dependencies: ClientPoolDependencies
   readonly #actors: (ClientActor | WorkerActor)[] = []
 
-  constructor(surroundings: ClientPoolDependencies) {
-    this.#surroundings = surroundings
+  constructor(dependencies: ClientPoolDependencies) {
+    this.#dependencies = dependencies
   }
 
   get clients(): readonly MqttClient[] {
@@ -45,7 +45,7 @@ export class ClientPool {
   }
 
   /** Describes the clients that have not settled. */
-  restless(): readonly string[] {
+  unsettledClients(): readonly string[] {
     return this.#actors
       .filter(({ settled }) => !settled)
       .map(({ client }) => `${client.options.id} is ${client.state}, ${client.backlog} unacknowledged`)
@@ -58,13 +58,13 @@ export class ClientPool {
 
   /** Creates one client that subscribes to everything, and others that act at random. */
   createClients(random: SimRandom): void {
-    const { workload } = this.#surroundings
+    const { workload } = this.#dependencies
     // This client's session and subscriptions last for the whole run, so everything that is acknowledged must reach it.
     const everything = [
       { filter: WILL_FILTER, qos: 2 },
       { filter: 't/#', qos: 2 },
     ] as const
-    const watching = { steady: everything, publishes: false, faithful: random.chance(0.5), keepsSession: true }
+    const watching = { steady: everything, publishes: false, staysConnected: random.chance(0.5), keepsSession: true }
     this.#createClient('watcher', random.stream('watcher'), EXPIRY_NEVER_SECONDS, watching)
     for (let at = 1; at <= workload.clients; at++) {
       const own = random.stream(`client ${at}`)
@@ -73,7 +73,7 @@ export class ClientPool {
       this.#createClient(`client-${at}`, own, expirySeconds, {
         steady,
         publishes: own.chance(0.8),
-        faithful: own.chance(0.3),
+        staysConnected: own.chance(0.3),
         keepsSession: own.chance(0.5),
       })
     }
@@ -84,23 +84,23 @@ export class ClientPool {
    * redelivered.
    */
   createWorkers(random: SimRandom, isCalm: boolean): void {
-    const { world, network, workload, oracle, server } = this.#surroundings
+    const { world, network, workload, oracle, server } = this.#dependencies
     const checker = new ShareChecker('workers', drawFilter(random, workload), 'worker-1', isCalm, server)
     oracle.shares.push(checker)
     for (let at = 1; at <= workload.workers; at++) {
       const own = random.stream(`worker ${at}`)
-      const keeper = at === 1 || own.chance(0.4)
-      const expirySeconds = keeper ? EXPIRY_NEVER_SECONDS : own.pick([0, 0, 3, 3600])
+      const isPermanent = at === 1 || own.chance(0.4)
+      const expirySeconds = isPermanent ? EXPIRY_NEVER_SECONDS : own.pick([0, 0, 3, 3600])
       const options: MqttClientOptions = { ...this.#drawClient(`worker-${at}`, own, expirySeconds), shares: true }
       const client = new MqttClient(world, network, own.stream('protocol'), options, checker, server)
-      const qos = keeper ? own.pick<Qos>([1, 2]) : 1
-      const seat = { qos, keeper, leavesMs: workload.workerLeavesMs }
+      const qos = isPermanent ? own.pick<Qos>([1, 2]) : 1
+      const seat = { qos, isPermanent, leavesMs: workload.workerLeavesMs }
       this.#actors.push(new WorkerActor(world, own.stream('actor'), client, checker, seat))
     }
   }
 
   #createClient(id: string, random: SimRandom, sessionExpirySeconds: number, options: ActorOptions): void {
-    const { world, network, workload, oracle, server } = this.#surroundings
+    const { world, network, workload, oracle, server } = this.#dependencies
     const clientOptions = this.#drawClient(id, random, sessionExpirySeconds)
     const client = new MqttClient(world, network, random.stream('protocol'), clientOptions, oracle, server)
     const source = new MessageSource(random.stream('messages'), workload, id, clientOptions.version === 5)
@@ -111,7 +111,7 @@ export class ClientPool {
     return {
       id,
       version: random.pick([4, 5]),
-      port: () => this.#surroundings.portOf(id),
+      port: () => this.#dependencies.portOf(id),
       sessionExpirySeconds,
       keepAliveSeconds: random.pick([0, 5, 30]),
       receiveMaximum: random.pick([1, 3, 20, 1000]),
@@ -119,7 +119,7 @@ export class ClientPool {
       window: random.pick([1, 10, 100]),
       reuseIds: random.chance(0.5),
       topicAliasMaximum: random.stream('aliases').pick([0, 1, 5, 100]),
-      givesAliases: random.stream('gives aliases').chance(0.5),
+      assignsAliases: random.stream('gives aliases').chance(0.5),
     }
   }
 }

@@ -7,7 +7,7 @@ import type { Stage } from './stage.ts'
 const CLIENT = 'rival'
 const AGAIN_MS_MAX = 300
 
-export class Rivals {
+export class CompetingClients {
   /** The payloads that any of the devices received. */
   readonly got = new Set<string>()
   readonly #stage: Stage
@@ -32,7 +32,7 @@ export class Rivals {
     return [...this.#connections.values()].filter(({ servedBy }) => servedBy !== undefined).length
   }
 
-  leaveItToOne(): void {
+  keepOnlyOne(): void {
     this.#last = this.#stage.random.pick(this.#stage.cluster.nodes()).id
   }
 

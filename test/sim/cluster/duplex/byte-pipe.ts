@@ -4,7 +4,7 @@ import type { Incarnation } from '../../world/incarnation.ts'
 import type { World } from '../../world/world.ts'
 
 /** The underlying network. */
-export interface WaySurroundings {
+export interface PipeDependencies {
   readonly world: World
   delayMs(from: Incarnation, to: Incarnation): number
   passes(from: Incarnation, to: Incarnation): boolean
@@ -12,23 +12,23 @@ export interface WaySurroundings {
 
 const RETRANSMISSION_MS = 200
 
-export class ByteWay {
-  readonly #surroundings: WaySurroundings
+export class BytePipe {
+  readonly #dependencies: PipeDependencies
   readonly #from: Incarnation
   readonly #to: Incarnation
   #underWay: (() => void)[] = []
   #lastUs = 0
 
-  constructor(surroundings: WaySurroundings, from: Incarnation, to: Incarnation) {
-    this.#surroundings = surroundings
+  constructor(dependencies: PipeDependencies, from: Incarnation, to: Incarnation) {
+    this.#dependencies = dependencies
     this.#from = from
     this.#to = to
   }
 
   /** `arrive` runs in the process at the other end. */
   send(arrive: () => void): void {
-    const { world } = this.#surroundings
-    this.#lastUs = Math.max(world.nowUs + Math.ceil(this.#surroundings.delayMs(this.#from, this.#to) * 1000), this.#lastUs + 1)
+    const { world } = this.#dependencies
+    this.#lastUs = Math.max(world.nowUs + Math.ceil(this.#dependencies.delayMs(this.#from, this.#to) * 1000), this.#lastUs + 1)
     this.#underWay.push(arrive)
     this.#carry((this.#lastUs - world.nowUs) / 1000)
   }
@@ -40,8 +40,8 @@ export class ByteWay {
 
   /** Each event delivers the oldest item in flight, so the order of events does not matter. */
   #carry(delayMs: number): void {
-    this.#surroundings.world.schedule('network', this.#to, delayMs, () => {
-      if (this.#surroundings.passes(this.#from, this.#to)) this.#underWay.shift()?.()
+    this.#dependencies.world.schedule('network', this.#to, delayMs, () => {
+      if (this.#dependencies.passes(this.#from, this.#to)) this.#underWay.shift()?.()
       else if (this.#underWay.length > 0) this.#carry(RETRANSMISSION_MS)
     })
   }

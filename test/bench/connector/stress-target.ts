@@ -22,7 +22,7 @@ export interface Arrival {
   readonly id?: string
 }
 
-export interface JudgedTarget {
+export interface StressTarget {
   readonly port: number
   /** The settings of a connector to the sink at `port`, without the filter. */
   settings(port: number): Readonly<Record<string, unknown>>
@@ -38,7 +38,7 @@ export interface JudgedTarget {
 const secret = encodeURIComponent(PASSWORD)
 
 /** Stops and starts a process. */
-function switchOf(started: UserServer | undefined, signal: NodeJS.Signals = 'SIGKILL') {
+function controlsOf(started: UserServer | undefined, signal: NodeJS.Signals = 'SIGKILL') {
   if (started === undefined) throw new Error('the server is not installed')
   let server = started
   return {
@@ -54,8 +54,8 @@ function switchOf(started: UserServer | undefined, signal: NodeJS.Signals = 'SIG
   }
 }
 
-async function postgresql(context: TestContext): Promise<JudgedTarget> {
-  const server = switchOf(await startPostgresql(context))
+async function postgresql(context: TestContext): Promise<StressTarget> {
+  const server = controlsOf(await startPostgresql(context))
   const urlOf = (port: number): string => `postgresql://robustmq:${secret}@127.0.0.1:${port}/postgres`
   const ask = async (sql: string) => {
     const client = new pg.Client(urlOf(server.port))
@@ -77,8 +77,8 @@ async function postgresql(context: TestContext): Promise<JudgedTarget> {
   }
 }
 
-async function mysql(context: TestContext): Promise<JudgedTarget> {
-  const server = switchOf(await startMariadb(context))
+async function mysql(context: TestContext): Promise<StressTarget> {
+  const server = controlsOf(await startMariadb(context))
   const urlOf = (port: number): string => `mysql://robustmq:${secret}@127.0.0.1:${port}/users`
   const ask = async (sql: string) => {
     const client = await createConnection(urlOf(server.port))
@@ -101,8 +101,8 @@ async function mysql(context: TestContext): Promise<JudgedTarget> {
   }
 }
 
-async function influxdb(context: TestContext): Promise<JudgedTarget> {
-  const server = switchOf(await startInfluxdb(context))
+async function influxdb(context: TestContext): Promise<StressTarget> {
+  const server = controlsOf(await startInfluxdb(context))
   const ask = async (q: string) => {
     const headers = { authorization: `Basic ${Buffer.from('root:secret').toString('base64')}` }
     const url = `http://127.0.0.1:${server.port}/query?db=judged&epoch=ns`
@@ -129,8 +129,8 @@ async function influxdb(context: TestContext): Promise<JudgedTarget> {
   }
 }
 
-async function redis(context: TestContext): Promise<JudgedTarget> {
-  const server = switchOf(await startRedis(context, ['--appendonly', 'yes', '--appendfsync', 'always']))
+async function redis(context: TestContext): Promise<StressTarget> {
+  const server = controlsOf(await startRedis(context, ['--appendonly', 'yes', '--appendfsync', 'always']))
   const urlOf = (port: number): string => `redis://:${secret}@127.0.0.1:${port}`
   return {
     ...server,
@@ -155,22 +155,22 @@ async function redis(context: TestContext): Promise<JudgedTarget> {
 }
 
 /** Mosquitto persists its queued messages only on a graceful stop. */
-async function mqtt(context: TestContext): Promise<JudgedTarget> {
+async function mqtt(context: TestContext): Promise<StressTarget> {
   const [directory, port] = [temporaryDirectory(context), await freePort()]
   const configuration = join(directory, 'mosquitto.conf')
   const lines = [`listener ${port} 127.0.0.1`, 'allow_anonymous true', 'persistence true', `persistence_location ${directory}/`]
   const limits = ['max_queued_messages 0', 'max_inflight_messages 1000', 'message_size_limit 200', 'user root']
   writeFileSync(configuration, [...lines, ...limits, ''].join('\n'))
-  const server = switchOf(await launch(context, directory, port, ['/usr/sbin/mosquitto', '-c', configuration]), 'SIGTERM')
+  const server = controlsOf(await launch(context, directory, port, ['/usr/sbin/mosquitto', '-c', configuration]), 'SIGTERM')
   const arrived: Arrival[] = []
   const options = { clientId: 'judge', clean: false, protocolVersion: 5, properties: { sessionExpiryInterval: 100_000 } } as const
-  const judge = await connectAsync(`mqtt://127.0.0.1:${port}`, { ...options, reconnectPeriod: 200 })
-  judge.on('error', () => undefined)
-  context.after(() => judge.endAsync(true))
-  judge.on('message', (topic, payload) => {
+  const evaluate = await connectAsync(`mqtt://127.0.0.1:${port}`, { ...options, reconnectPeriod: 200 })
+  evaluate.on('error', () => undefined)
+  context.after(() => evaluate.endAsync(true))
+  evaluate.on('message', (topic, payload) => {
     arrived.push({ key: topic.split('/')[1] ?? '', n: (JSON.parse(payload.toString()) as Arrival).n })
   })
-  await judge.subscribeAsync('judged/#', { qos: 1 })
+  await evaluate.subscribeAsync('judged/#', { qos: 1 })
   return {
     ...server,
     settings: (at) => ({ type: 'mqtt', url: `mqtt://127.0.0.1:${at}` }),
@@ -179,7 +179,7 @@ async function mqtt(context: TestContext): Promise<JudgedTarget> {
   }
 }
 
-async function http(context: TestContext): Promise<JudgedTarget> {
+async function http(context: TestContext): Promise<StressTarget> {
   const arrived: Arrival[] = []
   const port = await freePort()
   let server: Server | undefined
@@ -212,7 +212,7 @@ async function http(context: TestContext): Promise<JudgedTarget> {
   return { port, settings, refused: 'no number', stop, restart, arrivals: async () => arrived }
 }
 
-export const JUDGED_TARGETS: Readonly<Record<string, (context: TestContext) => Promise<JudgedTarget>>> = Object.freeze({
+export const STRESS_TARGETS: Readonly<Record<string, (context: TestContext) => Promise<StressTarget>>> = Object.freeze({
   http,
   postgresql,
   mysql,

@@ -25,7 +25,7 @@ interface Rule {
 }
 
 /** The permissions in a token. */
-interface Rights {
+interface Permissions {
   readonly publish?: readonly string[]
   readonly subscribe?: readonly string[]
 }
@@ -51,7 +51,7 @@ class Evaluator {
   readonly #default: boolean
 
   /** Evaluates the file's rules, then the token's, then denies by default the actions that the token lists. */
-  constructor(userName: string, rules: readonly Rule[], aclDefault: boolean, rights: Rights = {}) {
+  constructor(userName: string, rules: readonly Rule[], aclDefault: boolean, rights: Permissions = {}) {
     const given = (['publish', 'subscribe'] as const).flatMap((action): readonly Rule[] => {
       const topics = rights[action]
       return topics === undefined
@@ -114,7 +114,7 @@ function randomRule(): Rule {
   }
 }
 
-const randomRights = (): Rights => ({
+const randomPermissions = (): Permissions => ({
   ...(random.once(2) && { publish: random.once(5) ? [] : filtersOf(['a', 'b', '%u']) }),
   ...(random.once(2) && { subscribe: random.once(5) ? [] : filtersOf(['a', 'b', '%u']) }),
 })
@@ -165,7 +165,7 @@ test(`every path to a topic is authorized alike (seed ${SEED})`, async (context)
   const retained = new Set<string>()
 
   for (let round = 0; round < ROUNDS; round++) {
-    const [rules, aclDefault, rights] = [[ALWAYS, ...random.list(5, randomRule)], random.once(2), randomRights()]
+    const [rules, aclDefault, rights] = [[ALWAYS, ...random.list(5, randomRule)], random.once(2), randomPermissions()]
     await server.reload(configOf(rules, aclDefault))
     const root = (await open('root', { userName: 'root', password: "root's own" })).client
     for (const name of ['ann', 'bob']) {

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { freePort, type TestScope } from '../../cluster/server-process.ts'
 
-export interface Weather {
+export interface ProxyFaults {
   /** The delay of each response. */
   readonly delayMs: number
   /** The interval between dropped responses. */
@@ -15,7 +15,7 @@ export interface Weather {
 const PASSED_MIN = 20
 
 /** Starts a proxy for the port `target`, and returns the proxy's port. */
-export async function openUnreliableWay(context: TestScope, target: number, { delayMs, lossMs }: Weather): Promise<number> {
+export async function openLossyProxy(context: TestScope, target: number, { delayMs, lossMs }: ProxyFaults): Promise<number> {
   const sockets = new Set<Socket>()
   let lostAtMs = performance.now()
   let passed = 0

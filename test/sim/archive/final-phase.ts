@@ -9,7 +9,7 @@ import type { StripeMachine } from '../../../src/engine/log/stripe-machine.ts'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
 import { SimFailure } from '../world/world.ts'
 import { type ArchiveCluster, machinesOf, rowOf, settingsOf } from './archive-cluster.ts'
-import { isPressed } from './archive-configuration.ts'
+import { isUnderPressure } from './archive-configuration.ts'
 import type { Calls } from './calls.ts'
 import { describe, type Ledger } from './ledger.ts'
 import { ArchiveViolation } from './violation.ts'
@@ -21,7 +21,7 @@ const GRACE_MS = 3_000
 /** Whether the records of a topic in the chunk that begins at `base` are to leave the disk. */
 type IsLeaving = (topic: string, base: Position) => boolean
 
-export class Ending {
+export class FinalPhase {
   readonly #cluster: ArchiveCluster
   readonly #calls: Calls
 
@@ -43,7 +43,7 @@ export class Ending {
       (topic, base) => {
         const row = rows.find(({ filter }) => matches(filter, topic))
         // Records that the leader dropped before the topic had an archive are in no pack, and other replicas keep them as long as they can.
-        const from = isPressed(cluster.configuration.sizes) ? (archive.openSeries(row?.archive ?? '')?.from ?? 0) : 0
+        const from = isUnderPressure(cluster.configuration.sizes) ? (archive.openSeries(row?.archive ?? '')?.from ?? 0) : 0
         return row?.keepLocal !== undefined && base >= from
       }
     await cluster.until('packing catches up', () => this.#each((_node, machine) => unpackedOf(machine)))
@@ -57,7 +57,7 @@ export class Ending {
       for (const log of ledger.logs) {
         if (program?.engine.describe(log) !== undefined)
           await this.#cluster.world.runUntil(readLog(program.engine, `at the end, node ${id}`, log, ledger))
-        else if (ledger.recordsOf(log).some((record) => record !== undefined && ledger.isOwed(record)))
+        else if (ledger.recordsOf(log).some((record) => record !== undefined && ledger.mustExist(record)))
           throw new ArchiveViolation('lost', `at the end, node ${id} does not know log ${log}`)
       }
   }
@@ -110,7 +110,7 @@ async function readLog(engine: EngineService, who: string, log: LogId, ledger: L
   const { first, end } = engine.extent(log)
   const records = ledger.recordsOf(log)
   if (end < records.length) throw new ArchiveViolation('lost', `${who}: log ${log} ends at ${end}, before ${records.length}`)
-  const owed = records.slice(0, first).find((record) => record !== undefined && ledger.isOwed(record))
+  const owed = records.slice(0, first).find((record) => record !== undefined && ledger.mustExist(record))
   if (owed !== undefined) throw new ArchiveViolation('lost', `${who}: log ${log} begins at ${first}, after ${describe(owed)}`)
   for (const filter of ['#', 'kept/#'])
     for (let from = 0; from < end; ) {

@@ -12,7 +12,7 @@ const WATCH_MS = 200
 const FAULT_MS_MEAN = 5_000
 const PAUSE_MS_MEAN = 3_000
 
-export interface DatalessOptions {
+export interface BrokerOnlyOptions {
   /** The number of brokers that run at a time. */
   readonly count: number
   /** Asks the cluster for an id. Rejects when it does not answer. */
@@ -21,20 +21,20 @@ export interface DatalessOptions {
   readonly isDisturbed: () => boolean
 }
 
-export class DatalessBrokers {
+export class BrokerOnlyNodes {
   readonly #world: World
   readonly #random: SimRandom
-  readonly #options: DatalessOptions
+  readonly #options: BrokerOnlyOptions
   #nodes: readonly BrokerNode[] = []
   #entering = 0
 
-  constructor(world: World, random: SimRandom, options: DatalessOptions) {
+  constructor(world: World, random: SimRandom, options: BrokerOnlyOptions) {
     this.#world = world
     this.#random = random
     this.#options = options
     if (options.count === 0) return
     this.#watch()
-    this.#harm()
+    this.#injectFault()
   }
 
   /** The brokers that have a live process. */
@@ -63,7 +63,7 @@ export class DatalessBrokers {
     this.#world.schedule('fault', undefined, 0, () => node.start())
   }
 
-  #harm(): void {
+  #injectFault(): void {
     this.#world.schedule('fault', undefined, this.#random.delayMs(FAULT_MS_MEAN), () => {
       const { running } = this
       if (this.#options.isDisturbed() && running.length > 0) {
@@ -71,7 +71,7 @@ export class DatalessBrokers {
         const harms = [() => node.kill(), () => node.crash(), () => node.stop(), () => node.pause(this.#random.delayMs(PAUSE_MS_MEAN))]
         this.#random.pick(harms)()
       }
-      this.#harm()
+      this.#injectFault()
     })
   }
 }

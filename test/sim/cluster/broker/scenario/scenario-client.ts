@@ -5,7 +5,7 @@ import type { ClientSubscription, MqttClient, Will } from '../../../client/mqtt-
 import type { SimRandom } from '../../../world/random.ts'
 import type { World } from '../../../world/world.ts'
 
-export interface Part {
+export interface ClientBehaviour {
   readonly subscriptions?: readonly ClientSubscription[]
   /** The client cycles through these topics and QoS levels. */
   readonly topics?: readonly string[]
@@ -18,18 +18,18 @@ export interface Part {
 const STEP_MS = 50
 const BACKLOG_MAX = 20
 
-export class Player {
+export class ScenarioClient {
   readonly client: MqttClient
   readonly #world: World
   readonly #random: SimRandom
-  readonly #part: Part
+  readonly #part: ClientBehaviour
   #isPresent = true
   #isSilent = false
   #sequence = 0
   #publishAtMs = 0
   #will: TestMessage | undefined
 
-  constructor(world: World, random: SimRandom, client: MqttClient, part: Part) {
+  constructor(world: World, random: SimRandom, client: MqttClient, part: ClientBehaviour) {
     this.#world = world
     this.#random = random
     this.client = client

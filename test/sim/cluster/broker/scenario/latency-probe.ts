@@ -7,7 +7,7 @@ import { SimFailure, type World } from '../../../world/world.ts'
 
 const BEAT_MS = 50
 
-export class Pulse {
+export class LatencyProbe {
   readonly topic: string
   readonly #world: World
   readonly #connection: ClientConnection

@@ -6,11 +6,11 @@ import type { ClusterNode } from '../cluster-node.ts'
 import { type BrokerProgram, sharedGroupsOf } from './broker-program.ts'
 import type { PlacementChecker } from './placement-checker.ts'
 
-const LOOK_MS = 50
+const POLL_MS = 50
 
 type BrokerNode = ClusterNode<BrokerProgram>
 
-export class HoldingChecker {
+export class FullReplicaChecker {
   readonly #world: World
   readonly #nodes: () => readonly BrokerNode[]
   readonly #placement: PlacementChecker
@@ -25,7 +25,7 @@ export class HoldingChecker {
     this.#placement = placement
     this.#world = world
     this.#nodes = nodes
-    this.#lookLater()
+    this.#pollLater()
   }
 
   get counts(): ReadonlyMap<string, number> {
@@ -35,10 +35,10 @@ export class HoldingChecker {
     ])
   }
 
-  #lookLater(): void {
-    this.#world.schedule('check', undefined, LOOK_MS, () => {
+  #pollLater(): void {
+    this.#world.schedule('check', undefined, POLL_MS, () => {
       for (const { id, serving, program } of this.#nodes()) if (serving && program !== undefined) this.#look(id, program)
-      this.#lookLater()
+      this.#pollLater()
     })
   }
 
@@ -53,7 +53,7 @@ export class HoldingChecker {
       if (holding !== 'whole' && [...conf.voters, ...conf.outgoing].includes(node) && this.#placement.isVoter(node, group))
         throw new SimFailure(`node ${node} votes in group ${group} and does not have all of its records`)
       if (leader !== node) continue
-      const voters = this.#nodes().filter(({ id, ruined }) => !ruined && conf.voters.includes(id))
+      const voters = this.#nodes().filter(({ id, hasLostData }) => !hasLostData && conf.voters.includes(id))
       if (voters.length < this.votersMin)
         throw new SimFailure(`node ${node} leads group ${group}, of whose voters ${conf.voters} only ${voters.length} are left`)
     }
