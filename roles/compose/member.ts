@@ -176,7 +176,7 @@ function composeReplicatedEngine(
 ): EngineService {
   const members = (): ReturnType<RaftGroup['status']>['conf'] => root.status().conf
   const fullNodes = (): readonly number[] => placement().fullNodes()
-  const disks = { fullNodes, diskPressureOf: (node: number) => placement().diskPressureOf(node) }
+  const disks = { isFull: (node: number) => placement().isFull(node), diskPressureOf: (node: number) => placement().diskPressureOf(node) }
   const placeLog: Placement['placeLog'] = (log) => placement().placeLog(log)
   const own = {
     node: config.nodeId,

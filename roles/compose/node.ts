@@ -44,7 +44,10 @@ export function composeNode(
 ): readonly Component[] {
   const { heartbeatInterval, electionTimeout } = config.meta
   const alarms = new Alarms(basePorts.clock, basePorts.logger, basePorts.metrics)
-  const storage = composeStorage(basePorts, alarms, cluster !== undefined && !isBrokerOnly(config.roles))
+  const keepsRecords = hasDurableLogs(config.roles)
+  const reserve =
+    cluster !== undefined && keepsRecords ? new DiskReserve(basePorts.disk, basePorts.clock, config.limits.diskFreeMin) : undefined
+  const storage = composeStorage(basePorts, alarms, cluster !== undefined && !isBrokerOnly(config.roles), reserve)
   const ports = { ...basePorts, disk: storage.disk, kv: storage.kv }
   const walFileBytes = Math.min(WAL_FILE_BYTES_MAX, config.engine.walBytes / WAL_FILES)
   const copies = cluster && new PeerCopies(ports, config.nodeId, cluster)
@@ -54,9 +57,6 @@ export function composeNode(
   const { segmentBytes } = config.engine
   const segmentOptions = { directory: SEGMENT_DIRECTORY, segmentBytes, checksumOf: checksumOfEntry, ...shared }
   const segments = new FileLogStore(ports.disk, ports.clock, segmentOptions)
-  const keepsRecords = hasDurableLogs(config.roles)
-  const reserve =
-    cluster !== undefined && keepsRecords ? new DiskReserve(basePorts.disk, basePorts.clock, config.limits.diskFreeMin) : undefined
   const host = new RaftHost(
     { ...ports, disk: storage.bulkDisk },
     { durable: wal, ephemeral: new MemoryLogStore(), ...(keepsRecords && { retained: segments }) },

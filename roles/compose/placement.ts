@@ -93,6 +93,8 @@ export interface Placement {
   readonly isMoving: (group: number) => boolean
   /** Engines whose disks are nearly full. */
   readonly fullNodes: () => readonly number[]
+  /** Unlike `fullNodes`, also true for a node that has been fenced for long. */
+  readonly isFull: (node: number) => boolean
   /** Undefined until every member's version reports it. */
   readonly diskPressureOf: (node: number) => DiskPressure | undefined
   /** Removes a broker-only node that has exited. */
@@ -174,6 +176,7 @@ export function composePlacement(
     engineShortage: () => nodes.engineShortage(),
     isMoving,
     fullNodes: () => nodes.fullEngines(),
+    isFull: (node) => nodes.isFull(node),
     diskPressureOf: (node) => (service.supportsFormat9 ? nodes.diskPressureOf(node) : undefined),
     dismiss: (node) => brokers.dismiss(node),
     isLeaving: () => brokers.isLeaving,

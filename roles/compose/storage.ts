@@ -4,7 +4,17 @@ import type { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Disk } from '#base/port/disk'
 import type { Ports } from '#base/port/ports'
-import { type DiskHealth, DiskMonitor, DiskProbe, MonitoredDisk, MonitoredKv, RetryingDisk, SpaceGuardedKv, SpareFile } from '#raft'
+import {
+  type DiskHealth,
+  DiskMonitor,
+  DiskProbe,
+  type DiskReserve,
+  MonitoredDisk,
+  MonitoredKv,
+  RetryingDisk,
+  SpaceGuardedKv,
+  SpareFile,
+} from '#raft'
 
 export interface NodeStorage extends Pick<Ports, 'disk' | 'kv'> {
   /** Not timed: for snapshots, which can take seconds to sync on a healthy disk. */
@@ -14,12 +24,12 @@ export interface NodeStorage extends Pick<Ports, 'disk' | 'kv'> {
   readonly components: readonly Component[]
 }
 
-/** `isProbed` keeps the measurement current while the node is idle. */
-export function composeStorage(ports: Ports, alarms: Alarms, isProbed: boolean): NodeStorage {
+/** `isProbed` keeps the measurement current while the node is idle. Only cluster members that store messages have a `reserve`. */
+export function composeStorage(ports: Ports, alarms: Alarms, isProbed: boolean, reserve: DiskReserve | undefined): NodeStorage {
   const { clock } = ports
-  const spare = new SpareFile(ports)
+  const spare = new SpareFile(ports, (sizeBytes) => reserve?.appendsWaitBelow(sizeBytes) ?? 0)
   const onFull = (): Promise<void> => spare.onFull()
-  const monitor = new DiskMonitor(clock, alarms)
+  const monitor = new DiskMonitor(clock, alarms, () => spare.isOutOfSpace)
   const monitored = new MonitoredDisk(ports.disk, monitor)
   return {
     disk: new RetryingDisk(monitored, clock, onFull),

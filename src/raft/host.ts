@@ -154,7 +154,7 @@ export class RaftHost implements Component {
     must(this.#hub, 'only a cluster member has peers').disks.isSupported = isSupported
   }
 
-  /** Whether the disk of this node, or of a peer that shares a group with it, is known to be slow. */
+  /** Whether the disk of this node, or of a peer that shares a group with it, is known to be slow or full. */
   hasSlowDisk(node: NodeId): boolean {
     return this.#hub?.disks.isSlow(node) === true
   }
@@ -164,7 +164,7 @@ export class RaftHost implements Component {
     return this.#hub?.disks.timeoutFactor ?? 1
   }
 
-  /** Whether this node's disk has stopped responding while that of a peer works. */
+  /** Whether this node's disk hangs or is full, while those of its peers work. */
   get isHung(): boolean {
     return this.#hub?.disks.isHung === true
   }
@@ -393,7 +393,7 @@ export class RaftHost implements Component {
   unready(): string | undefined {
     if (this.divergence !== undefined && this.#groups().some(({ isDiverged }) => isDiverged)) return this.divergence
     if (this.#phase !== 'running') return `raft is ${this.#phase}`
-    if (this.#hub?.disks.isStalled === true) return 'the disk is much slower than those of other nodes'
+    if (this.#hub?.disks.stall !== undefined) return this.#hub.disks.stall
     const leaderless = this.#requiredGroups().filter(({ id, leader }) => leader === NODE_NONE && !this.#dynamic.isChanging(id))
     return leaderless.length === 0 ? undefined : `no leader is known for raft groups ${leaderless.map(({ id }) => id).join(', ')}`
   }

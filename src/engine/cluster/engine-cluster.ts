@@ -20,6 +20,7 @@ import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import { AppendLanes, NO_LEADER } from './append-lanes.ts'
 import { LOG_SERVICE } from './append-stream.ts'
+import { type BlockingVoters, blockingVoters } from './blocking-voters.ts'
 import { FeedClient } from './feed/feed-client.ts'
 import { FeedServer } from './feed/feed-server.ts'
 import { FEED_STREAM } from './feed/feed-wire.ts'
@@ -44,8 +45,8 @@ export interface EngineClusterOptions {
   readonly others: () => readonly NodeId[]
   /** Membership of the meta service. */
   readonly members: () => { readonly voters: readonly NodeId[]; readonly learners: readonly NodeId[] }
-  /** The engines whose disks are nearly full. */
-  readonly fullNodes: () => readonly NodeId[]
+  /** Whether a node has reported a nearly full disk. */
+  readonly isFull: (node: NodeId) => boolean
   /** As last reported. Undefined until every member's version reports it. */
   readonly diskPressureOf: (node: NodeId) => DiskPressure | undefined
   /** Chooses the founders of a new log. */
@@ -259,18 +260,18 @@ export class EngineCluster {
     return { leader: leader === NO_LEADER ? undefined : leader, replicas }
   }
 
-  /** The voters of a local replica's group whose disks are nearly full. One that is down is left out. */
-  fullVotersOf(log: LogId): readonly NodeId[] {
-    const { node, fullNodes } = this.#options
-    const { voters } = this.#groupOf(log).status().conf
-    return fullNodes().filter((full) => voters.includes(full) && (full === node || this.forwarding.isResponsive(full)))
-  }
-
-  /** The voters of a local replica's group whose queues may not grow. One that is down is left out. */
-  queueBlockersOf(log: LogId): readonly NodeId[] {
-    const { node, diskPressureOf } = this.#options
-    const { voters } = this.#groupOf(log).status().conf
-    return voters.filter((voter) => diskPressureOf(voter)?.blocksQueues === true && (voter === node || this.forwarding.isResponsive(voter)))
+  /** The voters of a local replica's group that block new queue messages. */
+  blockingVotersOf(log: LogId): BlockingVoters {
+    const { node, isFull, diskPressureOf } = this.#options
+    const voters = this.#groupOf(log)
+      .status()
+      .conf.voters.map((id) => ({
+        id,
+        isUp: id === node || this.forwarding.isResponsive(id),
+        isFull: isFull(id),
+        isOverBudget: diskPressureOf(id)?.blocksQueues === true,
+      }))
+    return blockingVoters(node, voters)
   }
 
   /** Asked by a replica that is short of space itself. Older versions drop unread messages on their own, so they count as short. */

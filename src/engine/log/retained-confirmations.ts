@@ -24,6 +24,11 @@ export class RetainedConfirmations {
     return this.#retainedEnd > Math.max(position, this.#confirmed)
   }
 
+  /** The position up to which the retained messages before `end` are known to be in the metadata. */
+  confirmedUpTo(end: Position): Position {
+    return this.#retainedEnd <= this.#confirmed ? end : Math.min(this.#confirmed, end)
+  }
+
   confirm(position: Position): void {
     this.#confirmed = Math.max(this.#confirmed, position)
   }

@@ -10,7 +10,7 @@ import type { Logger } from '#base/port/logger'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MetaClient, RetainedWrite } from '#contract/client/meta-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { RetainedConfirmations } from './retained-confirmations.ts'
+import { type LeaderQuery, RetainedConfirmations } from './retained-confirmations.ts'
 
 const CALL_WRITES_MAX = 1024
 const CALL_BYTES_MAX = 1024 * 1024
@@ -49,6 +49,7 @@ export class RetainedView {
   #leading = false
   #running = false
   #stopped = false
+  #isAdvancing = false
   /** Used while this replica is not the leader. */
   #watermark: Position = 0
 
@@ -70,6 +71,21 @@ export class RetainedView {
   applyMark(position: Position): void {
     this.confirmations.confirm(position)
     if (!this.#leading) this.#watermark = Math.max(this.#watermark, position)
+  }
+
+  /**
+   * Moves a follower's watermark towards the log's `end` without waiting for a mark, which may be a minute away or behind entries for
+   * which the disk has no space. The leader is queried only if there are unconfirmed retained messages (D-1802).
+   */
+  async advance(end: Position, query: LeaderQuery): Promise<void> {
+    if (this.#leading || this.#isAdvancing || this.#watermark >= end) return
+    this.#isAdvancing = true
+    try {
+      await this.confirmations.until(end, end, query)
+      this.applyMark(this.confirmations.confirmedUpTo(end))
+    } finally {
+      this.#isAdvancing = false
+    }
   }
 
   /** Takes over writing, starting with a replay from the watermark to the log's `end`. */

@@ -509,6 +509,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
   #createSpaceReclaimer(options: DiskSpaceOptions, logger: Logger, segments: SegmentStore): SpaceReclaimer {
     return createSpaceReclaimer({ ...this.#ports, logger }, options, {
       table: this.#table,
+      cluster: () => this.#cluster,
       maintenance: this.#maintenance,
       segments,
       metricsOf: this.#metricsOf,

@@ -3,8 +3,8 @@
 // and archiving do not apply to them (D-1120).
 import { PeriodicTask } from '#base/async/periodic-task'
 import { isPlatformError, messageOf } from '#base/error'
-import type { NodeId } from '#base/port/peer-transport'
 import type { LogId } from '#contract/client/engine-client'
+import type { BlockingVoters } from '../cluster/blocking-voters.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { AppendReserve } from '../log/append/append.ts'
 import { type DiskState, QueueLogCleaner } from '../log/maintenance/queue-log-cleaner.ts'
@@ -28,7 +28,7 @@ export interface QueueLogsDeps {
   readonly diskSpace: Pick<SpaceReclaimer, 'state' | 'onAppend' | 'queueBudget'> | undefined
   /** Undefined on a standalone node, as is `cluster`. */
   readonly reserve: AppendReserve | undefined
-  readonly cluster: Pick<EngineCluster, 'supportsQueueBudget' | 'fullVotersOf' | 'queueBlockersOf' | 'hasLaggingPeer'> | undefined
+  readonly cluster: Pick<EngineCluster, 'supportsQueueBudget' | 'blockingVotersOf' | 'hasLaggingPeer'> | undefined
 }
 
 interface Replica {
@@ -41,9 +41,7 @@ interface Replica {
   cleanedAt: DiskState
   /** Why the last round failed, if it did. */
   failure: string | undefined
-  fullVoters: readonly NodeId[]
-  /** The voters whose queues may not grow. */
-  blockers: readonly NodeId[]
+  blockers: BlockingVoters
 }
 
 /** Observes this node's replicas of queue logs. */
@@ -83,13 +81,10 @@ export class QueueLogs {
     return await creation
   }
 
-  /**
-   * The leader's disk admission for new messages. Settlements and grants need none: they use the space below the limit. One full voter
-   * blocks the log, because a follower that cannot store a message would not get the later settlements that free its disk (D-1122).
-   */
+  /** The leader's disk admission for new messages. Settlements and grants need none: they use the space below the limit. */
   tryReserve(log: LogId, bytes: number): boolean {
     const { diskSpace, reserve } = this.#deps
-    if (this.#replicas.get(log)?.fullVoters.length !== 0 || this.#diskState() === 'full' || reserve?.tryReserve(bytes) === false)
+    if (this.#replicas.get(log)?.blockers.full.length !== 0 || this.#diskState() === 'full' || reserve?.tryReserve(bytes) === false)
       return false
     diskSpace?.onAppend(bytes)
     return true
@@ -99,7 +94,7 @@ export class QueueLogs {
   isOverBudget(log: LogId): boolean {
     const replica = this.#replicas.get(log)
     if (replica === undefined || this.#deps.cluster?.supportsQueueBudget === false) return false
-    return replica.blockers.length > 0 || this.#budgetReason !== undefined
+    return replica.blockers.overBudget.length > 0 || this.#budgetReason !== undefined
   }
 
   /** The size of the stored messages, which includes settled ones until they are cleaned, and of the files. */
@@ -119,12 +114,12 @@ export class QueueLogs {
   }
 
   warnings(): readonly string[] {
-    const ofLogs = [...this.#replicas].flatMap(([log, { stripe, failure, fullVoters, blockers }]) => [
+    const ofLogs = [...this.#replicas].flatMap(([log, { stripe, failure, blockers }]) => [
       ...(failure === undefined ? [] : [`queue log ${log}: the space of settled messages cannot be reclaimed: ${failure}`]),
-      ...(stripe.leading ? fullVoters : []).map(
+      ...(stripe.leading ? blockers.full : []).map(
         (node) => `queue log ${log}: publishers are blocked, because the disk of node ${node} is nearly full`,
       ),
-      ...(stripe.leading ? blockers : []).map(
+      ...(stripe.leading ? blockers.overBudget : []).map(
         (node) => `queue log ${log}: publishers are blocked, because node ${node} has no more disk space for queues`,
       ),
     ])
@@ -144,8 +139,8 @@ export class QueueLogs {
     const { cluster } = this.#deps
     const hasLaggingPeer = (): boolean => cluster?.hasLaggingPeer(log) === true
     const cleaner = new QueueLogCleaner(machine, { ...this.#ports, files, diskState: this.#diskState, hasLaggingPeer })
-    const voters = this.#votersOf(log)
-    this.#replicas.set(log, { stripe, files, cleaner, cleaning: undefined, cleanedAt: 'normal', failure: undefined, ...voters })
+    const blockers = this.#blockersOf(log)
+    this.#replicas.set(log, { stripe, files, cleaner, cleaning: undefined, cleanedAt: 'normal', failure: undefined, blockers })
     if (!this.#rounds.isRunning && !this.#isStopping) this.#rounds.start()
     for (const listener of this.#listeners) listener.opened(stripe)
     // A partial replica drops its records as in any other log.
@@ -180,14 +175,13 @@ export class QueueLogs {
     return state === 'normal' && this.#budgetReason !== undefined ? 'low' : state
   }
 
-  #votersOf(log: LogId): Pick<Replica, 'fullVoters' | 'blockers'> {
-    const { cluster } = this.#deps
-    return { fullVoters: cluster?.fullVotersOf(log) ?? [], blockers: cluster?.queueBlockersOf(log) ?? [] }
+  #blockersOf(log: LogId): BlockingVoters {
+    return this.#deps.cluster?.blockingVotersOf(log) ?? { full: [], overBudget: [] }
   }
 
   #startRounds(): void {
     for (const [log, replica] of this.#replicas) {
-      Object.assign(replica, this.#votersOf(log))
+      replica.blockers = this.#blockersOf(log)
       replica.cleaning ??= this.#clean(replica)
     }
   }

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tracks broker liveness on every node: sends heartbeats, runs the failure detector while this node leads the metadata, and notifies
 // the local broker of fencing and isolation.
+import { sleep } from '#base/async/sleep'
 import type { Component } from '#base/component'
-import { errorOf } from '#base/error'
+import { errorOf, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
@@ -18,6 +20,7 @@ import { type QuorumView, QuorumWatch } from './quorum-watch.ts'
 
 const LOST = 'this node does not reach the metadata: clients that connect are refused until it does'
 const NO_QUORUM = 'this node reaches no quorum of the meta nodes: clients are disconnected and refused until it does'
+const UNUSABLE_DISK = 'the disk of this node hangs or is full: clients are disconnected and refused, so that they use other nodes'
 const FOUND = 'this node reaches the metadata again'
 
 /** This node's registration with the cluster. */
@@ -33,7 +36,7 @@ export class Controller implements Component, ClusterLiveness {
   readonly #ports: Pick<Ports, 'clock' | 'crash'>
   readonly #logger: Logger
   readonly #registration: Registration
-  readonly #view: MetadataView
+  readonly #view: MetadataView & Pick<ContactView, 'isHung'>
   readonly #fenced: FencedIncarnations
   readonly #detector: FailureDetector
   readonly #contact: HeartbeatSender
@@ -89,12 +92,12 @@ export class Controller implements Component, ClusterLiveness {
   }
 
   unready(): string | undefined {
-    if (this.isIsolated) return NO_QUORUM
+    if (this.isIsolated) return this.#view.isHung?.() === true ? UNUSABLE_DISK : NO_QUORUM
     return this.#contact.isLost ? LOST : undefined
   }
 
   get isIsolated(): boolean {
-    return this.#contact.isLost && this.#quorum?.isLost === true
+    return this.#contact.isLost && (this.#quorum?.isLost === true || this.#view.isHung?.() === true)
   }
 
   get hasMetadata(): boolean {
@@ -111,8 +114,13 @@ export class Controller implements Component, ClusterLiveness {
     if (isRemoved) this.#notifyCutOff()
   }
 
-  renew(): Promise<BrokerIdentity> {
-    return this.#registration.register()
+  /** Waits while the disk is unusable: a new incarnation would be given work that it cannot do, and be fenced again. */
+  async renew(): Promise<BrokerIdentity> {
+    while (this.#view.isHung?.() === true) {
+      await sleep(this.#ports.clock, HEARTBEAT_INTERVAL_MS)
+      if (this.#state === 'stopped') throw new PlatformError(ERROR_CODES.stopping, 'this node is stopping')
+    }
+    return await this.#registration.register()
   }
 
   /** Fences a node immediately because its supervisor saw the process exit. */

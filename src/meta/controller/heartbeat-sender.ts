@@ -95,7 +95,7 @@ export class HeartbeatSender {
   }
 
   async #send(incarnation: BrokerIdentity): Promise<void> {
-    if (this.#view.isHung?.() === true) throw new PlatformError(ERROR_CODES.notReady, 'the disk of this node hangs')
+    if (this.#view.isHung?.() === true) throw new PlatformError(ERROR_CODES.notReady, 'the disk of this node hangs or is full')
     const leader = this.#view.leader()
     if (leader === 0) throw new PlatformError(ERROR_CODES.notLeader, 'the metadata leader is unknown')
     if (leader === this.#view.self) return await this.#detector.onHeartbeat(incarnation)

@@ -122,15 +122,18 @@ export class NodeProfiles implements Component {
   }
 
   mayLead(node: NodeId): boolean {
-    return !this.#isDrained(node) && this.#profiles.entries.get(String(node))?.isFull !== true
+    return !this.#isDrained(node) && !this.isFull(node)
+  }
+
+  isFull(node: NodeId): boolean {
+    return this.#profiles.entries.get(String(node))?.isFull === true
   }
 
   /** Engines that report a nearly full disk, excluding those drained for being offline. */
   fullEngines(): readonly NodeId[] {
     const { voters, learners } = this.#view.conf()
-    const isFull = (name: string): boolean =>
-      this.#profiles.entries.get(name)?.isFull === true && this.#drained.entries.get(name)?.by !== 'away'
-    return [...voters, ...learners].filter((node) => isFull(String(node)) && this.#has(node, 'engine'))
+    const isOffline = (node: NodeId): boolean => this.#drained.entries.get(String(node))?.by === 'away'
+    return [...voters, ...learners].filter((node) => this.isFull(node) && !isOffline(node) && this.#has(node, 'engine'))
   }
 
   diskPressureOf(node: NodeId): DiskPressure {

@@ -26,10 +26,12 @@ export interface DiskHealth {
   readonly isOverdue: boolean
   /** Whether an operation in flight has taken long enough to make the disk slow by itself. */
   readonly isHung: boolean
+  /** Whether writes wait for space. That time does not count as latency. */
+  readonly isFull: boolean
 }
 
 /** Stands in for a disk that is not monitored. */
-export const HEALTHY_DISK: DiskHealth = Object.freeze({ latencyMs: 0, isSlow: false, isOverdue: false, isHung: false })
+export const HEALTHY_DISK: DiskHealth = Object.freeze({ latencyMs: 0, isSlow: false, isOverdue: false, isHung: false, isFull: false })
 
 /** The unfinished operations that began between two ticks. */
 class Cohort {
@@ -49,6 +51,7 @@ export class DiskMonitor implements Component, DiskHealth {
   readonly name = 'disk'
   readonly #clock: Pick<Clock, 'after' | 'monotonic'>
   readonly #alarms: Pick<Alarms, 'report'>
+  readonly #isFull: () => boolean
   #current = new Cohort()
   /** Oldest first. */
   #earlier: Cohort[] = []
@@ -61,9 +64,10 @@ export class DiskMonitor implements Component, DiskHealth {
   #armedAtMs = 0
   #isStopped = false
 
-  constructor(clock: Pick<Clock, 'after' | 'monotonic'>, alarms: Pick<Alarms, 'report'>) {
+  constructor(clock: Pick<Clock, 'after' | 'monotonic'>, alarms: Pick<Alarms, 'report'>, isFull = (): boolean => false) {
     this.#clock = clock
     this.#alarms = alarms
+    this.#isFull = isFull
   }
 
   async start(): Promise<void> {}
@@ -87,6 +91,10 @@ export class DiskMonitor implements Component, DiskHealth {
 
   get isHung(): boolean {
     return this.#ageTicks >= SLOW_TICKS
+  }
+
+  get isFull(): boolean {
+    return this.#isFull()
   }
 
   unready(): string | undefined {

@@ -197,7 +197,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     const core = this.#core
     if (core === undefined) throw this.#requests.unavailable()
     if (core.role === 'leader' && this.#isSlower(to))
-      throw groupError(this.id, ERROR_CODES.invalid, `cannot be led by node ${to}: its disk is slow`)
+      throw groupError(this.id, ERROR_CODES.invalid, `cannot be led by node ${to}: its disk is slow or full`)
     await transferTo(to, core, this.id, this.#conditions, this.#onProgress)
   }
 

@@ -48,6 +48,11 @@ export class DiskReserve implements Component {
     this.#freeMinBytes = limits.diskFreeMin
   }
 
+  /** The free space below which a leader appends nothing to a disk of this size. */
+  appendsWaitBelow(sizeBytes: number): number {
+    return diskLimits(sizeBytes, this.#freeMinBytes).appendsWaitBelow
+  }
+
   /** Reserves space for a batch that a leader appends. Returns false if there is too little. */
   tryReserve(bytes: number): boolean {
     return this.#reserve(bytes, this.#newWaitsBelow)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A ballast file that reserves disk space once free space gets low. It is deleted when the disk fills up, so that the node can still
-// write metadata, delete messages and open its stores. It is recreated when space returns.
+// write metadata, delete messages and open its stores. It is recreated when space returns. The same check tells the rest
+// of the node whether it is out of space.
 
 import { sleep } from '#base/async/sleep'
 import type { Component } from '#base/component'
@@ -28,13 +29,24 @@ export interface SparePorts {
 export class SpareFile implements Component {
   readonly name = 'disk'
   readonly #ports: SparePorts
+  readonly #appendsWaitBelow: (sizeBytes: number) => number
   #timer: Timer | undefined
   #isRunning = false
   #isFull = false
+  /** Whether a write has waited for space since the last check. A quota can cause that while the disk reports free space. */
+  #hasWaited = false
+  #wasOutOfSpace = false
   #checking: Promise<void> = Promise.resolve()
 
-  constructor(ports: SparePorts) {
+  /** `appendsWaitBelow` returns the free space that the node needs to store messages. */
+  constructor(ports: SparePorts, appendsWaitBelow: (sizeBytes: number) => number) {
     this.#ports = ports
+    this.#appendsWaitBelow = appendsWaitBelow
+  }
+
+  /** Whether messages or metadata cannot be written for lack of space. */
+  get isOutOfSpace(): boolean {
+    return this.#hasWaited || this.#wasOutOfSpace
   }
 
   async start(): Promise<void> {
@@ -57,6 +69,7 @@ export class SpareFile implements Component {
     if (!this.#isFull)
       this.#ports.logger.log('error', 'the disk is full: writes are paused until space is freed', { path: this.#ports.disk.fullPath('') })
     this.#isFull = true
+    this.#hasWaited = true
     await removeSpareFile(this.#ports.disk)
   }
 
@@ -72,6 +85,8 @@ export class SpareFile implements Component {
     try {
       const { freeBytes, sizeBytes } = await disk.space()
       const { spareBytes, publishersWaitBelow } = diskLimits(sizeBytes, Number.POSITIVE_INFINITY)
+      this.#wasOutOfSpace = this.#hasWaited || freeBytes < Math.max(metadataWaitsBelow(sizeBytes), this.#appendsWaitBelow(sizeBytes))
+      this.#hasWaited = false
       if (freeBytes < spareBytes) await removeSpareFile(disk)
       if (freeBytes < publishersWaitBelow + 2 * spareBytes) return
       if (this.#isFull) logger.log('info', 'the disk has free space again', { free: freeBytes })

@@ -4,6 +4,8 @@
 // A group whose space only later entries can free may use more of the reserve, for snapshots and for entries that lack a quorum (D-1122).
 
 import { sleep } from '#base/async/sleep'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { AppendRequest, GroupId } from '../core/message.ts'
@@ -14,6 +16,8 @@ const PAUSE_MS = 1_000
 /** After this long, the leader knows of the full disk and has stopped taking messages. */
 const URGENT_AFTER_MS = 5_000
 const RETRY_MS = 250
+/** A queue log's snapshot that has not fitted for this long is given up, because a later one may be smaller. */
+const SNAPSHOT_WAIT_MS = 10_000
 const WARN_INTERVAL_MS = 60_000
 
 /** The disk space that replicated entries may use. */
@@ -63,11 +67,15 @@ export class DiskAdmission {
     return false
   }
 
-  /** Yields each snapshot chunk once there is space for it. */
+  /** Yields each snapshot chunk once there is space for it. Throws diskFull if the snapshot is given up. */
   async *admitChunks({ id, machine }: AdmittedGroup, chunks: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
+    const isUrgent = machine.freesSpaceByEntries === true
     for await (const chunk of chunks) {
-      while (id >= this.#quota.firstGroup && !this.#reserve(chunk.length, machine.freesSpaceByEntries === true))
+      for (let waitedMs = 0; id >= this.#quota.firstGroup && !this.#reserve(chunk.length, isUrgent); waitedMs += RETRY_MS) {
+        if (isUrgent && waitedMs >= SNAPSHOT_WAIT_MS)
+          throw new PlatformError(ERROR_CODES.diskFull, 'the disk has no space for the snapshot')
         await sleep(this.#clock, RETRY_MS)
+      }
       yield chunk
     }
   }

@@ -4,6 +4,9 @@
 //
 // A slow node is *stalled* if a peer that could replace it is much faster. If all disks are slow, none is, so leadership stays where it is. The verdict only
 // decides who leads: no commit, vote or read relies on it.
+//
+// A full disk counts as the slowest possible one (D-1800). Its node hands over the groups that it can, but is stalled only while all its
+// groups have a quorum without it: otherwise its consumers are needed to free space.
 import type { Logger } from '#base/port/logger'
 import { hasVote, membersOf } from '../core/conf-change.ts'
 import type { ConfState, NodeId } from '../core/message.ts'
@@ -17,7 +20,15 @@ const FASTER_FACTOR = 4
 const REPORT_TIMEOUTS = 2
 /** A commit takes up to two syncs, so requests get this many times their usual timeout while any disk is slow. */
 const SLOW_TIMEOUT_FACTOR = 5
+/** The latency that a full disk reports. */
+const FULL_LATENCY_MS = 2 ** 31
 const NO_NODES: readonly NodeId[] = Object.freeze([])
+
+const STALLS = {
+  slow: 'the disk is much slower than those of other nodes',
+  full: 'the disk is full while other nodes have space',
+} as const
+type Stall = keyof typeof STALLS
 
 export interface PeerDisksOptions {
   readonly node: NodeId
@@ -45,30 +56,33 @@ export class PeerDisks {
   /** The nodes that are told of a slow disk, and those of them that it is compared with. */
   #members = NO_NODES
   #voters = NO_NODES
+  /** The configurations that `#voters` come from. */
+  #compared: readonly ConfState[] = []
   #slowTicks = 0
-  #isStalled = false
+  #stall: Stall | undefined
   #fasterPeers = NO_NODES
 
   constructor(options: PeerDisksOptions) {
     this.#options = options
   }
 
-  /** Stays true until the local disk has recovered. */
-  get isStalled(): boolean {
-    return this.#isStalled
+  /** Why this node is stalled, if it is. A slow node stays stalled until its disk has recovered. */
+  get stall(): string | undefined {
+    return this.#stall && STALLS[this.#stall]
   }
 
+  /** Whether this node can store nothing while its peers can. */
   get isHung(): boolean {
-    return this.#fasterPeers.length > 0 && this.#options.local.isHung
+    return this.#stall === 'full' || (this.#stall === 'slow' && this.#fasterPeers.length > 0 && this.#options.local.isHung)
   }
 
-  /** The peers that should lead instead of this node. Empty unless it is stalled. */
+  /** The peers that should lead instead of this node. Empty unless it is stalled or full. */
   get fasterPeers(): readonly NodeId[] {
     return this.#fasterPeers
   }
 
   get isAnySlow(): boolean {
-    return this.#options.local.isSlow || (this.#reports.size > 0 && [...this.#reports.values()].some(({ isSlow }) => isSlow))
+    return this.#isSlow || (this.#reports.size > 0 && [...this.#reports.values()].some(({ isSlow }) => isSlow))
   }
 
   get timeoutFactor(): number {
@@ -79,34 +93,42 @@ export class PeerDisks {
   timeoutFactorOf(leader: NodeId, conf: ConfState): number {
     if (!this.isAnySlow) return 1
     const hasFastQuorum = voteResult(voterSetsOf(conf), (voter) => !this.isSlow(voter)) === 'won'
-    return hasFastQuorum && !this.isSlow(leader) && !this.#options.local.isSlow ? 1 : SLOW_TIMEOUT_FACTOR
+    return hasFastQuorum && !this.isSlow(leader) && !this.#isSlow ? 1 : SLOW_TIMEOUT_FACTOR
   }
 
   /** `node` may be this one. */
   isSlow(node: NodeId): boolean {
-    return node === this.#options.node ? this.#options.local.isSlow : this.#reports.get(node)?.isSlow === true
+    return node === this.#options.node ? this.#isSlow : this.#reports.get(node)?.isSlow === true
   }
 
   tick(): void {
-    const { local, electionTicks } = this.#options
+    const { electionTicks } = this.#options
     for (const [node, report] of this.#reports) if (++report.ageTicks > REPORT_TIMEOUTS * electionTicks) this.#reports.delete(node)
-    if (local.isSlow) this.#announce()
+    if (this.#isSlow) this.#announce()
     else this.#slowTicks = 0
     this.#compare()
   }
 
   onMessage(from: NodeId, { kind, latencyMs }: DiskMessage): void {
-    const { local, send } = this.#options
+    const { send } = this.#options
     this.#reports.set(from, { latencyMs, isSlow: kind === 'slowDisk', ageTicks: 0 })
-    if (kind === 'slowDisk' && !(local.isSlow && this.#members.includes(from)))
-      send(from, { kind: 'diskLatency', latencyMs: local.latencyMs })
+    if (kind === 'slowDisk' && !(this.#isSlow && this.#members.includes(from)))
+      send(from, { kind: 'diskLatency', latencyMs: this.#latencyMs })
+  }
+
+  get #isSlow(): boolean {
+    return this.#options.local.isSlow || this.#options.local.isFull
+  }
+
+  get #latencyMs(): number {
+    return this.#options.local.isFull ? FULL_LATENCY_MS : this.#options.local.latencyMs
   }
 
   #announce(): void {
-    const { local, electionTicks, send } = this.#options
+    const { electionTicks, send } = this.#options
     if (!this.isSupported()) return
     if (this.#slowTicks++ % electionTicks === 0) this.#findPeers()
-    for (const to of this.#members) send(to, { kind: 'slowDisk', latencyMs: local.latencyMs })
+    for (const to of this.#members) send(to, { kind: 'slowDisk', latencyMs: this.#latencyMs })
   }
 
   /** An engine is compared with the engines that it votes with, not with meta-only nodes. A node without a vote is compared with all voters. */
@@ -116,22 +138,38 @@ export class PeerDisks {
     const own = all.filter((conf) => hasVote(conf, node))
     const others = (nodes: readonly NodeId[]): readonly NodeId[] => [...new Set(nodes)].filter((other) => other !== node)
     this.#members = others(all.flatMap(membersOf))
-    this.#voters = others((own.length > 0 ? own : all).flatMap(({ voters, outgoing }) => [...voters, ...outgoing]))
+    this.#compared = own.length > 0 ? own : all
+    this.#voters = others(this.#compared.flatMap(({ voters, outgoing }) => [...voters, ...outgoing]))
   }
 
   #compare(): void {
     const { local, logger, onFasterPeer } = this.#options
-    if (!local.isSlow && !this.#isStalled) return
-    const latencyOf = (node: NodeId): number => this.#reports.get(node)?.latencyMs ?? Number.POSITIVE_INFINITY
-    const faster = this.#voters.filter((node) => latencyOf(node) * FASTER_FACTOR <= local.latencyMs)
-    // Without an overdue operation, the peers may merely have recovered from a common stall a moment earlier.
-    const isStalled = local.isSlow && (this.#isStalled || (local.isOverdue && faster.length > 0))
-    if (isStalled && !this.#isStalled)
-      logger.log('warn', 'the disk is much slower than those of other nodes: handing over leadership', { latency_ms: local.latencyMs })
-    if (!isStalled && this.#isStalled) logger.log('info', 'the disk has recovered: this node may lead again')
     const before = this.#fasterPeers
-    this.#isStalled = isStalled
-    this.#fasterPeers = isStalled ? faster : NO_NODES
+    if (!this.#isSlow && this.#stall === undefined && before.length === 0) return
+    const faster = this.#voters.filter((node) => this.#isFaster(node))
+    const stall = this.#stallBeside(faster)
+    if (stall !== this.#stall) {
+      if (stall === undefined) logger.log('info', 'the disk is no longer worse than those of other nodes: this node may lead again')
+      else logger.log('warn', `${STALLS[stall]}: handing over leadership`, { latency_ms: local.latencyMs })
+    }
+    this.#stall = stall
+    this.#fasterPeers = stall !== undefined || local.isFull ? faster : NO_NODES
     if (this.#fasterPeers.some((node) => !before.includes(node))) onFasterPeer()
+  }
+
+  #isFaster(node: NodeId): boolean {
+    const { local } = this.#options
+    const report = this.#reports.get(node)
+    return report !== undefined && (local.isFull ? !report.isSlow : report.latencyMs * FASTER_FACTOR <= local.latencyMs)
+  }
+
+  #stallBeside(faster: readonly NodeId[]): Stall | undefined {
+    const { local } = this.#options
+    if (local.isFull) {
+      const hasQuorum = (conf: ConfState): boolean => voteResult(voterSetsOf(conf), (voter) => faster.includes(voter)) === 'won'
+      return faster.length > 0 && this.#compared.every(hasQuorum) ? 'full' : undefined
+    }
+    // Without an overdue operation, the peers may merely have recovered from a common stall a moment earlier.
+    return local.isSlow && (this.#stall === 'slow' || (local.isOverdue && faster.length > 0)) ? 'slow' : undefined
   }
 }

@@ -2,7 +2,8 @@
 // Transfers snapshots between nodes, and stages received ones on disk until their group installs them. Concurrent transfers are
 // limited per node, across all groups.
 
-import { messageOf } from '#base/error'
+import { isPlatformError, messageOf } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { isBrokerNode } from '#base/node-kind'
 import type { Disk } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
@@ -125,6 +126,9 @@ export class SnapshotExchange {
       // An installation has renamed the file.
       if (await this.#disk.exists(partName(id))) await this.#disk.remove(partName(id))
       this.#logger.log('info', 'received a snapshot', { group: id, from, index: offer.start.index, bytes })
+    } catch (error) {
+      if (isPlatformError(error, ERROR_CODES.diskFull)) await this.#disk.remove(partName(id))
+      throw error
     } finally {
       this.#receiving.delete(id)
     }

@@ -291,6 +291,34 @@ test('three nodes, two of them with small disks', OPTIONS, async (context) => {
   })
 })
 
+test('another program fills the disk of the leader: publishers continue, and it catches up later', OPTIONS, async (context) => {
+  const disk = SmallDisk.mount(context, 256)
+  if (disk === undefined) return context.skip('mounting a file system needs root')
+  const [healthy, full] = [endpointAt(await freePort()), endpointAt(await freePort())]
+  const cluster = await MetaCluster.start(context, {
+    settings: [...SETTINGS, 'roles=meta,broker,engine'],
+    settingsOf: (id) =>
+      [[`amqp.port=${healthy.amqpPort}`], [], [`amqp.port=${full.amqpPort}`, `data_path=${disk.directory}`]][id - 1] ?? [],
+  })
+  const channel = await channelAt(healthy, 'backlog')
+  await cluster.mustCtl('transfer', '3')
+  await publish(channel, 'backlog', range(0, 10))
+
+  disk.fill()
+  await publish(channel, 'backlog', range(10, 20))
+  await cluster.process(3).untilWritten('clients are disconnected and refused')
+  await publish(channel, 'backlog', range(20, 30))
+  // Also takes the reserve that the node has released.
+  disk.fill()
+  await publish(channel, 'backlog', range(30, 40))
+
+  disk.clear()
+  await cluster.process(3).untilWritten('this node reaches the metadata again')
+  await leadQueueLog(cluster, 3)
+  await eventually(() => channelAt(full).then((opened) => opened.close()))
+  await assertContents(full, 'backlog', range(0, 40))
+})
+
 test(
   'the queue budget of one engine blocks the publishers of a broker, and dead letters still drain the queues',
   OPTIONS,

@@ -20,8 +20,7 @@ test('one small disk drops nothing, and two drop the oldest messages', { timeout
   const { port } = cluster.process(1)
   // The second session never reads.
   for (const reader of ['first', 'second']) await subscribeAndLeave(port, reader, 1)
-  // Only a leader can purge the records of the last minute.
-  await cluster.mustCtl('transfer', '3')
+  await cluster.mustCtl('transfer', '1')
   const publisher = new Publisher('p', { qos: 1, window: 4, payloadBytes: 100_000 })
   await publisher.connect(port)
   await publisher.untilAcknowledged(MESSAGES)

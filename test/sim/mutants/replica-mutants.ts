@@ -33,8 +33,8 @@ const STALLS: readonly Injected[] = [
     name: 'stalled-disk-yields-to-equally-slow-ones',
     rule: 'R14',
     file: 'src/raft/peer/peer-disks.js',
-    from: 'latencyOf(node) * FASTER_FACTOR <= local.latencyMs',
-    to: 'this.#reports.has(node)',
+    from: 'report.latencyMs * FASTER_FACTOR <= local.latencyMs',
+    to: 'true',
     seedFirst: 2,
   },
   {
@@ -44,6 +44,14 @@ const STALLS: readonly Injected[] = [
     from: '? BACKOFF_MAX : 1',
     to: '? 1 : 1',
     seedFirst: 3,
+  },
+  {
+    name: 'full-disk-keeps-leading',
+    rule: 'R49',
+    file: 'src/raft/disk/disk-monitor.js',
+    from: 'return this.#isFull();',
+    to: 'return false;',
+    seedFirst: 2,
   },
 ]
 

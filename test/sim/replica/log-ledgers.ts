@@ -13,18 +13,22 @@ const LARGE_RECORD_BYTES = 8_000
 /** The queue is never consumed, and one peek must return all of it. */
 const QUEUED_MAX = 100
 
-/** Both calls resolve with false if they should be retried. */
+/** `produce` and `verify` resolve with false if they should be retried. */
 export interface LogLedger {
   produce(program: BrokerProgram): Promise<boolean>
   verify(program: BrokerProgram): Promise<boolean>
+  /** Defined for stripes: nobody subscribes to their records, so a node that is low on space may purge those produced so far. */
+  allowPurge?(): void
 }
 
 export function createLedgers(): readonly LogLedger[] {
-  const stripes = (['rocksdb', 'segment'] as const).map((storage) =>
-    recordLedger(new PartitionLedger({ topic: storage, topicId: '', index: 0 }), RECORD_BYTES, async (engine) =>
-      engine.logOf(storage, storage),
-    ),
-  )
+  const stripes = (['rocksdb', 'segment'] as const).map((storage): LogLedger => {
+    const ledger = new PartitionLedger({ topic: storage, topicId: '', index: 0 })
+    const allowPurge = (): void => {
+      ledger.trimmed = ledger.end
+    }
+    return { ...recordLedger(ledger, RECORD_BYTES, async (engine) => engine.logOf(storage, storage)), allowPurge }
+  })
   const partitions = Array.from({ length: PARTITIONS }, (_, index) => {
     const ledger = new PartitionLedger({ topic: 'partitioned', topicId: 'a'.repeat(32), index })
     return recordLedger(ledger, index === 0 ? LARGE_RECORD_BYTES : RECORD_BYTES, (engine) =>

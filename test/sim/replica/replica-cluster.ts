@@ -89,6 +89,10 @@ export class ReplicaCluster {
     return this.#forAll('every log takes a record', nodes, (ledger, program) => ledger.produce(program))
   }
 
+  allowPurge(): void {
+    for (const ledger of this.#ledgers) ledger.allowPurge?.()
+  }
+
   /** Resolves when every node has read back all acknowledged records. */
   verify(): Promise<void> {
     return this.#forAll('all records are read', this.serving(), (ledger, program) => ledger.verify(program))

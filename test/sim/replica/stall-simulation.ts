@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Disks that hang or crawl in an otherwise calm cluster, with the default timeouts. One stalled node must hand over in time and get
+// Disks that hang, crawl or fill up in an otherwise calm cluster, with the default timeouts. One stalled node must hand over in time and get
 // nothing back until it has recovered. A pause, or a stall that no other node can relieve, must move no leader.
 import type { GroupStatus } from '#raft'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
@@ -22,6 +22,12 @@ const IDLE_MS = 3_000
 const TRAFFIC_MS = 100
 const POLL_MS = 100
 const WAL_BYTES = 1 << 26
+const MIB = 1024 * 1024
+const DISK_BYTES = 1024 * MIB
+/** No space at all, and enough for metadata but not for messages. */
+const FREE_BYTES = [0, 24 * MIB]
+/** Covers the handover, and the fencing of the node. */
+const FULL_SERVICE_MS_MAX = 15_000
 const MACHINE = { kv: { delayMs: 0.1, syncDelayMs: 2 }, disk: { delayMs: 0.1, syncDelayMs: 2 } }
 
 class HandoverViolation extends SimFailure {
@@ -60,6 +66,7 @@ export class StallSimulation {
     await this.#pause()
     if (isReplicated) await this.#electOnSlowDisks()
     await cluster.verify()
+    if (isReplicated) await this.#fillOne()
     return cluster.probe.counts()
   }
 
@@ -97,6 +104,36 @@ export class StallSimulation {
       ])
     await this.#recovered(endMs)
     await cluster.produceToAll(cluster.serving())
+  }
+
+  /** Another program takes the space of a node that leads. */
+  async #fillOne(): Promise<void> {
+    const cluster = this.#cluster
+    await this.#recovered(this.world.nowMs)
+    const node = this.#random.pick(this.#nodes.filter((one) => ledBy(one).length > 0))
+    const freeBytes = cluster.nodes.withRole('engine').includes(node) ? this.#random.pick(FREE_BYTES) : 0
+    const situation = `node ${node.id} has ${freeBytes} bytes free`
+    const others = cluster.serving().filter((one) => one !== node)
+    cluster.startTraffic(this.#random, TRAFFIC_MS)
+    node.shareDisk(DISK_BYTES, DISK_BYTES - node.usedBytes() - freeBytes)
+    await this.#within(HANDOVER_MS_MAX, situation, () => [
+      ...ledBy(node).map(({ id }) => `it still leads group ${id}`),
+      ...(node.unready.length > 0 ? [] : ['it is ready']),
+    ])
+    cluster.stopTraffic()
+    cluster.probe.reached(freeBytes === 0 ? 'stall.full' : 'stall.nearly-full')
+    // The second round comes after the node has reported its disk.
+    for (let round = 0; round < 2; round++) {
+      const dueMs = this.world.nowMs + FULL_SERVICE_MS_MAX
+      await cluster.produceToAll(others)
+      if (this.world.nowMs > dueMs) throw this.#violation(situation, ['the other nodes were slow to store'])
+      await this.#throughout(SHORT_STALL_MS / 2, situation, () => ledBy(node).map(({ id }) => `it leads group ${id} again`))
+    }
+    node.limitDisk(undefined)
+    cluster.allowPurge()
+    await this.#recovered(this.world.nowMs)
+    await cluster.produceToAll(cluster.serving())
+    await cluster.verify()
   }
 
   async #stallAll(): Promise<void> {

@@ -17,7 +17,10 @@ export interface LivenessListener {
 export interface ClusterLiveness {
   /** False when the metadata could not be reached for five seconds, or the node was removed: no session can be opened here. */
   readonly hasMetadata: boolean
-  /** No quorum has answered for six seconds, and `cluster.disconnect_without_quorum` is on: no client may stay connected. */
+  /**
+   * No client may stay connected. Either no quorum has answered for six seconds and `cluster.disconnect_without_quorum` is on, or the
+   * disk hangs or is full while those of other nodes work.
+   */
   readonly isIsolated: boolean
   /** This broker's current incarnation. */
   readonly incarnation: BrokerIdentity

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Creates the disk space manager and registers the initial stripes.
 
+import { ignoreFailure } from '#base/error'
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import type { RetentionHoldSource } from '#contract/client/retention-holds'
+import type { EngineCluster } from '../../cluster/engine-cluster.ts'
 import { LogPurger } from '../../log/maintenance/log-purger.ts'
 import type { SegmentStore } from '../../log/maintenance/segment-retention.ts'
 import { keysOfLog } from '../../log/store/key-layout.ts'
@@ -15,6 +17,8 @@ import { type DiskSpaceDeps, type DiskSpaceOptions, SpaceReclaimer } from './spa
 
 export interface DiskSpaceWiring extends Pick<DiskSpaceDeps, 'pause' | 'resume' | 'relieve' | 'queueUsage' | 'mayDrop'> {
   readonly table: LogTable
+  /** Undefined on a standalone node. */
+  readonly cluster: () => Pick<EngineCluster, 'has' | 'retainedUpTo'> | undefined
   readonly maintenance: Maintenance
   /** The files that the stripes of type segment share. */
   readonly segments: SegmentStore
@@ -23,13 +27,18 @@ export interface DiskSpaceWiring extends Pick<DiskSpaceDeps, 'pause' | 'resume' 
 }
 
 export function createSpaceReclaimer({ kv, clock, logger }: EnginePorts, options: DiskSpaceOptions, deps: DiskSpaceWiring): SpaceReclaimer {
-  const { table, maintenance, segments, metricsOf, ...passed } = deps
+  const { table, cluster, maintenance, segments, metricsOf, ...passed } = deps
   const reclaimer = new SpaceReclaimer(options, {
     ...passed,
     clock,
     logger,
     runExclusive: (work) => maintenance.runExclusive(work),
     ends: () => new Map(table.all.filter(({ isHeld }) => !isHeld).map(({ machine }) => [machine.log, machine.end])),
+    advanceMarks: () => {
+      const peers = cluster()
+      for (const { log, end, retained } of table.all.map(({ machine }) => machine))
+        if (peers?.has(log) === true) retained.advance(end, (position) => peers.retainedUpTo(log, position)).catch(ignoreFailure)
+    },
     tableBytes: () => kv.tableBytes?.() ?? 0,
     compact: async (log) => kv.compact?.(keysOfLog(log)),
     storedBytesOf: (log) => table.get(log)?.machine.stored?.writer.storedBytes ?? 0,

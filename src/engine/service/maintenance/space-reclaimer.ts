@@ -100,6 +100,8 @@ export interface DiskSpaceDeps {
   readonly queueUsage: () => { readonly storedBytes: number; readonly fileBytes: number }
   /** Whether the log's other replicas allow this one to drop unread messages. */
   readonly mayDrop: (log: LogId) => boolean
+  /** Starts to advance the followers' retained marks, beyond which nothing can be purged. */
+  readonly advanceMarks: () => void
   /** Compacts a log's key range to reclaim deleted records. */
   readonly compact: (log: LogId) => Promise<void>
   /** Flushes the archive backlog. Resolves with whether that, or cleaning the queue logs, may still free `missingBytes`. */
@@ -255,6 +257,7 @@ export class SpaceReclaimer {
   }
 
   async #freeSpace(): Promise<void> {
+    this.#deps.advanceMarks()
     await this.#options.reclaimLog()
     const { holds, isNew } = await this.#holds.get()
     const groups = await byAge([...this.#groups, ...[...this.#partitions.values()].filter(({ partition }) => partition.isArchived)])

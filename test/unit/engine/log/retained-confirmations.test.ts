@@ -29,7 +29,7 @@ function follower(watermark = 0, end = 0) {
     )
     return waiting
   }
-  return { view, asked, apply, subscribe, positions: () => asked.map(({ position }) => position) }
+  return { view, ask, asked, apply, subscribe, positions: () => asked.map(({ position }) => position) }
 }
 
 test('a log without retained records is never asked about', async () => {
@@ -103,4 +103,23 @@ test('a leader confirms nothing of records that it has not applied yet', async (
   const leader = { leading: true, isHeld: false, machine: { log: 1, end: 5, retained: view } } as never
   await awaitRetainedForPeer(leader, 5)
   await assert.rejects(awaitRetainedForPeer(leader, 6), { code: ERROR_CODES.notReady })
+})
+
+test('a follower advances its watermark without a mark, but never past an unconfirmed retained record', async () => {
+  const { view, ask, asked, apply, positions } = follower()
+  apply(10, false)
+  await view.advance(10, ask)
+  assert.deepEqual([view.upTo(10), positions()], [10, []])
+
+  apply(2, true)
+  const unanswered = view.advance(12, ask)
+  asked[0]?.answer(false)
+  await unanswered
+  assert.equal(view.upTo(12), 10)
+
+  const answered = view.advance(12, ask)
+  apply(3, true)
+  asked[1]?.answer(true)
+  await answered
+  assert.deepEqual([view.upTo(15), positions()], [12, [12, 12]])
 })

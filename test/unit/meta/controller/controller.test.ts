@@ -17,7 +17,7 @@ async function createCluster(options = { disconnectWithoutQuorum: true }) {
   const meta = await createMetaNode()
   const clock = new ManualClock()
   const mesh = new RpcMesh()
-  const state = { leader: 1 }
+  const state = { leader: 1, hung: 0 }
   const crash = (reason: Error): never => {
     throw reason
   }
@@ -30,6 +30,7 @@ async function createCluster(options = { disconnectWithoutQuorum: true }) {
       leader: () => state.leader,
       others: () => NODES.filter((other) => other !== node),
       voters: () => NODES,
+      isHung: () => state.hung === node,
       leads: () => state.leader === node,
       confirm: async () => {
         if (mesh.cut.has(node)) throw new PlatformError(ERROR_CODES.notLeader, 'no majority')
@@ -209,5 +210,22 @@ it('calls that fail while the machine is starved of CPU disconnect nobody', asyn
   mesh.cut.add(3)
   await pass(10, 3_000)
   assert.deepEqual([on(3).controller.hasMetadata, on(3).notified.cutOff], [false, 0])
+  await stop()
+})
+
+it('a node with an unusable disk drops all clients, and stays fenced until the disk works', async () => {
+  const { state, on, pass, stop } = await createCluster()
+  const { controller } = on(3)
+  const stateOf = () => [controller.isIsolated, controller.isFenced(controller.incarnation)]
+  await pass(2)
+  state.hung = 3
+  await pass(8)
+  const renewed = controller.renew()
+  await pass(2)
+  assert.deepEqual(stateOf(), [true, true])
+  state.hung = 0
+  await pass(2)
+  await renewed
+  assert.deepEqual(stateOf(), [false, false])
   await stop()
 })

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
 import { test } from 'node:test'
+import { ERROR_CODES } from '#base/error-code'
 import { SILENT } from '../../../../roles/wiring/silent-logger.ts'
 import type { AppendRequest } from '../../../../src/raft/core/message.ts'
 import { DiskAdmission } from '../../../../src/raft/peer/disk-admission.ts'
@@ -55,4 +57,13 @@ test('a full follower takes only the snapshot of a queue log', async () => {
       .then(() => received.push(group.id))
   await clock.pass(10_000)
   assert.deepEqual(received, [QUEUE_LOG.id])
+})
+
+test('the snapshot of a queue log is given up if it does not fit', async () => {
+  const clock = new ManualClock()
+  const admission = new DiskAdmission(clock, SILENT, { firstGroup: 1, isBulk: () => true, reserve: () => false })
+  const chunks = admission.admitChunks(QUEUE_LOG, Readable.from([Buffer.alloc(10)]))
+  const rejected = assert.rejects(chunks[Symbol.asyncIterator]().next(), { code: ERROR_CODES.diskFull })
+  for (let step = 0; step < 50; step++) await clock.pass(250)
+  await rejected
 })

@@ -17,7 +17,7 @@ function setUp(isSupported = true) {
   const root = confOf([1], [2, 3, 4])
   const sent: string[] = []
   const nodes = [1, 2, 3, 4].map((node) => {
-    const local = { latencyMs: 0, isSlow: false, isOverdue: false, isHung: false }
+    const local = { latencyMs: 0, isSlow: false, isOverdue: false, isHung: false, isFull: false }
     const disks: PeerDisks = new PeerDisks({
       node,
       local,
@@ -39,7 +39,8 @@ function setUp(isSupported = true) {
   const tick = (count = 2): void => {
     for (let done = 0; done < count; done++) for (const { disks } of nodes) disks.tick()
   }
-  return { sent, setLatency, tick, of: (node: number) => at(node).disks }
+  const setFull = (node: number, isFull: boolean): void => void Object.assign(at(node).local, { isFull })
+  return { sent, setLatency, setFull, tick, of: (node: number) => at(node).disks }
 }
 
 test('a slow engine yields to the other engines until it recovers, and all members know that it is slow', () => {
@@ -48,23 +49,23 @@ test('a slow engine yields to the other engines until it recovers, and all membe
   assert.deepEqual(sent, [])
   setLatency(2, 2_000)
   tick()
-  assert.deepEqual([of(2).isStalled, of(2).fasterPeers], [true, [3, 4]])
+  assert.deepEqual([of(2).stall, of(2).fasterPeers], ['the disk is much slower than those of other nodes', [3, 4]])
   assert.deepEqual([of(1).isSlow(2), of(3).isSlow(2), of(3).isSlow(4)], [true, true, false])
   setLatency(2, 0)
   tick(21)
-  assert.deepEqual([of(2).isStalled, of(2).fasterPeers, of(3).isSlow(2), of(3).timeoutFactor], [false, [], false, 1])
+  assert.deepEqual([of(2).stall, of(2).fasterPeers, of(3).isSlow(2), of(3).timeoutFactor], [undefined, [], false, 1])
 })
 
 test('if all engines are slow none is stalled, even beside a fast meta node or when it is the last to recover', () => {
   const { setLatency, tick, of } = setUp()
   for (const engine of [2, 3, 4]) setLatency(engine, 1_000 * engine)
   tick()
-  assert.deepEqual([of(2).isStalled, of(3).isStalled, of(4).isStalled], [false, false, false])
+  assert.deepEqual([of(2).stall, of(3).stall, of(4).stall], [undefined, undefined, undefined])
   setLatency(2, 0)
   setLatency(3, 0)
   setLatency(4, 4_000, false)
   tick()
-  assert.equal(of(4).isStalled, false)
+  assert.equal(of(4).stall, undefined)
 })
 
 test('requests wait longer only while they depend on a slow disk', () => {
@@ -82,5 +83,30 @@ test('nothing is sent while a member runs a release that cannot decode it', () =
   const { sent, setLatency, tick, of } = setUp(false)
   setLatency(2, 2_000)
   tick()
-  assert.deepEqual([sent, of(2).isStalled], [[], false])
+  assert.deepEqual([sent, of(2).stall], [[], undefined])
+})
+
+test('a full engine gives up its clients only while the others form a quorum with space', () => {
+  const { setFull, tick, of } = setUp()
+  const stateOf = (node: number) => [of(node).stall, of(node).isHung, of(node).fasterPeers]
+  const FULL = 'the disk is full while other nodes have space'
+  setFull(2, true)
+  tick()
+  assert.deepEqual(stateOf(2), [FULL, true, [3, 4]])
+  assert.equal(of(3).isSlow(2), true)
+  setFull(3, true)
+  tick()
+  for (const node of [2, 3]) assert.deepEqual(stateOf(node), [undefined, false, [4]])
+  setFull(2, false)
+  tick()
+  assert.deepEqual(stateOf(2), [undefined, false, []])
+  assert.deepEqual(stateOf(3), [FULL, true, [2, 4]])
+})
+
+test('a slow engine does not hand over to full ones', () => {
+  const { setLatency, setFull, tick, of } = setUp()
+  for (const node of [3, 4]) setFull(node, true)
+  setLatency(2, 60_000)
+  tick()
+  assert.deepEqual([of(2).stall, of(2).fasterPeers], [undefined, []])
 })

@@ -69,7 +69,7 @@ function connectTo(service: () => RpcService, feed: Pipe): RpcClient {
   }
 }
 
-const ROOMY_DISKS = { fullNodes: () => [], diskPressureOf: () => undefined }
+const ROOMY_DISKS = { isFull: () => false, diskPressureOf: () => undefined }
 
 async function setUp(tailBytes = 1 << 20) {
   const clock = new ManualClock()

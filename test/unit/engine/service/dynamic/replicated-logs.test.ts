@@ -60,7 +60,7 @@ const startNode = (
       client: {} as RpcClient,
       others: () => [],
       members: () => ({ voters: [1, 2, 3], learners: [4] }),
-      fullNodes: () => [],
+      isFull: () => false,
       diskPressureOf: () => undefined,
       placeLog: ({ replicas, leader = 2 }) => {
         const nodes = [...new Set([leader, 1, 2, 3, 4])]

@@ -58,6 +58,7 @@ class Node {
         storedBytesOf: (log) => (log === LOGS.topic ? used.topic : used.compacted) * UNIT,
         queueUsage: () => ({ storedBytes: used.queue * UNIT, fileBytes: used.queue * UNIT }),
         mayDrop: () => this.isQuorumShort,
+        advanceMarks: () => {},
         compact: async () => {},
         relieve: async () => false,
         pause: () => {},
