@@ -2,6 +2,7 @@
 // Share groups and RocketMQ groups on whole nodes: first a round without faults, in which only the poison jobs may reach the delivery
 // limit, and then under faults, after which every acknowledged job must be accounted for.
 import { GROUP } from '../../../roles/wiring/group-ids.ts'
+import type { StripeMachine } from '../../../src/engine/log/stripe-machine.ts'
 import { machinesOf } from '../archive/archive-cluster.ts'
 import { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
 import { WorkloadRun } from '../cluster/broker/workload-run.ts'
@@ -53,6 +54,7 @@ export class GroupSimulation {
     await this.#drain(workload, PATIENCE_MS.calm)
     await run.underFaults(workload, this.configuration.durationMs, () => this.#disturb())
     await this.#drain(workload, PATIENCE_MS.afterFaults)
+    if (this.configuration.burst > 0) await this.#crashWhileParked(workload)
     workload.stopConsumers()
     await run.finish('the consumers have stopped', consumers)
     return this.#context.probe.counts()
@@ -62,17 +64,34 @@ export class GroupSimulation {
     if (!(await this.world.reaches(patienceMs, POLL_MS, () => workload.outstanding === undefined))) throw workload.outstanding
   }
 
+  /** The next leader must find the parked messages in the table. Random faults rarely fall into that period. */
+  async #crashWhileParked(workload: GroupWorkload): Promise<void> {
+    const parked = (): StripeMachine | undefined =>
+      this.#replicas().find(({ tables }) => [...tables.queues.rangeQueues.values()].some(({ parkings }) => parkings.size > 0))
+    await this.#run.finish('the burst is stored', workload.sendBurst())
+    await this.world.reaches(PATIENCE_MS.calm, POLL_MS, () => parked() !== undefined || workload.outstanding === undefined)
+    const replica = parked()
+    if (replica !== undefined) {
+      this.#context.probe.reached('group.parked')
+      this.#context.cluster.leaderOf(GROUP.log + replica.log)?.crash()
+    }
+    await this.#drain(workload, PATIENCE_MS.afterFaults)
+  }
+
+  /** The replicas of the logs that groups consume. */
+  #replicas(): readonly StripeMachine[] {
+    return this.#context.cluster
+      .withRole('engine')
+      .flatMap(({ program }) => (program === undefined ? [] : machinesOf(program)))
+      .filter(({ tables }) => tables.queues.rangeQueues.size > 0)
+  }
+
   /** Crashes a broker, and with it some coordinators and sessions, or disturbs a log. */
   #disturb(): void {
     const random = this.#random
     const { cluster } = this.#context
     const brokers = cluster.servers()
-    const logs = cluster
-      .withRole('engine')
-      .flatMap(({ program }) => (program === undefined ? [] : machinesOf(program)))
-      .filter(({ tables }) => tables.queues.rangeQueues.size > 0)
-    if (logs.some(({ tables }) => [...tables.queues.rangeQueues.values()].some(({ parkings }) => parkings.size > 0)))
-      this.#context.probe.reached('group.parked')
+    const logs = this.#replicas()
     if (brokers.length > 0 && random.chance(0.2)) random.pick(brokers).crash()
     else if (logs.length > 0) this.#run.disturbGroup(GROUP.log + random.pick(logs).log)
   }

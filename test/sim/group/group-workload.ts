@@ -129,14 +129,18 @@ export class GroupWorkload {
     const repeat = async (produce: () => Promise<void>): Promise<void> => {
       for (; this.#isProducing; await pause(context, PRODUCE_MS)) await produce()
     }
-    const burst = Array.from({ length: configuration.burst }, () => ({ isCalm: false, isPoison: false }))
     await Promise.all([
-      burst.length > 0 && sendMessages(context, this.#nameOf('sender'), 'a', burst),
+      configuration.burst > 0 && this.sendBurst(),
       pause(context, configuration.durationMs / 3).then(() => this.#addPartitions(1)),
       repeat(() => produceBatch(context, this.#nameOf('producer'), anyPartition(), batch())),
       repeat(() => produceTransaction(context, this.#nameOf('transactor'), anyPartition(), batch(), decide)),
       repeat(() => sendMessages(context, this.#nameOf('sender'), random.pick(MESSAGE_GROUPS), batch())),
     ])
+  }
+
+  async sendBurst(): Promise<void> {
+    const burst = Array.from({ length: this.#context.configuration.burst }, () => ({ isCalm: false, isPoison: false }))
+    await sendMessages(this.#context, this.#nameOf('sender'), 'a', burst)
   }
 
   stop(): void {

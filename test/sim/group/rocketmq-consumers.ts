@@ -6,6 +6,8 @@ import type { Delivery, GroupContext, GroupLedger } from './group-ledger.ts'
 import { RocketmqClient } from './rocketmq-client.ts'
 
 const PROCESSING_MS = 5
+/** A poison job fails slowly in its last attempt, which leaves a push consumer time to prefetch. */
+const LAST_ATTEMPT_MS = 300
 
 export type Consumer = (context: GroupContext, group: GroupLedger, name: string, isStopped: () => boolean) => Promise<void>
 
@@ -46,7 +48,7 @@ export const pushConsumer: Consumer = async (context, group, name, isStopped) =>
   const client = new RocketmqClient(context, name)
   const { failure } = context.configuration
   const listen = async (one: Received): Promise<void> => {
-    await pause(context, PROCESSING_MS)
+    await pause(context, one.job.isPoison && one.attempt === group.options.attemptsMax ? LAST_ATTEMPT_MS : PROCESSING_MS)
     if (!client.isOpen) return
     if (!one.job.isPoison) await complete(client, group, one)
     else if (failure === 'crash') client.close()

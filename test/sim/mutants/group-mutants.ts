@@ -57,6 +57,24 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     expected: ['order'],
     seedFirst: 4,
   },
+  {
+    name: 'groups-push-consumer-prefetches-last-attempts',
+    rule: 'G2',
+    file: 'src/protocol/rocketmq/group/last-attempt.js',
+    from: 'return this.#held !== undefined &&',
+    to: 'return false &&',
+    expected: ['poison', 'lost'],
+    seedFirst: 1,
+  },
+  {
+    name: 'groups-forgets-parked-messages',
+    rule: 'G1',
+    file: 'src/engine/queue/core/range/range-queue.js',
+    from: 'this.keys.restore(parking)',
+    to: '{}',
+    expected: ['lost', 'order'],
+    seedFirst: 1,
+  },
 ]
 
 export const GROUP_MUTANTS: readonly Mutant[] = INJECTED.map((mutant) => ({ ...mutant, hunt: 'groups', seedsMax: 40 }))

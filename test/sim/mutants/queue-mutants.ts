@@ -129,6 +129,15 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     expected: ['lost'],
     seedFirst: 4,
   },
+  {
+    name: 'queue-expires-messages-of-reattaching-consumers',
+    rule: 'U9',
+    file: 'src/engine/queue/core/grace.js',
+    from: 'return nowMs < this.untilMs && attempt === 0',
+    to: 'return false && attempt === 0',
+    expected: ['expired'],
+    seedFirst: 1,
+  },
 ]
 
 export const QUEUE_MUTANTS: readonly Mutant[] = INJECTED.map((mutant) => ({ ...mutant, hunt: 'queues', seedsMax: 40 }))

@@ -14,6 +14,8 @@ import { type Delivery, type Published, QUEUES, type QueueLedger, type QueueName
 
 const RECONNECT_MS = 300
 const BURST = { everyMs: 350, messagesMax: 6, perConnection: 10 } as const
+/** Short enough for most leader changes to find a message in flight. */
+const STEADY_MS = 80
 const SESSION_MS = 2_500
 /** Less than the 10 seconds that a new leader spares, to allow for the differences between clocks. */
 const OUTAGE_MS_MAX = 8_000
@@ -86,6 +88,16 @@ export class QueueClients {
     this.#isStopped = true
   }
 
+  /** Runs only the watcher of 'expiring' and a publisher to that queue. Resolves when both have finished after `stop`. */
+  async runWatched(): Promise<void> {
+    this.#isStopped = false
+    const publish = async (): Promise<void> => {
+      for (; !this.#isStopped; await this.#pause(RECONNECT_MS))
+        await this.#connect('publisher', (client, name) => this.#publish(client, name, ['expiring'], STEADY_MS))
+    }
+    await Promise.all([this.#connect('watcher', (client, name) => this.#watch(client, name)), publish(), publish()])
+  }
+
   /** Empties a queue that no other client uses. Undefined if the connection was lost. */
   drain(queue: QueueName): Promise<Recount | undefined> {
     return this.#connect(`drain-${queue}`, async (client, name) => {
@@ -124,7 +136,7 @@ export class QueueClients {
     }
   }
 
-  async #publish(client: AmqpClient, name: string, targets: readonly QueueName[]): Promise<void> {
+  async #publish(client: AmqpClient, name: string, targets: readonly QueueName[], everyMs: number = BURST.everyMs): Promise<void> {
     const random = this.#random
     const { priorityMax, bodyBytesMax } = this.#configuration
     const unconfirmed = new Map<number, Published>()
@@ -145,7 +157,7 @@ export class QueueClients {
         if (message.queue === 'topic') client.publish('amq.topic', 'sensor.amqp', message)
         else client.publish('', message.queue, message)
       }
-      await this.#pause(BURST.everyMs)
+      await this.#pause(everyMs)
     }
     await client.until(() => unconfirmed.size === 0)
   }

@@ -2,6 +2,7 @@
 // Queues on whole nodes, used by AMQP clients under faults. Afterwards all replicas must hold the same messages, a drain must return
 // exactly what is owed, even on full disks, and every replica must give its space back.
 import { crc32c } from '#base/binary/crc32c'
+import { ignoreFailure } from '#base/error'
 import type { QueueStats } from '#contract/client/queue-client'
 import { RecordCursor } from '#contract/record/record-batch'
 import { GROUP } from '../../../roles/wiring/group-ids.ts'
@@ -23,6 +24,7 @@ import { QUEUES, QueueLedger, QueueViolation } from './queue-ledger.ts'
 /** Long enough for a disk alarm to reach all nodes. */
 const ALARM_MS = 3_000
 const ROUND_MS = 1_000
+const MOVES = { count: 8, everyMs: 400 } as const
 const OWED_MS_MAX = 60_000
 
 export class QueueSimulation {
@@ -60,6 +62,7 @@ export class QueueSimulation {
     // Afterwards nothing comes from memory.
     if (this.#random.chance(0.3)) for (const node of this.#cluster.withRole('engine')) node.crash()
     await this.#untilIdle()
+    if (this.configuration.ttlMs === 0 && this.#cluster.withRole('engine').length > 1) await this.#moveLeadersUnderWatcher()
     await this.#compareReplicas()
     if (this.configuration.disks === 'alarm' && this.#random.chance(0.3)) await this.#drainOnFullDisks()
     const deadlineMs = this.world.nowMs + OWED_MS_MAX
@@ -82,6 +85,19 @@ export class QueueSimulation {
     if (replicas.length === 0) return
     if (replicas.some(({ replacement }) => replacement.count > 0)) this.#probe.reached('queue.replica-replaced')
     this.#run.disturbGroup(GROUP.log + this.#random.pick(replicas).log, hasAlarms)
+  }
+
+  /** Under faults the watcher rarely keeps its connection, so here leader changes are the only disturbance (U9). */
+  async #moveLeadersUnderWatcher(): Promise<void> {
+    const finished = this.#clients.runWatched().catch((error: unknown) => this.world.fail(error))
+    for (let move = 0; move < MOVES.count; move++) {
+      for (const log of new Set(this.#replicas().map((replica) => replica.log)))
+        this.#cluster.transfer(GROUP.log + log, this.#random.pick(this.#cluster.withRole('engine'))).catch(ignoreFailure)
+      await this.world.runFor(MOVES.everyMs)
+    }
+    this.#clients.stop()
+    await this.#run.finish('the watcher has finished', finished)
+    await this.#untilIdle()
   }
 
   /** Only the leader's copy reaches clients, so the followers' copies are read directly. */
