@@ -7,6 +7,7 @@ const MQTT_CLIENTS = ['mosquitto', 'mosquitto-clients', 'python3-paho-mqtt']
 const KAFKA_CLIENTS = ['kcat', 'python3-kafka', 'python3-confluent-kafka', 'python3-snappy', 'python3-lz4', 'python3-zstandard']
 const AMQP_CLIENTS = ['amqp-tools', 'python3-pika', 'python3-celery', 'php-cli', 'php-amqplib']
 const CLIENTS = ['openssl', ...MQTT_CLIENTS, ...KAFKA_CLIENTS]
+const ROCKETMQ_CLIENT = { 'rocketmq-client-nodejs': '1.0.8' }
 const DATABASES = ['postgresql', 'mariadb-server', 'redis-server']
 
 /** Fresh in every run, and printed with the commands that use it. */
@@ -49,7 +50,7 @@ export const FULL_AREAS = {
   },
   rocketmq: {
     debian: [...CLIENTS, 'amqp-tools', 'chromium', 'iproute2'],
-    npm: { 'rocketmq-client-nodejs': '1.0.8' },
+    npm: ROCKETMQ_CLIENT,
     steps: [files('rocketmq')],
   },
   connectors: {
@@ -58,7 +59,7 @@ export const FULL_AREAS = {
     steps: [files('connectors')],
   },
   archives: { debian: [...CLIENTS, ...DATABASES], conda: { weed: 'seaweedfs' }, steps: [files('archives')] },
-  operation: { debian: [...CLIENTS, 'chromium', 'postgresql', 'haproxy'], steps: [files('operation')] },
+  operation: { debian: [...CLIENTS, 'chromium', 'postgresql', 'haproxy'], npm: ROCKETMQ_CLIENT, steps: [files('operation')] },
   packaging: { debian: [...CLIENTS, 'iproute2', 'systemd'], steps: [files('packaging')] },
   'node-versions': { debian: ['openssl', 'systemd'], steps: [onNode('22.23.3'), onNode('24.21.0', 'one-file')] },
 }

@@ -147,7 +147,7 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
     { part: 'index.ts', mayImport: ['*'] },
     { part: '', mayImport: ['*'] },
     { part: 'service/', mayImport: ['*'] },
-    { part: 'connection/', mayImport: ['client/', 'service/merged-page.ts'] },
+    { part: 'connection/', mayImport: ['client/', 'metric/', 'service/merged-page.ts'] },
     { part: 'client/', mayImport: ['alarm/', 'listener/', 'security/', 'telemetry/', 'network/', 'metric/'] },
     { part: 'service/merged-page.ts', mayImport: [] },
     { part: 'admin/', mayImport: ['diagnosis/', 'topic-tree/', 'trace/', 'system/', 'security/', 'network/', 'metric/'] },

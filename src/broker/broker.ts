@@ -77,8 +77,7 @@ export class Broker implements Component {
       return frontend === undefined ? components : [...components, new ProtocolListeners(services, protocol, frontend)]
     }
     this.components = [this.#configuration(), this, ...this.protocols.flatMap(componentsOf)]
-    const names = this.protocols.map(({ name }) => name)
-    this.routes = [...brokerRoutes(services, names), ...this.protocols.flatMap(({ routes }) => routes)]
+    this.routes = [...brokerRoutes(services, this.protocols), ...this.protocols.flatMap(({ routes }) => routes)]
   }
 
   async start(): Promise<void> {

@@ -10,8 +10,12 @@ import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
 import type { BrokerDeps, SessionCounts, SharedServices } from './compose.ts'
+import type { ClientInspector } from './connection/client-inspector.ts'
 import type { ClientConnection } from './connection/connection-registry.ts'
 import type { Limit } from './metric/operation-metrics.ts'
+import type { SampledSessions } from './service/slow-deliveries.ts'
+import type { SessionExpiry } from './service/stored-sessions.ts'
+import type { TracedConnection } from './trace/packet-traces.ts'
 
 /** What the broker supplies to each protocol. */
 export interface BrokerServices extends BrokerDeps {
@@ -36,6 +40,10 @@ export interface Protocol {
    * metadata, and are drained gradually at shutdown, because each one reopens its session elsewhere.
    */
   readonly sessions?: SessionCounts
+  /** Present in the one protocol whose sessions the metadata stores. */
+  readonly sessionAdmin?: SessionAdmin
+  /** Describes and diagnoses the clients of any other protocol for operators. */
+  readonly inspector?: ClientInspector
   /** Decodes the batches that the protocol stores in its own wire format. */
   readonly recordFormat?: PackedFormat
   /** Pauses the protocol's transactions, which span logs, for a backup. */
@@ -44,6 +52,14 @@ export interface Protocol {
   setTopics?(topics: readonly TopicRow[]): void
   /** Reports the records that consumers still need, so that retention keeps them. */
   reportRetentionHolds?(sink: RetentionHoldSink): Promise<void>
+}
+
+/** What the session routes need from the protocol that owns the sessions. */
+export interface SessionAdmin {
+  readonly sessions: SampledSessions
+  readonly expiry: SessionExpiry
+  /** Lists the open connections for packet tracing. */
+  readonly traced: () => readonly TracedConnection[]
 }
 
 /** How a protocol accepts clients. */

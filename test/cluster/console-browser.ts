@@ -50,3 +50,9 @@ export async function logIn(page: Page, password: string, username = 'admin'): P
 export async function untilCarried(row: Locator, count: number): Promise<void> {
   await row.getByRole('cell').nth(CARRIED_CELL).getByText(String(count), { exact: true }).waitFor()
 }
+
+/** Saves the page as NAME.png, if TEST_SCREENSHOTS names a directory. */
+export async function screenshot(page: Page, name: string, fullPage = true): Promise<void> {
+  const directory = process.env['TEST_SCREENSHOTS']
+  if (directory !== undefined) await page.screenshot({ path: `${directory}/${name}.png`, fullPage })
+}

@@ -2,10 +2,9 @@
 // The admin route that explains why a client receives no messages on a topic.
 import { z } from 'zod'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { hasWildcard } from '#base/topic-filter'
 import { type ApiRoute, MISSING_NODES, missingIn, route, TIME } from '#contract/http/route'
-import type { Diagnosis } from '../diagnosis/delivery-check.ts'
-import { FINDING_KINDS } from '../diagnosis/findings.ts'
+import { FINDING_KINDS } from '../connection/client-inspector.ts'
+import type { ClientDiagnosis } from '../diagnosis/client-diagnosis.ts'
 
 const SECONDS_MAX = 60
 
@@ -21,24 +20,27 @@ const FINDING = z
   })
   .meta({ id: 'Finding' })
 
-export const diagnosisRoute = (check: { explain(clientId: string, topic: string, listenMs: number): Promise<Diagnosis> }): ApiRoute =>
+export const diagnosisRoute = (check: ClientDiagnosis, protocols: readonly string[]): ApiRoute =>
   route(
     {
       method: 'get',
       path: '/diagnosis',
       tag: 'Clients',
-      summary: 'Find out why a client gets no messages of a topic',
+      summary: 'Find out why a client gets no messages of a topic or queue',
       role: 'viewer',
       query: z.object({
         clientId: z
           .string()
           .min(1)
+          .describe('A client id, the name of an AMQP connection, or an id under /connections.')
           .meta({ examples: ['CLIENT-ID'] }),
         topic: z
           .string()
           .min(1)
-          .refine((topic) => !hasWildcard(topic), 'expected a topic without wildcards')
+          .describe('A topic without wildcards, or an AMQP queue.')
           .meta({ examples: ['plant/line1'] }),
+        protocol: z.enum(protocols).optional().describe('By default, the protocol in which the client is found.'),
+        vhost: z.string().optional().describe("The virtual host of a queue; by default the client's."),
         seconds: z.coerce
           .number()
           .int()
@@ -49,14 +51,18 @@ export const diagnosisRoute = (check: { explain(clientId: string, topic: string,
       }),
       reply: z.object({
         data: z.array(FINDING).describe('The causes first.'),
-        meta: z.object({ delivers: z.boolean().describe('Nothing was found that keeps messages from the client.'), ...MISSING_NODES }),
+        meta: z.object({
+          delivers: z.boolean().describe('Nothing was found that keeps messages from the client.'),
+          protocol: z.string(),
+          ...MISSING_NODES,
+        }),
       }),
     },
-    async ({ query: { clientId, topic, seconds } }) => {
-      const { findings, missing } = await check.explain(clientId, topic, seconds * 1000)
+    async ({ query: { seconds, ...request } }) => {
+      const { findings, missing, protocol } = await check.explain({ ...request, listenMs: seconds * 1000 })
       return {
         data: findings.map(({ sinceMs, ...finding }) => ({ ...finding, ...(sinceMs !== undefined && { since: formatRfc3339(sinceMs) }) })),
-        meta: { delivers: findings.every(({ kind }) => kind !== 'cause'), ...missingIn(missing) },
+        meta: { delivers: findings.every(({ kind }) => kind !== 'cause'), protocol, ...missingIn(missing) },
       }
     },
   )

@@ -9,7 +9,14 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 import { isValidFilter } from '#base/topic-filter'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { type ApiRoute, eventRoute, NODE_QUERY, RequestProblem, TIME } from '#contract/http/route'
-import type { PacketTraces, Trace, TracedConnection, TracedPacket, TraceTarget } from '../trace/packet-traces.ts'
+import {
+  type PacketTraces,
+  TAPPED_PROTOCOL,
+  type Trace,
+  type TracedConnection,
+  type TracedPacket,
+  type TraceTarget,
+} from '../trace/packet-traces.ts'
 import { PAYLOAD, payloadIn } from './payload-admin.ts'
 
 /** Packets buffered for a slow reader. */
@@ -29,16 +36,18 @@ const PACKET = z
       .optional()
       .describe('This node does not answer: packets of its clients are missing until it does. No packet fields are set then.'),
     node: z.number().int().optional().describe('Node whose broker serves the client.'),
+    protocol: z.string().optional().describe('Absent for MQTT.'),
     direction: z.enum(['in', 'out']).optional().describe('"in": from the client; "out": to the client.'),
-    clientId: z.string().optional().describe('Absent before CONNECT.'),
+    clientId: z.string().optional().describe('Absent until the client has sent one.'),
     address: z.string().optional().describe('Host and port that the client connects from.'),
-    packet: z.string().optional().describe('CONNECT, PUBLISH, PUBACK and so on.'),
+    packet: z.string().optional().describe('The packet, request or method, such as PUBLISH, Fetch or basic.ack.'),
+    detail: z.string().optional().describe('Other fields of a Kafka, AMQP or RocketMQ packet, for people to read.'),
     bytes: z.number().int().optional().describe('Size of the packet.'),
-    topic: z.string().optional(),
+    topic: z.string().optional().describe('For AMQP, the routing key.'),
     qos: z.number().int().optional(),
     retain: z.boolean().optional(),
     duplicate: z.boolean().optional().describe('Sent again.'),
-    packetId: z.number().int().optional(),
+    packetId: z.number().int().optional().describe('For Kafka, the correlation id.'),
     reasonCode: z.number().int().optional(),
     reasonCodes: z.array(z.number().int()).optional(),
     filters: z.array(z.string()).optional(),
@@ -52,11 +61,19 @@ type Shown = z.input<typeof PACKET>
 
 interface Wanted extends TraceTarget {
   readonly minutes: number
+  /** Replaces the outer target. */
+  readonly target?: TraceTarget
 }
 
 type Connections = () => readonly TracedConnection[]
 
-export function traceRoute(nodes: ClusterQueries, traces: PacketTraces, connections: Connections, clock: Clock): ApiRoute {
+export function traceRoute(
+  nodes: ClusterQueries,
+  traces: PacketTraces,
+  connections: Connections,
+  clock: Clock,
+  protocols: readonly string[],
+): ApiRoute {
   const now = (): string => formatRfc3339(clock.realtime())
   const lost = (count: number): Shown => ({ time: now(), lost: count })
   const follow = nodes.shareFeed('trace', {
@@ -69,7 +86,7 @@ export function traceRoute(nodes: ClusterQueries, traces: PacketTraces, connecti
       method: 'get',
       path: '/trace',
       tag: 'Events',
-      summary: 'Trace the packets of a client, address or topic; passwords and will messages are omitted',
+      summary: 'Trace the packets of a client, address or topic; credentials and will messages are omitted',
       role: 'operator',
       query: z.object({
         clientId: z
@@ -82,17 +99,22 @@ export function traceRoute(nodes: ClusterQueries, traces: PacketTraces, connecti
           .string()
           .refine(isValidFilter, 'expected a topic filter')
           .optional()
-          .describe('Only messages whose topic matches; alone, of all clients.'),
+          .describe('Only messages whose topic, routing key, exchange or queue matches; alone, of all clients.'),
+        protocol: z.enum(protocols).optional().describe('Only clients of this protocol.'),
         minutes: z.coerce.number().int().min(1).max(MINUTES_MAX).default(5).describe('When the trace expires.'),
         ...NODE_QUERY,
       }),
       reply: PACKET,
       failures: [ERROR_CODES.quotaExceeded],
     },
-    async ({ query: { node, ...wanted } }) => {
-      if (wanted.clientId === undefined && wanted.address === undefined && wanted.topic === undefined)
-        throw new RequestProblem([{ field: 'query', message: 'expected a clientId, an address or a topic' }])
-      return follow(wanted, node)
+    async ({ query: { node, minutes, ...target } }) => {
+      if (Object.values(target).every((value) => value === undefined))
+        throw new RequestProblem([{ field: 'query', message: 'expected a clientId, an address, a topic or a protocol' }])
+      // A node of an earlier release ignores `protocol` and traces only MQTT. The empty address matches none of its clients.
+      return follow(
+        (target.protocol ?? TAPPED_PROTOCOL) === TAPPED_PROTOCOL ? { minutes, ...target } : { minutes, address: '', target },
+        node,
+      )
     },
   )
 }
@@ -102,10 +124,11 @@ function feedOf(
   node: number,
   traces: PacketTraces,
   connections: readonly TracedConnection[],
-  { minutes, ...target }: Wanted,
+  wanted: Wanted,
   clock: Clock,
   lost: (count: number) => Shown,
 ): LiveFeed<TracedPacket, Shown> {
+  const { minutes, target = wanted } = wanted
   if (traces.size >= TRACES_MAX) throw new PlatformError(ERROR_CODES.quotaExceeded, `${TRACES_MAX} traces are running on this node already`)
   const feed = new LiveFeed<TracedPacket, Shown>({
     sizeMax: WAITING_MAX,
@@ -126,11 +149,25 @@ function feedOf(
 }
 
 const shownOf = (
-  { timeMs, direction, client, remote, type, payload, payloadBytes, topicAlias: _, clientId: __, ...rest }: TracedPacket,
+  {
+    timeMs,
+    direction,
+    client,
+    remote,
+    type,
+    payload,
+    payloadBytes,
+    topicAlias: _,
+    clientId: __,
+    aliases: ___,
+    protocol,
+    ...rest
+  }: TracedPacket,
   node: number,
 ): Shown => ({
   time: formatRfc3339(timeMs),
   node,
+  ...(protocol !== TAPPED_PROTOCOL && { protocol }),
   direction,
   clientId: client,
   address: remote,

@@ -236,10 +236,10 @@ export class ClientScope implements Expiring {
   }
 
   /** `gate` for a request that is refused instead of paused. Such a caller bounds its own backlog. Returns the reason, if any. */
-  refusal(): string | undefined {
+  refusal(isStorageFull = false): string | undefined {
     // Each refused request counts as a limit reached.
     this.#flow.pause = 'none'
-    return REFUSALS[this.gate()]
+    return REFUSALS[this.gate(isStorageFull)]
   }
 
   /** Resolves when the pause has ended, or the scope is closed. */
@@ -282,7 +282,7 @@ export class ClientScope implements Expiring {
       // A dead letter has at least QoS 1, so that it is stored, and no expiry of its own.
       Object.assign(draft, { deadLetterShard: shard, headers, qos: Math.max(1, draft.qos), retain: false, expiryMs: 0, willEpoch: 0 })
     }
-    return guard.onInvalid
+    return guard.onInvalid === 'drop' && this.#reports('drop') ? 'reject' : guard.onInvalid
   }
 
   /** Whether the publisher is told of a refusal. Only operators and connectors learn that a message was dropped. */

@@ -16,6 +16,8 @@ export interface ClientConnection {
   readonly userName: string | undefined
   /** Undefined before authentication. The latest one, if the connection serves several logins. */
   readonly scope: ClientScope | undefined
+  /** All current logins, in a protocol whose clients may share a connection. */
+  readonly scopes?: readonly ClientScope[]
   /** Users, ACL rules or bans have changed: disconnects a client that has lost its access. */
   reauthorize(): void
   /** Disconnects now, at an operator's request or because the client should fail over to another broker. */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Collects the facts about one client and topic from all nodes, and derives a diagnosis.
+// Collects the facts about one MQTT client and topic from all nodes, and derives a diagnosis.
 import { hostOf } from '#base/address'
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
@@ -11,13 +11,14 @@ import type { TopicDirectory } from '#contract/client/directory/topic-directory'
 import { RecordCursor } from '#contract/record/record-batch'
 import type { Subscription } from '#contract/record/session'
 import { parseShared, type ShardStore } from '#messaging'
+import type { Finding } from '../connection/client-inspector.ts'
 import type { ClientHistory, DisconnectEntry, RefusalEntry } from '../metric/client-history.ts'
 import type { ConnectedClients } from '../network/connected-clients.ts'
 import type { Principal } from '../security/access-rule.ts'
 import type { ManagedSecurity } from '../security/managed-security.ts'
 import type { Security } from '../security/security.ts'
 import type { DeliveryFacts, NearName, NodeFacts, PublishedFacts, SubscribePermission, TopicSubscriptions } from './delivery-facts.ts'
-import { type Finding, findingsOf } from './findings.ts'
+import { findingsOf } from './findings.ts'
 import { differenceOf } from './topic-difference.ts'
 
 export interface Diagnosis {
@@ -25,6 +26,8 @@ export interface Diagnosis {
   /** Nodes that did not respond. */
   readonly missing: readonly number[]
 }
+
+export type ClientPast = Pick<NodeFacts, 'end' | 'refusals'>
 
 export interface DiagnosisDeps {
   readonly clock: Clock
@@ -63,6 +66,12 @@ export class DeliveryCheck {
     this.#nodes = nodes.share('deliveryClues', queriesOf(deps))
   }
 
+  /** The recorded disconnect and refusals of a client of any protocol. */
+  async pastOf(clientId: string, topic: string): Promise<ClientPast> {
+    const { answers } = await this.#nodes.all('clues', [clientId, topic])
+    return mergedPast(answers.map(({ value }) => value))
+  }
+
   /** Samples traffic on the topic, and on similarly named ones, for `listenMs`. */
   async explain(clientId: string, topic: string, listenMs: number): Promise<Diagnosis> {
     const { allClients, sessions } = this.#deps
@@ -74,7 +83,7 @@ export class DeliveryCheck {
     ])
     const clues = answers.map(({ value }) => value)
     const connection = clues.find((clue) => clue.connection !== undefined)?.connection
-    const refusals = clues.flatMap((clue) => clue.refusals).sort((a, b) => b.timeMs - a.timeMs)
+    const { end, refusals } = mergedPast(clues)
     const principal = {
       clientId,
       userName: client?.userName ?? detail?.session.user?.userName,
@@ -88,7 +97,7 @@ export class DeliveryCheck {
       claims: connection?.claims ?? claimsOn(topic, detail?.subscriptions ?? []),
       window: connection?.window,
       isSilent: missing.includes(detail?.session.owner?.node ?? 0),
-      end: lastOf(clues.flatMap(({ end }) => end ?? [])),
+      end: (end?.protocol ?? 'mqtt') === 'mqtt' ? end : undefined,
       refusals,
       right: this.#rightOf(principal, topic),
       refused: this.#refusedOf(principal, refusals, topic),
@@ -197,6 +206,11 @@ const concerns = (filter: string, topic: string): boolean =>
 const waitingOf = (detail: SessionDetail | undefined): DeliveryFacts['waiting'] => ({
   messages: detail?.backlog.reduce((sum, { messages }) => sum + messages, 0) ?? 0,
   isMore: detail?.backlog.some(({ isMore }) => isMore) ?? false,
+})
+
+const mergedPast = (clues: readonly NodeFacts[]): ClientPast => ({
+  end: lastOf(clues.flatMap(({ end }) => end ?? [])),
+  refusals: clues.flatMap(({ refusals }) => refusals).sort((a, b) => b.timeMs - a.timeMs),
 })
 
 /** The latest event. If a session expired on disconnect, the expiry wins. */

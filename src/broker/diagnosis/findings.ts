@@ -3,28 +3,15 @@
 
 import { EXPIRY_NEVER, type Subscription } from '#contract/record/session'
 import { parseShared } from '#messaging'
+import { FINDING_KINDS, type Finding } from '../connection/client-inspector.ts'
 import type { RefusalEntry } from '../metric/client-history.ts'
 import type { DeliveryFacts, NearName } from './delivery-facts.ts'
 
-export const FINDING_KINDS = ['cause', 'hint', 'good'] as const
+export const causesFirst = (findings: readonly Finding[]): readonly Finding[] =>
+  findings.toSorted((a, b) => FINDING_KINDS.indexOf(a.kind) - FINDING_KINDS.indexOf(b.kind))
 
-export interface Finding {
-  /** 'cause' blocks delivery. 'hint' may block or explain it. 'good' is a check that passed. */
-  readonly kind: (typeof FINDING_KINDS)[number]
-  /** A stable identifier for programs, such as 'window-full'. */
-  readonly code: string
-  readonly text: string
-  /** What to do. */
-  readonly advice?: string
-  /** ms since 1970. */
-  readonly sinceMs?: number | undefined
-}
-
-/** The causes first. */
-export function findingsOf(facts: DeliveryFacts): readonly Finding[] {
-  const found = [...clientFindings(facts), ...subscriptionFindings(facts), ...topicFindings(facts)]
-  return found.sort((a, b) => FINDING_KINDS.indexOf(a.kind) - FINDING_KINDS.indexOf(b.kind))
-}
+export const findingsOf = (facts: DeliveryFacts): readonly Finding[] =>
+  causesFirst([...clientFindings(facts), ...subscriptionFindings(facts), ...topicFindings(facts)])
 
 /** Checks that the client is connected, reading and acknowledging. */
 function clientFindings(facts: DeliveryFacts): readonly Finding[] {
@@ -109,11 +96,11 @@ const sessionLost = (timeMs: number): Finding => ({
   sinceMs: timeMs,
 })
 
-/** Connection attempts refused since the client's last disconnect. */
+/** Connection attempts refused since the client's last disconnect. A client of any protocol that never got in has only these. */
 const refusedConnections = ({ refusals, clientId, end, session }: DeliveryFacts): readonly Finding[] =>
   refusals
     .filter(({ timeMs }) => timeMs >= Math.max(session?.disconnectedAtMs ?? 0, end?.timeMs ?? 0) - SAME_MOMENT_MS)
-    .filter((refusal) => refusal.clientId === clientId && refusal.what.startsWith('a client '))
+    .filter((refusal) => refusal.clientId === clientId && (refusal.what.startsWith('a client ') || (session ?? end) === undefined))
     .slice(0, 1)
     .map((refusal) => ({
       kind: 'cause',
@@ -221,10 +208,10 @@ function publishedElsewhere(topic: string, [first, ...others]: readonly NearName
   return { kind: 'cause', code: 'topic-differs', text, advice: 'Correct the topic in the publisher, or the filter in the client.' }
 }
 
-const sentence = ({ what, filter, topic, count }: RefusalEntry): string => {
-  const name = filter ?? topic
+export const sentence = ({ what, filter, topic, group, reason, count }: RefusalEntry): string => {
+  const name = filter ?? topic ?? group
   const times = count === 1 ? '' : `, ${count} times`
-  return `${what.charAt(0).toUpperCase()}${what.slice(1)}${name === undefined ? '' : ` ('${name}')`}${times}.`
+  return `${what.charAt(0).toUpperCase()}${what.slice(1)}${name === undefined ? '' : ` ('${name}')`}${times}.${reason === undefined ? '' : ` Reason: ${reason}`}`
 }
 
 const UNITS: readonly (readonly [name: string, seconds: number])[] = [

@@ -21,34 +21,36 @@ import { topicMetricsRoute } from '../admin/topic-metrics-admin.ts'
 import { topicTreeRoute } from '../admin/topic-tree-admin.ts'
 import { traceRoute } from '../admin/trace-admin.ts'
 import { ruleRoutes, userRoutes } from '../admin/users-admin.ts'
+import { ConnectionDirectory } from '../connection/connection-directory.ts'
 import { connectionRoutes } from '../connection/connections-admin.ts'
+import { ClientDiagnosis, type ClientDiagnosisDeps } from '../diagnosis/client-diagnosis.ts'
 import { DeliveryCheck } from '../diagnosis/delivery-check.ts'
-import type { BrokerServices } from '../protocol.ts'
+import type { BrokerServices, Protocol, SessionAdmin } from '../protocol.ts'
 import { schemaRoutes } from '../schema/schemas-admin.ts'
 import { securitySettings } from '../security/security.ts'
 import { TopicTree } from '../topic-tree/topic-tree.ts'
-import type { TracedConnection } from '../trace/packet-traces.ts'
 import { AllSharedGroups } from './all-shared-groups.ts'
 import { AllSlowDeliveries } from './all-slow-deliveries.ts'
 import { ClusterStats } from './cluster-stats.ts'
 import { OperatorMessages } from './operator-messages.ts'
 import { SessionBacklogs } from './session-backlogs.ts'
 import { SharedGroupList } from './shared-group-list.ts'
-import { type SampledSessions, SlowDeliveries } from './slow-deliveries.ts'
-import { type SessionExpiry, StoredSessions } from './stored-sessions.ts'
+import { SlowDeliveries } from './slow-deliveries.ts'
+import { StoredSessions } from './stored-sessions.ts'
 import { SubscriptionList } from './subscription-list.ts'
 
 /** The routes that exist whichever protocols run. */
-export function brokerRoutes(
-  { ports, nodes, topics, searches, shared, config }: BrokerServices,
-  protocols: readonly string[],
-): readonly ApiRoute[] {
+export function brokerRoutes(services: BrokerServices, protocols: readonly Protocol[]): readonly ApiRoute[] {
+  const { ports, nodes, topics, searches, shared, config } = services
+  const names = protocols.map(({ name }) => name)
+  const inspectors = new Map(protocols.flatMap(({ name, inspector }) => (inspector ? [[name, inspector] as const] : [])))
+  const connections = new ConnectionDirectory(nodes, 'connections', shared.connections, names, inspectors)
   const { publisher, scopes, store, clock, meta, delayed, shares, allClients, managedSecurity: managed } = shared
   const messages = new OperatorMessages(scopes.http, store, clock, () => config().mqtt.topicLevelsMax)
   const file = () => securitySettings(config())
   return [
     ...statsRoutes(new ClusterStats(nodes, shared.systemValues.stats, () => shared.metrics.traffic.split(shared.connections))),
-    ...connectionRoutes(nodes, shared.connections, protocols),
+    ...connectionRoutes(connections, names),
     sharedGroupRoute(new AllSharedGroups(nodes, new SharedGroupList(shares, store, clock))),
     topicMetricsRoute(shared.allTraffic),
     topicTreeRoute(new TopicTree({ clock, random: ports.random.stream('topic-tree'), nodes, traffic: publisher.traffic, topics, meta })),
@@ -58,22 +60,21 @@ export function brokerRoutes(
     ...retainedRoutes(meta, messages, clock),
     ...delayedRoutes(delayed, meta.duties.clock),
     ...schemaRoutes(shared.schemas, shared.guards, new LoopShare(clock)),
-    ...userRoutes(managed, file, ports, () => allClients.anonymousCount()),
+    ...userRoutes(managed, file, ports, async () => (await allClients.anonymousCount()) + (await connections.anonymousCount())),
     ...ruleRoutes(managed, file),
     ...banRoutes(managed, clock),
+    ...protocols.flatMap(({ name, sessionAdmin }) =>
+      sessionAdmin ? sessionAdminRoutes(services, sessionAdmin, { names, inspectors, connections, sessionProtocol: name }) : [],
+    ),
   ]
 }
 
-/** What the session routes need from the protocol that owns the sessions. */
-interface SessionRouteDeps {
-  readonly sessions: SampledSessions
-  readonly expiry: SessionExpiry
-  /** Lists the open connections for packet tracing. */
-  readonly traced: () => readonly TracedConnection[]
+interface AllProtocols extends Pick<ClientDiagnosisDeps, 'connections' | 'inspectors' | 'sessionProtocol'> {
+  readonly names: readonly string[]
 }
 
-/** The routes for sessions and their clients, subscriptions and packet traces. */
-export function sessionAdminRoutes({ nodes, topics, shared }: BrokerServices, deps: SessionRouteDeps): readonly ApiRoute[] {
+/** The routes for sessions and their clients, and for diagnosis and traces, which extend to the other protocols. */
+function sessionAdminRoutes({ nodes, topics, shared }: BrokerServices, deps: SessionAdmin, all: AllProtocols): readonly ApiRoute[] {
   const { clock, meta, store, clients, allClients, security, events, allTraffic: traffic, managedSecurity: managed } = shared
   const sessions = new StoredSessions(TENANT, nodes, meta, new SessionBacklogs(store, clock), clients, deps.expiry)
   const check = new DeliveryCheck(nodes, {
@@ -88,12 +89,13 @@ export function sessionAdminRoutes({ nodes, topics, shared }: BrokerServices, de
     security,
     past: events.history,
   })
+  const hasSession = async (clientId: string) => (await meta.findSession({ tenant: TENANT, clientId })) !== undefined
   return [
     ...clientRoutes(allClients, new LoopShare(clock)),
     ...sessionRoutes(sessions, clock),
-    diagnosisRoute(check),
+    diagnosisRoute(new ClientDiagnosis({ ...all, clock, sessionCheck: check, hasSession }), all.names),
     subscriptionRoute(new SubscriptionList(TENANT, nodes, meta, clients)),
     slowSubscriptionRoute(new AllSlowDeliveries(nodes, new SlowDeliveries(clock, shared.slowSubscriptions, deps.sessions))),
-    traceRoute(nodes, shared.traces, deps.traced, clock),
+    traceRoute(nodes, shared.traces, deps.traced, clock, all.names),
   ]
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Packet tracing for troubleshooting. Only connections that may match a trace are tapped.
+// Packet tracing for troubleshooting. MQTT connections that may match a trace are tapped. The other protocols ask for a sink
+// per request or frame, and summarize it only if they get one.
 import { hostOf } from '#base/address'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
@@ -7,8 +8,12 @@ import { matches } from '#base/topic-filter'
 /** A decoded packet. Fields that the packet lacks are absent. */
 export interface PacketSummary {
   readonly type: string
-  /** Size of the whole packet. */
-  readonly bytes: number
+  /** Size of the whole packet. Absent where it is summarized before it is encoded. */
+  readonly bytes?: number
+  /** The other fields that may be shown, as text. */
+  readonly detail?: string | undefined
+  /** Further names by which a trace finds the message, such as its exchange and queue. */
+  readonly aliases?: readonly string[]
   /** CONNECT only; may be empty. */
   readonly clientId?: string
   /** Absent in a PUBLISH that names its topic by `topicAlias` alone. */
@@ -48,7 +53,13 @@ export interface TracedConnection {
 /** As the broker sees it. */
 export type Direction = 'in' | 'out'
 
+export type PacketSink = (direction: Direction, packet: PacketSummary) => void
+
+/** The protocol whose connections are tapped. */
+export const TAPPED_PROTOCOL = 'mqtt'
+
 export interface TracedPacket extends PacketSummary {
+  readonly protocol: string
   readonly timeMs: number
   readonly direction: Direction
   readonly remote: string
@@ -57,10 +68,11 @@ export interface TracedPacket extends PacketSummary {
 
 /** All given fields must match. */
 export interface TraceTarget {
+  readonly protocol?: string | undefined
   readonly clientId?: string | undefined
   /** Host, or host and port, that clients connect from. */
   readonly address?: string | undefined
-  /** A topic filter, which restricts the trace to matching PUBLISH packets. */
+  /** A topic filter, which restricts the trace to matching messages. */
   readonly topic?: string | undefined
 }
 
@@ -98,13 +110,25 @@ export class PacketTraces {
 
   /** `clientId`: undefined while it is not known. */
   mayMatch(remote: string, clientId: string | undefined): boolean {
-    for (const { target } of this.#open) if (matchesClient(target, remote, clientId ?? target.clientId)) return true
+    for (const { target } of this.#open) if (matchesClient(target, TAPPED_PROTOCOL, remote, clientId ?? target.clientId)) return true
     return false
   }
 
-  see(packet: PacketSummary, direction: Direction, remote: string, client: string | undefined): void {
-    const seen = { ...packet, timeMs: this.#clock.realtime(), direction, remote, client }
-    for (const { target, see } of this.#open) if (matchesClient(target, remote, client) && matchesTopic(target, packet.topic)) see(seen)
+  /** Undefined unless a trace matches the client. Allocates nothing while there is no trace. */
+  sinkFor(protocol: string, channel: { readonly remote: string }, clientId: string | undefined): PacketSink | undefined {
+    return this.#open.size === 0 ? undefined : this.#matchingSink(protocol, channel.remote, clientId)
+  }
+
+  #matchingSink(protocol: string, remote: string, clientId: string | undefined): PacketSink | undefined {
+    for (const { target } of this.#open)
+      if (matchesClient(target, protocol, remote, clientId))
+        return (direction, packet) => this.see(packet, direction, protocol, remote, clientId)
+    return undefined
+  }
+
+  see(packet: PacketSummary, direction: Direction, protocol: string, remote: string, client: string | undefined): void {
+    const seen = { ...packet, timeMs: this.#clock.realtime(), direction, protocol, remote, client }
+    for (const { target, see } of this.#open) if (matchesClient(target, protocol, remote, client) && matchesTopic(target, packet)) see(seen)
   }
 }
 
@@ -133,14 +157,15 @@ class ConnectionTap {
     this.#connection.read(packets, (packet) => {
       this.#clientId ??= packet.clientId || undefined
       const topic = packet.topicAlias === undefined ? undefined : this.#connection.topicOf(packet.topicAlias, direction)
-      this.#traces.see(topic === undefined ? packet : { ...packet, topic }, direction, remote, this.#clientId)
+      this.#traces.see(topic === undefined ? packet : { ...packet, topic }, direction, TAPPED_PROTOCOL, remote, this.#clientId)
     })
   }
 }
 
-const matchesClient = (target: TraceTarget, remote: string, clientId: string | undefined): boolean =>
+const matchesClient = (target: TraceTarget, protocol: string, remote: string, clientId: string | undefined): boolean =>
+  (target.protocol === undefined || target.protocol === protocol) &&
   (target.clientId === undefined || target.clientId === clientId) &&
   (target.address === undefined || target.address === remote || target.address === hostOf(remote))
 
-const matchesTopic = ({ topic: filter }: TraceTarget, topic: string | undefined): boolean =>
-  filter === undefined || (topic !== undefined && matches(filter, topic))
+const matchesTopic = ({ topic: filter }: TraceTarget, { topic, aliases = [] }: PacketSummary): boolean =>
+  filter === undefined || (topic !== undefined && matches(filter, topic)) || aliases.some((alias) => matches(filter, alias))

@@ -2,15 +2,17 @@
 // Cluster-wide traffic rates, computed from the differences between successive counter samples.
 import { useRef } from 'preact/hooks'
 import type { AdminApi } from './admin-api.ts'
-import type { Stats } from './types.ts'
+import type { ProtocolTraffic, Stats } from './types.ts'
 import { usePolled } from './use-polled.ts'
 
 const TRAFFIC_INTERVAL_MS = 2000
 
+export type Flow = Omit<ProtocolTraffic, 'connections'>
+
 /** Per-second rates. */
 export interface Rates {
-  readonly messagesIn: number
-  readonly messagesOut: number
+  readonly total: Flow
+  readonly protocols: Readonly<Record<string, Flow>>
   readonly dropped: number
 }
 
@@ -30,8 +32,9 @@ export function useTraffic(api: AdminApi) {
   const last = useRef<Sample | undefined>(undefined)
   const rates = useRef<Rates | undefined>(undefined)
   return usePolled<Traffic | null>('traffic', TRAFFIC_INTERVAL_MS, async () => {
-    const stats = await api.find<Stats>('/stats')
-    if (stats === undefined) return null
+    const found = await api.find<Stats>('/stats')
+    if (found === undefined) return null
+    const stats = { ...mqttSplit(found), ...found }
     const now = { atMs: performance.now(), stats }
     const rate = last.current === undefined ? undefined : rateBetween(last.current, now)
     if (rate !== undefined) rates.current = rate
@@ -40,15 +43,30 @@ export function useTraffic(api: AdminApi) {
   })
 }
 
+/** Stands in for the split when the request was forwarded to a broker of an earlier release. */
+function mqttSplit({ clients, messages, bytes }: Stats): Partial<Stats> {
+  const mqtt = {
+    connections: clients,
+    messagesIn: messages.received,
+    messagesOut: messages.sent,
+    bytesIn: bytes.received,
+    bytesOut: bytes.sent,
+  }
+  return { total: mqtt, protocols: { mqtt } }
+}
+
 /** Returns undefined if the samples are not comparable: a node restarted, or a different set of nodes responded. */
 export function rateBetween(before: Sample, now: Sample): Rates | undefined {
   const seconds = (now.atMs - before.atMs) / 1000
   const rateOf = (count: (stats: Stats) => number): number => (count(now.stats) - count(before.stats)) / seconds
-  const rates = {
-    messagesIn: rateOf(({ messages }) => messages.received),
-    messagesOut: rateOf(({ messages }) => messages.sent),
-    dropped: rateOf(({ messages }) => messages.dropped),
+  const flowOf = (read: (stats: Stats) => ProtocolTraffic | undefined): Flow => {
+    const of = (figure: keyof Flow): number => rateOf((stats) => read(stats)?.[figure] ?? 0)
+    return { messagesIn: of('messagesIn'), messagesOut: of('messagesOut'), bytesIn: of('bytesIn'), bytesOut: of('bytesOut') }
   }
+  const total = flowOf((stats) => stats.total)
+  const protocols = Object.fromEntries(Object.keys(now.stats.protocols).map((name) => [name, flowOf((stats) => stats.protocols[name])]))
+  const dropped = rateOf(({ messages }) => messages.dropped)
   if (String(before.stats.meta?.missingNodes) !== String(now.stats.meta?.missingNodes)) return undefined
-  return seconds > 0 && Object.values(rates).every((rate) => rate >= 0) ? rates : undefined
+  const all = [dropped, ...[total, ...Object.values(protocols)].flatMap((flow) => Object.values(flow))]
+  return seconds > 0 && all.every((rate) => rate >= 0) ? { total, protocols, dropped } : undefined
 }

@@ -28,12 +28,14 @@ export type Setting = AdminApiSchemas['Setting']
 export type SettingDifference = AdminApiSchemas['SettingDifference']
 export type ConfigVersion = AdminApiSchemas['ConfigVersion']
 export type Stats = AdminApiSchemas['Stats']
+export type ProtocolTraffic = AdminApiSchemas['ProtocolTraffic']
 export type History = AdminApiResponses['GET /history']
 export type HistoryPoint = AdminApiSchemas['HistoryPoint']
 export type Latency = NonNullable<Stats['latency']>['acknowledged']
 
 // Clients
 export type Connection = AdminApiSchemas['Connection']
+export type ConnectionDetail = AdminApiSchemas['ConnectionDetail']
 export type ConnectionTotals = AdminApiSchemas['ConnectionTotals']
 export type Client = AdminApiSchemas['Client']
 export type SessionBacklog = AdminApiSchemas['SessionBacklog']
@@ -84,6 +86,7 @@ export type KafkaTransaction = AdminApiSchemas['KafkaTransaction']
 export type KafkaGroupSummary = AdminApiSchemas['KafkaGroupSummary']
 export type KafkaGroup = AdminApiSchemas['KafkaGroup']
 export type KafkaGroupOffset = AdminApiSchemas['KafkaGroupOffset']
+export type KafkaProduced = AdminApiResponses['POST /kafka/topics/{name}/messages']
 export type KafkaMember = KafkaGroup['members'][number]
 
 // RocketMQ
@@ -95,6 +98,7 @@ export type AmqpVhost = AdminApiSchemas['AmqpVhost']
 export type AmqpQueue = AdminApiSchemas['AmqpQueue']
 export type AmqpExchange = AdminApiSchemas['AmqpExchange']
 export type AmqpBinding = AdminApiSchemas['AmqpBinding']
+export type AmqpPublished = AdminApiSchemas['AmqpPublished']
 export type AmqpConsumer = AdminApiSchemas['AmqpConsumer']
 /** `parseResponse` leaves `properties` as JSON text. */
 export type AmqpDeadLetter = Omit<AdminApiSchemas['AmqpDeadLetter'], 'properties'> & { readonly properties: string }

@@ -6,6 +6,8 @@ import { formatDuration } from './format.ts'
 
 interface Line {
   readonly name: string
+  /** By default, the line's position. */
+  readonly colour?: number | undefined
   /** Undefined leaves a gap. */
   readonly values: readonly (number | undefined)[]
 }
@@ -57,9 +59,9 @@ export function RateChart({ lines, intervalMs, format, unitBase = 1000 }: RateCh
           {[0, 0.5, 1].map((share) => (
             <line key={share} class="grid" x1="0" x2={WIDTH} y1={HEIGHT * share} y2={HEIGHT * share} />
           ))}
-          {lines.map(({ name, values }, at) =>
+          {lines.map(({ name, values, colour }, at) =>
             runsOf(values).map((run) => (
-              <g key={`${name} ${run[0]?.back}`} class={`colour-${at}`}>
+              <g key={`${name} ${run[0]?.back}`} class={`colour-${colour ?? at}`}>
                 <polygon points={areaOf(run)} />
                 <polyline points={pointsOf(run)} />
               </g>
@@ -73,8 +75,8 @@ export function RateChart({ lines, intervalMs, format, unitBase = 1000 }: RateCh
       <figcaption>
         <span>{formatDuration((steps * intervalMs) / 1000)} ago</span>
         <span class="legend">
-          {lines.map(({ name, values }, at) => (
-            <span key={name} class={`colour-${at}`}>
+          {lines.map(({ name, values, colour }, at) => (
+            <span key={name} class={`colour-${colour ?? at}`}>
               {name} {hovered !== undefined && <b>{textOf(values.at(-1 - hovered))}</b>}
             </span>
           ))}

@@ -6,16 +6,23 @@ export interface ActionRunner {
   /** The success message of the latest action, or empty. */
   readonly notice: string
   readonly failure: Error | undefined
+  /** The number of actions that have ended. */
+  readonly count: number
   /** Runs an action and records its outcome. Never rejects. */
   readonly run: (action: () => Promise<unknown>, notice: string) => Promise<void>
   /** For forms, which show their own errors: records only success, and rejects on failure. */
-  readonly send: (action: Promise<unknown>, notice: string) => Promise<void>
+  readonly send: <T>(action: Promise<T>, notice: string | ((result: T) => string)) => Promise<void>
 }
 
-/** `done` lets the page reload its data after an action. */
-export function useActionRunner(done: () => void): ActionRunner {
+/** `onDone` lets the page reload its data after an action. */
+export function useActionRunner(onDone: () => void): ActionRunner {
   const [notice, setNotice] = useState('')
   const [failure, setFailure] = useState<Error>()
+  const [count, setCount] = useState(0)
+  const done = (): void => {
+    setCount((before) => before + 1)
+    onDone()
+  }
   const run = async (action: () => Promise<unknown>, text: string): Promise<void> => {
     setFailure(undefined)
     setNotice('')
@@ -27,11 +34,11 @@ export function useActionRunner(done: () => void): ActionRunner {
     }
     done()
   }
-  const send = async (action: Promise<unknown>, text: string): Promise<void> => {
-    await action
+  const send: ActionRunner['send'] = async (action, text) => {
+    const result = await action
     setFailure(undefined)
-    setNotice(text)
+    setNotice(typeof text === 'string' ? text : text(result))
     done()
   }
-  return { notice, failure, run, send }
+  return { notice, failure, count, run, send }
 }

@@ -12,6 +12,7 @@ import { QueuePage } from './amqp/queue.tsx'
 import { QueuesPage } from './amqp/queues.tsx'
 import { ClientPage } from './client/client.tsx'
 import { ClientsPage } from './client/clients.tsx'
+import { ConnectionPage } from './client/connection.tsx'
 import { DiagnosisPage } from './client/diagnosis.tsx'
 import { SessionsPage } from './client/sessions.tsx'
 import { SharedSubscriptionsPage } from './client/shared-subscriptions.tsx'
@@ -74,6 +75,7 @@ const PAGES: ReadonlyMap<string, readonly [title: string, Page: FunctionComponen
 /** Detail pages, whose second path segment names the resource. */
 const DETAILS: ReadonlyMap<string, FunctionComponent<PageProps & { readonly name: string }>> = new Map([
   ['clients', ClientPage],
+  ['connections', ConnectionPage],
   ['topics', TopicPage],
   ['kafka-topics', KafkaTopicPage],
   ['kafka-groups', KafkaGroupPage],
@@ -119,7 +121,12 @@ function Console({ login, onChange }: ConsoleProps) {
   const common = { api, username: login.username, role: login.role, route }
 
   return (
-    <Layout login={login} section={section} title={name ?? title} onLogout={() => onChange(undefined)}>
+    <Layout
+      login={login}
+      section={section === 'connections' ? 'clients' : section}
+      title={name ?? title}
+      onLogout={() => onChange(undefined)}
+    >
       {traffic.value === null && Page !== undefined && !ALWAYS_AVAILABLE.includes(section) ? (
         <p class="empty">This node serves no clients.</p>
       ) : Detail !== undefined && name !== undefined ? (

@@ -29,12 +29,14 @@ export function amqpProtocol(services: BrokerServices): Protocol {
   const replies = new DirectReplies(context, router)
   const forwarders = new Forwarders(context, topology, router)
   router.extend({ divert: (exchange, message) => delayedDestination(context, exchange, message) })
-  const admin = composeAdmin(context, topology)
+  const topicSpace = new TopicSpace(context)
+  const admin = composeAdmin({ ...context, topology, router, topicSpace })
   return {
     name: PROTOCOL_NAME,
     components: [topology, streams, forwarders, new DeadLettering(context, topology, router), ...admin.components],
     routes: admin.routes,
-    frontend: createFrontend({ ...context, topology, router, streams, replies, topicSpace: new TopicSpace(context) }),
+    inspector: admin.inspector,
+    frontend: createFrontend({ ...context, topology, router, streams, replies, topicSpace }),
     reportRetentionHolds: (sink) => forwarders.reportRetentionHolds(sink),
     // Leases and exclusive queues belong to the broker's incarnation as sessions do, but do not count in the session statistics.
     sessions: { connected: () => 0, offline: () => 0 },

@@ -6,8 +6,11 @@ import { sectionListenersOf } from '#base/config/listener'
 import type { BrokerServices, Endpoint, Frontend, Protocol } from '#broker'
 import { kafkaConnectionRoutes } from './admin/kafka-connections-admin.ts'
 import { kafkaGroupRoutes } from './admin/kafka-groups-admin.ts'
+import { KafkaInspector } from './admin/kafka-inspector.ts'
+import { kafkaProduceRoute } from './admin/kafka-messages-admin.ts'
 import { kafkaTopicRoutes } from './admin/kafka-topics-admin.ts'
 import { kafkaTransactionRoutes } from './admin/kafka-transactions-admin.ts'
+import { summarize } from './admin/request-summary.ts'
 import { LiveBrokers, servesKafka } from './cluster/live-brokers.ts'
 import { composeRecords } from './compose-records.ts'
 import { KafkaConnection, type KafkaConnectionDeps } from './connection/connection.ts'
@@ -61,8 +64,9 @@ export function kafkaProtocol({ ports, config, shared, meta, engine, nodes, clus
   const shares = new SharePartitions({ ...shareDeps, store: shared.store })
   const groups = composeGroups(context, topics, brokers, { ...records, shares })
   const transactions = composeTransactions(context, topics, groups.deps)
+  const produce = produceService(context, topics, transactions.cluster)
   const services = [
-    produceService(context, topics, transactions.cluster),
+    serve(PRODUCE, (request, call) => produce.answer(request, call), { overlaps: true }),
     ...aclServices(context),
     ...scramServices(context),
     ...quotaServices(context, quotas),
@@ -78,20 +82,22 @@ export function kafkaProtocol({ ports, config, shared, meta, engine, nodes, clus
     components: [topics, quotas, brokers, topicDeps.groupSettings, ...groups.components, ...transactions.components],
     routes: [
       ...kafkaTopicRoutes(topicDeps),
+      kafkaProduceRoute(context, topics, produce),
       ...kafkaGroupRoutes(groups.directory),
       ...kafkaTransactionRoutes(transactions.cluster),
       ...kafkaConnectionRoutes(nodes, shared.connections, NAME),
     ],
-    frontend: servesKafka(context) ? createFrontend(context, brokers, services, quotas) : undefined,
+    frontend: servesKafka(context) ? createFrontend(context, brokers, services, quotas, topics) : undefined,
+    inspector: new KafkaInspector(topics, records.ends, groups.directory),
     recordFormat: new KafkaFormat(context.ports, engine),
     transactionBarrier: transactions.barrier,
     setTopics: (rows) => topics.setMqttTopics(rows),
   }
 }
 
-function produceService({ ports, shared, liveness }: KafkaContext, topics: Topics, cluster: ClusterTransactions): Service {
+function produceService({ ports, shared, liveness }: KafkaContext, topics: Topics, cluster: ClusterTransactions): ProduceService {
   const transactions = { addPartitions: cluster.addPartitions.bind(cluster) }
-  const produce = new ProduceService({
+  return new ProduceService({
     ports,
     store: shared.store,
     topics,
@@ -99,7 +105,6 @@ function produceService({ ports, shared, liveness }: KafkaContext, topics: Topic
     liveness,
     transactions,
   })
-  return serve(PRODUCE, (request, call) => produce.answer(request, call), { overlaps: true })
 }
 
 function createFrontend(
@@ -107,6 +112,7 @@ function createFrontend(
   brokers: LiveBrokers,
   services: readonly Service[],
   quotas: ClientQuotas,
+  topics: Topics,
 ): Frontend {
   const { clock, crash } = ports
   const { scopes, security, refusals, deadlines, connections, memoryBudget } = shared
@@ -141,6 +147,10 @@ function createFrontend(
     responsePool,
     frameMemory: new FramePool(),
     share: new LoopShare(clock),
+    trace: (channel, direction, name, header, body) => {
+      const sink = shared.traces.sinkFor(NAME, channel, header.clientId)
+      if (sink !== undefined) for (const packet of summarize(topics, name, header, body)) sink(direction, packet)
+    },
     dispatcher: new Dispatcher(ports, services, quotas),
     clusterAdmins: () => config().kafka.clusterAdmins,
     allowsPlaintextSecrets: () => config().kafka.plainWithoutTls,

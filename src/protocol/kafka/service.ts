@@ -53,6 +53,8 @@ export interface Caller {
   throttle(durationMs: number): number
   /** Ends the connection once all earlier answers have left, and logs why. */
   close(why: string): void
+  /** A produced record became a dead letter, which Kafka's response cannot say. */
+  onDeadLetter?(problem: string): void
   /** Logs a rejection, at most once a minute per client and message. */
   refused(message: string, fields?: Readonly<Record<string, string | number | undefined>>): void
 }

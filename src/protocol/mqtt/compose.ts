@@ -13,7 +13,6 @@ import {
   type Frontend,
   ListenerTraffic,
   type Protocol,
-  sessionAdminRoutes,
 } from '#broker'
 import { EXPIRY_NEVER } from '#contract/record/session'
 import { Draft, SESSION_SERVICE, SessionTakeovers, takeoverService } from '#messaging'
@@ -67,7 +66,8 @@ export function mqttProtocol(services: BrokerServices): Protocol {
   return {
     name: PROTOCOL_NAME,
     components: [lifecycle],
-    routes: sessionAdminRoutes(services, { sessions, expiry: offlineSessions, traced }),
+    routes: [],
+    sessionAdmin: { sessions, expiry: offlineSessions, traced },
     // A node without the broker role still publishes will messages and expires sessions.
     frontend: services.config().roles.includes('broker') ? createFrontend(services, context) : undefined,
     sessions: { connected: () => sessions.connected, offline: () => offlineSessions.size },

@@ -5,6 +5,7 @@ import type { Component } from '#base/component'
 import { sectionListenersOf } from '#base/config/listener'
 import type { BrokerServices, Endpoint, Protocol } from '#broker'
 import { rocketmqGroupRoutes } from './admin/rocketmq-groups-admin.ts'
+import { RocketmqInspector } from './admin/rocketmq-inspector.ts'
 import { PROTOCOL_NAME, type RocketmqContext } from './context.ts'
 import { composeGroups, type Groups } from './group/compose-groups.ts'
 import type { RocketmqServer } from './server.ts'
@@ -18,6 +19,7 @@ export function rocketmqProtocol(services: BrokerServices): Protocol {
     name: PROTOCOL_NAME,
     components: [namedFilters(context), groups.store, ...components],
     routes: rocketmqGroupRoutes(context, groups),
+    inspector: new RocketmqInspector(context, groups),
     frontend,
     reportRetentionHolds: (sink) => groups.progress.reportRetentionHolds(groups.store.subscriptions(), sink),
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a handler of a MessagingService method sees. It fails by throwing a StatusError or a PlatformError.
-import type { Access, ClientScope } from '#broker'
+import type { Access, ClientScope, Direction } from '#broker'
 import type { Settings } from '#contract/proto/generated/rocketmq'
 import type { MessageCodec, MessageInit } from '#contract/proto/message-codec'
 import { decodeRequest } from './request-limits.ts'
@@ -19,6 +19,8 @@ export interface Caller {
   readonly isOverBudget: boolean
   /** Counts memory against the budget until the call ends, or releases it if negative. Throws a StatusError if there is no room. */
   readonly charge: (bytes: number) => void
+  /** Offers a decoded request or response to the packet traces, and returns it. */
+  readonly trace: <Body>(direction: Direction, body: Body) => Body
   /** Calls the listener when `isClosed` becomes true. Returns a function that removes it. */
   whenClosed(listener: () => void): () => void
 }
@@ -32,6 +34,9 @@ export interface Method {
 /** Answers the settings that a consumer sends on its telemetry stream. `caller` stays open as long as the stream. */
 export type ConsumerSettings = (settings: Settings, caller: Caller) => Promise<MessageInit<Settings>>
 
+const read = <Request>(codec: MessageCodec<Request>, bytes: Buffer, { trace, charge }: Caller): Request =>
+  trace('in', decodeRequest(codec, bytes, charge))
+
 export const unary = <Request, Response>(
   name: string,
   request: MessageCodec<Request>,
@@ -39,7 +44,7 @@ export const unary = <Request, Response>(
   handle: (request: Request, caller: Caller) => Promise<MessageInit<NoInfer<Response>>>,
 ): Method => ({
   name,
-  handle: async (bytes, caller) => [response.encode(await handle(decodeRequest(request, bytes, caller.charge), caller))],
+  handle: async (bytes, caller) => [response.encode(caller.trace('out', await handle(read(request, bytes, caller), caller)))],
 })
 
 /** A method with a response stream, which is sent at once. */
@@ -50,5 +55,6 @@ export const streaming = <Request, Response>(
   handle: (request: Request, caller: Caller) => Promise<readonly MessageInit<NoInfer<Response>>[]>,
 ): Method => ({
   name,
-  handle: async (bytes, caller) => (await handle(decodeRequest(request, bytes, caller.charge), caller)).map(response.encode),
+  handle: async (bytes, caller) =>
+    (await handle(read(request, bytes, caller), caller)).map((part) => response.encode(caller.trace('out', part))),
 })

@@ -24,6 +24,8 @@ const RESOURCE: ResourceKind<Action> = {
     action === 'publish' ? access.mayPublish(name, IMPLIED_QOS, false) : access.maySubscribe(name, IMPLIED_QOS),
 }
 
+export const maySubscribe = (scope: ClientScope, name: string): boolean => scope.may('subscribe', RESOURCE, name)
+
 export function requirePermission(scope: ClientScope, action: Action, name: string): void {
   if (scope.may(action, RESOURCE, name)) return
   scope.countDenial(action)

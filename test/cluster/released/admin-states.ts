@@ -58,17 +58,19 @@ function publisherIdentity(scope: TestScope): StoredState<ServerProcess> {
 }
 
 function chartHistory(): StoredState<ServerProcess> {
-  let first: unknown
-  const stepsOf = async (api: ConnectorApi) => ((await api.ask('GET', '/history?range=5m')) as { data: unknown[] }).data
+  let first: Record<string, unknown> = {}
+  const stepsOf = async (api: ConnectorApi) => ((await api.ask('GET', '/history?range=5m')) as { data: Record<string, unknown>[] }).data
   return {
     what: 'the chart history',
     async write({ httpPort }) {
       const api = await ConnectorApi.login(httpPort)
       await eventually(async () => assert.ok((await stepsOf(api)).length > 2), { intervalMs: 500 })
-      first = (await stepsOf(api))[0]
+      first = (await stepsOf(api))[0] ?? {}
     },
     async read({ httpPort }) {
-      assert.deepEqual((await stepsOf(await ConnectorApi.login(httpPort)))[0], first)
+      const { clients: connections, messagesIn, messagesOut, bytesIn, bytesOut } = first
+      const mqtt = { connections, messagesIn, messagesOut, bytesIn, bytesOut }
+      assert.deepEqual((await stepsOf(await ConnectorApi.login(httpPort)))[0], { total: mqtt, protocols: { mqtt }, ...first })
     },
   }
 }

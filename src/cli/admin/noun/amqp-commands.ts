@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands for AMQP queues, exchanges, bindings, consumers and definitions files.
 import { type Command, columns, command, operand, option, UPLOAD } from '../command.ts'
-import { PAYLOAD } from './client-commands.ts'
+import { ENCODING, MESSAGE, PAYLOAD } from './client-commands.ts'
 
 const QUEUE = operand('QUEUE', 'path.name', 'Name of the queue')
 const EXCHANGE = operand('EXCHANGE', 'path.name', 'Name of the exchange')
@@ -12,6 +12,12 @@ const argumentsOperand = (example: string) => ({
   ...operand('KEY=VALUE...', 'body.arguments', `Arguments, such as ${example}`, 'table'),
   isOptional: true,
 })
+const PUBLISH_OPTIONS = [
+  VHOST,
+  ENCODING,
+  option('header KEY=VALUE', 'body.headers', 'A header; may be repeated', 'table'),
+  option('content-type TYPE', 'body.contentType', 'Content type'),
+]
 const BINDING = {
   operands: [
     operand('EXCHANGE', 'body.source', 'The source exchange'),
@@ -47,6 +53,10 @@ export const AMQP_COMMANDS: readonly Command[] = [
   command('queues create', 'POST /amqp/queues', 'Declare a durable queue: queues create orders x-message-ttl=60000', {
     operands: [{ ...QUEUE, key: 'body.name' }, argumentsOperand('x-queue-type=quorum')],
     options: [VHOST, option('auto-delete', 'body.autoDelete', 'Delete the queue when its last consumer leaves')],
+  }),
+  command('queues publish', 'POST /amqp/queues/{name}/messages', 'Publish a message to a queue', {
+    operands: [QUEUE, MESSAGE],
+    options: PUBLISH_OPTIONS,
   }),
   command('queues peek', 'GET /amqp/queues/{name}/messages', 'Show the next ready messages without consuming them', {
     operands: [QUEUE],
@@ -92,6 +102,10 @@ export const AMQP_COMMANDS: readonly Command[] = [
       option('auto-delete', 'body.autoDelete', 'Delete the exchange when its last binding is removed'),
       option('internal', 'body.internal', 'Accept messages only from other exchanges'),
     ],
+  }),
+  command('exchanges publish', 'POST /amqp/exchanges/{name}/messages', 'Publish a message, and show the queues that it reached', {
+    operands: [EXCHANGE, operand('ROUTING_KEY', 'body.routingKey', 'Routing key'), MESSAGE],
+    options: PUBLISH_OPTIONS,
   }),
   command('exchanges delete', 'DELETE /amqp/exchanges/{name}', 'Delete an exchange and its bindings', {
     operands: [EXCHANGE],

@@ -11,6 +11,14 @@ const FROM_ADDRESS = option('address HOST', 'query.address', 'Only clients that 
 const RETAINED_TOPIC = operand('TOPIC', 'path.topic', 'Topic')
 export const PAYLOAD = option('payload FORM', 'query.payload', 'How payloads are shown', ['auto', 'text', 'json', 'hex', 'base64'])
 
+export const MESSAGE = operand('MESSAGE', 'body.payload', 'Payload')
+export const ENCODING = option('encoding FORM', 'body.payloadEncoding', 'hex or base64 for a payload that is not text', [
+  'plain',
+  'text',
+  'hex',
+  'base64',
+])
+
 const TOPICS = operand('TOPIC', 'query.topic', 'Topic or filter')
 const TIMES = '2026-01-31T09:30:00Z, 2026-01-31 or now-1h'
 const START = option('from START', 'query.from', `newest (default), earliest, an offset, or a time as ${TIMES}`)
@@ -40,7 +48,7 @@ const SESSION_FILTERS = [
 ]
 
 export const CLIENT_COMMANDS: readonly Command[] = [
-  command('clients list', 'GET /clients', 'List connected clients', {
+  command('clients list', 'GET /clients', 'List connected MQTT clients; `connections list` covers all protocols', {
     shows: 'pages',
     options: CLIENT_FILTERS,
     columns: columns(
@@ -83,7 +91,20 @@ export const CLIENT_COMMANDS: readonly Command[] = [
       FROM_ADDRESS,
       option('listener NAME', 'query.listener', 'Only clients of this listener'),
     ],
-    columns: columns('ID id', 'PROTOCOL protocol', 'CLIENT clientId', 'USER username', 'ADDRESS address', 'CONNECTED connectedAt ago'),
+    columns: columns(
+      'ID id',
+      'PROTOCOL protocol',
+      'CLIENT clientId',
+      'USER username',
+      'ADDRESS address',
+      'CONNECTED connectedAt ago',
+      'IN messages.received number',
+      'OUT messages.sent number',
+      'PAUSED paused',
+    ),
+  }),
+  command('connections show', 'GET /connections/{id}', 'Show a connection and what it consumes', {
+    operands: [operand('ID', 'path.id', 'As shown in the list')],
   }),
   command('connections count', 'GET /stats/connections', 'Count open connections by protocol', {
     shows: 'one',
@@ -130,10 +151,17 @@ export const CLIENT_COMMANDS: readonly Command[] = [
 ]
 
 export const DIAGNOSIS_COMMANDS: readonly Command[] = [
-  command('diagnose', 'GET /diagnosis', 'Find out why a client gets no messages of a topic', {
+  command('diagnose', 'GET /diagnosis', 'Find out why a client gets no messages of a topic or queue', {
     shows: 'lines',
-    operands: [operand('CLIENT-ID', 'query.clientId', 'Id of the client'), operand('TOPIC', 'query.topic', 'Topic of the messages')],
-    options: [seconds('How long to listen for messages of the topic')],
+    operands: [
+      operand('CLIENT-ID', 'query.clientId', 'Id of the client or of its connection'),
+      operand('TOPIC', 'query.topic', 'Topic or AMQP queue'),
+    ],
+    options: [
+      seconds('How long to listen for messages of the topic'),
+      option('protocol NAME', 'query.protocol', 'For an id that several protocols use'),
+      option('vhost NAME', 'query.vhost', "Virtual host of the queue (default the client's)"),
+    ],
     columns: columns('_ kind', '_ since ago', '_ text', '_ advice'),
   }),
 ]
@@ -215,7 +243,8 @@ export const EVENT_COMMANDS: readonly Command[] = [
     options: [
       OF_CLIENT,
       FROM_ADDRESS,
-      option('topic FILTER', 'query.topic', 'Only messages whose topic matches'),
+      option('topic FILTER', 'query.topic', 'Only messages whose topic, routing key, exchange or queue matches'),
+      option('protocol NAME', 'query.protocol', 'Only clients of this protocol'),
       option('minutes NUMBER', 'query.minutes', 'Duration of the trace (default 5, at most 60)', 'number'),
       NODE,
     ],
@@ -224,11 +253,13 @@ export const EVENT_COMMANDS: readonly Command[] = [
       'lost lost',
       'no_answer_from_node silentNode',
       'node node',
+      '_ protocol',
       '_ direction',
       '_ clientId',
       '_ packet',
       '_ topic',
       '_ filters',
+      '_ detail',
       'qos qos',
       'id packetId',
       'code reasonCode',
@@ -241,12 +272,12 @@ export const EVENT_COMMANDS: readonly Command[] = [
 
 export const MESSAGE_COMMANDS: readonly Command[] = [
   command('publish', 'POST /publish', 'Publish a message', {
-    operands: [operand('TOPIC', 'body.topic', 'Topic'), operand('MESSAGE', 'body.payload', 'Payload')],
+    operands: [operand('TOPIC', 'body.topic', 'Topic'), MESSAGE],
     options: [
       option('qos QOS', 'body.qos', '0, 1 or 2 (default 0)', 'number'),
       option('retain', 'body.retain', 'Retain the message; an empty payload clears the retained message'),
       option('expiry SECONDS', 'body.expiry', 'Message Expiry Interval', 'number'),
-      option('encoding FORM', 'body.payloadEncoding', 'hex or base64 for a payload that is not text', ['plain', 'text', 'hex', 'base64']),
+      ENCODING,
       option('content-type TYPE', 'body.properties.contentType', 'Content Type'),
       option('response-topic TOPIC', 'body.properties.responseTopic', 'Response Topic'),
       option('correlation-data BASE64', 'body.properties.correlationData', 'Correlation Data'),

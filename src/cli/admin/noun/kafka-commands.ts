@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands for Kafka topics, consumer groups, transactions and connections.
 import { type Command, columns, command, operand, option } from '../command.ts'
+import { ENCODING, MESSAGE } from './client-commands.ts'
 
 const TOPIC = operand('TOPIC', 'path.name', 'Name of the Kafka topic')
 const GROUP = operand('GROUP', 'path.name', 'Id of the consumer group')
@@ -42,6 +43,15 @@ export const KAFKA_COMMANDS: readonly Command[] = [
       'END endOffset number',
       'SIZE bytes bytes',
     ),
+  }),
+  command('kafka-topics produce', 'POST /kafka/topics/{name}/messages', 'Produce a record to a partition', {
+    operands: [TOPIC, MESSAGE],
+    options: [
+      option('partition NUMBER', 'body.partition', 'Partition (default 0)', 'number'),
+      option('record-key TEXT', 'body.key', 'Key of the record'),
+      option('header NAME=VALUE', 'body.headers', 'A header; may be repeated', 'pairs'),
+      ENCODING,
+    ],
   }),
   command('kafka-topics settings', 'GET /kafka/topics/{name}/settings', 'List the settings of a topic that have an effect or were set', {
     operands: [TOPIC],

@@ -104,6 +104,7 @@ export const NODE_COMMANDS: readonly Command[] = [
       'ROLES roles',
       'REASONS reasons',
       'WARNINGS warnings',
+      'ALL_CONNECTIONS totalConnections number',
     ),
   }),
   command('nodes resources', 'GET /nodes', 'List the CPU, memory and disk usage of all nodes', {

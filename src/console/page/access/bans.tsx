@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists, creates and lifts client bans.
-import { segmentOf } from '../../api/admin-api.ts'
+import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { Ban, ListResponse } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { ConfirmedButton } from '../../component/confirmed-button.tsx'
@@ -10,7 +10,7 @@ import { formatTime } from '../../component/format.ts'
 import { type Column, Table } from '../../component/table.tsx'
 import { Outcome } from '../../component/title.tsx'
 import { SHOWN_MAX, TruncationNotice } from '../../component/truncation-notice.tsx'
-import { useActionRunner } from '../../component/use-action-runner.ts'
+import { type ActionRunner, useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
 
 const KINDS = [
@@ -19,20 +19,26 @@ const KINDS = [
   ['address', 'Address or network'],
 ] as const
 
+export const BanFields = () => (
+  <>
+    <Field name="reason" label="Reason" />
+    <Field name="until" label="Until" type="datetime-local" note="Leave empty for a permanent ban" />
+  </>
+)
+
+/** `fields` include those of `BanFields`. */
+export function sendBan(api: AdminApi, actions: ActionRunner, target: Record<'kind' | 'value', string>, fields: FormData): Promise<void> {
+  const until = textIn(fields, 'until')
+  const ban = { ...target, reason: textIn(fields, 'reason') ?? '', ...(until !== undefined && { until: new Date(until).toISOString() }) }
+  return actions.send(api.send('POST', '/bans', ban), `${ban.value} is banned.`)
+}
+
 export function Bans({ api, role }: PageProps) {
   const bans = usePolled('bans', 10_000, () => api.get<ListResponse<Ban>>(`/bans?limit=${SHOWN_MAX}`))
   const actions = useActionRunner(() => bans.refresh())
   const isOperator = hasRole(role, 'operator')
-  const create = (fields: FormData): Promise<unknown> => {
-    const until = textIn(fields, 'until')
-    const ban = {
-      kind: fields.get('kind'),
-      value: fields.get('value'),
-      reason: textIn(fields, 'reason') ?? '',
-      ...(until !== undefined && { until: new Date(until).toISOString() }),
-    }
-    return actions.send(api.send('POST', '/bans', ban), `${ban.value} is banned.`)
-  }
+  const create = (fields: FormData) =>
+    sendBan(api, actions, { kind: String(fields.get('kind')), value: String(fields.get('value')) }, fields)
   const columns: readonly Column<Ban>[] = [
     { title: 'Value', kind: 'name', render: ({ value }) => value },
     { title: 'Type', render: ({ kind }) => KINDS.find(([name]) => name === kind)?.[1] },
@@ -62,8 +68,7 @@ export function Bans({ api, role }: PageProps) {
           <DialogForm text="Add ban" submitLabel="Ban" isPrimary onSend={create}>
             <SelectField name="kind" label="Type" options={KINDS} />
             <Field name="value" label="Value" isRequired />
-            <Field name="reason" label="Reason" />
-            <Field name="until" label="Until" type="datetime-local" note="Leave empty for a permanent ban" />
+            <BanFields />
           </DialogForm>
           <span class="muted">A ban also disconnects matching clients.</span>
         </div>

@@ -114,7 +114,8 @@ const UserForm = ({ isFirst, onSend }: UserFormProps) => (
   </DialogForm>
 )
 
-const CLIENT_LISTENER = /^(mqtt|ws|kafka)/
+/** The admin and cluster ports. Every other listener accepts clients. */
+const INTERNAL_LISTENER = /^(https?|grpc) /
 const LOOPBACK = / (127(\.\d+){3}|\[::1\]|localhost):\d+/
 
 /** Empty state of the user list. Warns if a client listener is reachable from other machines. */
@@ -124,7 +125,7 @@ function NoUsers({ api }: { readonly api: AdminApi }) {
 }
 
 function exposureOf(nodes: readonly ClusterMember[]): string {
-  const listeners = nodes.flatMap(({ addresses = [] }) => addresses).filter((address) => CLIENT_LISTENER.test(address))
+  const listeners = nodes.flatMap(({ addresses = [] }) => addresses).filter((address) => !INTERNAL_LISTENER.test(address))
   const exposed = new Set(listeners.filter((address) => !LOOPBACK.test(address)))
   if (exposed.size > 0)
     return `Other machines can reach ${[...exposed].join(', ')}. Where anonymous clients are allowed, anyone may connect.`

@@ -6,6 +6,7 @@ import { ConfirmedButton } from '../../component/confirmed-button.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { Outcome, Title } from '../../component/title.tsx'
 import { useActionRunner } from '../../component/use-action-runner.ts'
+import { AmqpTestMessage } from '../message/test-message.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { ArgumentsNote } from './arguments.tsx'
@@ -27,6 +28,9 @@ export function ExchangePage({ api, role, route }: PageProps) {
         <a href={linkTo(['exchanges'])}>Exchanges</a>
       </p>
       <Title text={name} note={exchange && `${exchange.type}, ${featuresOf(exchange)}, virtual host ${vhost}`}>
+        {exchange && !exchange.internal && hasRole(role, 'operator') && (
+          <AmqpTestMessage api={api} actions={actions} section="exchanges" to={exchange} />
+        )}
         {exchange && !name.startsWith('amq.') && hasRole(role, 'operator') && (
           <ConfirmedButton
             text="Delete"

@@ -13,6 +13,7 @@ import { Stat } from '../../component/stat.tsx'
 import type { Column } from '../../component/table.tsx'
 import { Outcome, Tabs, Title, tabIn } from '../../component/title.tsx'
 import { type ActionRunner, useActionRunner } from '../../component/use-action-runner.ts'
+import { AmqpTestMessage } from '../message/test-message.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { ArgumentsNote } from './arguments.tsx'
@@ -33,7 +34,11 @@ const CONSUMER_COLUMNS: readonly Column<AmqpConsumer>[] = [
   { title: 'Consumer tag', kind: 'name', render: ({ tag }) => tag },
   { title: 'User', isWide: true, render: ({ username }) => username ?? <span class="muted">anonymous</span> },
   { title: 'Address', isWide: true, render: ({ address }) => address },
-  { title: 'Connection', isWide: true, render: ({ connection, channel }) => `${connection}, channel ${channel}` },
+  {
+    title: 'Connection',
+    isWide: true,
+    render: ({ connection, channel }) => <a href={linkTo(['connections', connection])}>{`${connection}, channel ${channel}`}</a>,
+  },
   { title: 'Prefetch', kind: 'number', render: ({ prefetch }) => (prefetch === 0 ? 'unlimited' : formatCount(prefetch)) },
   { title: 'Unacked', kind: 'number', render: ({ noAck, unacked }) => (noAck ? 'auto-ack' : formatCount(unacked)) },
 ]
@@ -64,9 +69,9 @@ export function QueuePage({ api, role, route }: PageProps) {
           <Tabs path={route.path} params={route.query} tabs={tabs} />
           {tab === 'consumers' && <Consumers api={api} route={route} />}
           {tab === 'bindings' && <Bindings api={api} role={role} route={route} side="queue" />}
-          {/* The key reloads the messages after a purge. */}
+          {/* The key reloads the messages after each action. */}
           {(tab === 'messages' || tab === 'dead-letters') && (
-            <QueueMessages key={`${tab} ${actions.notice}`} api={api} route={route} list={tab} />
+            <QueueMessages key={`${tab} ${actions.count}`} api={api} route={route} list={tab} />
           )}
         </>
       )}
@@ -79,6 +84,7 @@ const noteOf = ({ type, durable, exclusive, autoDelete, vhost }: AmqpQueue): str
 
 const Actions = ({ api, queue, actions }: { readonly api: AdminApi; readonly queue: AmqpQueue; readonly actions: ActionRunner }) => (
   <>
+    <AmqpTestMessage api={api} actions={actions} section="queues" to={queue} />
     {queue.type !== 'stream' && (
       <ConfirmedButton
         text="Purge"

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // Detail page of an MQTT client: connection, session and subscriptions, with actions to disconnect it or end its session.
-import type { TargetedSubmitEvent } from 'preact'
-import { useState } from 'preact/hooks'
 import { segmentOf } from '../../api/admin-api.ts'
 import type { Client, PageResponse, SessionDetail, Subscription } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
@@ -13,7 +11,8 @@ import { Outcome } from '../../component/title.tsx'
 import { useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
-import { Findings } from './findings.tsx'
+import { BanButton } from './ban-button.tsx'
+import { ClientQuestion } from './findings.tsx'
 import { QueuedMessages } from './queued-messages.tsx'
 import { optionsOf } from './subscriptions.tsx'
 
@@ -28,9 +27,7 @@ export function ClientPage({ api, name: clientId, role, route }: PageProps & { r
     api.get<PageResponse<Subscription>>(`/subscriptions?clientId=${encodeURIComponent(clientId)}`),
   )
   const actions = useActionRunner(() => {
-    client.refresh()
-    session.refresh()
-    subscriptions.refresh()
+    for (const polled of [client, session, subscriptions]) polled.refresh()
   })
   const isConnected = client.value !== undefined && client.value !== null
   const isPersistent = client.value?.sessionExpiry !== 0
@@ -64,6 +61,7 @@ export function ClientPage({ api, name: clientId, role, route }: PageProps & { r
                 }
               />
             )}
+            <BanButton api={api} actions={actions} client={client.value ?? { clientId }} />
             {session.value && isPersistent && (
               <ConfirmedButton
                 text="End session"
@@ -77,7 +75,7 @@ export function ClientPage({ api, name: clientId, role, route }: PageProps & { r
       </div>
       <Outcome of={actions} />
       <Failure of={client.failure ?? session.failure ?? subscriptions.failure} />
-      {isGone && <p class="empty">No client with this id is connected, and it has no session.</p>}
+      {isGone && <Absent clientId={clientId} />}
       <div class="columns">
         {client.value && <Connection client={client.value} />}
         <div class="stack">
@@ -85,11 +83,18 @@ export function ClientPage({ api, name: clientId, role, route }: PageProps & { r
           {subscriptions.value && !isGone && <Subscriptions page={subscriptions.value} />}
         </div>
       </div>
-      <DiagnosisForm api={api} clientId={clientId} />
+      <ClientQuestion api={api} clientId={clientId} protocol={isGone ? undefined : 'mqtt'} />
       {(session.value?.waiting.messages ?? 0) > 0 && <QueuedMessages api={api} route={route} clientId={clientId} />}
     </>
   )
 }
+
+const Absent = ({ clientId }: { readonly clientId: string }) => (
+  <p class="empty">
+    No MQTT client with this id is connected, and it has no session.{' '}
+    <a href={linkTo(['clients'], new URLSearchParams({ text: clientId }))}>Search all protocols</a>
+  </p>
+)
 
 const Connection = ({ client }: { readonly client: Client }) => (
   <section class="panel">
@@ -152,26 +157,3 @@ const Subscriptions = ({ page }: { readonly page: PageResponse<Subscription> }) 
     </ul>
   </section>
 )
-
-/** The delivery diagnosis form, with the client id fixed. */
-function DiagnosisForm({ api, clientId }: Pick<PageProps, 'api'> & { readonly clientId: string }) {
-  const [topic, setTopic] = useState('')
-  const submit = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
-    event.preventDefault()
-    setTopic(String(new FormData(event.currentTarget).get('topic')).trim())
-  }
-  return (
-    <>
-      <form class="panel question" onSubmit={submit}>
-        <label class="field">
-          <span>Why does this client receive no messages on this topic?</span>
-          <input name="topic" placeholder="plant/line1" required autocapitalize="none" autocomplete="off" spellcheck={false} />
-        </label>
-        <button type="submit" class="main">
-          Diagnose
-        </button>
-      </form>
-      {topic !== '' && <Findings key={topic} api={api} clientId={clientId} topic={topic} />}
-    </>
-  )
-}

@@ -6,11 +6,13 @@ import { type ListFilter, usePagedList } from '../../api/use-paged-list.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { formatCount, formatRate, formatSince } from '../../component/format.ts'
 import { List } from '../../component/list.tsx'
+import { protocolLabel } from '../../component/protocol.ts'
 import { FilterSelect, Search, searchTextOf } from '../../component/search.tsx'
 import type { Column } from '../../component/table.tsx'
 import { Title } from '../../component/title.tsx'
 import type { PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
+import { nameOf } from './connection.tsx'
 
 const PATH = ['clients']
 const COLUMNS: readonly Column<Client>[] = [
@@ -34,16 +36,24 @@ const COLUMNS: readonly Column<Client>[] = [
 ]
 
 const CONNECTION_COLUMNS: readonly Column<Connection>[] = [
-  { title: 'Client id', kind: 'name', render: ({ clientId }) => clientId ?? <span class="muted">none</span> },
+  {
+    title: 'Client id',
+    kind: 'name',
+    render: (connection) => (
+      <a href={linkTo(['connections', connection.id])} title={nameOf(connection)}>
+        {nameOf(connection)}
+      </a>
+    ),
+  },
   { title: 'User', isWide: true, render: ({ username }) => username ?? <span class="muted">none</span> },
-  { title: 'Address', render: ({ address }) => address },
+  { title: 'Address', isWide: true, render: ({ address }) => address },
   { title: 'Connected', render: ({ connectedAt }) => formatSince(connectedAt) },
   { title: 'Listener', isWide: true, render: ({ listener }) => listener },
+  { title: 'Total in', kind: 'number', render: ({ messages }) => (messages ? formatCount(messages.received) : '–') },
+  { title: 'Total out', kind: 'number', render: ({ messages }) => (messages ? formatCount(messages.sent) : '–') },
   { title: 'Node', kind: 'number', isWide: true, render: ({ node }) => node },
 ]
 const POLL_MS = 5000
-
-const labelOf = (protocol: string): string => (protocol === 'mqtt' ? 'MQTT' : protocol.charAt(0).toUpperCase() + protocol.slice(1))
 
 /** A page cursor belongs to one table, so turning a page also selects the protocol of that table. */
 function withProtocol(query: URLSearchParams, protocol: string): URLSearchParams {
@@ -66,7 +76,8 @@ export function ClientsPage({ api, route: { query } }: PageProps) {
   const isShown = (protocol: string): boolean => selected === undefined || selected === protocol
   const others = Object.keys(counts).filter((protocol) => protocol !== 'mqtt' && (counts[protocol] !== 0 || protocol === selected))
   const total = others.reduce((sum, protocol) => sum + (counts[protocol] ?? 0), mqttCount)
-  const choices = ['mqtt', ...others].map((protocol) => [protocol, labelOf(protocol)] as const)
+  const showsMqtt = selected === 'mqtt' || (selected === undefined && (mqttCount > 0 || others.length === 0))
+  const choices = ['mqtt', ...others].map((protocol) => [protocol, protocolLabel(protocol)] as const)
   return (
     <>
       <Title text="Clients" note={page.value && `${formatCount(total)} connected`} />
@@ -84,14 +95,18 @@ export function ClientsPage({ api, route: { query } }: PageProps) {
           <FilterSelect path={PATH} params={query} name="protocol" label="Protocol" options={[['', 'All protocols'], ...choices]} />
         )}
       </Search>
-      {others.length > 0 && isShown('mqtt') && <h2>MQTT</h2>}
-      {isShown('mqtt') && (
+      {others.length > 0 && showsMqtt && <h2>MQTT</h2>}
+      {showsMqtt && (
         <List
           label="Clients"
           page={page}
           keyOf={({ clientId }) => clientId}
           columns={COLUMNS}
-          empty={mqttCount === 0 ? 'No client is connected.' : 'No connected client matches. Offline clients are listed under Sessions.'}
+          empty={
+            mqttCount === 0
+              ? `No ${others.length > 0 ? 'MQTT ' : ''}client is connected.`
+              : 'No connected client matches. Offline clients are listed under Sessions.'
+          }
           path={PATH}
           params={withProtocol(query, 'mqtt')}
         />
@@ -114,9 +129,9 @@ function Connections({ api, protocol, filter, query }: ConnectionsProps) {
   const page = usePagedList<Connection>(api, '/connections', { ...filter, protocol }, query)
   return (
     <>
-      <h2>{labelOf(protocol)}</h2>
+      <h2>{protocolLabel(protocol)}</h2>
       <List
-        label={`${labelOf(protocol)} connections`}
+        label={`${protocolLabel(protocol)} connections`}
         page={page}
         keyOf={({ id }) => id}
         columns={CONNECTION_COLUMNS}

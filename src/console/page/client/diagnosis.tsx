@@ -3,35 +3,23 @@
 import type { TargetedSubmitEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import { type AdminApi, queryOf } from '../../api/admin-api.ts'
-import type { Client, PageResponse } from '../../api/types.ts'
-import { textIn } from '../../component/dialog-form.tsx'
+import type { Connection, PageResponse } from '../../api/types.ts'
+import { SelectField, textIn } from '../../component/dialog-form.tsx'
+import { PROTOCOLS } from '../../component/protocol.ts'
 import { Title } from '../../component/title.tsx'
-import { hasRole, type PageProps } from '../page.ts'
+import type { PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { Findings } from './findings.tsx'
 
-export function DiagnosisPage({ api, route: { query }, role }: PageProps) {
+export function DiagnosisPage({ api, route: { query } }: PageProps) {
   const clientId = query.get('client') ?? ''
   const topic = query.get('topic') ?? ''
+  const protocol = query.get('protocol') ?? undefined
   return (
     <>
-      <Title text="Why no messages?" note="Diagnose why a client receives no messages on a topic" />
-      <DiagnosisForm key={`${clientId}\0${topic}`} api={api} clientId={clientId} topic={topic} />
-      {clientId !== '' && topic !== '' && (
-        <>
-          <Findings key={`${clientId}\0${topic}`} api={api} clientId={clientId} topic={topic} />
-          <p class="muted">
-            See also: <a href={linkTo(['clients', clientId])}>the client</a>, <a href={linkTo(['topics', topic])}>messages on the topic</a>,{' '}
-            <a href={linkTo(['subscriptions'], new URLSearchParams({ text: topic }))}>other subscribers</a>
-            {hasRole(role, 'operator') && (
-              <>
-                , <a href={linkTo(['trace'], new URLSearchParams({ clientId }))}>a live packet trace</a>
-              </>
-            )}
-            .
-          </p>
-        </>
-      )}
+      <Title text="Why no messages?" note="Diagnose why a client receives no messages on a topic or queue" />
+      <DiagnosisForm key={`form ${query}`} api={api} clientId={clientId} topic={topic} protocol={protocol} />
+      {clientId !== '' && topic !== '' && <Findings key={String(query)} api={api} clientId={clientId} topic={topic} protocol={protocol} />}
     </>
   )
 }
@@ -40,27 +28,29 @@ interface DiagnosisFormProps {
   readonly api: AdminApi
   readonly clientId: string
   readonly topic: string
+  readonly protocol: string | undefined
 }
 
 const SUGGESTIONS_MAX = 20
 
-function DiagnosisForm({ api, clientId, topic }: DiagnosisFormProps) {
+function DiagnosisForm({ api, clientId, topic, protocol }: DiagnosisFormProps) {
   const [suggestions, setSuggestions] = useState<readonly string[]>([])
   const suggest = async (text: string): Promise<void> => {
-    const page = await api.get<PageResponse<Client>>(`/clients${queryOf({ clientId: text, limit: SUGGESTIONS_MAX })}`)
-    setSuggestions(page.data.map((client) => client.clientId))
+    const page = await api.get<PageResponse<Connection>>(`/connections${queryOf({ clientId: text, limit: SUGGESTIONS_MAX })}`)
+    setSuggestions([...new Set(page.data.flatMap((row) => row.clientIds ?? (row.clientId || row.id)))])
   }
   const submit = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
     event.preventDefault()
     const fields = new FormData(event.currentTarget)
     // The client id is not trimmed: trailing whitespace may be the cause.
     const params = { client: String(fields.get('client')), topic: textIn(fields, 'topic') ?? '' }
-    location.hash = linkTo(['diagnosis'], new URLSearchParams(params))
+    const chosen = textIn(fields, 'protocol')
+    location.hash = linkTo(['diagnosis'], new URLSearchParams({ ...params, ...(chosen && { protocol: chosen }) }))
   }
   return (
     <form class="panel question" onSubmit={submit}>
       <label class="field">
-        <span>Client id</span>
+        <span>Client id or connection</span>
         <input
           name="client"
           list="client-ids"
@@ -78,7 +68,7 @@ function DiagnosisForm({ api, clientId, topic }: DiagnosisFormProps) {
         </datalist>
       </label>
       <label class="field">
-        <span>Topic</span>
+        <span>Topic or queue</span>
         <input
           name="topic"
           defaultValue={topic}
@@ -89,6 +79,7 @@ function DiagnosisForm({ api, clientId, topic }: DiagnosisFormProps) {
           spellcheck={false}
         />
       </label>
+      <SelectField name="protocol" label="Protocol" options={[['', 'Detect'], ...PROTOCOLS]} value={protocol ?? ''} />
       <button type="submit" class="main">
         Diagnose
       </button>

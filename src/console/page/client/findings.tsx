@@ -1,22 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs a delivery diagnosis and lists the broker's findings, causes first.
+import type { TargetedSubmitEvent } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { type AdminApi, queryOf } from '../../api/admin-api.ts'
 import type { Diagnosis, Finding } from '../../api/types.ts'
 import { Failure } from '../../component/failure.tsx'
 import { formatSince, formatTime } from '../../component/format.ts'
 import { MissingNodes } from '../../component/missing-nodes.tsx'
+import { protocolLabel } from '../../component/protocol.ts'
+import { linkTo } from '../route.ts'
 
 interface FindingsProps {
   readonly api: AdminApi
   readonly clientId: string
   readonly topic: string
+  readonly protocol: string | undefined
 }
 
 /** Long enough to observe devices that publish only occasionally. */
 const LONG_SECONDS = 15
 
-export function Findings({ api, clientId, topic }: FindingsProps) {
+export function Findings({ api, clientId, topic, protocol }: FindingsProps) {
   const [request, setRequest] = useState({ seconds: 1, times: 0 })
   const [diagnosis, setDiagnosis] = useState<Diagnosis>()
   const [failure, setFailure] = useState<Error>()
@@ -26,7 +30,7 @@ export function Findings({ api, clientId, topic }: FindingsProps) {
     const diagnose = async (): Promise<void> => {
       setBusy(true)
       try {
-        const found = await api.get<Diagnosis>(`/diagnosis${queryOf({ clientId, topic, seconds: request.seconds })}`)
+        const found = await api.get<Diagnosis>(`/diagnosis${queryOf({ clientId, topic, protocol, seconds: request.seconds })}`)
         if (isCancelled) return
         setDiagnosis(found)
         setFailure(undefined)
@@ -39,7 +43,7 @@ export function Findings({ api, clientId, topic }: FindingsProps) {
     return () => {
       isCancelled = true
     }
-  }, [clientId, topic, request])
+  }, [clientId, topic, protocol, request])
   const listenFor = (seconds: number): void => setRequest(({ times }) => ({ seconds, times: times + 1 }))
 
   return (
@@ -52,6 +56,7 @@ export function Findings({ api, clientId, topic }: FindingsProps) {
           <FindingRow key={finding.code + finding.text} finding={finding} />
         ))}
       </ul>
+      {diagnosis && <Related {...diagnosis.meta} clientId={clientId} topic={topic} />}
       <div class="choices">
         <button type="button" disabled={isBusy} onClick={() => listenFor(LONG_SECONDS)}>
           Listen for {LONG_SECONDS} seconds
@@ -61,6 +66,27 @@ export function Findings({ api, clientId, topic }: FindingsProps) {
         </button>
       </div>
     </section>
+  )
+}
+
+function Related({ protocol = 'mqtt', clientId, topic }: Omit<FindingsProps, 'api'>) {
+  const search = (section: string, text: string): string => linkTo([section], new URLSearchParams({ text }))
+  const connections = /^\d+-\d+$/.test(clientId) ? linkTo(['connections', clientId]) : search('clients', clientId)
+  return (
+    <p class="muted">
+      See also: <a href={protocol === 'mqtt' ? linkTo(['clients', clientId]) : connections}>the {protocolLabel(protocol)} client</a>,{' '}
+      {protocol === 'amqp' ? (
+        <a href={search('queues', topic)}>the queue</a>
+      ) : (
+        <a href={linkTo([protocol === 'kafka' ? 'kafka-topics' : 'topics', topic])}>the topic</a>
+      )}
+      {protocol === 'mqtt' && (
+        <>
+          , <a href={search('subscriptions', topic)}>other subscribers</a>
+        </>
+      )}
+      .
+    </p>
   )
 }
 
@@ -92,5 +118,35 @@ function FindingRow({ finding: { kind, text, advice, since } }: { readonly findi
         {advice !== undefined && <p class="advice">{advice}</p>}
       </div>
     </li>
+  )
+}
+
+/** The delivery diagnosis form, with the client id fixed. */
+export function ClientQuestion({ api, clientId, protocol }: Omit<FindingsProps, 'topic'>) {
+  const [topic, setTopic] = useState('')
+  const submit = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
+    event.preventDefault()
+    setTopic(String(new FormData(event.currentTarget).get('topic')).trim())
+  }
+  return (
+    <>
+      <form class="panel question" onSubmit={submit}>
+        <label class="field">
+          <span>Why does this client receive no messages on this {protocol === 'amqp' ? 'queue' : 'topic'}?</span>
+          <input
+            name="topic"
+            placeholder={protocol === 'mqtt' ? 'plant/line1' : 'orders'}
+            required
+            autocapitalize="none"
+            autocomplete="off"
+            spellcheck={false}
+          />
+        </label>
+        <button type="submit" class="main">
+          Diagnose
+        </button>
+      </form>
+      {topic !== '' && <Findings key={topic} api={api} clientId={clientId} topic={topic} protocol={protocol} />}
+    </>
   )
 }

@@ -12,6 +12,7 @@ import { type Column, Table } from '../../component/table.tsx'
 import { Outcome, Tabs, Title, tabIn } from '../../component/title.tsx'
 import { type ActionRunner, useActionRunner } from '../../component/use-action-runner.ts'
 import { MessageBrowser } from '../message/message-browser.tsx'
+import { KafkaTestMessage } from '../message/test-message.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { KafkaGroupList } from './kafka-groups.tsx'
@@ -95,7 +96,8 @@ interface TopicProps {
   readonly topic: KafkaTopic
 }
 
-function Actions({ api, topic: { name, partitions, settings }, actions }: TopicProps & { readonly actions: ActionRunner }) {
+function Actions({ api, topic, actions }: TopicProps & { readonly actions: ActionRunner }) {
+  const { name, partitions, settings } = topic
   const alter = (fields: FormData): Promise<void> => {
     const unset = Object.fromEntries(Object.keys(settings).map((setting) => [setting, null]))
     return actions.send(api.send('PATCH', pathOf(name), { settings: { ...unset, ...settingsIn(fields) } }), 'The settings were saved.')
@@ -104,6 +106,7 @@ function Actions({ api, topic: { name, partitions, settings }, actions }: TopicP
     actions.send(api.send('PATCH', pathOf(name), { partitions: Number(fields.get('partitions')) }), 'The partitions were added.')
   return (
     <>
+      <KafkaTestMessage api={api} actions={actions} topic={topic} />
       <DialogForm text="Change settings" submitLabel="Change" onSend={alter}>
         <TextAreaField
           name="settings"

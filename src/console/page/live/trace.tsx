@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Live trace of MQTT packets, filtered by client id, address or topic.
+// Live trace of packets, filtered by client id, address, topic or protocol.
 import type { TargetedSubmitEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import { queryOf } from '../../api/admin-api.ts'
 import type { Payload, TracedPacket } from '../../api/types.ts'
 import { useEventStream } from '../../api/use-event-stream.ts'
-import { textIn } from '../../component/dialog-form.tsx'
+import { SelectField, textIn } from '../../component/dialog-form.tsx'
 import { formatClock } from '../../component/format.ts'
 import { PayloadLine } from '../../component/payload.tsx'
+import { PROTOCOLS, protocolLabel } from '../../component/protocol.ts'
 import { Title } from '../../component/title.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
@@ -19,6 +20,7 @@ export function TracePage({ api, role, route: { query } }: PageProps) {
     clientId: query.get('clientId') ?? undefined,
     address: query.get('address') ?? undefined,
     topic: query.get('topic') ?? undefined,
+    protocol: query.get('protocol') ?? undefined,
   }
   const hasFilter = Object.values(filter).some((value) => value !== undefined)
   const isAllowed = hasRole(role, 'operator')
@@ -26,7 +28,7 @@ export function TracePage({ api, role, route: { query } }: PageProps) {
   const start = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
     event.preventDefault()
     const fields = new FormData(event.currentTarget)
-    const given = ['clientId', 'address', 'topic'].flatMap((name) => {
+    const given = Object.keys(filter).flatMap((name) => {
       const text = textIn(fields, name)
       return text === undefined ? [] : [[name, text]]
     })
@@ -35,11 +37,12 @@ export function TracePage({ api, role, route: { query } }: PageProps) {
   if (!isAllowed) return <p class="empty">Tracing requires the operator role.</p>
   return (
     <>
-      <Title text="Trace" note="Shows live packets for 5 minutes. Passwords and will messages are omitted" />
+      <Title text="Trace" note="Shows live packets for 5 minutes. Credentials and will messages are omitted" />
       <form key={String(query)} class="panel question" onSubmit={start}>
         <TraceField name="clientId" label="Client id" value={filter.clientId} />
         <TraceField name="address" label="Address" value={filter.address} />
-        <TraceField name="topic" label="Topic or filter" value={filter.topic} />
+        <TraceField name="topic" label="Topic, queue or exchange" value={filter.topic} />
+        <SelectField name="protocol" label="Protocol" options={[['', 'All'], ...PROTOCOLS]} value={filter.protocol ?? ''} />
         <button type="submit" class="main">
           Trace
         </button>
@@ -82,13 +85,16 @@ function Packet({ packet }: { readonly packet: TracedPacket }) {
             </span>{' '}
             {packet.packet}
           </span>
-          <span>{clientId}</span>
+          <span class="client" title={clientId}>
+            <span class="muted">{protocolLabel(packet.protocol ?? 'mqtt')}</span> {clientId || packet.address}
+          </span>
           <span class="rest">
             {(topic ?? filters) !== undefined && <code>{topic ?? filters?.join(', ')}</code>}{' '}
             <span class="muted">
               {[
                 qos !== undefined && `QoS ${qos}`,
                 packetId !== undefined && `id ${packetId}`,
+                packet.detail ?? false,
                 packet.duplicate === true && 'duplicate',
                 packet.retain === true && 'retained',
                 ...codes.map((code) => `code 0x${code.toString(16).padStart(2, '0')}`),

@@ -43,11 +43,20 @@ const alertOfAlarm = ({ node, severity, message, raisedAt }: Alarm): Alert => ({
   since: raisedAt,
 })
 
-/** A node repeats its alarms as warnings, prefixed with a component name; those duplicates are skipped. */
+const ALARM_PREFIX = 'alarms: '
+const withoutNumbers = (text: string): string => text.replace(/\d[\d.,]*/g, '')
+
+/**
+ * A node repeats its alarms as warnings, and an alarm may quote the warning of a component. The texts are read at different moments and
+ * contain changing figures, so repeats are recognized by their prefix and their wording.
+ */
 function alertsOfNode({ nodeId: node, answers, reasons = [], warnings = [] }: ClusterMember, alarms: readonly Alarm[]): readonly Alert[] {
   if (!answers) return [{ node, colour: 'bad', text: 'is unreachable' }]
+  const repeated = warnings.filter((warning) => warning.startsWith(ALARM_PREFIX))
   const isAlarm = (warning: string): boolean =>
-    alarms.some((alarm) => alarm.node === node && alarm.message.includes(warning.replace(/^[^:]*: /, '')))
+    repeated.includes(warning)
+      ? alarms.some((alarm) => alarm.node === node)
+      : repeated.some((text) => withoutNumbers(text).includes(withoutNumbers(warning.replace(/^[^:]*: /, ''))))
   return [
     ...reasons.map((text) => ({ node, colour: 'bad', text }) as const),
     ...warnings.filter((text) => !isAlarm(text)).map((text) => ({ node, colour: 'warn', text }) as const),

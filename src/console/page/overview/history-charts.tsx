@@ -1,34 +1,70 @@
 // SPDX-License-Identifier: Apache-2.0
 // Charts of the history that the nodes record, and the selector of their time range.
 import { type AdminApi, queryOf } from '../../api/admin-api.ts'
-import type { History, HistoryPoint } from '../../api/types.ts'
+import type { History, HistoryPoint, ProtocolTraffic } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { Failure } from '../../component/failure.tsx'
 import { formatBytes, formatPercent, formatRate } from '../../component/format.ts'
+import { inProtocolOrder, protocolLabel, protocolRank } from '../../component/protocol.ts'
 import { RateChart } from '../../component/rate-chart.tsx'
 import { FilterSelect } from '../../component/search.tsx'
 import type { PageRoute } from '../route.ts'
 
-type Series = Exclude<keyof HistoryPoint, 'time'>
+interface Series {
+  readonly name: string
+  readonly colour?: number
+  readonly read: (point: HistoryPoint) => number
+}
 
 interface Chart {
   readonly title: string
-  /** By legend label. */
-  readonly lines: Readonly<Record<string, Series>>
+  readonly lines: (points: readonly HistoryPoint[]) => readonly Series[]
   readonly format: (value: number) => string
   readonly unitBase?: number
 }
 
+/** `lines` are by legend label. */
+const fixed =
+  (lines: Readonly<Record<string, Series['read']>>): Chart['lines'] =>
+  () =>
+    Object.entries(lines).map(([name, read]) => ({ name, read }))
+
+/** A line for each protocol that was active in the time range. */
+const byProtocol =
+  (figure: keyof ProtocolTraffic): Chart['lines'] =>
+  (points) =>
+    inProtocolOrder(points.flatMap(({ protocols }) => Object.keys(protocols).filter((name) => protocols[name]?.[figure] !== 0))).map(
+      (name) => ({
+        name: protocolLabel(name),
+        colour: protocolRank(name),
+        read: ({ protocols }) => protocols[name]?.[figure] ?? 0,
+      }),
+    )
+
+const TOTAL_COLOUR = 7
 const BYTES = { format: formatBytes, unitBase: 1024 }
 export const TRAFFIC_CHARTS: readonly Chart[] = [
-  { title: 'Messages per second', lines: { in: 'messagesIn', out: 'messagesOut', dropped: 'messagesDropped' }, format: formatRate },
-  { title: 'Data per second', lines: { in: 'bytesIn', out: 'bytesOut' }, ...BYTES },
+  {
+    title: 'Messages per second',
+    lines: fixed({ in: ({ total }) => total.messagesIn, out: ({ total }) => total.messagesOut, dropped: (point) => point.messagesDropped }),
+    format: formatRate,
+  },
+  { title: 'Data per second', lines: fixed({ in: ({ total }) => total.bytesIn, out: ({ total }) => total.bytesOut }), ...BYTES },
+  { title: 'Messages in by protocol', lines: byProtocol('messagesIn'), format: formatRate },
+  { title: 'Messages out by protocol', lines: byProtocol('messagesOut'), format: formatRate },
 ]
 export const RESOURCE_CHARTS: readonly Chart[] = [
-  { title: 'CPU', lines: { 'of one core': 'cpuPercent' }, format: formatPercent },
-  { title: 'Memory', lines: { resident: 'memoryBytes' }, ...BYTES },
-  { title: 'Disk', lines: { used: 'diskUsedBytes' }, ...BYTES },
-  { title: 'Clients', lines: { connected: 'clients' }, format: formatRate },
+  { title: 'CPU', lines: fixed({ 'of one core': (point) => point.cpuPercent }), format: formatPercent },
+  { title: 'Memory', lines: fixed({ resident: (point) => point.memoryBytes }), ...BYTES },
+  { title: 'Disk', lines: fixed({ used: (point) => point.diskUsedBytes }), ...BYTES },
+  {
+    title: 'Connections',
+    lines: (points) => [
+      { name: 'connected', colour: TOTAL_COLOUR, read: ({ total }) => total.connections },
+      ...byProtocol('connections')(points),
+    ],
+    format: formatRate,
+  },
 ]
 
 const RANGES = [
@@ -58,14 +94,17 @@ export function HistoryCharts({ api, route, charts, node }: HistoryChartsProps) 
   return (
     <>
       <Failure of={failure} />
-      <div class="columns">
+      <div class="columns pairs">
         {charts.map(({ title, lines, ...scale }) => (
           <section key={title} class="panel" aria-label={title}>
             <h2>{title}</h2>
             <RateChart
               {...scale}
               intervalMs={history?.meta.stepMs ?? 0}
-              lines={Object.entries(lines).map(([name, series]) => ({ name, values: steps.map((point) => point?.[series]) }))}
+              lines={lines(history?.data ?? []).map(({ read, ...line }) => ({
+                ...line,
+                values: steps.map((point) => point && read(point)),
+              }))}
             />
           </section>
         ))}

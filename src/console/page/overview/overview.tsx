@@ -13,6 +13,7 @@ import { linkTo, type PageRoute } from '../route.ts'
 import { Alerts } from './alarms.tsx'
 import { HistoryCharts, RangeSelect, TRAFFIC_CHARTS } from './history-charts.tsx'
 import { NodeCards } from './nodes.tsx'
+import { ProtocolTable } from './protocols.tsx'
 
 interface OverviewProps {
   readonly api: AdminApi
@@ -47,6 +48,7 @@ export function OverviewPage({ api, route, traffic }: OverviewProps) {
       <MissingNodes nodes={traffic.value?.stats.meta?.missingNodes} />
       <Alerts alarms={alarms.value ?? NO_ALARMS} nodes={members} />
       {traffic.value && <TrafficFigures {...traffic.value} />}
+      {traffic.value && <ProtocolTable {...traffic.value} />}
       {traffic.value && <HistoryCharts api={api} route={route} charts={TRAFFIC_CHARTS} />}
       {members.length > 0 && <NodeCards nodes={members} />}
       <div class="columns">
@@ -71,14 +73,14 @@ function Health({ nodes, alarms }: { readonly nodes: readonly ClusterMember[]; r
 function TrafficFigures({ stats, rates: now }: Traffic) {
   return (
     <dl class="figures">
-      <Stat name="Clients" value={<a href={linkTo(['clients'])}>{formatCount(stats.clients)}</a>} />
-      <Stat name="Messages in" value={now && formatRate(now.messagesIn)} unit="/s" />
-      <Stat name="Messages out" value={now && formatRate(now.messagesOut)} unit="/s" />
-      <Stat name="Dropped" value={now && formatRate(now.dropped)} unit="/s" isBad={(now?.dropped ?? 0) > 0} />
+      <Stat name="Connections" value={<a href={linkTo(['clients'])}>{formatCount(stats.total.connections)}</a>} />
+      <Stat name="Messages in" value={now && formatRate(now.total.messagesIn)} unit="/s" />
+      <Stat name="Messages out" value={now && formatRate(now.total.messagesOut)} unit="/s" />
+      <Stat name="MQTT dropped" value={now && formatRate(now.dropped)} unit="/s" isBad={(now?.dropped ?? 0) > 0} />
       {stats.latency && (
         <>
-          <LatencyStat name="Ack latency" latency={stats.latency.acknowledged} />
-          <LatencyStat name="Delivery latency" latency={stats.latency.delivered} />
+          <LatencyStat name="MQTT ack latency" latency={stats.latency.acknowledged} />
+          <LatencyStat name="MQTT delivery latency" latency={stats.latency.delivered} />
         </>
       )}
     </dl>
@@ -97,12 +99,12 @@ const Totals = ({ stats }: { readonly stats: Stats }) => (
     <h2>Totals</h2>
     <PropertyList
       rows={[
-        ['Sessions', formatCount(stats.sessions), 'including offline sessions'],
-        ['Subscriptions', formatCount(stats.subscriptions), 'of connected clients'],
+        ['MQTT sessions', formatCount(stats.sessions), 'including offline sessions'],
+        ['MQTT subscriptions', formatCount(stats.subscriptions), 'of connected clients'],
         ['Retained messages', formatCount(stats.retained)],
-        ['Messages in', formatCount(stats.messages.received), 'since startup'],
-        ['Messages out', formatCount(stats.messages.sent), 'since startup'],
-        ['Messages dropped', formatCount(stats.messages.dropped), 'since startup'],
+        ['Messages in', formatCount(stats.total.messagesIn), 'since startup'],
+        ['Messages out', formatCount(stats.total.messagesOut), 'since startup'],
+        ['MQTT dropped', formatCount(stats.messages.dropped), 'since startup'],
       ]}
     />
   </section>

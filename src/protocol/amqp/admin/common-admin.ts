@@ -9,12 +9,16 @@ import { AmqpError } from '../codec/amqp-error.ts'
 import { tableToJson } from '../codec/field-json.ts'
 import { SHORT_STRING_BYTES_MAX } from '../codec/short-string.ts'
 import type { AmqpContext } from '../context.ts'
+import type { Router } from '../routing/router.ts'
+import type { TopicSpace } from '../topic/topic-space.ts'
 import type { Declaration } from '../topology/model.ts'
 import type { Topology } from '../topology/topology.ts'
 import { sortKey } from './page.ts'
 
 export interface AdminDeps extends AmqpContext {
   readonly topology: Topology
+  readonly router: Router
+  readonly topicSpace: TopicSpace
   /** The event-loop budget of all scans. */
   readonly share: LoopShare
 }

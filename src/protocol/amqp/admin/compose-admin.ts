@@ -4,8 +4,7 @@ import { z } from 'zod'
 import { LoopShare } from '#base/async/loop-share'
 import type { Protocol } from '#broker'
 import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, route } from '#contract/http/route'
-import type { AmqpContext } from '../context.ts'
-import type { Topology } from '../topology/topology.ts'
+import { AmqpInspector } from './amqp-inspector.ts'
 import { bindingRoutes } from './bindings-admin.ts'
 import { type AdminDeps, COUNT, guarded, knownVhosts, READ } from './common-admin.ts'
 import { consumerRoute } from './consumers-admin.ts'
@@ -13,6 +12,7 @@ import { exportRoute } from './definitions/export-admin.ts'
 import { importRoute } from './definitions/import-admin.ts'
 import { exchangeRoutes } from './exchanges-admin.ts'
 import { deadLetterRoutes, messageRoutes } from './messages-admin.ts'
+import { publishRoutes } from './publish-admin.ts'
 import { QueueMetrics } from './queue-metrics.ts'
 import { queueRoutes } from './queues-admin.ts'
 
@@ -20,6 +20,7 @@ const ROUTES = [
   vhostRoute,
   queueRoutes,
   messageRoutes,
+  publishRoutes,
   deadLetterRoutes,
   exchangeRoutes,
   bindingRoutes,
@@ -29,9 +30,13 @@ const ROUTES = [
 ]
 const VHOST = z.object({ name: z.string(), queues: COUNT }).meta({ id: 'AmqpVhost' })
 
-export function composeAdmin(context: AmqpContext, topology: Topology): Pick<Protocol, 'components' | 'routes'> {
-  const deps: AdminDeps = { ...context, topology, share: new LoopShare(context.ports.clock) }
-  return { components: [new QueueMetrics(deps)], routes: ROUTES.flatMap((create) => create(deps)).map((one) => guarded(deps, one)) }
+export function composeAdmin(context: Omit<AdminDeps, 'share'>): Required<Pick<Protocol, 'components' | 'routes' | 'inspector'>> {
+  const deps: AdminDeps = { ...context, share: new LoopShare(context.ports.clock) }
+  return {
+    components: [new QueueMetrics(deps)],
+    inspector: new AmqpInspector(deps),
+    routes: ROUTES.flatMap((create) => create(deps)).map((one) => guarded(deps, one)),
+  }
 }
 
 function vhostRoute(deps: AdminDeps): ApiRoute {

@@ -132,7 +132,7 @@ function listRoute(deps: AdminDeps): ApiRoute {
 
 export const depthOf = ({ ready, leased, deadLetters }: QueueStats): number => ready + leased + deadLetters
 
-async function describe(deps: AdminDeps, queue: Queue): Promise<z.input<typeof QUEUE>> {
+export async function describe(deps: AdminDeps, queue: Queue): Promise<z.input<typeof QUEUE>> {
   const timeout = (): Error => new PlatformError(ERROR_CODES.notReady, 'the log does not respond')
   try {
     return queueJson(queue, await withTimeout(deps.ports.clock, STATS_MS_MAX, readStats(deps, queue), timeout))

@@ -8,7 +8,7 @@ import { getUint32 } from '#base/binary/bytes'
 import { errorOf, isPlatformError } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import type { Channel, ChannelHandler } from '#base/port/network'
-import type { ClientConnection, ClientScope, ConnectionRegistry, Expiring } from '#broker'
+import type { ClientConnection, ClientScope, ConnectionRegistry, Expiring, PacketSink } from '#broker'
 import { Authorizer } from '../channel/authorizer.ts'
 import { AmqpChannel } from '../channel/channel.ts'
 import type { ChannelHost } from '../channel/host.ts'
@@ -20,6 +20,7 @@ import { closeArguments, decodeMethod, METHOD_ID_BYTES, METHODS, type Method, ma
 import { type AmqpContext, PROTOCOL_NAME } from '../context.ts'
 import type { ConnectionId } from '../topology/model.ts'
 import type { ConnectionDeps } from './deps.ts'
+import { FrameTracer } from './frame-tracer.ts'
 import {
   checkAvailability,
   checkProtocolHeader,
@@ -77,6 +78,8 @@ export class AmqpConnection
   #header = EMPTY
   #channelsMax = 0
   #authorizer: Authorizer | undefined
+  /** Exists only while a trace matches the connection. */
+  #tracer: FrameTracer | undefined
   #heartbeats: Heartbeats | undefined
   /** The channel of the previous frame in this chunk. */
   #current: AmqpChannel | undefined
@@ -147,6 +150,8 @@ export class AmqpConnection
   }
 
   onFrame(type: number, number: number, bytes: Buffer, start: number, end: number): void {
+    const sink = this.#traceSink()
+    if (sink !== undefined) this.#tracer?.onFrame(sink, 'in', type, number, bytes.subarray(start, end))
     const methodId = type === FRAME_METHOD && end - start >= METHOD_ID_BYTES ? getUint32(bytes, start) : 0
     try {
       if (this.#state === 'running' && number !== 0 && type !== FRAME_HEARTBEAT) {
@@ -164,6 +169,11 @@ export class AmqpConnection
     } catch (error) {
       this.fail(error, methodId)
     }
+  }
+
+  onOutput(bytes: Buffer): void {
+    const sink = this.#traceSink()
+    if (sink !== undefined) this.#tracer?.onOutput(sink, bytes)
   }
 
   onDrain(): void {
@@ -248,6 +258,12 @@ export class AmqpConnection
   logRefusal(what: string, error?: AmqpError): void {
     const fields = { user: this.#login.sasl.name?.slice(0, 256), reason: error?.text.slice(0, 1024) }
     this.deps.shared.refusals.refused({ clientId: this.clientId, address: this.#login.address }, what, fields)
+  }
+
+  #traceSink(): PacketSink | undefined {
+    const sink = this.deps.shared.traces.sinkFor(PROTOCOL_NAME, this.#socket, this.clientId)
+    this.#tracer = sink && (this.#tracer ?? new FrameTracer(this.#channels))
+    return sink
   }
 
   /** Returns the rest of the chunk. */

@@ -10,6 +10,8 @@ import type { ConnectionDeps } from './deps.ts'
 
 export interface OutputListener {
   onCongestion(isCongested: boolean): void
+  /** Must not retain the buffer. */
+  onOutput(bytes: Buffer): void
   /** The client has read nothing for `mqtt.write_stall_timeout`. */
   onWriteStall(): void
 }
@@ -80,6 +82,7 @@ export class Output implements ChannelOutput, FrameSink, Flushable, Stallable {
   write(bytes: Buffer): boolean {
     if (this.#isClosed) return true
     const { shared, metrics } = this.#deps
+    this.#listener.onOutput(bytes)
     const isConsumed = this.#socket.lend?.(bytes)
     if (isConsumed === undefined) this.#socket.write(bytes)
     this.#writtenBytes += bytes.length

@@ -42,13 +42,18 @@ export class TopicSpace {
    */
   targetsOf(client: TopicClient, vhost: string, message: AmqpMessage, routed: readonly Target[], isMandatory: boolean): readonly Target[] {
     if (message.exchange !== TOPIC_EXCHANGE || vhost !== TOPIC_VHOST) return routed
-    const { ports, engine, config } = this.#context
     const { scope } = client
-    const { routingKey, properties } = message
-    const qos = qosOf(peekDeliveryMode(properties))
+    const qos = qosOf(peekDeliveryMode(message.properties))
     for (const key of routingKeysOf(message))
       if (!scope.access.mayPublish(swapSeparators(key), qos, false)) throw client.topicRefusal('write', TOPIC_EXCHANGE, key)
-    const topic = swapSeparators(routingKey)
+    return this.admit(scope, vhost, message, routed, isMandatory)
+  }
+
+  /** `targetsOf` without the ACL, from which operators are exempt. */
+  admit(scope: ClientScope, vhost: string, message: AmqpMessage, routed: readonly Target[], isMandatory: boolean): readonly Target[] {
+    if (message.exchange !== TOPIC_EXCHANGE || vhost !== TOPIC_VHOST) return routed
+    const { ports, engine, config } = this.#context
+    const topic = swapSeparators(message.routingKey)
     if (topic.startsWith('$') || !isValidTopic(topic, config().mqtt.topicLevelsMax)) return routed
     const nowMs = ports.clock.realtime()
     const target = scope.target(topic)

@@ -19,16 +19,17 @@ import {
 } from '#broker'
 import { readHeader } from '../codec/api.ts'
 import { AclPermissions, type PermissionDeps } from '../security/acl-permissions.ts'
-import { respondRaw, type SaslCaller } from '../security/sasl.ts'
+import { respondRaw } from '../security/sasl.ts'
 import type { KafkaPermissions } from '../service.ts'
 import type { ConnectionMetrics } from './connection-metrics.ts'
-import type { Dispatcher, Response } from './dispatcher.ts'
+import type { Dispatcher, Response, TracedCaller } from './dispatcher.ts'
 import { type ConnectionControl, RequestReceiver, type RequestReceiverDeps, SMALL_BYTES } from './request-receiver.ts'
 import { ResponseSender, type ResponseSenderDeps } from './response-sender.ts'
 
 /** Dependencies shared by all connections. */
 export interface KafkaConnectionDeps extends SaslDeps, PermissionDeps, RequestReceiverDeps, ResponseSenderDeps {
   readonly dispatcher: Dispatcher
+  readonly trace: (channel: Channel, ...packet: Parameters<TracedCaller['trace']>) => void
   readonly refusals: RefusalLog
   readonly deadlines: DeadlineWheel
   readonly share: LoopShare
@@ -60,7 +61,7 @@ const FETCH_KEY = 1
 /** Limit on client-supplied strings in log lines. */
 const LOGGED_LENGTH_MAX = 256
 
-export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCaller, SaslPeer, ConnectionControl, Expiring {
+export class KafkaConnection implements ChannelHandler, ClientConnection, TracedCaller, SaslPeer, ConnectionControl, Expiring {
   readonly borrowsChunks = true
   readonly address: string
   readonly isTls: boolean
@@ -152,6 +153,10 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
     const clientId = this.#clientId?.slice(0, LOGGED_LENGTH_MAX)
     // Deduplicate by address too, since many clients use their library's default id.
     this.#deps.refusals.refused({ clientId, address: this.address }, message, Object.fromEntries(cut), `${this.address} ${clientId}`)
+  }
+
+  trace(...packet: Parameters<TracedCaller['trace']>): void {
+    this.#deps.trace(this.#channel, ...packet)
   }
 
   throttle(durationMs: number): number {

@@ -5,6 +5,7 @@ import { sleep } from '#base/async/sleep'
 import { Slicer } from '#base/async/slicer'
 import type { Clock } from '#base/port/clock'
 import type { Metrics } from '#base/port/metrics'
+import type { Direction } from '#broker'
 import { API_VERSIONS_KEY, type ApiRange, type RequestHeader, readRequest, writeResponse, writeResponseSliced } from '../codec/api.ts'
 import type { ReadShape, Shape, WrittenShape } from '../codec/field.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
@@ -18,6 +19,11 @@ import { createRequestMetrics, type RequestMetrics } from './connection-metrics.
 
 /** A whole frame in pieces; none when the client gets no response. */
 export type Response = readonly Buffer[]
+
+export interface TracedCaller extends SaslCaller {
+  /** Offers a decoded request or response to the packet traces. */
+  trace(direction: Direction, name: string, header: RequestHeader, body: object): void
+}
 
 type Encoder = (answer: WrittenShape<Shape>) => Response | Promise<Response>
 
@@ -65,7 +71,12 @@ export class Dispatcher {
   }
 
   /** `reader` is positioned after the header. Propagates handler errors, and throws invalid or tooLarge for an undecodable request. */
-  respond(caller: SaslCaller, header: RequestHeader, reader: WireReader, releaseBytes: Call['releaseBytes']): Response | Promise<Response> {
+  respond(
+    caller: TracedCaller,
+    header: RequestHeader,
+    reader: WireReader,
+    releaseBytes: Call['releaseBytes'],
+  ): Response | Promise<Response> {
     const { key, version, clientId } = header
     const entry = this.#entries.get(key)
     if (entry === undefined || version < entry.service.api.versions[0] || version > entry.service.api.versions[1])
@@ -79,6 +90,7 @@ export class Dispatcher {
     metrics.count.add(1)
     const startMs = this.#clock.monotonic()
     const request = readRequest(service.api, version, reader)
+    caller.trace('in', service.api.name, header, request)
     const isLarge = reader.elements > ONE_TURN_ELEMENTS_MAX
     const quota = needsLogin ? this.#meterOf(caller, header) : undefined
     const encode: Encoder = (answer) =>
@@ -86,6 +98,7 @@ export class Dispatcher {
     const written = (answer: Answer<Shape>): Response | Promise<Response> => {
       metrics.seconds.add((this.#clock.monotonic() - startMs) / 1000)
       if (answer === undefined) return NO_RESPONSE
+      caller.trace('out', service.api.name, header, answer)
       return quota === undefined ? encode(answer) : encodeMetered(encode, answer, quota)
     }
     const call = { caller, version, clientId, releaseBytes, quota }

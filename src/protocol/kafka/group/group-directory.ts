@@ -59,6 +59,15 @@ export interface GroupDescription extends GroupSummary {
   readonly offsets: readonly GroupOffset[]
 }
 
+/** One member, found by its client id. */
+export interface Membership {
+  readonly group: string
+  readonly address: string
+  /** Undefined while a classic group rebalances. */
+  readonly topics: readonly string[] | undefined
+  readonly assignment: readonly TopicPartitions[]
+}
+
 /** Out-of-range offsets are clamped. `timeMs` selects the first message at or after that time. */
 export type ResetTarget = 'earliest' | 'latest' | { readonly offset: number } | { readonly timeMs: number }
 
@@ -74,6 +83,8 @@ export interface OffsetReset {
 export interface GroupDirectory {
   /** `topic`: only the groups that have offsets of it. */
   page(after: string | undefined, limit: number, topic?: string): Promise<GroupPage>
+  /** The consumers with this client id, in all groups. */
+  membershipsOf(clientId: string): Promise<{ readonly memberships: readonly Membership[]; readonly isComplete: boolean }>
   describe(name: string): Promise<GroupDescription>
   /** Creates the group if a topic is named. Resolves with the offsets that were set. Rejects with conflict while the group has members, with notFound for an unknown topic or partition. */
   resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[]>

@@ -19,7 +19,7 @@ import { BatchRefusal, DEAD_LETTER_FAILED } from './batch-refusal.ts'
 interface Screening {
   readonly scope: ClientScope
   readonly target: Shard
-  readonly caller: Pick<Caller, 'close'>
+  readonly caller: Pick<Caller, 'close' | 'onDeadLetter'>
   readonly partition: number
 }
 
@@ -90,8 +90,9 @@ class RecordScreen {
   }
 
   #publishDeadLetter(records: KafkaRecordCursor): void {
-    const { scope, target, partition } = this.#screening
+    const { scope, target, partition, caller } = this.#screening
     const draft = this.#draft
+    caller.onDeadLetter?.(draft.problem)
     const properties = { ...propertiesOf(records, { partition: String(partition) }), isText: false }
     draft.headers = Buffer.concat([encodeMessageProperties(properties), draft.headers])
     this.#deadLetterBytes += draft.headers.length + draft.end - draft.start

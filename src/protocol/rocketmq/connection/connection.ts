@@ -11,9 +11,10 @@ import type { Counter } from '#base/port/metrics'
 import type { Channel, ChannelHandler } from '#base/port/network'
 import type { ClientConnection, ClientScope, MemoryPool, PoolUser } from '#broker'
 import { StatusResponse } from '#contract/proto/generated/rocketmq'
-import type { RocketmqContext } from '../context.ts'
+import { PROTOCOL_NAME, type RocketmqContext } from '../context.ts'
 import type { Method } from '../method.ts'
 import { CODE, StatusError, statusOf } from '../status.ts'
+import { summarize } from './call-summary.ts'
 import { type Credentials, credentialsOf, Login } from './login.ts'
 import { OpenCall } from './open-call.ts'
 import type { Telemetry } from './telemetry.ts'
@@ -67,6 +68,10 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
     this.#session = deps.serve(channel, this)
     this.#loginTimer = deps.ports.clock.after(LOGIN_TIMEOUT_MS, () => channel.destroy())
     deps.pool.register(this)
+  }
+
+  get scopes(): readonly ClientScope[] {
+    return [...this.#logins.values()].flatMap(({ sasl }) => sasl.scope ?? [])
   }
 
   onData(chunk: Buffer): void {
@@ -160,10 +165,15 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
       this.#charge(bytes, request === undefined)
       heldBytes += bytes
     }
+    const trace: OpenCall['trace'] = (direction, body) => {
+      const sink = this.#deps.shared.traces.sinkFor(PROTOCOL_NAME, this.#channel, caller?.clientId)
+      if (sink !== undefined) for (const packet of summarize(method, body as object)) sink(direction, packet)
+      return body
+    }
     try {
       charge(CALL_BYTES + call.headerBytes + (request?.length ?? 0))
       const credentials = credentialsOf(call)
-      caller = new OpenCall(call, credentials.clientId, this.#loginFor(credentials), this, charge)
+      caller = new OpenCall(call, credentials.clientId, this.#loginFor(credentials), this, { charge, trace })
       this.#calls.add(caller)
       caller.login.addCall(caller)
       await caller.login.verified
@@ -174,10 +184,14 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
       await handle(caller)
     } catch (error) {
       const status = statusOf(error)
-      call.write(StatusResponse.encode({ status }))
+      call.write(StatusResponse.encode(trace('out', { status })))
       if (status.code === CODE.MESSAGE_NOT_FOUND) return
       this.#deps.failedCalls.add(1)
-      this.#logRefusal(`a RocketMQ ${method} call failed`, { code: status.code, reason: status.message, user: caller?.login.sasl.name })
+      this.#logRefusal(
+        `a RocketMQ ${method} call failed`,
+        { code: status.code, reason: status.message, user: caller?.login.sasl.name },
+        caller?.clientId,
+      )
     } finally {
       if (caller !== undefined) this.#calls.delete(caller)
       caller?.login.removeCall(caller)
@@ -217,7 +231,7 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
     this.#streamsOverSinceMs = isOver ? Math.min(this.#streamsOverSinceMs, ports.clock.monotonic()) : Number.POSITIVE_INFINITY
   }
 
-  #logRefusal(what: string, fields: Readonly<Record<string, string | number | undefined>>): void {
-    this.#deps.shared.refusals.refused({ clientId: this.clientId, address: hostOf(this.#channel.remote) }, what, fields)
+  #logRefusal(what: string, fields: Readonly<Record<string, string | number | undefined>>, clientId = this.clientId): void {
+    this.#deps.shared.refusals.refused({ clientId, address: hostOf(this.#channel.remote) }, what, fields)
   }
 }

@@ -11,11 +11,19 @@ export class OpenCall implements Caller {
   readonly deadlineMs: number
   readonly login: Login
   readonly charge: Caller['charge']
+  readonly trace: Caller['trace']
   isClosed = false
   readonly #connection: Pick<Caller, 'isOverBudget'>
   #listeners: Set<() => void> | undefined
 
-  constructor(call: GrpcCall, clientId: string, login: Login, connection: Pick<Caller, 'isOverBudget'>, charge: Caller['charge']) {
+  constructor(
+    call: GrpcCall,
+    clientId: string,
+    login: Login,
+    connection: Pick<Caller, 'isOverBudget'>,
+    { charge, trace }: Pick<Caller, 'charge' | 'trace'>,
+  ) {
+    this.trace = trace
     this.charge = charge
     this.#connection = connection
     this.clientId = clientId

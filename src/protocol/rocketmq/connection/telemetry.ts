@@ -49,8 +49,9 @@ export class Telemetry {
         if (command.length > COMMAND_BYTES_MAX) throw new StatusError('PAYLOAD_TOO_LARGE', `a command exceeds ${COMMAND_BYTES_MAX} bytes`)
         const { settings } = decodeRequest(TelemetryCommand, command, (heapBytes) => keep(command.length + heapBytes))
         if (settings === undefined || call.isCongested) continue
+        caller.trace('in', settings)
         const answer = { clientType: settings.clientType, metric: { on: false }, ...(await this.#answer(settings, call, caller)) }
-        call.write(TelemetryCommand.encode({ status: OK, settings: answer }))
+        call.write(TelemetryCommand.encode(caller.trace('out', { status: OK, settings: answer })))
       }
     } finally {
       this.#producers.delete(caller)

@@ -54,7 +54,14 @@ export function composeConsumption(context: RocketmqContext, writer: TopicWriter
     }),
     streaming('ReceiveMessage', ReceiveMessageRequest, ReceiveMessageResponse, async (request, caller) => {
       const { scope } = caller
-      const messages = await new LongPoll(deps, request, caller).run().catch(refuseAtLimit)
+      const poll = new LongPoll(deps, request, caller)
+      groups.members.noteSubscription(
+        request.group.name,
+        caller.clientId,
+        request.messageQueue.topic.name,
+        request.filterExpression.expression,
+      )
+      const messages = await poll.run().catch(refuseAtLimit)
       if (messages.length === 0) return [{ status: { code: CODE.MESSAGE_NOT_FOUND, message: 'no new message' } }]
       metrics.delivered.add(messages.length)
       for (const { body } of messages) scope.sent(1, body?.length ?? 0)
@@ -75,6 +82,9 @@ async function answerSettings(
   const topics = subscription.subscriptions.map(({ topic }) => readableTopic(config(), caller.scope, topic))
   for (const { expression } of subscription.subscriptions) tagsOf(expression)
   members.join(group, clientType === CLIENT_TYPE.pushConsumer ? 'push' : 'simple', caller)
+  members.find(group, caller.clientId)?.tagFilters.clear()
+  for (const { topic, expression } of subscription.subscriptions)
+    members.noteSubscription(group, caller.clientId, topic.name, expression.expression)
   // If the metadata is unavailable, the first poll subscribes.
   for (const topic of topics) await store.subscribe({ group, topic }).catch(refuseAtLimit).catch(ignoreFailure)
   const { attemptsMax, retryDelayMs, retryDelayMsMax } = store.get(group)

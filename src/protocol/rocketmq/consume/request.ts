@@ -3,7 +3,7 @@
 import type { Config } from '#base/config/schema'
 import { formatDuration } from '#base/config/text/duration'
 import type { FilterExpression, Resource, Time } from '#contract/proto/generated/rocketmq'
-import { GROUP_NAME, INVISIBLE_MS_MAX, type Subscription } from '../group/group.ts'
+import { GROUP_NAME, groupAclName, INVISIBLE_MS_MAX, type Subscription } from '../group/group.ts'
 import type { Caller } from '../method.ts'
 import { StatusError } from '../status.ts'
 import { readableTopic, requirePermission } from '../topic.ts'
@@ -16,7 +16,7 @@ export const BATCH_SIZE_MAX = 1024
 
 export function groupOf({ scope }: Caller, { name }: Resource): string {
   if (!GROUP_NAME.pattern.test(name)) throw new StatusError('ILLEGAL_CONSUMER_GROUP', `a group name has ${GROUP_NAME.expected}`)
-  requirePermission(scope, 'subscribe', `$rocketmq/group/${name}`)
+  requirePermission(scope, 'subscribe', groupAclName(name))
   return name
 }
 

@@ -18,7 +18,7 @@ import { type Group, type GroupSettings, NEW_GROUP, queueOf, type Subscription }
 export type ResetTarget = 'earliest' | 'latest' | number
 
 const GROUPS_MAX = 1000
-const TOPICS_MAX = 256
+export const TOPICS_MAX = 256
 const READ_DEADLINE_MS = 3000
 const CONCURRENT_LOGS_MAX = 64
 

@@ -10,6 +10,8 @@ export const GROUP_NAME = Object.freeze({
   expected: '1 to 255 letters, digits, "%", "|", ".", "_" or "-", and not only dots',
 })
 
+export const groupAclName = (group: string): string => `$rocketmq/group/${group}`
+
 export const INVISIBLE_MS_MAX = 12 * 3_600_000
 
 export interface GroupSettings {

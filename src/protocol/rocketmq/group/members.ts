@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The consumers that have a telemetry stream to this node. A push consumer's leases last as long as that stream (D-1522).
 import { errorOf, ignoreFailure } from '#base/error'
+import { clipped } from '#broker'
 import type { ClusterQueryClient, NodeResponses } from '#contract/client/cluster/cluster-queries'
 import type { LeasedRange, RangeQueueId } from '#contract/client/range-queue-client'
 import type { RocketmqContext } from '../context.ts'
 import type { Caller } from '../method.ts'
 import { StatusError } from '../status.ts'
+import { TOPICS_MAX } from './group-store.ts'
 import { LastAttempt } from './last-attempt.ts'
 
 export interface MemberDescription {
@@ -22,10 +24,13 @@ export interface Member extends MemberDescription {
   /** By topic. A client that repeats the attempt id has not received the response. */
   readonly lastResponses: Map<string, { readonly attemptId: string; readonly queue: RangeQueueId; readonly ranges: readonly LeasedRange[] }>
   readonly lastAttempt: LastAttempt
+  /** By topic, as last declared or polled. Only operators read these. */
+  readonly tagFilters: Map<string, string>
 }
 
 type Queries = { list(groups: readonly string[]): Promise<readonly MemberDescription[]> }
 
+const FILTER_LENGTH_MAX = 100
 const OWNER_BYTES = 6
 
 const keyOf = (group: string, clientId: string): string => `${group}/${clientId}`
@@ -54,6 +59,18 @@ export class Members {
     return this.#byKey.get(keyOf(group, clientId))
   }
 
+  ofClients(clientIds: readonly string[]): readonly Member[] {
+    const wanted = new Set(clientIds)
+    return [...this.#byKey.values()].filter(({ clientId }) => wanted.has(clientId))
+  }
+
+  /** A client may poll a new topic long before it declares it in its settings. */
+  noteSubscription(group: string, clientId: string, topic: string, expression: string): void {
+    const filters = this.find(group, clientId)?.tagFilters
+    if (filters !== undefined && (filters.has(topic) || filters.size < TOPICS_MAX))
+      filters.set(topic, clipped(expression, FILTER_LENGTH_MAX).trim() || '*')
+  }
+
   inCluster(groups: readonly string[]): Promise<NodeResponses<readonly MemberDescription[]>> {
     return this.#cluster.all('list', [groups])
   }
@@ -67,7 +84,7 @@ export class Members {
     const { clientId } = stream
     const owner = this.#context.ports.random.bytes(OWNER_BYTES).toString('base64url')
     const lastAttempt = new LastAttempt(this.#context.ports.clock)
-    const member: Member = { group, clientId, type, owner, queues: new Map(), lastResponses: new Map(), lastAttempt }
+    const member: Member = { group, clientId, type, owner, queues: new Map(), lastResponses: new Map(), lastAttempt, tagFilters: new Map() }
     this.#byStream.set(stream, member)
     this.#byKey.set(keyOf(group, clientId), member)
     stream.whenClosed(() => this.#leave(member))

@@ -3,13 +3,14 @@
 import { compareKeys, mergePages, type PageOrder } from '#broker'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
-import type { GroupDescription, GroupDirectory, GroupOffset, GroupPage, GroupSummary, OffsetReset } from '../group-directory.ts'
-import { failureOf, type LocalGroupPage, type LocalGroups } from './local-groups.ts'
+import type { GroupDescription, GroupDirectory, GroupOffset, GroupPage, GroupSummary, Membership, OffsetReset } from '../group-directory.ts'
+import { failureOf, type LocalGroupPage, type LocalGroups, MEMBERSHIPS_MAX } from './local-groups.ts'
 
 /** A node that serves no Kafka clients answers undefined. */
 type Queries = {
   coordinator(name: string): Promise<number | undefined>
   page(after: string | undefined, limit: number, topic: string | undefined): Promise<LocalGroupPage | undefined>
+  memberships(clientId: string): Promise<readonly Membership[]>
   describe(name: string): Promise<GroupDescription | undefined>
   resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[] | undefined>
   delete(name: string): Promise<true | undefined>
@@ -29,6 +30,7 @@ export class ClusterGroups implements GroupDirectory {
     this.#nodes = nodes.share<Queries>('kafkaGroups', {
       coordinator: async (name) => await local?.coordinatorOf(name),
       page: async (after, limit, topic) => await local?.page(after, limit, topic),
+      memberships: async (clientId) => (await local?.membershipsOf(clientId)) ?? [],
       describe: async (name) => await local?.describe(name),
       resetOffsets: async (name, reset) => await local?.resetOffsets(name, reset),
       delete: async (name) => await local?.delete(name).then(() => true as const),
@@ -41,6 +43,12 @@ export class ClusterGroups implements GroupDirectory {
     const { entries, next } = mergePages(pages, limit, ORDER)
     const partial = pages.filter(({ isWhole }) => !isWhole).map(({ node }) => node)
     return { groups: entries, next, total: pages.reduce((sum, { total }) => sum + total, 0), missing: [...missing, ...partial] }
+  }
+
+  async membershipsOf(clientId: string): ReturnType<GroupDirectory['membershipsOf']> {
+    const { answers, missing } = await this.#nodes.all('memberships', [clientId], { withinMs: PAGE_MS })
+    const isComplete = missing.length === 0 && answers.every(({ value }) => value.length < MEMBERSHIPS_MAX)
+    return { memberships: answers.flatMap(({ value }) => value), isComplete }
   }
 
   async describe(name: string): Promise<GroupDescription> {

@@ -10,8 +10,17 @@ import type { PartitionEnds, TopicPartition } from '../../fetch/partition-ends.t
 import type { TimeSearch } from '../../fetch/time-search.ts'
 import { hasPartition } from '../../topic/topic.ts'
 import type { Access } from '../coordinator.ts'
-import { CONSUMER_PROTOCOL_TYPE, decodeAssignment } from '../core/consumer-protocol.ts'
-import type { GroupDescription, GroupMember, GroupOffset, GroupPage, GroupSummary, OffsetReset, ResetTarget } from '../group-directory.ts'
+import { CONSUMER_PROTOCOL_TYPE, decodeAssignment, decodeSubscription } from '../core/consumer-protocol.ts'
+import type {
+  GroupDescription,
+  GroupMember,
+  GroupOffset,
+  GroupPage,
+  GroupSummary,
+  Membership,
+  OffsetReset,
+  ResetTarget,
+} from '../group-directory.ts'
 import type { LoadedGroup } from '../loaded-group.ts'
 import { assignorOf, memberViews } from '../member-views.ts'
 import type { GroupDeps } from '../service/group-deps.ts'
@@ -26,6 +35,9 @@ export interface OffsetLookups {
 
 /** `isWhole`: false while some groups of the node could not be read. */
 export type LocalGroupPage = Omit<GroupPage, 'missing'> & { readonly isWhole: boolean }
+
+/** Per node. Many clients keep their library's default id. */
+export const MEMBERSHIPS_MAX = 1000
 
 export class LocalGroups {
   readonly #deps: GroupDeps
@@ -55,6 +67,25 @@ export class LocalGroups {
       groups.push(await this.#summaryOf(group, calculator))
     }
     return { groups, next: following.length > limit ? groups.at(-1)?.name : undefined, total: all.length, isWhole }
+  }
+
+  async membershipsOf(clientId: string): Promise<readonly Membership[]> {
+    const found: Membership[] = []
+    for (const { id: group, members } of [...this.#deps.coordinator.groups.values()]) {
+      if (members.protocolType !== CONSUMER_PROTOCOL_TYPE && members.type !== 'share') continue
+      await this.#share.enter()
+      for (const { clientId: id, host, metadata, assignment } of memberViews(this.#deps.topics, members)) {
+        if (id !== clientId) continue
+        found.push({
+          group,
+          address: host.replace(/^\//, ''),
+          topics: decodeSubscription(metadata),
+          assignment: decodeAssignment(assignment),
+        })
+        if (found.length === MEMBERSHIPS_MAX) return found
+      }
+    }
+    return found
   }
 
   describe(name: string): Promise<GroupDescription> {

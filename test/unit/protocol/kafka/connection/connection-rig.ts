@@ -75,6 +75,7 @@ export class ConnectionRig {
       clock,
       security,
       refusals,
+      trace: () => {},
       dispatcher: new Dispatcher({ clock, metrics: NO_METRICS }, services, new ClientQuotas(clock, { serialTable })),
       clusterAdmins: () => [],
       deadlines,
