@@ -115,7 +115,7 @@ export function composeAdmin(
   }
   const api = createApi([...operatorRoutes(access), ...allRoutes], apiOptions)
   const metrics = config.prometheus.enable ? view.metrics : undefined
-  const logins = new BasicLogins(access, ports.hashing)
+  const logins = new BasicLogins(access, ports)
   const registryApp = createRegistryApp(registry, {
     ...apiOptions,
     open: config.admin.registryOpen,

@@ -15,11 +15,14 @@ export interface Credentials {
   readonly address: string
 }
 
+/** Costs as much as checking a wrong password, so that response time does not reveal whether a user exists. */
+export type Decoy = () => Promise<unknown>
+
 /** 'refused': the password is wrong. 'unknown': the next authenticator may know the user. */
 export type Verdict =
   | { readonly kind: 'accepted'; readonly account: Account }
   | { readonly kind: 'refused' }
-  | { readonly kind: 'unknown' }
+  | { readonly kind: 'unknown'; readonly decoy?: Decoy }
   | InvalidToken
 
 /** An expired or invalid token, which does not count as a password guess. */

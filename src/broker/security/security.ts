@@ -102,8 +102,8 @@ export class Security {
     this.#list = new AccessList(settings)
     this.#throttle = new LoginThrottle(ports.clock, throttleOf(settings))
     this.#failures = new FailureLog(ports.clock, this.#logger)
-    this.#passwords = new PasswordAuthenticator(ports.hashing, () => this.#users)
-    this.#sources = new SourceSet(ports, settings.passwordQueueMax)
+    this.#passwords = new PasswordAuthenticator(ports, () => this.#users)
+    this.#sources = new SourceSet({ ...ports, logger: this.#logger }, settings.passwordQueueMax)
     this.#sources.reload(settings.authentication)
     this.#warn()
   }

@@ -2,7 +2,7 @@
 // The users of [[security.users]]. A configuration change builds a new table, and password hashes are parsed on first use.
 import { must } from '#base/assert'
 import type { Config } from '#base/config/schema'
-import { parseStoredPassword, type StoredPassword } from '#base/password'
+import { parseStoredPassword, type ScramPassword, type StoredPassword } from '#base/password'
 import { userNameOf } from '#base/text/saslprep'
 import type { WillAuthor } from '#contract/record/session'
 import { type AccessRule, includesListener } from './access-rule.ts'
@@ -41,6 +41,8 @@ export type UserEntry = Config['security']['users'][number] & {
 export type UserSettings = readonly UserEntry[]
 
 export class UserTable {
+  /** The SCRAM verifiers of plaintext passwords, by digest and user name. They are discarded with the table. */
+  readonly derivedVerifiers = { sha256: new Map<string, ScramPassword>(), sha512: new Map<string, ScramPassword>() }
   readonly #users: UserSettings
   /** Indexes into `#users`, by name. */
   readonly #indexes = new Map<string, number>()

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of [authentication]: external sources that verify client credentials.
 
-import { choice, duration, integer, optional, section, tables, text, texts } from '../key.ts'
+import { boolean, choice, duration, integer, optional, section, tables, text, texts } from '../key.ts'
 import { secret } from '../secret-key.ts'
 import { FILE } from '../text/path-and-host.ts'
 
@@ -112,13 +112,23 @@ const JWT = tables(
     ),
     audience: optional(text({ example: 'robustmq', ...WORDS, text: 'Value that the aud claim must contain.' })),
     userClaim: optional(
-      text({ example: 'sub', ...WORDS, text: 'Claim that holds the user name; the name in CONNECT is ignored. Default: sub.' }),
+      text({
+        example: 'sub',
+        ...WORDS,
+        text: 'Claim that holds the user name; the name in CONNECT is ignored. Dots select nested claims. Default: sub.',
+      }),
     ),
     rightsClaim: optional(
       text({
         example: 'mqtt',
         ...WORDS,
-        text: 'Claim that holds permissions: {"publish": ["a/#"], "subscribe": ["b/+"], "superuser": false}, all optional. If unset, tokens carry no permissions.',
+        text: 'Claim that holds permissions: {"publish": ["a/#"], "subscribe": ["b/+"], "superuser": false}, all optional. Dots select nested claims. If unset, tokens carry no permissions.',
+      }),
+    ),
+    rightsRequired: optional(
+      boolean({
+        example: true,
+        text: 'Whether to reject tokens that lack rights_claim. If unset, they are accepted with a warning, unless they have permissions in another claim.',
       }),
     ),
     leeway: optional(duration({ example: '30s', min: '0s', max: '10m', text: 'Allowed clock skew. Default: 30s.' })),

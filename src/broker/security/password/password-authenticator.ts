@@ -2,17 +2,21 @@
 // Checks user name and password of CONNECT against the users of the configuration.
 import { preparedPassword, verifyPassword } from '#base/password'
 import type { Hashing } from '#base/port/hashing'
+import type { Ports } from '#base/port/ports'
+import { PasswordCache } from '#base/secret/password-cache'
 import type { Authenticator, Credentials, Verdict } from '../authenticator.ts'
 import type { Account, UserTable } from '../user-table.ts'
 
 export class PasswordAuthenticator implements Authenticator {
   readonly name = 'users'
   readonly #hashing: Hashing
+  readonly #cache: PasswordCache
   readonly #users: () => UserTable
 
   /** `users` returns the current table. */
-  constructor(hashing: Hashing, users: () => UserTable) {
-    this.#hashing = hashing
+  constructor(ports: Pick<Ports, 'hashing' | 'random'>, users: () => UserTable) {
+    this.#hashing = ports.hashing
+    this.#cache = new PasswordCache(ports)
     this.#users = users
   }
 
@@ -23,12 +27,11 @@ export class PasswordAuthenticator implements Authenticator {
       const isProven = proves(account?.revision ?? '')
       return isProven && account !== undefined && account.stored === undefined ? { kind: 'accepted', account } : { kind: 'refused' }
     }
-    if (account === undefined) {
-      // Response time must not reveal whether a user exists.
-      await this.#checkDecoy(users, password)
-      return { kind: 'unknown' }
-    }
-    return (await this.#verify(users, account, password)) ? { kind: 'accepted', account } : { kind: 'refused' }
+    if (account === undefined)
+      return { kind: 'unknown', decoy: () => this.#cache.check(userName, '', password, () => this.#checkDecoy(users, password)) }
+    const revision = `${account.stored?.kind} ${account.revision}`
+    const isRight = await this.#cache.check(userName, revision, password, () => this.#verify(users, account, password))
+    return isRight ? { kind: 'accepted', account } : { kind: 'refused' }
   }
 
   async #verify(users: UserTable, account: Account, password: Buffer): Promise<boolean> {
@@ -40,8 +43,9 @@ export class PasswordAuthenticator implements Authenticator {
   }
 
   /** Costs as much as the check of a stored password; nothing when all are plain. */
-  async #checkDecoy(users: UserTable, password: Buffer): Promise<void> {
+  async #checkDecoy(users: UserTable, password: Buffer): Promise<false> {
     const decoy = users.firstStored()
     if (decoy !== undefined) await verifyPassword(this.#hashing, password, decoy)
+    return false
   }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The server side of SCRAM (RFC 5802, RFC 7677): mutual authentication without sending the password.
-import { hashForScram, SALT_BYTES, type ScramPassword } from '#base/password'
+import { ignoreFailure } from '#base/error'
+import { DIGEST_BYTES, hashForScram, SALT_BYTES, type ScramPassword } from '#base/password'
 import type { HashDigest, Hashing } from '#base/port/hashing'
 import type { Random } from '#base/port/random'
 import { saslprep } from '#base/text/saslprep'
@@ -39,10 +40,11 @@ interface Challenge {
   readonly first: ClientFirst
   readonly serverFirst: string
   readonly nonce: string
-  readonly verifier: ScramPassword
-  /** Undefined if the user is unknown or cannot use the mechanism. The exchange then fails only at its last step. */
-  readonly account: Account | undefined
+  readonly userName: string
 }
+
+const isPlain = (account: Account | undefined): account is Account & { stored: undefined } =>
+  account !== undefined && account.stored === undefined
 
 export class ScramExchange implements Exchange {
   readonly method: string
@@ -67,50 +69,54 @@ export class ScramExchange implements Exchange {
     return data === undefined ? { kind: 'challenge', data: undefined } : this.#begin(data)
   }
 
-  async #begin(data: Buffer): Promise<ExchangeStep> {
+  #begin(data: Buffer): ExchangeStep {
     const first = parseClientFirst(data)
     if ('flaw' in first) return { kind: 'invalid', why: first.flaw }
     const userName = saslprep(first.userName)
     if (userName === undefined) return { kind: 'invalid', why: 'the user name has characters that may not be in it' }
     this.#userName = userName
     const account = this.#deps.users.find(userName)
-    const verifier = await this.#verifierOf(account, userName)
+    const { salt, iterations } = isPlain(account)
+      ? { salt: this.#saltOf(userName), iterations: this.#deps.iterations }
+      : ((account && this.#storedVerifierOf(account)) ?? this.#decoy(userName))
     const nonce = first.nonce + this.#deps.random.bytes(NONCE_BYTES).toString('base64')
-    const known = verifier ?? this.#decoy(userName)
-    const reply = serverFirst(nonce, known.salt, known.iterations)
-    this.#challenge = { first, serverFirst: reply, nonce, verifier: known, account: verifier === undefined ? undefined : account }
+    const reply = serverFirst(nonce, salt, iterations)
+    this.#challenge = { first, serverFirst: reply, nonce, userName }
     return { kind: 'challenge', data: Buffer.from(reply) }
   }
 
-  #finish({ first, serverFirst, nonce, verifier, account }: Challenge, data: Buffer): ExchangeStep {
+  async #finish({ first, serverFirst, nonce, userName }: Challenge, data: Buffer): Promise<ExchangeStep> {
     const last = parseClientFinal(data)
     if ('flaw' in last) return { kind: 'invalid', why: last.flaw }
     // librdkafka before 2.6.1 puts its own part before the nonce once more. The proof covers the whole of it either way.
     if (last.nonce !== nonce && last.nonce !== first.nonce + nonce)
       return { kind: 'invalid', why: 'the nonce is not the one that was given' }
     if (last.channelBinding.toString('utf8') !== first.gs2Header) return { kind: 'invalid', why: 'the channel binding has changed' }
-    const { hashing } = this.#deps
-    const signed = `${first.bare},${serverFirst},${last.withoutProof}`
-    const signature = hashing.hmac(this.#digest, verifier.storedKey, signed)
-    if (last.proof.length !== signature.length) return { kind: 'invalid', why: 'the proof has not the length of the digest' }
-    const clientKey = Buffer.from(last.proof.map((byte, at) => byte ^ (signature[at] as number)))
-    const isProven = hashing.isEqual(hashing.hash(this.#digest, clientKey), verifier.storedKey)
-    if (!isProven || account === undefined) return { kind: 'refused' }
-    return { kind: 'accepted', account, data: Buffer.from(serverFinal(hashing.hmac(this.#digest, verifier.serverKey, signed))) }
+    if (last.proof.length !== DIGEST_BYTES[this.#digest]) return { kind: 'invalid', why: 'the proof has not the length of the digest' }
+    return await this.#verify(userName, `${first.bare},${serverFirst},${last.withoutProof}`, last.proof)
   }
 
   /**
-   * Undefined if the user is unknown or has a hash for another mechanism. To keep timing uniform, every login derives a key if any
-   * user has a plaintext password.
+   * The verifier of a plaintext password is derived at its user's first attempt. If there are such users, every other failure derives a key
+   * as well, to keep timing uniform.
    */
-  async #verifierOf(account: Account | undefined, userName: string): Promise<ScramPassword | undefined> {
+  async #verify(userName: string, signed: string, proof: Buffer): Promise<ExchangeStep> {
     const { hashing, iterations, users } = this.#deps
-    const isPlain = account !== undefined && account.stored === undefined
-    const derived =
-      users.plainCount === 0
-        ? undefined
-        : await hashForScram(hashing, this.#digest, Buffer.from(isPlain ? account.revision : userName), this.#saltOf(userName), iterations)
-    return isPlain ? derived : account && this.#storedVerifierOf(account)
+    const derive = (password: string): Promise<ScramPassword> =>
+      hashForScram(hashing, this.#digest, Buffer.from(password), this.#saltOf(userName), iterations)
+    const account = users.find(userName)
+    const derived = users.derivedVerifiers[this.#digest]
+    const isFirst = isPlain(account) && !derived.has(userName)
+    if (isFirst) derived.set(userName, await derive(account.revision))
+    const verifier = derived.get(userName) ?? (account && this.#storedVerifierOf(account))
+    const { storedKey, serverKey } = verifier ?? this.#decoy(userName)
+    const signature = hashing.hmac(this.#digest, storedKey, signed)
+    const clientKey = Buffer.from(proof.map((byte, at) => byte ^ (signature[at] as number)))
+    if (hashing.isEqual(hashing.hash(this.#digest, clientKey), storedKey) && account !== undefined && verifier !== undefined)
+      return { kind: 'accepted', account, data: Buffer.from(serverFinal(hashing.hmac(this.#digest, serverKey, signed))) }
+    // The refusal stands even if the queue is full, so that the throttle counts the guess.
+    if (users.plainCount > 0 && !isFirst) await derive(userName).catch(ignoreFailure)
+    return { kind: 'refused' }
   }
 
   #storedVerifierOf({ stored, secondStored }: Account): ScramPassword | undefined {

@@ -65,7 +65,11 @@ export class BoundedSource implements Authenticator {
     const verdict = await this.#request(credentials)
     this.#cache.delete(key)
     if (this.#cache.size >= CACHE_ENTRIES_MAX) this.#cache.delete(this.#cache.keys().next().value as string)
-    this.#cache.set(key, { verdict, untilMs: this.#clock.monotonic() + cacheMs })
+    // A decoy holds the password, and a cached refusal costs no hash either.
+    this.#cache.set(key, {
+      verdict: verdict.kind === 'unknown' ? { kind: 'unknown' } : verdict,
+      untilMs: this.#clock.monotonic() + cacheMs,
+    })
     return verdict
   }
 

@@ -3,7 +3,9 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Hashing } from '#base/port/hashing'
+import type { Ports } from '#base/port/ports'
 import type { RecordClient, SourceRecord } from '#base/port/source-client'
+import { PasswordCache } from '#base/secret/password-cache'
 import { userNameOf } from '#base/text/saslprep'
 import type { Credentials, Verdict } from '../authenticator.ts'
 import { type HashForm, matchesStored, type StoredHash } from './stored-hash.ts'
@@ -22,15 +24,17 @@ export class RecordSource implements UserSource {
   readonly #query: RecordQuery
   readonly #form: HashForm
   readonly #hashing: Hashing
+  readonly #cache: PasswordCache
   readonly #accept: AccountFactory
   /** A stored hash to verify for unknown users, so that timing does not reveal whether a user exists. */
   #decoy: StoredHash | undefined
 
-  constructor(client: RecordClient, query: RecordQuery, form: HashForm, hashing: Hashing, accept: AccountFactory) {
+  constructor(client: RecordClient, query: RecordQuery, form: HashForm, ports: Pick<Ports, 'hashing' | 'random'>, accept: AccountFactory) {
     this.#client = client
     this.#query = query
     this.#form = form
-    this.#hashing = hashing
+    this.#hashing = ports.hashing
+    this.#cache = new PasswordCache(ports)
     this.#accept = accept
   }
 
@@ -41,20 +45,25 @@ export class RecordSource implements UserSource {
     const records = await this.#client.find(this.#query.values(credentials))
     if (records.length > 1) throw new PlatformError(ERROR_CODES.invalid, 'the query gives more than one record for a user')
     const [record] = records
-    if (record === undefined || !this.#belongsTo(record, userName)) {
-      if (this.#decoy !== undefined) await matchesStored(this.#hashing, password, this.#decoy, this.#form)
-      return { kind: 'unknown' }
-    }
+    if (record === undefined || !this.#belongsTo(record, userName))
+      return { kind: 'unknown', decoy: () => this.#cache.check(userName, '', password, () => this.#checkDecoy(password)) }
     const hash = textOf(record['password_hash'] ?? record['password'])
     if (typeof hash !== 'string' || hash === '') return { kind: 'refused' }
     const stored = { hash, salt: String(textOf(record['salt'] ?? '')) }
-    const isRight = await matchesStored(this.#hashing, password, stored, this.#form)
+    const isRight = await this.#cache.check(userName, JSON.stringify(stored), password, () =>
+      matchesStored(this.#hashing, password, stored, this.#form),
+    )
     this.#decoy = stored
     return isRight ? this.#accept(userName, parsePermissions(record)) : { kind: 'refused' }
   }
 
   close(): void {
     this.#client.close()
+  }
+
+  async #checkDecoy(password: Buffer): Promise<false> {
+    if (this.#decoy !== undefined) await matchesStored(this.#hashing, password, this.#decoy, this.#form)
+    return false
   }
 
   #belongsTo(record: SourceRecord, userName: string): boolean {

@@ -18,7 +18,7 @@ import { type AccountFactory, TokenSource } from './token-source.ts'
 import type { UserSource } from './user-source.ts'
 import { WebSource } from './web-source.ts'
 
-export type SourcePorts = Pick<Ports, 'clock' | 'random' | 'hashing' | 'files' | 'sources'>
+export type SourcePorts = Pick<Ports, 'clock' | 'random' | 'hashing' | 'logger' | 'files' | 'sources'>
 
 type Row<L extends (typeof SOURCE_LISTS)[number]> = AuthenticationSettings[L][number]
 
@@ -101,7 +101,7 @@ export class SourceSet {
     index: number,
     accept: AccountFactory,
   ): { readonly source: UserSource; readonly patience: SourceBounds } {
-    const { sources, hashing } = this.#ports
+    const { sources } = this.#ports
     const rowOf = <L extends typeof list>(name: L): Row<L> => settings[name][index] as Row<L>
     switch (list) {
       case 'jwt': {
@@ -124,7 +124,7 @@ export class SourceSet {
         const { statement, values } = parameterize(row.query, row.url.startsWith('postgres'))
         const client = sources.sql(row.url, statement, limitsOf(row))
         return {
-          source: new RecordSource(client, { values, isNamed: true }, formOf(row), hashing, accept),
+          source: new RecordSource(client, { values, isNamed: true }, formOf(row), this.#ports, accept),
           patience: this.#boundsOf(row),
         }
       }
@@ -134,7 +134,7 @@ export class SourceSet {
         const values = ({ userName }: Credentials): readonly string[] => [prefix + userName]
         const client = sources.redis(row.url, limitsOf(row))
         return {
-          source: new RecordSource(client, { values, isNamed: false }, formOf(row), hashing, accept),
+          source: new RecordSource(client, { values, isNamed: false }, formOf(row), this.#ports, accept),
           patience: this.#boundsOf(row),
         }
       }
@@ -154,10 +154,11 @@ export class SourceSet {
       audience,
       userClaim = 'sub',
       rightsClaim,
+      rightsRequired,
       leeway: leewayMs = SOURCE_DEFAULTS.leewayMs,
     } = row
-    const settings = { algorithms, issuer, audience, userClaim, rightsClaim, leewayMs }
-    return new TokenSource(settings, this.#keysOf(row), () => this.#ports.clock.realtime(), accept)
+    const settings = { name: row.name, algorithms, issuer, audience, userClaim, rightsClaim, rightsRequired, leewayMs }
+    return new TokenSource(settings, this.#keysOf(row), this.#ports, accept)
   }
 
   #keysOf({ secret, publicKey, jwksUrl = '', ...row }: Row<'jwt'>): TokenKeys {

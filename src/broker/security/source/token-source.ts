@@ -1,17 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 // Authenticates users by JWT.
+import type { Ports } from '#base/port/ports'
+import { RateLimitedLog } from '#base/rate-limited-log'
 import { isJsonObject } from '#base/text/json'
 import { userNameOf } from '#base/text/saslprep'
 import type { Credentials, Verdict } from '../authenticator.ts'
-import { type ClaimRequirements, expiryOf, type Token, TokenReader, validateClaims } from './token.ts'
+import { type ClaimRequirements, claimAt, expiryOf, type Token, TokenReader, validateClaims } from './token.ts'
 import type { TokenKeys } from './token-keys.ts'
-import { KEYS_EXPECTED, parsePermissions, type SourcePermissions, type UserSource, unknownClaimKey } from './user-source.ts'
+import {
+  findPermissions,
+  KEYS_EXPECTED,
+  parsePermissions,
+  type SourcePermissions,
+  type UserSource,
+  unknownClaimKey,
+} from './user-source.ts'
 
 export interface TokenSettings extends ClaimRequirements {
+  readonly name: string
   readonly algorithms: readonly string[]
   readonly issuer: string | undefined
   readonly userClaim: string
   readonly rightsClaim: string | undefined
+  readonly rightsRequired: boolean | undefined
 }
 
 /** Creates the account of a user whom a source has authenticated. */
@@ -22,43 +33,58 @@ export type AccountFactory = (
 ) => Extract<Verdict, { kind: 'accepted' }>
 
 const NAME_CHARACTERS_MAX = 1024
+const UNRESTRICTED = 'a token carries no permissions under rights_claim, so only the ACL rules restrict its client; see rights_required'
+const LOG_INTERVAL_MS = 600_000
 const NO_PERMISSIONS: SourcePermissions = Object.freeze({ superuser: false, rules: [] })
 
 export class TokenSource implements UserSource {
   readonly #settings: TokenSettings
   readonly #reader = new TokenReader()
   readonly #keys: TokenKeys
-  readonly #nowMs: () => number
+  readonly #clock: Ports['clock']
+  readonly #unrestrictedLog: RateLimitedLog
   readonly #accept: AccountFactory
 
-  /** `nowMs`: since 1970. */
-  constructor(settings: TokenSettings, keys: TokenKeys, nowMs: () => number, accept: AccountFactory) {
+  constructor(settings: TokenSettings, keys: TokenKeys, ports: Pick<Ports, 'clock' | 'logger'>, accept: AccountFactory) {
     this.#settings = settings
     this.#keys = keys
-    this.#nowMs = nowMs
+    this.#clock = ports.clock
+    this.#unrestrictedLog = new RateLimitedLog(ports, 'warn', UNRESTRICTED, LOG_INTERVAL_MS)
     this.#accept = accept
   }
 
   async check({ password }: Credentials): Promise<Verdict> {
-    const { issuer, userClaim, rightsClaim, leewayMs } = this.#settings
+    const { issuer, userClaim, leewayMs } = this.#settings
     const token = await this.#reader.read(password)
     if (token === undefined || (issuer !== undefined && token.claims['iss'] !== issuer)) return { kind: 'unknown' }
     if (!(await this.#isSigned(token))) return distrusted('is not signed by a key of its issuer')
-    const error = validateClaims(token.claims, this.#settings, this.#nowMs())
+    const error = validateClaims(token.claims, this.#settings, this.#clock.realtime())
     if (error !== undefined) return distrusted(error)
-    const userName = token.claims[userClaim]
+    const userName = claimAt(token.claims, userClaim)
     if (typeof userName !== 'string' || userName === '' || userName.length > NAME_CHARACTERS_MAX) {
       return distrusted(`has no user name as its claim ${userClaim}`)
     }
-    const permissions = rightsClaim === undefined ? undefined : token.claims[rightsClaim]
-    if (permissions !== undefined && !isJsonObject(permissions)) return distrusted(`has no rights as its claim ${rightsClaim}`)
-    const unknown = permissions && unknownClaimKey(permissions)
-    if (unknown !== undefined) return distrusted(`has the unknown key "${unknown}" in its claim ${rightsClaim}: ${KEYS_EXPECTED}`)
-    return this.#accept(
-      userNameOf(userName),
-      permissions === undefined ? NO_PERMISSIONS : parsePermissions(permissions),
-      expiryOf(token.claims, leewayMs),
-    )
+    const permissions = this.#permissionsOf(token, userName)
+    if (typeof permissions === 'string') return distrusted(permissions)
+    return this.#accept(userNameOf(userName), permissions, expiryOf(token.claims, leewayMs))
+  }
+
+  /** Returns the permissions, or why the token is refused (D-1861). */
+  #permissionsOf({ claims }: Token, user: string): SourcePermissions | string {
+    const { name, rightsClaim, rightsRequired } = this.#settings
+    const claim = rightsClaim === undefined ? undefined : claimAt(claims, rightsClaim)
+    if (isJsonObject(claim)) {
+      const unknown = unknownClaimKey(claim)
+      return unknown === undefined
+        ? parsePermissions(claim)
+        : `has the unknown key "${unknown}" in its claim ${rightsClaim}: ${KEYS_EXPECTED}`
+    }
+    if (claim !== undefined || rightsRequired === true) return `has no rights as its claim ${rightsClaim ?? '(rights_claim is not set)'}`
+    if (rightsRequired === false) return NO_PERMISSIONS
+    const found = findPermissions(claims)
+    if (rightsClaim !== undefined && found !== undefined) return `has permissions at ${found}, but rights_claim is ${rightsClaim}`
+    if (rightsClaim !== undefined || found !== undefined) this.#unrestrictedLog.log({ source: name, user, claim: rightsClaim, found })
+    return NO_PERMISSIONS
   }
 
   close(): void {

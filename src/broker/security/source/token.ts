@@ -2,6 +2,7 @@
 // JSON Web Tokens (RFC 7519). jose, loaded with the first token, decodes them and verifies signatures. The claims are checked here:
 // by the node's clock, and without refusing an `iat` that is a string, which some issuers write (D-987).
 import type { JsonWebKey } from '#base/port/source-client'
+import { isJsonObject } from '#base/text/json'
 
 /** An HMAC secret or a public key. jose uses each only for the algorithms of its own kind. */
 export type VerifyingKey = Uint8Array | JsonWebKey
@@ -73,3 +74,18 @@ const isTime = (value: unknown): value is number => typeof value === 'number' &&
 /** The expiry of validated claims in Unix ms; Infinity if there is none. */
 export const expiryOf = ({ exp }: Token['claims'], leewayMs: number): number =>
   typeof exp === 'number' ? exp * 1000 + leewayMs : Number.POSITIVE_INFINITY
+
+/**
+ * The claim at a dotted path. Names may contain dots themselves, as URLs do, so the longest name that exists is taken at each level.
+ * Undefined if the claim is absent, and null if the path runs into something other than an object.
+ */
+export function claimAt(claims: unknown, path: string): unknown {
+  if (!isJsonObject(claims)) return null
+  if (Object.hasOwn(claims, path)) return claims[path]
+  for (let dot = path.lastIndexOf('.'); dot > 0; dot = path.lastIndexOf('.', dot - 1)) {
+    const name = path.slice(0, dot)
+    const found = Object.hasOwn(claims, name) ? claimAt(claims[name], path.slice(dot + 1)) : undefined
+    if (found !== undefined) return found
+  }
+  return undefined
+}

@@ -3,7 +3,7 @@
 import { nearest } from '#base/config/text/nearest'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { parseJson } from '#base/text/json'
+import { isJsonObject, parseJson } from '#base/text/json'
 import { isValidFilter } from '#base/topic-filter'
 import { AccessRule } from '../access-rule.ts'
 import type { Credentials, Verdict } from '../authenticator.ts'
@@ -21,6 +21,8 @@ export interface SourcePermissions {
 
 /** Per user and action. */
 const FILTERS_MAX = 256
+
+const NESTING_MAX = 8
 
 const ACTIONS: readonly string[] = ['publish', 'subscribe']
 const KNOWN_KEYS: readonly string[] = [...ACTIONS, 'superuser', 'is_superuser']
@@ -55,6 +57,7 @@ function misnamedPermission(given: Readonly<Record<string, unknown>>): string | 
     const name = key.toLowerCase().replace(/[_-]/g, '')
     // A source may serve other brokers too, each under its own keys.
     if (restrictsAllActions(given) && !/den(y|ied)/.test(name)) return false
+    if (findPermissions(given[key]) !== undefined && /[/#]/.test(JSON.stringify(given[key]))) return true
     if (!PERMISSION_NAME.test(name) && nearest(name, ACTIONS) === undefined) return false
     const value = textOf(given[key]) ?? undefined
     if (value === undefined) return false
@@ -70,6 +73,17 @@ export function unknownClaimKey(claim: Readonly<Record<string, unknown>>): strin
   return (
     misnamedPermission(claim) ?? suspects.find((key) => !hasKnownKey || typeof claim[key] === 'object' || /[/#]/.test(String(claim[key])))
   )
+}
+
+/** The dotted path of the first 'publish' or 'subscribe' list within `value`. */
+export function findPermissions(value: unknown, depth = 0): string | undefined {
+  if (!isJsonObject(value) || Buffer.isBuffer(value) || depth > NESTING_MAX) return undefined
+  for (const [key, member] of Object.entries(value)) {
+    if (ACTIONS.includes(key) && Array.isArray(member)) return key
+    const path = findPermissions(member, depth + 1)
+    if (path !== undefined) return `${key}.${path}`
+  }
+  return undefined
 }
 
 const unknownKeys = (given: object): readonly string[] => Object.keys(given).filter((key) => !KNOWN_KEYS.includes(key))

@@ -1,22 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
-// HTTP Basic authentication for operators. Password hashing is slow, so each login is cached until its token expires.
+// HTTP Basic authentication for operators. Requests with the same credentials share one login until its token expires.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Hashing } from '#base/port/hashing'
+import type { Ports } from '#base/port/ports'
 import type { Caller } from '#contract/http/route'
 import type { Login, OperatorAccess } from './operator-access.ts'
 
 const LOGINS_MAX = 1_000
+const SECRET_BYTES = 32
 
 export class BasicLogins {
   readonly #access: OperatorAccess
-  readonly #hashing: Pick<Hashing, 'hash'>
-  /** Keyed by a hash of the credentials, oldest first. Concurrent requests share one login. */
+  readonly #hashing: Ports['hashing']
+  readonly #secret: Buffer
+  /** By a keyed digest of address and credentials, oldest first. A hit skips the throttle, so it must not answer another address's guess. */
   readonly #logins = new Map<string, Promise<Login>>()
 
-  constructor(access: OperatorAccess, hashing: Pick<Hashing, 'hash'>) {
+  constructor(access: OperatorAccess, { hashing, random }: Pick<Ports, 'hashing' | 'random'>) {
     this.#access = access
     this.#hashing = hashing
+    this.#secret = random.bytes(SECRET_BYTES)
   }
 
   /** Like `OperatorAccess.identify`, but also accepts an operator's password. Rejects with quotaExceeded when throttled. */
@@ -25,7 +28,7 @@ export class BasicLogins {
     const encoded = /^basic +(\S+)$/i.exec(authorization.trim())?.[1]
     if (known !== undefined || encoded === undefined) return known
     const credentials = Buffer.from(encoded, 'base64')
-    const key = this.#hashing.hash('sha256', credentials).toString('hex')
+    const key = this.#hashing.hmac('sha256', this.#secret, `${address} ${encoded}`).toString('hex')
     const cached = this.#logins.get(key)
     const caller = cached && (await this.#callerOf(key, cached, address))
     if (caller !== undefined) return caller

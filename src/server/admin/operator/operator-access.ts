@@ -11,6 +11,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { formatStoredPassword, hashWithScrypt, parseStoredPassword, SALT_BYTES, verifyPassword } from '#base/password'
 import type { LogFields } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
+import { PasswordCache } from '#base/secret/password-cache'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { Caller } from '#contract/http/route'
 import { ensureFirstOperator, FIRST_OPERATOR } from './first-operator.ts'
@@ -60,6 +61,7 @@ export class OperatorAccess implements Component {
   /** A component of its own: it starts before the node has a quorum. */
   readonly localToken: LocalToken
   readonly #ports: AccessPorts
+  readonly #passwords: PasswordCache
   readonly #guard: LoginGuard
   readonly #logRefusal: LogRefusal
   readonly #options: AccessOptions
@@ -72,6 +74,7 @@ export class OperatorAccess implements Component {
   constructor(ports: AccessPorts, tables: ClusterTables, guard: LoginGuard, logRefusal: LogRefusal, options: AccessOptions) {
     this.#ports = ports
     this.localToken = new LocalToken(ports)
+    this.#passwords = new PasswordCache(ports)
     this.#guard = guard
     this.#logRefusal = logRefusal
     this.#options = options
@@ -131,8 +134,10 @@ export class OperatorAccess implements Component {
 
   async #check(userName: string, password: string, address: string): Promise<Login> {
     const operator = this.operators.entries.get(userName)
-    const stored = parseStoredPassword(operator?.password ?? DUMMY_HASH)
-    const isValid = stored !== undefined && (await verifyPassword(this.#ports.hashing, Buffer.from(password), stored))
+    const [hash, given] = [operator?.password ?? DUMMY_HASH, Buffer.from(password)]
+    const stored = parseStoredPassword(hash)
+    const isValid =
+      stored !== undefined && (await this.#passwords.check(userName, hash, given, () => verifyPassword(this.#ports.hashing, given, stored)))
     if (operator === undefined || !isValid) {
       this.#logRefusal({ clientId: undefined, address }, 'a login to the admin API is refused', { operator: userName })
       return { kind: 'refused' }

@@ -55,6 +55,6 @@ export function newSecurity(context: TestContext, authentication: Json, security
   const pass = (ms: number): void => {
     aheadMs += ms
   }
-  const reload = (changed: Json) => guard.reload(settingsOf({ authentication: changed, security }))
-  return { guard, login, kind, access, pass, reload, lines }
+  const reload = (changed: Json, rest = security) => guard.reload(settingsOf({ authentication: changed, security: rest }))
+  return { guard, login, kind, access, pass, reload, lines, ports }
 }

@@ -113,6 +113,37 @@ suite('tokens', () => {
     assert.equal((await access(sign({ ...claims, mqtt: { superuser: true } }))).maySubscribe('#', 2), true)
   })
 
+  test('claims may be nested, and their names may contain dots', async (context) => {
+    const rights = { publish: ['a'] }
+    for (const [path, claims] of [
+      ['app.mqtt', { app: { mqtt: rights } }],
+      ['app.mqtt', { 'app.mqtt': rights, app: { mqtt: {} } }],
+      ['https://example.org/app.mqtt', { 'https://example.org/app': { mqtt: rights } }],
+    ] as const) {
+      const { access } = newSecurity(context, { jwt: [{ ...jwt, rights_claim: path, user_claim: 'user.name' }] })
+      const client = await access(sign({ aud: 'robustmq', user: { name: 'eve' }, ...claims }))
+      assert.deepEqual(
+        [client.principal.userName, client.mayPublish('a', 1, false), client.mayPublish('b', 1, false)],
+        ['eve', true, false],
+      )
+    }
+  })
+
+  test('a token without its permissions claim is refused or logged', async (context) => {
+    const tokens = [{}, { app: 'text' }, { other: { mqtt: { publish: ['a'] } } }].map((rest) =>
+      sign({ sub: 'ann', aud: 'robustmq', ...rest }),
+    )
+    for (const [setting, verdicts, isLogged] of [
+      [{}, 'accepted distrusted distrusted', true],
+      [{ rights_required: true }, 'distrusted distrusted distrusted', false],
+      [{ rights_required: false }, 'accepted distrusted accepted', false],
+    ] as const) {
+      const { kind, lines } = newSecurity(context, { jwt: [{ ...jwt, rights_claim: 'app.mqtt', ...setting }] })
+      assert.equal((await Promise.all(tokens.map((token) => kind(token)))).join(' '), verdicts)
+      assert.equal(lines.join().includes('carries no permissions'), isLogged)
+    }
+  })
+
   test('a permissions claim with unknown keys is refused unless they cannot matter', async (context) => {
     const { login, kind } = newSecurity(context, { jwt: [jwt] })
     const token = (mqtt: Json): string => sign({ sub: 'ann', aud: 'robustmq', iat: '1700000000', mqtt })
