@@ -18,12 +18,13 @@ export interface SubscribeDecision {
 }
 
 export type AccessSettings = Pick<Config['security'], 'acl' | 'aclDefault'> &
-  Partial<Pick<Config['security'], 'deniedSubscribe'>> & { readonly bindings?: readonly AclBinding[] }
+  Partial<Pick<Config['security'], 'deniedSubscribe' | 'allowReplay'>> & { readonly bindings?: readonly AclBinding[] }
 
 /** Rules indexed by user and client id: a large ACL typically has only one or two rules for each. */
 export class RuleSet {
   readonly bindings = new AclBindings()
   readonly filtersDelivery: boolean
+  readonly allowsReplay: boolean
   readonly #fallback: boolean
   readonly #rules: AccessRule[] = []
   /** Indexes of the rules that name neither users nor client ids. */
@@ -35,7 +36,8 @@ export class RuleSet {
   /** Built lazily, for clients that have only the common rules. */
   #commonIndex: RuleIndex | undefined
 
-  private constructor({ aclDefault, deniedSubscribe }: AccessSettings) {
+  private constructor({ aclDefault, deniedSubscribe, allowReplay = true }: AccessSettings) {
+    this.allowsReplay = allowReplay
     this.filtersDelivery = deniedSubscribe === 'filter'
     this.#fallback = aclDefault === 'allow'
   }
@@ -134,6 +136,10 @@ export class AccessList {
   /** Whether a subscription that is not allowed in full is accepted, and filtered on delivery. */
   get filtersDelivery(): boolean {
     return this.#rules.filtersDelivery
+  }
+
+  get allowsReplay(): boolean {
+    return this.#rules.allowsReplay
   }
 
   replace(rules: RuleSet): void {

@@ -2,6 +2,7 @@
 // The permissions of one connected client. Cached decisions are discarded when the ACL changes.
 import { DEFAULT_ADMISSION, type ListenerAdmission } from '#base/config/listener'
 import { isInternalTopic } from '#base/topic-filter'
+import { isCopyTopic, originsOf } from '#contract/record/copy-origin'
 import type { AccessList } from './access-list.ts'
 import type { Principal } from './access-rule.ts'
 import { type ClientPermissions, PUBLISH_ALL, PUBLISH_NONE, type PublishMask, publishBit, TOPICS_MAX } from './client-permissions.ts'
@@ -9,6 +10,7 @@ import type { Account } from './user-table.ts'
 
 const SHARE_PREFIX = '$share/'
 const EXCLUSIVE_PREFIX = '$exclusive/'
+const REPLAY_PREFIX = '$replay/'
 /** The topic of a Mosquitto bridge's state and will message. */
 const BRIDGE_STATE = /^\$SYS\/broker\/connection\/[^/]+\/state$/
 
@@ -74,7 +76,8 @@ export class Access {
    * Decides an MQTT subscription. With security.denied_subscribe = "filter" it may be accepted although `maySubscribe` is false, and the
    * caller must then check every message with `mayReceive`.
    */
-  admitSubscription(filter: string, qos: number, exclusive = false): boolean {
+  admitSubscription(filter: string, qos: number, exclusive = false, isReplay = false): boolean {
+    if (isReplay && !this.mayReplay(filter, qos)) return false
     if (this.maySubscribe(filter, qos, exclusive)) {
       this.#hasExclusive ||= exclusive
       return true
@@ -111,6 +114,29 @@ export class Access {
     }
     // Rules can allow a topic to exclusive subscriptions only.
     return isAllowed || (this.#hasExclusive && shared === undefined && this.maySubscribe(topic, qos, true))
+  }
+
+  /**
+   * Whether a record that the client may otherwise read is also readable as a copy of another message. True for a record that is no copy.
+   * `isGranted`: something other than the ACL rules has given the client these copies explicitly.
+   */
+  mayReadCopy(topic: string, headers: Buffer, qos: number, isGranted = false): boolean {
+    return !isCopyTopic(topic) || originsOf(headers).every((origin) => this.mayReadOrigin(origin, topic, qos, isGranted))
+  }
+
+  /** An explicit grant of the copies overrides a default denial, but not one that names the origin. */
+  protected mayReadOrigin(origin: string, copy: string, qos: number, isGranted: boolean): boolean {
+    if (this.bindingDeniesSubscribe(origin)) return false
+    this.#refresh()
+    const permissions = this.#permissions
+    if (permissions === undefined || permissions.maySubscribe(origin, qos)) return true
+    return (isGranted || permissions.allowsExplicitly(copy, qos)) && !permissions.deniesExplicitly(origin, qos)
+  }
+
+  /** Whether a subscription may start in the past. Only rules that spell out '$replay' apply, and the default is to allow (D-1863). */
+  mayReplay(filter: string, qos: number): boolean {
+    this.#refresh()
+    return this.#list.allowsReplay && this.#permissions?.ruleOnPrefixed(REPLAY_PREFIX + filter, qos) !== false
   }
 
   /** Whether a Kafka ACL binding denies reading a topic that the filter matches. */

@@ -44,6 +44,10 @@ export class CallbackAccess extends Access {
     return this.#restrict(super.ruleOnResource(name), 'subscribe', name)
   }
 
+  protected override mayReadOrigin(origin: string, copy: string, qos: number, isGranted: boolean): boolean {
+    return super.mayReadOrigin(origin, copy, qos, isGranted) && this.#allows('subscribe', origin)
+  }
+
   #restrict(rule: boolean | undefined, action: AuthorizationRequest['action'], topic: string): boolean | undefined {
     return rule !== false && this.#allows(action, topic) ? rule : false
   }

@@ -4,7 +4,7 @@
 import { LazyMap } from '#base/collection/lazy-map'
 import { covers, type FilterLevels, filterLevels, overlaps } from '#base/filter-relation'
 import { hasWildcard, matches } from '#base/topic-filter'
-import type { ClientRule } from './access-rule.ts'
+import type { ClientRule, TopicPattern } from './access-rule.ts'
 import { RuleIndex } from './rule-index.ts'
 
 /** A bit for each QoS, without and with retain: see `publishBit`. */
@@ -89,6 +89,29 @@ export class ClientPermissions {
     return this.#rules.find(applies)?.allows
   }
 
+  /** Like `ruleOnSubscribe`, for a filter that begins with '$'. Rules for all topics do not count. */
+  ruleOnPrefixed(filter: string, qos: number): boolean | undefined {
+    const levels = filterLevels(filter)
+    return this.#rules.find((rule) => decidesSubscribe({ ...rule, patterns: rule.named ?? [] }, levels, levels, qos))?.allows
+  }
+
+  /** Whether an allow rule spells out the topic's first level, for plain or shared subscriptions. */
+  allowsExplicitly(topic: string, qos: number): boolean {
+    const levels = filterLevels(topic)
+    const names = ({ levels: written }: TopicPattern): boolean => {
+      const inner = written[0] === '$share' ? written.slice(2) : written
+      return inner[0] === levels[0] && covers(inner, levels)
+    }
+    return this.#rules.some((rule) => rule.allows && concernsSubscribe(rule, qos) && rule.named?.some(names))
+  }
+
+  /** Whether a deny rule overlaps the filter by a pattern other than '#'. */
+  deniesExplicitly(filter: string, qos: number): boolean {
+    const levels = filterLevels(filter)
+    const names = (pattern: TopicPattern): boolean => pattern.filter !== '#' && overlaps(pattern.levels, levels)
+    return this.#rules.some((rule) => !rule.allows && concernsSubscribe(rule, qos) && rule.named?.some(names))
+  }
+
   /** See `Access.deniesByName`. */
   deniesByName(name: string, qos: number): boolean {
     const levels = filterLevels(name)
@@ -125,9 +148,11 @@ export function decidesSubscribe(
   qos: number,
   relation = rule.allows ? covers : overlaps,
 ): boolean {
-  if (!rule.subscribe || (rule.qosMask & (1 << qos)) === 0) return false
+  if (!concernsSubscribe(rule, qos)) return false
   return rule.patterns?.some((pattern) => relation(pattern.levels, pattern.hasModePrefix ? whole : levels)) ?? true
 }
+
+const concernsSubscribe = ({ subscribe, qosMask }: ClientRule, qos: number): boolean => subscribe && (qosMask & (1 << qos)) !== 0
 
 function maskOf({ qosMask, retain }: ClientRule): PublishMask {
   return (retain === true ? 0 : qosMask) | (retain === false ? 0 : qosMask << 3)

@@ -449,7 +449,7 @@ function isUnmatchable(topic: string, action: RuleSettings['action']): boolean {
   if (!topic.startsWith('$')) return false
   const [prefix, , filter] = topic.split('/', 3)
   if (prefix === '$delayed') return action === 'subscribe'
-  if (prefix === '$exclusive') return action === 'publish'
+  if (prefix === '$exclusive' || prefix === '$replay') return action === 'publish'
   // A group name must come between '$share' and the filter.
   return prefix === '$share' && (action === 'publish' || (filter === undefined && !topic.endsWith('#')))
 }

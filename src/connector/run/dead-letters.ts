@@ -2,6 +2,7 @@
 // Stores rejected records in the topic '$dlq/NAME', with their original payload and properties plus these user properties:
 //
 //   dlq-reason, dlq-topic, dlq-id, dlq-time, dlq-qos, dlq-retain      why it was refused, and the record as it was
+//   dlq-destination                                                   for a source: the local topic that it was meant for
 //   dlq-id, dlq-carried                                               the sink accepted it later, which cancels the dead letters with this id
 //
 // The topic alone determines which dead letters remain. A crash between a replay and its marker causes one duplicate.
@@ -10,6 +11,7 @@ import type { Counter } from '#base/port/metrics'
 import type { AppendOutcome, StorageType } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { ORIGIN_PROPERTY } from '#contract/record/copy-origin'
 import { AUTHOR_ATTRIBUTES, encodeAuthor, type RecordAuthor } from '#contract/record/record-author'
 import { ATTRIBUTE, PUBLISHER_NONE } from '#contract/record/record-batch'
 import { DEAD_LETTER, type ShardStore } from '#messaging'
@@ -59,7 +61,7 @@ export class DeadLetters {
   }
 
   /** Resolves with true when the record is stored, with false when it has to be tried again. */
-  async add(record: SinkRecord, reason: string): Promise<boolean> {
+  async add(record: SinkRecord, reason: string, destination?: string): Promise<boolean> {
     const { properties, payload, id, topic, timeMs, qos, retain } = record
     const isStored = await this.#append(payload, record.author, {
       ...properties,
@@ -67,6 +69,7 @@ export class DeadLetters {
         ...(properties.userProperties ?? []),
         [DLQ_PROPERTY.reason, this.#status.redact(reason).slice(0, REASON_CHARACTERS_MAX).replaceAll('\0', '')],
         [DLQ_PROPERTY.topic, topic],
+        ...(destination === undefined ? [] : [[ORIGIN_PROPERTY.destination, destination] as const]),
         [DLQ_PROPERTY.id, id],
         [DLQ_PROPERTY.timeMs, String(timeMs)],
         [DLQ_PROPERTY.qos, String(qos)],

@@ -194,7 +194,8 @@ export class SourceRun implements Run {
 
   /** Resolves with false when the message must be redelivered. */
   async #refuse(message: ReceivedMessage, { code, message: reason }: PlatformError): Promise<boolean> {
-    if (code !== ERROR_CODES.tooLarge) return await this.#deadLetters.add(message, reason)
+    const { source, settings } = this.#definition
+    if (code !== ERROR_CODES.tooLarge) return await this.#deadLetters.add(message, reason, source.destinationOf?.(settings, message))
     this.#status.refused(reason)
     this.#lost++
     this.#services.counters.lost.add(1)

@@ -19,6 +19,17 @@ export function topicFor(template: Template, record: SinkRecord, stripPrefix?: s
   return topic
 }
 
+/** Like `topicFor`, but a record without a valid topic gets a filter that covers all topics of the template. */
+export function destinationFor(template: Template, record: SinkRecord, stripPrefix?: string): string {
+  try {
+    return topicFor(template, record, stripPrefix)
+  } catch (error) {
+    if (!(error instanceof RecordError)) throw error
+    const [constant = ''] = template.texts
+    return `${constant.slice(0, constant.lastIndexOf('/') + 1)}#`
+  }
+}
+
 const withoutPrefix =
   (prefix: string): typeof levelText =>
   (value, placeholder) =>

@@ -91,6 +91,8 @@ export interface SourceType<Settings = unknown> {
   open(settings: Settings, filters: readonly string[], services: SourceServices): Source
   /** Builds the local message, or throws a PlatformError. `cluster` is '' for a preview. */
   publishedAs(settings: Settings, message: SinkRecord, cluster: string): NewMessage
+  /** The local topic or filter that a refused message was meant for, which decides who may read its dead letter. */
+  destinationOf?(settings: Settings, message: SinkRecord): string
 }
 
 /** Checks at compile time that `open` and `publishedAs` fit the schema. */

@@ -16,6 +16,8 @@ export interface KafkaPermissions {
   can(operation: Operation, type: AclResourceType, name: string, filter?: string): boolean
   /** Like `can`, but counts and logs a denial. */
   may(operation: Operation, type: AclResourceType, name: string, filter?: string): boolean
+  /** See `Access.mayReadCopy`. */
+  mayReadCopy(view: { readonly name: string; readonly filter: string }, topic: string, headers: Buffer): boolean
 }
 
 /** The client quotas that a handler applies itself. The dispatcher charges bytes and time. */

@@ -4,6 +4,7 @@
 import type { Hashing } from '#base/port/hashing'
 import type { Message, SystemProperties } from '#contract/proto/generated/rocketmq'
 import type { MessageInit } from '#contract/proto/message-codec'
+import { ORIGIN_PROPERTY } from '#contract/record/copy-origin'
 import { decodeMessageProperties } from '#contract/record/message-properties'
 import { PROPERTY_HEADER } from '#contract/record/property-headers'
 import { DIGEST_MD5, ENCODING, MESSAGE_TYPE, msOf, timeOf } from './wire.ts'
@@ -19,13 +20,13 @@ export const PROPERTY = Object.freeze({
   deliveryMs: 'rocketmq.delivery_ms',
   traceContext: 'rocketmq.trace_context',
   /** The original topic of a dead letter. */
-  deadLetterTopic: 'rocketmq.dlq_topic',
+  deadLetterTopic: ORIGIN_PROPERTY.rocketmqTopic,
 })
 
 export const SYSTEM_PROPERTIES: ReadonlySet<string> = new Set(Object.values(PROPERTY))
 
 /** Added when the stored topic differs from the RocketMQ topic. */
-export const STORED_TOPIC = 'mqtt.topic'
+export const STORED_TOPIC = ORIGIN_PROPERTY.storedTopic
 
 export function storedPropertiesOf({ userProperties, systemProperties: system }: Message): readonly (readonly [string, string])[] {
   const stored = userProperties.map(({ key, value }) => [key, value] as const)

@@ -116,6 +116,11 @@ export const SECURITY = section('Client authentication and authorization.', {
     reload: true,
     text: 'Response to an MQTT subscription that the ACL does not allow in full: reject it, or accept it and deliver only the allowed topics, as Mosquitto does.',
   }),
+  allowReplay: boolean({
+    default: true,
+    reload: true,
+    text: 'Let MQTT subscribers request stored history with replay-from. ACL rules on $replay/FILTER restrict it per client and topic.',
+  }),
   bindSessions: boolean({
     default: true,
     reload: true,

@@ -34,6 +34,8 @@ export const EMQX_OPTIONS: readonly Option[] = [
 const TRUE = /^(true|1|yes|y|wahr|vrai|verdadero|verdadeiro|vero|waar|prawda|истина)$/iu
 const FALSE = /^(|false|0|no|n|falsch|faux|falso|onwaar|fałsz|ложь)$/iu
 const VERSION_4_SALT_BYTES = 4
+/** EMQX's subscribers cannot read history. A rule, unlike a [security] table, can be appended to any configuration. */
+const NO_REPLAY: Table = { permission: 'deny', action: 'subscribe', topics: ['$replay/#'] }
 
 type HashResult = string | { readonly problem: string }
 type HashPorts = Pick<ImportShell, 'hashing' | 'random'>
@@ -62,7 +64,7 @@ export function importEmqx(path: string, args: ParsedArgs, shell: ImportShell, r
   if (report.errors > 0) return undefined
   if (users.length === 0) return report.error(path, 'the file has no users')
   report.warn(path, 'authorization rules are not imported: these users get what [[security.acl]] and security.acl_default allow')
-  return { toml: formatTables('security.users', users), summary: plural(users.length, 'user') }
+  return { toml: formatTables('security.acl', [NO_REPLAY]) + formatTables('security.users', users), summary: plural(users.length, 'user') }
 }
 
 function hashOf(

@@ -53,7 +53,12 @@ export function importMosquitto(source: SourceFiles): Translation | undefined {
       })),
     ),
     formatTables('connector', connectors),
-    formatTable('[security]', { allow_anonymous: isAnonymous, ...(isRestricted && { acl_default: 'deny', denied_subscribe: 'filter' }) }),
+    // Mosquitto's subscribers cannot read history.
+    formatTable('[security]', {
+      allow_anonymous: isAnonymous,
+      allow_replay: false,
+      ...(isRestricted && { acl_default: 'deny', denied_subscribe: 'filter' }),
+    }),
     formatTables('security.acl', rules),
     formatTables(
       'security.users',

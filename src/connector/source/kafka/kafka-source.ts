@@ -3,7 +3,7 @@
 import { bridgeRouteOf, CLUSTER_SECRETS } from '../../sink/kafka/kafka-client.ts'
 import { markEntering } from '../../sink/loop-detection.ts'
 import { payloadFor } from '../../sink/template-bytes.ts'
-import { topicFor } from '../../sink/topic-name.ts'
+import { destinationFor, topicFor } from '../../sink/topic-name.ts'
 import { type Source, sourceType } from '../source.ts'
 import { Membership } from './membership.ts'
 import { KAFKA_SETTINGS } from './settings.ts'
@@ -23,6 +23,7 @@ export const KAFKA_SOURCE = sourceType({
       close: () => membership?.close(),
     }
   },
+  destinationOf: ({ topic }, message) => destinationFor(topic, message),
   publishedAs: (settings, message, cluster) => ({
     topic: topicFor(settings.topic, message),
     payload: message.payload.length === 0 ? message.payload : payloadFor(settings.payload, message),

@@ -3,7 +3,7 @@
 import type { MessageProperties } from '#contract/client/message-client'
 import { markEntering } from '../../sink/loop-detection.ts'
 import { payloadFor } from '../../sink/template-bytes.ts'
-import { topicFor } from '../../sink/topic-name.ts'
+import { destinationFor, topicFor } from '../../sink/topic-name.ts'
 import { type OpenInlet, type Source, type SourceEnd, type SourceServices, sourceType } from '../source.ts'
 import { MQTT_SETTINGS, type Settings } from './settings.ts'
 import { Subscription } from './subscription.ts'
@@ -44,6 +44,7 @@ export const MQTT_SOURCE = sourceType({
   schema: MQTT_SETTINGS,
   secrets: ['password', 'client_key'],
   open: (settings, filters, services) => new MqttSource(settings, filters, services),
+  destinationOf: ({ topic, strip_prefix: stripPrefix }, message) => destinationFor(topic, message, stripPrefix),
   publishedAs: ({ topic, strip_prefix: stripPrefix, payload, retain, url, hops_max: hopsMax }, message, cluster) => ({
     topic: topicFor(topic, message, stripPrefix),
     payload: payloadFor(payload, message),

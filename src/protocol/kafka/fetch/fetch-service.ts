@@ -67,10 +67,11 @@ export class FetchService {
   async answer(request: Request, call: Call): Promise<Response> {
     const { clock, lookup } = this.#deps
     const untilMs = clock.monotonic() + waitMsOf(request, call)
+    const options = { caller: call.caller, isReadCommitted: request.isolation === READ_COMMITTED }
     const byTopic = await lookup.find<Request['topics'][number]['partitions'][number], PartitionFetch | Result>(
       request.topics,
       call.caller,
-      (topic, wanted) => new PartitionFetch(this.#deps, topic, wanted, request.isolation === READ_COMMITTED),
+      (topic, wanted) => new PartitionFetch(this.#deps, topic, wanted, options),
       (error, { index }) => ({ index, error, records: [] }),
     )
     const all = byTopic.flat()

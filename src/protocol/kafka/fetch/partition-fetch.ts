@@ -11,7 +11,7 @@ import { BATCH_AT, isControl, readInt64, writeInt64 } from '../record/kafka-batc
 import type { ServedBatch } from '../record/view-batches.ts'
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
 import type { PartitionEnds } from './partition-ends.ts'
-import type { PartitionReader } from './partition-reader.ts'
+import type { PartitionReader, ReadOptions } from './partition-reader.ts'
 
 export interface PartitionReadDeps {
   readonly clock: Pick<Clock, 'monotonic'>
@@ -45,7 +45,9 @@ export class PartitionFetch {
   readonly #deps: PartitionReadDeps
   readonly #bytesMax: number
   readonly #batches: ServedBatch[] = []
-  readonly #isReadCommitted: boolean
+  readonly #options: ReadOptions
+  /** Whether the scan has passed messages that this consumer may not read. */
+  #isFiltered = false
   /** May have duplicates, since a transaction can overlap several pages. */
   #aborted: readonly AbortedTransaction[] = []
   /** The next position to scan. */
@@ -55,9 +57,9 @@ export class PartitionFetch {
     deps: PartitionReadDeps,
     topic: KafkaTopic,
     wanted: { readonly index: number; readonly offset: Position; readonly bytesMax: number },
-    isReadCommitted: boolean,
+    options: ReadOptions,
   ) {
-    this.#isReadCommitted = isReadCommitted
+    this.#options = options
     this.#deps = deps
     this.topic = topic
     this.index = wanted.index
@@ -71,7 +73,7 @@ export class PartitionFetch {
 
   /** Whether unread records remain. */
   get isBehind(): boolean {
-    return !this.isFull && this.#next < (this.#isReadCommitted ? this.#extent.stableEnd : this.#extent.end)
+    return !this.isFull && this.#next < (this.#options.isReadCommitted ? this.#extent.stableEnd : this.#extent.end)
   }
 
   /** What is left of the partition's own limit. */
@@ -100,14 +102,15 @@ export class PartitionFetch {
     const { clock, reader, share } = this.#deps
     const { log, topic, offset } = this
     if (log === undefined) return
-    if (this.#next === offset) this.#next = reader.startOf(topic, log, offset)
+    if (this.#next === offset) this.#next = this.#scanStart(log)
     while (this.isBehind) {
       const bytesMax = Math.min(this.freeBytes, budget.bytesMax - budget.takenBytes)
       this.isFull = bytesMax <= 0 && budget.takenBytes > 0
       if (this.isFull) return
       await share.enter()
       const from = this.#next
-      const { batches, next, aborted } = await reader.read(topic, log, from, bytesMax, this.#isReadCommitted)
+      const { batches, next, aborted, isFiltered } = await reader.read(topic, log, from, bytesMax, this.#options)
+      this.#isFiltered ||= isFiltered === true
       if (aborted !== undefined) this.#aborted = this.#aborted.concat(aborted)
       // Retention overtook the consumer, which must not skip the gap silently.
       if (topic.filter === undefined && from < this.#extent.first) this.isFull = true
@@ -115,7 +118,7 @@ export class PartitionFetch {
       this.#next = next
       // The next page may come from a replica that has compacted the marker away. The consumer would then discard committed records.
       if (this.bytes > 0 && aborted?.some(({ last }) => last >= next)) this.isFull = true
-      if (topic.filter !== undefined && this.bytes === 0) reader.noteEmpty(topic, log, offset, next)
+      if (topic.filter !== undefined && this.bytes === 0) this.#noteEmpty(log)
       if (batches.length === 0 && clock.monotonic() >= untilMs) return
     }
   }
@@ -139,7 +142,7 @@ export class PartitionFetch {
    * only one from the list per record, so a needless or misplaced entry makes it deliver aborted records or drop committed ones.
    */
   aborted(): readonly { readonly producer: number; readonly firstOffset: Position }[] | null {
-    if (!this.#isReadCommitted) return null
+    if (!this.#options.isReadCommitted) return null
     if (this.#aborted.length === 0) return []
     const find = abortedLookup(this.#aborted)
     // Logs know a producer by Kafka's id plus one.
@@ -151,6 +154,19 @@ export class PartitionFetch {
 
   pieces(): readonly Buffer[] {
     return piecesOf(this.#batches)
+  }
+
+  #scanStart(log: LogId): Position {
+    const { reader } = this.#deps
+    const start = reader.privateStartOf(this.#options.caller, this.topic, log, this.offset)
+    this.#isFiltered = start !== undefined
+    return start ?? reader.startOf(this.topic, log, this.offset)
+  }
+
+  #noteEmpty(log: LogId): void {
+    const { reader } = this.#deps
+    if (this.#isFiltered) reader.noteWithheld(this.#options.caller, this.topic, log, this.offset, this.#next)
+    else reader.noteEmpty(this.topic, log, this.offset, this.#next)
   }
 
   /** Returns false if the batch does not fit. */

@@ -4,7 +4,8 @@ import { type Clock, expiryTime } from '#base/port/clock'
 import type { AbortedTransaction, EngineClient, LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { BATCH_AT, isControl } from '../record/kafka-batch.ts'
-import type { ServedBatch, ViewBatches } from '../record/view-batches.ts'
+import type { CopyFilter, ServedBatch, ViewBatches } from '../record/view-batches.ts'
+import type { Caller } from '../service.ts'
 import type { KafkaTopic } from '../topic/topic.ts'
 
 export interface Page {
@@ -14,6 +15,13 @@ export interface Page {
   readonly next: Position
   /** The aborted transactions that overlap a read-committed page. */
   readonly aborted?: readonly AbortedTransaction[] | undefined
+  /** Whether the page lacks messages that other consumers may read. */
+  readonly isFiltered?: boolean
+}
+
+export interface ReadOptions {
+  readonly caller: Pick<Caller, 'permissions'>
+  readonly isReadCommitted: boolean
 }
 
 /** Limits one read of a view, which is converted without yielding. */
@@ -30,6 +38,8 @@ export class PartitionReader {
    * fetch must resume the previous scan.
    */
   readonly #skips = new Map<string, Position>()
+  /** The same for scans that passed messages which only this connection may not read. Keeps the latest per view and log. */
+  readonly #privateSkips = new WeakMap<object, Map<string, { readonly offset: Position; readonly next: Position }>>()
 
   constructor(clock: Pick<Clock, 'realtime'>, store: Pick<EngineClient, 'read' | 'refreshExtents'>, views: ViewBatches) {
     this.#clock = clock
@@ -37,10 +47,13 @@ export class PartitionReader {
     this.#views = views
   }
 
-  /** Reads `bytesMax` plus at most one batch. A page may be empty before the log end. Rejects if the log read fails. */
-  async read({ id, name, filter }: KafkaTopic, log: LogId, from: Position, bytesMax: number, isReadCommitted = false): Promise<Page> {
+  /**
+   * Reads `bytesMax` plus at most one batch. A page may be empty before the log end. Rejects if the log read fails. Without `options`, the
+   * batches must not be sent to a client.
+   */
+  async read({ id, name, filter }: KafkaTopic, log: LogId, from: Position, bytesMax: number, options?: ReadOptions): Promise<Page> {
     if (filter === undefined) {
-      const page = await this.#store.read({ log, from, filters: [name], bytesMax, asStored: isReadCommitted ? 'stable' : true })
+      const page = await this.#store.read({ log, from, filters: [name], bytesMax, asStored: options?.isReadCommitted ? 'stable' : true })
       // The log's host has deleted records. Callers detect that by the log start offset, which may not have reached this node yet.
       if (page.from > from) await this.#store.refreshExtents?.([log])
       return { batches: this.#payloadsOf(page.batches), next: page.next, aborted: page.aborted }
@@ -48,7 +61,14 @@ export class PartitionReader {
     const request = { log, from, filters: [filter], ...VIEW_READ, bytesMax: Math.min(bytesMax, VIEW_READ.bytesMax) }
     const { batches, next } = await this.#store.read(request)
     const nowMs = expiryTime(this.#clock)
-    return { batches: batches.flatMap((batch) => this.#views.of(id, log, batch, nowMs)), next }
+    let isFiltered = false
+    const mayRead: CopyFilter = (topic, headers) => {
+      const isAllowed = options?.caller.permissions.mayReadCopy({ name, filter }, topic, headers) ?? true
+      isFiltered ||= !isAllowed
+      return isAllowed
+    }
+    const served = batches.flatMap((batch) => this.#views.of(id, log, batch, nowMs, mayRead))
+    return { batches: served, next, isFiltered }
   }
 
   /** Where to begin to read for a consumer that asks for `offset`. */
@@ -60,6 +80,18 @@ export class PartitionReader {
   noteEmpty(topic: KafkaTopic, log: LogId, offset: Position, next: Position): void {
     if (this.#skips.size >= SKIPS_MAX) this.#skips.clear()
     this.#skips.set(`${topic.id}/${log}/${offset}`, next)
+  }
+
+  /** Like `startOf`. Undefined unless a scan from `offset` has withheld messages from the caller. */
+  privateStartOf(caller: object, topic: KafkaTopic, log: LogId, offset: Position): Position | undefined {
+    const skip = this.#privateSkips.get(caller)?.get(`${topic.id}/${log}`)
+    return skip?.offset === offset ? skip.next : undefined
+  }
+
+  /** A view has no message in [offset, next) that the caller may read. */
+  noteWithheld(caller: object, topic: KafkaTopic, log: LogId, offset: Position, next: Position): void {
+    const skips = this.#privateSkips.get(caller) ?? new Map()
+    this.#privateSkips.set(caller, skips.set(`${topic.id}/${log}`, { offset, next }))
   }
 
   #payloadsOf(batches: readonly RecordBatch[]): readonly ServedBatch[] {

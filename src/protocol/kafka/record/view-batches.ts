@@ -4,6 +4,7 @@
 
 import { must } from '#base/assert'
 import type { LogId, Position } from '#contract/client/engine-client'
+import { isCopyTopic } from '#contract/record/copy-origin'
 import { decodeMessageProperties } from '#contract/record/message-properties'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { encodeHeaders, KafkaBatchWriter } from './kafka-batch-writer.ts'
@@ -18,6 +19,9 @@ export interface ServedBatch {
   readonly end: Position
   readonly messages: number
 }
+
+/** Whether the consumer may read a record, which may be a copy of a message that it is denied. */
+export type CopyFilter = (topic: string, headers: Buffer) => boolean
 
 interface Converted {
   readonly batches: readonly ServedBatch[]
@@ -47,7 +51,9 @@ export class ViewBatches {
   }
 
   /** `batch`: as a read of `log` with the filter of the view has returned it. Messages that have expired at `nowMs` are left out; no batch is empty. */
-  of(viewId: string, log: LogId, batch: RecordBatch, nowMs: number): readonly ServedBatch[] {
+  of(viewId: string, log: LogId, batch: RecordBatch, nowMs: number, mayRead?: CopyFilter): readonly ServedBatch[] {
+    // The result depends on the consumer, so it is not cached.
+    if (batch.topics.some(isCopyTopic)) return this.#convert(batch, nowMs, mayRead).batches
     this.#cursor.reset(batch)
     this.#cursor.next()
     const key = `${viewId}/${log}/${this.#cursor.position}/${batch.recordCount}`
@@ -69,7 +75,7 @@ export class ViewBatches {
     }
   }
 
-  #convert(batch: RecordBatch, nowMs: number): Converted {
+  #convert(batch: RecordBatch, nowMs: number, mayRead?: CopyFilter): Converted {
     const cursor = this.#cursor
     const writer = this.#writer
     const { bytes, appendTimeMs } = batch
@@ -85,6 +91,7 @@ export class ViewBatches {
     cursor.reset(batch)
     while (cursor.next()) {
       if (cursor.expiryMs !== 0 && cursor.expiryMs <= nowMs) continue
+      if (mayRead?.(batch.topics[cursor.topic] as string, bytes.subarray(cursor.headersStart, cursor.headersEnd)) === false) continue
       if (cursor.expiryMs !== 0) untilMs = Math.min(untilMs, cursor.expiryMs)
       if (writer.size + cursor.end - cursor.start > BATCH_BYTES) finish()
       if (writer.count === 0) baseOffset = cursor.position

@@ -13,6 +13,7 @@ import {
   type SaslLogin,
   type Security,
 } from '#broker'
+import { isCopyTopic } from '#contract/record/copy-origin'
 import { type Caller, CLUSTER_NAME, type KafkaPermissions, type Operation } from '../service.ts'
 
 /** The levels under which ACL rules name resources other than topics. */
@@ -27,10 +28,10 @@ export interface PermissionDeps {
 
 export class AclPermissions implements KafkaPermissions {
   readonly #deps: PermissionDeps
-  readonly #login: Pick<SaslLogin, 'authorizedScope'>
+  readonly #login: Pick<SaslLogin, 'scope' | 'authorizedScope'>
   readonly #caller: Pick<Caller, 'refused'>
 
-  constructor(deps: PermissionDeps, login: Pick<SaslLogin, 'authorizedScope'>, caller: Pick<Caller, 'refused'>) {
+  constructor(deps: PermissionDeps, login: Pick<SaslLogin, 'scope' | 'authorizedScope'>, caller: Pick<Caller, 'refused'>) {
     this.#deps = deps
     this.#login = login
     this.#caller = caller
@@ -55,6 +56,14 @@ export class AclPermissions implements KafkaPermissions {
       filter,
     })
     return false
+  }
+
+  /** Ignores a revocation during the read, which would make a share group skip records that its other members may read. */
+  mayReadCopy({ name, filter }: { readonly name: string; readonly filter: string }, topic: string, headers: Buffer): boolean {
+    const access = this.#login.scope?.access
+    if (access === undefined) return false
+    const isGranted = isCopyTopic(filter) && verdictOf(this.#deps.security, access, 'read', 'topic', name) === 'allow'
+    return access.mayReadCopy(topic, headers, IMPLIED_QOS, isGranted)
   }
 }
 

@@ -9,20 +9,13 @@ import { Semaphore } from '#base/async/semaphore'
 import { sleep } from '#base/async/sleep'
 import { groupBy } from '#base/collection/group-by'
 import { errorOf, ignoreFailure } from '#base/error'
-import {
-  isLastAttempt,
-  type LeasedRange,
-  type LeasePolicy,
-  type Pull,
-  type RangeQueueId,
-  type RangeSettlement,
-} from '#contract/client/range-queue-client'
+import { isLastAttempt, type LeasedRange, type Pull, type RangeQueueId, type RangeSettlement } from '#contract/client/range-queue-client'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { WAIT_MS_MAX } from '../fetch/fetch-service.ts'
 import type { TopicPartition } from '../fetch/partition-ends.ts'
 import { piecesOf, type ResponseBudget } from '../fetch/partition-fetch.ts'
-import type { PartitionReader } from '../fetch/partition-reader.ts'
+import type { PartitionReader, ReadOptions } from '../fetch/partition-reader.ts'
 import { isAdded, type TrackedTopic } from '../group/core/share-group.ts'
 import type { Caller } from '../service.ts'
 import { Refusal } from '../topic/refusal.ts'
@@ -195,7 +188,8 @@ export class ShareFetcher {
         partition.turn = turn
         return
       }
-      const { batches, acquired, settlements } = await this.#read(round, target, ranges, policy)
+      const options = { caller: fetch.caller, isReadCommitted: policy.isReadCommitted }
+      const { batches, acquired, settlements } = await this.#read(round, target, ranges, options)
       if (partition.isIsolated && batches.length > 0) isClaimed = await lastAttempts.claim(session, policy.leaseMs)
       partition.isSlow = fetch.round !== round
       if (partition.isSlow || isAbandoned(fetch) || !isClaimed) return
@@ -220,13 +214,13 @@ export class ShareFetcher {
   }
 
   /** Records that were first locked with a weaker isolation level may be aborted, so the read applies the level again. */
-  async #read(round: Round, target: OpenTarget, ranges: readonly LeasedRange[], { isReadCommitted }: LeasePolicy): Promise<LeasedRead> {
+  async #read(round: Round, target: OpenTarget, ranges: readonly LeasedRange[], options: ReadOptions): Promise<LeasedRead> {
     const { ends, reader } = this.#deps
     const { topic, index, queue } = target
     // The leader may be ahead of this node.
-    if (ends.ofLog(topic, index)[isReadCommitted ? 'stableEnd' : 'end'] < (ranges.at(-1)?.to ?? 0)) await ends.catchUp([target])
+    if (ends.ofLog(topic, index)[options.isReadCommitted ? 'stableEnd' : 'end'] < (ranges.at(-1)?.to ?? 0)) await ends.catchUp([target])
     const read = new LeasedRead(
-      async (from, bytesMax) => withoutAborted(await reader.read(topic, queue.log, from, bytesMax, isReadCommitted)),
+      async (from, bytesMax) => withoutAborted(await reader.read(topic, queue.log, from, bytesMax, options)),
       round,
     )
     await this.#reads.run(() => read.run(ranges, ends.ofLog(topic, index).first))

@@ -107,7 +107,7 @@ async function keepAllowed(context: MqttContext, opened: OpenedSession, access: 
   const allowed: Subscription[] = []
   const denied: Subscription[] = []
   await changes.each(opened.subscriptions, (one) =>
-    (access.admitSubscription(one.filter, one.qos, one.exclusive) ? allowed : denied).push(one),
+    (access.admitSubscription(one.filter, one.qos, one.exclusive, one.replay) ? allowed : denied).push(one),
   )
   if (denied.length === 0) return allowed
   security.metrics.denied.subscribe.add(denied.length)

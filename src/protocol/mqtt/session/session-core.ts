@@ -10,6 +10,7 @@ import type { AppendOutcome, LogId, Position } from '#contract/client/engine-cli
 import { exactly, type Loss } from '#contract/client/loss'
 import type { RetainedValue } from '#contract/client/meta-client'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
+import { isCopyTopic } from '#contract/record/copy-origin'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Cursor, Session, Subscription } from '#contract/record/session'
 import {
@@ -181,10 +182,12 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     return true
   }
 
-  /** Whether the ACL withholds the message from a subscription that it does not allow in full. */
+  /** Whether the ACL withholds the message: as a copy of a denied one, or from a subscription that it does not allow in full. */
   #isDenied({ qos }: DeliveryGrant, batch: RecordBatch, cursor: RecordCursor, group: number): boolean {
     const { access } = this
-    return access.isFiltered && !access.mayReceive(batch.topics[cursor.topic] as string, qos, this.shared.nameOf(group))
+    const topic = batch.topics[cursor.topic] as string
+    if (isCopyTopic(topic) && !access.mayReadCopy(topic, batch.bytes.subarray(cursor.headersStart, cursor.headersEnd), qos)) return true
+    return access.isFiltered && !access.mayReceive(topic, qos, this.shared.nameOf(group))
   }
 
   /** Reports and returns whether the message has expired [MQTT-3.3.2-5]. */

@@ -86,11 +86,13 @@ export class SessionResends implements ResendOutlet {
     const { access, link } = session
     const { log, position, packetId, qos, retained, share } = entry
     const topic = batch.topics[cursor.topic] as string
+    const headers = batch.bytes.subarray(cursor.headersStart, cursor.headersEnd)
     // Without a matching subscription the ACL is checked again, because the permissions or the user may have changed.
     if (share !== undefined) {
       const claim = session.shared.claimOf(share)
       const name = session.shared.nameOf(session.outbound.group(packetId))
-      if (claim === undefined ? !access.maySubscribe(topic, qos) : !access.mayReceive(topic, claim.qos, name)) {
+      const isAllowed = claim === undefined ? access.maySubscribe(topic, qos) : access.mayReceive(topic, claim.qos, name)
+      if (!isAllowed || !access.mayReadCopy(topic, headers, claim?.qos ?? qos)) {
         session.context.saver.mark(session)
         return session.shared.returnToGroup(entry)
       }
@@ -101,6 +103,7 @@ export class SessionResends implements ResendOutlet {
     const claim = session.targetFor(topic, log, position) ?? replay
     const current = claim ?? session.targetFor(topic, log, Number.POSITIVE_INFINITY)
     if (current === undefined ? !access.maySubscribe(topic, qos) : !access.mayReceive(topic, current.qos)) return false
+    if (!access.mayReadCopy(topic, headers, current?.qos ?? qos)) return false
     const retain = retained ?? (claim?.retainAsPublished === true && cursor.retain)
     const identifiers = current?.identifiers ?? NO_IDENTIFIERS
     return link.sendRecord(batch, cursor, qos, packetId, true, retain, identifiers, replay?.offsets === true ? position : NO_OFFSET)

@@ -28,7 +28,7 @@ export function reauthorizeSession(session: SessionCore): void {
 /** The first subscription that is not allowed any more. */
 function deniedFilter({ access, subscriptions, shared, replays }: SessionCore): string | undefined {
   for (const all of [subscriptions.values(), shared.subscriptions(), replays.subscriptions()])
-    for (const { filter, qos, exclusive } of all) if (!access.admitSubscription(filter, qos, exclusive)) return filter
+    for (const { filter, qos, exclusive, replay } of all) if (!access.admitSubscription(filter, qos, exclusive, replay)) return filter
   return undefined
 }
 
@@ -39,10 +39,8 @@ function disconnect({ context, access, link }: SessionCore, reasonCode: number, 
 }
 
 /** Logs a subscription that the ACL denied. */
-export function logDeniedSubscription({ context, access }: SessionCore, filter: string): void {
+export function logDeniedSubscription({ context, access }: SessionCore, filter: string, isReplay = false): void {
   const { clientId, userName, address } = access.principal
-  context.refusals.refused({ clientId, address }, 'a subscription is refused: the ACL rules do not allow the filter', {
-    user: userName,
-    filter,
-  })
+  const why = isReplay ? 'security.allow_replay or an ACL rule on $replay forbids its replay' : 'the ACL rules do not allow the filter'
+  context.refusals.refused({ clientId, address }, `a subscription is refused: ${why}`, { user: userName, filter })
 }

@@ -142,7 +142,7 @@ export async function prepareSubscriptions(
     const unable = replay !== undefined && isShared(filter) ? REASON.implementationSpecificError : REASON.success
     const refusal =
       unable ||
-      refuse(session, named, known ? 0 : count) ||
+      refuse(session, named, known ? 0 : count, replay !== undefined || session.replays.has(filter)) ||
       (!known && isNodeFull(session, filter) ? REASON.quotaExceeded : REASON.success) ||
       (named.exclusive ? await claimExclusive(session, filter) : REASON.success)
     if (refusal !== REASON.success) {
@@ -197,16 +197,17 @@ export function activateSubscriptions(session: SessionCore, { granted, concerned
   return feeds
 }
 
-function refuse(session: SessionCore, { request, refusal, exclusive }: ResolvedRequest, count: number): number {
+function refuse(session: SessionCore, { request, refusal, exclusive }: ResolvedRequest, count: number, isReplay: boolean): number {
   const { context, access } = session
   if (refusal !== REASON.success) return refusal
   if (isShared(request.filter)) {
     if (parseShared(request.filter) === undefined) return REASON.topicFilterInvalid
     if (!context.config.sharedAvailable) return REASON.sharedSubscriptionsNotSupported
   }
-  if (!access.admitSubscription(request.filter, Math.min(request.qos, context.config.maxQos), exclusive)) {
+  const qos = Math.min(request.qos, context.config.maxQos)
+  if (!access.admitSubscription(request.filter, qos, exclusive, isReplay)) {
     context.security.metrics.denied.subscribe.add(1)
-    logDeniedSubscription(session, request.filter)
+    logDeniedSubscription(session, request.filter, isReplay && !access.mayReplay(request.filter, qos))
     return REASON.notAuthorized
   }
   if (count >= context.config.subscriptionsMax) return REASON.quotaExceeded

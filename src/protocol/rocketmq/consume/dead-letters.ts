@@ -5,6 +5,7 @@ import { Semaphore } from '#base/async/semaphore'
 import type { Counter } from '#base/port/metrics'
 import { RateLimitedLog } from '#base/rate-limited-log'
 import type { SettleOutcome } from '#contract/client/range-queue-client'
+import { ORIGIN_PROPERTY, ROCKETMQ_DLQ_PREFIX } from '#contract/record/copy-origin'
 import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
 import type { RocketmqContext } from '../context.ts'
 import { queueOf, type Subscription } from '../group/group.ts'
@@ -51,7 +52,7 @@ export class DeadLetters {
   async #store({ group, topic }: Subscription, { log, position, attempt }: Handle): Promise<void> {
     const record = (await fetchRecords(this.#context, log, [position])).get(position)
     if (record === undefined) return
-    await this.#writer.append({ topic: `%DLQ%${group}`, headers: headersOf(record, topic.name), payload: record.payload })
+    await this.#writer.append({ topic: ROCKETMQ_DLQ_PREFIX + group, headers: headersOf(record, topic.name), payload: record.payload })
     this.#moved.add(1)
     this.#movedLog.log({ group, topic: topic.name, log, offset: position, attempt })
   }
@@ -63,7 +64,10 @@ function headersOf(record: StoredRecord, topicName: string): Buffer {
     [PROPERTY.id, derivedMessageId(record)],
     [PROPERTY.deadLetterTopic, topicName],
   ])
-  if (record.topic !== topicName) added.set(STORED_TOPIC, record.topic)
-  for (const [name] of decodeMessageProperties(record.headers).userProperties ?? []) added.delete(name)
+  const present = new Set(decodeMessageProperties(record.headers).userProperties?.map(([name]) => name))
+  if (record.topic !== topicName && !present.has(PROPERTY.deadLetterTopic)) added.set(STORED_TOPIC, record.topic)
+  for (const name of present) added.delete(name)
+  // An origin that the message brought along must not decide who may read the dead letter.
+  if (Object.values(ORIGIN_PROPERTY).some((name) => present.has(name))) added.set(ORIGIN_PROPERTY.topic, record.topic)
   return Buffer.concat([record.headers, encodeMessageProperties({ userProperties: [...added] })])
 }

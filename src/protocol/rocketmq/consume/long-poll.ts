@@ -6,6 +6,7 @@
 import { waitAtMost } from '#base/async/deadline'
 import { Sleeper, sleep } from '#base/async/sleep'
 import { errorOf, ignoreFailure, isPlatformError, type PlatformError } from '#base/error'
+import { IMPLIED_QOS } from '#broker'
 import type { LogId } from '#contract/client/engine-client'
 import { isLastAttempt, type LeasedRange, type LeasePolicy, type Pull, type RangeQueueId } from '#contract/client/range-queue-client'
 import type { Message, ReceiveMessageRequest } from '#contract/proto/generated/rocketmq'
@@ -188,8 +189,8 @@ export class LongPoll {
       throw error
     })
     if (!this.#isOpen || this.#isPaused) return await this.#settle(queue, ranges, 'revoke')
-    const found = ranges.filter(({ from }) => records.has(from))
-    const missing = ranges.filter(({ from }) => !records.has(from))
+    const found = ranges.filter(({ from }) => this.#isReadable(records.get(from)))
+    const missing = ranges.filter((range) => !found.includes(range))
     if (found.length > 0) {
       this.#messages = found.map((range) => this.#messageOf(records.get(range.from) as StoredRecord, range))
       this.#member?.lastResponses.set(this.#subscription.topic.name, { attemptId: this.#request.attemptId, queue, ranges: found })
@@ -197,6 +198,10 @@ export class LongPoll {
       if (last !== undefined) this.#member?.lastAttempt.hold(queue.log, last.from, this.#leaseMs)
     }
     if (missing.length > 0) await this.#settle(queue, missing, 'skip')
+  }
+
+  #isReadable(record: StoredRecord | undefined): boolean {
+    return record !== undefined && this.#caller.access.mayReadCopy(record.topic, record.headers, IMPLIED_QOS)
   }
 
   /** One message can wake many polls at once, long after their requests were admitted. */

@@ -161,7 +161,7 @@ export class GroupNode {
     this.side = { ports, coordinator, brokers, topics: world.topics, commits: this.metrics.counter('commits', '') }
     this.#services = [...groupServices(this.side), findCoordinatorService(this.side, { nodeOf: async () => self })]
     const may = (_operation: string, _type: string, name: string): boolean => !this.denied.has(name)
-    const permissions = { can: may, may }
+    const permissions = { can: may, may, mayReadCopy: () => true }
     const connection = { address: '10.0.0.1', userName: undefined, isTls: false, localHost: 'h', isClosed: false }
     this.#caller = {
       ...connection,

@@ -39,7 +39,7 @@ export class FakeCaller implements Caller {
 
   constructor() {
     const may = (): boolean => this.isAllowed
-    this.permissions = { can: may, may }
+    this.permissions = { can: may, may, mayReadCopy: () => true }
   }
 
   call(version: number): Call {

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+// Recognizes the copies that the broker makes of messages, and finds the topics that they came from. Reading a copy needs the permission to
+// read those topics (D-1862).
+import { decodeMessageProperties } from './message-properties.ts'
+
+export const ROCKETMQ_DLQ_PREFIX = '%DLQ%'
+
+/** The user properties that name the origin. The broker appends them, so the last one counts, whatever the publisher has set. */
+export const ORIGIN_PROPERTY = Object.freeze({
+  topic: 'dlq-topic',
+  /** Follows `topic` if that is a name in another system: a filter for the local topics that the message was meant for. */
+  destination: 'dlq-destination',
+  /** These two are set only by a message's first move to a RocketMQ dead-letter topic. */
+  rocketmqTopic: 'rocketmq.dlq_topic',
+  storedTopic: 'mqtt.topic',
+})
+
+const [DOLLAR, PERCENT] = [0x24, 0x25]
+
+/** Runs for every delivery. */
+export function isCopyTopic(topic: string): boolean {
+  const first = topic.charCodeAt(0)
+  return first === DOLLAR ? topic.startsWith('$dlq/') : first === PERCENT && topic.startsWith(ROCKETMQ_DLQ_PREFIX)
+}
+
+/** The topic that a copy was made from and, for a copy of a copy, that of the first message. Empty if the record names none. */
+export function originsOf(headers: Buffer): readonly string[] {
+  const { userProperties = [] } = decodeMessageProperties(headers)
+  const valuesOf = (...names: string[]): string[] => userProperties.filter(([name]) => names.includes(name)).map(([, value]) => value)
+  const { topic, destination, rocketmqTopic, storedTopic } = ORIGIN_PROPERTY
+  const moved = valuesOf(rocketmqTopic).at(-1)
+  const trail = [...(moved === undefined ? [] : [valuesOf(storedTopic).at(-1) ?? moved]), ...valuesOf(topic, destination)]
+  return [...new Set([trail.at(-1), trail.findLast((origin) => !isCopyTopic(origin))])].filter((origin) => origin !== undefined)
+}

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+// The permissions for dead letters and replay.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { encodeMessageProperties } from '#contract/record/message-properties'
+import { Access } from '../../../../src/broker/security/access.ts'
+import { AccessList, type AccessSettings } from '../../../../src/broker/security/access-list.ts'
+
+/** Each rule is a filter after '+' to allow it or '-' to deny it. */
+function accessOf(aclDefault: 'allow' | 'deny', rules: readonly string[], rest: Partial<AccessSettings> = {}): Access {
+  const acl = rules.map(
+    (rule) => ({ permission: rule.startsWith('+') ? 'allow' : 'deny', action: 'subscribe', topics: [rule.slice(1)] }) as const,
+  )
+  return new Access(new AccessList({ acl, aclDefault, ...rest }), { clientId: 'c', userName: 'ann', address: '192.0.2.7' }, undefined)
+}
+
+const headersOf = (query: string): Buffer => encodeMessageProperties({ userProperties: [...new URLSearchParams(query)] })
+
+test('a grant that names the dead letters overrides a default denial of their origin, but not an explicit one', () => {
+  for (const [aclDefault, rules, expected] of [
+    ['allow', [], true],
+    ['allow', ['-ward/#'], false],
+    ['allow', ['+ward/7', '-ward/#'], true],
+    ['deny', ['+%DLQ%g'], true],
+    ['deny', ['+$share/+/%DLQ%g'], true],
+    ['allow', ['+%DLQ%g', '-#'], true],
+    ['deny', ['+%DLQ%g', '-#', '-ward/+'], false],
+    ['deny', ['++'], false],
+    ['deny', ['++', '+ward/#'], true],
+  ] as const)
+    assert.equal(accessOf(aclDefault, rules).mayReadCopy('%DLQ%g', headersOf('dlq-topic=ward/7'), 1), expected, `${aclDefault} ${rules}`)
+})
+
+test('the origin is the one that the broker recorded last, followed through copies of copies', () => {
+  const access = accessOf('allow', ['-ward/#', '-$dlq/closed'])
+  for (const [properties, expected] of Object.entries({
+    'dlq-topic=open&dlq-topic=ward': false,
+    'dlq-topic=ward&dlq-topic=open': true,
+    'dlq-topic=ward&dlq-topic=$dlq/first': false,
+    'dlq-topic=open&dlq-topic=$dlq/closed': false,
+    'dlq-topic=remote&dlq-destination=ward/#': false,
+    'rocketmq.dlq_topic=ward': false,
+    'rocketmq.dlq_topic=alias&mqtt.topic=ward/7&dlq-topic=%25DLQ%25g': false,
+    'dlq-carried=true': true,
+  }))
+    assert.equal(access.mayReadCopy('$dlq/sink', headersOf(properties), 1), expected, properties)
+  assert.equal(access.mayReadCopy('ordinary', headersOf('dlq-topic=ward'), 1), true)
+})
+
+test('replay is allowed unless the switch or a rule on $replay forbids it', () => {
+  const replayable = (access: Access): string[] => ['a/1', 'b/1', '#'].filter((filter) => access.admitSubscription(filter, 1, false, true))
+  assert.deepEqual(replayable(accessOf('deny', ['+a/#', '-#'])), ['a/1'])
+  assert.deepEqual(replayable(accessOf('deny', ['+$replay/#'])), [])
+  assert.deepEqual(replayable(accessOf('allow', ['-$replay/a/#'], { deniedSubscribe: 'filter' })), ['b/1'])
+  assert.deepEqual(replayable(accessOf('allow', ['+$replay/a/#', '-$replay/#'])), ['a/1'])
+  assert.deepEqual(replayable(accessOf('allow', ['+$replay/#'], { allowReplay: false })), [])
+})
