@@ -64,6 +64,7 @@ export function banRoutes(managed: ManagedSecurity, clock: Clock): readonly ApiR
         ...common,
         method: 'delete',
         path: '/bans/{kind}/{value}',
+        allowsNul: true,
         summary: 'End a ban',
         role: 'operator',
         params: z.object({ kind: KIND, value: VALUE }),

@@ -3,6 +3,7 @@
 import { nearest } from '#base/config/text/nearest'
 import { CLUSTER_OPTIONS } from '../cluster/arguments.ts'
 import { type Option, ParsedArgs, suggestOption, tokenize } from '../options.ts'
+import { unescaped } from '../text/terminal-text.ts'
 import { type Command, option } from './command.ts'
 import { COMMANDS, commandsOf, NOUNS } from './commands.ts'
 import { ARCHIVE_RESTORE } from './noun/archive-commands.ts'
@@ -42,6 +43,7 @@ const COMMON_OPTIONS: readonly Option[] = [
   option('config FILE', 'config', 'Take the address and password from the configuration of a local node'),
   option('set section.key=value', 'set', 'Override a key of --config', 'list'),
   option('output FORMAT', 'output', 'table (default) or json', ['table', 'json']),
+  option('escaped', 'escaped', 'Read escapes in names as ctl prints them, such as \\x00'),
   option('help', 'help', 'Show this help'),
 ]
 const LIST_OPTIONS: readonly Option[] = [
@@ -107,10 +109,11 @@ function parseCommand(command: Command, words: readonly string[]): CommandLine {
   if (!(seconds > 0 && seconds <= 86_400)) return invalidUsage('--watch takes a number of seconds', command.words)
   if (args.number('limit') === 0) return invalidUsage('--limit takes a number from 1', command.words)
   const secrets = options.filter(({ type, key }) => type === 'secret' && args.has(key)).map(({ key }) => key)
+  const fields = [...args.values].filter(([key]) => key.includes('.') && !secrets.includes(key))
   return {
     kind: 'command',
     command,
-    values: new Map([...args.values].filter(([key]) => key.includes('.') && !secrets.includes(key))),
+    values: new Map(fields.map(([key, value]) => [key, args.has('escaped') && typeof value === 'string' ? unescaped(value) : value])),
     secrets,
     common: {
       file: args.text('config'),

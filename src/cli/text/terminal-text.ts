@@ -14,6 +14,14 @@ const NAMED: ReadonlyMap<string, string> = new Map([
 
 export const printable = (text: string): string => text.replace(UNPRINTABLE, (character) => NAMED.get(character) ?? escapeOf(character))
 
+/** Reverses `printable`. A doubled backslash stands for one. */
+export const unescaped = (text: string): string =>
+  text
+    .replace(/\\(?:[\\nrt]|x\p{AHex}{2}|u\p{AHex}{4}|u\{\p{AHex}{5}\})/gu, (sequence) =>
+      sequence.length === 2 ? JSON.parse(`"${sequence}"`) : String.fromCodePoint(Number.parseInt(sequence.replace(/^..\{?/, ''), 16)),
+    )
+    .replace(/\p{Cs}/gu, '\ufffd')
+
 /** One line of JSON. The escapes are JSON's own, so parsing returns the original value. */
 export const printableJson = (value: unknown): string =>
   stringifyValue(value ?? null).replace(UNPRINTABLE, (character) =>

@@ -64,6 +64,8 @@ interface Description {
   readonly verbatimMember?: string
   /** The whole body reaches the schema as a Buffer, which may not be valid JSON. */
   readonly hasRawBody?: boolean
+  /** Path and query may contain U+0000, because the route names objects whose protocol lets clients put it in a name. */
+  readonly allowsNul?: boolean
   /** The route concerns one node: the receiving one, or the one selected by `?node=`. */
   readonly isNodeScoped?: boolean
   /** The route also answers while the node waits for a quorum at its start, to a caller with the node's local token. */
@@ -176,7 +178,7 @@ const complete = ({ params, query, body, reply, ...description }: RouteOptions<z
 })
 
 function check<P extends z.ZodObject, Q extends z.ZodObject, B extends z.ZodType>(
-  { params, query, body }: { readonly params?: P; readonly query?: Q; readonly body?: B },
+  { params, query, body, allowsNul = false }: Omit<RouteOptions<P, Q, B, z.ZodType>, 'reply'>,
   request: RawRequest,
 ): RouteRequest<z.output<P>, z.output<Q>, z.output<B>> {
   const problems: FieldProblem[] = []
@@ -192,7 +194,7 @@ function check<P extends z.ZodObject, Q extends z.ZodObject, B extends z.ZodType
     ['query', request.query],
   ] as const) {
     for (const [name, text] of Object.entries(texts as Readonly<Record<string, string>>))
-      if (text.includes('\0')) problems.push({ field: `${part}.${name}`, message: 'must not contain U+0000' })
+      if (!allowsNul && text.includes('\0')) problems.push({ field: `${part}.${name}`, message: 'must not contain U+0000' })
   }
   const checked = {
     params: read('path', params, namesIn(request.params as Readonly<Record<string, string>>)),

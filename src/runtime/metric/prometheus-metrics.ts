@@ -55,7 +55,7 @@ export class PrometheusMetrics implements Metrics {
   gauges(name: string, help: string, labelNames: readonly string[], read: () => readonly LabelledValue[]): void {
     function collect(this: prometheus.Gauge): void {
       this.reset()
-      for (const { labels, value } of read()) this.set(labels, value)
+      for (const { labels, value } of read()) this.set(printableLabels(labels), value)
     }
     new prometheus.Gauge({ name, help, labelNames, registers: [this.#registry], collect })
   }
@@ -129,5 +129,14 @@ function collectGauges(sources: readonly Source[]): prometheus.CollectFunction<p
     for (const source of sources) this.set(source.labels, source.read())
   }
 }
+
+/** Control characters, and a backslash that would read as the escape of one, so that different names keep different series. */
+const UNPRINTABLE = /\p{Cc}|\\(?=x[0-9a-f]{2})/gu
+
+const escapeOf = (character: string): string => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`
+
+/** Clients choose the names in these labels, and the text format has no escape for most control characters. */
+const printableLabels = (labels: Labels): Labels =>
+  Object.fromEntries(Object.entries(labels).map(([name, value]) => [name, value.replace(UNPRINTABLE, escapeOf)]))
 
 const sameLabels = (one: Labels, other: Labels): boolean => Object.keys(one).every((name) => one[name] === other[name])

@@ -46,3 +46,12 @@ it('ctl accepts options before the noun, an optional --watch interval, and opera
     assert.deepEqual([parsed.common.watchSeconds, ...parsed.values], [seconds, ['path.clientId', clientId]])
   }
 })
+
+it('--escaped reads a name as ctl prints it, and names are literal without it', () => {
+  const written = String.raw`a\x00\t\u202e\u{e0001}\\n`
+  const nameOf = (...options: string[]): unknown => {
+    const line = parseCommandLine(['queues', 'delete', ...options, written])
+    return line.kind === 'command' ? line.values.get('path.name') : line
+  }
+  assert.deepEqual([nameOf('--escaped'), nameOf()], ['a\0\t\u202e\u{e0001}\\n', written])
+})

@@ -10,6 +10,7 @@ import { DURATION, HTTP_URL } from '../setting.ts'
 import { type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
 import { fillTemplate, type Placeholder, placeholderName, TEMPLATE, textOf } from '../template.ts'
 import { headerDefects, reasonOf, type SendRequest, urlDefects, type WebRequest, webSink } from '../web-sink.ts'
+import { escapeFormulas } from './csv-formulas.ts'
 import { bodyDefects, JSON_TYPE, requestBody } from './request-body.ts'
 
 const SCHEMA = z.strictObject({
@@ -24,6 +25,10 @@ const SCHEMA = z.strictObject({
   body: TEMPLATE.optional().describe(
     'Body template, such as {"t": ${payload.temp}}. Values are encoded for the content type; "${payload}" alone sends the payload unchanged. By default, the whole message as a JSON object.',
   ),
+  escape_formulas: z
+    .boolean()
+    .default(false)
+    .describe('In a text/csv body, put an apostrophe before each cell that a spreadsheet would run as a formula.'),
   array: z.boolean().default(false).describe('Many messages in one request, as a JSON array of whole messages.'),
   ca: CA_CERTIFICATE,
   timeout: DURATION.prefault('10s').describe('Request timeout, after which the request is retried.'),
@@ -58,13 +63,18 @@ function failureKind(status: number, { url, headers }: Settings): 'refused' | 's
 }
 
 /** Throws a RecordError when the record lacks what the URL or a header needs. */
-function requestOf({ method, url, headers, body }: Settings, record: SinkRecord): WebRequest {
+function requestOf({ method, url, headers, body, escape_formulas: isEscaped }: Settings, record: SinkRecord): WebRequest {
   const filled = Object.fromEntries(
     Object.entries(headers).map(([name, value]) => [name.toLowerCase(), fillTemplate(value, record, headerText)]),
   )
   const { contentType, content } =
     body === undefined ? { contentType: JSON_TYPE, content: recordJsonText(record) } : requestBody(body, record, filled['content-type'])
-  return { method, url: fillTemplate(url, record, urlComponent), headers: { 'content-type': contentType, ...filled }, body: content }
+  return {
+    method,
+    url: fillTemplate(url, record, urlComponent),
+    headers: { 'content-type': contentType, ...filled },
+    body: isEscaped ? escapeFormulas(content) : content,
+  }
 }
 
 /** The one request for a batch. There are several `requests` only when they differ in nothing but their bodies. */
@@ -92,12 +102,14 @@ function headerText(value: unknown, placeholder: Placeholder): string {
   return text
 }
 
-function defects({ url, headers, body, array }: Settings): string[] {
+function defects({ url, headers, body, array, escape_formulas: isEscaped }: Settings): string[] {
   const constants = new Map(Object.entries(headers).map(([name, { texts }]) => [name.toLowerCase(), texts.join('')]))
+  const isCsv = body !== undefined && /^text\/csv/i.test(constants.get('content-type') ?? '')
   return [
     ...urlDefects(url.texts.join('x')),
     ...[...constants].flatMap(([name, text]) => headerDefects(`headers.${name}`, text)),
     ...(body === undefined ? [] : bodyDefects(body, constants.get('content-type'))),
+    ...(isEscaped && !isCsv ? ['escape_formulas: needs body, and the content-type text/csv in headers'] : []),
     ...(array && body !== undefined ? ['array: cannot be combined with body, which makes one request per message'] : []),
   ]
 }

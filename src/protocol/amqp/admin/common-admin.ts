@@ -23,8 +23,8 @@ export interface AdminDeps extends AmqpContext {
   readonly share: LoopShare
 }
 
-export const READ = { method: 'get', tag: 'AMQP', role: 'viewer', failures: [ERROR_CODES.notFound] } as const
-export const CHANGE = { tag: 'AMQP', role: 'operator', failures: [ERROR_CODES.notFound, ERROR_CODES.conflict] } as const
+export const READ = { method: 'get', tag: 'AMQP', role: 'viewer', allowsNul: true, failures: [ERROR_CODES.notFound] } as const
+export const CHANGE = { tag: 'AMQP', role: 'operator', allowsNul: true, failures: [ERROR_CODES.notFound, ERROR_CODES.conflict] } as const
 
 export const SHORT_STRING = z
   .string()

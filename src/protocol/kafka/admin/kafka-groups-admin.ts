@@ -54,7 +54,7 @@ const GROUP = SUMMARY.extend({
 }).meta({ id: 'KafkaGroup' })
 
 const OFFSETS = z.object({ data: z.array(OFFSET) })
-const ONE = { path: '/kafka/groups/{name}', tag: KAFKA_TAG, params: NAME, failures: [ERROR_CODES.notFound] }
+const ONE = { path: '/kafka/groups/{name}', allowsNul: true, tag: KAFKA_TAG, params: NAME, failures: [ERROR_CODES.notFound] }
 const CHANGE = { role: 'operator', failures: [ERROR_CODES.notFound, ERROR_CODES.conflict] } as const
 
 export const kafkaGroupRoutes = (groups: GroupDirectory): readonly ApiRoute[] => [
@@ -62,6 +62,7 @@ export const kafkaGroupRoutes = (groups: GroupDirectory): readonly ApiRoute[] =>
     {
       method: 'get',
       path: '/kafka/groups',
+      allowsNul: true,
       tag: KAFKA_TAG,
       summary: 'List consumer groups, with their lag',
       role: 'viewer',
@@ -84,6 +85,7 @@ export const kafkaGroupRoutes = (groups: GroupDirectory): readonly ApiRoute[] =>
       ...ONE,
       method: 'get',
       path: '/kafka/groups/{name}/offsets',
+      allowsNul: true,
       summary: 'List the offsets of a consumer group, with the lag in each partition',
       role: 'viewer',
       reply: OFFSETS,
@@ -117,6 +119,7 @@ function resetRoute(groups: GroupDirectory): ApiRoute {
       ...CHANGE,
       method: 'post',
       path: '/kafka/groups/{name}/reset',
+      allowsNul: true,
       summary: 'Set the offsets of a consumer group without members',
       body,
       reply: OFFSETS,

@@ -35,6 +35,7 @@ export const kafkaTransactionRoutes = (transactions: ClusterTransactions): reado
     {
       method: 'get',
       path: '/kafka/transactions',
+      allowsNul: true,
       tag: KAFKA_TAG,
       summary: 'List open transactions',
       role: 'viewer',
@@ -51,6 +52,7 @@ export const kafkaTransactionRoutes = (transactions: ClusterTransactions): reado
       ...ONE,
       method: 'get',
       path: '/kafka/transactions/{id}',
+      allowsNul: true,
       summary: 'Show the state of a transactional id',
       role: 'viewer',
       reply: TRANSACTION,
@@ -66,6 +68,7 @@ export const kafkaTransactionRoutes = (transactions: ClusterTransactions): reado
       ...ONE,
       method: 'post',
       path: '/kafka/transactions/{id}/abort',
+      allowsNul: true,
       summary: 'Abort the open transaction of a transactional id, and fence its producer',
       role: 'operator',
       failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],

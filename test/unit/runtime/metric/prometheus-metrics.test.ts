@@ -10,6 +10,19 @@ import { PrometheusMetrics } from '#runtime'
 const linesOf = (exposition: string, name: string): readonly string[] => exposition.split('\n').filter((line) => line.startsWith(name))
 
 describe('PrometheusMetrics', () => {
+  it('control characters in labels are escaped, and a name that spells the escape keeps its own series', async () => {
+    const metrics = new PrometheusMetrics()
+    metrics.gauges('depth', 'Depth.', ['queue'], () =>
+      ['a\0', 'a\\x00', '\r\x1b\x85', 'é\\b'].map((queue, value) => ({ labels: { queue }, value })),
+    )
+    assert.deepEqual(linesOf(await metrics.exposition(), 'depth'), [
+      String.raw`depth{queue="a\\x00"} 0`,
+      String.raw`depth{queue="a\\x5cx00"} 1`,
+      String.raw`depth{queue="\\x0d\\x1b\\x85"} 2`,
+      String.raw`depth{queue="é\\b"} 3`,
+    ])
+  })
+
   it('the lag of the loop has the names of prom-client, is 0 before it was measured, and shows that the loop stood still', async () => {
     const metrics = new PrometheusMetrics()
     const lags = async (): Promise<Record<string, number>> => {

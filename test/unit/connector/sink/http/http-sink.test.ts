@@ -89,3 +89,22 @@ it('values in a body are encoded for its content type', async () => {
     assert.deepEqual([requests[0]?.headers['content-type'], requests[0]?.body], [type, expected])
   }
 })
+
+it('escape_formulas turns every formula cell of a CSV body into text, and keeps numbers', async () => {
+  const headers = { 'Content-Type': 'text/csv' }
+  for (const [body, v, expected] of [
+    ['1,${payload.v}', '=SUM(A1,"é")', `1,"'=SUM(A1,""é"")"`],
+    ['"${payload.v}";${payload.v}', ' @a', `"' @a";' @a`],
+    ['${payload.v},a${payload.v}', '-2+3', "'-2+3,a-2+3"],
+    ['${payload.v}', 'a\t+b', "a\t'+b"],
+    ['${payload.v}', 'a\n=b', '"a\n=b"'],
+    ['${payload.v},"${payload.v}"', -1.5, '-1.5,"-1.5"'],
+  ]) {
+    const { sink, requests } = open({ body, headers, escape_formulas: true })
+    await sink.write([recordOf('t', { v })])
+    assert.equal(String(requests[0]?.body), expected)
+  }
+  const { sink, requests } = open({ body: '${payload.v}', headers })
+  await sink.write([recordOf('t', { v: '=1' })])
+  assert.equal(requests[0]?.body, '=1')
+})
