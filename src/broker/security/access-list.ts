@@ -18,13 +18,16 @@ export interface SubscribeDecision {
 }
 
 export type AccessSettings = Pick<Config['security'], 'acl' | 'aclDefault'> &
-  Partial<Pick<Config['security'], 'deniedSubscribe' | 'allowReplay'>> & { readonly bindings?: readonly AclBinding[] }
+  Partial<Pick<Config['security'], 'deniedSubscribe' | 'allowReplay' | 'aclDefaultForGroups'>> & {
+    readonly bindings?: readonly AclBinding[]
+  }
 
 /** Rules indexed by user and client id: a large ACL typically has only one or two rules for each. */
 export class RuleSet {
   readonly bindings = new AclBindings()
   readonly filtersDelivery: boolean
   readonly allowsReplay: boolean
+  readonly allowsGroupsByDefault: boolean
   readonly #fallback: boolean
   readonly #rules: AccessRule[] = []
   /** Indexes of the rules that name neither users nor client ids. */
@@ -36,10 +39,11 @@ export class RuleSet {
   /** Built lazily, for clients that have only the common rules. */
   #commonIndex: RuleIndex | undefined
 
-  private constructor({ aclDefault, deniedSubscribe, allowReplay = true }: AccessSettings) {
+  private constructor({ aclDefault, aclDefaultForGroups = false, deniedSubscribe, allowReplay = true }: AccessSettings) {
     this.allowsReplay = allowReplay
     this.filtersDelivery = deniedSubscribe === 'filter'
     this.#fallback = aclDefault === 'allow'
+    this.allowsGroupsByDefault = this.#fallback || !aclDefaultForGroups
   }
 
   static of(settings: AccessSettings): RuleSet {
@@ -140,6 +144,10 @@ export class AccessList {
 
   get allowsReplay(): boolean {
     return this.#rules.allowsReplay
+  }
+
+  get allowsGroupsByDefault(): boolean {
+    return this.#rules.allowsGroupsByDefault
   }
 
   replace(rules: RuleSet): void {

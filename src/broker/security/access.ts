@@ -78,6 +78,7 @@ export class Access {
    */
   admitSubscription(filter: string, qos: number, exclusive = false, isReplay = false): boolean {
     if (isReplay && !this.mayReplay(filter, qos)) return false
+    if (filter.startsWith(SHARE_PREFIX) && !this.#mayJoin(filter, qos)) return false
     if (this.maySubscribe(filter, qos, exclusive)) {
       this.#hasExclusive ||= exclusive
       return true
@@ -166,6 +167,11 @@ export class Access {
   deniesByName(name: string, qos: number): boolean {
     this.#refresh()
     return this.#permissions?.deniesByName(name, qos) ?? false
+  }
+
+  #mayJoin(sharedName: string, qos: number): boolean {
+    this.#refresh()
+    return this.#list.allowsGroupsByDefault || (this.#permissions?.allowsGroup(sharedName, qos) ?? true)
   }
 
   #publishMask(topic: string, delayedName?: string): PublishMask {

@@ -102,14 +102,20 @@ export class ClientPermissions {
       const inner = written[0] === '$share' ? written.slice(2) : written
       return inner[0] === levels[0] && covers(inner, levels)
     }
-    return this.#rules.some((rule) => rule.allows && concernsSubscribe(rule, qos) && rule.named?.some(names))
+    return this.#hasPattern(true, qos, names)
   }
 
   /** Whether a deny rule overlaps the filter by a pattern other than '#'. */
   deniesExplicitly(filter: string, qos: number): boolean {
     const levels = filterLevels(filter)
     const names = (pattern: TopicPattern): boolean => pattern.filter !== '#' && overlaps(pattern.levels, levels)
-    return this.#rules.some((rule) => !rule.allows && concernsSubscribe(rule, qos) && rule.named?.some(names))
+    return this.#hasPattern(false, qos, names)
+  }
+
+  /** Whether an allow rule that spells out '$share' overlaps the shared subscription. */
+  allowsGroup(sharedName: string, qos: number): boolean {
+    const whole = filterLevels(sharedName)
+    return this.#hasPattern(true, qos, ({ levels }) => overlaps(levels, whole))
   }
 
   /** See `Access.deniesByName`. */
@@ -117,6 +123,10 @@ export class ClientPermissions {
     const levels = filterLevels(name)
     const counts = ({ allows, named }: ClientRule): boolean => allows || named?.some(({ filter }) => filter === name) === true
     return this.#rules.find((rule) => counts(rule) && decidesSubscribe(rule, levels, levels, qos))?.allows === false
+  }
+
+  #hasPattern(allows: boolean, qos: number, fits: (pattern: TopicPattern) => boolean): boolean {
+    return this.#rules.some((rule) => rule.allows === allows && concernsSubscribe(rule, qos) && rule.named?.some(fits))
   }
 
   #decidePublish(topic: string, name = topic): PublishMask {

@@ -142,7 +142,7 @@ export class Security {
 
   /** Whether a group or transactional id that no rule names may be used. */
   get allowsGroupsByDefault(): boolean {
-    return this.allowsByDefault || !this.#settings.aclDefaultForGroups
+    return this.#list.allowsGroupsByDefault
   }
 
   /** Whether a denial holds until `version` changes. An application's callback may answer differently next time. */

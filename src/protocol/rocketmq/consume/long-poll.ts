@@ -189,8 +189,8 @@ export class LongPoll {
       throw error
     })
     if (!this.#isOpen || this.#isPaused) return await this.#settle(queue, ranges, 'revoke')
-    const found = ranges.filter(({ from }) => this.#isReadable(records.get(from)))
-    const missing = ranges.filter((range) => !found.includes(range))
+    const found = ranges.filter(({ from }) => records.has(from))
+    const missing = ranges.filter(({ from }) => !records.has(from))
     if (found.length > 0) {
       this.#messages = found.map((range) => this.#messageOf(records.get(range.from) as StoredRecord, range))
       this.#member?.lastResponses.set(this.#subscription.topic.name, { attemptId: this.#request.attemptId, queue, ranges: found })
@@ -198,10 +198,6 @@ export class LongPoll {
       if (last !== undefined) this.#member?.lastAttempt.hold(queue.log, last.from, this.#leaseMs)
     }
     if (missing.length > 0) await this.#settle(queue, missing, 'skip')
-  }
-
-  #isReadable(record: StoredRecord | undefined): boolean {
-    return record !== undefined && this.#caller.access.mayReadCopy(record.topic, record.headers, IMPLIED_QOS)
   }
 
   /** One message can wake many polls at once, long after their requests were admitted. */
@@ -212,7 +208,9 @@ export class LongPoll {
       // Lets the preceding responses be written, and thus counted.
       if (reads.waitingCount > 0) await sleep(ports.clock, 0)
       if (this.#caller.isOverBudget) throw new StatusError('TOO_MANY_REQUESTS', 'too many bytes of responses are unread')
-      return await fetchRecords(this.#deps, log, positions)
+      const records = await fetchRecords(this.#deps, log, positions)
+      const { access } = this.#caller
+      return new Map([...records].filter(([, { topic, headers }]) => access.mayReadCopy(topic, headers, IMPLIED_QOS)))
     })
   }
 

@@ -8,7 +8,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { PasswordCache } from '#base/secret/password-cache'
 import { ScramClient } from '../../../suite/scram-client.ts'
-import { type Json, newSecurity } from './source-ground.ts'
+import { type Json, newSecurity } from './source-fixture.ts'
 
 const hashOf = (password: string): string => `pbkdf2_sha256$1$salt$${pbkdf2Sync(password, 'salt', 1, 32, 'sha256').toString('base64')}`
 const ANN = { user_name: 'ann', password_hash: hashOf('right') }

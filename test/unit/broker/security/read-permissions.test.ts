@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The permissions for dead letters and replay.
+// The permissions for dead letters, replay and shared subscription groups.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encodeMessageProperties } from '#contract/record/message-properties'
@@ -54,4 +54,13 @@ test('replay is allowed unless the switch or a rule on $replay forbids it', () =
   assert.deepEqual(replayable(accessOf('allow', ['-$replay/a/#'], { deniedSubscribe: 'filter' })), ['b/1'])
   assert.deepEqual(replayable(accessOf('allow', ['+$replay/a/#', '-$replay/#'])), ['a/1'])
   assert.deepEqual(replayable(accessOf('allow', ['+$replay/#'], { allowReplay: false })), [])
+})
+
+test('with acl_default_for_groups, a default denial admits only the groups that a rule names', () => {
+  const joinable = (aclDefault: 'allow' | 'deny', rest: Partial<AccessSettings>): string[] =>
+    ['own', 'other'].filter((group) => accessOf(aclDefault, ['+#', '+$share/own/a/#'], rest).admitSubscription(`$share/${group}/a/1`, 1))
+  assert.deepEqual(joinable('deny', {}), ['own', 'other'])
+  assert.deepEqual(joinable('allow', { aclDefaultForGroups: true }), ['own', 'other'])
+  assert.deepEqual(joinable('deny', { aclDefaultForGroups: true }), ['own'])
+  assert.deepEqual(joinable('deny', { aclDefaultForGroups: true, deniedSubscribe: 'filter' }), ['own'])
 })

@@ -31,7 +31,7 @@ async function annWith(bindings: readonly Partial<AclBinding>[], settings: objec
   const mqtt = scope.access
   const kafka = new AclPermissions(
     { security, clusterAdmins: () => [], resourceKinds: resourceKindsOf(security) },
-    { authorizedScope: scope },
+    { scope, authorizedScope: scope },
     { refused: () => {} },
   )
   const on = (name: string, type: AclBinding['resourceType'] = 'topic') =>
