@@ -242,7 +242,7 @@ function readingByKey(scenario: Scenario): void {
 
 function following(scenario: Scenario): void {
   scenario('a registered filter gets every record from its start position in order, and none once fully deregistered', async (harness) => {
-    const sink = new NotingSink()
+    const sink = new RecordingSink()
     harness.store.attach(sink)
     await harness.write('a/1')
     await harness.store.register('a/+')
@@ -318,7 +318,7 @@ async function finished<Result>(harness: Harness, work: Promise<Result>): Promis
   return await work
 }
 
-class NotingSink implements TailSink {
+class RecordingSink implements TailSink {
   readonly #seen: { readonly log: LogId; readonly record: Seen }[] = []
 
   onCommitted(log: LogId, batch: RecordBatch): void {

@@ -311,7 +311,7 @@ export function recordsOf(batches: readonly RecordBatch[]): SeenRecord[] {
 }
 
 /** A sink that records the batches delivered to it. */
-export class NotingSink implements TailSink {
+export class RecordingSink implements TailSink {
   readonly seen: { readonly log: LogId; readonly position: number; readonly topic: string }[] = []
 
   onCommitted(log: LogId, batch: RecordBatch): void {

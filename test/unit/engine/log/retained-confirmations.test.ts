@@ -7,7 +7,7 @@ import { RetainedView } from '../../../../src/engine/log/retained-view.ts'
 import { awaitRetainedForPeer } from '../../../../src/engine/service/log-reader.ts'
 import { batchOf, FakeMeta, ManualClock, settled } from '../engine-node.ts'
 
-/** Of a log whose replica begins with `end` records, of which those before `watermark` are known to be in the metadata. */
+/** Sets up a replica that starts with `end` records, of which those before `watermark` are known to be in the metadata. */
 function follower(watermark = 0, end = 0) {
   const ports = { clock: new ManualClock(), logger: { log: () => {}, scope: () => assert.fail('a scope') }, crash: assert.ifError }
   const view = new RetainedView(1, new FakeMeta(), ports as never, () => assert.fail('a follower reads nothing again'))
@@ -32,14 +32,14 @@ function follower(watermark = 0, end = 0) {
   return { view, ask, asked, apply, subscribe, positions: () => asked.map(({ position }) => position) }
 }
 
-test('a log without retained records is never asked about', async () => {
+test('a log without retained records needs no confirmation', async () => {
   const { apply, subscribe, positions } = follower()
   apply(100, false)
   await subscribe().done
   assert.deepEqual(positions(), [])
 })
 
-test('subscriptions after a retained record wait for one answer together, and later ones for none', async () => {
+test('subscriptions after a retained record share one confirmation, and later ones need none', async () => {
   const { apply, subscribe, asked, positions } = follower()
   apply(2, true)
   const first = subscribe()
@@ -52,7 +52,7 @@ test('subscriptions after a retained record wait for one answer together, and la
   assert.deepEqual(positions(), [2])
 })
 
-test('an answer about earlier records does not count for a retained record that came since', async () => {
+test('a confirmation does not cover a retained record that arrived later', async () => {
   const { apply, subscribe, asked, positions } = follower()
   apply(1, true)
   const first = subscribe()
@@ -68,7 +68,7 @@ test('an answer about earlier records does not count for a retained record that 
   assert.deepEqual(positions(), [1, 2])
 })
 
-test('records that the replica began with, or does not have yet, may be retained', () => {
+test('records from before the replica started, or not yet replicated, are treated as possibly retained', () => {
   const { subscribe, positions } = follower(10, 50)
   subscribe(10)
   subscribe(50)
@@ -76,7 +76,7 @@ test('records that the replica began with, or does not have yet, may be retained
   assert.deepEqual(positions(), [50, 70])
 })
 
-test('the mark that the leader writes into the log is an answer too', async () => {
+test('the watermark that the leader logs also counts as a confirmation', async () => {
   const { view, apply, subscribe, positions } = follower()
   apply(3, true)
   view.applyMark(3)
@@ -84,7 +84,7 @@ test('the mark that the leader writes into the log is an answer too', async () =
   assert.deepEqual(positions(), [])
 })
 
-test('a leader that was asked in vain, or has failed, is asked again by the next subscription', async () => {
+test('the next subscription retries a refused or failed confirmation', async () => {
   const { apply, subscribe, asked, positions } = follower()
   apply(1, true)
   const unanswered = subscribe()

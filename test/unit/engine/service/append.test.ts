@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { batchOf, EngineNode, NotingSink, recordsOf, settled } from '../engine-node.ts'
+import { batchOf, EngineNode, RecordingSink, recordsOf, settled } from '../engine-node.ts'
 
 const LOG = 0
 const MEMORY_LOG = 1
@@ -210,7 +210,7 @@ test('a lagging store throttles applying, and unstored batches stay in the tail'
 
 test('whole batches are delivered live before the append is acknowledged, and only if they have subscribers', async () => {
   const node = await EngineNode.start()
-  const sink = new NotingSink()
+  const sink = new RecordingSink()
   node.engine.attach(sink)
   await node.write(LOG, [{ topic: 'a/b' }])
   assert.deepEqual(await node.engine.register('a/+'), [

@@ -11,7 +11,7 @@ import { ManualClock } from '../../engine/engine-node.ts'
 const QUEUE_LOG = { id: 1, machine: { freesSpaceByEntries: true } }
 const TOPIC_LOG = { id: 2, machine: {} }
 
-/** Carries entry 8. */
+/** An append request with entry 8. */
 const append = (commit: number): AppendRequest => ({
   kind: 'appendRequest',
   from: 1,

@@ -23,7 +23,7 @@ describe('PrometheusMetrics', () => {
     ])
   })
 
-  it('the lag of the loop has the names of prom-client, is 0 before it was measured, and shows that the loop stood still', async () => {
+  it("event-loop lag uses prom-client's names, is 0 before the first sample, and shows a stall", async () => {
     const metrics = new PrometheusMetrics()
     const lags = async (): Promise<Record<string, number>> => {
       const found = (await metrics.exposition()).matchAll(/^nodejs_eventloop_lag_(\w+)_seconds (.*)$/gm)
@@ -84,7 +84,7 @@ describe('PrometheusMetrics', () => {
     assert.equal(linesOf(exposition, 'connections').length, 0)
   })
 
-  it('what the process holds of Node.js is counted by type, under the names of the library', async (context) => {
+  it("active Node.js resources are counted by type, under prom-client's names", async (context) => {
     const server = createServer()
     context.after(() => server.close())
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -96,7 +96,7 @@ describe('PrometheusMetrics', () => {
     assert.equal(linesOf(exposition, 'process_open_fds ').length, 1)
   })
 
-  it('a scrape shows what was renamed under both names', async () => {
+  it('renamed metrics are exposed under both names', async () => {
     const metrics = new PrometheusMetrics()
     metrics.counter('robustmq_meta_commands_total', 'Commands.', { kind: 'data' }).add(3)
     metrics.gauge('robustmq_engine_entry_hits_total', 'Hits.', () => 5)

@@ -52,7 +52,7 @@ it('a value can change neither the path, nor the JSON, nor the headers', async (
   assert.equal(requests.length + headers.requests.length, 1)
 })
 
-it('an answer says whether time, the set-up or the message has to change', async () => {
+it('responses are classified as transient, configuration or record errors', async () => {
   const kinds = {
     204: 'done',
     301: 'blocked',
@@ -70,7 +70,7 @@ it('an answer says whether time, the set-up or the message has to change', async
   assert.deepEqual(await down.sink.write([recordOf('t', '')]), { kind: 'retry', reason: 'ECONNREFUSED' })
 })
 
-it('addresses whose host a message would choose, or that only the machine knows, are refused when they are written', () => {
+it('URLs with a message-controlled host or a link-local address are rejected at definition', () => {
   for (const url of ['ftp://a/b', 'http://${payload.host}/', 'http://a${topic}', 'http://169.254.7.7/x', 'http://[fe80::1]/'])
     assert.equal(HTTP_SINK.schema.safeParse({ url }).success, false, url)
 })

@@ -69,7 +69,7 @@ function connectTo(service: () => RpcService, feed: Pipe): RpcClient {
   }
 }
 
-const ROOMY_DISKS = { isFull: () => false, diskPressureOf: () => undefined }
+const LARGE_DISKS = { isFull: () => false, diskPressureOf: () => undefined }
 
 async function setUp(tailBytes = 1 << 20) {
   const clock = new ManualClock()
@@ -86,7 +86,7 @@ async function setUp(tailBytes = 1 << 20) {
     client: connectTo(() => must(services.get(HOST), 'the host has started'), feed),
     others: () => (node === HOST ? [] : [HOST]),
     members,
-    ...ROOMY_DISKS,
+    ...LARGE_DISKS,
     placeLog: () => assert.fail('the tests add logs to the catalogue themselves'),
     routes: {
       isPlaced: true,
@@ -167,7 +167,7 @@ test('an append completes when the feed has passed it, without waiting for a tim
   assert.deepEqual([answer.outcome, client.engine.extent(LOG).end], [{ kind: 'appended', basePosition: 0 }, 1])
 })
 
-test('a read stops at the position of the feed, and a reader is told of the next growth at once', async () => {
+test('a read stops at the position of the feed, and a reader is notified of new records immediately', async () => {
   const { client, feed, pass, publish } = await setUp()
   await publish('a', 'b')
   await pass(100)

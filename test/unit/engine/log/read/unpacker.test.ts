@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import type { LogId } from '#contract/client/engine-client'
 import { Unpacker } from '../../../../../src/engine/log/read/unpacker.ts'
 import { HandClock } from '../../../hand-clock.ts'
-import { EngineNode, NotingSink, recordsOf, STORED_LOGS } from '../../engine-node.ts'
+import { EngineNode, RecordingSink, recordsOf, STORED_LOGS } from '../../engine-node.ts'
 import { JsonFormat, packedBatch } from '../../packed-samples.ts'
 
 const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, at) => from + at)
@@ -85,7 +85,7 @@ for (const { storage, log } of STORED_LOGS)
 
 test('the live feed unpacks a record only when its topic is wanted', async () => {
   const { node, format } = await started()
-  const sink = new NotingSink()
+  const sink = new RecordingSink()
   node.engine.attach(sink)
   await node.engine.register('other')
   await fill(node, 2, 1, 5)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Logs of one topic each on a node that is one of several: the catalogue, which other nodes change too, says which there are.
+// Dedicated logs in a cluster, where other nodes also change the log catalogue.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PlatformError } from '#base/error'
@@ -10,10 +10,10 @@ import { type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
 import { ReplicaCounts } from '#engine'
 import { StripeMachine } from '../../../../../src/engine/log/stripe-machine.ts'
 import { survivorsOf } from '../../../garbage.ts'
-import { batchOf, EngineNode, NotingSink, type SampleRecord, settled } from '../../engine-node.ts'
+import { batchOf, EngineNode, RecordingSink, type SampleRecord, settled } from '../../engine-node.ts'
 import { partitionOf } from '../partition/partition-node.ts'
 
-/** Of a node with one stripe of each type. */
+/** The first dynamic log id on a node with one stripe of each type. */
 const FIRST = 3
 
 /** The catalogue of a cluster. */
@@ -75,21 +75,21 @@ const startNode = (
 
 const sample = (payload: string, more: Partial<SampleRecord> = {}): SampleRecord => ({ topic: 'a', payload, ...more })
 
-/** Lets a log come, and what waits for it go there. */
-async function come({ clock }: EngineNode): Promise<void> {
+/** Completes a log's creation and the appends waiting for it. */
+async function completeCreation({ clock }: EngineNode): Promise<void> {
   for (let turn = 0; turn < 4; turn++) await clock.pass(20)
 }
 
-test('a publisher knows the log at once, what it sends waits, and the number it knows stays good', async () => {
+test('a publisher gets a log id immediately, its batches wait for the log, and the id stays valid', async () => {
   const directory = new FakeDirectory()
   const node = await startNode(directory)
-  const sink = new NotingSink()
+  const sink = new RecordingSink()
   node.engine.attach(sink)
   await node.engine.register('#')
   const log = node.engine.logOf('rocksdb', 'a', 'independent')
   assert.deepEqual([log, node.engine.logOf('rocksdb', 'a', 'independent')], [PROVISIONAL_LOGS, PROVISIONAL_LOGS])
   const waiting = ['1', '2'].map((payload) => node.append(log, batchOf([sample(payload, { publisher: 7, sequence: Number(payload) })])))
-  await come(node)
+  await completeCreation(node)
   waiting.push(node.append(log, batchOf([sample('3')])))
   await node.group(FIRST).commit()
   assert.deepEqual(
@@ -102,59 +102,59 @@ test('a publisher knows the log at once, what it sends waits, and the number it 
   )
   assert.deepEqual([node.engine.logOf('rocksdb', 'a', 'independent'), node.engine.describe(log)?.id], [FIRST, FIRST])
   const released = node.engine.release(7, 1, log)
-  await come(node)
+  await completeCreation(node)
   await node.group(FIRST).commit()
   assert.equal(await released, true)
   assert.deepEqual(directory.logs[0]?.replication, { replicas: 3, voters: [2, 1, 3], learners: [4] })
 })
 
-test('a log that another node has created meanwhile is the one; batches go there', async () => {
+test('batches use the log that another node created concurrently', async () => {
   const directory = new FakeDirectory()
   const node = await startNode(directory)
   const log = node.engine.logOf('segment', 'a', 'independent')
   const answer = node.append(log, batchOf([sample('1')]))
   const replication = { replicas: 3, voters: [2, 3, 1], learners: [] }
   await directory.addLog({ firstId: FIRST, storage: 'segment', topic: 'a', createdAtMs: 1, replication })
-  await come(node)
+  await completeCreation(node)
   await node.group(FIRST).commit()
   assert.deepEqual([answer.outcome, directory.logs.length], [{ kind: 'appended', basePosition: 0 }, 1])
 })
 
-test('while the metadata has no leader what waits is rejected as busy, and the next batch tries again', async () => {
+test('while the metadata has no leader pending batches are rejected as busy, and the next batch tries again', async () => {
   const directory = new FakeDirectory()
   const node = await startNode(directory)
   directory.failure = new PlatformError(ERROR_CODES.notLeader, 'meta has no leader')
   const log = node.engine.logOf('segment', 'a', 'independent')
   const refused = node.append(log, batchOf([sample('1')]))
-  await come(node)
+  await completeCreation(node)
   assert.deepEqual(refused.outcome, { kind: 'rejected', reason: 'busy' })
   assert.deepEqual(node.engine.warnings(), [`log ${log} could not be created yet`])
   directory.failure = undefined
   const answer = node.append(log, batchOf([sample('2')]))
-  await come(node)
+  await completeCreation(node)
   await node.group(FIRST).commit()
   assert.deepEqual([answer.outcome, node.engine.warnings()], [{ kind: 'appended', basePosition: 0 }, []])
 })
 
-test('R50: a log that is struck out anywhere goes here with its data, and its topic gets another', async () => {
+test('R50: a log removed on any node is deleted here with its data, and its topic gets a new one', async () => {
   const directory = new FakeDirectory()
   const node = await startNode(directory)
   const log = node.engine.logOf('rocksdb', 'a', 'independent')
-  await come(node)
+  await completeCreation(node)
   await directory.removeLog(directory.logs[0] as CataloguedLog)
   const refused = node.append(log, batchOf([sample('1')]))
-  await come(node)
+  await completeCreation(node)
   assert.deepEqual(
     [refused.outcome, node.logGroups.events],
     [{ kind: 'rejected', reason: 'removed' }, ['opened 0', 'opened 2', 'opened 3', 'removed 3']],
   )
   assert.equal(node.engine.logOf('rocksdb', 'a', 'independent'), PROVISIONAL_LOGS + 1)
-  await come(node)
+  await completeCreation(node)
   assert.equal(await node.engine.removeTopic('rocksdb', 'a'), true)
   assert.deepEqual([directory.logs, node.groups.has(FIRST + 1), node.crashes], [[], false, []])
 })
 
-test('R50: a node that was away gives up what was struck out meanwhile, and keeps what nobody knows', async () => {
+test('R50: a node that was down deletes logs removed meanwhile, and keeps logs unknown to the catalogue', async () => {
   const directory = new FakeDirectory()
   directory.nextId = FIRST + 1
   const node = await startNode(directory, {
@@ -166,21 +166,21 @@ test('R50: a node that was away gives up what was struck out meanwhile, and keep
   assert.deepEqual([...node.logGroups.disk.keys()], [FIRST + 1])
 })
 
-test('topics in memory share logs, and so do those beyond the most logs there may be', async () => {
+test('in-memory topics share logs, and so do topics beyond the log limit', async () => {
   const node = await startNode(new FakeDirectory(), { independentLogsMax: 1 })
   assert.equal(node.engine.logOf('memory', 'a', 'independent'), node.engine.logOf('memory', 'a'))
   node.engine.logOf('rocksdb', 'a', 'independent')
   assert.equal(node.engine.logOf('rocksdb', 'b', 'independent'), node.engine.logOf('rocksdb', 'b'))
 })
 
-test('topics with another number of replicas share stripes of their own, which everybody reads; their old messages stay where they are', async () => {
+test('topics with a different replica count share separate stripes that all subscribers read, and their old messages do not move', async () => {
   const directory = new FakeDirectory()
   const replicas = new ReplicaCounts(3, [])
   const node = await startNode(directory, { retention: { maxAgeMs: 0, maxBytes: 1000, intervalMs: 60_000 } }, replicas)
   const usual = node.engine.logOf('segment', 'a')
   assert.equal(usual, 2)
   const old = node.append(usual, batchOf([sample('1')]))
-  await come(node)
+  await completeCreation(node)
   await node.group(usual).commit()
   replicas.setTopics([
     { filter: 'a', replicas: 1 },
@@ -189,7 +189,7 @@ test('topics with another number of replicas share stripes of their own, which e
   const log = node.engine.logOf('segment', 'a')
   assert.deepEqual([log, node.engine.logOf('segment', 'c'), node.engine.logOf('segment', 'b')], [PROVISIONAL_LOGS, PROVISIONAL_LOGS, usual])
   const answer = node.append(log, batchOf([sample('2')]))
-  await come(node)
+  await completeCreation(node)
   await node.group(FIRST).commit()
   assert.deepEqual([old.outcome?.kind, answer.outcome], ['appended', { kind: 'appended', basePosition: 0 }])
   assert.deepEqual(directory.logs[0]?.replication, { replicas: 1, voters: [2], learners: [1, 3, 4] })
@@ -206,7 +206,7 @@ test('topics with another number of replicas share stripes of their own, which e
   }
   const removed = node.engine.removeTopic('segment', 'a')
   for (const id of [usual, FIRST]) {
-    await come(node)
+    await completeCreation(node)
     await node.group(id).commit()
   }
   assert.equal(await removed, true)
@@ -219,7 +219,7 @@ test('messages in memory belong to their node, whatever the number of replicas',
   assert.equal(node.engine.logOf('memory', 'a'), 1)
 })
 
-test('a partition is led first by the node that makes it, has the replicas that were asked for, and goes on all nodes', async () => {
+test('a partition is first led by its creator, has the requested replicas, and is removed from all nodes', async () => {
   const directory = new FakeDirectory()
   const { engine } = await startNode(directory, { independentLogsMax: 1 })
   const logs = [
@@ -239,7 +239,7 @@ test('a partition is led first by the node that makes it, has the replicas that 
   assert.deepEqual([directory.logs.some(({ id }) => id === logs[0]), engine.partitions.find(partitionOf('orders', 0))], [false, undefined])
 })
 
-test('a node that cannot learn which logs there are says so within seconds', async () => {
+test('a node that cannot load the log catalogue reports that within seconds', async () => {
   const directory = new FakeDirectory()
   const node = await startNode(directory)
   await node.engine.partitions.catchUp([0])
@@ -252,7 +252,7 @@ test('a node that cannot learn which logs there are says so within seconds', asy
 test('a queue log gets the default replica count', async () => {
   const directory = new FakeDirectory()
   const node = await startNode(directory, {}, new ReplicaCounts(3, [{ filter: '#', replicas: 1 }]))
-  const [log] = await Promise.all([node.engine.queueLogs.place(1), come(node)])
+  const [log] = await Promise.all([node.engine.queueLogs.place(1), completeCreation(node)])
   assert.deepEqual(
     directory.logs.map(({ id, replication }) => [id, replication?.replicas]),
     [[log, 3]],
@@ -263,7 +263,7 @@ test('a removed log that this node led leaves neither its state nor its tail in 
   const directory = new FakeDirectory()
   const node = await startNode(directory)
   const log = node.engine.logOf('segment', 'a', 'independent')
-  await come(node)
+  await completeCreation(node)
   node.append(log, batchOf([sample('1')]))
   await node.group(FIRST).commit()
   const watch = (): ReadonlyMap<string, WeakRef<object>> => {
@@ -274,7 +274,7 @@ test('a removed log that this node led leaves neither its state nor its tail in 
   const watched = watch()
 
   await directory.removeLog(directory.logs[0] as CataloguedLog)
-  await come(node)
+  await completeCreation(node)
 
   assert.deepEqual(await survivorsOf(watched), [])
 })

@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import type { ShareProgress } from '#contract/client/share-client'
 import { WaitingAppends } from '../../../../../src/engine/log/append/waiting-appends.ts'
-import { batchOf, EngineNode, NotingSink, type SampleRecord, settled } from '../../engine-node.ts'
+import { batchOf, EngineNode, RecordingSink, type SampleRecord, settled } from '../../engine-node.ts'
 
 const TYPES = ['rocksdb', 'memory', 'segment'] as const satisfies readonly StorageType[]
 const STORED = ['rocksdb', 'segment'] as const satisfies readonly StorageType[]
@@ -169,7 +169,7 @@ describe('creation', () => {
 describe('readers and subscribers', () => {
   test('a subscriber registered before a log was created receives it from position 0', async () => {
     const node = await EngineNode.start()
-    const sink = new NotingSink()
+    const sink = new RecordingSink()
     node.engine.attach(sink)
     await node.engine.register('a/#')
     const log = node.engine.logOf('rocksdb', 'a/b', 'independent')
@@ -359,7 +359,7 @@ describe('removal', () => {
 
   test('appends accepted before a removal complete and are delivered before the log leaves the catalogue', async () => {
     const { node, log } = await withLog('rocksdb')
-    const sink = new NotingSink()
+    const sink = new RecordingSink()
     node.engine.attach(sink)
     await node.engine.register('a')
     const retain = node.meta.hold()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whose growth may cost unread messages, on a modelled disk whose logs consist of files of one unit each.
+// Which kinds of data may displace unread messages, on a modelled disk whose logs consist of files of one unit each.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SpaceReclaimer } from '../../../../../src/engine/service/maintenance/space-reclaimer.ts'
