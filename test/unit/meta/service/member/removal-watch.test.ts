@@ -97,9 +97,9 @@ describe("a node's membership status", () => {
     removeAddress: async () => undefined,
   }
 
-  it('is "member" while any group includes the node', async () => {
+  it('is "member" only while the root group includes the node', async () => {
     const admin = new AdminService(() => [group(1, async () => [1]), group(2, async () => [1, 3])], addresses, new Map())
-    assert.equal(await admin.standing(3), 'member')
+    assert.deepEqual([await admin.standing(1), await admin.standing(3)], ['member', 'removed'])
   })
 
   it('distinguishes a removed node from one that never served', async () => {
@@ -107,8 +107,8 @@ describe("a node's membership status", () => {
     assert.deepEqual([await admin.standing(3), await admin.standing(2), await admin.standing(9)], ['removed', 'stranger', 'stranger'])
   })
 
-  it('is not known while one group has no majority', async () => {
-    const admin = new AdminService(() => [group(1, async () => [1]), group(2, () => Promise.reject(NO_QUORUM))], addresses, new Map())
+  it('is not known while the root group has no quorum', async () => {
+    const admin = new AdminService(() => [group(1, () => Promise.reject(NO_QUORUM)), group(2, async () => [1])], addresses, new Map())
     await assert.rejects(admin.standing(3), { code: ERROR_CODES.notLeader })
   })
 })
