@@ -120,7 +120,7 @@ export function composeMember(
       ? withoutLogs(ports, config, host)
       : composeMessaging(ports, config, service, engine, stores.archives, nodes, alarms, protocols, { clusterDeps, replicas })
   const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf: statusQuery(client), queries: nodes }
-  const placed = { ...all, ...logViewOf(engine, replicas, () => settings.isSettled), holdings: holdingsOf(engine) }
+  const placed = { ...all, ...logViewOf(engine, replicas, () => settings.isSettled), replicaModes: replicaModesOf(engine) }
   const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, cluster)
   const time = composeTime(clock, ports, service, cluster, timeViewOf(nodeId, others, metadata.group, host, placement))
   const settings: ClusterSettings = composeSettings(ports, config, view, service.tables, placement.profiles, cluster.worker !== undefined)
@@ -135,7 +135,7 @@ export function composeMember(
   const health = composeHealth(basePorts, config, alarms, nodes, watched, host, cluster.relays)
   const routes = [...messaging.routes, ...service.routes(), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, adminView, nodes, service.tables, routes, messaging, { server, client, roster })
-  const trust = composeTrust(ports, cluster, service, metadata.group, placed.holdings)
+  const trust = composeTrust(ports, cluster, service, metadata.group, placed.replicaModes)
   const metaUsers = [...trust.late, ...admin.access, directory, ...time, controller, ...placement.late]
   const beforeQuorum = [...admin.server, server, ...health.components, ...trust.early, removal, host]
   const dataUsers = settings.followers.add([stores.archives, defaultReplicas(replicas), ...messaging.components])
@@ -255,9 +255,9 @@ const incarnationsOf = (controller: Controller): BrokerIncarnations => ({
 })
 
 /** Reads and sets whether each replica of a log is full or partial. */
-const holdingsOf = (engine: EngineService | undefined): ReplicaModes => ({
-  of: (group, node) => engine?.holdingOf(group - GROUP.log, node) ?? 'whole',
-  set: async (group, node, holding) => engine?.setHolding(group - GROUP.log, node, holding),
+const replicaModesOf = (engine: EngineService | undefined): ReplicaModes => ({
+  of: (group, node) => engine?.replicaModeOf(group - GROUP.log, node) ?? 'full',
+  set: async (group, node, mode) => engine?.setReplicaMode(group - GROUP.log, node, mode),
 })
 
 /** Registers the key-value and membership RPC services. */
@@ -266,13 +266,13 @@ function serveMembership(
   config: Config,
   view: NodeView,
   service: MetaService,
-  { meta, logs, votesMax, holdings }: PlacedGroups,
+  { meta, logs, votesMax, replicaModes }: PlacedGroups,
   { nodes }: Placement,
 ): void {
   const kept = {
     groups: () =>
       logs().map((group) =>
-        toLogGroup(group, votesMax(group.id), (node) => !isBrokerNode(node) && holdings.of(group.id, node) === 'whole'),
+        toLogGroup(group, votesMax(group.id), (node) => !isBrokerNode(node) && replicaModes.of(group.id, node) === 'full'),
       ),
     drop: (group: number) => dropLog(service, group),
   }
@@ -348,7 +348,7 @@ function composeTrust(
   { server, joins, guard }: { readonly server: RpcServer; readonly joins?: Pick<JoinService, 'open'>; readonly guard?: DiskGuard },
   { tables, members }: MetaService,
   metadata: RaftGroup,
-  holdings: ReplicaModes,
+  replicaModes: ReplicaModes,
 ): { readonly early: readonly Component[]; readonly late: readonly Component[] } {
   const tokens = new UsedTokens(ports.clock, tables)
   joins?.open(tokens)
@@ -357,7 +357,7 @@ function composeTrust(
   const service = new LineageService(ports, tables, server, {
     peers: guard.peers,
     isRemoved: async (node) => !membersOf(metadata).includes(node) && (await members.incarnations()).some((life) => life.node === node),
-    resetReplica: (group, node) => holdings.set(group, node, 'newest'),
+    resetReplica: (group, node) => replicaModes.set(group, node, 'partial'),
   })
   return { early: [guard], late: [service, tokens] }
 }

@@ -63,7 +63,7 @@ export interface PlacedGroups extends LocalReplicas, Pick<ManualPlacementOptions
   readonly knowsLeader: (group: number) => boolean
   /** Whether `votesMax` is certain enough to remove replicas by. */
   readonly mayShrink: (group: number) => boolean
-  readonly holdings: ReplicaModes
+  readonly replicaModes: ReplicaModes
   readonly diskPressure: () => DiskPressure | undefined
 }
 
@@ -130,7 +130,7 @@ export function composePlacement(
   groups: PlacedGroups,
   links: PlacementLinks,
 ): Placement {
-  const { routes, replicas, meta, stripes, statusOf, logs, votesMax, knowsLeader, holdings: modes } = groups
+  const { routes, replicas, meta, stripes, statusOf, logs, votesMax, knowsLeader, replicaModes: modes } = groups
   const { tables, members } = service
   const self = config.nodeId
   const [root] = meta() as readonly [RaftGroup, ...RaftGroup[]]

@@ -40,9 +40,9 @@ export const backupGroups = (config: Config, meta: Pick<MetaService, 'logs'>, pe
   peers,
 })
 
-export const groupLayout = (kv: Kv, node: number, engine: Pick<EngineService, 'holdingOf'> | undefined): GroupLayout => ({
+export const groupLayout = (kv: Kv, node: number, engine: Pick<EngineService, 'replicaModeOf'> | undefined): GroupLayout => ({
   keysOf: (group) => (group < GROUP.log ? keysOfMetaGroup(group) : keysOfLog(group - GROUP.log)),
   appliedIndexOf: (pair) => metaIndexOf(pair) ?? logIndexOf(pair),
   tablesOf: (group) => logTablePairs(kv, group - GROUP.log),
-  isPartial: (group) => group >= GROUP.log && engine?.holdingOf(group - GROUP.log, node) !== 'whole',
+  isPartial: (group) => group >= GROUP.log && engine?.replicaModeOf(group - GROUP.log, node) !== 'full',
 })

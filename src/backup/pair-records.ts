@@ -33,13 +33,13 @@ export async function* pairRecords(
 
 /** Limits the share of time spent on producing the items, however fast their reader is. */
 export async function* throttled<Item>(clock: Clock, items: AsyncIterable<Item>): AsyncGenerator<Item, void> {
-  let owedMs = 0
+  let pauseMs = 0
   let startedMs = clock.monotonic()
   for await (const item of items) {
-    owedMs += PAUSE_RATIO * (clock.monotonic() - startedMs)
-    if (owedMs >= PAUSE_MS_MIN) {
-      await sleep(clock, owedMs)
-      owedMs = 0
+    pauseMs += PAUSE_RATIO * (clock.monotonic() - startedMs)
+    if (pauseMs >= PAUSE_MS_MIN) {
+      await sleep(clock, pauseMs)
+      pauseMs = 0
     }
     yield item
     startedMs = clock.monotonic()

@@ -38,7 +38,7 @@ export type {
 } from './log-store.ts'
 export { LeaderBalancer, type LeaderPolicy, roundRobin } from './member/leader-balancer.ts'
 export { type GroupPlacement, type MembershipPolicy, MembershipReconciler } from './member/membership-reconciler.ts'
-export type { ReplicaModes } from './member/replica-modes.ts'
+export type { ReplicaMode, ReplicaModes } from './member/replica-modes.ts'
 export { createEmptyLogs, makeSoleMember, soleMemberLog } from './member/sole-member.ts'
 export { clearPairs, encodePairs, installPairs, type StoredPairs, validatePairs } from './pair-stream.ts'
 export { PeerCopies } from './peer/peer-copies.ts'

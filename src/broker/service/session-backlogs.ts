@@ -69,10 +69,10 @@ export class SessionBacklogs {
 
   async #rangesOf({ session, subscriptions, cursors }: StoredSession): Promise<readonly BacklogRange[]> {
     await this.#share.enter()
-    const owed = new FilterList(subscriptions.filter(({ filter, qos }) => qos > 0 && !isShared(filter)))
-    const filters = owed.items.map(({ filter }) => filter)
+    const durable = new FilterList(subscriptions.filter(({ filter, qos }) => qos > 0 && !isShared(filter)))
+    const filters = durable.items.map(({ filter }) => filter)
     if (filters.length === 0) return []
-    const logs = this.#store.logs().flatMap(({ id, topic }) => (topic === undefined || owed.first(topic) !== undefined ? [id] : []))
+    const logs = this.#store.logs().flatMap(({ id, topic }) => (topic === undefined || durable.first(topic) !== undefined ? [id] : []))
     await this.#store.refreshExtents?.(logs)
     const nowMs = expiryTime(this.#clock)
     const cursorsByLog = new Map(cursors.map((cursor) => [cursor.log, cursor]))
@@ -82,8 +82,8 @@ export class SessionBacklogs {
         cursor?.replays?.find((replay) => replay.filter === filter)?.next ?? Math.max(cursor?.next ?? 0, startPositionIn(since, log))
       const includes = ({ topic, record: { expiryMs, position, publisher } }: PageReader): boolean =>
         (expiryMs === 0 || expiryMs > nowMs) &&
-        owed.all(topic).some((subscription) => position >= startOf(subscription) && !(subscription.noLocal && publisher === session.uid))
-      const from = owed.items.reduce((first, subscription) => Math.min(first, startOf(subscription)), Number.POSITIVE_INFINITY)
+        durable.all(topic).some((subscription) => position >= startOf(subscription) && !(subscription.noLocal && publisher === session.uid))
+      const from = durable.items.reduce((first, subscription) => Math.min(first, startOf(subscription)), Number.POSITIVE_INFINITY)
       return { log, from, filters, includes }
     })
   }

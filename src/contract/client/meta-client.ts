@@ -37,7 +37,7 @@ export interface OpenedSession {
   readonly present: boolean
   /**
    * The session before the takeover, if any. When opening for a client, a will message that the takeover triggers moves to the new
-   * session's `owed`.
+   * session's `pendingWill`.
    */
   readonly previous: Session | undefined
   /** The response was lost and the result was recovered by reading the session, so `previous` is unknown. */
@@ -140,7 +140,7 @@ export interface MetaClient {
   openOwnSession(request: OpenSessionRequest, claim: SessionClaim, displace?: Displace): Promise<OpenedSession | ForeignSession>
   closeSession(request: CloseSessionRequest): Promise<SessionWrite>
   /**
-   * Removes and returns the current or owed will message, at most once; the caller publishes it. Undefined if it was cancelled,
+   * Removes and returns the current or pending will message, at most once; the caller publishes it. Undefined if it was cancelled,
    * replaced or already taken, including by an earlier attempt with an unknown outcome.
    */
   takeWill(key: SessionKey, uid: number, epoch: number): Promise<Will | undefined>

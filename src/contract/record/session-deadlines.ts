@@ -16,6 +16,6 @@ export const willDueMs = (session: Session): number =>
 
 /** The session's earliest deadline. A previous connection's will message is due even while the client is connected. */
 export const nextDueMs = (session: Session): number =>
-  session.owed === undefined ? Math.min(willDueMs(session), expiryDueMs(session)) : IMMEDIATELY
+  session.pendingWill === undefined ? Math.min(willDueMs(session), expiryDueMs(session)) : IMMEDIATELY
 
 const after = (fromMs: number, seconds: number): number => (seconds === 0 ? IMMEDIATELY : fromMs + seconds * 1000)

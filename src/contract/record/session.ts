@@ -62,10 +62,10 @@ export const EXPIRY_NEVER: ExpirySeconds = 0xffffffff
 
 /**
  * The will message of a connection that was taken over. It stays with the session until published, so it survives crashes. The new
- * client is accepted only afterwards, which means that at most one is owed, and that a connection that finds one has no will of its
+ * client is accepted only afterwards, which means that at most one is pending, and that a connection that finds one has no will of its
  * own yet.
  */
-export interface OwedWill {
+export interface PendingWill {
   /** Uid of the session that set the will. */
   readonly uid: number
   readonly epoch: number
@@ -84,7 +84,7 @@ export interface Session extends SessionKey {
   readonly disconnectedAtMs: number
   /** Published unless the client disconnects normally. */
   readonly will: Will | undefined
-  readonly owed?: OwedWill | undefined
+  readonly pendingWill?: PendingWill | undefined
   /** The owning user. If absent, the next user to resume the session becomes the owner. */
   readonly user?: SessionUser
 }

@@ -191,7 +191,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
 
   /** Undefined in a standalone log, which keeps the older state format. */
   get tablesIndex(): number | undefined {
-    return this.tables.writers.isEmpty && this.tables.holdings.isEmpty ? undefined : this.#tablesIndex
+    return this.tables.writers.isEmpty && this.tables.replicaModes.isEmpty ? undefined : this.#tablesIndex
   }
 
   /** First position that retention has left. */
@@ -211,14 +211,14 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
 
   /** Whether records before `localFrom` must be read from other nodes. */
   get isPartial(): boolean {
-    return this.#storedLog !== undefined && (this.stored === undefined || this.tables.holdings.own !== undefined)
+    return this.#storedLog !== undefined && (this.stored === undefined || this.tables.replicaModes.own !== undefined)
   }
 
   /** The position from which a partial replica can serve reads locally. */
   get localFrom(): Position {
     if (this.stored === undefined) return Math.max(this.tail.first, this.tables.transactions.abortedTo)
-    const { own } = this.tables.holdings
-    return own?.holding === 'filling' ? Math.min(own.from, this.tail.first) : this.tail.first
+    const { own } = this.tables.replicaModes
+    return own?.mode === 'backfilling' ? Math.min(own.from, this.tail.first) : this.tail.first
   }
 
   requireLocal(from: Position): void {
@@ -304,7 +304,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   }
 
   skipsAhead(node: NodeId): boolean {
-    return isBrokerNode(node) || this.tables.holdings.get(node)?.holding === 'newest'
+    return isBrokerNode(node) || this.tables.replicaModes.get(node)?.mode === 'partial'
   }
 
   validateSnapshot(snapshot: InstalledSnapshot): AsyncIterable<Buffer> {
@@ -370,7 +370,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   }
 
   #skipsRecords(): boolean {
-    return this.tables.holdings.own?.holding === 'newest'
+    return this.tables.replicaModes.own?.mode === 'partial'
   }
 
   /** Lets Raft compact the entries before `index`, which hold no remaining record. */
@@ -458,11 +458,11 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     const end = this.#end
     const isReplay = index <= this.#tablesIndex
     const context: CommandContext = { index, end, isReplay, operations: [], deferredOperations: 0, endsChunk: false, digest: undefined }
-    const { own } = this.tables.holdings
+    const { own } = this.tables.replicaModes
     let reply: unknown
     if (record.kind === RETAINED_MARK) this.retained.applyMark(decodePositionCommand(record))
     else reply = this.#tableSet.applyCommand(record, context)
-    if (this.tables.holdings.own !== own) this.#onHoldingChanged(index)
+    if (this.tables.replicaModes.own !== own) this.#onReplicaModeChanged(index)
     const { operations, deferredOperations, endsChunk, digest } = context
     this.stored?.writer.enqueue({ index, end, batch: undefined, operations, writer: undefined, deferredOperations, endsChunk })
     this.#hash.add(data)
@@ -471,10 +471,10 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   }
 
   /** A replica that becomes partial, or starts to backfill, discards its records. That invalidates the reads in flight. */
-  #onHoldingChanged(index: number): void {
-    const { own } = this.tables.holdings
+  #onReplicaModeChanged(index: number): void {
+    const { own } = this.tables.replicaModes
     if (own !== undefined) this.replacement.count++
-    if (own?.holding === 'filling') this.releaseBefore(index + 1)
+    if (own?.mode === 'backfilling') this.releaseBefore(index + 1)
   }
 
   /** Reads [from, to) for the retained view. Retention only removes records that the view already has. */

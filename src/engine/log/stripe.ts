@@ -28,7 +28,7 @@ import { encodeArchiveChange } from './archived/archive-table.ts'
 import type { ArchiveChange } from './archived/series.ts'
 import { RETAINED_MARK, RetainedMark } from './retained-mark.ts'
 import { encodePositionCommand } from './state/control-record.ts'
-import type { PartialReplica } from './state/holding-table.ts'
+import type { PartialReplica } from './state/replica-mode-table.ts'
 import type { SequenceTable } from './state/sequence-table.ts'
 import { encodeRemove } from './state/topic-deletion-table.ts'
 import { type BatchRange, encodeWritten, outcomeAt } from './state/writer-table.ts'
@@ -325,9 +325,9 @@ export class Stripe implements Proposals, AppendOwner {
   }
 
   /** Makes a node's replica partial, or starts its backfill. Leader only; resolves when applied locally. */
-  async setHolding(node: NodeId, holding: 'newest' | 'filling'): Promise<void> {
+  async setReplicaMode(node: NodeId, mode: 'partial' | 'backfilling'): Promise<void> {
     this.#requireOpen(true)
-    await this.#control.setHolding({ node, holding, since: 0 }, this.#term)
+    await this.#control.setReplicaMode({ node, mode, since: 0 }, this.#term)
   }
 
   /** Resolves when no fenced batch can be proposed any more. Leader only: a follower may apply a fence before the leader enforces it. */
@@ -340,7 +340,7 @@ export class Stripe implements Proposals, AppendOwner {
   /** Reports that this replica has completed its backfill. */
   async completeBackfill({ node, since }: PartialReplica): Promise<void> {
     this.#requireOpen()
-    await this.#control.setHolding({ node, holding: 'whole', since })
+    await this.#control.setReplicaMode({ node, mode: 'full', since })
   }
 
   batchOf(data: Buffer): RecordBatch | undefined {

@@ -30,6 +30,7 @@ import type { PackedFormat } from '#contract/client/partition-client'
 import type { RetentionHoldSource } from '#contract/client/retention-holds'
 import type { ShareClient, ShareConsumer, ShareProgress, ShareSink } from '#contract/client/share-client'
 import type { RecordBatch } from '#contract/record/record-batch'
+import type { ReplicaMode } from '#raft'
 import type { Archiving } from '../archive/archiving.ts'
 import { EngineCluster, type EngineClusterOptions } from '../cluster/engine-cluster.ts'
 import type { FeedListener } from '../cluster/feed/remote-log.ts'
@@ -39,7 +40,6 @@ import type { Proposer } from '../log/append/append.ts'
 import type { ScrubTargets } from '../log/maintenance/scrubber.ts'
 import type { SegmentStore } from '../log/maintenance/segment-retention.ts'
 import type { TopicLimits } from '../log/maintenance/topic-retention.ts'
-import type { Holding } from '../log/state/holding-table.ts'
 import type { EntryReader } from '../log/store/entry-batches.ts'
 import { Stripe } from '../log/stripe.ts'
 import type { CommitListener } from '../log/stripe-machine.ts'
@@ -295,8 +295,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
   }
 
   /** The mode of a node's replica. Authoritative only on the log's leader. */
-  holdingOf(log: LogId, node: NodeId): Holding {
-    return this.#table.get(log)?.machine.tables.holdings.get(node)?.holding ?? 'whole'
+  replicaModeOf(log: LogId, node: NodeId): ReplicaMode {
+    return this.#table.get(log)?.machine.tables.replicaModes.get(node)?.mode ?? 'full'
   }
 
   /** Logs whose local replica is partial. */
@@ -305,8 +305,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
   }
 
   /** Leader only. Resolves when the change is committed. */
-  async setHolding(log: LogId, node: NodeId, holding: 'newest' | 'filling'): Promise<void> {
-    await this.#table.get(log)?.setHolding(node, holding)
+  async setReplicaMode(log: LogId, node: NodeId, mode: 'partial' | 'backfilling'): Promise<void> {
+    await this.#table.get(log)?.setReplicaMode(node, mode)
   }
 
   logs(): readonly LogDescription[] {

@@ -45,7 +45,7 @@ export interface StoredSession {
   /** Encoded; opaque to the state machine. */
   readonly will: Buffer | undefined
   readonly user?: SessionUser | undefined
-  readonly owed?: StoredPendingWill | undefined
+  readonly pendingWill?: StoredPendingWill | undefined
 }
 
 /** A previous connection's will message that has yet to be published. */
@@ -56,14 +56,14 @@ export interface StoredPendingWill {
 }
 
 export function encodeSession(session: StoredSession): Buffer {
-  const { user, owed } = session
-  const version = owed !== undefined ? SESSION_PENDING_WILL_VERSION : user !== undefined ? SESSION_USER_VERSION : SESSION_VERSION
+  const { user, pendingWill } = session
+  const version = pendingWill !== undefined ? SESSION_PENDING_WILL_VERSION : user !== undefined ? SESSION_USER_VERSION : SESSION_VERSION
   const writer = new FieldWriter(version).uint64(session.uid).uint64(session.epoch)
   writeOwner(writer, session.owner)
   writer.uint32(session.expirySeconds).uint64(session.disconnectedAtMs).flag(session.subscribed).optionalBlob(session.will)
-  if (owed !== undefined) writer.flag(user !== undefined)
+  if (pendingWill !== undefined) writer.flag(user !== undefined)
   if (user !== undefined) writeUser(writer, user)
-  if (owed !== undefined) writer.uint64(owed.uid).uint64(owed.epoch).blob(owed.will)
+  if (pendingWill !== undefined) writer.uint64(pendingWill.uid).uint64(pendingWill.epoch).blob(pendingWill.will)
   return writer.take()
 }
 
@@ -79,21 +79,23 @@ export function decodeSession(bytes: Buffer): StoredSession {
   const will = reader.optionalBlob()
   const hasUser = version === SESSION_PENDING_WILL_VERSION ? reader.flag() : version === SESSION_USER_VERSION
   const own = hasUser ? { user: readUser(reader) } : undefined
-  const owes =
-    version === SESSION_PENDING_WILL_VERSION ? { owed: { uid: reader.uint64(), epoch: reader.uint64(), will: reader.blob() } } : undefined
+  const pending =
+    version === SESSION_PENDING_WILL_VERSION
+      ? { pendingWill: { uid: reader.uint64(), epoch: reader.uint64(), will: reader.blob() } }
+      : undefined
   reader.end()
-  return { uid, epoch, owner, expirySeconds, disconnectedAtMs, subscribed, will, ...own, ...owes }
+  return { uid, epoch, owner, expirySeconds, disconnectedAtMs, subscribed, will, ...own, ...pending }
 }
 
 const versionOf = ([version]: Buffer): number =>
   version === SESSION_PENDING_WILL_VERSION || version === SESSION_USER_VERSION ? version : SESSION_VERSION
 
 export function sessionOf(key: SessionKey, stored: StoredSession): Session {
-  const { uid, epoch, owner, expirySeconds, disconnectedAtMs, user, owed } = stored
+  const { uid, epoch, owner, expirySeconds, disconnectedAtMs, user, pendingWill } = stored
   const will = stored.will === undefined ? undefined : decodeWill(stored.will)
   const session = { tenant: key.tenant, clientId: key.clientId, uid, epoch, owner, expirySeconds, disconnectedAtMs, will }
-  if (user === undefined && owed === undefined) return session
-  return { ...session, ...(user && { user }), ...(owed && { owed: { ...owed, will: decodeWill(owed.will) } }) }
+  if (user === undefined && pendingWill === undefined) return session
+  return { ...session, ...(user && { user }), ...(pendingWill && { pendingWill: { ...pendingWill, will: decodeWill(pendingWill.will) } }) }
 }
 
 export const writeUser = (writer: FieldWriter, { userName, source }: SessionUser): FieldWriter =>
@@ -194,13 +196,13 @@ export function decodeSubscription(bytes: Buffer, before?: Subscription): Subscr
   const positions: { log: number; position: number }[] = []
   for (let left = reader.uint16(); left > 0; left--) positions.push({ log: reader.uint32(), position: reader.uint64() })
   const since = before === undefined ? positions : internPositions(before.since, positions)
-  const owed = (flags & RETAINED_PENDING) === 0 ? undefined : { retainedAfter: reader.text() }
+  const retained = (flags & RETAINED_PENDING) === 0 ? undefined : { retainedAfter: reader.text() }
   reader.end()
   const noLocal = (flags & NO_LOCAL) !== 0
   const subscription = { filter, qos, noLocal, retainAsPublished: (flags & RETAIN_AS_PUBLISHED) !== 0, identifier, since }
   if ((flags & (RETAINED_PENDING | REPLAY | EXCLUSIVE)) === 0) return subscription
   const replay = (flags & REPLAY) === 0 ? undefined : { replay: true }
-  return { ...subscription, ...owed, ...replay, ...((flags & EXCLUSIVE) === 0 ? undefined : { exclusive: true }) }
+  return { ...subscription, ...retained, ...replay, ...((flags & EXCLUSIVE) === 0 ? undefined : { exclusive: true }) }
 }
 
 /** The flags follow the version, the length-prefixed filter and the QoS. */

@@ -125,7 +125,7 @@ export class SessionMachine implements Machine<SessionCommand> {
       subscribed: present && previous.subscribed,
       will: command.will,
       user: command.claim?.user,
-      owed: pendingWillAfter(command, previous, present),
+      pendingWill: pendingWillAfter(command, previous, present),
     }
     view.put(recordKey, encodeSession(session))
     const resumed = present ? view.items(subscriptions) : []
@@ -154,10 +154,10 @@ export class SessionMachine implements Machine<SessionCommand> {
 
   #takeWill(command: TakeWillCommand, recordKey: Buffer, stored: StoredSession | undefined, view: StateView): Buffer | undefined {
     if (stored === undefined) return undefined
-    const { owed, will } = stored
-    if (owed !== undefined && matchesEpoch(owed, command)) {
-      storeOrDelete({ ...stored, owed: undefined }, recordKey, view)
-      return owed.will
+    const { pendingWill, will } = stored
+    if (pendingWill !== undefined && matchesEpoch(pendingWill, command)) {
+      storeOrDelete({ ...stored, pendingWill: undefined }, recordKey, view)
+      return pendingWill.will
     }
     if (!matchesEpoch(stored, command) || will === undefined) return undefined
     storeOrDelete({ ...stored, will: undefined }, recordKey, view)
@@ -211,7 +211,7 @@ const subscriptionItems = (record: Buffer | undefined): readonly Buffer[] | 'sca
 
 /** Stores the session, or deletes it if it has ended and no will message is pending. */
 function storeOrDelete(session: StoredSession, recordKey: Buffer, view: StateView): void {
-  if (hasEnded(session) && session.will === undefined && session.owed === undefined) view.delete(recordKey)
+  if (hasEnded(session) && session.will === undefined && session.pendingWill === undefined) view.delete(recordKey)
   else view.put(recordKey, encodeSession(session))
 }
 
@@ -220,7 +220,7 @@ function storeOrDelete(session: StoredSession, recordKey: Buffer, view: StateVie
  * [MQTT-3.1.2-8]. If one is already pending, the connection after it was never accepted and has no will of its own.
  */
 function pendingWillAfter({ claim }: OpenCommand, previous: StoredSession | undefined, present: boolean): StoredPendingWill | undefined {
-  if (previous?.owed !== undefined) return previous.owed
+  if (previous?.pendingWill !== undefined) return previous.pendingWill
   // Commands from earlier releases leave the will message to the broker that opens the session.
   if (claim === undefined || previous?.will === undefined) return undefined
   const { uid, epoch, will } = previous

@@ -173,7 +173,7 @@ export class MetaService implements MetaClient, Component {
       this.tables.interrupt()
     }
     for (const component of components) component.interrupt ??= interrupt
-    return { name: 'patience', start: async () => this.#leaderTimeout.reset(), stop: async () => {} }
+    return { name: 'leader timeout', start: async () => this.#leaderTimeout.reset(), stop: async () => {} }
   }
 
   routes(): readonly ApiRoute[] {

@@ -107,7 +107,7 @@ export class MembershipReconciler implements Component {
     if (placement === undefined) return undefined
     const index = this.#committed.get(group) ?? commit
     const modeOf = (node: NodeId): ReplicaMode => modes.of(id, node)
-    const isReady = (node: NodeId): boolean => node === leader || (group.follows(node, index) && modeOf(node) === 'whole')
+    const isReady = (node: NodeId): boolean => node === leader || (group.follows(node, index) && modeOf(node) === 'full')
     const isSpare = (node: NodeId): boolean => group.follows(node, index)
     const { candidates, fullReplicas = [], partialReplicas = [] } = placement
     const modeChange = nextModeChange(conf, { fullReplicas, partialReplicas, modeOf, isReady, isSpare })
@@ -142,8 +142,8 @@ export class MembershipReconciler implements Component {
 }
 
 const MODE_MESSAGES = Object.freeze({
-  newest: 'a replica drops its older records: enough full replicas exist',
-  filling: 'a replica backfills older records, so that it may vote',
+  partial: 'a replica drops its older records: enough full replicas exist',
+  backfilling: 'a replica backfills older records, so that it may vote',
 })
 
 /**

@@ -2,14 +2,14 @@
 // Decides which replicas of a group are full and which keep only recent records. The leader changes one replica at a time.
 import type { ConfState, GroupId, NodeId } from '../core/message.ts'
 
-/** 'whole': a full replica. 'newest': keeps only recent records. 'filling': is backfilling older records, and not yet full. */
-export type ReplicaMode = 'whole' | 'newest' | 'filling'
+/** Which records a replica has. 'full': all. 'partial': recent ones, in memory. 'backfilling': it stores new ones and fetches the rest. */
+export type ReplicaMode = 'full' | 'partial' | 'backfilling'
 
 /** The replica modes, as stored in the state machines of the groups that this node leads. */
 export interface ReplicaModes {
   readonly of: (group: GroupId, node: NodeId) => ReplicaMode
   /** Resolves when it is committed, and applied here. */
-  readonly set: (group: GroupId, node: NodeId, mode: 'newest' | 'filling') => Promise<void>
+  readonly set: (group: GroupId, node: NodeId, mode: 'partial' | 'backfilling') => Promise<void>
 }
 
 export interface ModeTarget {
@@ -26,19 +26,19 @@ export interface ModeTarget {
 
 export interface ModeChange {
   readonly node: NodeId
-  readonly mode: 'newest' | 'filling'
+  readonly mode: 'partial' | 'backfilling'
 }
 
 /** The next mode change towards the target, if any. No replica drops records before all intended full replicas have them. */
 export function nextModeChange({ voters, learners, outgoing }: ConfState, target: ModeTarget): ModeChange | undefined {
   const { fullReplicas, partialReplicas, modeOf, isReady, isSpare } = target
   if (outgoing.length > 0) return undefined
-  const lacking = fullReplicas.find((node) => modeOf(node) === 'newest')
-  if (lacking !== undefined) return { node: lacking, mode: 'filling' }
+  const lacking = fullReplicas.find((node) => modeOf(node) === 'partial')
+  if (lacking !== undefined) return { node: lacking, mode: 'backfilling' }
   // A new replica starts as partial, instead of receiving records that it would drop again.
-  const newcomer = partialReplicas.find((node) => !voters.includes(node) && !learners.includes(node) && modeOf(node) !== 'newest')
-  if (newcomer !== undefined) return { node: newcomer, mode: 'newest' }
+  const newcomer = partialReplicas.find((node) => !voters.includes(node) && !learners.includes(node) && modeOf(node) !== 'partial')
+  if (newcomer !== undefined) return { node: newcomer, mode: 'partial' }
   if (!fullReplicas.every(isReady)) return undefined
-  const spare = partialReplicas.find((node) => learners.includes(node) && modeOf(node) !== 'newest' && isSpare(node))
-  return spare === undefined ? undefined : { node: spare, mode: 'newest' }
+  const spare = partialReplicas.find((node) => learners.includes(node) && modeOf(node) !== 'partial' && isSpare(node))
+  return spare === undefined ? undefined : { node: spare, mode: 'partial' }
 }

@@ -26,7 +26,7 @@ export class SocketChannel implements Channel {
   /** Set by `end` and `destroy`. Further input is discarded. */
   #ending = false
   /** Output was queued, and `onDrain` has not been called yet. */
-  #drainOwed = false
+  #needsDrain = false
   #grace: NodeJS.Timeout | undefined
 
   private constructor(socket: Socket, transport: Transport, certificate: ClientCertificate | undefined) {
@@ -68,20 +68,20 @@ export class SocketChannel implements Channel {
     if (!this.#socket.writable) return true
     this.#output.write(bytes, length)
     if (this.#output.queuedBytes === 0) return true
-    this.#drainOwed = true
+    this.#needsDrain = true
     return false
   }
 
   writeAll(pieces: readonly Buffer[]): void {
     if (!this.#socket.writable) return
     this.#output.writeAll(pieces)
-    if (this.#output.queuedBytes > 0) this.#drainOwed = true
+    if (this.#output.queuedBytes > 0) this.#needsDrain = true
   }
 
   writeJoined(head: Buffer, body: Buffer): void {
     if (!this.#socket.writable) return
     this.#output.writeTogether([head, body])
-    if (this.#output.queuedBytes > 0) this.#drainOwed = true
+    if (this.#output.queuedBytes > 0) this.#needsDrain = true
   }
 
   queuedBytes(): number {
@@ -121,10 +121,10 @@ export class SocketChannel implements Channel {
   }
 
   static drained(channel: SocketChannel): void {
-    if (!channel.#drainOwed || channel.#ending) return
+    if (!channel.#needsDrain || channel.#ending) return
     channel.#output.pump()
     if (channel.#output.queuedBytes > 0) return
-    channel.#drainOwed = false
+    channel.#needsDrain = false
     handlerOf(channel.#handler).onDrain()
   }
 

@@ -69,7 +69,7 @@ export class ArchiveSimulation {
       events: world.events,
       records: sessions?.oracle.published ?? this.#ledger.placed,
       reads: sessions?.oracle.deliveries ?? this.#ledger.reads,
-      reached: new Map([...cluster.probe.counts(), ...ofNodes.counts(), ...(cluster.nodes.holdings?.counts ?? [])]),
+      reached: new Map([...cluster.probe.counts(), ...ofNodes.counts(), ...(cluster.nodes.fullReplicas?.counts ?? [])]),
     }
   }
 

@@ -23,7 +23,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     seedFirst: 9,
     rule: 'L12',
     file: 'src/raft/member/membership-reconciler.js',
-    from: "(group.follows(node, index) && modeOf(node) === 'whole')",
+    from: "(group.follows(node, index) && modeOf(node) === 'full')",
     to: 'group.follows(node, index)',
   },
   {

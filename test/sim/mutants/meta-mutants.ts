@@ -72,10 +72,10 @@ export const META_MUTANTS: readonly Mutant[] = [
     seedsMax: 40,
   },
   {
-    name: 'owed-will-is-lost-by-the-next-opening',
+    name: 'pending-will-is-lost-by-the-next-opening',
     rule: 'Q13',
     file: 'src/meta/machine/session.js',
-    from: 'if (previous?.owed !== undefined)\n        return previous.owed;',
+    from: 'if (previous?.pendingWill !== undefined)\n        return previous.pendingWill;',
     to: '',
     hunt: 'meta',
     expected: EXPECTED,

@@ -76,7 +76,7 @@ export class Endpoint implements Channel {
   readonly #queued = new ByteQueue()
   readonly #transit = new ByteQueue()
   #deliveryScheduled = false
-  #drainOwed = false
+  #needsDrain = false
   #paused = false
   /** No further writes are accepted, the end follows the last byte, and what still arrives is dropped. */
   #ending = false
@@ -183,9 +183,9 @@ export class Endpoint implements Channel {
     const room = this.#conditions.windowBytes - this.#transit.length
     const length = Math.min(room, this.#queued.length)
     if (length > 0) this.#transit.push(this.#queued.take(length))
-    if (this.#queued.length > 0) this.#drainOwed = true
-    else if (this.#drainOwed) {
-      this.#drainOwed = false
+    if (this.#queued.length > 0) this.#needsDrain = true
+    else if (this.#needsDrain) {
+      this.#needsDrain = false
       this.#world.schedule('network', this.#incarnation, 0, () => {
         if (!this.#closed && !this.#ending && this.#queued.length === 0) this.#handler?.onDrain()
       })

@@ -6,7 +6,7 @@ import { RecordBatch } from '#contract/record/record-batch'
 import type { Entry } from '#raft'
 import { batchBytesOf } from '../../log/append/append-number.ts'
 import { decodeControl, isBatch } from '../../log/state/control-record.ts'
-import { HoldingTable } from '../../log/state/holding-table.ts'
+import { ReplicaModeTable } from '../../log/state/replica-mode-table.ts'
 import { WriterTable } from '../../log/state/writer-table.ts'
 import { encodeState, kindOfKey } from '../../log/store/key-layout.ts'
 import { StoredLog } from '../../log/store/stored-log.ts'
@@ -16,7 +16,7 @@ import { TransactionTable } from '../../log/transaction/transaction-table.ts'
  * The tables that name nodes. The metadata may not know their latest incarnations and would issue them again, so the log would take new
  * batches for duplicates, or for those of a fenced broker.
  */
-const NODE_TABLES = [WriterTable, HoldingTable]
+const NODE_TABLES = [WriterTable, ReplicaModeTable]
 
 export const isNodeRow = (key: Buffer): boolean => NODE_TABLES.some(({ keyKind }) => kindOfKey(key) === keyKind)
 

@@ -8,7 +8,7 @@ import { RecordBatch } from '#contract/record/record-batch'
 import type { Entry } from '#raft'
 import { batchBytesOf } from '../../log/append/append-number.ts'
 import { decodeControl, isBatch } from '../../log/state/control-record.ts'
-import { HoldingTable } from '../../log/state/holding-table.ts'
+import { ReplicaModeTable } from '../../log/state/replica-mode-table.ts'
 import { tableRanges } from '../../log/state/table-set.ts'
 import { DROP_MARKERS, isWithin, LOG_PREFIX_BYTES } from '../../log/store/key-layout.ts'
 import { removeStoredLog } from '../../log/store/log-removal.ts'
@@ -19,7 +19,7 @@ import { RestoredLog } from './restored-log.ts'
 export class SurvivingLog {
   readonly #kv: Kv
   readonly #stored: StoredLog
-  readonly #holdings: HoldingTable
+  readonly #replicaModes: ReplicaModeTable
   #tablesIndex = 0
   end: Position = 0
   /** Append time of the newest record; 0 when it is not known. */
@@ -29,12 +29,12 @@ export class SurvivingLog {
   constructor(kv: Kv, log: LogId, isSegment: boolean, survivor: NodeId) {
     this.#kv = kv
     this.#stored = new StoredLog(log, kv, isSegment)
-    this.#holdings = new HoldingTable(log, { node: survivor })
+    this.#replicaModes = new ReplicaModeTable(log, { node: survivor })
   }
 
   /** The survivor relied on other nodes for the records. */
   get isPartial(): boolean {
-    return this.#holdings.own !== undefined
+    return this.#replicaModes.own !== undefined
   }
 
   /** Resolves with the index that the stored state covers. */
@@ -42,7 +42,7 @@ export class SurvivingLog {
     const loaded = await this.#stored.load()
     if (loaded === undefined) return 0
     const { state, lastAppendTimeMs } = loaded
-    this.#holdings.load(await this.#stored.rowsOf(this.#holdings))
+    this.#replicaModes.load(await this.#stored.rowsOf(this.#replicaModes))
     this.#tablesIndex = state.tablesIndex ?? 0
     this.end = state.end
     this.newestMs = lastAppendTimeMs
@@ -60,8 +60,8 @@ export class SurvivingLog {
         this.newestMs = batch.appendTimeMs
       } else {
         const control = decodeControl(data)
-        if (HoldingTable.commandKinds.includes(control.kind) && index > this.#tablesIndex)
-          this.#holdings.change(this.#holdings.decodeCommand(control), index, this.end)
+        if (ReplicaModeTable.commandKinds.includes(control.kind) && index > this.#tablesIndex)
+          this.#replicaModes.change(this.#replicaModes.decodeCommand(control), index, this.end)
       }
     }
   }

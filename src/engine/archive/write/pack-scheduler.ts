@@ -83,7 +83,7 @@ export class PackScheduler {
     const current = new Set<Series>()
     for (const stripe of this.#context.logs.all) {
       const { archive, tables, storedStableEnd } = stripe.machine
-      const isDiskLow = fullNodes.some((node) => tables.holdings.get(node)?.holding !== 'newest')
+      const isDiskLow = fullNodes.some((node) => tables.replicaModes.get(node)?.mode !== 'partial')
       archive.blocksAppends = isDiskLow && archive.series.some((series) => this.#isOverdue(stripe, series))
       if (!stripe.leading) continue
       for (const series of archive.series) {

@@ -43,7 +43,7 @@ export class FeedConnection implements DuplexListener {
   #heardAt = 0
   #reopenAt = 0
   /** Multiplies the timeouts on a link that has proved slow. */
-  #patience = 1
+  #timeoutFactor = 1
 
   constructor(client: Pick<RpcClient, 'duplex'>, node: NodeId, owner: ConnectionOwner) {
     this.node = node
@@ -70,8 +70,8 @@ export class FeedConnection implements DuplexListener {
   tick(): void {
     this.#ticks++
     const [oldest] = this.#barriers.values()
-    const isSilent = this.#ticks - this.#heardAt > SILENT_TICKS * this.#patience
-    const isStuck = oldest !== undefined && this.#ticks - oldest.sentAt > BARRIER_TICKS * this.#patience
+    const isSilent = this.#ticks - this.#heardAt > SILENT_TICKS * this.#timeoutFactor
+    const isStuck = oldest !== undefined && this.#ticks - oldest.sentAt > BARRIER_TICKS * this.#timeoutFactor
     if (this.isUp && (isSilent || isStuck)) this.#goDown('silent')
   }
 
@@ -98,7 +98,7 @@ export class FeedConnection implements DuplexListener {
     const event = decodeFeedEvent(frame)
     this.#heardAt = this.#ticks
     // Otherwise a batch that takes longer than the timeout to arrive would be requested again forever.
-    if (this.#phase === 'silent' && frame.length >= LARGE_FRAME_BYTES) this.#patience *= 2
+    if (this.#phase === 'silent' && frame.length >= LARGE_FRAME_BYTES) this.#timeoutFactor *= 2
     if (!this.isUp) this.#goUp()
     if (event.kind !== 'reached') this.#owner.onEvent(event)
     else {
@@ -111,7 +111,7 @@ export class FeedConnection implements DuplexListener {
 
   onEnd(): void {
     this.#stream = undefined
-    this.#patience = 1
+    this.#timeoutFactor = 1
     this.#reopenAt = this.#ticks + this.#backoff.next() / FEED_TICK_MS
     this.#goDown('closed')
   }

@@ -5,7 +5,7 @@ import type { PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
-import { encodeHold, type HoldingChange } from '../state/holding-table.ts'
+import { encodeModeChange, type ReplicaModeChange } from '../state/replica-mode-table.ts'
 import { encodeForget, encodeRelease, type Release } from '../state/sequence-table.ts'
 import { encodeTrim } from '../state/trim-table.ts'
 import { encodeFence } from '../state/writer-table.ts'
@@ -52,10 +52,10 @@ export class ControlProposals {
   }
 
   /** Resolves after the commit, with whether the table changed. `term` restricts the proposal to that term's leader. */
-  setHolding(change: HoldingChange, term?: number): Promise<boolean> {
+  setReplicaMode(change: ReplicaModeChange, term?: number): Promise<boolean> {
     return new Promise((resolve, reject) => {
       const committed = (_index: number, reply: unknown): void => resolve((reply as readonly boolean[])[0] === true)
-      this.#submit(encodeHold(change), { committed, failed: reject, ...(term !== undefined && { term }) })
+      this.#submit(encodeModeChange(change), { committed, failed: reject, ...(term !== undefined && { term }) })
     })
   }
 

@@ -62,7 +62,7 @@ export class Retention {
     this.#resetIfReplaced()
     const { start, neededFrom } = this.#machine
     // A backfilling replica has gaps between its records.
-    if (this.#machine.tables.holdings.own?.holding !== 'filling') {
+    if (this.#machine.tables.replicaModes.own?.mode !== 'backfilling') {
       await this.#removeAll(nowMs, stopped, through)
       await this.#topicExpiry.run(this.#machine.start, this.#machine.tail.storedEnd, stopped)
       await this.#sweepKeys(stopped)
@@ -128,7 +128,7 @@ export class Retention {
   }
 
   get #dropsAll(): boolean {
-    return this.#machine.tables.holdings.own?.holding === 'newest'
+    return this.#machine.tables.replicaModes.own?.mode === 'partial'
   }
 
   /** Only records that have reached the store, the retained view and their archives may be removed. */

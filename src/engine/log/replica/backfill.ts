@@ -8,7 +8,7 @@ import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { FilterSet } from '../read/filter-set.ts'
 import { endOf, firstRecordOf, RecordSelection } from '../read/record-selection.ts'
-import type { PartialReplica } from '../state/holding-table.ts'
+import type { PartialReplica } from '../state/replica-mode-table.ts'
 import { ChunkBuilder } from '../store/chunk-builder.ts'
 import { InlineChunkBuilder } from '../store/inline-chunk-builder.ts'
 import { removalOf } from '../store/key-layout.ts'
@@ -62,8 +62,8 @@ export class Backfill {
     this.#store = must(machine.stored, 'only a log that is stored is filled')
   }
 
-  /** Copies one page and resolves with its size, with 'whole' when the backfill is complete, or with 'early' when it cannot start yet. */
-  async step(source: FullReplica): Promise<number | 'whole' | 'early'> {
+  /** Copies one page and resolves with its size, with 'full' when the backfill is complete, or with 'early' when it cannot start yet. */
+  async step(source: FullReplica): Promise<number | 'full' | 'early'> {
     const { log, replacement, end } = this.#machine
     const own = this.#assignment
     // After a snapshot the table may be newer than the records.
@@ -78,7 +78,7 @@ export class Backfill {
       this.#store.writer.add([this.#machine.archive.markEvicted(own.from)], 0)
       // Replaying the Raft log would not recover these records.
       await this.#store.writer.persist()
-      return 'whole'
+      return 'full'
     }
     const page = await source.readAll(log, this.#at, PAGE_BYTES)
     // The index came from the leader, which may have compacted more than the source. Records without a row would count as committed.
@@ -88,8 +88,8 @@ export class Backfill {
   }
 
   get #assignment(): PartialReplica | undefined {
-    const { own } = this.#machine.tables.holdings
-    return own?.holding === 'filling' ? own : undefined
+    const { own } = this.#machine.tables.replicaModes
+    return own?.mode === 'backfilling' ? own : undefined
   }
 
   /** Deletes leftover records first, because they may have gaps. */

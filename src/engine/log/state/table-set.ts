@@ -12,9 +12,9 @@ import { isWithin, keysOfKind, kindOfKey, RESERVED_KEY_KINDS } from '../store/ke
 import type { StoredLog } from '../store/stored-log.ts'
 import { TransactionTable } from '../transaction/transaction-table.ts'
 import { type ControlRecord, corruptEntry } from './control-record.ts'
-import { HoldingTable } from './holding-table.ts'
 import { ProducerTable } from './producer-table.ts'
 import { QueueTable } from './queue-table.ts'
+import { ReplicaModeTable } from './replica-mode-table.ts'
 import type { CommandContext, ReplicatedTable, SnapshotContent, TableHost, TableType, WrittenEntry } from './replicated-table.ts'
 import { SequenceTable } from './sequence-table.ts'
 import { TopicDeletionTable } from './topic-deletion-table.ts'
@@ -26,7 +26,7 @@ export const TABLE_TYPES = {
   archive: ArchiveTable,
   trim: TrimTable,
   writers: WriterTable,
-  holdings: HoldingTable,
+  replicaModes: ReplicaModeTable,
   producers: ProducerTable,
   queues: QueueTable,
   sequences: SequenceTable,

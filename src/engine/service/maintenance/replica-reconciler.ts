@@ -9,7 +9,7 @@ import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { LogId } from '#contract/client/engine-client'
 import { Backfill, type FullReplica } from '../../log/replica/backfill.ts'
-import type { PartialReplica } from '../../log/state/holding-table.ts'
+import type { PartialReplica } from '../../log/state/replica-mode-table.ts'
 import type { Stripe } from '../../log/stripe.ts'
 
 const ROUND_MS = 1_000
@@ -44,8 +44,8 @@ export class ReplicaReconciler {
     this.#logs = logs
     this.#source = source
     this.#relocate = relocate
-    this.#shrinkRounds = new PeriodicTask(clock, ROUND_MS, () => this.#each('newest', (stripe) => this.#shrink(stripe)))
-    this.#backfillRounds = new PeriodicTask(clock, ROUND_MS, () => this.#each('filling', (stripe, own) => this.#backfill(stripe, own)))
+    this.#shrinkRounds = new PeriodicTask(clock, ROUND_MS, () => this.#each('partial', (stripe) => this.#shrink(stripe)))
+    this.#backfillRounds = new PeriodicTask(clock, ROUND_MS, () => this.#each('backfilling', (stripe, own) => this.#backfill(stripe, own)))
   }
 
   start(): void {
@@ -61,10 +61,10 @@ export class ReplicaReconciler {
   }
 
   /** Processes the logs sequentially. */
-  async #each(holding: PartialReplica['holding'], work: (stripe: Stripe, own: PartialReplica) => Promise<void>): Promise<void> {
+  async #each(mode: PartialReplica['mode'], work: (stripe: Stripe, own: PartialReplica) => Promise<void>): Promise<void> {
     for (const stripe of this.#logs.all) {
-      const { own } = stripe.machine.tables.holdings
-      if (own?.holding !== holding || this.#isStopping || stripe.machine.isAbandoned) continue
+      const { own } = stripe.machine.tables.replicaModes
+      if (own?.mode !== mode || this.#isStopping || stripe.machine.isAbandoned) continue
       try {
         await work(stripe, own)
       } catch (error) {
@@ -83,7 +83,7 @@ export class ReplicaReconciler {
     if (nowMs - (this.#startsKnownMs.get(stripe) ?? 0) < START_REFRESH_MS) return
     this.#startsKnownMs.set(stripe, nowMs)
     const start = await this.#source.positionAt(machine.log, 0)
-    if (!this.#isStopping && machine.tables.holdings.own?.holding === 'newest' && start > machine.start && start <= machine.end)
+    if (!this.#isStopping && machine.tables.replicaModes.own?.mode === 'partial' && start > machine.start && start <= machine.end)
       machine.raiseStart(start)
   }
 
@@ -95,10 +95,10 @@ export class ReplicaReconciler {
     this.#backfills.set(stripe, backfill)
     const startedMs = this.#clock.monotonic()
     let bytes = 0
-    while (!this.#isStopping && machine.tables.holdings.own === own && !machine.isAbandoned) {
+    while (!this.#isStopping && machine.tables.replicaModes.own === own && !machine.isAbandoned) {
       const step = await backfill.step(this.#source)
       if (step === 'early') return
-      if (step === 'whole') {
+      if (step === 'full') {
         await stripe.completeBackfill(own)
         this.#logger.log('info', 'a replica has all records of its log', { log, bytes })
         return

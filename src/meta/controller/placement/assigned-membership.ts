@@ -130,7 +130,7 @@ export class AssignedMembership implements MembershipPolicy, LeaderPolicy {
     const { term } = group
     const removed = removedFrom(group, before)
     // If such a node returns, it must not conclude from replayed entries that its empty replica is full.
-    if (this.#isLog(group.id)) await Promise.all(removed.map((node) => this.#modes.set(group.id, node, 'newest')))
+    if (this.#isLog(group.id)) await Promise.all(removed.map((node) => this.#modes.set(group.id, node, 'partial')))
     await group.readIndex()
     return group.isLeader && group.term === term ? withoutHosts(before, removed, { term, index: group.status().commit }) : undefined
   }

@@ -140,13 +140,13 @@ export async function openSession(
 /** Publishes the previous connection's will message if it is due. */
 async function settlePrevious(context: MqttContext, opened: OpenedSession): Promise<OpenedSession> {
   const { session, previous } = opened
-  if (session.owed !== undefined) {
-    await context.offlineSessions.publishOwedWill(session)
+  if (session.pendingWill !== undefined) {
+    await context.offlineSessions.publishPendingWill(session)
     // A session stores at most one pending will message. A concurrent takeover has dropped this connection's, so the connection must
     // be refused.
     if ((await context.meta.sessionRecord(session))?.epoch !== session.epoch)
       throw new Error('another connection has taken it over meanwhile')
-    return { ...opened, session: { ...session, owed: undefined } }
+    return { ...opened, session: { ...session, pendingWill: undefined } }
   }
   if (previous?.will !== undefined && isWillDue(opened)) await context.wills.publishTaken(previous, previous.will)
   return opened

@@ -3,7 +3,7 @@
 // session's epoch, which a reconnect raises.
 //
 // A will message is removed from its session only by being published, and that happens before the session expires or is reopened. One
-// that a reconnect makes due stays in the new session as `owed` until it is published.
+// that a reconnect makes due stays in the new session as `pendingWill` until it is published.
 //
 // The broker that closes a session runs what is due immediately. The node with the duties of the session's data group runs everything
 // else, including what that broker failed to do. If two nodes both publish a will message, its sequence number deduplicates it.
@@ -160,16 +160,16 @@ export class OfflineSessions {
   async prepareOpen(stored: Session | undefined, cleanStart: boolean): Promise<number> {
     const nowMs = this.#meta.duties.clock.now()
     if (stored === undefined || !this.#isOffline(stored)) return nowMs
-    await this.publishOwedWill(stored)
+    await this.publishPendingWill(stored)
     const offline = stored.owner === undefined ? stored : { ...stored, owner: undefined, disconnectedAtMs: nowMs }
     if (stored.will !== undefined && (cleanStart || willDueMs(offline) <= nowMs)) await this.#publishWill(stored, stored.will)
     return nowMs
   }
 
   /** Publishes the previous connection's will message, if it is pending. After a rejection it is retried, even if the session ends. */
-  async publishOwedWill(session: Session): Promise<void> {
-    const { owed } = session
-    if (owed !== undefined) await this.#publishWill({ ...session, uid: owed.uid, epoch: owed.epoch }, owed.will)
+  async publishPendingWill(session: Session): Promise<void> {
+    const { pendingWill } = session
+    if (pendingWill !== undefined) await this.#publishWill({ ...session, uid: pendingWill.uid, epoch: pendingWill.epoch }, pendingWill.will)
   }
 
   /** Expires an offline session now. Returns false if there is none. */
@@ -199,7 +199,7 @@ export class OfflineSessions {
   }
 
   async #runDue(session: Session, nowMs: number): Promise<void> {
-    await this.publishOwedWill(session)
+    await this.publishPendingWill(session)
     if (session.will !== undefined && willDueMs(session) <= nowMs) await this.#publishWill(session, session.will)
     if (expiryDueMs(session) <= nowMs) await this.#end(session)
   }
@@ -215,7 +215,7 @@ export class OfflineSessions {
   /** The caller's copy of the session may be older than the release of the will message's sequence, which ends deduplication. */
   async #publishIfStored(session: Session, will: Will): Promise<void> {
     const stored = await this.#meta.sessionRecord(session)
-    const isStored = stored?.owed?.epoch === session.epoch || (stored?.epoch === session.epoch && stored.will !== undefined)
+    const isStored = stored?.pendingWill?.epoch === session.epoch || (stored?.epoch === session.epoch && stored.will !== undefined)
     if (isStored) await this.#wills.publishHeld(session, will)
   }
 

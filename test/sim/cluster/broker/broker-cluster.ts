@@ -57,7 +57,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
   readonly #createNode: (id: NodeId) => BrokerNode
   readonly #brokers: BrokerOnlyNodes
   /** Undefined where every node has every log. */
-  readonly holdings: FullReplicaChecker | undefined
+  readonly fullReplicas: FullReplicaChecker | undefined
   readonly placement: PlacementChecker | undefined
   readonly #statuses: GroupStatuses
   readonly #frozen = new Set<NodeId>()
@@ -95,7 +95,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
       })
     const scales = configuration.scaling !== undefined
     this.placement = configuration.moves || scales ? new PlacementChecker(world, () => this.#nodes) : undefined
-    this.holdings = this.placement && new FullReplicaChecker(world, () => this.#nodes, this.placement)
+    this.fullReplicas = this.placement && new FullReplicaChecker(world, () => this.#nodes, this.placement)
     new Supervisor(
       world,
       this.#random,

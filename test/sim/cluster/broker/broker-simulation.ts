@@ -131,7 +131,7 @@ export class BrokerSimulation {
       .nodes()
       .flatMap(({ id, program }) => (program?.hasLogs !== true ? [] : [{ node: id, engine: program.engine }]))
     const stored = await world.runUntil(compareReplicas(replicas))
-    if (this.#cluster.holdings !== undefined) checkBeginnings(replicas)
+    if (this.#cluster.fullReplicas !== undefined) checkBeginnings(replicas)
     return {
       hash: this.hash(),
       events: world.events,
@@ -142,7 +142,7 @@ export class BrokerSimulation {
       faults: injected.counts(),
       probes: new Map([
         ...this.#probe.counts(),
-        ...(this.#cluster.holdings?.counts ?? []),
+        ...(this.#cluster.fullReplicas?.counts ?? []),
         ...(this.#cluster.placement?.counts ?? []),
         ...(operator?.counts ?? []),
       ]),

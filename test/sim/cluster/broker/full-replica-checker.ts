@@ -45,12 +45,12 @@ export class FullReplicaChecker {
   #look(node: number, program: BrokerProgram): void {
     for (const { id: group, conf, leader } of sharedGroupsOf(program)) {
       if (group < GROUP.log) continue
-      const holding = program.engine.holdingOf(group - GROUP.log, node)
+      const mode = program.engine.replicaModeOf(group - GROUP.log, node)
       const name = `${group} ${node}`
-      if (holding !== 'whole') this.#partial.add(name)
+      if (mode !== 'full') this.#partial.add(name)
       else if (this.#partial.has(name)) this.#filled.add(name)
       // A returning replica replays configurations in which its predecessor voted, and does not vote meanwhile (D-1002).
-      if (holding !== 'whole' && [...conf.voters, ...conf.outgoing].includes(node) && this.#placement.isVoter(node, group))
+      if (mode !== 'full' && [...conf.voters, ...conf.outgoing].includes(node) && this.#placement.isVoter(node, group))
         throw new SimFailure(`node ${node} votes in group ${group} and does not have all of its records`)
       if (leader !== node) continue
       const voters = this.#nodes().filter(({ id, hasLostData }) => !hasLostData && conf.voters.includes(id))

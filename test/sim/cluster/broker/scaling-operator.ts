@@ -25,7 +25,7 @@ export class ScalingOperator {
   constructor(cluster: BrokerCluster, random: SimRandom, { replaces, reachesLimit }: Scaling) {
     this.#cluster = cluster
     this.#random = random
-    if (cluster.holdings !== undefined) cluster.holdings.votersMin = 2
+    if (cluster.fullReplicas !== undefined) cluster.fullReplicas.votersMin = 2
     const replaced = replaces ? random.pick(cluster.nodes()) : undefined
     this.#begin('nodes', () => this.#changeNodes(replaced))
     if (reachesLimit) this.#begin('disk', () => this.#fillDisk(cluster.withRole('engine').filter((node) => node !== replaced)))

@@ -5,10 +5,10 @@ import { positionAt } from '../../../../src/engine/log/read/time-index.ts'
 import { Backfill, type FullReplica, readForCopy } from '../../../../src/engine/log/replica/backfill.ts'
 import { GROUP, type Replica, type StripeCluster } from './stripe-cluster.ts'
 
-export async function order(cluster: StripeCluster, holding: 'newest' | 'filling', node = 4): Promise<void> {
+export async function order(cluster: StripeCluster, mode: 'partial' | 'backfilling', node = 4): Promise<void> {
   const leader = await cluster.led()
   let isDone = false
-  void leader.stripe.setHolding(node, holding).then(() => {
+  void leader.stripe.setReplicaMode(node, mode).then(() => {
     isDone = true
   })
   await cluster.until(() => isDone, 'the order is committed')
@@ -25,10 +25,10 @@ export async function fill(cluster: StripeCluster, replica: Replica, pageBytes =
   const filling = new Backfill(machine)
   for (let steps = 0; ; steps++) {
     assert.ok(steps < 200, 'filling comes to an end')
-    const { own } = machine.tables.holdings
+    const { own } = machine.tables.replicaModes
     assert.ok(own)
     const step = await runUntilDone(cluster, filling.step(others))
-    if (step !== 'whole') continue
+    if (step !== 'full') continue
     await runUntilDone(cluster, replica.stripe.completeBackfill(own))
     return
   }

@@ -37,7 +37,7 @@ const write = retainedWrite('a/b', 12, 'text', 5)
 const own = { position: 7, packetId: 2, order: 1, qos: 1, released: false } as const
 const shared = { ...cursor(4, 9), inFlight: [own, { ...own, packetId: 3, share: 2 ** 40 }] }
 
-const owing = { ...session, owed: { uid: 4, epoch: 2 ** 33, will: Buffer.from('will') } }
+const owing = { ...session, pendingWill: { uid: 4, epoch: 2 ** 33, will: Buffer.from('will') } }
 const user = { userName: 'ü', source: 'certificate' } as const
 
 /** Each stored format: its bytes, its expected value and its decoder. */

@@ -117,9 +117,9 @@ describe('opening a session', () => {
       propose(bytes, waiter)
     }
     const opened = await service.openSession(opening('c', { will: will('w', 0) }))
-    assert.deepEqual([opened.present, opened.previous, opened.session.owed], [false, undefined, undefined])
+    assert.deepEqual([opened.present, opened.previous, opened.session.pendingWill], [false, undefined, undefined])
     const stored = await service.findSession(client('c'))
-    assert.equal(stored?.session.owed, undefined)
+    assert.equal(stored?.session.pendingWill, undefined)
     assert.deepEqual(stored?.session.will, will('w', 0))
   })
 
@@ -376,11 +376,11 @@ describe('Q13: a will message', () => {
       return opened.session
     }
     const first = await open('first', 60)
-    const owed = { uid: first.uid, epoch: first.epoch, will: will('first') }
+    const pendingWill = { uid: first.uid, epoch: first.epoch, will: will('first') }
     const second = await open('second', 60)
-    assert.deepEqual(second.owed, owed)
+    assert.deepEqual(second.pendingWill, pendingWill)
     const third = await open('third', 0)
-    assert.deepEqual(third.owed, owed, 'the second was not accepted before the will was taken')
+    assert.deepEqual(third.pendingWill, pendingWill, 'the second was not accepted before the will was taken')
     await service.closeSession({ ...client('c'), epoch: third.epoch, nowMs: NOW_MS, expirySeconds: 0, keepWill: false })
     assert.equal(await service.takeWill(client('c'), second.uid, second.epoch), undefined)
     assert.deepEqual(await service.takeWill(client('c'), first.uid, first.epoch), will('first'))

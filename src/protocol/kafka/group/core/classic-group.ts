@@ -82,9 +82,9 @@ export class ClassicGroup implements Membership {
     group.state = snapshot.state
     group.protocolName = snapshot.protocolName
     group.#leader = snapshot.leader
-    const owesSync = snapshot.state === 'CompletingRebalance'
+    const isSyncPending = snapshot.state === 'CompletingRebalance'
     for (const { id, offer, assignment } of snapshot.members)
-      group.#add({ ...classicMember(id, offer, nowMs), assignment, isNew: false, owesSync, missedSinceMs })
+      group.#add({ ...classicMember(id, offer, nowMs), assignment, isNew: false, isSyncPending, missedSinceMs })
     if (snapshot.state !== 'Stable') group.#beginPhase(nowMs)
     return group
   }
@@ -140,7 +140,7 @@ export class ClassicGroup implements Membership {
     }
     const member = must(this.#members.get(sync.memberId), 'the sender was checked')
     failPending(member, KAFKA_ERROR.rebalanceInProgress)
-    member.owesSync = false
+    member.isSyncPending = false
     member.syncing = reply
     if (this.state === 'Stable' && this.#changesAssignment(sync)) this.#prepareRebalance(nowMs)
     else if (this.state === 'Stable') this.#answerSync(member, nowMs)
@@ -335,7 +335,7 @@ export class ClassicGroup implements Membership {
     for (const member of this.#members.values()) {
       this.#setAssignment(member, NO_BYTES)
       member.isNew = false
-      member.owesSync = member.joining !== undefined
+      member.isSyncPending = member.joining !== undefined
       if (member.joining === undefined) continue
       member.joining(this.#joinResult(member))
       member.joining = undefined
@@ -387,7 +387,7 @@ export class ClassicGroup implements Membership {
   }
 
   #blocksPhase(member: ClassicMember): boolean {
-    return this.state === 'PreparingRebalance' ? member.joining === undefined && member.offer.instanceId === null : member.owesSync
+    return this.state === 'PreparingRebalance' ? member.joining === undefined && member.offer.instanceId === null : member.isSyncPending
   }
 
   #evict(members: readonly ClassicMember[], nowMs: number): void {

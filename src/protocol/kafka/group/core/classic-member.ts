@@ -62,7 +62,7 @@ export interface ClassicMember extends StoredMember {
   /** The member has not completed a join yet. */
   isNew: boolean
   /** The member has not sent SyncGroup in this generation. */
-  owesSync: boolean
+  isSyncPending: boolean
   /** The last generation whose beginning has made a commit or heartbeat of the member fail. */
   overtakenBy: number | undefined
   /** Session deadline; suspended while a join or sync is pending. */
@@ -76,7 +76,7 @@ export const classicMember = (id: string, offer: MemberMetadata, nowMs: number):
   offer,
   assignment: NO_BYTES,
   isNew: true,
-  owesSync: false,
+  isSyncPending: false,
   overtakenBy: undefined,
   expiresMs: nowMs + offer.sessionTimeoutMs,
   missedSinceMs: undefined,

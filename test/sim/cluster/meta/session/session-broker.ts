@@ -102,13 +102,14 @@ export class SessionBroker implements Component, SessionHost {
     if (typeof told === 'string') return
     assert(!('foreign' in told), 'no session belongs to a user')
     ledger.told(opening, told, this.#world.nowMs)
-    await this.#takeOwed(told.session)
+    await this.#takePendingWill(told.session)
     new HeldSession(this, told.session).begin()
   }
 
   /** Takes the pending will, regardless of who owns the session now. */
-  async #takeOwed({ clientId, owed }: Session): Promise<void> {
-    if (owed !== undefined) await this.write({ clientId, uid: owed.uid, epoch: owed.epoch }, { kind: 'takeOwed' })
+  async #takePendingWill({ clientId, pendingWill }: Session): Promise<void> {
+    if (pendingWill !== undefined)
+      await this.write({ clientId, uid: pendingWill.uid, epoch: pendingWill.epoch }, { kind: 'takePendingWill' })
   }
 
   async write({ clientId, uid, epoch }: Pick<Session, 'clientId' | 'uid' | 'epoch'>, action: SessionAction): Promise<CallOutcome> {
@@ -137,7 +138,7 @@ export class SessionBroker implements Component, SessionHost {
   /** Handles the will and expiry of an offline session, unless it has been taken over. */
   settle(session: Session): void {
     const { will, expirySeconds, disconnectedAtMs } = session
-    void this.#takeOwed(session)
+    void this.#takePendingWill(session)
     const endsInMs = expirySeconds === EXPIRY_NEVER ? Number.POSITIVE_INFINITY : disconnectedAtMs + expirySeconds * 1000 - this.now()
     if (will !== undefined) {
       const dueInMs = Math.min(endsInMs, disconnectedAtMs + will.delaySeconds * 1000 - this.now())
@@ -211,7 +212,7 @@ export class SessionBroker implements Component, SessionHost {
         return (await meta.closeSession({ ...key, epoch, nowMs, expirySeconds, keepWill })).kind
       }
       case 'takeWill':
-      case 'takeOwed':
+      case 'takePendingWill':
         call.will = await meta.takeWill(key, uid, epoch)
         return call.will === undefined ? 'fenced' : 'done'
       case 'end':

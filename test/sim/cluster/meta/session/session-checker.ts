@@ -62,11 +62,11 @@ function checkPrevious(history: SessionHistory, opening: AnsweredOpening, last: 
 
 /** A pending will passes from open to open until it is taken or the session ends. */
 function checkOwed(history: SessionHistory, { told }: AnsweredOpening, next: AnsweredOpening | undefined): void {
-  const { owed, clientId, epoch } = told.session
-  if (owed === undefined || next === undefined || next.told.session.owed?.epoch === owed.epoch) return
-  const isTaken = history.callsOf(owed.epoch).some(({ action, called }) => isTake(action) && called < next.returned)
+  const { pendingWill, clientId, epoch } = told.session
+  if (pendingWill === undefined || next === undefined || next.told.session.pendingWill?.epoch === pendingWill.epoch) return
+  const isTaken = history.callsOf(pendingWill.epoch).some(({ action, called }) => isTake(action) && called < next.returned)
   if (!isTaken && !history.mayHaveEnded(clientId, epoch, next.returned))
-    broken(next, `does not owe the will of epoch ${owed.epoch}, which nobody has taken`)
+    broken(next, `does not owe the will of epoch ${pendingWill.epoch}, which nobody has taken`)
 }
 
 /** Checks that the state left by an owner includes all its acknowledged writes. */
@@ -112,7 +112,7 @@ const identifierOf = ({ told }: AnsweredOpening, filter: string): number =>
 /** A call must be fenced after a higher epoch was acknowledged. It may be fenced only if one may exist or the session has ended. */
 function checkFence(history: SessionHistory, call: SessionCall): void {
   const { clientId, epoch, action, outcome } = call
-  if ((outcome !== 'done' && outcome !== 'fenced') || action.kind === 'takeOwed') return
+  if ((outcome !== 'done' && outcome !== 'fenced') || action.kind === 'takePendingWill') return
   const openings = history.answeredOf(clientId)
   const current = openings.findLast(({ returned }) => returned < call.called)
   const told = `${action.kind} of ${clientId} in the name of epoch ${epoch}`
@@ -169,11 +169,11 @@ function checkWills(history: SessionHistory): void {
   for (const { will, clientId, epoch, called } of history.ledger.calls)
     if (will !== undefined) give(will.payload, epoch, `who took it from epoch ${epoch} of ${clientId}`, called)
   for (const { told, called } of history.told)
-    if (told.previous?.will !== undefined && told.session.owed?.epoch !== told.previous.epoch)
+    if (told.previous?.will !== undefined && told.session.pendingWill?.epoch !== told.previous.epoch)
       give(told.previous.will.payload, told.previous.epoch, `epoch ${told.session.epoch} of ${told.session.clientId}`, called)
 }
 
-const isTake = ({ kind }: SessionAction): boolean => kind === 'takeWill' || kind === 'takeOwed'
+const isTake = ({ kind }: SessionAction): boolean => kind === 'takeWill' || kind === 'takePendingWill'
 
 const isCancelled = ({ action, outcome }: SessionCall): boolean => action.kind === 'close' && !action.keepWill && outcome === 'done'
 

@@ -12,8 +12,8 @@ export type SessionAction =
   | { readonly kind: 'subscriptions'; readonly set: ReadonlyMap<string, number> }
   | { readonly kind: 'close'; readonly nowMs: number; readonly expirySeconds: ExpirySeconds; readonly keepWill: boolean }
   | { readonly kind: 'takeWill' }
-  /** The same, after a later opening: the will is owed since. */
-  | { readonly kind: 'takeOwed' }
+  /** The same, after a later opening: the will is pending since. */
+  | { readonly kind: 'takePendingWill' }
   | { readonly kind: 'end' }
 
 interface Call {

@@ -17,7 +17,7 @@ import {
   encodeControl,
   encodePositionCommand,
 } from '../../../../../src/engine/log/state/control-record.ts'
-import { encodeHold } from '../../../../../src/engine/log/state/holding-table.ts'
+import { encodeModeChange } from '../../../../../src/engine/log/state/replica-mode-table.ts'
 import type { CommandContext, ReplicatedTable } from '../../../../../src/engine/log/state/replicated-table.ts'
 import { restorePolicyOf, TABLE_TYPES } from '../../../../../src/engine/log/state/table-set.ts'
 import { decodeUint64, keysOfKind, PREFIX_BYTES } from '../../../../../src/engine/log/store/key-layout.ts'
@@ -144,7 +144,7 @@ test('a key has the restore policy of its table', () => {
 })
 
 const MAKE_PARTIAL = [4, 5].map(
-  (node, at): Entry => ({ index: at + 1, term: 1, kind: 'normal', data: encodeHold({ node, holding: 'newest', since: 0 }) }),
+  (node, at): Entry => ({ index: at + 1, term: 1, kind: 'normal', data: encodeModeChange({ node, mode: 'partial', since: 0 }) }),
 )
 
 test('a command that is applied while a snapshot waits for the disk still reaches the receiver', async () => {
@@ -160,7 +160,7 @@ test('a command that is applied while a snapshot waits for the disk still reache
   await follower.install(snapshot)
   await snapshot.close()
   await follower.apply(MAKE_PARTIAL.slice(snapshot.index))
-  assert.deepEqual(follower.tables.holdings.all(), leader.tables.holdings.all())
+  assert.deepEqual(follower.tables.replicaModes.all(), leader.tables.replicaModes.all())
 })
 
 test('a snapshot starts over when its state is older than its tables', async ({ mock }) => {

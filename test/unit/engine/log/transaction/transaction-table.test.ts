@@ -76,13 +76,13 @@ test('all replicas show exactly the committed records', async () => {
 
   const leader = await cluster.led()
   await runUntilDone(cluster, leader.retain(Math.floor((leader.stripe.machine.stored?.writer.storedBytes ?? 0) / 2)))
-  await order(cluster, 'newest')
+  await order(cluster, 'partial')
   for (const node of [4, 5]) {
     cluster.begin(node)
     await runUntilDone(cluster, leader.group.changeMembers([{ kind: 'addLearner', node }]))
   }
   await workload.run(15)
-  await order(cluster, 'filling')
+  await order(cluster, 'backfilling')
   await cluster.agreed()
   await fill(cluster, cluster.replica(4))
   await workload.verify()

@@ -78,7 +78,7 @@ async function started({ voters = [1, 2, 3, 4], clusterId = 'one', placement = n
   const policy = new AssignedMembership(
     table,
     nodes,
-    { of: () => 'whole', set: async () => {} },
+    { of: () => 'full', set: async () => {} },
     () => settings.replicas,
     () => settings.mayShrink,
   )

@@ -149,7 +149,7 @@ test("a will message is stored once if its broker publishes it and stops while t
   const session = await on(3).takeOver('c')
   await on(2).wills.publishHeld(earlier, will('c', 0))
   await on(2).sequences.stop()
-  await on(3).offline.publishOwedWill(session)
+  await on(3).offline.publishPendingWill(session)
   assert.deepEqual(logs.stored, ['will of c'])
   await finish()
 })
@@ -224,8 +224,8 @@ test("if a broker stalls after a takeover, the leader publishes the previous con
   assert.deepEqual([...logs.stored].sort(), ['will of c', 'will of ended'])
   await pass(70)
   assert.equal(logs.stored.length, 2)
-  const owed = (await on(1).meta.sessions(undefined, 10)).map((session) => session.owed)
-  assert.deepEqual(owed, [undefined, undefined, undefined])
+  const pendingWill = (await on(1).meta.sessions(undefined, 10)).map((session) => session.pendingWill)
+  assert.deepEqual(pendingWill, [undefined, undefined, undefined])
   await finish()
 })
 
@@ -235,7 +235,7 @@ test('each will message is stored once if a broker dies just before or after pub
     await on(2).open('c', 0)
     const session = await on(3).takeOver('c')
     on(3).broker.isMute = true
-    if (hasPublished) void on(3).offline.publishOwedWill(session)
+    if (hasPublished) void on(3).offline.publishPendingWill(session)
     await pass(1)
     assert.deepEqual(logs.stored, hasPublished ? ['will of c'] : [])
     await fence(3)

@@ -22,7 +22,7 @@ interface Given {
   readonly previous?: Session | undefined
   readonly subscriptions?: readonly number[]
   readonly cursors?: readonly Cursor[]
-  readonly owed?: Session['owed']
+  readonly pendingWill?: Session['pendingWill']
 }
 
 /** Builds a history call by call: each takes from `at` to `at + 1`. */
@@ -37,7 +37,7 @@ class Scenario {
     const will = hasWill ? { ...WILL, payload: Buffer.from(String(tag)) } : undefined
     const key = { tenant: 'default', clientId: CLIENT }
     const opening = this.ledger.opening(tag, { ...key, owner, cleanStart, expirySeconds, will, nowMs: 0 }, ++this.#at)
-    const session = { ...key, uid, epoch, owner, expirySeconds, disconnectedAtMs: 0, will, owed: given.owed }
+    const session = { ...key, uid, epoch, owner, expirySeconds, disconnectedAtMs: 0, will, pendingWill: given.pendingWill }
     const subscriptions = (given.subscriptions ?? []).map((identifier) => ({ ...PLAIN, filter: FILTER, identifier }))
     this.ledger.told(opening, { session, present, previous, subscriptions, cursors: given.cursors ?? [] }, ++this.#at)
     return session
@@ -107,15 +107,15 @@ it('Q13: a pending will message may be claimed late, but a lost or duplicated on
   const begin = () => {
     const scenario = new Scenario()
     const first = scenario.open(1, { hasWill: true })
-    const owed = { uid: 1, epoch: 1, will: must(first.will, 'it has one') }
-    return { scenario, owed, second: scenario.takeOver(2, first, { owed }) }
+    const pendingWill = { uid: 1, epoch: 1, will: must(first.will, 'it has one') }
+    return { scenario, pendingWill, second: scenario.takeOver(2, first, { pendingWill }) }
   }
   const late = begin()
-  const third = late.scenario.takeOver(3, late.second, { owed: late.owed })
-  late.scenario.call(1, { kind: 'takeOwed' }, 'done', late.owed.will)
+  const third = late.scenario.takeOver(3, late.second, { pendingWill: late.pendingWill })
+  late.scenario.call(1, { kind: 'takePendingWill' }, 'done', late.pendingWill.will)
   late.scenario.takeOver(4, third)
   late.scenario.holds()
-  late.scenario.call(1, { kind: 'takeOwed' }, 'done', late.owed.will)
+  late.scenario.call(1, { kind: 'takePendingWill' }, 'done', late.pendingWill.will)
   late.scenario.isBroken(/was given to .* and to/)
   const lost = begin()
   lost.scenario.takeOver(3, lost.second)
