@@ -118,7 +118,7 @@ export class PartitionFetch {
       this.#next = next
       // The next page may come from a replica that has compacted the marker away. The consumer would then discard committed records.
       if (this.bytes > 0 && aborted?.some(({ last }) => last >= next)) this.isFull = true
-      if (topic.filter !== undefined && this.bytes === 0) this.#noteEmpty(log)
+      if (this.bytes === 0) this.#noteEmpty(log)
       if (batches.length === 0 && clock.monotonic() >= untilMs) return
     }
   }

@@ -34,7 +34,7 @@ export class PartitionReader {
   readonly #views: ViewBatches
   readonly #cursor = new RecordCursor()
   /**
-   * Maps a view offset to the position scanned so far without a match. A consumer repeats its offset until it gets a message, so each
+   * Maps an offset to the position scanned so far without a match. A consumer repeats its offset until it gets a message, so each
    * fetch must resume the previous scan.
    */
   readonly #skips = new Map<string, Position>()
@@ -73,10 +73,10 @@ export class PartitionReader {
 
   /** Where to begin to read for a consumer that asks for `offset`. */
   startOf(topic: KafkaTopic, log: LogId, offset: Position): Position {
-    return topic.filter === undefined ? offset : (this.#skips.get(`${topic.id}/${log}/${offset}`) ?? offset)
+    return this.#skips.size === 0 ? offset : (this.#skips.get(`${topic.id}/${log}/${offset}`) ?? offset)
   }
 
-  /** A view has no message in [offset, next). */
+  /** The topic has no message in [offset, next). */
   noteEmpty(topic: KafkaTopic, log: LogId, offset: Position, next: Position): void {
     if (this.#skips.size >= SKIPS_MAX) this.#skips.clear()
     this.#skips.set(`${topic.id}/${log}/${offset}`, next)
@@ -101,11 +101,14 @@ export class PartitionReader {
       cursor.reset(batch)
       while (cursor.next()) {
         const bytes = batch.bytes.subarray(cursor.payloadStart, cursor.end)
+        const count = bytes.readInt32BE(BATCH_AT.count)
+        // A schema has removed all records. kafkajs never advances past a response that has only such batches.
+        if (count === 0) continue
         served.push({
           bytes,
           baseOffset: cursor.position,
           end: cursor.position + cursor.count,
-          messages: isControl(bytes) ? 0 : bytes.readInt32BE(BATCH_AT.count),
+          messages: isControl(bytes) ? 0 : count,
         })
       }
     }
