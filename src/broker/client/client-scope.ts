@@ -165,6 +165,17 @@ export class ClientScope implements Expiring {
     return this.#validate(target, draft, this.#entry.validatesSchemas ? target.guard : undefined)
   }
 
+  /** `validate` for a message that is addressed to several topics. Each schema runs once, and the first refusal counts. */
+  validateAll(targets: readonly Shard[], draft: Draft): PayloadVerdict {
+    const applied = new Set<PayloadGuard | undefined>()
+    for (const target of targets) {
+      const verdict = applied.has(target.guard) ? 'accept' : this.validate(target, draft)
+      if (verdict !== 'accept') return verdict
+      applied.add(target.guard)
+    }
+    return 'accept'
+  }
+
   /** Whether `validate` can refuse anything. If not, a batch need not be unpacked. */
   inspectsPayloads(target: Shard): boolean {
     return this.#entry.payloadBytesMax > 0 || (this.#entry.validatesSchemas && target.guard !== undefined)

@@ -7,11 +7,11 @@ import { DEFAULT_ADMISSION } from '#base/config/listener'
 import type { ClientCertificate } from '#base/port/network'
 import { userNameOf } from '#base/text/saslprep'
 import type { Credentials, Exchange } from '../security/authenticator.ts'
-import { readBearer, readPlain, type Secret } from '../security/sasl/sasl-message.ts'
 import type { AccountStatus, LoginStep, LoginVerdict } from '../security/security.ts'
 import type { Account } from '../security/user-table.ts'
 import type { ClientScope, ScopeClient } from './client-scope.ts'
 import type { ClientScopes } from './client-scopes.ts'
+import { readBearer, readPlain, type Secret } from './sasl-message.ts'
 
 export interface SaslDeps {
   readonly scopes: ClientScopes

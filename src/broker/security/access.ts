@@ -174,10 +174,21 @@ export class Access {
     return this.#list.allowsGroupsByDefault || (this.#permissions?.allowsGroup(sharedName, qos) ?? true)
   }
 
+  /** Whether a Kafka ACL binding or the first matching rule denies the topic. A denial of all topics does not count, nor does the default. */
+  deniesSpecifically(action: 'publish' | 'subscribe', topic: string, qos: number): boolean {
+    this.#refresh()
+    const isBound = action === 'publish' ? this.#bindingDeniesPublish(topic) : this.bindingDeniesSubscribe(topic)
+    return isBound || this.#permissions?.deniesSpecifically(action, topic, qos) === true
+  }
+
+  #bindingDeniesPublish(topic: string): boolean {
+    return this.#list.bindings.deniesPublish(this.principal, topic) && this.#account?.superuser !== true
+  }
+
   #publishMask(topic: string, delayedName?: string): PublishMask {
     this.#refresh()
     if (topic.startsWith('$') && isReserved(topic)) return PUBLISH_NONE
-    if (this.#list.bindings.deniesPublish(this.principal, topic) && this.#account?.superuser !== true) return PUBLISH_NONE
+    if (this.#bindingDeniesPublish(topic)) return PUBLISH_NONE
     if (this.#permissions === undefined) return PUBLISH_ALL
     return delayedName === undefined ? this.#permissions.publishMask(topic) : this.#permissions.delayedPublishMask(topic, delayedName)
   }

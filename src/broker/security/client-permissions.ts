@@ -118,6 +118,15 @@ export class ClientPermissions {
     return this.#hasPattern(true, qos, ({ levels }) => overlaps(levels, whole))
   }
 
+  /** See `Access.deniesSpecifically`. */
+  deniesSpecifically(action: 'publish' | 'subscribe', topic: string, qos: number): boolean {
+    const fits = ({ filter }: TopicPattern): boolean => matches(filter, topic)
+    const concerns = (rule: ClientRule): boolean =>
+      action === 'subscribe' ? concernsSubscribe(rule, qos) : rule.publish && (maskOf(rule) & publishBit(qos, false)) !== 0
+    const first = (this.#index?.find(topic) ?? this.#rules).find((rule) => concerns(rule) && (rule.patterns?.some(fits) ?? true))
+    return first?.allows === false && first.named?.some((pattern) => pattern.filter !== '#' && fits(pattern)) === true
+  }
+
   /** See `Access.deniesByName`. */
   deniesByName(name: string, qos: number): boolean {
     const levels = filterLevels(name)

@@ -29,7 +29,7 @@ export function amqpProtocol(services: BrokerServices): Protocol {
   const replies = new DirectReplies(context, router)
   const forwarders = new Forwarders(context, topology, router)
   router.extend({ divert: (exchange, message) => delayedDestination(context, exchange, message) })
-  const topicSpace = new TopicSpace(context)
+  const topicSpace = new TopicSpace(context, router)
   const admin = composeAdmin({ ...context, topology, router, topicSpace })
   return {
     name: PROTOCOL_NAME,

@@ -20,10 +20,18 @@ export interface AmqpMessage {
   readonly extraKeys?: ExtraKeys | undefined
   /** The broker wrote the header x-death. A publisher's x-death is passed on, but never interpreted. */
   readonly isDeadLetter?: boolean | undefined
+  /** Bits of TOPIC_DENIAL. */
+  readonly topicDenials?: number | undefined
 }
 
 const EXTRA_KEYS = 0x01
 const DEAD_LETTER = 0x02
+
+/**
+ * The publisher's broker has found that the message may not enter amq.topic later: with its own routing keys, or with the dead-letter
+ * routing key of its queue (D-1783).
+ */
+export const TOPIC_DENIAL = Object.freeze({ ownKeys: 0x04, deadLetterKey: 0x08 })
 
 /** The exchange and the routing key lie between this offset and `addressEnd`, encoded as in basic.deliver. */
 export const ADDRESS_START = 1
@@ -36,10 +44,16 @@ export function propertiesStart(headers: Buffer): number {
   return headers.readUInt8(0) & EXTRA_KEYS ? readKeys(headers, readKeys(headers, at).end).end : at
 }
 
-export function encodeRecordHeaders({ exchange, routingKey, properties, extraKeys, isDeadLetter }: AmqpMessage): Buffer {
+export const isDeadLetterRecord = (headers: Buffer): boolean => (headers.readUInt8(0) & DEAD_LETTER) !== 0
+
+/** `exchange` must be ASCII. Decodes nothing unless the lengths agree. */
+export const isRecordOf = (exchange: string, headers: Buffer): boolean =>
+  headers[ADDRESS_START] === exchange.length && readName(headers, ADDRESS_START) === exchange
+
+export function encodeRecordHeaders({ exchange, routingKey, properties, extraKeys, isDeadLetter, topicDenials = 0 }: AmqpMessage): Buffer {
   const extraBytes = extraKeys === undefined ? 0 : keysBytes(extraKeys.cc) + keysBytes(extraKeys.bcc)
   const headers = Buffer.allocUnsafe(ADDRESS_START + nameBytes(exchange) + nameBytes(routingKey) + extraBytes + properties.length)
-  headers[0] = (extraKeys === undefined ? 0 : EXTRA_KEYS) | (isDeadLetter === true ? DEAD_LETTER : 0)
+  headers[0] = (extraKeys === undefined ? 0 : EXTRA_KEYS) | (isDeadLetter === true ? DEAD_LETTER : 0) | topicDenials
   let at = writeName(headers, writeName(headers, ADDRESS_START, exchange), routingKey)
   if (extraKeys !== undefined) at = writeKeys(headers, writeKeys(headers, at, extraKeys.cc), extraKeys.bcc)
   headers.set(properties, at)
@@ -57,6 +71,7 @@ export function decodeMessage(headers: Buffer, body: Buffer): AmqpMessage {
     body,
     extraKeys: cc && { cc: cc.keys, bcc: readKeys(headers, cc.end).keys },
     isDeadLetter: (flags & DEAD_LETTER) !== 0,
+    topicDenials: flags & (TOPIC_DENIAL.ownKeys | TOPIC_DENIAL.deadLetterKey),
   }
 }
 

@@ -99,9 +99,8 @@ async function publish(
   if (refusal !== undefined) throw new PlatformError(ERROR_CODES.quotaExceeded, `the message was not stored: ${refusal}; try again`)
   const problem = scope.checkSize(message.body.length)
   if (problem !== undefined) throw invalid('body.payload', problem)
-  const routed = router.route(vhost, message)
   scope.charge(1, message.body.length)
-  const targets = checkField('body.payload', () => topicSpace.admit(scope, vhost, message, routed, false))
+  const targets = topicSpace.targetsOf(undefined, vhost, message, false)
   for (const target of targets) if (target.kind === 'destination' && target.refusal !== undefined) throw invalid('body', target.refusal)
   if (targets.length === 0) return { routed: false, queues: [] }
   const outcome = await new Promise<EnqueueOutcome>((resolve) =>

@@ -6,7 +6,8 @@ import { type FieldTable, stringOf } from '../codec/field-table.ts'
 import type { Method } from '../codec/methods.ts'
 import type { ResourceType } from '../permissions.ts'
 import { REPLY_QUEUE } from '../reply/direct-replies.ts'
-import { authorizeTopicBinding } from '../topic/topic-space.ts'
+import { TOPIC_EXCHANGE, TOPIC_VHOST } from '../topic/names.ts'
+import { authorizeTopicBinding, mayPublishKey } from '../topic/topic-permissions.ts'
 import type { BindingDeclaration } from '../topology/model.ts'
 import type { DeclaredQueue } from '../topology/topology.ts'
 import { notFound } from '../topology/validation.ts'
@@ -79,9 +80,8 @@ export class Declarations {
     const binding = this.#bindingOf(method)
     authorizer.require('write', binding.destinationKind, binding.destination)
     authorizer.require('read', 'exchange', binding.source)
-    const isBind = method.name.endsWith('.bind')
-    if (isBind) authorizeTopicBinding(authorizer, binding)
-    if (isBind) await deps.topology.bind(binding, id)
+    authorizeTopicBinding(authorizer, binding)
+    if (method.name.endsWith('.bind')) await deps.topology.bind(binding, id)
     else await deps.topology.unbind(binding, id)
     return { name: `${method.name}-ok` }
   }
@@ -114,7 +114,19 @@ export class Declarations {
     const given = normalize(method.queue)
     const name = given || deps.topology.generateQueueName()
     this.#authorizeDeclaration('queue', name, method.arguments)
-    return deps.topology.declareQueue({ vhost, name, isDurable, isExclusive, isAutoDelete, arguments: method.arguments }, id, given === '')
+    const isDeadLetterKeyDenied = this.#isDeadLetterKeyDenied(name, method.arguments)
+    const declaration = { vhost, name, isDurable, isExclusive, isAutoDelete, isDeadLetterKeyDenied, arguments: method.arguments }
+    return deps.topology.declareQueue(declaration, id, given === '')
+  }
+
+  /** Any dead-letter exchange may lead to amq.topic one day. A new queue whose dead letters could never be delivered is refused. */
+  #isDeadLetterKeyDenied(queue: string, table: FieldTable): boolean {
+    const { deps, vhost, authorizer } = this.#host
+    const key = stringOf(table.get('x-dead-letter-routing-key'))
+    if (key === undefined || vhost !== TOPIC_VHOST || mayPublishKey(authorizer.scope, key)) return false
+    if (stringOf(table.get('x-dead-letter-exchange')) === TOPIC_EXCHANGE && deps.topology.catalog.queue(vhost, queue) === undefined)
+      throw authorizer.topicRefusal('write', TOPIC_EXCHANGE, key)
+    return true
   }
 
   /** A dead-letter or alternate exchange passes messages on, so it takes the same permissions as a binding. */

@@ -9,6 +9,8 @@ import type { Method } from '../codec/methods.ts'
 import { withHeader } from '../codec/properties.ts'
 import { ADDRESS_START, addressEnd, decodeMessage, propertiesStart } from '../message.ts'
 import { isReplyQueue, REPLY_QUEUE, replyQueueOf } from '../reply/direct-replies.ts'
+import { TOPIC_EXCHANGE } from '../topic/names.ts'
+import { unreadableKeyOf } from '../topic/topic-permissions.ts'
 import { QUORUM_DELIVERY_LIMIT } from '../topology/arguments.ts'
 import type { Queue } from '../topology/model.ts'
 import { TYPE_NAMES } from '../topology/validation.ts'
@@ -104,6 +106,9 @@ export class Deliveries implements ConsumerOwner {
     if (this.#closing !== undefined) return
     const [message] = messages
     if (message === undefined) return output.send(this.#channel, { name: 'basic.get-empty', clusterId: '' })
+    const refusal = this.#withhold(queue, message)
+    if (refusal !== undefined && isSkippable(queue)) return await this.get(queueName, noAck)
+    if (refusal !== undefined) throw refusal
     const { exchange, routingKey } = decodeMessage(message.headers, message.payload)
     const deliveryTag = this.#track(queue, message, undefined, noAck)
     const redelivered = message.attempt > 1
@@ -126,6 +131,13 @@ export class Deliveries implements ConsumerOwner {
     }
     const { frames } = this.#host.output
     for (const message of messages) {
+      if (this.#withhold(queue, message) !== undefined) {
+        if (isSkippable(queue) && !noAck) consumer.onSettled()
+        if (isSkippable(queue)) continue
+        this.#evict(consumer)
+        this.onMessages(consumer, messages.slice(messages.indexOf(message) + 1))
+        return
+      }
       const tag = this.#track(queue, message, consumer, noAck)
       frames.deliver(this.#channel, tagBytes, tag, message.attempt > 1, message.headers, ADDRESS_START, addressEnd(message.headers))
       this.#writeContent(queue, message)
@@ -233,6 +245,17 @@ export class Deliveries implements ConsumerOwner {
     consumer.cancel().catch((error: unknown) => this.#host.fail(error, 0))
   }
 
+  /** Gives up a message of a topic that the client may not read, and returns the refusal. */
+  #withhold(queue: Queue, message: QueueMessage): AmqpError | undefined {
+    const { authorizer, vhost } = this.#host
+    const key = unreadableKeyOf(authorizer.scope, vhost, message.headers, message.payload)
+    if (key === undefined) return undefined
+    const refusal = authorizer.topicRefusal('read', TOPIC_EXCHANGE, key)
+    this.#host.logRefusal('a queued message is withheld from an AMQP client that may not read its topic', refusal)
+    this.#holderOf(queue)?.settle(queue.id, message, isSkippable(queue) ? 'accept' : 'release')
+    return refusal
+  }
+
   /** Returns the message's delivery tag. */
   #track(queue: Queue, message: QueueMessage, consumer: Consumer | undefined, noAck: boolean): number {
     const { metrics } = this.#host.deps
@@ -253,6 +276,9 @@ export class Deliveries implements ConsumerOwner {
     else frames.content(this.#channel, withHeader(headers.subarray(start), 'x-delivery-count', integerField(attempt - 1)), 0, payload)
   }
 }
+
+/** Whether passing over a message takes it from no other client. In other queues it is requeued, and the consumer cancelled. */
+const isSkippable = (queue: Queue): boolean => queue.isExclusive || queue.type === 'stream'
 
 /** A requeue counts only towards a delivery limit that the user has set (D-1135). Other quorum queues move the message to the back. */
 function settlementOf(disposition: Disposition, queue: Queue, attempt: number): Settlement {

@@ -11,6 +11,7 @@ import type { AmqpMessage } from '../message.ts'
 import { withReplyAddress } from '../reply/direct-replies.ts'
 import type { Target } from '../routing/destination.ts'
 import { routingKeysOf, withExtraKeys } from '../routing/extra-keys.ts'
+import { withTopicDenials } from '../topic/topic-permissions.ts'
 import { Confirms } from './confirms.ts'
 import { type ChannelHost, REQUEST_OVERHEAD_BYTES } from './host.ts'
 
@@ -72,8 +73,9 @@ export class Publisher implements EnqueueListener {
     if (problem !== undefined) throw new AmqpError('PRECONDITION_FAILED', problem)
     // Refuses an invalid expiration even if the message is unroutable or is never committed.
     peekExpirationMs(properties)
-    const message = withReplyAddress(withExtraKeys(this.#mode === 'tx' ? withOwnBuffers(publication) : publication), replyAddress)
-    const targets = deps.topicSpace.targetsOf(authorizer, vhost, message, deps.router.route(vhost, message), isMandatory)
+    const addressed = withReplyAddress(withExtraKeys(this.#mode === 'tx' ? withOwnBuffers(publication) : publication), replyAddress)
+    const targets = deps.topicSpace.targetsOf(authorizer, vhost, addressed, isMandatory)
+    const message = withTopicDenials(authorizer.scope, vhost, addressed, targets)
     for (const target of targets) if (target.kind === 'destination' && target.refusal !== undefined) this.#refuse(target.refusal)
     if (this.#mode === 'tx') this.#addToTransaction({ message, targets, isMandatory })
     else this.#store(message, targets, isMandatory)

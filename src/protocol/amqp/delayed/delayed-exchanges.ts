@@ -34,13 +34,17 @@ export function delayedDestination(context: AmqpContext, exchange: Exchange, rou
     // Dead letters and forwarded messages are retried after 'failed', which helps only if other messages are in the way.
     return { ...discarding(limit === 'mqtt.delayed_max' ? 'full' : 'failed'), refusal }
   }
+  // As in RabbitMQ, the negative value keeps further exchanges from delaying the message again.
+  const whenDue = (message: AmqpMessage): AmqpMessage => ({
+    ...message,
+    properties: withHeader(message.properties, DELAY_HEADER, integerField(-delayMs)),
+  })
   return {
     kind: 'destination',
+    due: () => [exchange, whenDue(routed)],
     deliver(message, _record, listener, tag) {
-      // As in RabbitMQ, the negative value keeps further exchanges from delaying the message again.
-      const properties = withHeader(message.properties, DELAY_HEADER, integerField(-delayMs))
       const head = { topic: delayedTopicOf(exchange), qos: 1, retain: false, publisher: DELAYED_PUBLISHER, clientId: PROTOCOL_NAME }
-      const content = { headers: encodeRecordHeaders({ ...message, properties }), payload: Buffer.from(message.body) }
+      const content = { headers: encodeRecordHeaders(whenDue(message)), payload: Buffer.from(message.body) }
       const publish = { ...head, ...content, delaySeconds, messageExpirySeconds: undefined, packetId: undefined, epoch: 0 }
       shared.delayed.accept(publish, publishOwnerOf(listener), tag)
     },

@@ -39,7 +39,7 @@ const WARNING_INTERVAL_MS = 600_000
 interface Route {
   readonly message: AmqpMessage
   readonly targets: readonly Target[]
-  /** Why there is no target, unless all routes are cycles. 'limit': routing exceeds a limit. */
+  /** Why there is no target, unless all routes are cycles. 'limit': routing exceeds a limit, or a topic refuses the letter. */
   readonly problem: 'unroutable' | 'limit' | undefined
 }
 
@@ -230,7 +230,7 @@ export class DeadLettering implements Component, QueueOwner {
     const { message, cycleQueues } = this.#recordDeath(source, original, reason)
     const exchange = this.#topology.catalog.exchange(source.vhost, message.exchange)
     try {
-      const all = exchange === undefined ? [] : this.#router.routeTo(exchange, message)
+      const all = exchange === undefined ? [] : this.#router.routeDeferred(exchange, message)
       const targets = all.filter((target) => target.kind !== 'queue' || !cycleQueues.has(target.name))
       if (targets.length < all.length) this.#warn(source, 'dropping dead letters that would return to a queue without having been rejected')
       return { message, targets, problem: all.length === 0 ? 'unroutable' : undefined }
@@ -242,7 +242,12 @@ export class DeadLettering implements Component, QueueOwner {
   }
 
   #recordDeath(source: Queue, original: AmqpMessage, reason: DeathReason): DeadMessage {
-    const death = { queue: source.name, reason, timeMs: this.#context.ports.clock.realtime() }
+    const death = {
+      queue: source.name,
+      reason,
+      timeMs: this.#context.ports.clock.realtime(),
+      isDeadLetterKeyDenied: source.isDeadLetterKeyDenied,
+    }
     return recordDeath(original, death, must(source.deadLetter, 'only a queue with a dead-letter exchange has dead letters'))
   }
 

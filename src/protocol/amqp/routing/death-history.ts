@@ -2,8 +2,8 @@
 // The history of a dead-lettered message: the header x-death, with one entry per queue and reason and the latest first.
 import type { DeadLetter } from '#contract/client/queue-client'
 import { type FieldTable, type FieldValue, integerField, integerOf, stringField, stringOf } from '../codec/field-table.ts'
-import { decodeProperties, encodeProperties } from '../codec/properties.ts'
-import type { AmqpMessage } from '../message.ts'
+import { decodeProperties, encodeProperties, peekHeader } from '../codec/properties.ts'
+import { type AmqpMessage, TOPIC_DENIAL } from '../message.ts'
 import type { DeadLetterSettings } from '../topology/model.ts'
 
 export type DeathReason = DeadLetter['reason']
@@ -19,6 +19,8 @@ export interface Death {
   readonly queue: string
   readonly reason: DeathReason
   readonly timeMs: number
+  /** See `QueueDeclaration`. */
+  readonly isDeadLetterKeyDenied?: boolean | undefined
 }
 
 export interface DeadMessage {
@@ -43,6 +45,8 @@ export function recordDeath(message: AmqpMessage, death: Death, { exchange, rout
     headers.set(`x-${which}-death-reason`, stringField(reason))
   }
   const rejectedAt = history.findIndex((entry) => stringOf(entry.get('reason')) === REASON_NAMES.rejected)
+  const denial = routingKey === undefined ? TOPIC_DENIAL.ownKeys : TOPIC_DENIAL.deadLetterKey
+  const isDenied = death.isDeadLetterKeyDenied === true || ((message.topicDenials ?? 0) & denial) !== 0
   return {
     message: {
       exchange,
@@ -51,9 +55,18 @@ export function recordDeath(message: AmqpMessage, death: Death, { exchange, rout
       properties: encodeProperties({ ...properties, headers }),
       body: message.body,
       isDeadLetter: true,
+      topicDenials: isDenied ? TOPIC_DENIAL.ownKeys : 0,
     },
     cycleQueues: new Set((rejectedAt < 0 ? history : history.slice(0, rejectedAt)).map((entry) => stringOf(entry.get('queue')))),
   }
+}
+
+/** For each time that a dead letter had come from `exchange` before it died, its routing keys at that time. */
+export function earlierKeysOf({ isDeadLetter, properties }: AmqpMessage, exchange: string): readonly (readonly string[])[] {
+  return entriesOf(isDeadLetter === true ? peekHeader(properties, 'x-death') : undefined).flatMap((entry) => {
+    const keys = stringOf(entry.get('exchange')) === exchange ? entry.get('routing-keys') : undefined
+    return keys?.type === 'array' ? [keys.value.flatMap((key) => stringOf(key) ?? [])] : []
+  })
 }
 
 const entriesOf = (field: FieldValue | undefined): readonly FieldTable[] =>

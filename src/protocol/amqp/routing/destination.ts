@@ -10,6 +10,8 @@ export interface Destination {
   readonly kind: 'destination'
   /** Set if the destination will refuse the message that was routed to it, with the reason for its publisher. */
   readonly refusal?: string
+  /** Set if the message will be routed again later: returns the exchange, and the message as it will be then. */
+  readonly due?: () => readonly [Exchange, AmqpMessage]
   /**
    * `record` is the stored form of `message`. The buffers of both are valid only during the call. The listener is called once, and
    * never inside the call. Must not throw.
@@ -19,7 +21,12 @@ export interface Destination {
 
 export type Target = Queue | Destination
 
+/** Asked at each exchange that a message reaches. A result takes the place of the exchange's bindings. */
+export type ExchangeGate = (exchange: Exchange, message: AmqpMessage) => Destination | undefined
+
 export interface RouterExtensions {
+  /** The gate for dead letters and due messages, whose publisher has been answered long ago. */
+  deferredGate?: ExchangeGate
   /** A destination that takes the message instead of the exchange's bindings, as for a message with a delay. */
   divert?(exchange: Exchange, message: AmqpMessage): Destination | undefined
   /** Resolves a routing key of the default exchange that names no queue. */

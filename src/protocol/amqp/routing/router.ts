@@ -10,7 +10,7 @@ import { type AmqpMessage, decodeMessage, encodeRecordHeaders } from '../message
 import type { Binding, Exchange, Queue, TopologyObject } from '../topology/model.ts'
 import type { Topology } from '../topology/topology.ts'
 import { type BindingIndex, createBindingIndex } from './binding-index.ts'
-import type { RouterExtensions, Target } from './destination.ts'
+import type { Destination, ExchangeGate, RouterExtensions, Target } from './destination.ts'
 import { routingKeysOf } from './extra-keys.ts'
 
 /** Bounds the time for which one message can occupy the event loop. A step is a binding, a trie node or a header byte. */
@@ -38,7 +38,7 @@ export class Router {
   }
 
   /** Routes a client's message. Throws if its exchange is missing or internal, or if it exceeds a limit. Each target appears once. */
-  route(vhost: string, message: AmqpMessage): readonly Target[] {
+  route(vhost: string, message: AmqpMessage, gate?: ExchangeGate): readonly Target[] {
     if (message.exchange === '' && message.extraKeys === undefined) {
       const target = this.#addressed(vhost, message.routingKey)
       return target === undefined ? [] : [target]
@@ -46,21 +46,35 @@ export class Router {
     const exchange = this.#topology.exchangeFor(vhost, message.exchange)
     if (exchange.isInternal)
       throw new AmqpError('ACCESS_REFUSED', `cannot publish to internal ${describeResource('exchange', vhost, exchange.name)}`)
-    return this.routeTo(exchange, message)
+    return this.routeTo(exchange, message, gate)
+  }
+
+  /** Routes a dead letter or a due message. A route that the gate refuses is left out; if it was the only one, this throws. */
+  routeDeferred(first: Exchange, message: AmqpMessage): readonly Target[] {
+    const refused: Destination[] = []
+    const all = this.routeTo(first, message, (exchange) => {
+      const destination = this.#extensions.deferredGate?.(exchange, message)
+      if (destination?.refusal !== undefined) refused.push(destination)
+      return destination
+    })
+    const targets = all.filter((target) => target.kind === 'queue' || !refused.includes(target))
+    const refusal = refused[0]?.refusal
+    if (targets.length === 0 && refusal !== undefined) throw new AmqpError('ACCESS_REFUSED', refusal)
+    return targets
   }
 
   /**
    * Routes a message that the broker itself publishes, so the exchange may be internal. The search visits each exchange once, which makes
    * cycles of bindings and alternate exchanges harmless.
    */
-  routeTo(first: Exchange, message: AmqpMessage): readonly Target[] {
+  routeTo(first: Exchange, message: AmqpMessage, gate?: ExchangeGate): readonly Target[] {
     const reached = new Set<Exchange | Target>().add(first)
     const targets: Target[] = []
     let stepsLeft = STEPS_MAX
     for (const next of reached) {
       if (next.kind !== 'exchange') targets.push(next)
       else if (next.name === '') this.#followNames(next.vhost, message, reached)
-      else stepsLeft -= this.#followBindings(next, message, reached, stepsLeft)
+      else stepsLeft -= this.#followBindings(next, message, reached, stepsLeft, gate)
       if (stepsLeft < 0)
         throw new AmqpError('PRECONDITION_FAILED', `routing the message takes more than ${STEPS_MAX} steps; use fewer or simpler bindings`)
     }
@@ -100,8 +114,14 @@ export class Router {
   }
 
   /** Returns the steps taken. */
-  #followBindings(exchange: Exchange, message: AmqpMessage, reached: Set<Exchange | Target>, stepsMax: number): number {
-    const diverted = this.#extensions.divert?.(exchange, message)
+  #followBindings(
+    exchange: Exchange,
+    message: AmqpMessage,
+    reached: Set<Exchange | Target>,
+    stepsMax: number,
+    gate?: ExchangeGate,
+  ): number {
+    const diverted = gate?.(exchange, message) ?? this.#extensions.divert?.(exchange, message)
     if (diverted !== undefined) {
       reached.add(diverted)
       return 1

@@ -69,7 +69,7 @@ export class ForwardedTopics implements TopologyListener {
     return filters
   }
 
-  /** Routes the current record. Undefined if it is not to be forwarded. Throws an AmqpError if it exceeds the router's limits. */
+  /** Routes the current record. Undefined if it is not to be forwarded. Throws an AmqpError if it is refused by the router. */
   route({ batch, record, topic }: PageReader, nowMs: number): RoutedMessage | undefined {
     const { publisher, qos, expiryMs } = record
     if (publisher === AMQP_PUBLISHER || (expiryMs !== 0 && expiryMs <= nowMs)) return undefined
@@ -79,7 +79,7 @@ export class ForwardedTopics implements TopologyListener {
       const exchange = publisher === DELAYED_PUBLISHER ? this.#delayedByTopic.get(topic) : undefined
       if (exchange === undefined) return undefined
       const message = decodeMessage(headers, payload)
-      return { message, targets: this.#router.routeTo(exchange, message) }
+      return { message, targets: this.#router.routeDeferred(exchange, message) }
     }
     // The read has used a wider cover.
     if (this.all.size > COVER_MAX && !this.all.matches(topic)) return undefined

@@ -1,70 +1,108 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a client's use of amq.topic means for topics: their ACL rules and schemas apply, and a published message is also appended to its
-// topic. Queues get that message from the router, with all its properties; the forwarder skips the topic's copy (D-1160).
+// Applies the ACL rules and schemas of topics to every message that enters amq.topic, by whatever route. A message that is published
+// to it directly is also appended to its topic. Queues get that message from the router, with all its properties; the forwarder skips
+// the topic's copy (D-1160).
 
 import { isValidTopic } from '#base/topic-filter'
-import { type ClientScope, IMPLIED_QOS } from '#broker'
+import type { ClientScope } from '#broker'
 import { Draft, type Shard } from '#messaging'
 import { AmqpError } from '../codec/amqp-error.ts'
-import { peekDeliveryMode } from '../codec/properties.ts'
-import type { AmqpContext } from '../context.ts'
-import type { AmqpMessage } from '../message.ts'
+import { type AmqpContext, warn } from '../context.ts'
+import { type AmqpMessage, TOPIC_DENIAL } from '../message.ts'
 import { type Destination, discarding, publishOwnerOf, type Target } from '../routing/destination.ts'
 import { routingKeysOf } from '../routing/extra-keys.ts'
-import type { BindingDeclaration } from '../topology/model.ts'
-import { qosOf, toTopicMessage } from './conversion.ts'
-import { coveringFilter, swapSeparators, TOPIC_EXCHANGE, TOPIC_VHOST } from './names.ts'
+import type { Router } from '../routing/router.ts'
+import { toTopicMessage } from './conversion.ts'
+import { isTopicExchange, swapSeparators, TOPIC_EXCHANGE, TOPIC_VHOST } from './names.ts'
+import { deniedKeyOf, type TopicClient } from './topic-permissions.ts'
 
 const ACKNOWLEDGED = discarding('stored')
 
-/** The part of a connection's authorizer that topic permissions need. */
-export interface TopicClient {
-  readonly scope: ClientScope
-  topicRefusal(permission: 'read' | 'write', exchange: string, key: string): AmqpError
-}
+const DENIED = 'its publisher, or the client that declared its queue, may not publish to the topic'
 
-/** A binding needs the same permission as a subscription. Throws ACCESS_REFUSED. */
-export function authorizeTopicBinding(client: TopicClient, { vhost, source, routingKey }: BindingDeclaration): void {
-  if (source === TOPIC_EXCHANGE && vhost === TOPIC_VHOST && !client.scope.access.maySubscribe(coveringFilter(routingKey), IMPLIED_QOS))
-    throw client.topicRefusal('read', source, routingKey)
+const refusing = (refusal: string): Destination => ({ ...discarding('full'), refusal })
+
+/** What becomes of a message at amq.topic. */
+interface Admission {
+  /** Takes the place of the exchange's bindings, if the message is not accepted. */
+  readonly diversion?: Destination
+  /** Appends an accepted message to its topic. Undefined if its routing key is no topic. */
+  readonly copy?: Destination
 }
 
 export class TopicSpace {
   readonly #context: AmqpContext
+  readonly #router: Router
 
-  constructor(context: AmqpContext) {
+  constructor(context: AmqpContext, router: Router) {
     this.#context = context
+    this.#router = router
+    router.extend({ deferredGate: (exchange, message) => (isTopicExchange(exchange) ? this.#admitDeferred(message) : undefined) })
   }
 
   /**
-   * The final targets of a client's message, given those that the router found. A mandatory message that neither a queue nor a
-   * connected subscriber wants has none, so a returned message was delivered nowhere.
+   * Routes a new message. `client` is undefined for an operator. A mandatory message that neither a queue nor a connected subscriber wants
+   * has no targets, so a returned message was delivered nowhere.
    */
-  targetsOf(client: TopicClient, vhost: string, message: AmqpMessage, routed: readonly Target[], isMandatory: boolean): readonly Target[] {
-    if (message.exchange !== TOPIC_EXCHANGE || vhost !== TOPIC_VHOST) return routed
-    const { scope } = client
-    const qos = qosOf(peekDeliveryMode(message.properties))
-    for (const key of routingKeysOf(message))
-      if (!scope.access.mayPublish(swapSeparators(key), qos, false)) throw client.topicRefusal('write', TOPIC_EXCHANGE, key)
-    return this.admit(scope, vhost, message, routed, isMandatory)
+  targetsOf(client: TopicClient | undefined, vhost: string, message: AmqpMessage, isMandatory: boolean): readonly Target[] {
+    const scope = client?.scope ?? this.#context.shared.scopes.http
+    if (message.exchange === TOPIC_EXCHANGE && vhost === TOPIC_VHOST) {
+      const { diversion, copy } = this.#admit(scope, client, message)
+      if (diversion !== undefined) return [diversion]
+      const routed = this.#router.route(vhost, message)
+      const isReturned =
+        isMandatory && routed.length === 0 && copy !== undefined && !this.#context.engine.hasSubscribers(swapSeparators(message.routingKey))
+      return copy === undefined || isReturned ? routed : [...routed, copy]
+    }
+    const targets = this.#router.route(vhost, message, (exchange) =>
+      isTopicExchange(exchange) ? this.#admit(scope, client, message).diversion : undefined,
+    )
+    const refusal = this.#refusalOf(scope, client, targets)
+    return refusal === undefined ? targets : [refusing(refusal)]
   }
 
-  /** `targetsOf` without the ACL, from which operators are exempt. */
-  admit(scope: ClientScope, vhost: string, message: AmqpMessage, routed: readonly Target[], isMandatory: boolean): readonly Target[] {
-    if (message.exchange !== TOPIC_EXCHANGE || vhost !== TOPIC_VHOST) return routed
-    const { ports, engine, config } = this.#context
-    const topic = swapSeparators(message.routingKey)
-    if (topic.startsWith('$') || !isValidTopic(topic, config().mqtt.topicLevelsMax)) return routed
-    const nowMs = ports.clock.realtime()
-    const target = scope.target(topic)
+  /** Follows a delayed message along today's bindings, so that its publisher learns now of a refusal that is already certain. */
+  #refusalOf(scope: ClientScope, client: TopicClient | undefined, targets: readonly Target[]): string | undefined {
+    for (const target of targets) {
+      const due = target.kind === 'destination' ? target.due?.() : undefined
+      if (due === undefined) continue
+      const later = this.#router.routeTo(...due, (exchange) => (isTopicExchange(exchange) ? ACKNOWLEDGED : undefined))
+      if (!later.includes(ACKNOWLEDGED)) continue
+      const [, message] = due
+      authorize(client, message)
+      const outgoing = toTopicMessage(message, 0)
+      const problem = this.#isTopic(outgoing.topic) ? scope.precheck(outgoing) : undefined
+      return problem && `invalid message: ${problem}`
+    }
+    return undefined
+  }
+
+  #admitDeferred(message: AmqpMessage): Destination | undefined {
+    const { deferred } = this.#context.shared.scopes
+    if (((message.topicDenials ?? 0) & TOPIC_DENIAL.ownKeys) === 0) return this.#admit(deferred, undefined, message).diversion
+    deferred.countDenial('publish')
+    warn(this.#context, `a dead letter or delayed message does not enter amq.topic: ${DENIED}`, { key: message.routingKey })
+    return refusing(DENIED)
+  }
+
+  #admit(scope: ClientScope, client: TopicClient | undefined, message: AmqpMessage): Admission {
+    authorize(client, message)
+    const topics = routingKeysOf(message).map(swapSeparators)
+    const targets = topics.filter((topic) => this.#isTopic(topic)).map((topic) => scope.target(topic))
+    const [target] = targets
+    if (target === undefined) return {}
+    const nowMs = this.#context.ports.clock.realtime()
     const draft = Draft.of(toTopicMessage(message, nowMs))
-    const verdict = scope.validate(target, draft)
-    if (verdict === 'disconnect') throw new AmqpError('PRECONDITION_FAILED', `invalid message: ${draft.problem}`)
-    if (verdict === 'drop') return [ACKNOWLEDGED]
-    if (verdict === 'dead-letter') return [this.#appending(scope, target, draft, nowMs)]
-    if (verdict !== 'accept') return [{ ...discarding('full'), refusal: `invalid message: ${draft.problem}` }]
-    if (isMandatory && routed.length === 0 && !engine.hasSubscribers(topic)) return routed
-    return [...routed, this.#appending(scope, target, draft, nowMs)]
+    const verdict = scope.validateAll(targets, draft)
+    if (verdict === 'accept') return target.topic === topics[0] ? { copy: this.#appending(scope, target, draft, nowMs) } : {}
+    if (verdict === 'dead-letter') return { diversion: this.#appending(scope, target, draft, nowMs) }
+    const problem = `invalid message: ${draft.problem}`
+    if (verdict === 'disconnect' && client !== undefined) throw new AmqpError('PRECONDITION_FAILED', problem)
+    return { diversion: verdict === 'drop' ? ACKNOWLEDGED : refusing(problem) }
+  }
+
+  #isTopic(name: string): boolean {
+    return !name.startsWith('$') && isValidTopic(name, this.#context.config().mqtt.topicLevelsMax)
   }
 
   #appending(scope: ClientScope, target: Shard, draft: Draft, draftedMs: number): Destination {
@@ -77,4 +115,9 @@ export class TopicSpace {
       },
     }
   }
+}
+
+function authorize(client: TopicClient | undefined, message: AmqpMessage): void {
+  const denied = client && deniedKeyOf(client.scope, message)
+  if (client !== undefined && denied !== undefined) throw client.topicRefusal('write', TOPIC_EXCHANGE, denied)
 }

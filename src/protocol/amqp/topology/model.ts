@@ -35,6 +35,8 @@ export interface ExchangeDeclaration extends Declaration {
 
 export interface QueueDeclaration extends Declaration {
   readonly isExclusive: boolean
+  /** The client that declared the queue may not publish to the topic of its dead-letter routing key. */
+  readonly isDeadLetterKeyDenied?: boolean | undefined
 }
 
 export interface BindingDeclaration {

@@ -54,6 +54,7 @@ export class StoredQueue extends Declared implements Queue {
   readonly type: QueueType
   readonly owner: ExclusiveOwner | undefined
   readonly isExclusive: boolean
+  readonly isDeadLetterKeyDenied: boolean | undefined
   readonly deadLetter: DeadLetterSettings | undefined
 
   constructor(row: QueueRow) {
@@ -63,6 +64,7 @@ export class StoredQueue extends Declared implements Queue {
     this.type = queueTypeOf(table)
     this.owner = row.owner
     this.isExclusive = row.owner !== undefined
+    this.isDeadLetterKeyDenied = row.isDeadLetterKeyDenied
     this.deadLetter = deadLetterSettingsOf(table)
   }
 }

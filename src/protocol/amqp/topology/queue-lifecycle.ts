@@ -58,7 +58,8 @@ export class QueueLifecycle {
     const id = await (isStream ? this.#streams.create(uid, declaration) : this.#queues.place(uid))
     if (!isStream) await this.#queues.create(id, queueSettingsOf(declaration))
     const isDurable = declaration.isDurable && owner === undefined
-    const row: QueueRow = { kind: 'queue', ...declaredRowOf(declaration, uid), isDurable, log: id.log, owner }
+    const isDeadLetterKeyDenied = declaration.isDeadLetterKeyDenied || undefined
+    const row: QueueRow = { kind: 'queue', ...declaredRowOf(declaration, uid), isDurable, log: id.log, owner, isDeadLetterKeyDenied }
     const key = keyOf(row)
     if (await this.#store.update(() => (this.#store.row(key) === undefined ? { reads: [key], writes: [[key, row]] } : undefined)))
       return this.#store.catalog.queueById(uid)

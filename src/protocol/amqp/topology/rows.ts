@@ -37,6 +37,7 @@ export interface QueueRow extends DeclaredRow {
   readonly kind: 'queue'
   readonly log: number
   readonly owner?: ExclusiveOwner | undefined
+  readonly isDeadLetterKeyDenied?: boolean | undefined
   /** The conditional deletions in progress. If there are any, the log may have dropped the queue on purpose. */
   readonly deletions?: number | undefined
 }
@@ -67,6 +68,7 @@ const isRow = unionOf<Row['kind']>('kind', {
     ...DECLARED,
     log: isCount,
     owner: optional(objectOf({ node: isCount, bootEpoch: isCount, connection: isCount })),
+    isDeadLetterKeyDenied: optional(isBoolean),
     deletions: optional(isCount),
   },
   binding: {

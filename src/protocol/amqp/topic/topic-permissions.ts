@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+// How the ACL rules of topics apply to the routing keys of amq.topic. Every decision is made on the client's own broker, because the engine
+// that routes a message later knows neither the client nor, perhaps, the rules in the broker's file (D-1783).
+import { type ClientScope, IMPLIED_QOS, type ResourceKind } from '#broker'
+import { isCopyTopic } from '#contract/record/copy-origin'
+import type { AmqpError } from '../codec/amqp-error.ts'
+import { peekDeliveryMode } from '../codec/properties.ts'
+import { type AmqpMessage, decodeMessage, isDeadLetterRecord, isRecordOf, TOPIC_DENIAL } from '../message.ts'
+import { earlierKeysOf } from '../routing/death-history.ts'
+import type { Target } from '../routing/destination.ts'
+import { routingKeysOf } from '../routing/extra-keys.ts'
+import type { BindingDeclaration } from '../topology/model.ts'
+import { qosOf, toTopicMessage } from './conversion.ts'
+import { coveringFilter, swapSeparators, TOPIC_EXCHANGE, TOPIC_VHOST } from './names.ts'
+
+/** The part of a connection's authorizer that topic permissions need. */
+export interface TopicClient {
+  readonly scope: ClientScope
+  topicRefusal(permission: 'read' | 'write', exchange: string, key: string): AmqpError
+}
+
+/** A key that someone else has connected to the client's queue. The permission on the queue covers it, unless a deny rule names its topic. */
+const CONNECTED_KEY: ResourceKind<'publish' | 'subscribe'> = {
+  decide: (access, action, key) => !access.deniesSpecifically(action, swapSeparators(key), IMPLIED_QOS),
+}
+
+export const mayPublishKey = ({ access }: ClientScope, key: string, qos = IMPLIED_QOS): boolean =>
+  access.mayPublish(swapSeparators(key), qos, false)
+
+/** The first routing key of the message to whose topic the client may not publish. */
+export function deniedKeyOf(scope: ClientScope, message: AmqpMessage): string | undefined {
+  const qos = qosOf(peekDeliveryMode(message.properties))
+  return routingKeysOf(message).find((key) => !mayPublishKey(scope, key, qos))
+}
+
+/** Adding or removing a binding needs the same permission as a subscription. Throws ACCESS_REFUSED. */
+export function authorizeTopicBinding(client: TopicClient, { vhost, source, routingKey }: BindingDeclaration): void {
+  if (source === TOPIC_EXCHANGE && vhost === TOPIC_VHOST && !client.scope.access.maySubscribe(coveringFilter(routingKey), IMPLIED_QOS))
+    throw client.topicRefusal('read', source, routingKey)
+}
+
+/** Marks a message that one of its targets will route again, if the client may not send it to amq.topic that way. */
+export function withTopicDenials(scope: ClientScope, vhost: string, message: AmqpMessage, targets: readonly Target[]): AmqpMessage {
+  if (vhost !== TOPIC_VHOST) return message
+  let topicDenials = 0
+  let keepsKeys = false
+  for (const target of targets) {
+    const deadLetter = target.kind === 'queue' ? target.deadLetter : undefined
+    if (deadLetter?.routingKey === undefined) keepsKeys ||= (target.kind === 'queue' ? deadLetter : target.due) !== undefined
+    else if (!scope.may('publish', CONNECTED_KEY, deadLetter.routingKey)) topicDenials |= TOPIC_DENIAL.deadLetterKey
+  }
+  if (keepsKeys && deniedKeyOf(scope, message) !== undefined) topicDenials |= TOPIC_DENIAL.ownKeys
+  return topicDenials === 0 ? message : { ...message, topicDenials }
+}
+
+/** If a queued message came from a topic that the client is denied to read, directly or before it was dead-lettered, returns that key. */
+export function unreadableKeyOf(scope: ClientScope, vhost: string, headers: Buffer, payload: Buffer): string | undefined {
+  const isOfTopic = isRecordOf(TOPIC_EXCHANGE, headers)
+  if (!(isOfTopic || isDeadLetterRecord(headers)) || vhost !== TOPIC_VHOST) return undefined
+  const message = decodeMessage(headers, payload)
+  const mayRead = (key: string): boolean =>
+    scope.may('subscribe', CONNECTED_KEY, key) &&
+    (!isCopyTopic(key) || scope.access.mayReadCopy(key, toTopicMessage(message, 0).headers, IMPLIED_QOS, true))
+  // With CC or BCC, the publisher has addressed the readers of each key.
+  const passages = [...(isOfTopic ? [routingKeysOf(message)] : []), ...earlierKeysOf(message, TOPIC_EXCHANGE)]
+  return passages.find((keys) => !keys.some(mayRead))?.[0]
+}
