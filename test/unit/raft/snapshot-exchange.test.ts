@@ -78,7 +78,7 @@ const CHUNK = Buffer.alloc(256 * 1024)
 const CHUNKS = 8
 const LEARNER = 4
 
-/** Node 1, whose clock stands still unless it is moved. Each send is of a group with that id. */
+/** A snapshot sender on node 1, with a manual clock. Each send takes the id of its group. */
 function openSender() {
   const clock = new HandClock()
   const throttle = new CatchUpThrottle(clock)

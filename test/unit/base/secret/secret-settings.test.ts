@@ -151,7 +151,7 @@ test('URLs are shown without their credentials', () => {
   )
 })
 
-test('secrets are redacted as servers quote them', () => {
+test('secrets are redacted in the forms in which servers echo them', () => {
   const secret = 'p@ss "w/rd" & more of it'
   const redact = redactor([`Bearer ${secret}`, 'db', 'https://host/hook/abc', ...secretsOfUrl('http://ann:s%2Fcret@host/?key=k3y&to=a@b')])
   const quoted = [

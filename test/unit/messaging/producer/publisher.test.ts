@@ -70,7 +70,7 @@ test('the messages of a turn are one batch for each log', () => {
   )
 })
 
-test("a message that follows its predecessor into another log gets its index in that log's batch", () => {
+test("a message routed to its predecessor's log to keep their order gets its index in that log's batch", () => {
   const { store, router, publisher, publish, endTurn } = setUp()
   publish('a')
   const index = publisher.nextIndexOf(router.shard('t'), 0)

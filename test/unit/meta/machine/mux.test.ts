@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The state machine of a meta group: what reaches the store, when, and that it depends on nothing but the entries.
+// The state machine of a meta group: its store writes, their timing, and its determinism.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'

@@ -139,7 +139,7 @@ test('packs in an archive that the configuration lacks stay listed', async () =>
   assert.deepEqual([packs, losses], [['0-10'], [{ kind: 'no-archive', archive: 'other' }]])
 })
 
-test('a restored cluster continues the old one only while that has packed nothing more', async () => {
+test("a restored cluster continues the old cluster's archive only if that cluster has written no further packs", async () => {
   const lostCluster = new LostCluster()
   lostCluster.open()
   await lostCluster.putListed(0, 10)

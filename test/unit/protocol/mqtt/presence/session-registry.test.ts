@@ -12,7 +12,7 @@ const served = (ends: (inFavourOf: 'client' | 'node') => void, epoch = 1): Regis
   reportRetentionHolds: () => true,
 })
 
-/** Connections of one client; the first is in the middle of opening until `opened`. */
+/** Competing connections of one client. The first is still opening the session until `opened`. */
 function setUp() {
   const registry = new SessionRegistry()
   const order: string[] = []

@@ -188,7 +188,7 @@ it('Q9: a cursor saved by a stale owner after the takeover is detected', () => {
   scenario.isBroken(/at 4, after undefined of epoch 2/)
 })
 
-it('Q6: a cursor whose ids in flight are not those that were saved is found', () => {
+it('Q6: a cursor whose in-flight packet ids differ from the saved ones is detected', () => {
   const scenario = new Scenario()
   const first = scenario.open(1)
   scenario.save(first, cursor(5))
