@@ -82,8 +82,8 @@ export function composeMessaging(
     liveness: cluster?.clusterDeps.liveness,
     properties,
     decompress: (codec, bytes) => slicer.run(decompress(ports.compression, codec, bytes)),
-    storeWhole: (filters) => broker.shared.router.forceDurable('connectors', filters),
-    storeAuthors: (filters) => broker.shared.router.storeAuthors(filters),
+    storeWhole: (filters) => broker.shared.messaging.router.forceDurable('connectors', filters),
+    storeAuthors: (filters) => broker.shared.messaging.router.storeAuthors(filters),
     scopes: broker.shared.scopes,
   })
   const connecting = [...connectorRoutes(new ConnectorService(connectors, ports.clock, nodes)), ...connectorTypeRoutes()]
@@ -91,11 +91,14 @@ export function composeMessaging(
   return {
     components: [topics, connectors.definitions, engine, ...broker.components, claims, connectors, searches],
     routes,
-    connections: () => broker.shared.connections.count('mqtt'),
-    traffic: { ...broker.shared.systemValues.stats, byProtocol: () => broker.shared.metrics.traffic.split(broker.shared.connections) },
+    connections: () => broker.shared.network.connections.count('mqtt'),
+    traffic: {
+      ...broker.shared.observers.systemValues.stats,
+      byProtocol: () => broker.shared.observers.metrics.traffic.split(broker.shared.network.connections),
+    },
     transactionBarrier: broker.protocols.find((protocol) => protocol.transactionBarrier)?.transactionBarrier,
     ingest: connectors.ingest,
-    registry: registryRoutes(broker.shared.schemas, broker.shared.guards),
+    registry: registryRoutes(broker.schemas, broker.guards),
   }
 }
 

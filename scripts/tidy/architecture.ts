@@ -319,6 +319,14 @@ export const BANNED_MEMBERS: readonly string[] = [
   'toLocaleUpperCase',
 ]
 
+/** Names that src/protocol may not use, with the method of `ClientScope` that applies their rule to every protocol. */
+export const BANNED_IN_PROTOCOLS: readonly (readonly [names: RegExp, instead: string])[] = [
+  [/^(disk|memory)Alarm$|^RateLimit$/i, 'charge or gate'],
+  [/^(PayloadGuard|SchemaGuards|guards?|guardOf|onInvalid|retainedQuota)$/, 'admit or validate'],
+  [/^(flapping|banOf)$/i, 'ClientScopes.open'],
+  [/^areDenialsCacheable$/, 'may'],
+]
+
 /** Files whose consumer requires a default export. */
 export const DEFAULT_EXPORT_DEMANDED: readonly string[] = ['scripts/run-tests/reporter.mjs']
 

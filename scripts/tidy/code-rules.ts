@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Code rules: side effects only where they are allowed, pure cores, no state in modules, no default exports.
 import ts from 'typescript'
-import { BANNED_GLOBALS, BANNED_MEMBERS, DEFAULT_EXPORT_DEMANDED, EFFECTS_ALLOWED, PAGES } from './architecture.ts'
+import { BANNED_GLOBALS, BANNED_IN_PROTOCOLS, BANNED_MEMBERS, DEFAULT_EXPORT_DEMANDED, EFFECTS_ALLOWED, PAGES } from './architecture.ts'
 import { isGlobalReference } from './global-reference.ts'
 import { isProduct, lineOf, type Module, type Problem, type SourceTree, visit } from './source-tree.ts'
 
@@ -27,6 +27,19 @@ function effectObjection(node: ts.Node): string | undefined {
 /** `value instanceof Date` does not read the clock. */
 const isInstanceTest = (node: ts.Node): boolean =>
   ts.isBinaryExpression(node.parent) && node.parent.operatorToken.kind === ts.SyntaxKind.InstanceOfKeyword && node.parent.right === node
+
+/** A protocol translates; its client's scope decides. A rule that one protocol applies itself is missing from the others. */
+export function checkDataPath(tree: SourceTree): readonly Problem[] {
+  return tree.modules
+    .filter(({ path }) => path.startsWith('src/protocol/'))
+    .flatMap((module) => collect(module, 'data-path', dataPathObjection))
+}
+
+function dataPathObjection(node: ts.Node): string | undefined {
+  if (!ts.isIdentifier(node)) return undefined
+  const instead = BANNED_IN_PROTOCOLS.find(([names]) => names.test(node.text))?.[1]
+  return instead && `${node.text} belongs to the broker's ClientScope; use ${instead}`
+}
 
 /** A folder named core is synchronous and knows no port: it is stepped, and returns what is to be done. */
 export function checkCores(tree: SourceTree): readonly Problem[] {

@@ -18,7 +18,7 @@ import {
   sequenceTransferService,
   type TopicPolicy,
 } from '#messaging'
-import { type BrokerDeps, composeShared, type SessionCounts, type SharedServices } from './compose.ts'
+import { type BrokerDeps, composeShared, type SchemaServices, type SessionCounts, type SharedServices } from './compose.ts'
 import { Membership } from './membership.ts'
 import type { Protocol, ProtocolFactory } from './protocol.ts'
 import { ProtocolListeners } from './protocol-listeners.ts'
@@ -31,6 +31,8 @@ import type { Operation } from './service/operation.ts'
 export class Broker implements Component {
   readonly name = 'broker'
   readonly shared: SharedServices
+  readonly schemas: SchemaServices['schemas']
+  readonly guards: SchemaServices['guards']
   readonly protocols: readonly Protocol[]
   /** In start order: the configuration, the broker itself, then the components and listeners of each protocol. */
   readonly components: readonly Component[]
@@ -38,6 +40,7 @@ export class Broker implements Component {
   readonly routes: readonly ApiRoute[]
   readonly #deps: BrokerDeps
   readonly #operation: Operation
+  readonly #managedSecurity: ManagedSecurity
   /** Undefined on a single node. */
   readonly #lateSequences: DeferredReleases | undefined
   #config: Config
@@ -58,36 +61,40 @@ export class Broker implements Component {
       this.#lateSequences = sequences
     }
     const membership = cluster && new Membership(cluster.liveness, () => this.#failOverClients(), logger, ports.crash)
-    const { shared, operation } = composeShared(deps, () => this.#config, {
+    this.#managedSecurity = new ManagedSecurity(meta.tables, ports.clock, () => this.#applySecurity())
+    const { shared, operation, schemas, guards } = composeShared(deps, () => this.#config, {
       logger,
       membership,
       identity: () => membership?.incarnation ?? must(this.#identity, 'the broker accepts connections after it has registered'),
       producerSequences: this.#lateSequences ?? engine,
-      managedSecurity: new ManagedSecurity(meta.tables, ports.clock, () => this.#applySecurity()),
       sessionCounts: { connected: () => this.#countSessions('connected'), offline: () => this.#countSessions('offline') },
     })
     this.shared = shared
+    this.schemas = schemas
+    this.guards = guards
     this.#operation = operation
-    engine.attach(new Delivery(shared.table, shared.fanOut, ports.clock, new DeferredReads(ports, engine)))
+    engine.attach(new Delivery(shared.messaging.table, shared.messaging.fanOut, ports.clock, new DeferredReads(ports, engine)))
 
-    const services = { ...deps, shared, config: () => this.#config }
+    const services = { ...deps, shared, managedSecurity: this.#managedSecurity, config: () => this.#config }
     this.protocols = factories.map((create) => create(services))
     const componentsOf = (protocol: Protocol): readonly Component[] => {
       const { components, frontend } = protocol
       return frontend === undefined ? components : [...components, new ProtocolListeners(services, protocol, frontend)]
     }
     this.components = [this.#configuration(), this, ...this.protocols.flatMap(componentsOf)]
-    this.routes = [...brokerRoutes(services, this.protocols), ...this.protocols.flatMap(({ routes }) => routes)]
+    this.routes = [...brokerRoutes(services, this, this.protocols), ...this.protocols.flatMap(({ routes }) => routes)]
   }
 
   async start(): Promise<void> {
-    const { meta, schemas, membership, managedSecurity, delayed, shares, clock, identity } = this.shared
-    await schemas.start()
-    if (membership === undefined) this.#identity = await meta.registerNode(this.#config.nodeId, clock.realtime())
+    const { meta, ports } = this.#deps
+    const { membership, identity } = this.shared.network
+    const { delayed, shares } = this.shared.messaging
+    await this.schemas.start()
+    if (membership === undefined) this.#identity = await meta.registerNode(this.#config.nodeId, ports.clock.realtime())
     else membership.start()
     // Delayed messages that are already due are authorized against these users and rules.
-    await managedSecurity.start()
-    await managedSecurity.applyNow()
+    await this.#managedSecurity.start()
+    await this.#managedSecurity.applyNow()
     await meta.duties.start()
     await delayed.start()
     await shares.start(identity())
@@ -95,16 +102,18 @@ export class Broker implements Component {
   }
 
   async reload(config: Config): Promise<void> {
-    this.shared.delayed.setLimits(config.mqtt)
+    this.shared.messaging.delayed.setLimits(config.mqtt)
     this.#operation.reload(config)
     this.#warnOfMissedRules()
-    await this.shared.managedSecurity.applyNow()
+    await this.#managedSecurity.applyNow()
   }
 
   async stop(): Promise<void> {
-    const { managedSecurity, deadlines, delayed, shares, security } = this.shared
+    const { deadlines } = this.shared.network
+    const { delayed, shares } = this.shared.messaging
+    const { security } = this.shared.scopes
     this.#operation.stop()
-    managedSecurity.stop()
+    this.#managedSecurity.stop()
     deadlines.stop()
     await delayed.stop()
     await shares.stop()
@@ -115,25 +124,25 @@ export class Broker implements Component {
 
   /** Names the topics whose messages cannot be validated. */
   warnings(): readonly string[] {
-    return this.shared.guards.warnings()
+    return this.guards.warnings()
   }
 
   /** Applies topic settings to everything that is published from now on. */
   setTopics(topics: readonly TopicRow[]): void {
-    this.shared.guards.setTopics(topics)
-    this.shared.router.setTopics(topics)
+    this.guards.setTopics(topics)
+    this.shared.messaging.router.setTopics(topics)
     for (const protocol of this.protocols) protocol.setTopics?.(topics)
     this.#warnOfMissedRules()
   }
 
   /** Returns an error message if the topic settings refer to an unknown schema. */
   validateTopic({ schema }: TopicPolicy): string | undefined {
-    return schema === undefined || this.shared.schemas.subjects.has(schema) ? undefined : `there is no schema '${schema}'`
+    return schema === undefined || this.schemas.subjects.has(schema) ? undefined : `there is no schema '${schema}'`
   }
 
   /** Reports the records that shared subscriptions and the consumers of each protocol still need. */
   async reportRetentionHolds(sink: RetentionHoldSink): Promise<void> {
-    await this.shared.shares.reportRetentionHolds?.(sink)
+    await this.shared.messaging.shares.reportRetentionHolds?.(sink)
     for (const protocol of this.protocols) await protocol.reportRetentionHolds?.(sink)
   }
 
@@ -148,10 +157,11 @@ export class Broker implements Component {
 
   /** Applies the users, ACL rules and bans of the configuration file together with those stored in the cluster. */
   async #applySecurity(): Promise<void> {
-    const { security, managedSecurity, connections } = this.shared
-    const bans = [...managedSecurity.bans.entries.values()]
+    const { security } = this.shared.scopes
+    const { connections } = this.shared.network
+    const bans = [...this.#managedSecurity.bans.entries.values()]
     security.setBans(new BanList(bans))
-    const hasChanged = await security.reload(managedSecurity.mergeInto(securitySettings(this.#config)))
+    const hasChanged = await security.reload(this.#managedSecurity.mergeInto(securitySettings(this.#config)))
     if (hasChanged || bans.length > 0) await connections.reauthorizeAll()
   }
 
@@ -159,14 +169,14 @@ export class Broker implements Component {
   async #failOverClients(): Promise<void> {
     const { ports, cluster, engine } = this.#deps
     const affected = this.protocols.filter(({ sessions }) => sessions !== undefined || cluster?.liveness.isIsolated === true)
-    const connections = affected.flatMap(({ name }) => this.shared.connections.list(name))
+    const connections = affected.flatMap(({ name }) => this.shared.network.connections.list(name))
     await inTurns(ports.clock, connections, (connection) => connection.evict('failover'))
     engine.abandonAppends()
   }
 
   #warnOfMissedRules(): void {
     const open = this.protocols.flatMap(({ name, frontend }) => (frontend === undefined || frontend.endpoints.length === 0 ? [] : name))
-    this.shared.scopes.warnOfMissedRules(open, this.shared.guards.isInUse)
+    this.shared.scopes.warnOfMissedRules(open, this.guards.isInUse)
   }
 
   #countSessions(state: keyof SessionCounts): number {

@@ -4,7 +4,6 @@
 import type { Alarms } from '#base/alarms'
 import { LoopShare } from '#base/async/loop-share'
 import type { Config } from '#base/config/schema'
-import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
@@ -21,31 +20,23 @@ import type { ShareClient } from '#contract/client/share-client'
 import { type BrokerIdentity, TENANT } from '#contract/record/session'
 import { composeMessaging, type Messaging, type Shard, type ShardSequences, type ShardStore } from '#messaging'
 import type { FullDisk } from './alarm/full-disk.ts'
-import type { HeapBudget } from './alarm/heap-budget.ts'
 import { ClientScopes } from './client/client-scopes.ts'
 import { ConnectionRegistry } from './connection/connection-registry.ts'
 import type { ClusterDeps, Membership } from './membership.ts'
 import { type BrokerGauges, type BrokerMetrics, createBrokerMetrics } from './metric/broker-metrics.ts'
 import { RefusalLog } from './metric/refusal-log.ts'
 import { createSecurityMetrics } from './metric/security-metrics.ts'
-import type { SlowSubscriptions } from './metric/slow-subscriptions.ts'
 import { Backpressure } from './network/backpressure.ts'
 import { ConnectedClients } from './network/connected-clients.ts'
 import { DeadlineWheel } from './network/deadline-wheel.ts'
 import { FlushQueue } from './network/flush-queue.ts'
-import type { MemoryBudget } from './network/memory-budget.ts'
 import type { OutputBudget } from './network/output-budget.ts'
-import type { WriteStalls } from './network/write-stall.ts'
 import { SchemaGuards } from './schema/schema-guards.ts'
 import { SchemaRegistry } from './schema/schema-registry.ts'
-import type { ManagedSecurity } from './security/managed-security.ts'
 import { Security, securitySettings } from './security/security.ts'
 import { AllClients } from './service/all-clients.ts'
 import { AllTraffic } from './service/all-traffic.ts'
 import { type ExtraStats, Operation } from './service/operation.ts'
-import type { BrokerEvents } from './system/events.ts'
-import type { SystemTopics } from './system/sys-topics.ts'
-import type { SystemValues } from './system/system-values.ts'
 import type { MessageSpans } from './telemetry/message-spans.ts'
 import { PacketTraces } from './trace/packet-traces.ts'
 
@@ -90,54 +81,66 @@ interface BrokerState {
   readonly membership: Membership | undefined
   /** The logs' deduplication state. A cluster releases it late, because another node may still have the message in flight. */
   readonly producerSequences: Pick<ShardSequences, 'release' | 'forget'>
-  readonly managedSecurity: ManagedSecurity
   /** Summed over all protocols. */
   readonly sessionCounts: SessionCounts
 }
 
-/** The services that exist once per process, for clients of every protocol. */
-export interface SharedServices extends Messaging, BrokerState {
-  readonly clock: Clock
-  readonly meta: MetaClient
-  /** Logs every refused client request, in addition to the error code that the client receives. */
-  readonly refusals: RefusalLog
-  readonly metrics: BrokerMetrics
-  readonly security: Security
-  readonly schemas: SchemaRegistry
-  readonly guards: SchemaGuards
-  /** Spreads bursts of connects, subscribes and disconnects over event-loop turns. */
-  readonly changes: LoopShare
+/** Topics, consumers and subscriptions. Only a `ClientScope` can append to a topic. */
+export interface MessagingServices extends Omit<Messaging, 'publisher' | 'retainedQuota'>, Pick<BrokerState, 'producerSequences'> {
+  readonly publisher: Pick<Messaging['publisher'], 'traffic' | 'retainedWrites' | 'nextIndexOf'>
+}
+
+/** The open connections, the incarnation that owns them, and the budgets for their time and memory. */
+export interface NetworkServices
+  extends Pick<BrokerState, 'identity' | 'membership'>,
+    Pick<Operation, 'heapBudget' | 'memoryBudget' | 'stalls'> {
   readonly connections: ConnectionRegistry
   /** The connected clients that have a session, by client id. */
   readonly clients: ConnectedClients
   readonly allClients: AllClients
-  readonly allTraffic: AllTraffic
+  /** Spreads bursts of connects, subscribes and disconnects over event-loop turns. */
+  readonly changes: LoopShare
   readonly flushQueue: FlushQueue
   readonly deadlines: DeadlineWheel
   readonly backpressure: Backpressure
+  readonly output: OutputBudget
+  readonly fullDisk: FullDisk
+}
+
+/** What reports on clients and messages, and decides nothing. */
+export interface Observers extends Pick<Operation, 'events' | 'slowSubscriptions' | 'systemTopics' | 'systemValues'> {
+  /** Logs every refused client request, in addition to the error code that the client receives. */
+  readonly refusals: RefusalLog
+  readonly metrics: BrokerMetrics
+  readonly allTraffic: AllTraffic
   readonly traces: PacketTraces
   /** Undefined while messages are not traced. */
   readonly spans: MessageSpans | undefined
+}
+
+/** The services that exist once per process, for clients of every protocol. */
+export interface SharedServices {
   readonly scopes: ClientScopes
-  readonly fullDisk: FullDisk
-  readonly heapRoom: HeapBudget
-  readonly memoryBudget: MemoryBudget
-  readonly output: OutputBudget
-  readonly slowSubscriptions: SlowSubscriptions
-  readonly stalls: WriteStalls
-  readonly events: BrokerEvents
-  readonly systemTopics: SystemTopics
-  readonly systemValues: SystemValues
+  readonly messaging: MessagingServices
+  readonly network: NetworkServices
+  readonly observers: Observers
+}
+
+/** Protocols reach schemas only through their scopes. */
+export interface SchemaServices {
+  readonly schemas: SchemaRegistry
+  readonly guards: SchemaGuards
 }
 
 /** The caller starts, reloads and stops `operation`. */
 export function composeShared(
-  { ports, meta, engine: store, nodes, alarms, cluster }: BrokerDeps,
+  deps: BrokerDeps,
   currentConfig: () => Config,
   state: BrokerState,
-): { readonly shared: SharedServices; readonly operation: Operation } {
+): SchemaServices & { readonly shared: SharedServices; readonly operation: Operation } {
+  const { ports, meta, engine: store, nodes, alarms, cluster } = deps
   const { clock } = ports
-  const { logger, sessionCounts } = state
+  const { logger, sessionCounts, producerSequences } = state
   const config = currentConfig()
   const refusals = new RefusalLog(clock, logger)
   const security = new Security(ports, createSecurityMetrics(ports.metrics), securitySettings(config), refusals)
@@ -147,12 +150,11 @@ export function composeShared(
     () => operation,
   )
   const metrics = createBrokerMetrics(clock, ports.metrics, gauges)
-  const flushQueue = new FlushQueue(clock)
   const schemas = new SchemaRegistry(meta.tables, clock)
   const shard = (topic: string): Shard => messaging.router.shard(topic)
   const guards = new SchemaGuards(schemas, { refusals, metrics: ports.metrics, shard })
   const messaging: Messaging = composeMessaging(ports, config, meta, store, {
-    sequences: state.producerSequences,
+    sequences: producerSequences,
     shareDeps: cluster,
     settings: () => currentConfig().mqtt,
     retentionMs: () => currentConfig().engine.retention.maxAge,
@@ -163,81 +165,48 @@ export function composeShared(
       tell: (kind, clientId, fields) => operation.events.emit(kind, clientId, fields),
     },
     mayPublishDelayed: (message) => security.mayPublishLater('delayed', message),
-    submitDelayed: (message, owner, tag) => shared.scopes.deferred.submit(message, owner, tag),
+    submitDelayed: (message, owner, tag) => scopes.deferred.submit(message, owner, tag),
     guardOf: guards.guardOf,
-    flush: () => flushQueue.flush(),
+    flush: () => network.flushQueue.flush(),
   })
-  const { publisher, delayed, table, fanOut, shares } = messaging
+  const { router, publisher, retainedQuota, table, shares } = messaging
   const isWatched = (): boolean => table.hasBranch('$SYS') || shares.size > 0
   const stats = statsOf(sessionCounts, gauges, meta)
   const operation = new Operation(ports, logger, config, { publisher, store, metrics, alarms }, stats, isWatched)
-  refusals.listener = operation.events
+  const { events, slowSubscriptions, systemTopics, systemValues, flapping, diskAlarm: disk, memoryAlarm: memory } = operation
+  refusals.listener = events
+  const network = composeNetwork(deps, state, messaging, operation)
+  const spans = operation.telemetry?.spans
+  const [allTraffic, traces] = [new AllTraffic(nodes, publisher.traffic), new PacketTraces(clock)]
+  const observers = { refusals, metrics, events, slowSubscriptions, systemTopics, systemValues, spans, allTraffic, traces }
+  const rules = { security, flapping, retainedQuota, alarms: { disk, memory }, backpressure: network.backpressure }
+  const reporting = { logger, refusals, spans, history: events.history, limits: metrics.limits, traffic: metrics.traffic }
+  const scopes = new ClientScopes({ clock, router, publisher, deadlines: network.deadlines, ...rules, ...reporting }, config)
+  return { shared: { scopes, messaging: { ...messaging, producerSequences }, network, observers }, operation, schemas, guards }
+}
+
+function composeNetwork(
+  { ports: { clock }, nodes, meta }: BrokerDeps,
+  { identity, membership }: BrokerState,
+  { publisher, delayed, fanOut }: Messaging,
+  { heapBudget, memoryBudget, stalls, diskAlarm }: Operation,
+): NetworkServices {
   const clients = new ConnectedClients(clock)
-  const services = {
-    ...messaging,
-    ...state,
-    clock,
-    meta,
-    refusals,
-    metrics,
-    security,
-    schemas,
-    guards,
-    changes: new LoopShare(clock),
-    connections: new ConnectionRegistry(clock),
+  return {
+    identity,
+    membership,
+    heapBudget,
+    memoryBudget,
+    stalls,
     clients,
     allClients: new AllClients(TENANT, nodes, meta, clients),
-    allTraffic: new AllTraffic(nodes, publisher.traffic),
-    flushQueue,
+    connections: new ConnectionRegistry(clock),
+    changes: new LoopShare(clock),
+    flushQueue: new FlushQueue(clock),
     deadlines: new DeadlineWheel(clock),
     backpressure: new Backpressure(clock, () => publisher.pendingBytes + delayed.pendingBytes, fanOut),
-    traces: new PacketTraces(clock),
-    ...servicesOf(operation),
-  }
-  const shared: SharedServices = { ...services, scopes: composeScopes(services, operation, config) }
-  return { shared, operation }
-}
-
-function composeScopes(
-  services: Omit<SharedServices, 'scopes'>,
-  { diskAlarm, memoryAlarm, flapping }: Operation,
-  config: Config,
-): ClientScopes {
-  const { clock, logger, router, publisher, retainedQuota, security, refusals, deadlines, backpressure, spans, events, metrics } = services
-  const { limits, traffic } = metrics
-  const alarms = { disk: diskAlarm, memory: memoryAlarm }
-  return new ClientScopes(
-    {
-      clock,
-      logger,
-      router,
-      publisher,
-      retainedQuota,
-      security,
-      refusals,
-      deadlines,
-      backpressure,
-      spans,
-      history: events.history,
-      limits,
-      traffic,
-      alarms,
-      flapping,
-    },
-    config,
-  )
-}
-
-function servicesOf(operation: Operation) {
-  const { diskAlarm, heapRoom, memoryBudget, stalls, events, systemTopics, systemValues } = operation
-  const limits = { fullDisk: diskAlarm.full, heapRoom, memoryBudget, output: memoryBudget.output, stalls }
-  return {
-    ...limits,
-    events,
-    systemTopics,
-    systemValues,
-    slowSubscriptions: operation.slowSubscriptions,
-    spans: operation.telemetry?.spans,
+    output: memoryBudget.output,
+    fullDisk: diskAlarm.full,
   }
 }
 

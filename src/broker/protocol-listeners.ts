@@ -24,7 +24,10 @@ export class ProtocolListeners implements Component, ConnectionSource {
 
   constructor(services: BrokerServices, { name: protocol, sessions }: Protocol, frontend: Frontend) {
     const { ports, shared, config } = services
-    const { logger, security, refusals, connections } = shared
+    const logger = ports.logger.scope('broker')
+    const { security } = shared.scopes
+    const { refusals } = shared.observers
+    const { connections } = shared.network
     this.name = `${protocol} listeners`
     this.protocol = protocol
     this.#services = services
@@ -34,7 +37,7 @@ export class ProtocolListeners implements Component, ConnectionSource {
     const { metrics } = ports
     const labels = { protocol }
     // An open protocol is reported before its first message.
-    shared.metrics.traffic.of(protocol)
+    shared.observers.metrics.traffic.of(protocol)
     metrics.gauge('robustmq_protocol_connections', 'Open client connections, by protocol.', () => connections.count(protocol), labels)
     this.#opened = metrics.counter('robustmq_protocol_connections_opened_total', 'Client connections opened, by protocol.', labels)
     const rejected = metrics.counter('robustmq_protocol_connections_rejected_total', 'Connections over a limit, by protocol.', labels)
@@ -74,16 +77,18 @@ export class ProtocolListeners implements Component, ConnectionSource {
   }
 
   async stop(): Promise<void> {
-    const { shared, cluster } = this.#services
+    const { ports, shared, cluster } = this.#services
     // First, so that other brokers do not send the disconnected clients back here.
     await this.#frontend.advertise?.(false)
     await this.#acceptor.stop()
     const hasOtherBrokers = cluster !== undefined && cluster.others().length > 0 && !cluster.isAlone()
     const pace = hasOtherBrokers && this.#hasSessions ? spread : inTurns
     const closing: Promise<void>[] = []
-    await pace(shared.clock, shared.connections.list(this.protocol), (connection) => closing.push(connection.shutDown(hasOtherBrokers)))
+    await pace(ports.clock, shared.network.connections.list(this.protocol), (connection) =>
+      closing.push(connection.shutDown(hasOtherBrokers)),
+    )
     await Promise.all(closing)
-    await shared.connections.cleanedUp()
+    await shared.network.connections.cleanedUp()
   }
 
   release(channel: Channel, listener: ListenerSettings): void {
@@ -92,7 +97,7 @@ export class ProtocolListeners implements Component, ConnectionSource {
 
   #serve(channel: Channel, endpoint: Endpoint): ChannelHandler {
     const connection = endpoint.accept(channel)
-    this.#services.shared.connections.add(connection, this, endpoint, channel)
+    this.#services.shared.network.connections.add(connection, this, endpoint, channel)
     this.#opened.add(1)
     return connection
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The contract between the broker and a client protocol. src/protocol/README.md describes how to add one.
+
 import type { Component } from '#base/component'
 import type { ListenerSettings } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
@@ -13,6 +14,7 @@ import type { BrokerDeps, SessionCounts, SharedServices } from './compose.ts'
 import type { ClientInspector } from './connection/client-inspector.ts'
 import type { ClientConnection } from './connection/connection-registry.ts'
 import type { Limit } from './metric/operation-metrics.ts'
+import type { ManagedSecurity } from './security/managed-security.ts'
 import type { SampledSessions } from './service/slow-deliveries.ts'
 import type { SessionExpiry } from './service/stored-sessions.ts'
 import type { TracedConnection } from './trace/packet-traces.ts'
@@ -22,6 +24,8 @@ export interface BrokerServices extends BrokerDeps {
   /** The current configuration, which a reload replaces. */
   readonly config: () => Config
   readonly shared: SharedServices
+  /** The users, ACL rules and bans that are stored in the cluster, for a protocol's admin requests. */
+  readonly managedSecurity: ManagedSecurity
 }
 
 /** Runs on every node that has logs, even one without listeners: stored state needs its protocol for expiry, retention and reading. */

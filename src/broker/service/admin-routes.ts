@@ -21,6 +21,7 @@ import { topicMetricsRoute } from '../admin/topic-metrics-admin.ts'
 import { topicTreeRoute } from '../admin/topic-tree-admin.ts'
 import { traceRoute } from '../admin/trace-admin.ts'
 import { ruleRoutes, userRoutes } from '../admin/users-admin.ts'
+import type { SchemaServices } from '../compose.ts'
 import { ConnectionDirectory } from '../connection/connection-directory.ts'
 import { connectionRoutes } from '../connection/connections-admin.ts'
 import { ClientDiagnosis, type ClientDiagnosisDeps } from '../diagnosis/client-diagnosis.ts'
@@ -40,26 +41,33 @@ import { StoredSessions } from './stored-sessions.ts'
 import { SubscriptionList } from './subscription-list.ts'
 
 /** The routes that exist whichever protocols run. */
-export function brokerRoutes(services: BrokerServices, protocols: readonly Protocol[]): readonly ApiRoute[] {
-  const { ports, nodes, topics, searches, shared, config } = services
+export function brokerRoutes(
+  services: BrokerServices,
+  { schemas, guards }: SchemaServices,
+  protocols: readonly Protocol[],
+): readonly ApiRoute[] {
+  const { ports, nodes, topics, searches, meta, shared, managedSecurity: managed, config } = services
+  const { clock } = ports
   const names = protocols.map(({ name }) => name)
   const inspectors = new Map(protocols.flatMap(({ name, inspector }) => (inspector ? [[name, inspector] as const] : [])))
-  const connections = new ConnectionDirectory(nodes, 'connections', shared.connections, names, inspectors)
-  const { publisher, scopes, store, clock, meta, delayed, shares, allClients, managedSecurity: managed } = shared
-  const messages = new OperatorMessages(scopes.http, store, clock, () => config().mqtt.topicLevelsMax)
+  const connections = new ConnectionDirectory(nodes, 'connections', shared.network.connections, names, inspectors)
+  const { publisher, store, delayed, shares } = shared.messaging
+  const { systemValues, metrics, allTraffic, events } = shared.observers
+  const { allClients } = shared.network
+  const messages = new OperatorMessages(shared.scopes.http, store, clock, () => config().mqtt.topicLevelsMax)
   const file = () => securitySettings(config())
   return [
-    ...statsRoutes(new ClusterStats(nodes, shared.systemValues.stats, () => shared.metrics.traffic.split(shared.connections))),
+    ...statsRoutes(new ClusterStats(nodes, systemValues.stats, () => metrics.traffic.split(shared.network.connections))),
     ...connectionRoutes(connections, names),
     sharedGroupRoute(new AllSharedGroups(nodes, new SharedGroupList(shares, store, clock))),
-    topicMetricsRoute(shared.allTraffic),
+    topicMetricsRoute(allTraffic),
     topicTreeRoute(new TopicTree({ clock, random: ports.random.stream('topic-tree'), nodes, traffic: publisher.traffic, topics, meta })),
-    eventsRoute(nodes, shared.events, clock),
+    eventsRoute(nodes, events, clock),
     ...messageRoutes(messages, searches, clock),
     seriesRoute(searches, clock),
     ...retainedRoutes(meta, messages, clock),
     ...delayedRoutes(delayed, meta.duties.clock),
-    ...schemaRoutes(shared.schemas, shared.guards, new LoopShare(clock)),
+    ...schemaRoutes(schemas, guards, new LoopShare(clock)),
     ...userRoutes(managed, file, ports, async () => (await allClients.anonymousCount()) + (await connections.anonymousCount())),
     ...ruleRoutes(managed, file),
     ...banRoutes(managed, clock),
@@ -74,8 +82,13 @@ interface AllProtocols extends Pick<ClientDiagnosisDeps, 'connections' | 'inspec
 }
 
 /** The routes for sessions and their clients, and for diagnosis and traces, which extend to the other protocols. */
-function sessionAdminRoutes({ nodes, topics, shared }: BrokerServices, deps: SessionAdmin, all: AllProtocols): readonly ApiRoute[] {
-  const { clock, meta, store, clients, allClients, security, events, allTraffic: traffic, managedSecurity: managed } = shared
+function sessionAdminRoutes(services: BrokerServices, deps: SessionAdmin, all: AllProtocols): readonly ApiRoute[] {
+  const { nodes, topics, meta, shared, managedSecurity: managed } = services
+  const { clock } = services.ports
+  const { store } = shared.messaging
+  const { clients, allClients } = shared.network
+  const { security } = shared.scopes
+  const { events, allTraffic: traffic } = shared.observers
   const sessions = new StoredSessions(TENANT, nodes, meta, new SessionBacklogs(store, clock), clients, deps.expiry)
   const check = new DeliveryCheck(nodes, {
     clock,
@@ -95,7 +108,7 @@ function sessionAdminRoutes({ nodes, topics, shared }: BrokerServices, deps: Ses
     ...sessionRoutes(sessions, clock),
     diagnosisRoute(new ClientDiagnosis({ ...all, clock, sessionCheck: check, hasSession }), all.names),
     subscriptionRoute(new SubscriptionList(TENANT, nodes, meta, clients)),
-    slowSubscriptionRoute(new AllSlowDeliveries(nodes, new SlowDeliveries(clock, shared.slowSubscriptions, deps.sessions))),
-    traceRoute(nodes, shared.traces, deps.traced, clock, all.names),
+    slowSubscriptionRoute(new AllSlowDeliveries(nodes, new SlowDeliveries(clock, shared.observers.slowSubscriptions, deps.sessions))),
+    traceRoute(nodes, shared.observers.traces, deps.traced, clock, all.names),
   ]
 }

@@ -41,7 +41,7 @@ export class Operation {
   readonly systemTopics: SystemTopics
   readonly diskAlarm: DiskAlarm
   readonly memoryAlarm: MemoryAlarm
-  readonly heapRoom: HeapBudget
+  readonly heapBudget: HeapBudget
   readonly memoryBudget: MemoryBudget
   readonly slowSubscriptions: SlowSubscriptions
   readonly stalls: WriteStalls
@@ -70,9 +70,9 @@ export class Operation {
     this.systemTopics = new SystemTopics(clock, system, isWatched, this.systemValues.list(), mqtt.sysInterval)
     const hasCopies = config.metaAddrs.length > 1 && config.roles.includes('engine')
     this.diskAlarm = new DiskAlarm(clock, disk, logger, alarms, limits.diskFreeMin, hasCopies, () => ports.kv.tableBytes?.() ?? 0)
-    this.heapRoom = new HeapBudget(clock, memory)
+    this.heapBudget = new HeapBudget(clock, memory)
     const queuedBytes = (): number => this.memoryBudget.output.queuedBytes
-    this.memoryAlarm = new MemoryAlarm(clock, memory, this.heapRoom, logger, alarms, limits.memoryHigh, queuedBytes)
+    this.memoryAlarm = new MemoryAlarm(clock, memory, this.heapBudget, logger, alarms, limits.memoryHigh, queuedBytes)
     this.memoryBudget = new MemoryBudget(clock, () => this.memoryAlarm.budgetBytes, mqtt.writeQueueTotal)
     this.#writeStallTimeoutMs = mqtt.writeStallTimeout
     this.stalls = new WriteStalls(clock, () => this.#writeStallTimeoutMs)

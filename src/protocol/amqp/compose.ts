@@ -49,9 +49,9 @@ function createFrontend(parts: Omit<ChannelDeps, 'metrics'>): Frontend | undefin
   const listeners = sectionListenersOf(config, PROTOCOL_NAME)
   if (listeners.length === 0 || !config.roles.includes('broker') || ports.network.acceptsElsewhere === true) return undefined
   // The largest transaction must fit alongside one waiting and one incomplete message.
-  const inputPool = shared.memoryBudget.createPool(1.1 * TRANSACTION_BYTES_MAX + 2 * config.amqp.messageBytesMax)
+  const inputPool = shared.network.memoryBudget.createPool(1.1 * TRANSACTION_BYTES_MAX + 2 * config.amqp.messageBytesMax)
   const total = (count: (connection: AmqpConnection) => number) => (): number =>
-    amqpConnections(shared.connections).reduce((sum, connection) => sum + count(connection), 0)
+    amqpConnections(shared.network.connections).reduce((sum, connection) => sum + count(connection), 0)
   const metrics = createConnectionMetrics(ports.metrics, {
     channels: total(({ channels }) => channels.size),
     blocked: total(({ isBlocked }) => Number(isBlocked)),

@@ -11,4 +11,4 @@ export type AmqpContext = BrokerServices
 
 /** Logs a problem that concerns no single connection, at most once a minute per text and subject. `what` is a constant message. */
 export const warn = ({ shared }: Pick<AmqpContext, 'shared'>, what: string, fields: LogFields = {}, subject = ''): void =>
-  shared.refusals.log({ clientId: PROTOCOL_NAME, address: '' }, what, fields, subject)
+  shared.observers.refusals.log({ clientId: PROTOCOL_NAME, address: '' }, what, fields, subject)

@@ -35,7 +35,7 @@ export function composeRecords(
   brokers: Brokers,
 ): RecordComponents {
   const { clock, compression, memory, metrics } = ports
-  const { store } = shared
+  const { store } = shared.messaging
   const ends = new PartitionEnds(partitions, topics, new ViewScanner(clock, store))
   const slicer = new Slicer(clock)
   const lookup = new PartitionLookup(topics, liveness, slicer)

@@ -39,11 +39,12 @@ import { composeTransactions } from './transaction/compose-transactions.ts'
 
 const NAME = 'kafka'
 
-export function kafkaProtocol({ ports, config, shared, meta, engine, nodes, cluster }: BrokerServices): Protocol {
+export function kafkaProtocol({ ports, config, shared, managedSecurity, meta, engine, nodes, cluster }: BrokerServices): Protocol {
   const context: KafkaContext = {
     ports: { ...ports, logger: ports.logger.scope(NAME) },
     config,
     shared,
+    managedSecurity,
     partitions: engine.partitions,
     rangeQueues: engine.rangeQueues,
     kv: meta.kv,
@@ -61,7 +62,7 @@ export function kafkaProtocol({ ports, config, shared, meta, engine, nodes, clus
   const topicDeps = topicDepsOf(context, topics, brokers)
   const records = composeRecords(context, topics, brokers)
   const shareDeps = { ...records, topics, clock: ports.clock, queues: engine.rangeQueues, settings: topicDeps.groupSettings }
-  const shares = new SharePartitions({ ...shareDeps, store: shared.store })
+  const shares = new SharePartitions({ ...shareDeps, store: shared.messaging.store })
   const groups = composeGroups(context, topics, brokers, { ...records, shares })
   const transactions = composeTransactions(context, topics, groups.deps)
   const produce = produceService(context, topics, transactions.cluster)
@@ -85,7 +86,7 @@ export function kafkaProtocol({ ports, config, shared, meta, engine, nodes, clus
       kafkaProduceRoute(context, topics, produce),
       ...kafkaGroupRoutes(groups.directory),
       ...kafkaTransactionRoutes(transactions.cluster),
-      ...kafkaConnectionRoutes(nodes, shared.connections, NAME),
+      ...kafkaConnectionRoutes(nodes, shared.network.connections, NAME),
     ],
     frontend: servesKafka(context) ? createFrontend(context, brokers, services, quotas, topics) : undefined,
     inspector: new KafkaInspector(topics, records.ends, groups.directory),
@@ -99,9 +100,9 @@ function produceService({ ports, shared, liveness }: KafkaContext, topics: Topic
   const transactions = { addPartitions: cluster.addPartitions.bind(cluster) }
   return new ProduceService({
     ports,
-    store: shared.store,
+    store: shared.messaging.store,
     topics,
-    traffic: shared.publisher.traffic,
+    traffic: shared.messaging.publisher.traffic,
     liveness,
     transactions,
   })
@@ -115,7 +116,10 @@ function createFrontend(
   topics: Topics,
 ): Frontend {
   const { clock, crash } = ports
-  const { scopes, security, refusals, deadlines, connections, memoryBudget } = shared
+  const { scopes } = shared
+  const { security } = shared.scopes
+  const { refusals } = shared.observers
+  const { deadlines, connections, memoryBudget } = shared.network
   const accept: Endpoint['accept'] = (channel) => {
     const connection: KafkaConnection = new KafkaConnection(deps, channel, () => connections.remove(connection))
     if (liveness?.isIsolated === true) clock.endOfJob(() => connection.evict('failover'))
@@ -148,7 +152,7 @@ function createFrontend(
     frameMemory: new FramePool(),
     share: new LoopShare(clock),
     trace: (channel, direction, name, header, body) => {
-      const sink = shared.traces.sinkFor(NAME, channel, header.clientId)
+      const sink = shared.observers.traces.sinkFor(NAME, channel, header.clientId)
       if (sink !== undefined) for (const packet of summarize(topics, name, header, body)) sink(direction, packet)
     },
     dispatcher: new Dispatcher(ports, services, quotas),

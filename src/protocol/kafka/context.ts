@@ -2,7 +2,7 @@
 // Dependencies shared by a node's Kafka components.
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
-import type { SharedServices } from '#broker'
+import type { BrokerServices } from '#broker'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { ClusterRoster } from '#contract/client/cluster/cluster-roster'
@@ -12,13 +12,11 @@ import type { KvClient, KvShards } from '#contract/client/kv-client'
 import type { PartitionClient } from '#contract/client/partition-client'
 import type { RangeQueueClient } from '#contract/client/range-queue-client'
 
-export interface KafkaContext {
+export interface KafkaContext extends Pick<BrokerServices, 'shared' | 'managedSecurity'> {
   /** The logger is scoped to Kafka. */
   readonly ports: Ports
   /** The current configuration. */
   readonly config: () => Config
-  /** Services shared with other protocols: logs, security, limits, alarms. */
-  readonly shared: SharedServices
   readonly partitions: PartitionClient
   readonly rangeQueues: RangeQueueClient
   readonly kv: KvClient

@@ -75,8 +75,13 @@ export function mqttProtocol(services: BrokerServices): Protocol {
   }
 }
 
-function createContext({ ports, shared, cluster, config }: BrokerServices, yields: SessionTakeovers | undefined): OwnedContext {
-  const { clock, logger, meta, scopes, producerSequences, durableLogs, delayed, shares, events, security } = shared
+function createContext({ ports, meta, shared, cluster, config }: BrokerServices, yields: SessionTakeovers | undefined): OwnedContext {
+  const { clock } = ports
+  const logger = ports.logger.scope('broker')
+  const { scopes } = shared
+  const { producerSequences, durableLogs, delayed, shares } = shared.messaging
+  const { events } = shared.observers
+  const { security } = shared.scopes
   const settings = settingsOf(config())
   const { topicLevelsMax } = settings
   const sessions = new SessionRegistry()
@@ -86,11 +91,18 @@ function createContext({ ports, shared, cluster, config }: BrokerServices, yield
   // A session's sequences outlive the session while one of its delayed messages is being published.
   const sequences = { forget: (uids: readonly number[]) => delayed.forget(uids, () => producerSequences.forget(uids)) }
   const emitExpired: BrokerEvents['emit'] = (...event) => {
-    shared.metrics.sessionsExpired.add(1)
+    shared.observers.metrics.sessionsExpired.add(1)
     events.emit(...event)
   }
   return {
-    ...shared,
+    ...shared.messaging,
+    ...shared.network,
+    ...shared.observers,
+    scopes,
+    security,
+    meta,
+    clock,
+    logger,
     random: ports.random.stream('broker'),
     config: settings,
     feedScheduler: new FeedScheduler(),

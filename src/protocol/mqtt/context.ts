@@ -3,9 +3,11 @@
 
 import type { BufferPool } from '#base/binary/buffer-pool'
 import type { Config } from '#base/config/schema'
+import type { Clock } from '#base/port/clock'
+import type { Logger } from '#base/port/logger'
 import type { Random } from '#base/port/random'
-import type { SharedServices } from '#broker'
-import type { Displace } from '#contract/client/meta-client'
+import type { ClientScopes, MessagingServices, NetworkServices, Observers, Security } from '#broker'
+import type { Displace, MetaClient } from '#contract/client/meta-client'
 import type { ExpirySeconds } from '#contract/record/session'
 import type { Draft, OfflineLimit, ShardSequences } from '#messaging'
 import type { LargePayloads, OutgoingPublish, PropertyCursor, ReaderLimits } from './codec/index.ts'
@@ -26,7 +28,16 @@ export type MqttSettings = Config['mqtt'] & {
   readonly offline: OfflineLimit
 }
 
-export interface MqttContext extends SharedServices {
+/** Flat, so that the hot path reaches a service with one load. */
+export interface MqttContext
+  extends Omit<MessagingServices, 'producerSequences'>,
+    Omit<NetworkServices, 'allClients' | 'memoryBudget'>,
+    Omit<Observers, 'allTraffic'> {
+  readonly scopes: ClientScopes
+  readonly security: Security
+  readonly meta: MetaClient
+  readonly clock: Clock
+  readonly logger: Logger
   readonly random: Random
   /** Replaced on reload, so it must not be cached. */
   readonly config: MqttSettings

@@ -29,7 +29,7 @@ export function rocketmqProtocol(services: BrokerServices): Protocol {
 function namedFilters({ shared, config }: RocketmqContext): Component {
   const name = 'rocketmq topics'
   const apply = async (): Promise<void> =>
-    shared.router.forceDurable(
+    shared.messaging.router.forceDurable(
       name,
       config().rocketmq.topic.map(({ filter }) => filter),
     )

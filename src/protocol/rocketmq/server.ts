@@ -54,7 +54,7 @@ export function createServer(context: RocketmqContext, groups: Groups, serveGrpc
     requestBytesMax: config().rocketmq.messageBytesMax + REQUEST_MARGIN_BYTES,
     callsMax: CALLS_MAX,
   }
-  const pool = shared.memoryBudget.createPool(2 * service.requestBytesMax)
+  const pool = shared.network.memoryBudget.createPool(2 * service.requestBytesMax)
   ports.metrics.gauge('robustmq_rocketmq_buffered_bytes', 'Memory held by RocketMQ requests and responses.', () => pool.bytes)
   const deps: ConnectionDeps = {
     ...context,

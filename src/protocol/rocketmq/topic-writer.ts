@@ -36,7 +36,7 @@ export class TopicWriter {
 
   /** Resolves with the message's position once a quorum has it on disk. Messages of one topic are stored in call order. */
   append(message: NewMessage, scope: ClientScope = this.#shared.scopes.deferred): Promise<number> {
-    const index = this.#shared.publisher.nextIndexOf(this.#durableShard(message.topic), IMPLIED_QOS)
+    const index = this.#shared.messaging.publisher.nextIndexOf(this.#durableShard(message.topic), IMPLIED_QOS)
     return new Promise((resolve, reject) => {
       const published = (_tag: number, outcome: AppendOutcome): void => {
         if (outcome.kind === 'appended') resolve(outcome.basePosition + index)
@@ -47,7 +47,7 @@ export class TopicWriter {
   }
 
   #durableShard(topic: string): Shard {
-    const { router } = this.#shared
+    const { router } = this.#shared.messaging
     const shard = router.shard(topic)
     if (shard.logFor(IMPLIED_QOS) === shard.transient) {
       this.#forced = [topic, ...this.#forced].slice(0, FORCED_TOPICS_MAX)

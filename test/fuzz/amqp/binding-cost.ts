@@ -26,7 +26,7 @@ async function startNode() {
     ports: { clock: new HandClock(), metrics: { counter: () => undefined, gauge: () => undefined } },
     engine: { logs: () => [], partitions: { catchUp: async () => {} } },
     nodes: { share: () => undefined },
-    shared: { router: shards },
+    shared: { messaging: { router: shards } },
   } as unknown as AmqpContext
   let hooks: TopologyHooks | undefined
   const setHooks = (given: TopologyHooks): void => {

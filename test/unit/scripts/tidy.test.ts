@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EMPTY_NAMES, LAYERS } from '../../../scripts/tidy/architecture.ts'
-import { checkCores, checkDefaultExports, checkEffects, checkModuleState } from '../../../scripts/tidy/code-rules.ts'
+import { checkCores, checkDataPath, checkDefaultExports, checkEffects, checkModuleState } from '../../../scripts/tidy/code-rules.ts'
 import { checkCycles, checkUnused } from '../../../scripts/tidy/graph-rules.ts'
 import { checkImports } from '../../../scripts/tidy/import-rules.ts'
 import { checkFileLengths, checkFunctionLengths } from '../../../scripts/tidy/size-rules.ts'
@@ -311,4 +311,11 @@ test('two test files of one name mirror two sources of one name', () => {
 test('in a test file every title is used once in its group', () => {
   const text = "test('a', f)\ndescribe('x', () => { it('a', f) })\ndescribe('y', () => { it('a', f) })\ntest('a', f)\n"
   assert.deepEqual(places(checkTestTitles, { 'test/unit/a.test.ts': text }), ['test/unit/a.test.ts:4'])
+})
+
+test('a protocol may not apply alarms, schemas or rate limits itself', () => {
+  for (const form of ['if (node.diskAlarm.raised) pause()', 'const { guard } = shard', 'new RateLimit(clock)']) {
+    assert.ok(objects(checkDataPath, 'src/protocol/nats/a.ts', form), form)
+    assert.equal(objects(checkDataPath, 'src/broker/client/a.ts', form), false, form)
+  }
 })

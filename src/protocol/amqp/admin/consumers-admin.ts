@@ -43,7 +43,7 @@ export function consumerRoute(deps: AdminDeps): ApiRoute {
 }
 
 function* localConsumers({ shared, nodes }: AdminDeps): Iterable<z.input<typeof CONSUMER>> {
-  for (const [connection, { number, channel: socket }] of shared.connections.open) {
+  for (const [connection, { number, channel: socket }] of shared.network.connections.open) {
     if (!(connection instanceof AmqpConnection)) continue
     const client = { connection: `${nodes.self}-${number}`, username: connection.userName, address: socket.remote }
     for (const [channel, { consumers }] of connection.channels)

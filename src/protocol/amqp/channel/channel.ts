@@ -182,7 +182,7 @@ export class AmqpChannel {
     const { input, deps } = this.#host
     const bytes = frameBytes + ('arguments' in method ? heapBytesOf(method.arguments) : 0)
     const charged = bytes > SMALL_REQUEST_BYTES ? bytes : 0
-    if (charged > 0 && !deps.shared.heapRoom.take(charged))
+    if (charged > 0 && !deps.shared.network.heapBudget.take(charged))
       throw new AmqpError('RESOURCE_ERROR', 'the node has no memory for the arguments of this request')
     const outcome = this.#dispatch(method)
     const reply = (answer: Awaited<Outcome>): void => {

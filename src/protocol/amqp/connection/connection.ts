@@ -98,7 +98,7 @@ export class AmqpConnection
     this.output = new Output(deps, socket, this)
     this.#offer = tuneMethod(deps.config())
     this.deadlineMs = deps.ports.clock.monotonic() + HANDSHAKE_MS_MAX
-    deps.shared.deadlines.add(this)
+    deps.shared.network.deadlines.add(this)
   }
 
   get clientId(): string | undefined {
@@ -191,7 +191,7 @@ export class AmqpConnection
     this.output.close()
     this.resumeChannels()
     const cleanup = this.#finishDisconnected().then(() => this.#release())
-    shared.connections.remove(this, waitAtMost(ports.clock, CLOSE_MS_MAX, cleanup))
+    shared.network.connections.remove(this, waitAtMost(ports.clock, CLOSE_MS_MAX, cleanup))
     this.#onSocketClosed?.()
   }
 
@@ -257,11 +257,11 @@ export class AmqpConnection
 
   logRefusal(what: string, error?: AmqpError): void {
     const fields = { user: this.#login.sasl.name?.slice(0, 256), reason: error?.text.slice(0, 1024) }
-    this.deps.shared.refusals.refused({ clientId: this.clientId, address: this.#login.address }, what, fields)
+    this.deps.shared.observers.refusals.refused({ clientId: this.clientId, address: this.#login.address }, what, fields)
   }
 
   #traceSink(): PacketSink | undefined {
-    const sink = this.deps.shared.traces.sinkFor(PROTOCOL_NAME, this.#socket, this.clientId)
+    const sink = this.deps.shared.observers.traces.sinkFor(PROTOCOL_NAME, this.#socket, this.clientId)
     this.#tracer = sink && (this.#tracer ?? new FrameTracer(this.#channels))
     return sink
   }
@@ -325,7 +325,7 @@ export class AmqpConnection
   #onOpen({ virtualHost }: Method<'connection.open'>): void {
     checkAvailability(this.deps)
     this.#authorize(virtualHost)
-    this.deps.shared.deadlines.remove(this)
+    this.deps.shared.network.deadlines.remove(this)
     this.vhost = virtualHost
     this.#state = 'running'
     this.output.send(0, { name: 'connection.open-ok', knownHosts: '' })
@@ -361,7 +361,7 @@ export class AmqpConnection
     const { size } = this.#channels
     if (size >= this.#channelsMax)
       throw new AmqpError('NOT_ALLOWED', `number of channels opened (${size}) has reached the negotiated channel_max (${size})`)
-    if (!this.deps.shared.heapRoom.take(CHANNEL_HEAP_BYTES))
+    if (!this.deps.shared.network.heapBudget.take(CHANNEL_HEAP_BYTES))
       throw new AmqpError('RESOURCE_ERROR', 'the node has no memory for another channel')
     this.#channels.set(number, new AmqpChannel(this, number))
     this.output.send(number, { name: 'channel.open-ok', channelId: EMPTY })
@@ -396,7 +396,7 @@ export class AmqpConnection
     this.#state = 'closed'
     this.#heartbeats?.stop()
     this.#login.sasl.close()
-    shared.deadlines.remove(this)
+    shared.network.deadlines.remove(this)
     this.#released = Promise.all(Array.from(this.#channels.values(), (channel) => channel.abort()))
       .then(() => topology.releaseConnection(this.id))
       .catch((error: unknown) => ports.crash(errorOf(error)))

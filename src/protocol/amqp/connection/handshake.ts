@@ -106,5 +106,5 @@ export const failoverError = (): AmqpError =>
   new AmqpError('CONNECTION_FORCED', 'this broker has lost contact with the cluster; try another')
 
 export function checkAvailability({ shared, cluster }: AmqpContext): void {
-  if (shared.membership?.canOpenSessions === false || cluster?.liveness.isIsolated === true) throw failoverError()
+  if (shared.network.membership?.canOpenSessions === false || cluster?.liveness.isIsolated === true) throw failoverError()
 }

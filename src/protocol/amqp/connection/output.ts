@@ -47,7 +47,7 @@ export class Output implements ChannelOutput, FrameSink, Flushable, Stallable {
   }
 
   get isFull(): boolean {
-    return this.#replyBytes > 0 && this.#replyBytes > Math.min(REPLY_BYTES_MAX, this.#deps.shared.output.queueBytesMax)
+    return this.#replyBytes > 0 && this.#replyBytes > Math.min(REPLY_BYTES_MAX, this.#deps.shared.network.output.queueBytesMax)
   }
 
   get takenBytes(): number {
@@ -70,7 +70,7 @@ export class Output implements ChannelOutput, FrameSink, Flushable, Stallable {
   scheduleFlush(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
-    this.#deps.shared.flushQueue.add(this)
+    this.#deps.shared.network.flushQueue.add(this)
   }
 
   flush(): void {
@@ -88,9 +88,13 @@ export class Output implements ChannelOutput, FrameSink, Flushable, Stallable {
     this.#writtenBytes += bytes.length
     metrics.bytesSent.add(bytes.length)
     this.#setQueued(this.#socket.queuedBytes())
-    if (!this.#isCongested && this.#queuedBytes > 0 && this.#queuedBytes > Math.min(QUEUED_BYTES_MAX, shared.output.queueBytesMax)) {
+    if (
+      !this.#isCongested &&
+      this.#queuedBytes > 0 &&
+      this.#queuedBytes > Math.min(QUEUED_BYTES_MAX, shared.network.output.queueBytesMax)
+    ) {
       this.#isCongested = true
-      shared.stalls.watch(this)
+      shared.network.stalls.watch(this)
       this.#listener.onCongestion(true)
     }
     return isConsumed === true
@@ -114,11 +118,11 @@ export class Output implements ChannelOutput, FrameSink, Flushable, Stallable {
     this.#setQueued(0)
     this.#replyBytes = 0
     this.#isCongested = false
-    this.#deps.shared.stalls.forget(this)
+    this.#deps.shared.network.stalls.forget(this)
   }
 
   #setQueued(bytes: number): void {
-    this.#deps.shared.output.change(bytes - this.#queuedBytes)
+    this.#deps.shared.network.output.change(bytes - this.#queuedBytes)
     this.#queuedBytes = bytes
   }
 }

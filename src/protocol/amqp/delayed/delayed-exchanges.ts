@@ -27,7 +27,7 @@ export function delayedDestination(context: AmqpContext, exchange: Exchange, rou
   if (delayMs <= 0) return undefined
   const { shared } = context
   const delaySeconds = delayMs / 1000
-  const limit = shared.delayed.limitReached(delaySeconds)
+  const limit = shared.messaging.delayed.limitReached(delaySeconds)
   if (limit !== undefined) {
     const refusal = `a delayed message is refused by ${limit}`
     warn(context, refusal, { exchange: exchange.name })
@@ -46,7 +46,7 @@ export function delayedDestination(context: AmqpContext, exchange: Exchange, rou
       const head = { topic: delayedTopicOf(exchange), qos: 1, retain: false, publisher: DELAYED_PUBLISHER, clientId: PROTOCOL_NAME }
       const content = { headers: encodeRecordHeaders(whenDue(message)), payload: Buffer.from(message.body) }
       const publish = { ...head, ...content, delaySeconds, messageExpirySeconds: undefined, packetId: undefined, epoch: 0 }
-      shared.delayed.accept(publish, publishOwnerOf(listener), tag)
+      shared.messaging.delayed.accept(publish, publishOwnerOf(listener), tag)
     },
   }
 }

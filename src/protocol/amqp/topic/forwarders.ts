@@ -80,7 +80,7 @@ export class Forwarders implements Component {
   /** Must run after the topology is loaded, and before MQTT clients are served, whose QoS 0 messages may have to be stored. */
   async start(): Promise<void> {
     this.#isActive = true
-    this.#context.shared.router.forceDurableWhere(this.#topics.all)
+    this.#context.shared.messaging.router.forceDurableWhere(this.#topics.all)
     this.#topology.catalog.watch(this.#topics)
     await this.#changes.join()
   }
@@ -114,7 +114,7 @@ export class Forwarders implements Component {
   }
 
   #onTopicsChanged(): void {
-    this.#context.shared.router.invalidate()
+    this.#context.shared.messaging.router.invalidate()
     void this.#changes.join()
   }
 

@@ -29,7 +29,7 @@ export class ExclusiveQueues implements TopologyListener {
   }
 
   register(connection: ConnectionId): ExclusiveOwner {
-    const { node, bootEpoch } = this.#context.shared.identity()
+    const { node, bootEpoch } = this.#context.shared.network.identity()
     this.#connections.add(connection)
     return { node, bootEpoch, connection }
   }
@@ -41,13 +41,13 @@ export class ExclusiveQueues implements TopologyListener {
   }
 
   isLocal({ owner }: Queue): boolean {
-    return owner?.node === this.#context.shared.identity().node
+    return owner?.node === this.#context.shared.network.identity().node
   }
 
   mayAccess(queue: Queue, connection: ConnectionId | undefined): boolean {
     const { owner } = queue
     if (owner === undefined || connection === undefined) return true
-    return this.isLocal(queue) && owner.bootEpoch === this.#context.shared.identity().bootEpoch && owner.connection === connection
+    return this.isLocal(queue) && owner.bootEpoch === this.#context.shared.network.identity().bootEpoch && owner.connection === connection
   }
 
   /** Whether the queue is exclusive to a connection that is known to have ended. */
@@ -55,7 +55,7 @@ export class ExclusiveQueues implements TopologyListener {
     const { owner } = queue
     if (owner === undefined) return false
     const { shared, cluster } = this.#context
-    const { bootEpoch } = shared.identity()
+    const { bootEpoch } = shared.network.identity()
     const isLocal = this.isLocal(queue)
     if (isLocal && owner.bootEpoch === bootEpoch) return !this.#connections.has(owner.connection)
     return cluster === undefined || cluster.liveness.isFenced(owner) || (isLocal && owner.bootEpoch < bootEpoch)

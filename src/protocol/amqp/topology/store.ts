@@ -102,7 +102,7 @@ export class TopologyStore {
     const limit = TOPOLOGY_LIMITS[kind]
     if (this.catalog.counts[kind] >= limit)
       throw new AmqpError('PRECONDITION_FAILED', `cannot declare ${kind}: ${kind} limit in cluster (${limit}) is reached`)
-    if (!this.#context.shared.heapRoom.take(OBJECT_BYTES))
+    if (!this.#context.shared.network.heapBudget.take(OBJECT_BYTES))
       throw new AmqpError('PRECONDITION_FAILED', `cannot declare ${kind}: the broker is low on memory`)
   }
 

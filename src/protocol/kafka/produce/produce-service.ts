@@ -76,7 +76,7 @@ interface TopicEntries {
 }
 
 interface Connection {
-  readonly guard: SequenceGuard
+  readonly sequences: SequenceGuard
   /** Requests with batches still to append. */
   unappended: number
   /** Resolves when all requests so far are appended. */
@@ -217,7 +217,7 @@ export class ProduceService {
       }
       const checking = entry.refusal ?? this.#check(entry, call)
       const checked = checking instanceof Promise ? await checking : checking
-      const isInOrder = connection.guard.admits(entry.name, entry.index, producerSequenceOf(entry.batch))
+      const isInOrder = connection.sequences.admits(entry.name, entry.index, producerSequenceOf(entry.batch))
       const refusal = entry.refusal ?? (isInOrder ? this.#append(entry, checked, call.caller, settle) : EARLIER_BATCH_MISSING)
       if (refusal === undefined) continue
       this.#refuse(entry, refusal, call.caller)
@@ -286,16 +286,17 @@ export class ProduceService {
 
   #refuse(entry: Entry, reason: BatchRefusal, caller: Caller): void {
     const { name, index, batch } = entry
-    const { guard } = this.#connectionOf(caller)
+    const { sequences } = this.#connectionOf(caller)
     // OUT_OF_ORDER_SEQUENCE_NUMBER is fatal to librdkafka if it considers the previous batch possibly persisted (D-870).
-    const refusal = reason === OUT_OF_ORDER && guard.followsRefusal(name, index, producerSequenceOf(batch)) ? EARLIER_BATCH_MISSING : reason
+    const refusal =
+      reason === OUT_OF_ORDER && sequences.followsRefusal(name, index, producerSequenceOf(batch)) ? EARLIER_BATCH_MISSING : reason
     const recordErrors = refusal.invalidRecords.map((culprit, at) => ({ index: culprit, message: at === 0 ? refusal.message : null }))
     entry.result = { index, error: refusal.error, message: refusal.message, recordErrors }
     this.#refused.add(1)
     // Authorization failures are already logged.
     if (refusal !== NOT_ALLOWED)
       caller.refused(`a batch of a Kafka producer was refused: ${refusal.why}`, { topic: name, partition: index })
-    if (PERMANENT.has(refusal) || guard.noteMissing(name, index, producerSequenceOf(batch))) return
+    if (PERMANENT.has(refusal) || sequences.noteMissing(name, index, producerSequenceOf(batch))) return
     caller.close('too many of its batches were refused')
   }
 
@@ -312,7 +313,7 @@ export class ProduceService {
   #connectionOf(caller: Caller): Connection {
     let connection = this.#connections.get(caller)
     if (connection === undefined) {
-      connection = { guard: new SequenceGuard(), unappended: 0, last: undefined, added: undefined }
+      connection = { sequences: new SequenceGuard(), unappended: 0, last: undefined, added: undefined }
       this.#connections.set(caller, connection)
     }
     return connection

@@ -33,12 +33,13 @@ const READ_ONLY = new Refusal(KAFKA_ERROR.policyViolation, 'This is an ACL rule:
 export function aclServices(context: KafkaContext): readonly Service[] {
   const {
     ports: { clock },
-    shared: { security, managedSecurity },
+    shared,
+    managedSecurity,
     config,
   } = context
   const sources = {
     clock,
-    rules: () => security.rules,
+    rules: () => shared.scopes.security.rules,
     bindings: managedSecurity.bindings,
     clusterAdmins: () => config().kafka.clusterAdmins,
   }
@@ -100,13 +101,13 @@ async function find({ clock, rules, bindings }: AclSources, filters: readonly Ac
 
 /** Resolves once this node enforces the changes. */
 async function commit(
-  { shared, ports }: KafkaContext,
+  { managedSecurity, ports }: KafkaContext,
   caller: Caller,
   logLine: string,
   changes: readonly (TableChange<AclBinding> | Refusal)[],
 ) {
-  const outcomes = await updateTable(shared.managedSecurity.bindings, changes)
-  await shared.managedSecurity.applyNow()
+  const outcomes = await updateTable(managedSecurity.bindings, changes)
+  await managedSecurity.applyNow()
   const count = outcomes.filter((outcome) => outcome === undefined).length
   if (count > 0) ports.logger.log('info', logLine, { count, by: caller.userName, address: caller.address })
   return outcomes

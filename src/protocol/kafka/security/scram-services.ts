@@ -83,10 +83,10 @@ export function scramServices(context: KafkaContext): readonly Service[] {
 async function describe(context: KafkaContext, wanted: readonly { readonly name: string }[]) {
   const {
     ports: { clock },
-    shared,
+    managedSecurity,
     config,
   } = context
-  const users = new Map([...shared.managedSecurity.users.entries, ...(await usersOfFile(context))])
+  const users = new Map([...managedSecurity.users.entries, ...(await usersOfFile(context))])
   const ofPlainPassword = Object.values(MECHANISM).map((mechanism) => ({ mechanism, iterations: config().security.scramIterations }))
   const named = groupBy(wanted, ({ name }) => name)
   const results = await mapInTurns(clock, named.size === 0 ? users.keys() : named.keys(), (name) => {
@@ -119,18 +119,18 @@ async function alterUsers(context: KafkaContext, caller: Caller, byUser: Readonl
     ),
   )
   // Applying a change to the caller's own user disconnects it, so that is left to the table's watch, which fires after the response.
-  if (![...byUser.keys()].some((name) => userNameOf(name) === caller.userName)) await context.shared.managedSecurity.applyNow()
+  if (![...byUser.keys()].some((name) => userNameOf(name) === caller.userName)) await context.managedSecurity.applyNow()
   return outcomes
 }
 
 /** Applies all alterations of one user, or none. A user without credentials is deleted. */
 async function alterUser(
-  { ports, shared }: KafkaContext,
+  { ports, shared, managedSecurity }: KafkaContext,
   caller: Caller,
   userName: string,
   alterations: readonly Alteration[],
 ): Promise<Refusal | undefined> {
-  const { managedSecurity, security } = shared
+  const { security } = shared.scopes
   const { users } = managedSecurity
   if (saslprep(userName) === undefined || readUser({ userName, password: 'unused' }).kind === 'refused')
     return unacceptable('The user name is empty, too long, or has characters that SCRAM prohibits.')

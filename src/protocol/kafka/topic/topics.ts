@@ -44,7 +44,7 @@ export class Topics implements KafkaTopics, Component {
     const { ports, shared, partitions, tables, config } = context
     this.#context = context
     this.#table = new TopicTable(tables)
-    this.#orphans = new OrphanLogs(ports.logger, this.#table, () => shared.store.logs(), partitions)
+    this.#orphans = new OrphanLogs(ports.logger, this.#table, () => shared.messaging.store.logs(), partitions)
     this.#sweeps = new PeriodicTask(ports.clock, SWEEP_PAUSE_MS, () => this.#orphans.sweep())
     this.changes = new TopicChanges(ports, config, this.#table, {
       isView: (name) => this.#views.has(name),
@@ -124,7 +124,7 @@ export class Topics implements KafkaTopics, Component {
   }
 
   #logsOf({ id, stripes }: View): readonly (LogId | undefined)[] {
-    const among = this.#context.shared.store.logs()
+    const among = this.#context.shared.messaging.store.logs()
     if (among !== this.#viewLogs.among) this.#viewLogs = { among, byView: new Map() }
     const logs = this.#viewLogs.byView.get(id) ?? logsOf(stripes, among)
     this.#viewLogs.byView.set(id, logs)
@@ -133,7 +133,7 @@ export class Topics implements KafkaTopics, Component {
 
   #storeViews(): void {
     const filters = this.#context.config().kafka.topic.map(({ filter }) => filter)
-    this.#context.shared.router.forceDurable('kafka views', filters)
+    this.#context.shared.messaging.router.forceDurable('kafka views', filters)
   }
 
   #refresh(names: Iterable<string>): void {

@@ -33,7 +33,7 @@ export function checkConnect(context: MqttContext, address: string, packet: Conn
   if (!context.scopes.screen(PROTOCOL_NAME, { clientId, userName, address })) return refuseFlapping(context, address, packet)
   if (context.membership?.canOpenSessions === false) return REASON.serverUnavailable
   if (context.fullDisk.refuses()) return REASON.serverUnavailable
-  if (!context.heapRoom.take(CLIENT_BYTES)) return refuseForHeap(context, address, packet)
+  if (!context.heapBudget.take(CLIENT_BYTES)) return refuseForHeap(context, address, packet)
   if (Buffer.byteLength(packet.clientId) > config.clientIdBytesMax) return REASON.clientIdentifierNotValid
   // A persistent session needs a client id (3.1.1 [MQTT-3.1.3-8]); in 3.1 every session does.
   if (packet.clientId === '' && (packet.version === 3 || (packet.version === 4 && !packet.cleanStart)))

@@ -44,9 +44,9 @@ const SUBSCRIPTION_BYTES = 2_048
 
 /** Whether the node has reached its subscription or heap limit. Otherwise reserves heap for one more. */
 export function isNodeFull({ context, access }: SessionCore, filter: string): boolean {
-  const { table, shares, config, metrics, heapRoom, refusals } = context
+  const { table, shares, config, metrics, heapBudget, refusals } = context
   const isFull = table.size + shares.memberCount >= config.subscriptionsTotalMax
-  if (!isFull && heapRoom.take(Math.max(SUBSCRIPTION_BYTES, filter.length + LEVEL_BYTES * countLevels(filter)))) return false
+  if (!isFull && heapBudget.take(Math.max(SUBSCRIPTION_BYTES, filter.length + LEVEL_BYTES * countLevels(filter)))) return false
   metrics.limits[isFull ? 'subscriptions_total' : 'heap'].add(1)
   const reason = isFull
     ? 'the node has as many as it may have (mqtt.subscriptions_total_max)'

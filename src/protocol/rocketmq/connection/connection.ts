@@ -94,7 +94,7 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
     for (const call of this.#calls) call.close()
     this.#retireLogins()
     this.#deps.pool.unregister(this)
-    this.#deps.shared.connections.remove(this)
+    this.#deps.shared.network.connections.remove(this)
     this.#onClosed?.()
   }
 
@@ -166,7 +166,7 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
       heldBytes += bytes
     }
     const trace: OpenCall['trace'] = (direction, body) => {
-      const sink = this.#deps.shared.traces.sinkFor(PROTOCOL_NAME, this.#channel, caller?.clientId)
+      const sink = this.#deps.shared.observers.traces.sinkFor(PROTOCOL_NAME, this.#channel, caller?.clientId)
       if (sink !== undefined) for (const packet of summarize(method, body as object)) sink(direction, packet)
       return body
     }
@@ -232,6 +232,6 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
   }
 
   #logRefusal(what: string, fields: Readonly<Record<string, string | number | undefined>>, clientId = this.clientId): void {
-    this.#deps.shared.refusals.refused({ clientId, address: hostOf(this.#channel.remote) }, what, fields)
+    this.#deps.shared.observers.refusals.refused({ clientId, address: hostOf(this.#channel.remote) }, what, fields)
   }
 }

@@ -50,7 +50,7 @@ export class GroupStore implements Component {
   /** From now on, this node stores all messages of subscribed topics, whatever their QoS. */
   start(): Promise<void> {
     return this.#table.watch(() =>
-      this.#context.shared.router.forceDurable(this.name, [...new Set(this.subscriptions().map(({ topic }) => topic.filter))]),
+      this.#context.shared.messaging.router.forceDurable(this.name, [...new Set(this.subscriptions().map(({ topic }) => topic.filter))]),
     )
   }
 

@@ -12,13 +12,14 @@ const RECALL_HANDLE = /^(\d{1,14})\.(\d{1,15})\.(.+)$/s
 
 /** Resolves with the recall handle once the message is durable. */
 export async function schedule(
-  { shared: { delayed }, config }: RocketmqContext,
+  { shared, config }: RocketmqContext,
   message: NewMessage,
   messageId: string,
   delayMs: number,
   { clientId, access: { principal, account } }: Caller,
 ): Promise<string> {
   if (delayMs > config().mqtt.delayedMax) throw new StatusError('ILLEGAL_DELIVERY_TIME', 'the delay exceeds mqtt.delayed_max')
+  const { delayed } = shared.messaging
   const delaySeconds = delayMs / 1000
   const limit = delayed.limitReached(delaySeconds)
   if (limit !== undefined) throw new StatusError('TOO_MANY_REQUESTS', `${limit} is reached`)
@@ -47,6 +48,6 @@ export async function recall({ shared, meta }: RocketmqContext, topic: string, h
   const properties = pending?.topic === topic ? decodeMessageProperties(pending.headers).userProperties : undefined
   const isMatch = properties?.some(([name, value]) => name === PROPERTY.id && value === messageId) === true
   // Once a message is due, another node may be publishing it.
-  if (isMatch && key.dueMs > meta.duties.clock.now() && (await shared.delayed.cancel(key))) return messageId
+  if (isMatch && key.dueMs > meta.duties.clock.now() && (await shared.messaging.delayed.cancel(key))) return messageId
   throw new StatusError('MESSAGE_NOT_FOUND', 'the message is already delivered or recalled')
 }

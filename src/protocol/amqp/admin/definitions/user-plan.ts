@@ -32,8 +32,8 @@ export class UserPlan {
 
   /** From the first user on, the cluster checks passwords. */
   get createsFirstUser(): boolean {
-    const { shared, config } = this.#deps
-    return this.#newUsers.size > 0 && shared.managedSecurity.users.entries.size === 0 && config().security.users.length === 0
+    const { managedSecurity, config } = this.#deps
+    return this.#newUsers.size > 0 && managedSecurity.users.entries.size === 0 && config().security.users.length === 0
   }
 
   async validate(): Promise<void> {
@@ -66,7 +66,7 @@ export class UserPlan {
   /** Stores deny rules, then allow rules, then users, so that an interrupted import leaves nobody with too much access. */
   async apply(allowAnonymous: boolean | undefined): Promise<void> {
     const { hashing, random } = this.#deps.ports
-    const managed = this.#deps.shared.managedSecurity
+    const managed = this.#deps.managedSecurity
     for (const permission of ['deny', 'allow', undefined]) {
       const rules = [...this.#changedRules].filter(([, rule]) => rule?.table['permission'] === permission)
       await inBatches(rules, ([name, rule]) => (rule === undefined ? managed.rules.remove(name) : managed.rules.put(name, rule)))
@@ -98,7 +98,7 @@ export class UserPlan {
   }
 
   async #hasOtherPassword(name: string, user: Entry<'users'>): Promise<boolean> {
-    const existing = this.#deps.shared.managedSecurity.users.entries.get(name)
+    const existing = this.#deps.managedSecurity.users.entries.get(name)
     if (existing === undefined || existing.passwordHash === hashOf(user)) return false
     const stored = parseStoredPassword(existing.passwordHash ?? '')
     return !(stored && user.password && (await verifyPassword(this.#deps.ports.hashing, Buffer.from(user.password), stored)))
@@ -106,7 +106,7 @@ export class UserPlan {
 
   #addUser(name: string, user: Entry<'users'>): void {
     const subject = `user '${name}'`
-    if (this.#deps.shared.managedSecurity.users.entries.has(name)) this.#report.counts.users.existing++
+    if (this.#deps.managedSecurity.users.entries.has(name)) this.#report.counts.users.existing++
     else if (hashOf(user) !== undefined || user.password) {
       this.#newUsers.set(name, user)
       this.#report.counts.users.new++
@@ -126,7 +126,7 @@ export class UserPlan {
       const name = `${RULE_PREFIX}${user.replace(/[^\w.-]/g, '_').slice(0, 64)}-${hash}-${kind}`
       const table = tables.get(kind)
       const rule = table && { order: RULE_ORDER + offset, table }
-      const stored = this.#deps.shared.managedSecurity.rules.entries.get(name)
+      const stored = this.#deps.managedSecurity.rules.entries.get(name)
       if (JSON.stringify(stored) === JSON.stringify(rule)) continue
       this.#changedRules.set(name, rule)
       if (stored !== undefined) this.#report.warn(`user '${user}'`, 'the rules of an earlier import are replaced')
@@ -145,9 +145,9 @@ export class UserPlan {
   }
 
   #warnOfOtherRules(): void {
-    const { shared, config } = this.#deps
+    const { managedSecurity, config } = this.#deps
     const hasOthers =
-      config().security.acl.length > 0 || [...shared.managedSecurity.rules.entries.keys()].some((name) => !name.startsWith(RULE_PREFIX))
+      config().security.acl.length > 0 || [...managedSecurity.rules.entries.keys()].some((name) => !name.startsWith(RULE_PREFIX))
     if (hasOthers && this.#changedRules.size > 0)
       this.#report.warn('existing ACL rules', `only those with an order below ${RULE_ORDER} apply to the imported users`)
   }

@@ -88,7 +88,7 @@ export async function topologyNodes(real?: Pick<Ports, 'clock' | 'logger'> & { r
       meta: { tables: new KvTables(kv, clock, SILENT) },
       engine: { queues: real?.queues ?? queues },
       nodes: { self: node, share: () => undefined },
-      shared: { identity: () => ({ node, bootEpoch }), heapRoom: { take: () => true } },
+      shared: { network: { identity: () => ({ node, bootEpoch }), heapBudget: { take: () => true } } },
     } as unknown as AmqpContext
     const topology = new Topology(context)
     const router = new Router(context, topology)
