@@ -95,6 +95,7 @@ export class Broker implements Component {
     // Delayed messages that are already due are authorized against these users and rules.
     await this.#managedSecurity.start()
     await this.#managedSecurity.applyNow()
+    this.shared.scopes.deferredPermissions.start()
     await meta.duties.start()
     await delayed.start()
     await shares.start(identity())

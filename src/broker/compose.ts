@@ -33,6 +33,7 @@ import { FlushQueue } from './network/flush-queue.ts'
 import type { OutputBudget } from './network/output-budget.ts'
 import { SchemaGuards } from './schema/schema-guards.ts'
 import { SchemaRegistry } from './schema/schema-registry.ts'
+import { DeferredPermissions } from './security/deferred-permissions.ts'
 import { Security, securitySettings } from './security/security.ts'
 import { AllClients } from './service/all-clients.ts'
 import { AllTraffic } from './service/all-traffic.ts'
@@ -143,7 +144,8 @@ export function composeShared(
   const { logger, sessionCounts, producerSequences } = state
   const config = currentConfig()
   const refusals = new RefusalLog(clock, logger)
-  const security = new Security(ports, createSecurityMetrics(ports.metrics), securitySettings(config), refusals)
+  const security = new Security(ports, createSecurityMetrics(ports.metrics), securitySettings(config))
+  const deferredPermissions = new DeferredPermissions(security, refusals, nodes, config.roles.includes('broker'))
   const gauges = gaugesOf(
     sessionCounts,
     () => messaging,
@@ -164,7 +166,7 @@ export function composeShared(
       isOn: (kind) => operation.events.isOn(kind),
       tell: (kind, clientId, fields) => operation.events.emit(kind, clientId, fields),
     },
-    mayPublishDelayed: (message) => security.mayPublishLater('delayed', message),
+    mayPublishDelayed: (message) => deferredPermissions.mayPublish('delayed', message),
     submitDelayed: (message, owner, tag) => scopes.deferred.submit(message, owner, tag),
     guardOf: guards.guardOf,
     flush: () => network.flushQueue.flush(),
@@ -179,7 +181,7 @@ export function composeShared(
   const spans = operation.telemetry?.spans
   const [allTraffic, traces] = [new AllTraffic(nodes, publisher.traffic), new PacketTraces(clock)]
   const observers = { refusals, metrics, events, slowSubscriptions, systemTopics, systemValues, spans, allTraffic, traces }
-  const rules = { security, flapping, retainedQuota, alarms: { disk, memory }, backpressure: network.backpressure }
+  const rules = { security, deferredPermissions, flapping, retainedQuota, alarms: { disk, memory }, backpressure: network.backpressure }
   const reporting = { logger, refusals, spans, history: events.history, limits: metrics.limits, traffic: metrics.traffic }
   const scopes = new ClientScopes({ clock, router, publisher, deadlines: network.deadlines, ...rules, ...reporting }, config)
   return { shared: { scopes, messaging: { ...messaging, producerSequences }, network, observers }, operation, schemas, guards }

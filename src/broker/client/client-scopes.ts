@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Opens the scope of each authenticated client, and holds the scopes of the publishers that have no connection.
+
 import type { Config } from '#base/config/schema'
 import type { Logger } from '#base/port/logger'
 import { EntryPointTraffic, type ProtocolTraffic } from '../metric/protocol-traffic.ts'
 import type { Access } from '../security/access.ts'
 import type { Principal } from '../security/access-rule.ts'
 import type { Ban } from '../security/ban-list.ts'
+import type { DeferredPermissions } from '../security/deferred-permissions.ts'
 import type { Flapping } from '../security/flapping.ts'
 import type { Security } from '../security/security.ts'
 import { ClientScope, type ScopeClient, type ScopeDeps } from './client-scope.ts'
@@ -13,6 +15,7 @@ import { type EntryKind, EntryPoint } from './entry-point.ts'
 
 export interface ScopesDeps extends ScopeDeps {
   readonly logger: Logger
+  readonly deferredPermissions: Pick<DeferredPermissions, 'start' | 'mayPublish'>
   readonly flapping: Flapping
   readonly traffic: ProtocolTraffic
 }
@@ -33,6 +36,7 @@ export class ClientScopes {
   readonly connector: ClientScope
   /** For messages that were acknowledged earlier: will messages, delayed messages, committed half messages and dead letters. */
   readonly deferred: ClientScope
+  readonly deferredPermissions: ScopesDeps['deferredPermissions']
   readonly #deps: ScopesDeps
   readonly #entries = new Map<string, EntryPoint>()
   #config: Config
@@ -43,6 +47,7 @@ export class ClientScopes {
     this.#deps = deps
     this.#config = config
     this.security = deps.security
+    this.deferredPermissions = deps.deferredPermissions
     this.http = new ClientScope(deps, this.#entryOf('http', 'trusted'), NO_CLIENT)
     this.connector = new ClientScope(deps, this.#entryOf('connector', 'trusted'), NO_CLIENT)
     this.deferred = new ClientScope(deps, new EntryPoint('deferred', 'deferred', new EntryPointTraffic(), config), NO_CLIENT)

@@ -15,7 +15,6 @@ import type { ClientCertificate } from '#base/port/network'
 import type { Ports } from '#base/port/ports'
 import { userNameOf } from '#base/text/saslprep'
 import type { SessionUser, WillAuthor } from '#contract/record/session'
-import type { RefusalLog } from '../metric/refusal-log.ts'
 import type { SecurityMetrics } from '../metric/security-metrics.ts'
 import { Access } from './access.ts'
 import { AccessList, RuleSet, type SubscribeDecision } from './access-list.ts'
@@ -80,7 +79,6 @@ export class Security {
   readonly metrics: SecurityMetrics
   readonly #ports: Pick<Ports, 'clock' | 'random' | 'hashing' | 'authorizer'>
   readonly #logger: Logger
-  readonly #refusals: RefusalLog
   readonly #secret: Buffer
   readonly #throttle: LoginThrottle
   readonly #passwords: PasswordAuthenticator
@@ -91,10 +89,9 @@ export class Security {
   #users: UserTable
   #bans = new BanList([])
 
-  constructor(ports: SecurityPorts, metrics: SecurityMetrics, settings: SecuritySettings, refusals: RefusalLog) {
+  constructor(ports: SecurityPorts, metrics: SecurityMetrics, settings: SecuritySettings) {
     this.metrics = metrics
     this.#ports = ports
-    this.#refusals = refusals
     this.#logger = ports.logger.scope('security')
     this.#secret = ports.random.bytes(SECRET_BYTES)
     this.#settings = settings
@@ -320,17 +317,13 @@ export class Security {
   }
 
   /** Whether a will message or delayed message may be published now. Its author must still exist and be authorized for the topic. */
-  mayPublishLater(kind: 'will' | 'delayed', { clientId, author, topic, qos, retain }: DeferredPublish): boolean {
+  mayPublishLater({ clientId, author, topic, qos, retain }: DeferredPublish): boolean {
     const { userName, source, address } = author ?? ANONYMOUS_AUTHOR
     const account = userName === undefined ? undefined : this.#currentAccount(userName, source, this.#certifiesAnywhere)
     const isKnown = userName === undefined ? this.#anonymousAnywhere : account !== undefined
     const isAllowedOn = ({ name: listener }: ListenerAdmission): boolean =>
       this.accessOf({ clientId, userName, address, listener }, account).mayPublish(topic, qos, retain)
-    if (isKnown && (isAllowedOn(DEFAULT_ADMISSION) || this.#settings.admissions.some(isAllowedOn))) return true
-    this.metrics.denied[kind].add(1)
-    const what = kind === 'will' ? 'a will' : 'a delayed message'
-    this.#refusals.refused({ clientId, address }, `${what} is dropped: its publisher is no longer authorised`, { user: userName, topic })
-    return false
+    return isKnown && (isAllowedOn(DEFAULT_ADMISSION) || this.#settings.admissions.some(isAllowedOn))
   }
 
   #statusOf({ revision }: Account, { origin, expiresAtMs }: ExternalAccount, admission: ListenerAdmission): AccountStatus {

@@ -44,7 +44,7 @@ export interface DelayedPublish extends DelayedMessage {
 type ScheduleOutcome = { readonly kind: 'scheduled'; readonly key: DelayedKey } | Exclude<AppendOutcome, { kind: 'appended' }>
 
 /** Whether the author is still authorized to publish the message. */
-export type DelayedPermission = (message: DelayedMessage) => boolean
+export type DelayedPermission = (message: DelayedMessage) => boolean | Promise<boolean>
 
 /** Placeholder log id for a message that is not in a log yet. */
 export const DELAYED_LOG: LogId = -1
@@ -234,8 +234,9 @@ export class DelayedMessages {
       return message === undefined ? [] : [{ key, message }]
     })
     // ACL rules do not cover internal topics: their protocol has authorized the message.
-    const allowed = messages.filter(({ message }) => isInternalTopic(message.topic) || this.#mayPublish(message))
-    if (allowed.length < messages.length) await this.#drop(messages.filter((message) => !allowed.includes(message)))
+    const verdicts = await Promise.all(messages.map(({ message }) => isInternalTopic(message.topic) || this.#mayPublish(message)))
+    const allowed = messages.filter((_, at) => verdicts[at])
+    if (allowed.length < messages.length) await this.#drop(messages.filter((_, at) => !verdicts[at]))
     const atMostOnce = allowed.filter(({ message }) => message.qos === 0)
     const exactlyOnce = allowed.filter(({ message }) => message.qos > 0)
     const taken = atMostOnce.length === 0 ? [] : await this.#meta.take(atMostOnce.map(({ key }) => key))

@@ -86,7 +86,7 @@ function createContext({ ports, meta, shared, cluster, config }: BrokerServices,
   const { topicLevelsMax } = settings
   const sessions = new SessionRegistry()
   const wills = new WillPublisher(scopes.deferred, producerSequences, durableLogs, meta, clock, ({ clientId }, will) =>
-    security.mayPublishLater('will', { ...will, clientId }),
+    scopes.deferredPermissions.mayPublish('will', { ...will, clientId }),
   )
   // A session's sequences outlive the session while one of its delayed messages is being published.
   const sequences = { forget: (uids: readonly number[]) => delayed.forget(uids, () => producerSequences.forget(uids)) }

@@ -27,6 +27,7 @@ export const QUERY_SERVICES = Object.freeze([
   'placement',
   'latency',
   'deliveryClues',
+  'deferredPermissions',
   'topics',
   'connectors',
   'amqpTopology',

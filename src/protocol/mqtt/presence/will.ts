@@ -11,7 +11,7 @@ import { type Session, type SessionKey, type Will, willSequenceOf } from '#contr
 import type { LogSet, Shard, ShardStore } from '#messaging'
 
 /** Checks the ACL again when a will message is published. */
-export type WillPermission = (session: SessionKey, will: Will) => boolean
+export type WillPermission = (session: SessionKey, will: Will) => boolean | Promise<boolean>
 
 export class WillPublisher {
   readonly #scope: Pick<ClientScope, 'target' | 'submit'>
@@ -39,7 +39,7 @@ export class WillPublisher {
 
   /** Publishes and removes the will message stored in `session`. Resolves when both are committed. */
   async publishHeld(session: Session, will: Will): Promise<void> {
-    if (!this.#mayFire(session, will)) await this.#take(session)
+    if (!(await this.#mayFire(session, will))) await this.#take(session)
     else if (this.#isDurable(this.#scope.target(will.topic), will)) {
       const log = await this.#append(session, will)
       if (await this.#take(session)) await this.#release(session, log)
@@ -53,7 +53,7 @@ export class WillPublisher {
    * too.
    */
   async publishTaken(session: Session, will: Will): Promise<void> {
-    if (!this.#mayFire(session, will)) return
+    if (!(await this.#mayFire(session, will))) return
     await this.#release(session, await this.#append(session, will))
   }
 

@@ -37,7 +37,7 @@ export function scopeRig(
   const logger = { log: (_level: string, line: string) => void lines.push(line), scope: () => logger }
   const refusals = new RefusalLog(clock, logger)
   const ports = { clock, logger, random: new CryptoRandom(), hashing: new NodeHashing(16), files: NO_FILES, sources: new NodeSources() }
-  const security = new Security(ports, createSecurityMetrics(metrics), securitySettings(config), refusals)
+  const security = new Security(ports, createSecurityMetrics(metrics), securitySettings(config))
   const guardOf: GuardOf = (schema, onInvalid) => ({
     onInvalid,
     validate: (_topic, _retain, bytes, start, end) => (bytes.toString('utf8', start, end).startsWith('bad') ? 'it is bad' : undefined),
@@ -65,6 +65,7 @@ export function scopeRig(
     deadlines: new DeadlineWheel(clock),
     flapping: new Flapping(clock, config.security.flapping),
     traffic: new ProtocolTraffic(metrics),
+    deferredPermissions: { start: () => {}, mayPublish: async () => true },
     spans: undefined,
   }
   const scopes = new ClientScopes(deps, config)

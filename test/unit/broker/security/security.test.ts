@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DEFAULT_ADMISSION } from '#base/config/listener'
@@ -8,10 +9,11 @@ import { ERROR_CODES } from '#base/error-code'
 import { formatStoredPassword, hashWithScrypt } from '#base/password'
 import type { Hashing } from '#base/port/hashing'
 import type { LogFields } from '#base/port/logger'
+import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { CryptoRandom, NodeClock, NodeHashing } from '#runtime'
-import { RefusalLog } from '../../../../src/broker/metric/refusal-log.ts'
 import type { Authenticator } from '../../../../src/broker/security/authenticator.ts'
 import { AuthenticatorChain } from '../../../../src/broker/security/authenticator-chain.ts'
+import { DeferredPermissions } from '../../../../src/broker/security/deferred-permissions.ts'
 import { FailureLog } from '../../../../src/broker/security/failure-log.ts'
 import { Security, type SecuritySettings, securitySettings } from '../../../../src/broker/security/security.ts'
 import { NO_FILES } from '../../../sim/port/no-files.ts'
@@ -68,7 +70,6 @@ function newSecurity(given: Readonly<Record<string, unknown>>, hashing: Hashing 
     { clock, random: new CryptoRandom(), hashing, logger, files: NO_FILES, sources: NO_SOURCES },
     metrics,
     settingsOf(given),
-    new RefusalLog(clock, logger),
   )
   const login = async (userName: string, password: string): Promise<string> =>
     (await security.login(credentialsOf(userName, password), DEFAULT_ADMISSION)).kind
@@ -240,12 +241,14 @@ test('Q22 a will message is published only if its author still exists and has pe
     acl_default: 'deny',
   })
   const author = { userName: 'ann', source: 'users' as const, address: ADDRESS }
-  assert.equal(security.mayPublishLater('will', { clientId: 'c', ...will, author }), true)
-  assert.equal(security.mayPublishLater('will', { clientId: 'c', ...will, topic: 'wills/bob', author }), false)
-  assert.equal(security.mayPublishLater('will', { clientId: 'c', ...will, author: { ...author, userName: 'bob' } }), false)
-  assert.equal(security.mayPublishLater('will', { clientId: 'c', ...will }), false)
+  const nodes = { share: () => undefined } as unknown as ClusterQueries
+  const deferred = new DeferredPermissions(security, { refused: () => {} }, nodes, true)
+  assert.equal(await deferred.mayPublish('will', { clientId: 'c', ...will, author }), true)
+  assert.equal(await deferred.mayPublish('will', { clientId: 'c', ...will, topic: 'wills/bob', author }), false)
+  assert.equal(await deferred.mayPublish('will', { clientId: 'c', ...will, author: { ...author, userName: 'bob' } }), false)
+  assert.equal(await deferred.mayPublish('will', { clientId: 'c', ...will }), false)
   await security.reload(settingsOf({ users: [ANN], acl_default: 'deny' }))
-  assert.equal(security.mayPublishLater('will', { clientId: 'c', ...will, author }), false)
+  assert.equal(await deferred.mayPublish('will', { clientId: 'c', ...will, author }), false)
   assert.equal(counts.get('will'), 4)
 })
 

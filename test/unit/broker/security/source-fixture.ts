@@ -6,7 +6,6 @@ import { DEFAULT_ADMISSION } from '#base/config/listener'
 import { loadConfig } from '#base/config/load'
 import type { LogFields } from '#base/port/logger'
 import { CryptoRandom, NodeClock, NodeFileReader, NodeHashing, NodeSources, PrometheusMetrics } from '#runtime'
-import { RefusalLog } from '../../../../src/broker/metric/refusal-log.ts'
 import { createSecurityMetrics } from '../../../../src/broker/metric/security-metrics.ts'
 import { Security, securitySettings } from '../../../../src/broker/security/security.ts'
 
@@ -42,7 +41,7 @@ export function newSecurity(context: TestContext, authentication: Json, security
     sources: new NodeSources(),
   }
   const metrics = createSecurityMetrics(new PrometheusMetrics())
-  const guard = new Security(ports, metrics, settingsOf({ authentication, security }), new RefusalLog(clock, logger))
+  const guard = new Security(ports, metrics, settingsOf({ authentication, security }))
   context.after(() => guard.close())
   const login = (password: string, userName = 'ann') =>
     guard.login({ userName, password: Buffer.from(password), clientId: 'c', address: '192.0.2.1' }, DEFAULT_ADMISSION)
