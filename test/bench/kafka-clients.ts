@@ -34,7 +34,7 @@ const NODE_PROGRAM = fileURLToPath(new URL('kafka/steady-program.js', import.met
 /** Pauses are measured no finer than this. */
 const ROUND_MS = 500
 /** Longer than any client's session timeout. */
-const PATIENCE_MS = 90_000
+const WAIT_MS_MAX = 90_000
 /** The time for members to notice a rebalance or a restarted node. */
 const SETTLE_MS = 6_000
 
@@ -74,7 +74,7 @@ async function withAdmin<Result>(bootstrap: string, work: (admin: Admin) => Prom
 /** A client that fails or times out is reported and then skipped. */
 async function withEach(running: Map<string, Trial>, step: string, work: (trial: Trial) => Promise<string>): Promise<void> {
   const late = async (): Promise<never> => {
-    await sleep(PATIENCE_MS, undefined, { ref: false })
+    await sleep(WAIT_MS_MAX, undefined, { ref: false })
     throw new Error('it does not go on')
   }
   const outcomes = [...running].map(async ([name, trial]) => {

@@ -17,7 +17,7 @@ import { ServerProcess } from '../../cluster/server-process.ts'
 const PAUSE_MS = 20
 const REPORT_MS = 60_000
 /** The time allowed for in-flight messages after the last restart. */
-const PATIENCE_MS = 300_000
+const WAIT_MS_MAX = 300_000
 /** Messages published to each broker after the last restart, which must arrive exactly once. */
 const QUIET_MESSAGES = 500
 
@@ -130,17 +130,17 @@ async function report(traffic: BridgeTraffic, isOver: () => boolean): Promise<vo
 }
 
 async function evaluate(traffic: BridgeTraffic, restarts: number): Promise<readonly string[]> {
-  await traffic.arrived(PATIENCE_MS)
-  const restless = traffic.figures()
+  await traffic.arrived(WAIT_MS_MAX)
+  const afterRestarts = traffic.figures()
   await traffic.publish(QUIET_MESSAGES)
-  await traffic.arrived(PATIENCE_MS)
+  await traffic.arrived(WAIT_MS_MAX)
   // A looping message would arrive again.
   await pause(2_000)
   const problems = (await traffic.differences()).map((difference) => `retained values differ: ${difference}`)
   write(`\n${restarts} restarts`)
   write('broker      published   missing  invented  repeated  repeated without restarts')
   for (const [name, { published, missing, invented, repeated }] of traffic.figures()) {
-    const looped = repeated - (restless.get(name)?.repeated ?? 0)
+    const looped = repeated - (afterRestarts.get(name)?.repeated ?? 0)
     const cells = [published, missing, invented, repeated, looped].map((cell) => String(cell).padStart(10))
     write(`${name.padEnd(11)}${cells.join('')}`)
     if (missing > 0) problems.push(`${missing} messages are missing at ${name}`)

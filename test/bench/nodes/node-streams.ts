@@ -86,10 +86,10 @@ class Caller implements DuplexListener {
 
   /** Writes a few frames in each turn, as a loaded node does, and respects backpressure. */
   async write(frame: Buffer, perTurn: number): Promise<void> {
-    let isHeldUp = false
-    for (let count = 0; count < perTurn; count++) isHeldUp = this.stream?.write(frame) === false
+    let isBlocked = false
+    for (let count = 0; count < perTurn; count++) isBlocked = this.stream?.write(frame) === false
     await new Promise<void>((resolve) => {
-      if (isHeldUp) this.#drained = resolve
+      if (isBlocked) this.#drained = resolve
       else setImmediate(resolve)
     })
   }

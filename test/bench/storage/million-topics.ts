@@ -22,7 +22,7 @@ export interface TopicFigures {
   readonly restartedResidentBytes: number
   /** The time from CONNECT to the single missed message of an exact filter. */
   readonly exactMs: number
-  /** From CONNECT to the last message of `a/+/c7`. */
+  /** The time from CONNECT to the last message of `a/+/c7`. */
   readonly selectiveMs: number
   readonly selectiveCount: number
   /** From CONNECT (or SUBSCRIBE, for retained messages) to the last of all messages. */

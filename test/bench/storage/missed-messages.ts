@@ -19,7 +19,7 @@ export interface MissedLoad {
 
 export interface MissedFigures {
   readonly others: number
-  /** From CONNECT to the last of the six messages. */
+  /** The time from CONNECT to the last of the six messages. */
   readonly reconnectMs: number
   /** The same time for another session, right after a node restart. */
   readonly restartedMs: number

@@ -147,8 +147,8 @@ async function main([minutes = '10', mib = '1024', perSecond = '10000', ...setti
   const disk = new ImageDisk(Number(mib))
   const load = await SmallDiskLoad.start(disk, settings)
   try {
-    const away = Array.from({ length: OFFLINE_SESSIONS }, (_, at) => `away-${at}`)
-    for (const clientId of away) {
+    const offline = Array.from({ length: OFFLINE_SESSIONS }, (_, at) => `away-${at}`)
+    for (const clientId of offline) {
       const client = await LoadClient.connect(load.server.port, clientId, { clean: false })
       await client.subscribe('owed/#', 1)
       await client.disconnect()
@@ -182,7 +182,7 @@ async function main([minutes = '10', mib = '1024', perSecond = '10000', ...setti
     load.stopLoad()
     await Promise.all(working)
     const missed: number[] = []
-    for (const clientId of away) {
+    for (const clientId of offline) {
       const client = await LoadClient.connect(load.server.port, clientId, { clean: false })
       let before = 0
       for (let silentMs = 0; silentMs < SILENCE_MS && client.received < load.owed; silentMs += 100) {

@@ -17,14 +17,14 @@ interface ClientLoad {
   readonly isTls: boolean
 }
 
-function idleRow(name: string, crowd: ClientLoad): Row {
+function idleRow(name: string, load: ClientLoad): Row {
   const measure = async (contenders: Contenders): Promise<Readings> => {
-    const authority = crowd.isTls ? new Authority(contenders.newDirectory()) : undefined
+    const authority = load.isTls ? new Authority(contenders.newDirectory()) : undefined
     const options = authority === undefined ? {} : { tls: authority.issue('broker') }
     const readings: Readings = new Map()
     for (const broker of ['RobustMQ', 'other build', 'Mosquitto', 'bare Node.js'] as const) {
       const contender = await contenders.start(broker, options)
-      if (contender !== undefined) readings.set(broker, await holdIdle(contender, crowd, authority && readFileSync(authority.cert)))
+      if (contender !== undefined) readings.set(broker, await holdIdle(contender, load, authority && readFileSync(authority.cert)))
     }
     return readings
   }

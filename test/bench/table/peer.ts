@@ -201,5 +201,5 @@ export async function gather<T>(count: number, make: (index: number) => Promise<
   return made
 }
 
-/** For clients that neither publish nor receive. */
+/** Counters for clients that neither publish nor receive. */
 export const idleTally = (): Tally => ({ sent: 0, received: 0, timesMs: undefined, onProgress: () => {} })

@@ -23,7 +23,7 @@ let api: ConnectorApi
 before(async () => {
   node = await startAmqpNode(scope, { settings: [`admin.password=${PASSWORD}`] })
   api = await ConnectorApi.login(node.process.httpPort)
-  // As a Windows editor saves it, and larger than an ordinary request may be.
+  // The file is saved as a Windows editor would, and exceeds the ordinary request size limit.
   writeFileSync(file, `\ufeff${EXPORT.replaceAll('},{', '},\r\n{')}${'\r\n'.repeat(1_000_000)}`)
 })
 

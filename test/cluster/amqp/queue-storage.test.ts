@@ -252,7 +252,7 @@ test('a full disk blocks publishers until consumers have freed it', OPTIONS, asy
   await fillAndDrain(node, () => /publishers to queues are blocked/.test(node.process.stderr))
   await untilReclaimed([disk.directory])
 
-  await context.test('also when another program has taken all space', async () => {
+  await context.test('the same holds when another program has filled the disk', async () => {
     await publish(await channelAt(node), 'backlog', range(0, 1000))
     disk.fill()
     await assertContents(node, 'backlog', range(0, 1000))

@@ -241,7 +241,7 @@ test("an EMQX user copies more retained messages than the source's queue holds, 
   const { contentType, userProperties, messageExpiryInterval = 0 } = binary?.properties ?? {}
   assert.deepEqual([contentType, userProperties?.['unit'], messageExpiryInterval > 3000], ['a/b', '°C', true])
 
-  // A listing that is shorter than Mosquitto's own count is not taken for complete.
+  // Receiving fewer retained messages than Mosquitto reports must not count as a complete copy.
   await client.publishAsync('$unlisted/a', 'x', { retain: true, qos: 1 })
   const short = await runImport(1, 'retained', `127.0.0.1:${source.port}`, `mqtt://ann:secret@127.0.0.1:${port}`)
   assert.match(short.stderr, /nothing was copied, because the source counts 1503 /)

@@ -12,7 +12,7 @@ import { Mosquitto, withoutMosquitto } from './mosquitto.ts'
 
 /** Messages per side in each phase of the test. */
 const MESSAGES = 1_000
-const PATIENCE_MS = 120_000
+const WAIT_MS_MAX = 120_000
 
 test('a two-way bridge neither loses nor loops messages while Mosquitto restarts and the node is killed', {
   skip: withoutMosquitto,
@@ -35,7 +35,7 @@ test('a two-way bridge neither loses nor loops messages while Mosquitto restarts
   context.after(() => traffic.close())
 
   await traffic.publish(MESSAGES)
-  assert.ok(await traffic.arrived(PATIENCE_MS), 'all messages arrive')
+  assert.ok(await traffic.arrived(WAIT_MS_MAX), 'all messages arrive')
   for (const [place, { repeated, invented }] of traffic.figures())
     assert.deepEqual({ repeated, invented }, { repeated: 0, invented: 0 }, `each message is seen once at ${place}`)
 
@@ -48,12 +48,12 @@ test('a two-way bridge neither loses nor loops messages while Mosquitto restarts
   await node.kill()
   node = await ServerProcess.start({ directory, settings, ports: { port, httpPort }, context })
   await second
-  assert.ok(await traffic.arrived(PATIENCE_MS), `messages are missing: ${JSON.stringify([...traffic.figures()])}`)
+  assert.ok(await traffic.arrived(WAIT_MS_MAX), `messages are missing: ${JSON.stringify([...traffic.figures()])}`)
   const before = traffic.figures()
   for (const [place, { invented }] of before) assert.equal(invented, 0, place)
 
   await traffic.publish(MESSAGES)
-  assert.ok(await traffic.arrived(PATIENCE_MS), 'all messages arrive after the restarts')
+  assert.ok(await traffic.arrived(WAIT_MS_MAX), 'all messages arrive after the restarts')
   for (const [place, { repeated }] of traffic.figures()) assert.equal(repeated, before.get(place)?.repeated, `no loop at ${place}`)
   assert.deepEqual(await traffic.differences(), [], 'retained values are equal')
   context.diagnostic(`copies beyond the first: ${[...before].map(([place, { repeated }]) => `${place} ${repeated}`).join(', ')}`)

@@ -65,11 +65,11 @@ async function collect(clients: readonly RawClient[], payloads: Set<string>, cou
 test("Q17 kill -9: a lost member's in-flight messages and the backlog go to the members that reconnect", async (context) => {
   const directory = temporaryDirectory(context)
   const first = await ServerProcess.start({ directory, context })
-  const keeper = await work(first.port, 'keeper', PERSISTENT, 1)
-  const passing = await work(first.port, 'passing', NON_PERSISTENT, 1)
+  const persistent = await work(first.port, 'keeper', PERSISTENT, 1)
+  const transient = await work(first.port, 'passing', NON_PERSISTENT, 1)
   const sent = await publish(first.port, 0, 20, 1)
-  assert.equal(new Set(payloadsOf((await dispatchedTo([keeper, passing], sent.length)).flat())).size, sent.length)
-  keeper.destroy()
+  assert.equal(new Set(payloadsOf((await dispatchedTo([persistent, transient], sent.length)).flat())).size, sent.length)
+  persistent.destroy()
   await first.kill()
 
   const second = await ServerProcess.start({ directory, context })
@@ -88,9 +88,9 @@ test('MQTT-4.8.2-4 kill -9: an in-flight QoS 2 message is completed with its ori
   const first = await ServerProcess.start({ directory, settings, context })
   const a = await work(first.port, 'a', PERSISTENT, 2)
   const b = await work(first.port, 'b', PERSISTENT, 2)
-  const passing = await work(first.port, 'passing', NON_PERSISTENT, 2)
+  const transient = await work(first.port, 'passing', NON_PERSISTENT, 2)
   await publish(first.port, 0, 12, 2)
-  const [ofA = [], ofB = [], ofPassing = []] = await dispatchedTo([a, b, passing], 12)
+  const [ofA = [], ofB = [], ofPassing = []] = await dispatchedTo([a, b, transient], 12)
   assert.deepEqual([ofA.length, ofB.length, ofPassing.length], [4, 4, 4])
   // Completes one message, which must not be redelivered to any member.
   const done = ofA[0] as IPublishPacket

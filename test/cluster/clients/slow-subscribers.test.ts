@@ -107,8 +107,8 @@ test('D5 five stalled QoS 1 subscribers with a 200 MiB backlog cost no memory, b
   const { server, bystander, idleKiB, assertLittleHeld } = await serve(context)
   const clean = await subscribeWithoutReading(server.port, 'deaf-clean', 'flood/1', 1, true)
   const persistent = await subscribeWithoutReading(server.port, 'deaf-persistent', 'flood/1', 1, false)
-  const away = ['away-1', 'away-2', 'away-3']
-  for (const clientId of away) await subscribeAndLeave(server.port, clientId, 'flood/1')
+  const offline = ['away-1', 'away-2', 'away-3']
+  for (const clientId of offline) await subscribeAndLeave(server.port, clientId, 'flood/1')
   const since = performance.now()
   await flood(server.port, 'flood/1', 1)
   const tookMs = performance.now() - since
@@ -125,7 +125,7 @@ test('D5 five stalled QoS 1 subscribers with a 200 MiB backlog cost no memory, b
   clean.destroy()
   persistent.destroy()
   await Promise.all(
-    away.map(async (clientId) => {
+    offline.map(async (clientId) => {
       const { client } = await RawClient.connect(server.port, clientId, { clean: false })
       assert.deepEqual(await readToEnd(client), ALL)
       client.destroy()

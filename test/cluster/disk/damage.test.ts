@@ -79,7 +79,7 @@ async function writeContent(
 
 type Outcome = { readonly kind: 'refused' | 'served' | 'ended' | 'quarantined' | 'WRONG'; readonly words: string }
 
-async function judge(context: TestContext, directory: string, { settings, publishers }: Content): Promise<Outcome> {
+async function checkOutcome(context: TestContext, directory: string, { settings, publishers }: Content): Promise<Outcome> {
   const server = await ServerProcess.spawn({ directory, settings, context })
   try {
     await server.untilReady()
@@ -173,7 +173,7 @@ async function tryDamages(context: TestContext, content: Content, kinds?: readon
   // Control: the intact data must be served, or the refusals below would prove nothing.
   const whole = join(root, 'whole')
   copyData(content.directory, whole)
-  const control = await judge(context, whole, content)
+  const control = await checkOutcome(context, whole, content)
   assert.deepEqual(control, { kind: 'served', words: '' })
   for (const [fileKind, files] of filesByKind(content.directory)) {
     if (kinds !== undefined && !kinds.includes(fileKind)) continue
@@ -197,7 +197,7 @@ async function tryDamage(
   copyData(content.directory, directory, damage.file)
   applyDamage(directory, damage, random)
   try {
-    return await judge(context, directory, content)
+    return await checkOutcome(context, directory, content)
   } finally {
     rmSync(directory, { recursive: true, force: true })
   }

@@ -13,7 +13,7 @@ test('the three services form a cluster in any start order, and find a node that
   if (hosts === undefined) return context.skip('hosts of their own take Linux, root and iproute2')
   const containers = new Containers(context, services, hosts)
 
-  // As in Docker, a name is known from the start of its container on.
+  // As in Docker, a name resolves only once its container has started.
   const processes: ServerProcess[] = []
   for (const [index, name] of names.entries()) {
     hosts.join(name, `10.213.0.${index + 1}`)

@@ -15,7 +15,7 @@ import { PASSWORD, startRedis } from '../sources/user-servers.ts'
 import { openBareRoot } from './bare-root.ts'
 
 const PACKAGE = fileURLToPath(new URL('../../../scripts/package.js', import.meta.url))
-/** Above the length from which a configuration is read again in a thread. */
+/** Makes the configuration large enough that a reload parses it in a worker thread. */
 const LONG = `# ${'-'.repeat(100)}\n`.repeat(800)
 
 suite('the single binary', { skip: process.platform !== 'linux' && 'it is made for Linux' }, () => {

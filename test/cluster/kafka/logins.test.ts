@@ -110,8 +110,8 @@ test('logins of Kafka clients', { skip: withoutOpenssl }, async (context) => {
         password,
         oauthBearerProvider: async () => ({ value }),
       } as SASLOptions
-      const patience = { connectionTimeout: 60_000, authenticationTimeout: 60_000 }
-      const admin = new kafkajs.Kafka({ brokers: [secured], ssl: { ca }, sasl, logLevel: kafkajs.logLevel.NOTHING, ...patience }).admin()
+      const timeouts = { connectionTimeout: 60_000, authenticationTimeout: 60_000 }
+      const admin = new kafkajs.Kafka({ brokers: [secured], ssl: { ca }, sasl, logLevel: kafkajs.logLevel.NOTHING, ...timeouts }).admin()
       try {
         await admin.connect()
         return await admin.listTopics()

@@ -20,15 +20,15 @@ const ROUNDS = Number(process.env['ROUNDS'] ?? 30)
 const GROWTH_KIB_MAX = 200 * 1024
 
 /** Sends the bytes, and disconnects when a response starts or on timeout. Resolves with the bytes received. */
-async function exchange(port: number, bytes: Buffer, patienceMs: number): Promise<Buffer> {
+async function exchange(port: number, bytes: Buffer, timeoutMs: number): Promise<Buffer> {
   const socket = connect({ port, host: '127.0.0.1' })
   const chunks: Buffer[] = []
   socket.on('data', (chunk: Buffer) => chunks.push(chunk))
   socket.once('data', () => socket.end())
   socket.write(bytes)
-  const patience = setTimeout(() => socket.end(), patienceMs)
+  const timer = setTimeout(() => socket.end(), timeoutMs)
   await once(socket, 'close').catch(() => {})
-  clearTimeout(patience)
+  clearTimeout(timer)
   return Buffer.concat(chunks)
 }
 

@@ -95,9 +95,9 @@ test('Kafka records', async (context) => {
     'batches from kcat and Python stay compressed with every codec, and reach both clients and an MQTT subscriber',
     async () => {
       await create('mixed')
-      const away = await mqtt(OFFLINE)
-      await away.subscribeAsync('mixed', { qos: 1 })
-      await away.endAsync()
+      const offline = await mqtt(OFFLINE)
+      await offline.subscribeAsync('mixed', { qos: 1 })
+      await offline.endAsync()
       const live = await mqtt()
       await live.subscribeAsync('+', { qos: 1 })
       const packets = received(live, mixed.length)

@@ -12,7 +12,7 @@ import type { TestScope } from '../server-process.ts'
 
 export const PYTHON = '/usr/bin/python3'
 export const PARTITIONS = [0, 1, 2, 3, 4, 5]
-/** As in `steady.py`. */
+/** Must match `steady.py`. */
 export const SEEK_OFFSET = 7
 
 /** -B keeps Python from writing bytecode next to the sources. */
@@ -24,7 +24,7 @@ const pythonProgram = (name: string): readonly string[] => [
 export const CONFLUENT_PROGRAM = pythonProgram('with-confluent-kafka.py')
 export const KAFKA_PYTHON_PROGRAM = pythonProgram('with-kafka-python.py')
 
-/** `refused`: the client gave up a message. `restarted`: it gave up consuming, and was started again. `failed`: it cannot go on. */
+/** `refused`: a send failed permanently. `restarted`: a consumer failed and was restarted. `failed`: the program cannot continue. */
 export interface Line {
   readonly kind:
     | ('sent' | 'acknowledged' | 'refused' | 'consumed' | 'stored' | 'sought')

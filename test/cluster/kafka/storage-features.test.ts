@@ -84,7 +84,7 @@ keep_local = "1s"
   await eventually(async () => assert.equal((await read(bootstrap)).includes('changed:old'), false), { intervalMs: 500 })
   const expected = { kept: 'archived', changed: 'new' }
 
-  await context.test('it moves to another node with an open transaction, which then aborts', async () => {
+  await context.test('the partition moves to another node with an open transaction, which then aborts', async () => {
     const open = await begin({ changed: 'aborted after the move' })
     await moveTo(2)
     assert.deepEqual(await tableOf(bootstrap), expected)

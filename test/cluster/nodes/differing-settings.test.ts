@@ -45,7 +45,7 @@ test('a short retention on one node raises an alarm and deletes nothing, and act
   const command = await ServerProcess.run(['ctl', 'config', 'diff', ...local])
   assert.equal(await command.exited, 0, command.stderr)
   assert.match(command.stdout, /^KEY.*\nengine.retention.max_age +"90d" +1, 3 +"90d"\nengine.retention.max_age +"1s" +2 +"90d"\n$/)
-  // Newer records that expire by their topic's own limit show that retention has run.
+  // Control: newer records with a short per-topic limit expire, which proves that retention has run.
   await producer.send({ topic: 'brief', messages })
   await untilEmpty('brief')
   assert.deepEqual(await firstOffsets('orders'), Array(PARTITIONS).fill(0))

@@ -56,10 +56,10 @@ test('a member that was removed, whether down or running, exits with advice (R35
   const cluster = await MetaCluster.start(context, { nodes: 4 })
   await cluster.process(3).kill()
   await done(cluster.ctl('remove', '3'))
-  const away = await cluster.spawn(3)
-  await untilUnready(away, /node 3 was removed from the cluster/)
-  assert.equal(await away.exited, 1)
-  assert.match(away.stderr, /robustmq: fatal: node 3 was removed from the cluster.*ctl cluster add 3 HOST:PORT/)
+  const removedWhileDown = await cluster.spawn(3)
+  await untilUnready(removedWhileDown, /node 3 was removed from the cluster/)
+  assert.equal(await removedWhileDown.exited, 1)
+  assert.match(removedWhileDown.stderr, /robustmq: fatal: node 3 was removed from the cluster.*ctl cluster add 3 HOST:PORT/)
 
   const running = cluster.process(4)
   // The node reports its removal for two seconds, which may be over when the command ends.

@@ -135,9 +135,9 @@ it('any node lists the clients, sessions and subscriptions of all nodes, once ea
   assert.deepEqual(await all('/clients'), wanted)
   for (const node of NODES) assert.equal((await untilAnswer(() => get<Page<Entry>>(node, '/clients'), isWhole)).meta.total, 7)
   const twice = wanted.flatMap((entry) => [entry, entry])
-  const away = ['list-away', undefined] as const
-  await eventually(async () => assert.deepEqual(await all('/subscriptions'), [...twice, away]))
-  const sorted = [...wanted, away].toSorted(([a], [b]) => (a < b ? -1 : 1))
+  const offline = ['list-away', undefined] as const
+  await eventually(async () => assert.deepEqual(await all('/subscriptions'), [...twice, offline]))
+  const sorted = [...wanted, offline].toSorted(([a], [b]) => (a < b ? -1 : 1))
   await eventually(async () => assert.deepEqual(await all('/sessions'), sorted))
   await eventually(async () => {
     const { clients: connected, sessions } = await get<{ readonly clients: number; readonly sessions: number }>(1, '/stats')

@@ -77,7 +77,7 @@ export function operationsOf({ paths, components }: ApiDocument): readonly Opera
   )
 }
 
-/** The same schema without references. */
+/** Returns the schema with its references resolved. */
 function resolve(schema: Schema, named: Readonly<Record<string, Schema>>): Schema {
   if (schema.$ref !== undefined) return resolve(named[schema.$ref.split('/').at(-1) ?? ''] ?? {}, named)
   const { anyOf, items, properties } = schema
@@ -214,7 +214,7 @@ function fuzzedBodies(operation: Operation, schema: Schema, random: Seeded): rea
 
 interface Mistake {
   readonly at: readonly string[]
-  /** Undefined: the field is missing. */
+  /** Undefined omits the field. */
   readonly value: unknown
   readonly isWrong: boolean
   readonly what: string

@@ -160,9 +160,9 @@ describe('the console', () => {
 
   it('shows the data of three nodes on every page', async (context) => {
     const persistent = { clean: false, properties: { sessionExpiryInterval: 3600 } }
-    const away = await client(context, 'archive', 2, persistent)
-    await away.subscribeAsync('plant/#', { qos: 1 })
-    await away.endAsync()
+    const offline = await client(context, 'archive', 2, persistent)
+    await offline.subscribeAsync('plant/#', { qos: 1 })
+    await offline.endAsync()
     const worker = await client(context, 'worker', 3)
     await worker.subscribeAsync('$share/workers/jobs/#', { qos: 1 })
     await worker.publishAsync('plant/line1', '{"watts": 230}', { qos: 1, retain: true })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Searches and series on a real node: by HTTP as a dashboard asks, by `robustmq ctl`, and in the browser.
+// Message search and time series queries on a real node, through HTTP, `robustmq ctl` and the console.
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { after, before, describe, it } from 'node:test'

@@ -52,7 +52,7 @@ suite('expiry', { concurrency: true }, () => {
     assert.equal(await isPresent(clientId), true)
   })
 
-  test('3.1.2.11.2 an expiry of 0xFFFFFFFF is for ever', async () => {
+  test('3.1.2.11.2 an expiry of 0xFFFFFFFF means never', async () => {
     const { client, clientId } = await broker.connect({ properties: persistent(0xffffffff) })
     await client.disconnect()
     await broker.secondsPass(1)

@@ -25,7 +25,7 @@ import { ARCHIVE_NAMES } from './topics.ts'
 const RETENTION_ROUND_MS = 500
 const MEASURE_MS = 500
 const POLL_MS = 500
-const PATIENCE_MS = 150_000
+const WAIT_MS_MAX = 150_000
 
 /** Reports the archiving steps that have a probe, and logs that start to move. */
 class StepProbe extends SimProbe {
@@ -104,8 +104,8 @@ export class ArchiveCluster {
 
   /** Runs the world until `left` returns no pending work. */
   async until(what: string, left: () => readonly string[]): Promise<void> {
-    if (await this.world.reaches(PATIENCE_MS, POLL_MS, () => left().length === 0)) return
-    throw new LivenessBroken([`not within ${PATIENCE_MS} ms: ${what}`, ...left().slice(0, 10), this.nodes.describe()].join('\n  '))
+    if (await this.world.reaches(WAIT_MS_MAX, POLL_MS, () => left().length === 0)) return
+    throw new LivenessBroken([`not within ${WAIT_MS_MAX} ms: ${what}`, ...left().slice(0, 10), this.nodes.describe()].join('\n  '))
   }
 
   allServe(): Promise<void> {

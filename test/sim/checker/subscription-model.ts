@@ -9,7 +9,7 @@ export interface SubscriptionLifetime {
   readonly filter: string
   /** Set on SUBACK: every later publish must reach the subscription (Q16). */
   effective: boolean
-  /** Bounds of the granted QoS while a change is under way, and after it. */
+  /** Bounds of the granted QoS while a change is pending, and after it. */
   qosMin: Qos
   qosMax: Qos
   /** UNSUBSCRIBE was sent, or the session may have ended: delivery is no longer required. */

@@ -19,7 +19,7 @@ export interface MqttClientOptions extends OutboundOptions {
   readonly version: 4 | 5
   /** Called for each connection to choose the port. */
   readonly port: () => number
-  /** 0: the session ends with the connection. With version 4 anything else is for ever. */
+  /** 0 ends the session with its connection. In MQTT 3.1.1, any other value means that it never expires. */
   readonly sessionExpirySeconds: number
   readonly keepAliveSeconds: number
   /** The maximum number of QoS 1 and 2 messages in flight to this client. MQTT 5 only. */

@@ -63,7 +63,7 @@ export interface ClusterWorkload {
   /** The share of calls that touch two keys. */
   readonly pairRatio: number
   /** The client's timeout, after which a call's outcome is unknown. */
-  readonly patienceMs: number
+  readonly timeoutMs: number
   /** The maximum size of an occasional burst of concurrent calls. */
   readonly burstMax: number
   readonly durationMs: number
@@ -182,7 +182,7 @@ function drawWorkload(random: SimRandom, electionMs: number): ClusterWorkload {
     readRatio: random.pick([0.2, 0.5, 0.8]),
     compareRatio: random.pick([0.1, 0.4]),
     pairRatio: random.pick([0, 0.1, 0.3]),
-    patienceMs: electionMs * random.pick([1, 3, 8]),
+    timeoutMs: electionMs * random.pick([1, 3, 8]),
     burstMax: random.pick([1, 1, 4]),
     durationMs: random.pick([10_000, 20_000, 40_000]),
   }

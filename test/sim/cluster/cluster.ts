@@ -99,7 +99,7 @@ export class Cluster {
     return group === undefined || group.term === 0 ? undefined : group.status()
   }
 
-  /** The membership as of the latest entry that anybody has applied. */
+  /** The membership as of the latest entry that any node has applied. */
   conf(): ConfState | undefined {
     return this.checker.conf
   }

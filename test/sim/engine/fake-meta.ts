@@ -65,13 +65,13 @@ export class FakeMeta {
     const slow = !this.#healed && random.chance(this.#conditions.slowRatio)
     const delayMs = slow ? random.fraction() * SLOW_MS_MAX : random.delayMs(this.#conditions.delayMs)
     const early = random.chance(0.5)
-    const away = this.#world.nowMs < this.#downUntilMs
+    const isDown = this.#world.nowMs < this.#downUntilMs
     const code = random.pick(REFUSALS)
-    const isDone = !away || (code === ERROR_CODES.outcomeUnknown && random.chance(0.5))
+    const isDone = !isDown || (code === ERROR_CODES.outcomeUnknown && random.chance(0.5))
     let answer = isDone && early ? work() : undefined
     await new Promise<void>((resolve) => clock.after(delayMs, resolve))
     if (isDone && !early) answer = work()
-    if (away) throw new PlatformError(code, 'meta is away')
+    if (isDown) throw new PlatformError(code, 'meta is away')
     return answer as T
   }
 

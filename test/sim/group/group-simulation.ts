@@ -17,7 +17,7 @@ import type { GroupContext } from './group-ledger.ts'
 import { GroupWorkload } from './group-workload.ts'
 
 /** Covers the longest lease, which is that of a push consumer whose telemetry stream has failed, several times. */
-const PATIENCE_MS = { calm: 40_000, afterFaults: 200_000 } as const
+const WAIT_MS_MAX = { calm: 40_000, afterFaults: 200_000 } as const
 const POLL_MS = 100
 
 export class GroupSimulation {
@@ -43,7 +43,7 @@ export class GroupSimulation {
     this.#run = new WorkloadRun(cluster, this.#random, () => cluster.describe())
   }
 
-  /** Resolves with the probes reached, and throws what went wrong. */
+  /** Resolves with the probes reached, and throws on a violation. */
   async run(): Promise<ReadonlyMap<string, number>> {
     const run = this.#run
     const workload = new GroupWorkload(this.#context)
@@ -51,17 +51,17 @@ export class GroupSimulation {
     await run.finish('the groups are set up', workload.prepare())
     const consumers = workload.consume().catch((error: unknown) => this.world.fail(error))
     await run.finish('the first jobs are stored', workload.calmRound())
-    await this.#drain(workload, PATIENCE_MS.calm)
+    await this.#drain(workload, WAIT_MS_MAX.calm)
     await run.underFaults(workload, this.configuration.durationMs, () => this.#disturb())
-    await this.#drain(workload, PATIENCE_MS.afterFaults)
+    await this.#drain(workload, WAIT_MS_MAX.afterFaults)
     if (this.configuration.burst > 0) await this.#crashWhileParked(workload)
     workload.stopConsumers()
     await run.finish('the consumers have stopped', consumers)
     return this.#context.probe.counts()
   }
 
-  async #drain(workload: GroupWorkload, patienceMs: number): Promise<void> {
-    if (!(await this.world.reaches(patienceMs, POLL_MS, () => workload.outstanding === undefined))) throw workload.outstanding
+  async #drain(workload: GroupWorkload, timeoutMs: number): Promise<void> {
+    if (!(await this.world.reaches(timeoutMs, POLL_MS, () => workload.outstanding === undefined))) throw workload.outstanding
   }
 
   /** The next leader must find the parked messages in the table. Random faults rarely fall into that period. */
@@ -69,13 +69,13 @@ export class GroupSimulation {
     const parked = (): StripeMachine | undefined =>
       this.#replicas().find(({ tables }) => [...tables.queues.rangeQueues.values()].some(({ parkings }) => parkings.size > 0))
     await this.#run.finish('the burst is stored', workload.sendBurst())
-    await this.world.reaches(PATIENCE_MS.calm, POLL_MS, () => parked() !== undefined || workload.outstanding === undefined)
+    await this.world.reaches(WAIT_MS_MAX.calm, POLL_MS, () => parked() !== undefined || workload.outstanding === undefined)
     const replica = parked()
     if (replica !== undefined) {
       this.#context.probe.reached('group.parked')
       this.#context.cluster.leaderOf(GROUP.log + replica.log)?.crash()
     }
-    await this.#drain(workload, PATIENCE_MS.afterFaults)
+    await this.#drain(workload, WAIT_MS_MAX.afterFaults)
   }
 
   /** The replicas of the logs that groups consume. */

@@ -18,7 +18,7 @@ import { ShareConsumer } from './share-consumer.ts'
 const GROUP_RESOURCE = 32
 const RESTART_MS = 100
 const PRODUCE_MS = 700
-/** For a changed setting to reach every broker. */
+/** The time for a changed setting to reach every broker. */
 const PROPAGATION_MS = 1_000
 const POISON_RATIO = 0.04
 /** The first stands for normal messages. */
@@ -52,7 +52,7 @@ export class GroupWorkload {
     ]
   }
 
-  /** The first job that any group still owes. */
+  /** The first job that any group has yet to settle. */
   get outstanding(): GroupViolation | undefined {
     for (const { outstanding } of [...this.#shareGroups, ...this.#rocketmqGroups]) if (outstanding !== undefined) return outstanding
     return undefined

@@ -19,7 +19,7 @@ import { KafkaViolation, type Partition, type SentRecord } from './kafka-ledger.
 const BURST = { everyMs: 500, batchesMax: 3, recordsMax: 3 } as const
 const FENCING_ERRORS = [KAFKA_ERROR.producerFenced, KAFKA_ERROR.invalidProducerEpoch]
 
-/** For requests whose late copies need no care by the client. */
+/** The handler for requests whose late duplicates are harmless. */
 const ignoreStray = (): void => {}
 
 /** Ends an application instance that has crashed or was fenced. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Queues on whole nodes, used by AMQP clients under faults. Afterwards all replicas must hold the same messages, a drain must return
-// exactly what is owed, even on full disks, and every replica must give its space back.
+// exactly the unsettled messages, even on full disks, and every replica must give its space back.
 import { crc32c } from '#base/binary/crc32c'
 import { ignoreFailure } from '#base/error'
 import type { QueueStats } from '#contract/client/queue-client'
@@ -53,7 +53,7 @@ export class QueueSimulation {
     this.#clients = new QueueClients(this.#cluster, network, this.configuration, this.#ledger)
   }
 
-  /** Resolves with the probes reached, and throws what went wrong. */
+  /** Resolves with the probes reached, and throws on a violation. */
   async run(): Promise<ReadonlyMap<string, number>> {
     await this.#run.start()
     await this.#run.finish('the queues are declared', this.#clients.declareAll())

@@ -52,7 +52,7 @@ export class StallSimulation {
     this.log = this.#cluster.log
   }
 
-  /** Resolves with the probes reached, and throws what went wrong. */
+  /** Resolves with the probes reached, and throws on a violation. */
   async run(): Promise<ReadonlyMap<string, number>> {
     const cluster = this.#cluster
     await cluster.start()
@@ -96,7 +96,7 @@ export class StallSimulation {
     cluster.probe.reached(`stall.${stall.syncMs === undefined ? 'hang' : 'crawl'}.${stall.scope}${isIdle ? '.idle' : ''}`)
     await cluster.produceToAll(cluster.serving().filter((one) => one !== node))
     if (this.world.nowMs > endMs) throw new HandoverViolation(`the other nodes stored nothing until node ${node.id} had recovered`)
-    // Without traffic, a store whose syncs crawl has nothing to be slow at.
+    // Without traffic, slow syncs of the store have no effect.
     if (stall.scope !== 'store')
       await this.#throughout(endMs - this.world.nowMs, `node ${node.id} is stalled`, () => [
         ...groupsOf(node).flatMap(({ id, role }) => (role === 'follower' || role === 'preCandidate' ? [] : `it is ${role} of group ${id}`)),

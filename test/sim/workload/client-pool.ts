@@ -94,8 +94,8 @@ export class ClientPool {
       const options: MqttClientOptions = { ...this.#drawClient(`worker-${at}`, own, expirySeconds), shares: true }
       const client = new MqttClient(world, network, own.stream('protocol'), options, checker, server)
       const qos = isPermanent ? own.pick<Qos>([1, 2]) : 1
-      const seat = { qos, isPermanent, leavesMs: workload.workerLeavesMs }
-      this.#actors.push(new WorkerActor(world, own.stream('actor'), client, checker, seat))
+      const membership = { qos, isPermanent, leavesMs: workload.workerLeavesMs }
+      this.#actors.push(new WorkerActor(world, own.stream('actor'), client, checker, membership))
     }
   }
 

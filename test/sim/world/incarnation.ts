@@ -44,5 +44,5 @@ export class Incarnation {
   }
 }
 
-/** Pending for ever: what a dead incarnation's calls return. */
+/** A promise that never settles, returned by the calls of a dead incarnation. */
 export const never = <T>(): Promise<T> => new Promise<T>(() => {})

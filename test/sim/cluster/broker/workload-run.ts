@@ -14,7 +14,7 @@ import { withRoleLayout } from './role-layout.ts'
 export const HEARTBEAT_MS = 200
 const FAULT_MS = 2_000
 /** The slowest recovery is that of an orphaned queue: two sweeps by one leader, a minute apart, while leaders are rebalanced. */
-const PATIENCE_MS = 300_000
+const WAIT_MS_MAX = 300_000
 const POLL_MS = 50
 /** Around the time after which an unreachable broker loses its leases. */
 const ISOLATION_MS = { min: 6_000, max: 14_000 }
@@ -105,8 +105,8 @@ export class WorkloadRun {
   }
 
   async until(what: string, holds: () => boolean): Promise<void> {
-    if (!(await this.#world.reaches(PATIENCE_MS, POLL_MS, holds)))
-      throw new LivenessBroken(`not within ${PATIENCE_MS} ms: ${what}\n  ${this.#describe()}`)
+    if (!(await this.#world.reaches(WAIT_MS_MAX, POLL_MS, holds)))
+      throw new LivenessBroken(`not within ${WAIT_MS_MAX} ms: ${what}\n  ${this.#describe()}`)
   }
 
   /** Cuts a broker off from the engines while its clients stay connected, and lets them continue afterwards. */

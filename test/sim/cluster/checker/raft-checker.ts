@@ -196,7 +196,7 @@ export class RaftChecker {
       this.#broken('monotonic', `node ${node} had voted for ${vote} in term ${term}, and has voted for ${found.vote} after a restart`)
     }
     if (found.commit < commit) this.#broken('monotonic', `node ${node} had commit index ${commit}, and has ${found.commit} after a restart`)
-    // A write that was under way may have replaced a suffix; then its entries are of a later term.
+    // An in-flight write may have replaced a suffix; then its entries are of a later term.
     for (let index = Math.max(before.start.index, now.start.index); index <= before.lastIndex; index++) {
       const kept = now.term(index)
       const was = before.term(index) as Term

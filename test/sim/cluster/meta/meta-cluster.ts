@@ -91,7 +91,7 @@ export class MetaCluster implements FaultTarget {
     return Array.from({ length: this.configuration.voters + ADDED_MAX }, (_, at) => at + 1)
   }
 
-  /** The nodes that vote, once no change is under way. */
+  /** The nodes that vote, once no change is in progress. */
   members(): readonly MetaNode[] {
     return this.#members.map((id) => must(this.#nodes.get(id), 'a member is a known node'))
   }

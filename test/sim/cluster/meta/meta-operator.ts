@@ -67,7 +67,7 @@ export class MetaOperator {
     this.#stopped = true
   }
 
-  /** Nothing is under way, no member is lost, and all groups have the same members. */
+  /** Whether no replacement is in progress, no member is lost, and all groups have the same members. */
   get settled(): boolean {
     return this.#replacement === undefined && this.#transfers === 0 && this.#lost() === undefined && this.#cluster.isSettled
   }

@@ -118,7 +118,7 @@ export class RegisterClient {
       ended = true
       this.#ended(call, called, answer)
     }
-    this.#world.schedule('client', undefined, this.#workload.patienceMs, () => end({ kind: 'unknown' }))
+    this.#world.schedule('client', undefined, this.#workload.timeoutMs, () => end({ kind: 'unknown' }))
     this.#world.schedule('client', undefined, this.#random.delayMs(0.5), () => {
       const program = node?.program
       if (node === undefined || program === undefined) return end({ kind: 'refused' })

@@ -82,7 +82,7 @@ export class LogChecker implements CheckedLog {
     return this.#highestAcknowledged
   }
 
-  /** Position after the last one that anybody has seen. */
+  /** The position after the last observed record. */
   get knownEnd(): Position {
     return this.#at.length
   }

@@ -76,7 +76,7 @@ async function keepBacklog(stage: Stage, wrong: readonly BrokerNode[], stepMs: n
   for (const source of sources) source.silence()
   step(-stepMs)
   await stage.runFor(WRONG_FOR_MS)
-  for (const player of [early, late]) player.comeBack()
+  for (const scenarioClient of [early, late]) scenarioClient.comeBack()
   await stage.ready()
 }
 

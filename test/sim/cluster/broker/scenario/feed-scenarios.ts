@@ -52,9 +52,9 @@ export const FEED_SCENARIOS: readonly BrokerScenario[] = [
       // Each client has its own filter, which the broker registers only while that client is connected.
       const resuming = TOPICS.slice(0, 2).map(subscriber)
       const reconnect = async (): Promise<void> => {
-        for (const player of resuming) player.leave('farewell')
+        for (const scenarioClient of resuming) scenarioClient.leave('farewell')
         await stage.runFor(300)
-        for (const player of resuming) player.comeBack()
+        for (const scenarioClient of resuming) scenarioClient.comeBack()
       }
       for (let round = 0; round < 4; round++) {
         await stage.ready()

@@ -254,14 +254,14 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
       play: async (stage) => {
         const node = stage.random.pick(stage.cluster.nodes())
         const hour = { sessionExpirySeconds: 3600 }
-        const away = Array.from({ length: 4 }, (_, at) => stage.client(`away-${at}`, { subscriptions: ALL }, hour))
+        const offline = Array.from({ length: 4 }, (_, at) => stage.client(`away-${at}`, { subscriptions: ALL }, hour))
         const source = stage.client('source', { topics: TOPICS, everyMs: 50 }, { at: () => stage.random.pick(stage.others(node)).id })
         await stage.ready()
-        for (const player of away.slice(2)) player.leave('farewell')
+        for (const scenarioClient of offline.slice(2)) scenarioClient.leave('farewell')
         await stage.runFor(2_000)
         await stage.act(() => node.time.step(direction * DAY_MS))
         await stage.runFor(stage.random.fraction() * 4_000)
-        for (const player of away) player.leave('farewell')
+        for (const scenarioClient of offline) scenarioClient.leave('farewell')
         await stage.runFor(500)
         for (const one of [node, stage.random.pick(stage.others(node))]) {
           await stage.act(() => one.kill())
@@ -272,7 +272,7 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
         source.silence()
         await stage.act(() => node.time.step(-direction * DAY_MS))
         // Every client must find its session, or its own checks fail.
-        await comeBackOneByOne(stage, away)
+        await comeBackOneByOne(stage, offline)
       },
     }),
   ),
@@ -287,8 +287,8 @@ async function besideMetadata(stage: Stage): Promise<readonly [BrokerNode, Broke
 }
 
 async function comeBackOneByOne(stage: Stage, players: readonly { comeBack(): void; readonly isReady: boolean }[]): Promise<void> {
-  for (const player of players) {
-    player.comeBack()
-    await stage.until('it is back', () => player.isReady)
+  for (const scenarioClient of players) {
+    scenarioClient.comeBack()
+    await stage.until('it is back', () => scenarioClient.isReady)
   }
 }

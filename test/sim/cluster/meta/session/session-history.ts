@@ -67,7 +67,7 @@ export class SessionHistory {
     )
   }
 
-  /** Whether somebody may have ended the session that the client had at `epoch` or later, before `beforeMs`. */
+  /** Whether any broker may have ended the session that the client had at `epoch` or later, before `beforeMs`. */
   mayHaveEnded(clientId: string, epoch: number, beforeMs: number): boolean {
     return this.ledger.calls.some(
       (call) =>
