@@ -7,7 +7,7 @@ import type { Ingest } from '#contract/http/ingest'
 import type { PublishOwner } from '#messaging'
 import type { SourceDefinition } from '../definition/definition.ts'
 import type { ReceivedMessage } from '../source/received-message.ts'
-import type { Inlet, Receiver, Source, SourceEnd } from '../source/source.ts'
+import type { Ingress, Receiver, Source, SourceEnd } from '../source/source.ts'
 import { ConnectorStatus } from './connector-status.ts'
 import { DeadLetters } from './dead-letters.ts'
 import { BLOCKED_MS, classifyThrown, RetryWaits } from './retry-waits.ts'
@@ -120,13 +120,13 @@ export class SourceRun implements Run {
 
   async #receive(worked: () => void): Promise<SourceEnd> {
     try {
-      return await this.#source.receive((receiver) => this.#inletOf(receiver, worked))
+      return await this.#source.receive((receiver) => this.#ingressOf(receiver, worked))
     } catch (error) {
       return classifyThrown(error)
     }
   }
 
-  #inletOf(receiver: Receiver, worked: () => void): Inlet {
+  #ingressOf(receiver: Receiver, worked: () => void): Ingress {
     const { publisher, epoch } = this.#identity
     const { store } = this.#services
     const logs = new Map<number, LogId>()

@@ -23,7 +23,7 @@ export interface Receiver {
 }
 
 /** The interface through which a source publishes. */
-export interface Inlet {
+export interface Ingress {
   /**
    * Transforms and stores a message, then notifies the receiver with `tag`. A `sequence` other than -1 deduplicates the message until
    * it is released.
@@ -40,7 +40,7 @@ export interface Inlet {
 }
 
 /** Called once for each connection. */
-export type OpenInlet = (receiver: Receiver) => Inlet
+export type OpenIngress = (receiver: Receiver) => Ingress
 
 /** Why receiving ended: 'blocked' needs an operator, 'retry' is transient. */
 export interface SourceEnd {
@@ -51,7 +51,7 @@ export interface SourceEnd {
 /** A client of one remote system. */
 export interface Source {
   /** Receives until the connection ends. Called again after a backoff, never concurrently. A rejection counts as 'retry'. */
-  receive(open: OpenInlet): Promise<SourceEnd>
+  receive(open: OpenIngress): Promise<SourceEnd>
   /** Ends `receive`. Unsettled messages are redelivered to the next owner. */
   close(): void
   /** The request handler of an HTTP source. */

@@ -90,9 +90,9 @@ export class SourceSet {
       account: { userName, source: 'outside', superuser, revision, stored: undefined, outside: { origin: row.name, rules, expiresAtMs } },
     })
     const index = (settings[list] as readonly object[]).indexOf(row)
-    const { source, patience } = this.#sourceOf(settings, list, index, accept)
+    const { source, bounds } = this.#sourceOf(settings, list, index, accept)
     const deps = { clock: this.#ports.clock, hashing: this.#ports.hashing, secret: this.#secret, redact: redactor(credentialsOf(row)) }
-    return { list, row, revision, authenticator: new BoundedSource(row.name, source, patience, deps) }
+    return { list, row, revision, authenticator: new BoundedSource(row.name, source, bounds, deps) }
   }
 
   #sourceOf(
@@ -100,7 +100,7 @@ export class SourceSet {
     list: (typeof SOURCE_LISTS)[number],
     index: number,
     accept: AccountFactory,
-  ): { readonly source: UserSource; readonly patience: SourceBounds } {
+  ): { readonly source: UserSource; readonly bounds: SourceBounds } {
     const { sources } = this.#ports
     const rowOf = <L extends typeof list>(name: L): Row<L> => settings[name][index] as Row<L>
     switch (list) {
@@ -109,7 +109,7 @@ export class SourceSet {
         // Verifying a token needs no request unless the keys are missing, and then all logins share one.
         return {
           source: this.#tokens(row, accept),
-          patience: { ...this.#boundsOf(row), inFlightMax: TOKENS_AT_ONCE, waitingMax: Math.max(this.#waitingMax, TOKEN_QUEUE_MAX) },
+          bounds: { ...this.#boundsOf(row), inFlightMax: TOKENS_AT_ONCE, waitingMax: Math.max(this.#waitingMax, TOKEN_QUEUE_MAX) },
         }
       }
       case 'http': {
@@ -117,7 +117,7 @@ export class SourceSet {
         const limits = limitsOf(row)
         const http = sources.http({ ...limits, answerBytesMax: ANSWER_BYTES_MAX })
         const web = { url: row.url, authorization: row.authorization, timeoutMs: limits.timeoutMs }
-        return { source: new WebSource(web, http, accept), patience: this.#boundsOf(row) }
+        return { source: new WebSource(web, http, accept), bounds: this.#boundsOf(row) }
       }
       case 'sql': {
         const row = rowOf('sql')
@@ -125,7 +125,7 @@ export class SourceSet {
         const client = sources.sql(row.url, statement, limitsOf(row))
         return {
           source: new RecordSource(client, { values, isNamed: true }, formOf(row), this.#ports, accept),
-          patience: this.#boundsOf(row),
+          bounds: this.#boundsOf(row),
         }
       }
       case 'redis': {
@@ -135,14 +135,14 @@ export class SourceSet {
         const client = sources.redis(row.url, limitsOf(row))
         return {
           source: new RecordSource(client, { values, isNamed: false }, formOf(row), this.#ports, accept),
-          patience: this.#boundsOf(row),
+          bounds: this.#boundsOf(row),
         }
       }
       case 'ldap': {
         const row = rowOf('ldap')
         const { url, base, bindDn, bindPassword, userAttribute = 'uid', filter = '(objectClass=*)' } = row
         const client = sources.ldap({ url, base, bindDn, bindPassword, userAttribute, filter }, limitsOf(row))
-        return { source: new DirectorySource(client, accept), patience: this.#boundsOf(row) }
+        return { source: new DirectorySource(client, accept), bounds: this.#boundsOf(row) }
       }
     }
   }

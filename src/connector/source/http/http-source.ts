@@ -12,7 +12,7 @@ import type { Caller } from '#contract/http/route'
 import { fillPayload } from '../../sink/template-bytes.ts'
 import { topicFor } from '../../sink/topic-name.ts'
 import { ReceivedMessage } from '../received-message.ts'
-import { type Inlet, type OpenInlet, type Receiver, type Source, type SourceEnd, type SourceServices, sourceType } from '../source.ts'
+import { type Ingress, type OpenIngress, type Receiver, type Source, type SourceEnd, type SourceServices, sourceType } from '../source.ts'
 import { type Part, partsOf } from './body.ts'
 import { HTTP_SETTINGS, type Settings } from './settings.ts'
 import { hasValidSignature, isSigned } from './signature.ts'
@@ -40,7 +40,7 @@ class HttpSource implements Source, Ingest, Receiver {
   readonly #waiting = new Map<number, Waiting>()
   /** Request outcomes by idempotency key. Failed requests are removed. */
   readonly #known = new Map<string, Promise<void>>()
-  #inlet: Inlet | undefined
+  #ingress: Ingress | undefined
   #end: (end: SourceEnd) => void = () => undefined
   #tags = 0
   /** When the rate allows the next message. */
@@ -57,16 +57,16 @@ class HttpSource implements Source, Ingest, Receiver {
     return this
   }
 
-  receive(open: OpenInlet): Promise<SourceEnd> {
-    this.#inlet = open(this)
-    this.#inlet.reportHealthy()
+  receive(open: OpenIngress): Promise<SourceEnd> {
+    this.#ingress = open(this)
+    this.#ingress.reportHealthy()
     return new Promise((resolve) => {
       this.#end = resolve
     })
   }
 
   close(): void {
-    this.#inlet = undefined
+    this.#ingress = undefined
     this.#end({ kind: 'retry', reason: 'the connector was stopped' })
   }
 
@@ -147,12 +147,12 @@ class HttpSource implements Source, Ingest, Receiver {
   }
 
   #store(message: ReceivedMessage): Promise<void> {
-    const inlet = this.#inlet
-    if (inlet === undefined) throw new PlatformError(ERROR_CODES.notReady, 'the connector is starting or was stopped: try again')
+    const ingress = this.#ingress
+    if (ingress === undefined) throw new PlatformError(ERROR_CODES.notReady, 'the connector is starting or was stopped: try again')
     return new Promise((resolve, reject) => {
       const tag = this.#tags++
       this.#waiting.set(tag, { resolve, reject })
-      inlet.take(message, -1, tag)
+      ingress.take(message, -1, tag)
     })
   }
 

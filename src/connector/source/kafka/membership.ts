@@ -9,7 +9,7 @@ import { bridgeRouteOf, causeOf, classifyKafkaError, type KafkaClient, openClien
 import { HEADER, keyProperties, propertiesOf } from '../../sink/kafka/kafka-headers.ts'
 import { mayEnter } from '../../sink/loop-detection.ts'
 import { ReceivedMessage } from '../received-message.ts'
-import type { Inlet, OpenInlet, SourceEnd, SourceServices } from '../source.ts'
+import type { Ingress, OpenIngress, SourceEnd, SourceServices } from '../source.ts'
 import type { Settings } from './settings.ts'
 
 /** Maximum records in flight. */
@@ -32,19 +32,19 @@ export class Membership {
   readonly #topics: readonly string[]
   readonly #share: LoopShare
   readonly #services: SourceServices
-  readonly #inlet: Inlet
+  readonly #ingress: Ingress
   readonly #ended: Promise<SourceEnd>
   #resolve: (end: SourceEnd) => void = () => {}
   #isEnded = false
   #consumer: Consumer | undefined
   #window: Window | undefined
 
-  constructor(settings: Settings, topics: readonly string[], services: SourceServices, open: OpenInlet) {
+  constructor(settings: Settings, topics: readonly string[], services: SourceServices, open: OpenIngress) {
     this.#settings = settings
     this.#topics = topics
     this.#share = new LoopShare(services.clock)
     this.#services = services
-    this.#inlet = open({ settled: (_tag, isSafe) => this.#settled(isSafe) })
+    this.#ingress = open({ settled: (_tag, isSafe) => this.#settled(isSafe) })
     this.#ended = new Promise((resolve) => {
       this.#resolve = resolve
     })
@@ -78,7 +78,7 @@ export class Membership {
     })
     this.#consumer = consumer
     consumer.on(consumer.events.CRASH, ({ payload }) => this.#fail(payload.error))
-    consumer.on(consumer.events.FETCH, () => this.#isEnded || this.#inlet.reportHealthy())
+    consumer.on(consumer.events.FETCH, () => this.#isEnded || this.#ingress.reportHealthy())
     await consumer.connect()
     // Even with 'latest', an out-of-range offset or a new partition must reset to the earliest record.
     await consumer.subscribe({ topics: [...this.#topics], fromBeginning: true })
@@ -109,7 +109,7 @@ export class Membership {
     for (const message of messages) {
       await this.#share.enter()
       if (this.#isEnded) return false
-      if (mayEnter(message.properties, passage)) this.#inlet.take(message, -1, 0)
+      if (mayEnter(message.properties, passage)) this.#ingress.take(message, -1, 0)
       else this.#settled(true)
     }
     return await stored

@@ -4,7 +4,7 @@ import type { MessageProperties } from '#contract/client/message-client'
 import { markEntering } from '../../sink/loop-detection.ts'
 import { payloadFor } from '../../sink/template-bytes.ts'
 import { destinationFor, topicFor } from '../../sink/topic-name.ts'
-import { type OpenInlet, type Source, type SourceEnd, type SourceServices, sourceType } from '../source.ts'
+import { type OpenIngress, type Source, type SourceEnd, type SourceServices, sourceType } from '../source.ts'
 import { MQTT_SETTINGS, type Settings } from './settings.ts'
 import { Subscription } from './subscription.ts'
 
@@ -24,7 +24,7 @@ class MqttSource implements Source {
     this.#services = services
   }
 
-  async receive(open: OpenInlet): Promise<SourceEnd> {
+  async receive(open: OpenIngress): Promise<SourceEnd> {
     const subscription = new Subscription(this.#settings, this.#filters, this.#services, this.#isBridge, this.#isSubscribed)
     this.#subscription = subscription
     const end = await subscription.receive(open)

@@ -18,7 +18,7 @@ import type { OutgoingSocket, SocketHandler } from '#base/port/source-client'
 import type { MessageProperties } from '#contract/client/message-client'
 import { type BridgeRoute, mayEnter } from '../../sink/loop-detection.ts'
 import { ReceivedMessage } from '../received-message.ts'
-import type { Inlet, OpenInlet, Receiver, SourceEnd, SourceServices } from '../source.ts'
+import type { Ingress, OpenIngress, Receiver, SourceEnd, SourceServices } from '../source.ts'
 import { ReplyQueue } from './reply-queue.ts'
 import type { Settings } from './settings.ts'
 
@@ -51,7 +51,7 @@ export class Subscription implements SocketHandler, Receiver {
   readonly #replies = new ReplyQueue()
   /** Packet ids of QoS 2 that are stored and not released. */
   #stored = new Set<number>()
-  #inlet: Inlet | undefined
+  #ingress: Ingress | undefined
   #socket: OutgoingSocket | undefined
   /** Parsed packets that await processing. */
   #packets: Packet[] = []
@@ -76,10 +76,10 @@ export class Subscription implements SocketHandler, Receiver {
     this.#parser.on('error', (error: Error) => this.#finish('retry', `the remote broker sent a malformed packet: ${error.message}`))
   }
 
-  async receive(open: OpenInlet): Promise<SourceEnd> {
-    const inlet = open(this)
-    this.#inlet = inlet
-    this.#stored = new Set(await inlet.sequences())
+  async receive(open: OpenIngress): Promise<SourceEnd> {
+    const ingress = open(this)
+    this.#ingress = ingress
+    this.#stored = new Set(await ingress.sequences())
     return await new Promise((resolve) => {
       if (this.#end !== undefined) {
         resolve(this.#end)
@@ -234,7 +234,7 @@ export class Subscription implements SocketHandler, Receiver {
       this.isSubscribed = false
       const isKnown = this.#stored.size > 0
       this.#stored.clear()
-      this.#holdFor(isKnown ? (this.#inlet as Inlet).forget() : Promise.resolve(), () => this.#subscribe())
+      this.#holdFor(isKnown ? (this.#ingress as Ingress).forget() : Promise.resolve(), () => this.#subscribe())
     }
   }
 
@@ -262,7 +262,7 @@ export class Subscription implements SocketHandler, Receiver {
   }
 
   #established(): void {
-    this.#inlet?.reportHealthy()
+    this.#ingress?.reportHealthy()
     this.#keepAlive()
   }
 
@@ -271,13 +271,13 @@ export class Subscription implements SocketHandler, Receiver {
     // The remote broker reused a packet id whose release was never recorded locally.
     if (qos === 2 && !dup && this.#stored.has(messageId)) {
       this.#stored.delete(messageId)
-      this.#holdFor((this.#inlet as Inlet).release(messageId), () => this.#take(packet))
+      this.#holdFor((this.#ingress as Ingress).release(messageId), () => this.#take(packet))
       return
     }
     const tag = this.#replies.push(qos, messageId)
     const message = this.#messageOf(packet)
     if ((qos === 2 && this.#stored.has(messageId)) || !mayEnter(message.properties, this.#passage)) this.settled(tag, true)
-    else this.#inlet?.take(message, qos === 2 ? messageId : -1, tag)
+    else this.#ingress?.take(message, qos === 2 ? messageId : -1, tag)
     if (this.#replies.size < WAITING_MAX || this.#isPaused) return
     this.#isPaused = true
     this.#socket?.pause()
@@ -288,7 +288,7 @@ export class Subscription implements SocketHandler, Receiver {
       this.#stored.delete(packetId)
       if (this.#end === undefined) this.#socket?.write(Buffer.of(PUBCOMP, 2, packetId >>> 8, packetId & 0xff))
     }
-    this.#inlet?.release(packetId).then(released, (error: unknown) => this.#finish('retry', messageOf(error)))
+    this.#ingress?.release(packetId).then(released, (error: unknown) => this.#finish('retry', messageOf(error)))
   }
 
   #messageOf({ topic, payload, qos, retain, properties }: IPublishPacket): ReceivedMessage {

@@ -10,7 +10,7 @@ import { NodeHashing } from '#runtime'
 import { createIngestApp } from '#server'
 import { HTTP_SOURCE } from '../../../../../src/connector/source/http/http-source.ts'
 import type { ReceivedMessage } from '../../../../../src/connector/source/received-message.ts'
-import type { Inlet, Receiver } from '../../../../../src/connector/source/source.ts'
+import type { Ingress, Receiver } from '../../../../../src/connector/source/source.ts'
 import { HandClock } from '../../../hand-clock.ts'
 import { recordOf } from '../../sink-record.ts'
 
@@ -38,7 +38,7 @@ function setUp(settings: object = {}, outcome: boolean | 'open' = true) {
   }
   const parsed = HTTP_SOURCE.schema.parse(settings)
   const source = HTTP_SOURCE.open(parsed, ['#'], services)
-  const inlet: Inlet = {
+  const ingress: Ingress = {
     take: (message, _sequence, tag) => {
       messages.push(message)
       if (outcome !== 'open') receiver?.settled(tag, outcome)
@@ -50,7 +50,7 @@ function setUp(settings: object = {}, outcome: boolean | 'open' = true) {
   }
   void source.receive((given) => {
     receiver = given
-    return inlet
+    return ingress
   })
   assert.ok(source.ingest)
   const identify = (authorization: string): Caller => {

@@ -6,7 +6,7 @@ import { generate, type Packet, parser } from 'mqtt-packet'
 import type { SocketAddress, SocketHandler } from '#base/port/source-client'
 import { MQTT_SETTINGS } from '../../../../../src/connector/source/mqtt/settings.ts'
 import { Subscription } from '../../../../../src/connector/source/mqtt/subscription.ts'
-import type { Inlet, SourceEnd } from '../../../../../src/connector/source/source.ts'
+import type { Ingress, SourceEnd } from '../../../../../src/connector/source/source.ts'
 import { HandClock } from '../../../hand-clock.ts'
 
 interface SetUp {
@@ -48,7 +48,7 @@ async function connected({ publishMs = 0, settings = {}, sequences = [], filters
       return { write, pause: () => {}, resume: () => {}, destroy: () => {} }
     },
   }
-  const inlet: Inlet = {
+  const ingress: Ingress = {
     take: ({ topic, qos }, sequence, tag) => {
       clock.nowMs += publishMs
       calls.push(`take ${tag} ${topic} qos ${qos} sequence ${sequence}`)
@@ -60,7 +60,7 @@ async function connected({ publishMs = 0, settings = {}, sequences = [], filters
   }
   const parsed = MQTT_SETTINGS.parse({ url: 'mqtt://other:1884', ...settings })
   const subscription = new Subscription(parsed, ['plant/#'], services, true, false)
-  const end: Promise<SourceEnd> = subscription.receive(() => inlet)
+  const end: Promise<SourceEnd> = subscription.receive(() => ingress)
   await turn()
   handler?.opened()
   const takeSent = (): string[] => sent.splice(0).map(wordsOf)
