@@ -54,6 +54,7 @@ export const CORE = [
   'cluster/rocketmq/consumer-requests',
   'cluster/amqp/connections',
   'cluster/amqp/queue-failover',
+  'cluster/rules/',
   'cluster/operation/rights',
   'cluster/operation/security',
   'cluster/operation/console.',

@@ -153,9 +153,12 @@ export class ServerProcess {
     const before = answers()
     writeFileSync(this.#configFile, config)
     const answered = new Promise<true>((resolve) => {
-      this.#child.stderr?.on('data', () => {
-        if (answers() > before) resolve(true)
-      })
+      const check = (): void => {
+        if (answers() === before) return
+        this.#child.stderr?.off('data', check)
+        resolve(true)
+      }
+      this.#child.stderr?.on('data', check)
     })
     this.#child.kill('SIGHUP')
     await until(() => Promise.race([answered, this.#exit]), { what: `pid ${this.pid} has not reloaded its configuration` })

@@ -78,8 +78,11 @@ export async function startAmqpSplit(
 }
 
 /** An amqplib connection that ends with its server. Errors surface as rejected calls, or through the caller's own listener. */
-export async function connectAmqp({ url }: Pick<AmqpEndpoint, 'url'>): Promise<ChannelModel> {
-  return (await connect(url, { noDelay: true })).on('error', () => {})
+export async function connectAmqp({ url }: Pick<AmqpEndpoint, 'url'>, name?: string): Promise<ChannelModel> {
+  return (await connect(url, { noDelay: true, ...(name !== undefined && { clientProperties: { connection_name: name } }) })).on(
+    'error',
+    () => {},
+  )
 }
 
 /** A confirm channel whose errors surface as rejected calls, or through the caller's own listener. */

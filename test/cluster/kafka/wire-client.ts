@@ -9,10 +9,13 @@ import { WireWriter } from '../../../src/protocol/kafka/codec/wire-writer.ts'
 import { FrameDecoder } from '../../../src/protocol/kafka/connection/frame-decoder.ts'
 import type { TestScope } from '../server-process.ts'
 
+const CLIENT_ID = 'wire-client'
+
 export class WireClient {
   readonly socket: Socket
   readonly closed: Promise<void>
   readonly #waiting = new Map<number, { resolve(frame: Buffer): void; reject(error: Error): void }>()
+  clientId = CLIENT_ID
   #correlationId = 0
 
   constructor(socket: Socket) {
@@ -58,7 +61,7 @@ export class WireClient {
     request: NoInfer<WrittenShape<Request>>,
     version = api.versions[1],
   ): number {
-    this.socket.write(requestFrame(api, request, { version, correlationId: ++this.#correlationId }))
+    this.socket.write(requestFrame(api, request, { version, correlationId: ++this.#correlationId, clientId: this.clientId }))
     return this.#correlationId
   }
 }
@@ -67,14 +70,18 @@ export class WireClient {
 export function requestFrame<Request extends Shape, Response extends Shape>(
   api: Api<Request, Response>,
   request: NoInfer<WrittenShape<Request>>,
-  { version, correlationId }: { readonly version: number; readonly correlationId: number },
+  {
+    version,
+    correlationId,
+    clientId = CLIENT_ID,
+  }: { readonly version: number; readonly correlationId: number; readonly clientId?: string },
 ): Buffer {
   const writer = new WireWriter()
   writer.int32(0)
   writer.int16(api.key)
   writer.int16(version)
   writer.int32(correlationId)
-  writer.string('wire-client')
+  writer.string(clientId)
   writer.version = version
   writer.isFlexible = isFlexible(api, version)
   writer.noTags()

@@ -93,14 +93,19 @@ export class RocketmqWireClient {
     return StatusResponse.decode((await this.call(method, request, headers))[0]).status
   }
 
-  /** Does not wait for messages. Those received stay invisible for `invisibleMs`. */
-  async receive({ group, topic }: Subscription, batchSize: number, invisibleMs: number, headers?: Headers): Promise<readonly Message[]> {
+  /** Waits up to `waitMs` for messages. Those received stay invisible for `invisibleMs`. */
+  async receive(
+    { group, topic, waitMs = 0 }: Subscription & { readonly waitMs?: number },
+    batchSize: number,
+    invisibleMs: number,
+    headers?: Headers,
+  ): Promise<readonly Message[]> {
     const request = ReceiveMessageRequest.encode({
       group: { name: group },
       messageQueue: { topic: { name: topic } },
       batchSize,
       invisibleDuration: timeOf(invisibleMs),
-      longPollingTimeout: timeOf(0),
+      longPollingTimeout: timeOf(waitMs),
     })
     const responses = (await this.call('ReceiveMessage', request, headers)).map(ReceiveMessageResponse.decode)
     for (const { status } of responses)
