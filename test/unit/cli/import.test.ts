@@ -57,6 +57,10 @@ describe('import mosquitto', () => {
     assert.doesNotMatch(err, /hunter2/)
   })
 
+  it('turns replay off', async () => {
+    assert.equal((await mosquitto(OPEN)).config.security.allowReplay, false)
+  })
+
   it('follows the defaults of Mosquitto 2', async () => {
     for (const [conf, expected] of [
       ['', ['127.0.0.1', 1883, true]],
@@ -146,6 +150,10 @@ describe('import emqx', () => {
     const bcrypt = `$2b$10$${'a'.repeat(53)}`
     assert.equal((await emqx(csv(bcrypt), '')).config.security.users[0]?.passwordHash, bcrypt)
     assert.equal((await emqx(csv(HASH), '')).code, 2, 'the salt position is not guessed')
+  })
+
+  it('denies replay', async () => {
+    assert.deepEqual((await emqx(csv(HASH))).config.security.acl, [{ permission: 'deny', action: 'subscribe', topics: ['$replay/#'] }])
   })
 
   it('reads the same user however the file was saved', async () => {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads a partition as Kafka batches: as produced or, for a view, converted from the matching MQTT messages.
+import { BoundedMap } from '#base/collection/bounded-map'
 import { type Clock, expiryTime } from '#base/port/clock'
 import type { AbortedTransaction, EngineClient, LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
@@ -37,7 +38,7 @@ export class PartitionReader {
    * Maps an offset to the position scanned so far without a match. A consumer repeats its offset until it gets a message, so each
    * fetch must resume the previous scan.
    */
-  readonly #skips = new Map<string, Position>()
+  readonly #skips = new BoundedMap<string, Position>(SKIPS_MAX)
   /** The same for scans that passed messages which only this connection may not read. Keeps the latest per view and log. */
   readonly #privateSkips = new WeakMap<object, Map<string, { readonly offset: Position; readonly next: Position }>>()
 
@@ -78,7 +79,6 @@ export class PartitionReader {
 
   /** The topic has no message in [offset, next). */
   noteEmpty(topic: KafkaTopic, log: LogId, offset: Position, next: Position): void {
-    if (this.#skips.size >= SKIPS_MAX) this.#skips.clear()
     this.#skips.set(`${topic.id}/${log}/${offset}`, next)
   }
 

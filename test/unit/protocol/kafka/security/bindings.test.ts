@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { AclBinding } from '#broker'
+import { encodeMessageProperties } from '#contract/record/message-properties'
 import { AclPermissions, resourceKindsOf } from '../../../../../src/protocol/kafka/security/acl-permissions.ts'
 import { CLUSTER_NAME } from '../../../../../src/protocol/kafka/service.ts'
 import { scopeRig } from '../../../broker/client/scope-rig.ts'
@@ -100,4 +101,11 @@ test('acl_default_for_groups closes groups and transactional ids that no rule or
   }
   assert.deepEqual(await usable({}), [true, true, true, true])
   assert.deepEqual(await usable({ acl_default_for_groups: true }), [true, true, false, false])
+})
+
+test('a binding on a view of dead letters grants them, unless their origin is denied', async () => {
+  const { kafka } = await annWith([{ name: 'view' }, { permission: 'deny' }], CLOSED)
+  const mayRead = (filter: string, origin: string): boolean =>
+    kafka.mayReadCopy({ name: 'view', filter }, '%DLQ%g', encodeMessageProperties({ userProperties: [['dlq-topic', origin]] }))
+  assert.deepEqual([mayRead('%DLQ%g', 'a/b'), mayRead('%DLQ%g', 'orders'), mayRead('+', 'a/b')], [true, false, false])
 })
