@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The permissions of one connected client. Cached decisions are discarded when the ACL changes.
+import { BoundedMap } from '#base/collection/bounded-map'
 import { DEFAULT_ADMISSION, type ListenerAdmission } from '#base/config/listener'
 import { isInternalTopic } from '#base/topic-filter'
 import { isCopyTopic, originsOf } from '#contract/record/copy-origin'
@@ -89,7 +90,7 @@ export class Access {
     // A member of a shared subscription that may read none of it would only take messages away from the others.
     if (inner !== filter && (this.bindingDeniesSubscribe(inner) || this.#permissions?.maySubscribePartly(inner, qos, filter) === false))
       return false
-    this.#receivable ??= [new Map(), new Map(), new Map()]
+    this.#receivable ??= [0, 1, 2].map(() => new BoundedMap(TOPICS_MAX))
     return true
   }
 
@@ -109,7 +110,6 @@ export class Access {
     const name = shared === undefined ? topic : shared.slice(0, -innerFilter(shared).length) + topic
     let isAllowed = decisions.get(name)
     if (isAllowed === undefined) {
-      if (decisions.size >= TOPICS_MAX) decisions.clear()
       isAllowed = this.maySubscribe(name, qos)
       decisions.set(name, isAllowed)
     }

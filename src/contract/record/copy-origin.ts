@@ -8,7 +8,7 @@ export const ROCKETMQ_DLQ_PREFIX = '%DLQ%'
 /** The user properties that name the origin. The broker appends them, so the last one counts, whatever the publisher has set. */
 export const ORIGIN_PROPERTY = Object.freeze({
   topic: 'dlq-topic',
-  /** Follows `topic` if that is a name in another system: a filter for the local topics that the message was meant for. */
+  /** Added if `topic` is a name in another system: a filter for the local topics that the message was meant for. */
   destination: 'dlq-destination',
   /** These two are set only by a message's first move to a RocketMQ dead-letter topic. */
   rocketmqTopic: 'rocketmq.dlq_topic',
@@ -26,9 +26,11 @@ export function isCopyTopic(topic: string): boolean {
 /** The topic that a copy was made from and, for a copy of a copy, that of the first message. Empty if the record names none. */
 export function originsOf(headers: Buffer): readonly string[] {
   const { userProperties = [] } = decodeMessageProperties(headers)
-  const valuesOf = (...names: string[]): string[] => userProperties.filter(([name]) => names.includes(name)).map(([, value]) => value)
+  const valuesOf = (wanted: string): string[] => userProperties.filter(([name]) => name === wanted).map(([, value]) => value)
   const { topic, destination, rocketmqTopic, storedTopic } = ORIGIN_PROPERTY
   const moved = valuesOf(rocketmqTopic).at(-1)
-  const trail = [...(moved === undefined ? [] : [valuesOf(storedTopic).at(-1) ?? moved]), ...valuesOf(topic, destination)]
-  return [...new Set([trail.at(-1), trail.findLast((origin) => !isCopyTopic(origin))])].filter((origin) => origin !== undefined)
+  const trail = [...(moved === undefined ? [] : [valuesOf(storedTopic).at(-1) ?? moved]), ...valuesOf(topic)]
+  // AMQP headers keep the order only among the values of one name.
+  const origins = [trail.at(-1), trail.findLast((origin) => !isCopyTopic(origin)), valuesOf(destination).at(-1)]
+  return [...new Set(origins)].filter((origin) => origin !== undefined)
 }

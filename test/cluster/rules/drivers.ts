@@ -187,9 +187,9 @@ export const AMQP = {
         ),
       )
     }
-    const subscribe = async (topic: string, exchange = 'amq.topic'): Promise<Reader> => {
+    const subscribe = async (topic: string, { exchange = 'amq.topic', exclusive = false } = {}): Promise<Reader> => {
       const channel = await open()
-      const { queue } = await channel.assertQueue(uniqueName('queue'))
+      const { queue } = await channel.assertQueue(uniqueName('queue'), { exclusive })
       const values: string[] = []
       await channel.bindQueue(queue, exchange, swapSeparators(topic))
       await channel.consume(queue, (message) => message && values.push(String(message.content)), { noAck: true })

@@ -29,6 +29,8 @@ const live =
     return async () => reader
   }
 
+/** Only such a queue skips a withheld message. Any other keeps it, and cancels the consumer. */
+const EXCLUSIVE = { exclusive: true }
 export const PERSISTENT = { clean: false, properties: { sessionExpiryInterval: 3600 } }
 export const FROM_EARLIEST = { 'replay-from': 'earliest' }
 
@@ -57,14 +59,16 @@ export const READ_ROUTES: Readonly<Record<string, ReadRoute>> = {
     return await polling((waitMsMax) => consumer.poll({ waitMsMax }))
   }),
   'RocketMQ named topic': live(async (node, login, { name }) => (await ROCKETMQ.connect(node, login)).subscribe(name)),
-  'AMQP binding with a wildcard': live(async (node, login, { filter }) => (await AMQP.connect(node, login)).subscribe(`${filter}/#`)),
+  'AMQP binding with a wildcard': live(async (node, login, { filter }) =>
+    (await AMQP.connect(node, login)).subscribe(`${filter}/#`, EXCLUSIVE),
+  ),
   'AMQP binding with # first': live(async (node, login, { filter }) => (await AMQP.connect(node, login)).subscribe(`#/${filter}`)),
   'AMQP exchange binding': live(async (node, login, { filter }) => {
     const [client, exchange] = [await AMQP.connect(node, login), uniqueName('exchange')]
     const channel = await client.open()
     await channel.assertExchange(exchange, 'fanout')
     await channel.bindExchange(exchange, 'amq.topic', filter.replaceAll('/', '.'))
-    return await client.subscribe('', exchange)
+    return await client.subscribe('', { exchange, ...EXCLUSIVE })
   }),
 }
 

@@ -58,9 +58,11 @@ export function unreadableKeyOf(scope: ClientScope, vhost: string, headers: Buff
   const isOfTopic = isRecordOf(TOPIC_EXCHANGE, headers)
   if (!(isOfTopic || isDeadLetterRecord(headers)) || vhost !== TOPIC_VHOST) return undefined
   const message = decodeMessage(headers, payload)
-  const mayRead = (key: string): boolean =>
-    scope.may('subscribe', CONNECTED_KEY, key) &&
-    (!isCopyTopic(key) || scope.access.mayReadCopy(key, toTopicMessage(message, 0).headers, IMPLIED_QOS, true))
+  const { access } = scope
+  // If the client could not have bound the key itself, someone else has given it these copies.
+  const mayReadCopy = (key: string): boolean =>
+    access.mayReadCopy(key, toTopicMessage(message, 0).headers, IMPLIED_QOS, !access.maySubscribe(key, IMPLIED_QOS))
+  const mayRead = (key: string): boolean => scope.may('subscribe', CONNECTED_KEY, key) && (!isCopyTopic(key) || mayReadCopy(key))
   // With CC or BCC, the publisher has addressed the readers of each key.
   const passages = [...(isOfTopic ? [routingKeysOf(message)] : []), ...earlierKeysOf(message, TOPIC_EXCHANGE)]
   return passages.find((keys) => !keys.some(mayRead))?.[0]

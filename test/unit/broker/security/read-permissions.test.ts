@@ -39,6 +39,7 @@ test('the origin is the one that the broker recorded last, followed through copi
     'dlq-topic=ward&dlq-topic=$dlq/first': false,
     'dlq-topic=open&dlq-topic=$dlq/closed': false,
     'dlq-topic=remote&dlq-destination=ward/#': false,
+    'dlq-topic=ward&dlq-destination=open': false,
     'rocketmq.dlq_topic=ward': false,
     'rocketmq.dlq_topic=alias&mqtt.topic=ward/7&dlq-topic=%25DLQ%25g': false,
     'dlq-carried=true': true,
