@@ -5,7 +5,6 @@
 import type { Clock } from '#base/port/clock'
 import type { LogId, Position, TailSink } from '#contract/client/engine-client'
 import { PUBLISHER_NONE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import type { DeferredReads } from './deferred-reads.ts'
 import type { FanOutScheduler } from './fan-out-scheduler.ts'
 import type { Route, SubscriptionTable } from './subscription-table.ts'
 
@@ -16,17 +15,30 @@ const COPY_BYTES = 256
 /** The scratch array is discarded when it grows beyond this length. */
 const ROUTES_KEPT = 1024
 
+export interface DeferredSink {
+  readonly topics: readonly string[]
+  isWanted(): boolean
+  isCongested(): boolean
+  deliver(batch: RecordBatch): void
+}
+
+/** Reads from the log what the live feed has deferred. */
+export interface DeferredReader {
+  has(log: LogId): boolean
+  add(log: LogId, from: Position, sink: DeferredSink): void
+}
+
 export class Delivery implements TailSink {
   readonly #table: SubscriptionTable
   readonly #fanOut: FanOutScheduler
   readonly #clock: Clock
-  readonly #deferred: DeferredReads | undefined
+  readonly #deferred: DeferredReader | undefined
   readonly #cursor = new RecordCursor()
   #routes: Route[] = []
   /** Copies since the last reset, which happens at the end of a busy turn. */
   #copies = 0
 
-  constructor(table: SubscriptionTable, fanOut: FanOutScheduler, clock: Clock, deferred?: DeferredReads) {
+  constructor(table: SubscriptionTable, fanOut: FanOutScheduler, clock: Clock, deferred?: DeferredReader) {
     this.#deferred = deferred
     this.#table = table
     this.#fanOut = fanOut

@@ -5,22 +5,15 @@ import { sleep } from '#base/async/sleep'
 import type { Ports } from '#base/port/ports'
 import { RateLimitedLog } from '#base/rate-limited-log'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { RecordBatch } from '#contract/record/record-batch'
-import { type FollowerDeps, LogFollower } from '../consumer/log-follower.ts'
+import type { DeferredReader, DeferredSink } from '../delivery/delivery.ts'
+import { type FollowerDeps, LogFollower } from './log-follower.ts'
 
 /** Pages of one log before the next log is served. Switching more often would evict unpacked records before they are used. */
 const PAGES_EACH = 32
 const BACKPRESSURE_MS = 5
 const WARNING_INTERVAL_MS = 10_000
 
-export interface DeferredSink {
-  readonly topics: readonly string[]
-  isWanted(): boolean
-  isCongested(): boolean
-  deliver(batch: RecordBatch): void
-}
-
-export class DeferredReads {
+export class DeferredReads implements DeferredReader {
   readonly #deps: FollowerDeps & Pick<Ports, 'clock'>
   readonly #missed: RateLimitedLog
   /** In round-robin order. Only the first is reading. */
