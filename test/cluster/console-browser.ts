@@ -52,7 +52,7 @@ export async function untilCarried(row: Locator, count: number): Promise<void> {
 }
 
 /** Saves the page as NAME.png, if TEST_SCREENSHOTS names a directory. */
-export async function screenshot(page: Page, name: string, fullPage = true): Promise<void> {
+export async function screenshot(page: Page, name: string): Promise<void> {
   const directory = process.env['TEST_SCREENSHOTS']
-  if (directory !== undefined) await page.screenshot({ path: `${directory}/${name}.png`, fullPage })
+  if (directory !== undefined) await page.screenshot({ path: `${directory}/${name}.png`, fullPage: true })
 }

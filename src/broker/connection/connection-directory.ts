@@ -110,16 +110,18 @@ export class ConnectionDirectory {
   async show(id: string): Promise<ConnectionRow & ConnectionDetail> {
     const { row, missing } = await this.#byId(id)
     if (row === undefined) throw absence(id, 'connection', missing)
-    return { ...row, ...(await this.#nodes.at(row.node, 'describe', [id], INSPECT_MS).catch(ignoreFailure)) }
+    return { ...row, ...(await this.#describe(row)) }
   }
 
-  /** The connections with exactly this client id, or else the connection with this id. */
-  async find(name: string, protocol: string | undefined) {
+  /** The connections with exactly this client id, or else the connection with this id. If that one is shared, the client is its consumer of `topic`. */
+  async find(name: string, protocol: string | undefined, topic: string) {
     const { data, meta } = await this.page({ limit: FOUND_MAX, clientId: name, exactId: name, protocol })
     const rows = data.filter(({ clientId, clientIds = [clientId] }) => clientIds.includes(shortened(name)))
     const row = rows.length === 0 ? (await this.#byId(name)).row : undefined
-    if (row !== undefined) return { clientId: row.clientId || name, rows: [row], isMore: false, missing: [] }
-    return { clientId: name, rows, isMore: meta.next !== undefined, missing: meta.missingNodes ?? [] }
+    if (row === undefined) return { clientId: name, rows, isById: false, isMore: meta.next !== undefined, missing: meta.missingNodes ?? [] }
+    const consumers = (row.clientIds && (await this.#describe(row))?.subscriptions) ?? []
+    const { clientId } = consumers.find((consumer) => consumer.name === topic) ?? consumers[0] ?? row
+    return { clientId: clientId || name, rows: [row], isById: true, isMore: false, missing: [] }
   }
 
   /** The facts of those connections that are on `node`. Rejects if the node does not respond or runs an earlier release. */
@@ -131,6 +133,10 @@ export class ConnectionDirectory {
   async close(id: string, noun = 'connection'): Promise<void> {
     const { answers, missing } = await this.#nodes.all('close', [id])
     if (!answers.some(({ value }) => value)) throw absence(id, noun, missing)
+  }
+
+  #describe({ node, id }: ConnectionRow): Promise<ConnectionDetail | undefined> {
+    return this.#nodes.at(node, 'describe', [id], INSPECT_MS).catch(ignoreFailure)
   }
 
   /** Reads a page of one, which nodes of earlier releases can serve too. */

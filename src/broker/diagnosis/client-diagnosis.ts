@@ -47,7 +47,7 @@ export class ClientDiagnosis {
     const { connections, inspectors, sessionProtocol, sessionCheck, hasSession } = this.#deps
     const { topic, listenMs } = request
     const [found, isSession] = await Promise.all([
-      connections.find(request.clientId, request.protocol),
+      connections.find(request.clientId, request.protocol, topic),
       (request.protocol ?? sessionProtocol) === sessionProtocol && hasSession(request.clientId),
     ])
     const clientId = isSession ? request.clientId : found.clientId
@@ -68,7 +68,7 @@ export class ClientDiagnosis {
   async #inspect(
     inspector: ClientInspector,
     { clientId, topic, vhost, listenMs, protocol }: DiagnosisRequest,
-    { rows, isMore, missing }: Awaited<ReturnType<ConnectionDirectory['find']>>,
+    { rows, isById, isMore, missing }: Awaited<ReturnType<ConnectionDirectory['find']>>,
     past: ClientPast,
   ): Promise<readonly Finding[]> {
     const { clock, connections } = this.#deps
@@ -84,7 +84,7 @@ export class ClientDiagnosis {
     const question = { clientId, topic, vhost, isConnected, facts, isComplete, listen: () => sleep(clock, listenMs) }
     const findings = [
       isConnected
-        ? connected(clientId, rows, isMore)
+        ? connected(clientId, rows, isById, isMore)
         : notConnected(clientId, past.end?.protocol === protocol ? past.end : undefined, missing),
       ...(await inspector.diagnose(question).catch(unavailable)),
       ...recent.slice(0, REFUSALS_MAX).map((refusal) => refused(clientId, refusal)),
@@ -102,7 +102,9 @@ export class ClientDiagnosis {
   }
 }
 
-function connected(clientId: string, rows: readonly ConnectionRow[], isMore: boolean): Finding {
+function connected(clientId: string, rows: readonly ConnectionRow[], isById: boolean, isMore: boolean): Finding {
+  // A client's messages may travel on another of its connections.
+  if (isById) return good('connected', `The connection ${rows[0]?.id} is open.`)
   const sent = rows.reduce((sum, { messages }) => sum + (messages?.sent ?? 0), 0)
   const total = rows.some(({ messages }) => messages === undefined) ? '' : `, and was sent ${counted(sent, 'message')} in all`
   return good('connected', `'${clientId}' has ${isMore ? 'more than ' : ''}${counted(rows.length, 'open connection')}${total}.`)

@@ -89,7 +89,7 @@ export function kafkaProtocol({ ports, config, shared, managedSecurity, meta, en
       ...kafkaConnectionRoutes(nodes, shared.network.connections, NAME),
     ],
     frontend: servesKafka(context) ? createFrontend(context, brokers, services, quotas, topics) : undefined,
-    inspector: new KafkaInspector(topics, records.ends, groups.directory),
+    inspector: new KafkaInspector(ports.clock, topics, records.ends, groups.directory),
     recordFormat: new KafkaFormat(context.ports, engine),
     transactionBarrier: transactions.barrier,
     setTopics: (rows) => topics.setMqttTopics(rows),

@@ -114,12 +114,8 @@ const STEPS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
     await screenshot(page, 'trace')
     await Promise.all([page.waitForResponse(/v1\/trace/), visit(page, 'trace?topic=orders&protocol=amqp')])
     await exchange('by queue')
-    await eventually(async () =>
-      assert.deepEqual((await lines.locator('.rest > code').first().allTextContents()).concat(String(await lines.count())), [
-        'order.paid',
-        '2',
-      ]),
-    )
+    const keys = lines.locator('.rest > code:first-child')
+    await eventually(async () => assert.deepEqual(await keys.allTextContents(), ['order.paid', 'order.new']))
   },
   'test messages reach the consumers of an exchange, a queue and a partition': async ({ page, delivered, kafka }) => {
     const send = (fields: Record<string, string>) => submit(page, 'Send test message', 'Send', fields)

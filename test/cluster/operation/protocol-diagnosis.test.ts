@@ -8,7 +8,7 @@ import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { ROLLING_UPGRADE_FROM } from '../released/commits.ts'
 import { buildReleased } from '../released/program.ts'
-import { untilDisconnected, withoutClient } from '../rocketmq/clients.ts'
+import { startClient, untilDisconnected, withoutClient } from '../rocketmq/clients.ts'
 import { HOUR_MS, startSimple } from '../rocketmq/consumers.ts'
 import { amqpChannel, kafkaConsumer, type ProtocolPorts, portSettings, protocolPorts } from './protocol-clients.ts'
 
@@ -47,6 +47,8 @@ const STEPS: Readonly<Record<string, (scope: TestContext, api: ConnectorApi, por
     await untilFound(api, 'second', 'clicks', 'cause:no-partitions')
     await produce()
     await untilFound(api, 'first', 'clicks', 'hint:lag')
+    await kafkaConsumer(scope, ports, 'second', 'reports', 'clicks')
+    await untilFound(api, 'second', 'clicks', 'cause:no-partitions hint:shared-id')
     await deny(api, 'other')
     await untilFound(api, 'first', 'other', 'cause:denied hint:not-published')
   },
@@ -72,6 +74,8 @@ const STEPS: Readonly<Record<string, (scope: TestContext, api: ConnectorApi, por
   },
   'RocketMQ: subscription, progress and ACL': async (scope, api, ports) => {
     const consumer = await startSimple(scope, { endpoints: `127.0.0.1:${ports.rocketmq}`, topic: 'payments', awaitDuration: 20_000 })
+    // The producer shares the consumer's connection.
+    await startClient(scope, 'Producer', { endpoints: `127.0.0.1:${ports.rocketmq}`, topics: ['payments'] })
     const id = await connectionOf(api, 'rocketmq')
     await untilFound(api, id, 'payments', 'hint:not-published')
     await untilFound(api, id, 'refunds', 'cause:no-subscription hint:not-published')
@@ -127,9 +131,25 @@ test('beside a node of the previous release, what cannot be seen is marked and n
     executable,
     settings: [LOGIN, 'roles=meta,broker,engine', ...portSettings(ports)],
   })
-  const upgraded = await cluster.spawnBroker('upgraded', { settings: [LOGIN] })
+  const upgradedPorts = await protocolPorts()
+  const upgraded = await cluster.spawnBroker('upgraded', { settings: [LOGIN, `amqp.port=${upgradedPorts.amqp}`] })
   await upgraded.untilReady()
   const [old, api] = [await ConnectorApi.login(cluster.process(1).httpPort), await ConnectorApi.login(upgraded.httpPort)]
+  await context.test('a trace of AMQP has no MQTT packets of the older node', async (scope) => {
+    const { token } = (await api.ask('POST', '/login', { username: 'admin', password: PASSWORD })) as { token: string }
+    const { body } = await fetch(`http://127.0.0.1:${api.port}/api/v1/trace?protocol=amqp`, {
+      headers: { authorization: `Bearer ${token}` },
+    })
+    await (await connectAsync(`mqtt://127.0.0.1:${cluster.process(1).port}`, { reconnectPeriod: 0 })).endAsync()
+    await amqpChannel(scope, upgradedPorts, 'traced')
+    let events = ''
+    for await (const chunk of body ?? []) {
+      events += Buffer.from(chunk).toString()
+      if (events.includes('confirm.select-ok')) break
+    }
+    assert.match(events, /"clientId":"traced"/)
+    assert.doesNotMatch(events, /CONNECT/)
+  })
   await context.test('statistics, history, connections and diagnosis', async (scope) => {
     for (const { port } of [cluster.process(1), upgraded]) {
       const client = await connectAsync(`mqtt://127.0.0.1:${port}`, { reconnectPeriod: 0 })

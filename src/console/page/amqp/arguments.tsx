@@ -17,8 +17,9 @@ export const ArgumentsField = ({ example }: { readonly example: string }) => (
   />
 )
 
+/** A longer number stays a string, because parsing could round it. */
 export function argumentsIn(fields: FormData): object {
-  const typed = (text: string): unknown => (/^(true|false|-?\d+|".*")$/.test(text) && isJson(text) ? JSON.parse(text) : text)
+  const typed = (text: string): unknown => (/^(true|false|-?\d{1,15}|".*")$/.test(text) && isJson(text) ? JSON.parse(text) : text)
   return Object.fromEntries(Object.entries(settingsIn(fields)).map(([name, text]) => [name, typed(text)]))
 }
 

@@ -6,7 +6,7 @@ import { type ListFilter, usePagedList } from '../../api/use-paged-list.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { formatCount, formatRate, formatSince } from '../../component/format.ts'
 import { List } from '../../component/list.tsx'
-import { protocolLabel } from '../../component/protocol.ts'
+import { inProtocolOrder, protocolLabel } from '../../component/protocol.ts'
 import { FilterSelect, Search, searchTextOf } from '../../component/search.tsx'
 import type { Column } from '../../component/table.tsx'
 import { Title } from '../../component/title.tsx'
@@ -74,7 +74,9 @@ export function ClientsPage({ api, route: { query } }: PageProps) {
   const counts = usePolled('/stats/connections', POLL_MS, () => api.get<ConnectionTotals>('/stats/connections')).value?.protocols ?? {}
   const selected = query.get('protocol') ?? (query.has('after') ? 'mqtt' : undefined)
   const isShown = (protocol: string): boolean => selected === undefined || selected === protocol
-  const others = Object.keys(counts).filter((protocol) => protocol !== 'mqtt' && (counts[protocol] !== 0 || protocol === selected))
+  const others = inProtocolOrder(Object.keys(counts)).filter(
+    (protocol) => protocol !== 'mqtt' && (counts[protocol] !== 0 || protocol === selected),
+  )
   const total = others.reduce((sum, protocol) => sum + (counts[protocol] ?? 0), mqttCount)
   const showsMqtt = selected === 'mqtt' || (selected === undefined && (mqttCount > 0 || others.length === 0))
   const choices = ['mqtt', ...others].map((protocol) => [protocol, protocolLabel(protocol)] as const)

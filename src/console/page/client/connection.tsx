@@ -62,7 +62,7 @@ export function ConnectionPage({ api, role, name: id }: PageProps & { readonly n
             <Properties {...connection} />
             <Subscriptions {...connection} />
           </div>
-          <ClientQuestion api={api} clientId={connection.subscriptions?.[0]?.clientId ?? id} protocol={connection.protocol} />
+          <ClientQuestion api={api} clientId={id} protocol={connection.protocol} />
         </>
       )}
     </>

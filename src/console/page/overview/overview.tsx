@@ -79,8 +79,8 @@ function TrafficFigures({ stats, rates: now }: Traffic) {
       <Stat name="MQTT dropped" value={now && formatRate(now.dropped)} unit="/s" isBad={(now?.dropped ?? 0) > 0} />
       {stats.latency && (
         <>
-          <LatencyStat name="MQTT ack latency" latency={stats.latency.acknowledged} />
-          <LatencyStat name="MQTT delivery latency" latency={stats.latency.delivered} />
+          <LatencyStat name="MQTT ack" latency={stats.latency.acknowledged} />
+          <LatencyStat name="MQTT delivery" latency={stats.latency.delivered} />
         </>
       )}
     </dl>
@@ -90,7 +90,7 @@ function TrafficFigures({ stats, rates: now }: Traffic) {
 /** Shows the 95th percentile, with the others in a tooltip. */
 function LatencyStat({ name, latency: { p50Ms, p95Ms, p99Ms } }: { readonly name: string; readonly latency: Latency }) {
   if (p95Ms === undefined) return <Stat name={name} value={undefined} note="No messages in the last minute" />
-  const note = `Last minute: p50 ${p50Ms} ms, p95 ${p95Ms} ms, p99 ${p99Ms} ms`
+  const note = `Latency in the last minute: p50 ${p50Ms} ms, p95 ${p95Ms} ms, p99 ${p99Ms} ms`
   return <Stat name={name} value={p95Ms < 10 ? p95Ms.toFixed(1) : formatCount(Math.round(p95Ms))} unit="ms p95" note={note} />
 }
 

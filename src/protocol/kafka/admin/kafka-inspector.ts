@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Describes Kafka connections, and diagnoses a consumer: ACLs, group, assignment, committed offsets and the topic itself.
+
+import type { Clock } from '#base/port/clock'
 import {
   type ClientInspector,
   type ConnectionDetail,
@@ -12,6 +14,7 @@ import {
   quoted,
   similarName,
 } from '#broker'
+import { ScanBudget } from '#messaging'
 import type { KafkaConnection } from '../connection/connection.ts'
 import type { Ends, PartitionEnds } from '../fetch/partition-ends.ts'
 import type { GroupDescription, GroupDirectory, GroupOffset, Membership } from '../group/group-directory.ts'
@@ -29,11 +32,13 @@ const GROUPS_MAX = 3
 const ACL_ADVICE = 'Allow it with an ACL rule or a Kafka ACL. A denial in either of them wins.'
 
 export class KafkaInspector implements ClientInspector<Facts> {
+  readonly #clock: Clock
   readonly #topics: KafkaTopics
   readonly #ends: PartitionEnds
   readonly #groups: GroupDirectory
 
-  constructor(topics: KafkaTopics, ends: PartitionEnds, groups: GroupDirectory) {
+  constructor(clock: Clock, topics: KafkaTopics, ends: PartitionEnds, groups: GroupDirectory) {
+    this.#clock = clock
     this.#topics = topics
     this.#ends = ends
     this.#groups = groups
@@ -86,7 +91,8 @@ export class KafkaInspector implements ClientInspector<Facts> {
   async #endsOf(topic: KafkaTopic): Promise<readonly Ends[]> {
     const partitions = Array.from({ length: topic.partitionCount }, (_, index) => ({ topic, index }))
     await this.#ends.catchUp(partitions)
-    return await Promise.all(partitions.map(({ index }) => this.#ends.of(topic, index)))
+    const budget = new ScanBudget(this.#clock)
+    return await Promise.all(partitions.map(({ index }) => this.#ends.of(topic, index, budget)))
   }
 
   #checkTransactions(topic: KafkaTopic, ends: readonly Ends[]): readonly Finding[] {
@@ -104,6 +110,11 @@ export class KafkaInspector implements ClientInspector<Facts> {
     const subscribed = own.filter(({ topics }) => topics?.includes(topic) ?? true)
     if (subscribed.length === 0) return [checkUnsubscribed(topic, own, isComplete)]
     const findings: Finding[] = []
+    if (subscribed.length > 1) {
+      const idle = subscribed.filter((member) => partitionsOf([member], topic).length === 0).length
+      const text = `${subscribed.length} consumers use this client id, ${idle} of them without a partition. The findings cover them together.`
+      findings.push(hint('shared-id', text, 'Give each consumer its own client.id to tell them apart.'))
+    }
     for (const name of [...new Set(subscribed.map(({ group }) => group))].slice(0, GROUPS_MAX)) {
       const partitions = partitionsOf(
         subscribed.filter(({ group }) => group === name),
