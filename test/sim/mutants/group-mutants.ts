@@ -64,16 +64,16 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'return this.#held !== undefined &&',
     to: 'return false &&',
     expected: ['poison', 'lost'],
-    seedFirst: 1,
+    seedFirst: 6,
   },
   {
     name: 'groups-forgets-parked-messages',
     rule: 'G1',
     file: 'src/engine/queue/core/range/range-queue.js',
     from: 'this.keys.restore(parking)',
-    to: '{}',
+    to: 'void 0',
     expected: ['lost', 'order'],
-    seedFirst: 1,
+    seedFirst: 9,
   },
 ]
 

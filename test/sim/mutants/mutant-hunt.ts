@@ -68,6 +68,7 @@ const FLAGS: Readonly<Record<Hunt, readonly string[]>> = {
 type Outcome =
   | { readonly kind: 'found'; readonly checker: string; readonly seed: number }
   | { readonly kind: 'survived' }
+  | { readonly kind: 'invalid' }
   | { readonly kind: 'endless'; readonly seed: number }
   | { readonly kind: 'outdated'; readonly count: number }
 
@@ -142,7 +143,9 @@ function run({ hunt: kind, scenario }: Mutant, main: string, from: number, count
       output += chunk.toString()
     })
     let errors = ''
+    let isInvalid = false
     child.stderr.on('data', (chunk: Buffer) => {
+      isInvalid ||= chunk.includes('SyntaxError')
       errors = (errors + chunk.toString()).slice(-500)
     })
     let hangs = false
@@ -155,6 +158,7 @@ function run({ hunt: kind, scenario }: Mutant, main: string, from: number, count
       const told = /^found (\d+) (.*)$/m.exec(output)
       if (told !== null) resolve({ kind: 'found', seed: Number(told[1]), checker: told[2] as string })
       else if (hangs) resolve({ kind: 'endless', seed: from })
+      else if (isInvalid) resolve({ kind: 'invalid' })
       else if (code !== 0)
         resolve({
           kind: 'found',
@@ -184,6 +188,8 @@ function describe({ name, rule, expected, seedsMax }: Mutant, outcome: Outcome):
     }
     case 'survived':
       return row(name, rule, 'SURVIVED', `${seedsMax} runs`)
+    case 'invalid':
+      return row(name, rule, 'INVALID: the replacement does not parse', '-')
     case 'endless':
       return row(name, rule, `NO END within ${HUNT_MS_MAX / 1000} s`, `${outcome.seed} or later`)
     case 'outdated':

@@ -15,7 +15,7 @@ const INJECTED: readonly Omit<Mutant, 'rule' | 'hunt' | 'expected' | 'seedsMax'>
     file: 'src/server/config/effective-settings.js',
     from: 'lists.some(isListDisputed)',
     to: 'false',
-    seedFirst: 1,
+    seedFirst: 6,
   },
   {
     name: 'settings-one-edit-decides',
@@ -23,7 +23,7 @@ const INJECTED: readonly Omit<Mutant, 'rule' | 'hunt' | 'expected' | 'seedsMax'>
     from: '(isIntended ? unanimous : undefined)',
     to: 'votes.find(({ replaces }) => replaces === agreed)?.value',
     also: { file: 'src/server/config/agreement.js', from: 'isEndorsed(poll) ? others', to: 'true ? others' },
-    seedFirst: 1,
+    seedFirst: 5,
   },
 ]
 
