@@ -119,6 +119,8 @@ export interface RangeQueueClient {
   accept(queue: RangeQueueId, receipt: Receipt): Promise<SettleOutcome>
   /** Detaches a message's lease, and makes it end after `leaseMs`. Works from any process. */
   defer(queue: RangeQueueId, receipt: Receipt, leaseMs: number): Promise<SettleOutcome>
+  /** Undoes the leases of single messages that were not delivered. Unlike `settle`, it spares a later lease of the same owner. */
+  revoke(queue: RangeQueueId, owner: string, messages: readonly LeasedRange[]): Promise<void>
   /** Releases what the owner has acquired through this process. */
   releaseAll(queue: RangeQueueId, owner: string): Promise<void>
   /** Read from any replica, so possibly stale. Undefined if the queue does not exist. */

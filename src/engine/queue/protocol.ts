@@ -67,9 +67,10 @@ const OPERATION = union({
   rangeRelease: { name: text, owner: text },
   rangeAccept: { name: text, receipt: RECEIPT },
   rangeDefer: { name: text, receipt: RECEIPT, leaseMs: uint },
-  /** Both need data format 9. */
+  /** The rest need data format 9. */
   peekDeadLetters: { uid: uint, query: uint, count: uint, bytesMax: uint },
   purgeDeadLetters: { uid: uint, lane: optional(uint) },
+  rangeRevoke: { name: text, receipts: list(RECEIPT) },
 })
 
 export const REQUEST = union({

@@ -4,6 +4,7 @@ import { errorOf, ignoreFailure } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type {
+  LeasedRange,
   LeasePolicy,
   Pull,
   Range,
@@ -108,6 +109,16 @@ export class RangeQueueService implements RangeQueueClient {
 
   defer({ log, name }: RangeQueueId, receipt: Receipt, leaseMs: number): Promise<SettleOutcome> {
     return settleIn(this.#use(log), { kind: 'rangeDefer', name, receipt, leaseMs })
+  }
+
+  async revoke({ log, name }: RangeQueueId, owner: string, messages: readonly LeasedRange[]): Promise<void> {
+    const { session } = this.#use(log)
+    if (this.#deps.supportsFormat9()) {
+      await session.call({ kind: 'rangeRevoke', name, receipts: messages.map(({ from, attempt }) => ({ owner, position: from, attempt })) })
+      return
+    }
+    const settlements = messages.map(({ from, to }): RangeSettlement => ({ from, to, action: 'revoke' }))
+    await session.call({ kind: 'rangeSettle', name, owner, leaseMs: 0, settlements })
   }
 
   async releaseAll({ log, name }: RangeQueueId, owner: string): Promise<void> {

@@ -136,7 +136,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'return nowMs < this.untilMs && attempt === 0',
     to: 'return false && attempt === 0',
     expected: ['expired'],
-    seedFirst: 16,
+    seedFirst: 17,
   },
 ]
 

@@ -288,6 +288,7 @@ export class Dispatcher {
       case 'rangeRelease':
       case 'rangeAccept':
       case 'rangeDefer':
+      case 'rangeRevoke':
         return this.#ranges?.execute(session, attachment, operation) ?? 'deleted'
     }
   }

@@ -185,10 +185,10 @@ export class LongPoll {
 
   async #deliver(queue: RangeQueueId, ranges: readonly LeasedRange[]): Promise<void> {
     const records = await this.#read(queue, ranges).catch(async (error: unknown) => {
-      await this.#settle(queue, ranges, 'revoke')
+      await this.#revoke(queue, ranges)
       throw error
     })
-    if (!this.#isOpen || this.#isPaused) return await this.#settle(queue, ranges, 'revoke')
+    if (!this.#isOpen || this.#isPaused) return await this.#revoke(queue, ranges)
     const found = ranges.filter(({ from }) => records.has(from))
     const missing = ranges.filter(({ from }) => !records.has(from))
     if (found.length > 0) {
@@ -234,8 +234,13 @@ export class LongPoll {
     for (const { from } of last.ranges) this.#member?.lastAttempt.release(last.queue.log, from)
   }
 
+  /** A read can outlast its leases, and the consumer's next poll may have leased the same messages again. */
+  async #revoke(queue: RangeQueueId, ranges: readonly LeasedRange[]): Promise<void> {
+    await this.#deps.engine.rangeQueues.revoke(queue, this.#pull.owner, ranges).catch(ignoreFailure)
+  }
+
   /** After a failure, the leases run until their deadline. */
-  async #settle(queue: RangeQueueId, ranges: readonly LeasedRange[], action: 'release' | 'revoke' | 'skip'): Promise<void> {
+  async #settle(queue: RangeQueueId, ranges: readonly LeasedRange[], action: 'release' | 'skip'): Promise<void> {
     const settlements = ranges.map(({ from, to }) => ({ from, to, action }))
     await this.#deps.engine.rangeQueues.settle(queue, this.#policy, this.#pull.owner, settlements).catch(ignoreFailure)
   }

@@ -245,6 +245,22 @@ test('detached and deferred leases outlive their process, and a receipt is valid
   assert.deepEqual(outcomes, ['notLeased', 'done', 'done', 'done', 'notLeased'])
 })
 
+test('revoking an expired lease spares the next lease of the same owner', async () => {
+  const world = await World.create()
+  const { cluster } = world
+  const revoke = (attempt: number) => cluster.run(cluster.ranges(2).revoke(QUEUE, 'a', [{ from: 0, to: 1, attempt }]))
+  const second = [{ owner: 'a', position: 0, attempt: 2 }]
+  world.appendMessage()
+  await world.receive()
+  cluster.clock.wallMs += MESSAGE_POLICY.leaseMs
+  await cluster.clock.pass(500)
+  assert.deepEqual(await world.receive(), second)
+  await revoke(1)
+  assert.deepEqual(await world.receive(), [])
+  await revoke(2)
+  assert.deepEqual(await world.receive(), second)
+})
+
 test('the size limit of a pull also bounds requeued messages', async () => {
   const world = await World.create()
   for (const bytes of [1500, 400, 400, 400]) world.appendMessage({ bytes })

@@ -115,6 +115,10 @@ export class RangeQueue {
     return this.#updateLease(receipt, (range, lease) => ({ ...range, lease: { ...lease, untilMs, session: NO_SESSION } }))
   }
 
+  revoke(receipt: Receipt): void {
+    this.#updateLease(receipt, (range) => this.#requeue(range, 'revoke'))
+  }
+
   /** Returns false, and changes nothing, unless the owner holds the positions. */
   settle(owner: string, settlements: readonly RangeSettlement[], renewedUntilMs: number): boolean {
     if (!settlements.every((one) => one.action === 'skip' || one.action === 'revoke' || this.#holds(owner, one))) return false

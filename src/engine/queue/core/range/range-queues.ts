@@ -49,6 +49,9 @@ export class RangeQueues {
         return target.queue.accept(operation.receipt) ? 0 : 'notLeased'
       case 'rangeDefer':
         return target.queue.defer(operation.receipt, Math.ceil(this.#log.nowMs + operation.leaseMs)) ? 0 : 'notLeased'
+      case 'rangeRevoke':
+        for (const receipt of operation.receipts) target.queue.revoke(receipt)
+        return 0
       case 'rangeRelease':
         target.queue.endLeases('release', (lease) => lease.owner === operation.owner && lease.session === session.id)
         return 0
