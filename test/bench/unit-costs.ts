@@ -48,7 +48,7 @@ async function measure(what: string, count: number, work: () => Promise<unknown>
 }
 
 await connect('first', 1_000, false)
-await measure('a session that is away, with one subscription', sessions, () => connect('away', sessions, false))
+await measure('an offline session, with one subscription', sessions, () => connect('away', sessions, false))
 let clients: readonly LoadClient[] = []
 await measure('a connection, with one subscription', connections, async () => {
   clients = await connect('here', connections, true)

@@ -3,7 +3,7 @@
 // again with the same client ids, lose their connections, reconnect, lose a permission, and disconnect. They run in a separate process, so
 // that their work does not delay the measurement.
 //
-//   ulimit -n 20000; node dist/test/bench/overload/storms.js --port 1883 --clients 5000 [--lasting] [--wills] [--groups 50] [--retained
+//   ulimit -n 20000; node dist/test/bench/overload/storms.js --port 1883 --clients 5000 [--persistent] [--wills] [--groups 50] [--retained
 // 5000] [--storms connect,loss]
 //
 // Prints, for each storm, the median, p99 and the longest time in milliseconds, and how long the storm took. The broker must be running;
@@ -25,7 +25,7 @@ const { values } = parseArgs({
     port: { type: 'string', default: '1883' },
     clients: { type: 'string', default: '5000' },
     /** The sessions outlive their connections. */
-    lasting: { type: 'boolean', default: false },
+    persistent: { type: 'boolean', default: false },
     /** Whether each client has a QoS 1 will. */
     wills: { type: 'boolean', default: false },
     /** The number of shared subscriptions. Each client joins one. */
@@ -40,7 +40,7 @@ const { values } = parseArgs({
   },
 })
 const port = Number(values.port)
-const clean = !values.lasting
+const clean = !values.persistent
 const groups = Number(values.groups)
 const numbers = Array.from({ length: Number(values.clients) }, (_, at) => at)
 let clients: LoadClient[] = []

@@ -193,7 +193,7 @@ async function main([minutes = '10', mib = '1024', perSecond = '10000', ...setti
       missed.push(load.owed - client.received)
       client.destroy()
     }
-    say(`acknowledged ${load.acknowledged}, owed to the sessions that were away ${load.owed}, of these missed ${missed.join(', ')}`)
+    say(`acknowledged ${load.acknowledged}, expected by the offline sessions ${load.owed}, of these missed ${missed.join(', ')}`)
     say(`exit code ${await load.stop()}`)
     for (const fault of load.faults) say(`WRONG: ${fault}`)
     process.stdout.write(load.server.stderr)

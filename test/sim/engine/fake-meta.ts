@@ -71,7 +71,7 @@ export class FakeMeta {
     let answer = isDone && early ? work() : undefined
     await new Promise<void>((resolve) => clock.after(delayMs, resolve))
     if (isDone && !early) answer = work()
-    if (isDown) throw new PlatformError(code, 'meta is away')
+    if (isDown) throw new PlatformError(code, 'meta is down')
     return answer as T
   }
 

@@ -39,7 +39,7 @@ export class PartitionReader {
    * fetch must resume the previous scan.
    */
   readonly #skips = new BoundedMap<string, Position>(SKIPS_MAX)
-  /** The same for scans that passed messages which only this connection may not read. Keeps the latest per view and log. */
+  /** Like `#skips`, for scans that passed messages which only this connection may not read. Keeps the latest per view and log. */
   readonly #privateSkips = new WeakMap<object, Map<string, { readonly offset: Position; readonly next: Position }>>()
 
   constructor(clock: Pick<Clock, 'realtime'>, store: Pick<EngineClient, 'read' | 'refreshExtents'>, views: ViewBatches) {

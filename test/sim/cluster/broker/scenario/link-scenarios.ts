@@ -16,7 +16,7 @@ const WILL = { topic: 'status', payload: 'offline', qos: 1, retain: false } as c
 
 export const LINK_SCENARIOS: readonly BrokerScenario[] = [
   {
-    name: 'lasting partition: one link is cut, and every node serves every topic',
+    name: 'permanent partition: one link is cut, and every node serves every topic',
     settings: DISCONNECTS,
     play: async (stage) => {
       await cutLink(stage)
@@ -27,7 +27,7 @@ export const LINK_SCENARIOS: readonly BrokerScenario[] = [
     },
   },
   {
-    name: 'lasting partition: one link is cut, and its relay dies',
+    name: 'permanent partition: one link is cut, and its relay dies',
     nodes: 5,
     settings: DISCONNECTS,
     play: async (stage) => {
@@ -40,7 +40,7 @@ export const LINK_SCENARIOS: readonly BrokerScenario[] = [
     },
   },
   {
-    name: 'lasting partition: the client of an isolated node fails over, and its will is published once',
+    name: 'permanent partition: the client of an isolated node fails over, and its will is published once',
     settings: DISCONNECTS,
     play: async (stage) => {
       const { home, other, device, listener } = await connectDevice(stage, 0)
@@ -57,7 +57,7 @@ export const LINK_SCENARIOS: readonly BrokerScenario[] = [
     },
   },
   {
-    name: 'lasting partition: no node has a quorum, and the will of a disconnected client is published afterwards',
+    name: 'permanent partition: no node has a quorum, and the will of a disconnected client is published afterwards',
     settings: DISCONNECTS,
     play: async (stage) => {
       const { home, other, device, listener } = await connectDevice(stage, 1)

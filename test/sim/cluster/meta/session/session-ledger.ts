@@ -12,7 +12,7 @@ export type SessionAction =
   | { readonly kind: 'subscriptions'; readonly set: ReadonlyMap<string, number> }
   | { readonly kind: 'close'; readonly nowMs: number; readonly expirySeconds: ExpirySeconds; readonly keepWill: boolean }
   | { readonly kind: 'takeWill' }
-  /** The same, after a later opening: the will is pending since. */
+  /** Takes the will message that a later opening of the session has made pending. */
   | { readonly kind: 'takePendingWill' }
   | { readonly kind: 'end' }
 
