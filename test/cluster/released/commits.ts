@@ -6,6 +6,8 @@ export interface ReleasedCommit {
   readonly commit: string
   /** Why the release's data must stay readable. */
   readonly reason: string
+  /** A later row has the final state of the same format, so only the full tier opens this one. */
+  readonly isIntermediate?: boolean
   /** Whether the release stores Kafka data. */
   readonly hasKafka?: boolean
   /** Whether the release supports archives. */
@@ -36,11 +38,13 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
   {
     commit: 'c2d138a05675c4ba82395fe4b4cadf9564b621e4',
     reason: 'The first with packed records, partitions, Kafka topics and consumer groups.',
+    isIntermediate: true,
     hasKafka: true,
   },
   {
     commit: '9cbb32d7ba5a6e1af5c6192c7238a92646e52d4c',
     reason: 'The first with archives: their packs, and what logs know of them.',
+    isIntermediate: true,
     hasKafka: true,
     hasArchives: true,
   },
@@ -86,6 +90,7 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
   {
     commit: '36fddab1f6132f54ad8ff68a3f36624df2a66dca',
     reason: 'Format 8: RocketMQ transactions and groups, publisher identities, salted digests and the chart history.',
+    isIntermediate: true,
     hasKafka: true,
     hasArchives: true,
     hasAmqp: true,

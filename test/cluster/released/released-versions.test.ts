@@ -4,6 +4,6 @@ import { RELEASED_COMMITS, ROLLING_UPGRADE_FROM } from './commits.ts'
 import { testStandaloneUpgrade } from './standalone-upgrade.ts'
 
 for (const release of RELEASED_COMMITS) {
-  testStandaloneUpgrade(release, 'killed')
+  if (!release.isIntermediate) testStandaloneUpgrade(release, 'killed')
   if (ROLLING_UPGRADE_FROM.includes(release.commit)) testStandaloneUpgrade(release, 'stopped')
 }

@@ -20,6 +20,7 @@ async function upgradeAllAtOnce(cluster: MetaCluster): Promise<void> {
 for (const release of RELEASED_COMMITS) {
   const { commit, hasKafka = false } = release
   if (!ROLLING_UPGRADE_FROM.includes(commit)) testStandaloneUpgrade(release, 'stopped')
+  if (release.isIntermediate) testStandaloneUpgrade(release, 'killed')
 
   test(`a cluster of the released ${commit.slice(0, 7)} keeps its data when it is upgraded all at once`, async (context) => {
     const { executable } = buildReleased(commit)
