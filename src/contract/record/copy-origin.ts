@@ -17,7 +17,7 @@ export const ORIGIN_PROPERTY = Object.freeze({
 
 const [DOLLAR, PERCENT] = [0x24, 0x25]
 
-/** Runs for every delivery. */
+/** Runs for every topic of every batch. */
 export function isCopyTopic(topic: string): boolean {
   const first = topic.charCodeAt(0)
   return first === DOLLAR ? topic.startsWith('$dlq/') : first === PERCENT && topic.startsWith(ROCKETMQ_DLQ_PREFIX)

@@ -15,12 +15,14 @@
 // The CRC covers everything from `version` on: what the ingress broker wrote. All integers are big-endian; `length` counts
 // from the start of its own structure. `topic` is an index into the batch's own topics. `record count` counts positions: a packed record has many.
 // A batch with a packed record has version 2, which programs that would misread it refuse; all others have version 1.
+
 import { viewOf } from '#base/binary/byte-copier'
 import { getUint16, getUint32, readUint64, setUint32, writeUint64 } from '#base/binary/bytes'
 import { crc32c } from '#base/binary/crc32c'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { AT, BATCH_FLAG, BATCH_HEADER_BYTES, BATCH_MAGIC, BATCH_VERSION, PACKED_BATCH_VERSION } from './batch-header.ts'
+import { isCopyTopic } from './copy-origin.ts'
 import { hasTransactionAt, PACKED_FIELDS_BYTES, type PackedFields, readPackedFields } from './packed-record.ts'
 import { ATTRIBUTE } from './record-fields.ts'
 
@@ -47,6 +49,8 @@ export class RecordBatch {
   readonly topics: readonly string[]
   /** Unused bytes after `bytes` in the same allocation. */
   readonly spareBytes: number
+  /** Whether one of the topics holds dead letters, whose delivery needs a further permission check. */
+  readonly hasCopies: boolean
   /** How long the producer waits for the outcome of appending this batch; 0 if it does not say. Not part of `bytes`. */
   appendTimeoutMs = 0
   #isSealed: boolean
@@ -59,6 +63,7 @@ export class RecordBatch {
     this.bytes = bytes
     this.recordCount = getUint32(bytes, AT.recordCount)
     this.topics = topics
+    this.hasCopies = topics.some(isCopyTopic)
     this.spareBytes = spareBytes
     this.#isSealed = isSealed
   }

@@ -183,7 +183,11 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   }
 
   /** Whether the ACL withholds the message: as a copy of a denied one, or from a subscription that it does not allow in full. */
-  #isDenied({ qos }: DeliveryGrant, batch: RecordBatch, cursor: RecordCursor, group: number): boolean {
+  #isDenied(grant: DeliveryGrant, batch: RecordBatch, cursor: RecordCursor, group: number): boolean {
+    return (batch.hasCopies || this.access.isFiltered) && this.#failsAccessCheck(grant, batch, cursor, group)
+  }
+
+  #failsAccessCheck({ qos }: DeliveryGrant, batch: RecordBatch, cursor: RecordCursor, group: number): boolean {
     const { access } = this
     const topic = batch.topics[cursor.topic] as string
     if (isCopyTopic(topic) && !access.mayReadCopy(topic, batch.bytes.subarray(cursor.headersStart, cursor.headersEnd), qos)) return true
