@@ -134,7 +134,8 @@ const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
     const consumer = await startSimple(scope, { ...source, group })
     await send('slow', { messageGroup: 'a' })
     await send('next', { messageGroup: 'a' })
-    assert.equal(summaryOf(await take(consumer, 3, 10)), 'slow#1 slow#2 next#1')
+    // A lease that ends before its reply is sent uses up an attempt unseen.
+    assert.equal(summaryOf(await take(consumer, 3, 2000)), 'slow#1 slow#2 next#1')
     assert.equal(summaryOf(await take(await startSimple(scope, { ...source, topic: `%DLQ%${group}`, group: 'inspector' }))), 'slow#1')
   },
   "a message beyond the client's own size limit becomes a dead letter": async ({ scope, api, send, ...source }) => {
