@@ -12,7 +12,7 @@ export class OpenCall implements Caller {
   readonly login: Login
   readonly charge: Caller['charge']
   readonly trace: Caller['trace']
-  isClosed = false
+  #isClosed = false
   readonly #connection: Pick<Caller, 'isOverBudget'>
   #listeners: Set<() => void> | undefined
 
@@ -30,6 +30,11 @@ export class OpenCall implements Caller {
     this.deadlineMs = call.deadlineMs
     this.login = login
     call.onClose(() => this.close())
+  }
+
+  /** True from the moment that the token expires. The scope's timer, which closes the call, can be a second or two later. */
+  get isClosed(): boolean {
+    return this.#isClosed || this.login.sasl.scope?.isExpired === true
   }
 
   get isOverBudget(): boolean {
@@ -55,7 +60,7 @@ export class OpenCall implements Caller {
 
   close(): void {
     const listeners = this.#listeners
-    this.isClosed = true
+    this.#isClosed = true
     this.#listeners = undefined
     for (const listener of listeners ?? []) listener()
   }
