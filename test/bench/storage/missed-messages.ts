@@ -21,7 +21,7 @@ export interface MissedFigures {
   readonly others: number
   /** The time from CONNECT to the last of the six messages. */
   readonly reconnectMs: number
-  /** The same time for another session, right after a node restart. */
+  /** The reconnect time of another session, right after a node restart. */
   readonly restartedMs: number
 }
 
