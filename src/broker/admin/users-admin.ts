@@ -42,6 +42,10 @@ const RULE = z
     ...RULE_BODY.partial().shape,
     anonymous: z.boolean().optional().describe('Only in rules of the configuration file.'),
     listeners: z.array(z.string()).optional().describe('Only in rules of the configuration file.'),
+    userRegex: z.string().optional().describe('Only in rules of the configuration file.'),
+    clientIdRegex: z.string().optional().describe('Only in rules of the configuration file.'),
+    exactFilters: z.array(z.string()).optional().describe('Only in rules of the configuration file.'),
+    multiLevelPlaceholders: z.boolean().optional().describe('Only in rules of the configuration file.'),
   })
   .meta({ id: 'Rule' })
 

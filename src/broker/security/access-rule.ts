@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // One rule of [[security.acl]]: which clients it applies to, and how its topic placeholders resolve for each.
+import { must } from '#base/assert'
 import type { Config } from '#base/config/schema'
 import { type FilterLevels, filterLevels } from '#base/filter-relation'
 import { type IpNetwork, isInNetwork, parseIpAddress, parseIpNetwork } from '#base/ip-network'
+import { LinearRegex } from '#base/text/linear-regex'
 import { userNameOf } from '#base/text/saslprep'
 
 /** A client's identity. */
@@ -34,6 +36,8 @@ export interface ClientRule {
   readonly patterns: readonly TopicPattern[] | undefined
   /** The listed patterns, kept even when a denied '#' makes `patterns` undefined. */
   readonly named: readonly TopicPattern[] | undefined
+  /** Set for a rule that matches only subscriptions to these filters. Such a rule has no patterns. */
+  readonly exact: readonly TopicPattern[] | undefined
   /** One bit per QoS level that the rule applies to. */
   readonly qosMask: number
   readonly retain: boolean | undefined
@@ -53,22 +57,26 @@ export class AccessRule {
   readonly clientIds: ReadonlySet<string> | undefined
   readonly #settings: RuleSettings
   readonly #networks: readonly IpNetwork[] | undefined
+  readonly #userRegex: LinearRegex | undefined
+  readonly #clientIdRegex: LinearRegex | undefined
   /** The resolved rule, if it has no placeholders. */
   readonly #common: ClientRule | undefined
 
   constructor(settings: RuleSettings) {
-    const { topics, users, clientIds, ip } = settings
+    const { exactFilters, topics = exactFilters && [], users, clientIds, ip, userRegex, clientIdRegex } = settings
     this.#settings = settings
     this.users = users && new Set(users.map(userNameOf))
     this.clientIds = clientIds && new Set(clientIds)
     this.#networks = ip?.flatMap((network) => parseIpNetwork(network) ?? [])
+    this.#userRegex = compile(userRegex)
+    this.#clientIdRegex = compile(clientIdRegex)
     this.#common = topics?.some((topic) => topic.search(PLACEHOLDER) !== -1) ? undefined : this.#rule(topics?.map(patternOf))
   }
 
   /** The resolved rule, if it applies identically to every client. */
   get forAllClients(): ClientRule | undefined {
-    const { users, clientIds, ip, anonymous, listeners } = this.#settings
-    return (users ?? clientIds ?? ip ?? anonymous ?? listeners) === undefined ? this.#common : undefined
+    const { users, clientIds, ip, anonymous, listeners, userRegex, clientIdRegex } = this.#settings
+    return (users ?? clientIds ?? ip ?? anonymous ?? listeners ?? userRegex ?? clientIdRegex) === undefined ? this.#common : undefined
   }
 
   /** Undefined when the rule does not apply to the client. */
@@ -76,8 +84,9 @@ export class AccessRule {
     const principal = given.isIdLabel === true && this.#settings.permission === 'allow' ? { ...given, clientId: '' } : given
     if (!this.#appliesTo(principal)) return undefined
     if (this.#common !== undefined) return this.#common
-    const fillIn = this.#settings.permission === 'allow' ? fillInAllowed : fillInDenied
-    const patterns = this.#settings.topics?.flatMap((topic) => fillIn(topic, principal) ?? []).map(patternOf)
+    const { permission, topics, multiLevelPlaceholders = false } = this.#settings
+    const fillIn = permission === 'allow' ? fillInAllowed : fillInDenied
+    const patterns = topics?.flatMap((topic) => fillIn(topic, principal, multiLevelPlaceholders) ?? []).map(patternOf)
     return patterns?.length === 0 ? undefined : this.#rule(patterns)
   }
 
@@ -87,13 +96,15 @@ export class AccessRule {
     if (!includesListener(listeners, listener)) return false
     if (this.users !== undefined && (userName === undefined || !this.users.has(userName))) return false
     if (this.clientIds !== undefined && !this.clientIds.has(clientId)) return false
+    if (this.#userRegex !== undefined && (userName === undefined || !this.#userRegex.test(userName))) return false
+    if (this.#clientIdRegex !== undefined && (clientId === '' || !this.#clientIdRegex.test(clientId))) return false
     if (this.#networks === undefined) return true
     const from = parseIpAddress(address)
     return from !== undefined && this.#networks.some((network) => isInNetwork(network, from))
   }
 
   #rule(patterns: readonly TopicPattern[] | undefined): ClientRule {
-    const { permission, action, qos, retain } = this.#settings
+    const { permission, action, qos, retain, exactFilters } = this.#settings
     const allows = permission === 'allow'
     // In MQTT '#' excludes topics that start with '$', but denying '#' is meant to deny everything.
     const deniesAll = !allows && patterns?.some(({ filter }) => filter === '#') === true
@@ -103,6 +114,7 @@ export class AccessRule {
       subscribe: action !== 'publish',
       patterns: deniesAll ? undefined : patterns,
       named: patterns,
+      exact: exactFilters?.map(patternOf),
       qosMask: qos === undefined ? ALL_QOS : qos.reduce((mask, level) => mask | (1 << level), 0),
       retain,
     }
@@ -113,6 +125,9 @@ export class AccessRule {
 export const includesListener = (listeners: readonly string[] | undefined, name: string | undefined): boolean =>
   listeners === undefined || (name !== undefined && listeners.includes(name))
 
+const compile = (regex: string | undefined): LinearRegex | undefined =>
+  regex === undefined ? undefined : must(LinearRegex.compile(regex), 'the schema has validated the expression')
+
 function patternOf(written: string): TopicPattern {
   const filter = written.replace(DOTTED_NAME, (_, prefix: string, name: string) => prefix + name.replaceAll('.', '/'))
   return { filter, levels: filterLevels(filter), hasModePrefix: MODE_PREFIX.test(filter) }
@@ -120,13 +135,13 @@ function patternOf(written: string): TopicPattern {
 
 /**
  * Substitutes the placeholders of an allow rule. Returns undefined if a value would change the filter's structure or give it a leading
- * '$': a client must not gain topics through its choice of id (CVE-2017-7650).
+ * '$': a client must not gain topics through its choice of id (CVE-2017-7650). `isMultiLevel` lets a value add levels.
  */
-function fillInAllowed(topic: string, { clientId, userName }: Principal): string | undefined {
+function fillInAllowed(topic: string, { clientId, userName }: Principal, isMultiLevel: boolean): string | undefined {
   let fits = true
   const filled = topic.replace(PLACEHOLDER, (placeholder, at: number) => {
     const value = (placeholder === '%c' ? clientId : userName) ?? ''
-    if (value === '' || /[+#/]/.test(value) || (at === 0 && value.startsWith('$'))) fits = false
+    if (value === '' || (isMultiLevel ? /[+#]/ : /[+#/]/).test(value) || (at === 0 && value.startsWith('$'))) fits = false
     return value
   })
   return fits ? filled : undefined

@@ -87,6 +87,7 @@ export class Access {
     const inner = innerFilter(filter)
     if (!this.#list.filtersDelivery || exclusive || isInternalTopic(inner)) return false
     this.#refresh()
+    if (this.#permissions?.deniesFilter(inner, qos, filter) === true) return false
     // A member of a shared subscription that may read none of it would only take messages away from the others.
     if (inner !== filter && (this.bindingDeniesSubscribe(inner) || this.#permissions?.maySubscribePartly(inner, qos, filter) === false))
       return false

@@ -68,6 +68,13 @@ export class ClientPermissions {
     return rule?.allows
   }
 
+  /** Whether the first matching rule denies this very filter, rather than topics that it matches. */
+  deniesFilter(filter: string, qos: number, name: string): boolean {
+    const [levels, whole] = [filterLevels(filter), filterLevels(name)]
+    const first = this.#rules.find((rule) => decidesSubscribe(rule, levels, whole, qos, covers))
+    return first?.allows === false && first.exact !== undefined
+  }
+
   /** Like `maySubscribe`, but an allow rule need only overlap the filter, and a deny rule must cover it. */
   maySubscribePartly(filter: string, qos: number, name: string): boolean {
     const [levels, whole] = [filterLevels(filter), filterLevels(name)]
@@ -168,8 +175,11 @@ export function decidesSubscribe(
   relation = rule.allows ? covers : overlaps,
 ): boolean {
   if (!concernsSubscribe(rule, qos)) return false
+  if (rule.exact !== undefined) return rule.exact.some((pattern) => isSame(pattern.levels, pattern.hasModePrefix ? whole : levels))
   return rule.patterns?.some((pattern) => relation(pattern.levels, pattern.hasModePrefix ? whole : levels)) ?? true
 }
+
+const isSame = (a: FilterLevels, b: FilterLevels): boolean => covers(a, b) && covers(b, a)
 
 const concernsSubscribe = ({ subscribe, qosMask }: ClientRule, qos: number): boolean => subscribe && (qosMask & (1 << qos)) !== 0
 

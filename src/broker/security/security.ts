@@ -191,6 +191,11 @@ export class Security {
     return this.#settings.deniedPublish === 'disconnect'
   }
 
+  /** Whether an MQTT client that may not publish its will message is admitted without it. */
+  get ignoresDeniedWill(): boolean {
+    return this.#settings.deniedWill === 'ignore'
+  }
+
   /** The account for a verified certificate, if the listener takes identities from certificates. */
   accountOf(certificate: ClientCertificate | undefined, admission: ListenerAdmission): Account | undefined {
     const identity = this.#identityOf(admission)

@@ -42,8 +42,11 @@ const checkUsers = ({ users }: Config['security']): readonly Conflict[] => [
 
 /** Rejects a condition that would be ignored, because the rule would match more than its author expects. */
 const checkRules = ({ acl }: Config['security']): readonly Conflict[] =>
-  acl.flatMap(({ action, retain }, index) =>
-    action === 'subscribe' && retain !== undefined
-      ? [{ path: `${rowPath(ACL, index)}.retain`, expected: 'no value with action = "subscribe": retain applies only to publishes' }]
-      : [],
-  )
+  acl.flatMap(({ action, retain, topics, exactFilters }, index) => {
+    const conflict = (key: string, expected: string): Conflict => ({ path: `${rowPath(ACL, index)}.${key}`, expected })
+    if (action === 'subscribe' && retain !== undefined)
+      return conflict('retain', 'no value with action = "subscribe": retain applies only to publishes')
+    if (exactFilters !== undefined && (action !== 'subscribe' || topics !== undefined))
+      return conflict('exact_filters', 'a rule with action = "subscribe" and without topics')
+    return []
+  })

@@ -3,8 +3,9 @@
 
 import { parseIpNetwork } from '../../ip-network.ts'
 import { HASH_EXPECTED, ITERATIONS_DEFAULT, ITERATIONS_MIN, parseStoredPassword } from '../../password.ts'
+import { LinearRegex, REGEX_RULE } from '../../text/linear-regex.ts'
 import { saslprep } from '../../text/saslprep.ts'
-import { isValidFilter } from '../../topic-filter.ts'
+import { hasWildcard, isValidFilter } from '../../topic-filter.ts'
 import { boolean, choice, duration, integer, integers, optional, section, tables, text, texts } from '../key.ts'
 import { secret } from '../secret-key.ts'
 import { FLAPPING } from './operation-schema.ts'
@@ -21,6 +22,11 @@ const NAME = {
 } as const
 
 const LISTENER = { example: ['gateway'], pattern: /./, expected: 'the name of a [[listener]]' } as const
+
+const REGEX = {
+  pattern: { test: (pattern: string): boolean => LinearRegex.compile(pattern) !== undefined },
+  expected: `a regular expression: ${REGEX_RULE}`,
+} as const
 
 const EXAMPLE_HASH = 'scrypt$32768$8$1$AAAAAAAAAAAAAAAAAAAAAA==$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA='
 
@@ -67,10 +73,26 @@ const ACL = tables(
         text: 'Topic filters; %u is the user name and %c the client id. An allow rule must cover the whole subscription filter; a deny rule rejects any subscription that overlaps it.',
       }),
     ),
+    exactFilters: optional(
+      texts({
+        example: ['#'],
+        pattern: { test: (filter) => isValidFilter(filter) && hasWildcard(filter) },
+        expected: 'a topic filter with a wildcard',
+        text: 'Instead of topics: the rule matches only subscriptions to one of these filters, not to a part of one.',
+      }),
+    ),
+    multiLevelPlaceholders: optional(
+      boolean({
+        example: false,
+        text: 'Let %u and %c of an allow rule contain "/". Client a/b then has access below the topics of client a.',
+      }),
+    ),
     users: optional(texts({ example: ['meter-7'], ...NAME, text: 'User names.' })),
+    userRegex: optional(text({ example: '^meter-', ...REGEX, text: 'Matches anywhere in the user name, and never an anonymous client.' })),
     anonymous: optional(boolean({ example: false, text: 'true matches only anonymous clients, false only authenticated ones.' })),
     listeners: optional(texts({ ...LISTENER, text: 'Listeners that the client connected to.' })),
     clientIds: optional(texts({ example: ['line-1'], pattern: /^.{1,1024}$/su, expected: '1 to 1024 characters', text: 'Client ids.' })),
+    clientIdRegex: optional(text({ example: '^line-', ...REGEX, text: 'Matches anywhere in the client id.' })),
     ip: optional(
       texts({
         example: ['192.0.2.0/24', '2001:db8::/32'],
@@ -109,6 +131,12 @@ export const SECURITY = section('Client authentication and authorization.', {
     values: ['ignore', 'disconnect'],
     reload: true,
     text: 'Response to an unauthorized publish in MQTT 3, which has no error code for it: acknowledge and drop the message, or disconnect.',
+  }),
+  deniedWill: choice({
+    default: 'reject',
+    values: ['reject', 'ignore'],
+    reload: true,
+    text: 'Response to an MQTT client that may not publish its will message: refuse the connection, or accept it without the will message, as Mosquitto does.',
   }),
   deniedSubscribe: choice({
     default: 'reject',

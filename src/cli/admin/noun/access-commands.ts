@@ -47,6 +47,9 @@ export const ACCESS_COMMANDS: readonly Command[] = [
       'QOS qos',
       'RETAIN retain',
       'SOURCE source',
+      'USER-REGEX userRegex',
+      'CLIENT-REGEX clientIdRegex',
+      'EXACT-FILTERS exactFilters',
     ),
   }),
   command('rules set', 'PUT /rules/{name}', 'Set or change an ACL rule: rules set r1 deny publish "plant/#" --user ann', {

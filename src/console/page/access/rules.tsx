@@ -111,12 +111,15 @@ const actionText = (action = 'all', topics: readonly string[] = []) => (
   </>
 )
 
-function conditionsText({ users, anonymous, listeners, clientIds, ip, qos, retain }: Rule): string {
+function conditionsText({ users, userRegex, anonymous, listeners, clientIds, clientIdRegex, exactFilters, ip, qos, retain }: Rule): string {
   const conditions = [
     users && `user ${users.join(', ')}`,
     anonymous !== undefined && (anonymous ? 'anonymous clients' : 'authenticated clients'),
     listeners && `on listener ${listeners.join(', ')}`,
     clientIds && `client ${clientIds.join(', ')}`,
+    userRegex !== undefined && `user matches ${userRegex}`,
+    clientIdRegex !== undefined && `client matches ${clientIdRegex}`,
+    exactFilters && `filter is exactly ${exactFilters.join(', ')}`,
     ip && `from ${ip.join(', ')}`,
     qos && `at QoS ${qos.join(', ')}`,
     retain !== undefined && (retain ? 'retained' : 'not retained'),

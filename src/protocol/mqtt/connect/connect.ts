@@ -3,7 +3,7 @@
 
 import type { Access, ClientScope, ScopeClient } from '#broker'
 import type { OpenedSession } from '#contract/client/meta-client'
-import { type ExpirySeconds, type SessionKey, TENANT } from '#contract/record/session'
+import { type ExpirySeconds, type SessionKey, TENANT, type Will } from '#contract/record/session'
 import { type ConnectPacket, REASON } from '../codec/index.ts'
 import { type MqttContext, PROTOCOL_NAME } from '../context.ts'
 import { willTopicOf } from '../session/destination.ts'
@@ -83,8 +83,21 @@ function checkWill(context: MqttContext, { will }: ConnectPacket, scope: ClientS
   if (scope.checkSize(will.payload.length, topic) !== undefined) return REASON.packetTooLarge
   if (scope.access.mayPublish(topic, will.qos, will.retain)) return REASON.success
   scope.countDenial('will')
+  if (context.security.ignoresDeniedWill) {
+    scope.logRefusal('a will message is ignored: the rules do not let its client publish it', topic)
+    return REASON.success
+  }
   scope.logRefusal('a client is refused: the rules do not let it publish its will', topic)
   return REASON.notAuthorized
+}
+
+/** Undefined for a denied will message. The author is stored so that the ACL can be checked again on publication. */
+function willToStore(context: MqttContext, { will }: ConnectPacket, access: Access): Will | undefined {
+  if (will === undefined) return undefined
+  const { userName, address } = access.principal
+  const topic = willTopicOf(context, will.topic, access.principal) ?? will.topic
+  if (!access.mayPublish(topic, will.qos, will.retain)) return undefined
+  return { ...will, topic, author: { userName, source: access.account?.source ?? 'users', address } }
 }
 
 /** The client's id, or a random one if it sent none. */
@@ -103,7 +116,7 @@ export async function openSession(
 ): Promise<Accepted | undefined> {
   const { access } = scope
   const { config } = context
-  const { clientId, userName, address } = access.principal
+  const { clientId } = access.principal
   const key: SessionKey = { tenant: TENANT, clientId }
   const expirySeconds = Math.min(packet.sessionExpirySeconds, config.sessionExpiryMaxSeconds)
   const stored = await context.meta.sessionRecord(key)
@@ -116,12 +129,7 @@ export async function openSession(
     owner: context.identity(),
     cleanStart: packet.cleanStart,
     expirySeconds,
-    // The author is stored so that the ACL can be checked again when the will message is published.
-    will: packet.will && {
-      ...packet.will,
-      topic: willTopicOf(context, packet.will.topic, access.principal) ?? packet.will.topic,
-      author: { userName, source: access.account?.source ?? 'users', address },
-    },
+    will: willToStore(context, packet, access),
     nowMs,
   }
   let opened = await openOwnSession(context, request, access, stored?.user)

@@ -301,3 +301,31 @@ test('a rule can be limited to anonymous clients or to listeners', () => {
     [],
   ])
 })
+
+test('a regular expression selects users or client ids, but no anonymous client and no label', () => {
+  const may = (condition: Partial<RuleSettings>, client: Partial<Principal>): boolean =>
+    accessOf([{ ...rule('allow', 'all'), ...condition }], 'deny', { ...PRINCIPAL, ...client }).mayPublish('a', 0, false)
+  assert.deepEqual(
+    ['ann', 'joanna', 'bob', undefined].map((userName) => may({ userRegex: 'ann|^$' }, { userName })),
+    [true, true, false, false],
+  )
+  assert.deepEqual(
+    [{}, { clientId: 'xc1' }, { isIdLabel: true }].map((client) => may({ clientIdRegex: '^(c\\d)?$' }, client)),
+    [true, false, false],
+  )
+})
+
+test('exact_filters denies a filter but none of its parts, also when deliveries are filtered', () => {
+  const acl = [{ ...rule('deny', 'subscribe'), exactFilters: ['#'] }]
+  for (const deniedSubscribe of ['reject', 'filter'] as const) {
+    const access = new Access(new AccessList({ acl, aclDefault: 'allow', deniedSubscribe }), PRINCIPAL, undefined)
+    const admitted = ['#', '+/#', '$share/g/#', 'a/#', '+', 'a'].filter((filter) => access.admitSubscription(filter, 0))
+    assert.deepEqual(admitted, ['a/#', '+', 'a'])
+  }
+})
+
+test('multi_level_placeholders admits a slash in a name, but no wildcard', () => {
+  const acl = [{ ...rule('allow', 'all', 'd/%c/#'), multiLevelPlaceholders: true }]
+  const may = (clientId: string): boolean => accessOf(acl, 'deny', { ...PRINCIPAL, clientId }).mayPublish('d/a/b/c', 0, false)
+  assert.deepEqual(['a/b', 'a/+', 'a/c'].map(may), [true, false, false])
+})
