@@ -18,6 +18,8 @@ export interface SaslDeps {
   readonly protocol: string
   /** Whether remote clients may currently send passwords and tokens without TLS. */
   readonly allowsPlaintextSecrets: () => boolean
+  /** The client logs in with every request, as over HTTP, so its logins do not count as flapping. */
+  readonly isPerRequest?: boolean
 }
 
 /** The connection that is being authenticated. */
@@ -184,7 +186,7 @@ export class SaslLogin {
   }
 
   #grant(account: Account | undefined, clientId: string): LoginRefusal | undefined {
-    const { scopes, protocol } = this.#deps
+    const { scopes, protocol, isPerRequest = false } = this.#deps
     const principal = { clientId, isIdLabel: true, userName: account?.userName, address: this.#peer.address }
     const access = scopes.security.accessOf(principal, account)
     if (this.#scope !== undefined) {
@@ -192,7 +194,7 @@ export class SaslLogin {
       this.#scope.renew(access)
       return this.reauthorize()
     }
-    const opened = scopes.screen(protocol, principal) ? scopes.open(protocol, access, this.#peer) : undefined
+    const opened = isPerRequest || scopes.screen(protocol, principal) ? scopes.open(protocol, access, this.#peer, isPerRequest) : undefined
     if (opened?.kind === 'banned') return refused(REVOCATIONS.banned)
     if (opened?.kind !== 'opened') return { ...refused('its client has connected too often (security.flapping)'), isRetriable: true }
     this.#scope = opened.scope

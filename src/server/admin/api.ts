@@ -8,12 +8,12 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { BODY_BYTES_MAX, readJson, writeJson } from '#contract/http/json-body'
+import { RequestBodies } from '#contract/http/request-bodies'
 import { type ApiRoute, type Caller, type FileReply, hasRole } from '#contract/http/route'
 import { apiDocument } from './api-document.ts'
 import { eventStream } from './event-stream.ts'
 import { fileResponse } from './file-response.ts'
 import { type Problem, problemOf, problemResponse, thrownProblem } from './problem.ts'
-import { RequestBodies } from './request-bodies.ts'
 
 export const API_PATH = '/api/v1'
 const HEADERS: readonly (readonly [string, string])[] = [

@@ -5,10 +5,10 @@ import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
 import type { Ingest, IngestRequest } from '#contract/http/ingest'
+import { RequestBodies } from '#contract/http/request-bodies'
 import { RequestProblem } from '#contract/http/route'
 import type { ApiOptions } from './api.ts'
 import { problemOf, problemResponse, thrownProblem } from './problem.ts'
-import { RequestBodies } from './request-bodies.ts'
 
 const PATH = '/ingest/'
 /** The Retry-After value for retriable errors. */

@@ -15,8 +15,8 @@ import {
   type RegistryRoute,
   refusal,
 } from '#contract/http/registry-route'
+import { RequestBodies } from '#contract/http/request-bodies'
 import { type Caller, hasRole, type Role } from '#contract/http/route'
-import { RequestBodies } from './request-bodies.ts'
 
 const PATH = '/registry'
 const CLIENT_ERRORS: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.invalid, ERROR_CODES.tooLarge])

@@ -34,6 +34,8 @@ export const QUERY_SERVICES = Object.freeze([
   'amqpForwarders',
   'amqpConsumers',
   'amqpQueues',
+  'amqpRates',
+  'amqpBrokers',
   'kafkaBrokers',
   'kafkaConnections',
   'kafkaGroups',

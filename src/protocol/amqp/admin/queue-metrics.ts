@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Gauges of the queues whose logs this node leads, so a sum over all nodes counts each queue once. They are measured in rounds, and a
-// scrape only copies numbers.
+// scrape only copies numbers. The rounds also feed `QueueRates`.
 import { PeriodicTask } from '#base/async/periodic-task'
 import { Heap } from '#base/collection/heap'
 import type { Component } from '#base/component'
 import type { QueueId, QueueStats } from '#contract/client/queue-client'
 import { PROTOCOL_NAME } from '../context.ts'
 import type { AdminDeps } from './common-admin.ts'
-import { depthOf } from './queues-admin.ts'
+import type { QueueRates } from './queue-rates.ts'
+import { depthOf } from './queue-stats.ts'
 
 const PAUSE_MS = 5_000
 /** With more queues, rounds are skipped, so that the cost per second stays constant. */
@@ -32,14 +33,16 @@ const isShallower = (a: Sample, b: Sample): boolean => (depthOf(a) - depthOf(b) 
 export class QueueMetrics implements Component {
   readonly name = 'amqp queue metrics'
   readonly #deps: AdminDeps
+  readonly #rates: QueueRates
   readonly #rounds: PeriodicTask
   #roundsSinceMeasured = 0
   #sums = zeroSums()
   #deepest: Sample[] = []
 
-  constructor(deps: AdminDeps) {
+  constructor(deps: AdminDeps, rates: QueueRates) {
     const { clock, metrics } = deps.ports
     this.#deps = deps
+    this.#rates = rates
     this.#rounds = new PeriodicTask(clock, PAUSE_MS, () => this.#measure())
     metrics.gauge('robustmq_amqp_queues', 'Queues that this node leads, without streams.', () => this.#sums.queues)
     for (const [field, name, help] of GAUGES) {
@@ -68,7 +71,9 @@ export class QueueMetrics implements Component {
     const { share, engine } = this.#deps
     const sums = zeroSums()
     const deepest = new Heap(isShallower)
+    const rates = this.#rates.startRound()
     await share.each(engine.queues.led(PROTOCOL_NAME), (sample) => {
+      rates.add(sample)
       sums.queues++
       for (const [field] of GAUGES) sums[field] += sample[field]
       const threshold = deepest.size === LABELLED_QUEUES_MAX ? deepest.peek() : undefined
@@ -76,6 +81,7 @@ export class QueueMetrics implements Component {
       if (threshold !== undefined) deepest.pop()
       deepest.push(sample)
     })
+    rates.end()
     this.#sums = sums
     this.#deepest = []
     for (let sample = deepest.pop(); sample !== undefined; sample = deepest.pop()) this.#deepest.push(sample)

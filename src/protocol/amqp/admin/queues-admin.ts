@@ -1,12 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that list, declare and delete queues.
 import { z } from 'zod'
-import { withTimeout } from '#base/async/deadline'
-import { isPlatformError, PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
 import type { QueueStats } from '#contract/client/queue-client'
 import { type ApiRoute, FLAG_PARAM, pageOf, route } from '#contract/http/route'
-import { AmqpError } from '../codec/amqp-error.ts'
 import { tableFromJson } from '../codec/field-json.ts'
 import { PROTOCOL_NAME } from '../context.ts'
 import { QUEUE_TYPES, type Queue } from '../topology/model.ts'
@@ -26,9 +22,7 @@ import {
   VHOST_QUERY,
 } from './common-admin.ts'
 import { itemsOf, mergeNodePages, metaOf, scanPage, sortKey } from './page.ts'
-
-/** A log without a leader must not hide the other queues. */
-const STATS_MS_MAX = 5_000
+import { depthOf, readStats, STATS_MS_MAX } from './queue-stats.ts'
 
 const STATS = z.object({
   ready: COUNT.describe('Messages waiting for delivery. For a stream, the retained messages.'),
@@ -130,23 +124,9 @@ function listRoute(deps: AdminDeps): ApiRoute {
   )
 }
 
-export const depthOf = ({ ready, leased, deadLetters }: QueueStats): number => ready + leased + deadLetters
-
 export async function describe(deps: AdminDeps, queue: Queue): Promise<z.input<typeof QUEUE>> {
-  const timeout = (): Error => new PlatformError(ERROR_CODES.notReady, 'the log does not respond')
-  try {
-    return queueJson(queue, await withTimeout(deps.ports.clock, STATS_MS_MAX, readStats(deps, queue), timeout))
-  } catch (error) {
-    if (isPlatformError(error) || error instanceof AmqpError) return queueJson(queue, undefined)
-    throw error
-  }
-}
-
-/** Unlike a passive declaration, reading the counts does not restart a queue's x-expires period. Streams do not expire. */
-async function readStats({ topology, engine }: AdminDeps, queue: Queue): Promise<Stats> {
-  if (queue.type !== 'stream') return statsJson(await topology.withQueue(queue, (id) => engine.queues.stats(id)))
-  const { messages } = await topology.inspectQueue(queue.vhost, queue.name, undefined)
-  return { ready: messages }
+  const stats = await readStats(deps, queue)
+  return queueJson(queue, typeof stats === 'string' ? undefined : 'leased' in stats ? statsJson(stats) : stats)
 }
 
 const statsJson = ({ ready, readyBytes, leased, deadLetters, consumers, enqueued, delivered, accepted }: QueueStats): Stats => ({

@@ -2,7 +2,11 @@
 // Checks the permissions of one connection, and refuses with RabbitMQ's texts.
 import type { Access, ClientScope, ResourceKind } from '#broker'
 import { AmqpError, describeResource } from '../codec/amqp-error.ts'
+import { type FieldTable, stringOf } from '../codec/field-table.ts'
 import { isPermitted, mayUse, type Permission, type ResourceType } from '../permissions.ts'
+import { TOPIC_EXCHANGE, TOPIC_VHOST } from '../topic/names.ts'
+import { authorizeTopicBinding, mayPublishKey } from '../topic/topic-permissions.ts'
+import type { BindingDeclaration } from '../topology/model.ts'
 
 const KINDS: Readonly<Record<ResourceType, ResourceKind<Permission>>> = {
   queue: { decide: (access, permission, name, vhost = '') => isPermitted(access, permission, 'queue', vhost, name) },
@@ -36,6 +40,31 @@ export class Authorizer {
   /** A passive declaration takes any permission. */
   requireAny(type: ResourceType, name: string): void {
     if (!mayUse(this.access, type, this.#vhost, name)) throw this.#refusal('read', type, name)
+  }
+
+  /** A dead-letter or alternate exchange passes messages on, so it takes the same permissions as a binding. */
+  requireDeclaration(type: ResourceType, name: string, table: FieldTable): void {
+    this.require('configure', type, name)
+    const target = stringOf(table.get(type === 'queue' ? 'x-dead-letter-exchange' : 'alternate-exchange'))
+    if (target === undefined) return
+    this.require('read', type, name)
+    this.require('write', 'exchange', target)
+  }
+
+  /** Any dead-letter exchange may lead to amq.topic one day. A new queue whose dead letters could never be delivered is refused. */
+  isDeadLetterKeyDenied(table: FieldTable, isNewQueue: boolean): boolean {
+    const key = stringOf(table.get('x-dead-letter-routing-key'))
+    if (key === undefined || this.#vhost !== TOPIC_VHOST || mayPublishKey(this.scope, key)) return false
+    if (isNewQueue && stringOf(table.get('x-dead-letter-exchange')) === TOPIC_EXCHANGE)
+      throw this.topicRefusal('write', TOPIC_EXCHANGE, key)
+    return true
+  }
+
+  /** For adding or removing the binding. */
+  requireBinding(binding: BindingDeclaration): void {
+    this.require('write', binding.destinationKind, binding.destination)
+    this.require('read', 'exchange', binding.source)
+    authorizeTopicBinding(this, binding)
   }
 
   /** `userId` is the message's property, on which consumers rely. */

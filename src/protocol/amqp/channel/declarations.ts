@@ -2,12 +2,8 @@
 // The methods of the classes exchange and queue: expands the channel's shorthands, checks permissions and calls the topology.
 
 import { AmqpError } from '../codec/amqp-error.ts'
-import { type FieldTable, stringOf } from '../codec/field-table.ts'
 import type { Method } from '../codec/methods.ts'
-import type { ResourceType } from '../permissions.ts'
 import { REPLY_QUEUE } from '../reply/direct-replies.ts'
-import { TOPIC_EXCHANGE, TOPIC_VHOST } from '../topic/names.ts'
-import { authorizeTopicBinding, mayPublishKey } from '../topic/topic-permissions.ts'
 import type { BindingDeclaration } from '../topology/model.ts'
 import type { DeclaredQueue } from '../topology/topology.ts'
 import { notFound } from '../topology/validation.ts'
@@ -40,7 +36,7 @@ export class Declarations {
       authorizer.requireAny('exchange', name)
       await deps.topology.inspectExchange(vhost, name)
     } else {
-      this.#authorizeDeclaration('exchange', name, method.arguments)
+      authorizer.requireDeclaration('exchange', name, method.arguments)
       await deps.topology.declareExchange({ vhost, name, type, isDurable, isAutoDelete, isInternal, arguments: method.arguments })
     }
     return { name: 'exchange.declare-ok' }
@@ -78,9 +74,7 @@ export class Declarations {
   async changeBinding(method: BindingMethod): Promise<Method> {
     const { deps, authorizer, id } = this.#host
     const binding = this.#bindingOf(method)
-    authorizer.require('write', binding.destinationKind, binding.destination)
-    authorizer.require('read', 'exchange', binding.source)
-    authorizeTopicBinding(authorizer, binding)
+    authorizer.requireBinding(binding)
     if (method.name.endsWith('.bind')) await deps.topology.bind(binding, id)
     else await deps.topology.unbind(binding, id)
     return { name: `${method.name}-ok` }
@@ -109,34 +103,14 @@ export class Declarations {
   }
 
   #createQueue(method: Method<'queue.declare'>): Promise<DeclaredQueue> {
-    const { deps, vhost, id } = this.#host
+    const { deps, vhost, authorizer, id } = this.#host
     const { durable: isDurable, exclusive: isExclusive, autoDelete: isAutoDelete } = method
     const given = normalize(method.queue)
     const name = given || deps.topology.generateQueueName()
-    this.#authorizeDeclaration('queue', name, method.arguments)
-    const isDeadLetterKeyDenied = this.#isDeadLetterKeyDenied(name, method.arguments)
+    authorizer.requireDeclaration('queue', name, method.arguments)
+    const isDeadLetterKeyDenied = authorizer.isDeadLetterKeyDenied(method.arguments, deps.topology.catalog.queue(vhost, name) === undefined)
     const declaration = { vhost, name, isDurable, isExclusive, isAutoDelete, isDeadLetterKeyDenied, arguments: method.arguments }
     return deps.topology.declareQueue(declaration, id, given === '')
-  }
-
-  /** Any dead-letter exchange may lead to amq.topic one day. A new queue whose dead letters could never be delivered is refused. */
-  #isDeadLetterKeyDenied(queue: string, table: FieldTable): boolean {
-    const { deps, vhost, authorizer } = this.#host
-    const key = stringOf(table.get('x-dead-letter-routing-key'))
-    if (key === undefined || vhost !== TOPIC_VHOST || mayPublishKey(authorizer.scope, key)) return false
-    if (stringOf(table.get('x-dead-letter-exchange')) === TOPIC_EXCHANGE && deps.topology.catalog.queue(vhost, queue) === undefined)
-      throw authorizer.topicRefusal('write', TOPIC_EXCHANGE, key)
-    return true
-  }
-
-  /** A dead-letter or alternate exchange passes messages on, so it takes the same permissions as a binding. */
-  #authorizeDeclaration(type: ResourceType, name: string, table: FieldTable): void {
-    const { authorizer } = this.#host
-    authorizer.require('configure', type, name)
-    const target = stringOf(table.get(type === 'queue' ? 'x-dead-letter-exchange' : 'alternate-exchange'))
-    if (target === undefined) return
-    authorizer.require('read', type, name)
-    authorizer.require('write', 'exchange', target)
   }
 }
 

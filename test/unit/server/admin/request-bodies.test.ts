@@ -2,7 +2,7 @@
 // The memory that request bodies may hold together.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { RequestBodies } from '../../../../src/server/admin/request-bodies.ts'
+import { RequestBodies } from '#contract/http/request-bodies'
 
 const LARGE = Buffer.alloc(64 * 1024 * 1024)
 
