@@ -192,7 +192,24 @@ export interface DeleteConditions {
   readonly ifEmpty?: boolean
 }
 
+/**
+ * Changes the settings of existing queues. Only the process that leads a queue's log can, so the changes take effect in call order, and
+ * none arrives after a leader change. The owner converges by configuring a log's queues again whenever it starts to lead the log.
+ */
+export interface QueueConfigurator {
+  leads(log: LogId): boolean
+  /** Reports the logs that this process leads, and then each start of a leadership. That follows every failed `configure` too. */
+  watch(onLeading: (log: LogId) => void): void
+  /**
+   * Skips queues that are missing or have these settings already. Resolves when the rest are committed, or the leadership has ended.
+   * Length limits apply to the stored messages, a TTL and priorities only to later ones. A new `idleMsMax` restarts the idle period.
+   * Call only once all members support data format 9.
+   */
+  configure(log: LogId, settingsByUid: ReadonlyMap<number, QueueSettings>): Promise<void>
+}
+
 export interface QueueClient {
+  readonly configurator: QueueConfigurator
   setOwner(name: string, owner: QueueOwner): void
   /** Chooses the log for a new queue, and creates the log if necessary. */
   place(uid: number): Promise<QueueId>

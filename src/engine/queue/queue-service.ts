@@ -11,6 +11,7 @@ import type {
   NewQueueMessage,
   Origin,
   QueueClient,
+  QueueConfigurator,
   QueueId,
   QueueMessage,
   QueueOwner,
@@ -58,6 +59,10 @@ export class QueueService implements QueueClient {
     this.#isStopped = true
     for (const session of this.#sessions.values()) session.stop()
     this.server.stop()
+  }
+
+  get configurator(): QueueConfigurator {
+    return this.server
   }
 
   get isBlocked(): boolean {

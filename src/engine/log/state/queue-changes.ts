@@ -184,6 +184,8 @@ export const CHANGE = union({
   rangeMessage: { ...RANGE, bytes: uint, key: optional(uint) },
   /** The messages of an ordering key in [from, to), about `count`, are unsettled but have no rows. An empty stretch deletes the row. */
   rangeParking: { uid: uint, key: uint, from: uint, to: uint, count: uint },
+  /** Replaces the settings of a queue, whose row stays a 'created'. Needs data format 9. */
+  configured: { uid: uint, settings: SETTINGS },
 })
 
 export const CHANGES = list(CHANGE)

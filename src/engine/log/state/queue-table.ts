@@ -38,7 +38,7 @@ const NO_HEADER: ChangeOf<'header'> = { kind: 'header', version: 0, lastSession:
 /** The maps are created on first use, because most queues of a large deployment are idle. */
 export interface StoredQueue {
   readonly uid: number
-  readonly settings: QueueSettings
+  settings: QueueSettings
   progress: ChangeOf<'progress'> | undefined
   pages: Map<number, Page> | undefined
   consumers: Map<number, ChangeOf<'consumer'>> | undefined
@@ -176,6 +176,10 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
 
   #applyTo(queue: StoredQueue, change: Exclude<Change, RangeChange | ChangeOf<'header' | 'session' | 'sessionEnded' | 'created'>>): void {
     switch (change.kind) {
+      case 'configured':
+        queue.settings = change.settings
+        this.#save(queue.uid, ROW.settings, 0, { ...change, kind: 'created' })
+        break
       case 'progress':
         queue.progress = change
         this.#save(queue.uid, ROW.progress, 0, change)

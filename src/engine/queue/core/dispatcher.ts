@@ -51,6 +51,8 @@ interface Wakeup {
 }
 
 const isEarlier = (a: Wakeup, b: Wakeup): boolean => (a.atMs - b.atMs || a.uid - b.uid) < 0
+const areSame = (a: QueueSettings, b: QueueSettings): boolean =>
+  [a, b].every((one) => (Object.keys(one) as (keyof QueueSettings)[]).every((key) => a[key] === b[key]))
 const emptyOutput = (): StepOutput => ({
   entry: undefined,
   responses: [],
@@ -192,6 +194,17 @@ export class Dispatcher {
     if (operations.length > 0) this.#respondTo(session)
     attachment.unconfirmedBytes -= receivedBytes
     if (attachment.stalled.size > 0 && attachment.isWindowOpen) this.#resume(attachment)
+  }
+
+  /** Earlier inputs of the step are dispatched under the old settings. */
+  configure(uid: number, settings: QueueSettings): void {
+    const target = this.#queues.get(uid)
+    if (target === undefined || areSame(target.queue.settings, settings)) return
+    if (this.#touched.has(target)) target.advance()
+    if (settings.idleMsMax !== target.queue.settings.idleMsMax) target.usedMs = stampOf(this.#log)
+    target.queue.settings = settings
+    this.#touched.add(target)
+    this.#log.entry.add({ kind: 'configured', uid, settings })
   }
 
   onTaskEnded(task: Task, outcome: TaskOutcome): void {

@@ -54,7 +54,7 @@ const isBefore = (a: Message, b: Message): boolean => byDeliveryOrder(a, b) < 0
 
 export class Queue {
   readonly uid: number
-  readonly settings: QueueSettings
+  settings: QueueSettings
   leased = 0
   enqueued = 0
   delivered = 0

@@ -10,7 +10,7 @@ import type { Counter } from '#base/port/metrics'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { LogId } from '#contract/client/engine-client'
-import type { QueueId, QueueOwner, QueueStats } from '#contract/client/queue-client'
+import type { QueueId, QueueOwner, QueueSettings, QueueStats } from '#contract/client/queue-client'
 import { Dispatcher, type LimitListener, type StepOutput, TICK_MS } from '../core/dispatcher.ts'
 import type { QueueLimit, QueueLimits } from '../core/limits.ts'
 import type { Queue, StepTime } from '../core/queue.ts'
@@ -53,6 +53,8 @@ export class QueueLeader {
   readonly #forwarding: Forwarding
   readonly #clients = new Set<ClientEndpoint>()
   readonly #inbox = new Ring<() => void>()
+  /** The calls of `configure` that have not resolved, and whether a step has taken them. */
+  readonly #configuring = new Map<() => void, boolean>()
   #state: 'idle' | 'busy' | 'stopped' = 'idle'
   #entryBytes = 0
   /** Monotonic times. */
@@ -92,6 +94,7 @@ export class QueueLeader {
     this.#state = 'stopped'
     this.#timer?.handle.cancel()
     this.#inbox.clear()
+    for (const resolve of this.#configuring.keys()) resolve()
     for (const client of this.#clients) this.#close(client)
   }
 
@@ -103,6 +106,17 @@ export class QueueLeader {
   *queuesOf(owner: string): Iterable<QueueId & QueueStats> {
     for (const { queue, stats } of this.#dispatcher.queues)
       if (queue.settings.owner === owner) yield { log: this.#log.id, uid: queue.uid, ...stats }
+  }
+
+  /** See `QueueConfigurator`. */
+  configure(settingsByUid: ReadonlyMap<number, QueueSettings>): Promise<void> {
+    return new Promise((resolve) => {
+      this.#configuring.set(resolve, false)
+      this.#submit(() => {
+        for (const [uid, settings] of settingsByUid) this.#dispatcher.configure(uid, settings)
+        this.#configuring.set(resolve, true)
+      })
+    })
   }
 
   accept(client: ClientEndpoint, node: NodeId, attach: RequestOf<'attach'>): LeaderEndpoint {
@@ -212,12 +226,21 @@ export class QueueLeader {
     for (const { client, events } of responses) this.#send(client, events)
     for (const { client, event } of hints) this.#send(client, [event])
     for (const client of closed) this.#close(client)
+    if (this.#configuring.size > 0) this.#onConfigured()
     for (const task of tasks) this.#run(task).then((outcome) => this.#submit(() => this.#onTaskEnded(task, outcome)), crash)
     for (const request of peeks) this.#peek(request).catch(crash)
     for (const scan of scans) this.#scan(scan).catch(crash)
     if (this.#inbox.size > 0) this.#schedule()
     else if (this.#log.source !== undefined && !this.#dispatcher.hasSessions) this.#onEnded()
     else this.#armTimer()
+  }
+
+  #onConfigured(): void {
+    for (const [resolve, isCommitted] of this.#configuring) {
+      if (!isCommitted) return
+      this.#configuring.delete(resolve)
+      resolve()
+    }
   }
 
   #onTaskEnded(task: Task, outcome: TaskOutcome): void {

@@ -3,7 +3,7 @@
 import type { Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId } from '#contract/client/engine-client'
-import type { QueueId, QueueOwner, QueueStats } from '#contract/client/queue-client'
+import type { QueueConfigurator, QueueId, QueueOwner, QueueSettings, QueueStats } from '#contract/client/queue-client'
 import type { ClientEndpoint, LeaderEndpoint } from '../protocol.ts'
 import { type LeaderDeps, QueueLeader } from './queue-leader.ts'
 import type { QueueLog } from './queue-log.ts'
@@ -12,16 +12,19 @@ import type { QueueLog } from './queue-log.ts'
 const RESTART_MS = 100
 
 interface Replica {
+  /** False for a log of topics. */
+  readonly holdsQueues: boolean
   leader?: QueueLeader | undefined
   restart?: Timer
 }
 
-export class QueueServer {
+export class QueueServer implements QueueConfigurator {
   readonly owners = new Map<string, QueueOwner>()
   /** Supplies the local replica of a log of topics, whose leader starts when a process attaches. */
   openOnDemand: ((log: LogId) => QueueLog | undefined) | undefined
   readonly #deps: LeaderDeps
   readonly #replicas = new Map<LogId, Replica>()
+  readonly #watchers: ((log: LogId) => void)[] = []
   #isStopped = false
 
   constructor(deps: LeaderDeps) {
@@ -32,7 +35,7 @@ export class QueueServer {
   update(log: QueueLog): void {
     this.remove(log.id)
     if (!log.isLeading || this.#isStopped) return
-    const replica: Replica = {}
+    const replica: Replica = { holdsQueues: log.source === undefined }
     this.#replicas.set(log.id, replica)
     replica.leader = new QueueLeader(log, this.#deps, this.owners, () => {
       if (log.source !== undefined) return this.remove(log.id)
@@ -40,6 +43,21 @@ export class QueueServer {
       replica.leader = undefined
       replica.restart = this.#deps.ports.clock.after(RESTART_MS, () => this.update(log))
     })
+    if (replica.holdsQueues) for (const onLeading of this.#watchers) onLeading(log.id)
+  }
+
+  leads(log: LogId): boolean {
+    const replica = this.#replicas.get(log)
+    return replica?.holdsQueues === true && replica.leader !== undefined
+  }
+
+  watch(onLeading: (log: LogId) => void): void {
+    this.#watchers.push(onLeading)
+    for (const log of this.#replicas.keys()) if (this.leads(log)) onLeading(log)
+  }
+
+  async configure(log: LogId, settingsByUid: ReadonlyMap<number, QueueSettings>): Promise<void> {
+    await this.#replicas.get(log)?.leader?.configure(settingsByUid)
   }
 
   remove(log: LogId): void {
