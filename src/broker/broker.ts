@@ -20,11 +20,13 @@ import {
 } from '#messaging'
 import { type BrokerDeps, composeShared, type SchemaServices, type SessionCounts, type SharedServices } from './compose.ts'
 import { Membership } from './membership.ts'
-import type { Protocol, ProtocolFactory } from './protocol.ts'
+import type { BrokerServices, Protocol, ProtocolFactory } from './protocol.ts'
 import { ProtocolListeners } from './protocol-listeners.ts'
 import { BanList } from './security/ban-list.ts'
 import { ManagedSecurity } from './security/managed-security.ts'
+import { PermissionService } from './security/permission-service.ts'
 import { securitySettings } from './security/security.ts'
+import { UserService } from './security/user-service.ts'
 import { brokerRoutes } from './service/admin-routes.ts'
 import type { Operation } from './service/operation.ts'
 
@@ -75,7 +77,7 @@ export class Broker implements Component {
     this.#operation = operation
     engine.attach(new Delivery(shared.messaging.table, shared.messaging.fanOut, ports.clock, new DeferredReads(ports, engine)))
 
-    const services = { ...deps, shared, managedSecurity: this.#managedSecurity, config: () => this.#config }
+    const services = { ...deps, ...this.#securityServices(), shared, config: () => this.#config }
     this.protocols = factories.map((create) => create(services))
     const componentsOf = (protocol: Protocol): readonly Component[] => {
       const { components, frontend } = protocol
@@ -145,6 +147,15 @@ export class Broker implements Component {
   async reportRetentionHolds(sink: RetentionHoldSink): Promise<void> {
     await this.shared.messaging.shares.reportRetentionHolds?.(sink)
     for (const protocol of this.protocols) await protocol.reportRetentionHolds?.(sink)
+  }
+
+  #securityServices(): Pick<BrokerServices, 'managedSecurity' | 'users' | 'permissions'> {
+    const { ports, meta } = this.#deps
+    const managed = this.#managedSecurity
+    const permissions = new PermissionService(managed, () => meta.supportsFormat9)
+    const fileUsers = () => this.#config.security.users
+    const hasOtherLogins = () => this.shared.scopes.security.hasOtherLogins
+    return { managedSecurity: managed, permissions, users: new UserService({ ports, managed, permissions, fileUsers, hasOtherLogins }) }
   }
 
   /** A component of its own, so that a cluster's settings are in place when the broker starts and recovers shared subscriptions. */

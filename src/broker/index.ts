@@ -37,6 +37,8 @@ export type { Exchange } from './security/authenticator.ts'
 export { BanList } from './security/ban-list.ts'
 export { LoginThrottle } from './security/login-throttle.ts'
 export type { StoredRule } from './security/managed-security.ts'
+export type { PermissionRecord, TopicPermission, VhostPermission } from './security/permission-record.ts'
+export type { PermissionService, UserPermission } from './security/permission-service.ts'
 export { escapeLevel, IMPLIED_QOS } from './security/resource-names.ts'
 export {
   type AccountStatus,
@@ -46,6 +48,7 @@ export {
   type SecuritySettings,
   securitySettings,
 } from './security/security.ts'
+export type { User, UserChange, UserService } from './security/user-service.ts'
 export type { Account, UserEntry } from './security/user-table.ts'
 export { compareKeys, mergePages, type PageOrder } from './service/merged-page.ts'
 export { BrokerEvents } from './system/events.ts'

@@ -15,6 +15,8 @@ import type { ClientInspector } from './connection/client-inspector.ts'
 import type { ClientConnection } from './connection/connection-registry.ts'
 import type { Limit } from './metric/operation-metrics.ts'
 import type { ManagedSecurity } from './security/managed-security.ts'
+import type { PermissionService } from './security/permission-service.ts'
+import type { UserService } from './security/user-service.ts'
 import type { SampledSessions } from './service/slow-deliveries.ts'
 import type { SessionExpiry } from './service/stored-sessions.ts'
 import type { TracedConnection } from './trace/packet-traces.ts'
@@ -26,6 +28,9 @@ export interface BrokerServices extends BrokerDeps {
   readonly shared: SharedServices
   /** The users, ACL rules and bans that are stored in the cluster, for a protocol's admin requests. */
   readonly managedSecurity: ManagedSecurity
+  readonly users: UserService
+  /** RabbitMQ's permissions, by virtual host and user. */
+  readonly permissions: PermissionService
 }
 
 /** Runs on every node that has logs, even one without listeners: stored state needs its protocol for expiry, retention and reading. */

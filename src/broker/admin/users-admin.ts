@@ -2,26 +2,26 @@
 // Admin routes for users and ACL rules. Changes apply to connected clients within a second.
 
 import { z } from 'zod'
-import type { UserRow } from '#base/config/security-table'
 import { readRule } from '#base/config/security-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { formatStoredPassword, HASH_EXPECTED, hashWithScrypt, parseStoredPassword, SALT_BYTES } from '#base/password'
-import type { Ports } from '#base/port/ports'
-import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
-import { userNameOf } from '#base/text/saslprep'
 import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, RequestProblem, route } from '#contract/http/route'
 import type { ManagedSecurity, StoredRule, StoredTable } from '../security/managed-security.ts'
+import type { User, UserService } from '../security/user-service.ts'
 
-/** Users and ACL rules from the configuration file, which are read-only here. */
+/** The ACL rules of the configuration file, which are read-only here. */
 export interface FileSecurity {
-  readonly users: readonly UserRow[]
   readonly acl: readonly object[]
 }
 
 const SOURCE = z.enum(['cluster', 'file']).describe('"file": of the configuration file, and only changed there.')
 const NAME = z.string().min(1).max(1024)
-const USER = z.object({ username: z.string(), superuser: z.boolean(), source: SOURCE }).meta({ id: 'User' })
+const TAGS = z.array(z.string()).describe("RabbitMQ's tags: management, policymaker, monitoring or administrator.")
+const TAGS_MAX = 32
+const RESTRICTED = z.boolean().describe('The user may do only what its RabbitMQ permissions grant.')
+const USER = z
+  .object({ username: z.string(), superuser: z.boolean(), tags: TAGS, restricted: RESTRICTED, source: SOURCE })
+  .meta({ id: 'User' })
 
 const RULE_BODY = z.strictObject({
   order: z.number().int().default(0).describe('Rules are evaluated in ascending order, then by name; the first that matches decides.'),
@@ -49,15 +49,9 @@ const RULE = z
   })
   .meta({ id: 'Rule' })
 
-type PasswordPorts = Pick<Ports, 'hashing' | 'random'>
+const PASSWORD = z.string().min(1).max(1024)
 
-/** `connected` counts the anonymous clients. */
-export function userRoutes(
-  managed: ManagedSecurity,
-  file: () => FileSecurity,
-  ports: PasswordPorts,
-  anonymousCount: () => Promise<number>,
-): readonly ApiRoute[] {
+export function userRoutes(users: UserService, anonymousCount: () => Promise<number>): readonly ApiRoute[] {
   const common = { tag: 'Users', role: 'admin' } as const
   return [
     route(
@@ -65,19 +59,17 @@ export function userRoutes(
         ...common,
         method: 'get',
         path: '/users',
-        summary: 'List users of MQTT',
+        summary: 'List users',
         role: 'viewer',
         query: z.object({ ...LIMIT_QUERY, username: z.string().optional().describe('Part of the user name.') }),
         reply: listOf(USER),
       },
-      async ({ query: { limit, username = '' } }) => {
-        const fits = ({ userName }: UserRow): boolean => userName.includes(username)
-        const own = [...managed.users.entries.values()].filter(fits).map((user) => ({ user, source: 'cluster' as const }))
-        const others = file()
-          .users.filter(fits)
-          .map((user) => ({ user, source: 'file' as const }))
-        return firstOf([...own, ...others], limit, ({ user, source }) => shownUser(user, source))
-      },
+      async ({ query: { limit, username = '' } }) =>
+        firstOf(
+          users.list().filter(({ name }) => name.includes(username)),
+          limit,
+          shownUser,
+        ),
     ),
     route(
       {
@@ -88,32 +80,26 @@ export function userRoutes(
         body: z
           .strictObject({
             username: NAME,
-            password: z.string().min(1).max(1024).optional(),
+            password: PASSWORD.optional(),
             passwordHash: z.string().optional().describe('In place of the password, as `robustmq --hash-password` writes it.'),
             superuser: z.boolean().default(false).describe('A superuser bypasses the ACL.'),
+            tags: TAGS.max(TAGS_MAX).optional(),
             allowAnonymous: z.boolean().optional().describe('Required with the first user: whether anonymous clients may still connect.'),
           })
           .meta({ examples: [{ username: 'meter-7', password: 'correct horse', allowAnonymous: true }] }),
         reply: USER,
         failures: [ERROR_CODES.conflict],
       },
-      async ({ body: { username, password, passwordHash, superuser, allowAnonymous } }) => {
-        const userName = userNameOf(username)
-        requireNew(file(), userName)
-        if (allowAnonymous !== undefined) await managed.setAllowAnonymous(allowAnonymous)
-        else if (managed.users.entries.size === 0 && file().users.length === 0) throw firstUser(await anonymousCount())
-        const user = { userName, passwordHash: await hashOf(ports, password, passwordHash), superuser }
-        if (!(await managed.users.add(userName, user)))
-          throw new PlatformError(ERROR_CODES.conflict, `there is a user '${userName}' already`)
-        await managed.applyNow()
-        return shownUser(user, 'cluster')
+      async ({ body: { username, allowAnonymous, ...change } }) => {
+        if (allowAnonymous === undefined && users.isEmpty) throw firstUser(await anonymousCount())
+        return shownUser(await users.create(username, change, { allowAnonymous }))
       },
     ),
-    ...changeRoutes(managed, ports),
+    ...changeRoutes(users),
   ]
 }
 
-function changeRoutes(managed: ManagedSecurity, ports: PasswordPorts): readonly ApiRoute[] {
+function changeRoutes(users: UserService): readonly ApiRoute[] {
   const common = { tag: 'Users', role: 'admin', params: z.object({ username: NAME }), failures: [ERROR_CODES.notFound] } as const
   return [
     route(
@@ -121,41 +107,27 @@ function changeRoutes(managed: ManagedSecurity, ports: PasswordPorts): readonly 
         ...common,
         method: 'put',
         path: '/users/{username}',
-        summary: 'Change the password or role of a user',
+        summary: 'Change the password, role or tags of a user',
         body: z
           .strictObject({
-            password: z.string().min(1).max(1024).optional(),
+            password: PASSWORD.optional(),
             passwordHash: z.string().optional(),
             superuser: z.boolean().optional(),
+            tags: TAGS.max(TAGS_MAX).optional(),
           })
           .meta({ examples: [{ password: 'correct horse' }] }),
         reply: USER,
       },
-      async ({ params: { username }, body: { password, passwordHash, superuser } }) => {
-        const before = managed.users.entries.get(userNameOf(username))
-        if (before === undefined) throw noUser(username)
-        const isNewPassword = password !== undefined || passwordHash !== undefined
-        const user = {
-          ...before,
-          ...(isNewPassword && { passwordHash: await hashOf(ports, password, passwordHash), secondHash: undefined }),
-          ...(superuser !== undefined && { superuser }),
-        }
-        await managed.users.put(before.userName, user)
-        await managed.applyNow()
-        return shownUser(user, 'cluster')
-      },
+      async ({ params: { username }, body }) => shownUser(await users.update(username, body)),
     ),
     route(
       {
         ...common,
         method: 'delete',
         path: '/users/{username}',
-        summary: 'Delete a user; its clients are disconnected',
+        summary: 'Delete a user and its permissions; its clients are disconnected',
       },
-      async ({ params: { username } }) => {
-        if (!(await managed.users.remove(userNameOf(username)))) throw noUser(username)
-        await managed.applyNow()
-      },
+      ({ params: { username } }) => users.delete(username),
     ),
   ]
 }
@@ -209,18 +181,13 @@ export function ruleRoutes(managed: ManagedSecurity, file: () => FileSecurity): 
   ]
 }
 
-const shownUser = ({ userName, superuser = false }: UserRow, source: 'cluster' | 'file') => ({ username: userName, superuser, source })
-
-const noUser = (username: string): PlatformError =>
-  new PlatformError(
-    ERROR_CODES.notFound,
-    `there is no user '${username}' that can be changed here; those of the configuration file are changed there`,
-  )
-
-function requireNew({ users }: FileSecurity, userName: string): void {
-  if (users.some((user) => userNameOf(user.userName) === userName))
-    throw new PlatformError(ERROR_CODES.conflict, `the configuration file has a user '${userName}'`)
-}
+const shownUser = ({ name, superuser, tags, isRestricted, source }: User) => ({
+  username: name,
+  superuser,
+  tags: [...tags],
+  restricted: isRestricted,
+  source,
+})
 
 /** Creating the first user would lock out anonymous clients, so the operator must decide explicitly. */
 const firstUser = (anonymousCount: number): PlatformError =>
@@ -229,13 +196,3 @@ const firstUser = (anonymousCount: number): PlatformError =>
     `this is the first user. From now on user names and passwords are checked. Say what becomes of clients without a user name, of which ${anonymousCount} are connected: ` +
       'send the request again with "allowAnonymous": true to let them in as before, or false to refuse them and disconnect those that are connected',
   )
-
-async function hashOf({ hashing, random }: PasswordPorts, password: string | undefined, hash: string | undefined): Promise<string> {
-  if ((password === undefined) === (hash === undefined))
-    throw new RequestProblem([{ field: 'body.password', message: 'expected either password or passwordHash' }])
-  if (hasReference(password ?? '')) throw new RequestProblem([{ field: 'body.password', message: REFERENCE_REFUSED }])
-  if (password !== undefined) return formatStoredPassword(await hashWithScrypt(hashing, Buffer.from(password), random.bytes(SALT_BYTES)))
-  if (hash === undefined || parseStoredPassword(hash) === undefined)
-    throw new RequestProblem([{ field: 'body.passwordHash', message: `expected ${HASH_EXPECTED}` }])
-  return hash
-}

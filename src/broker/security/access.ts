@@ -14,6 +14,7 @@ const EXCLUSIVE_PREFIX = '$exclusive/'
 const REPLAY_PREFIX = '$replay/'
 /** The topic of a Mosquitto bridge's state and will message. */
 const BRIDGE_STATE = /^\$SYS\/broker\/connection\/[^/]+\/state$/
+const NO_TAGS: readonly string[] = Object.freeze([])
 
 export class Access {
   readonly principal: Principal
@@ -40,6 +41,11 @@ export class Access {
 
   get account(): Account | undefined {
     return this.#account
+  }
+
+  /** The user's RabbitMQ tags. */
+  get tags(): readonly string[] {
+    return this.#account?.tags ?? NO_TAGS
   }
 
   /** Called when the account has changed or the client has reauthenticated. */

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Users, ACL rules and bans that are managed at runtime. The cluster stores them, and every node watches them and merges them with its
-// configuration file.
+// Users, permissions, ACL rules and bans that are managed at runtime. The cluster stores them, and every node watches them and merges them
+// with its configuration file.
 
 import { readRule, readUser } from '#base/config/security-table'
 import type { Clock, Timer } from '#base/port/clock'
-import type { ClusterTable, ClusterTables, SerialTable } from '#contract/client/cluster/cluster-table'
+import type { ClusterTable, ClusterTables, SerialTable, VersionedTable } from '#contract/client/cluster/cluster-table'
 import { type AclBinding, readBinding } from './acl-bindings.ts'
 import { type Ban, readBan } from './ban-list.ts'
+import { importedUserOf, type PermissionRecord, readPermissionRecord } from './permission-record.ts'
 import type { SecuritySettings } from './security.ts'
 import type { UserEntry } from './user-table.ts'
 
@@ -23,6 +24,7 @@ const DEBOUNCE_MS = 50
 
 export class ManagedSecurity {
   readonly users: ClusterTable<UserEntry>
+  readonly permissions: VersionedTable<PermissionRecord>
   readonly bindings: SerialTable<AclBinding>
   readonly rules: ClusterTable<StoredRule>
   readonly bans: ClusterTable<Ban>
@@ -36,6 +38,7 @@ export class ManagedSecurity {
   /** `changed` applies the current state. Calls never overlap. */
   constructor(tables: ClusterTables, clock: Clock, changed: () => Promise<void>) {
     this.users = tables.table('mqtt-users', readStoredUser)
+    this.permissions = tables.versionedTable('rabbitmq-permissions', readPermissionRecord)
     this.bindings = tables.serialTable('kafka-acls', readBinding)
     this.rules = tables.table('mqtt-rules', readStoredRule)
     this.bans = tables.table('mqtt-bans', readBan)
@@ -47,7 +50,9 @@ export class ManagedSecurity {
   /** Resolves when the tables have loaded. */
   async start(): Promise<void> {
     await Promise.all(
-      [this.users, this.rules, this.bindings, this.bans, this.#anonymousSetting].map((table) => table.watch(this.#scheduleApply)),
+      [this.users, this.permissions, this.rules, this.bindings, this.bans, this.#anonymousSetting].map((table) =>
+        table.watch(this.#scheduleApply),
+      ),
     )
   }
 
@@ -90,6 +95,16 @@ export class ManagedSecurity {
   /** The name of the rule at an index of the effective ACL; undefined for a rule from the file. */
   ruleNameAt(index: number): string | undefined {
     return this.#ownRules()[index]?.name
+  }
+
+  /** The names of the rules that an earlier version made of imported permissions, by user. */
+  importedRules(): ReadonlyMap<string, readonly string[]> {
+    const byUser = new Map<string, string[]>()
+    for (const [name, { table }] of this.rules.entries) {
+      const user = importedUserOf(name, table)
+      if (user !== undefined) byUser.set(user, [...(byUser.get(user) ?? []), name])
+    }
+    return byUser
   }
 
   /** The managed rules in evaluation order. */

@@ -293,6 +293,11 @@ export class Security {
     return this.#currentAccount(userName, source, this.#certifiesAnywhere) !== undefined
   }
 
+  /** Whether a certificate or an external source can authenticate a name that is no built-in user. */
+  get hasOtherLogins(): boolean {
+    return this.#certifiesAnywhere || this.#sources.size > 0
+  }
+
   /** `account`: undefined for an anonymous client. */
   accessOf(principal: Principal, account: Access['account'], admission?: ListenerAdmission): Access {
     const { authorizer, clock } = this.#ports
@@ -371,8 +376,8 @@ export class Security {
   }
 
   #certified(userName: string): Account {
-    const superuser = this.#users.find(userName)?.superuser ?? false
-    return { userName, source: 'certificate', superuser, revision: '', stored: undefined }
+    const { superuser = false, tags } = this.#users.find(userName) ?? {}
+    return { userName, source: 'certificate', superuser, tags, revision: '', stored: undefined }
   }
 
   #endAttempt(userName: string, address: string, outcome: AttemptOutcome, lane?: string): void {

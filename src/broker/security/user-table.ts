@@ -14,6 +14,8 @@ export interface Account {
   /** How the user was authenticated. */
   readonly source: WillAuthor['source']
   readonly superuser: boolean
+  /** RabbitMQ's tags, which only its management API and the `user_id` check read. */
+  readonly tags?: readonly string[] | undefined
   /** Changes with the password. Never log it: it is the password or its hash. */
   readonly revision: string
   /** Undefined for a plain password. */
@@ -120,12 +122,12 @@ export class UserTable {
   }
 }
 
-function accountOf({ userName: given, password, passwordHash, secondHash, superuser = false }: UserEntry): Account {
+function accountOf({ userName: given, password, passwordHash, secondHash, superuser = false, tags }: UserEntry): Account {
   const userName = userNameOf(given)
   const source = 'users'
   if (passwordHash === undefined)
-    return { userName, source, superuser, revision: must(password, 'a user has a password'), stored: undefined }
+    return { userName, source, superuser, tags, revision: must(password, 'a user has a password'), stored: undefined }
   const stored = must(parseStoredPassword(passwordHash), 'the schema accepts stored passwords only')
-  if (secondHash === undefined) return { userName, source, superuser, revision: passwordHash, stored }
-  return { userName, source, superuser, revision: passwordHash + secondHash, stored, secondStored: parseStoredPassword(secondHash) }
+  if (secondHash === undefined) return { userName, source, superuser, tags, revision: passwordHash, stored }
+  return { userName, source, superuser, tags, revision: passwordHash + secondHash, stored, secondStored: parseStoredPassword(secondHash) }
 }

@@ -68,7 +68,7 @@ export function brokerRoutes(
     ...retainedRoutes(meta, messages, clock),
     ...delayedRoutes(delayed, meta.duties.clock),
     ...schemaRoutes(schemas, guards, new LoopShare(clock)),
-    ...userRoutes(managed, file, ports, async () => (await allClients.anonymousCount()) + (await connections.anonymousCount())),
+    ...userRoutes(services.users, async () => (await allClients.anonymousCount()) + (await connections.anonymousCount())),
     ...ruleRoutes(managed, file),
     ...banRoutes(managed, clock),
     ...protocols.flatMap(({ name, sessionAdmin }) =>

@@ -39,12 +39,13 @@ import { composeTransactions } from './transaction/compose-transactions.ts'
 
 const NAME = 'kafka'
 
-export function kafkaProtocol({ ports, config, shared, managedSecurity, meta, engine, nodes, cluster }: BrokerServices): Protocol {
+export function kafkaProtocol({ ports, config, shared, managedSecurity, users, meta, engine, nodes, cluster }: BrokerServices): Protocol {
   const context: KafkaContext = {
     ports: { ...ports, logger: ports.logger.scope(NAME) },
     config,
     shared,
     managedSecurity,
+    users,
     partitions: engine.partitions,
     rangeQueues: engine.rangeQueues,
     kv: meta.kv,

@@ -51,6 +51,14 @@ const USERS = tables(
       }),
     ),
     superuser: optional(boolean({ example: false, text: 'A superuser bypasses all ACL rules.' })),
+    tags: optional(
+      texts({
+        example: ['monitoring'],
+        pattern: /^[^\s,\p{C}]{1,255}$/u,
+        expected: 'a word such as management, policymaker, monitoring or administrator',
+        text: "RabbitMQ's tags. management, policymaker, monitoring and administrator give access to its management API.",
+      }),
+    ),
     listeners: optional(texts({ ...LISTENER, text: 'The password is valid only on these listeners. Default: everywhere.' })),
   },
   { reload: true },

@@ -125,17 +125,16 @@ async function alterUsers(context: KafkaContext, caller: Caller, byUser: Readonl
 
 /** Applies all alterations of one user, or none. A user without credentials is deleted. */
 async function alterUser(
-  { ports, shared, managedSecurity }: KafkaContext,
+  { ports, shared, managedSecurity, users }: KafkaContext,
   caller: Caller,
   userName: string,
   alterations: readonly Alteration[],
 ): Promise<Refusal | undefined> {
   const { security } = shared.scopes
-  const { users } = managedSecurity
   if (saslprep(userName) === undefined || readUser({ userName, password: 'unused' }).kind === 'refused')
     return unacceptable('The user name is empty, too long, or has characters that SCRAM prohibits.')
-  await users.refresh(userName)
-  const before = users.entries.get(userName)
+  await managedSecurity.users.refresh(userName)
+  const before = managedSecurity.users.entries.get(userName)
   const verifiers = alterVerifiers(ports.hashing, verifiersOf(before), alterations)
   if (verifiers instanceof Refusal) return verifiers
   const [passwordHash, secondHash] = verifiers.map(formatStoredPassword)
@@ -143,7 +142,7 @@ async function alterUser(
   else {
     // The first user locks out anonymous clients, unless the administrator is one of them.
     if (!security.hasUsers(DEFAULT_ADMISSION) && caller.userName !== undefined) await managedSecurity.setAllowAnonymous(false)
-    await users.put(userName, { userName, passwordHash, secondHash, superuser: before?.superuser ?? false })
+    await users.store(userName, { passwordHash, secondHash })
   }
   ports.logger.log('info', 'SCRAM credentials changed', { user: userName, by: caller.userName, address: caller.address })
   return undefined

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+// RabbitMQ's permissions as the cluster stores them: one record per user, with the patterns as they were given.
+import { z } from 'zod'
+
+/** Regular expressions for the names of the queues and exchanges that a user may use in one virtual host. */
+export interface VhostPermission {
+  readonly vhost: string
+  readonly configure: string
+  readonly write: string
+  readonly read: string
+}
+
+/** Regular expressions for the routing keys that a user may publish to, and bind from, one topic exchange. */
+export interface TopicPermission {
+  readonly vhost: string
+  readonly exchange: string
+  readonly write: string
+  readonly read: string
+}
+
+/** A user who has a record, even an empty one, is restricted to what it grants. */
+export interface PermissionRecord {
+  readonly userName: string
+  readonly permissions: readonly VhostPermission[]
+  readonly topicPermissions: readonly TopicPermission[]
+  /** The record grants nothing to clients on other machines, as RabbitMQ does for `guest`. */
+  readonly isLoopbackOnly: boolean
+}
+
+export const emptyRecord = (userName: string): PermissionRecord => ({
+  userName,
+  permissions: [],
+  topicPermissions: [],
+  isLoopbackOnly: false,
+})
+
+const PATTERNS = { vhost: z.string(), write: z.string(), read: z.string() }
+const RECORD = z.object({
+  userName: z.string(),
+  permissions: z.array(z.object({ ...PATTERNS, configure: z.string() })),
+  topicPermissions: z.array(z.object({ ...PATTERNS, exchange: z.string() })),
+  isLoopbackOnly: z.boolean(),
+})
+
+export const readPermissionRecord = (value: unknown): PermissionRecord | undefined => RECORD.safeParse(value).data
+
+/** Earlier versions imported permissions as ACL rules with this prefix and these orders. */
+const IMPORTED_RULE = /^rabbitmq-.*-[\da-f]{12}-(?:(?:allow|deny)-(?:publish|subscribe)|deny-all)$/
+
+/** The ACL rules with a lower order can grant a restricted user more than its permissions do. */
+export const PERMISSIONS_ORDER = -100
+
+/** The user whose imported permissions an ACL rule stands for, if an earlier version wrote it. */
+export function importedUserOf(ruleName: string, { users }: Readonly<Record<string, unknown>>): string | undefined {
+  return IMPORTED_RULE.test(ruleName) && Array.isArray(users) && users.length === 1 ? String(users[0]) : undefined
+}

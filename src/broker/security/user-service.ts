@@ -1,0 +1,200 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads and changes users, for the admin API, the management API, imports and Kafka's SCRAM requests. Every stored credential is made by
+// `credentialsOf` and written by `store`.
+import { readUser } from '#base/config/security-table'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { formatStoredPassword, HASH_EXPECTED, hashWithScrypt, parseStoredPassword, SALT_BYTES } from '#base/password'
+import type { Ports } from '#base/port/ports'
+import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
+import { userNameOf } from '#base/text/saslprep'
+import { RequestProblem } from '#contract/http/route'
+import type { ManagedSecurity } from './managed-security.ts'
+import { emptyRecord } from './permission-record.ts'
+import type { PermissionService } from './permission-service.ts'
+import type { UserEntry, UserSettings } from './user-table.ts'
+
+export interface User {
+  readonly name: string
+  readonly superuser: boolean
+  /** RabbitMQ's tags. */
+  readonly tags: readonly string[]
+  /** Users of the configuration file are read-only. */
+  readonly source: 'cluster' | 'file'
+  /** Whether the user may do only what its RabbitMQ permissions grant. */
+  readonly isRestricted: boolean
+}
+
+/** What is left out stays as it is. A new user needs a password or a hash. */
+export interface UserChange {
+  readonly password?: string | undefined
+  /** In a format of `parseStoredPassword`. */
+  readonly passwordHash?: string | undefined
+  readonly superuser?: boolean | undefined
+  readonly tags?: readonly string[] | undefined
+}
+
+export interface NewUserOptions {
+  /** Whether anonymous clients may still connect. Required with the first user. */
+  readonly allowAnonymous?: boolean | undefined
+  /** The user can do nothing until it is given permissions, as in RabbitMQ. */
+  readonly isRestricted?: boolean | undefined
+}
+
+/** All that is stored of a password. A new password replaces all of it. */
+export type StoredCredentials = Pick<UserEntry, 'passwordHash' | 'secondHash'>
+
+export interface UserServiceDeps {
+  readonly ports: Pick<Ports, 'hashing' | 'random'>
+  readonly managed: ManagedSecurity
+  readonly permissions: PermissionService
+  readonly fileUsers: () => UserSettings
+  /** Whether a certificate or an external source can vouch for a name that has no password here. */
+  readonly hasOtherLogins: () => boolean
+}
+
+export class UserService {
+  readonly #deps: UserServiceDeps
+  readonly #fileIndexes = new WeakMap<UserSettings, ReadonlyMap<string, UserEntry>>()
+
+  constructor(deps: UserServiceDeps) {
+    this.#deps = deps
+  }
+
+  /** From the first user on, the cluster checks passwords. */
+  get isEmpty(): boolean {
+    return this.#deps.managed.users.entries.size === 0 && this.#deps.fileUsers().length === 0
+  }
+
+  /** The cluster's users, then the file's. A name may be in both, in which case the file's user counts. */
+  list(): readonly User[] {
+    const { managed, fileUsers } = this.#deps
+    return [
+      ...Array.from(managed.users.entries.values(), (user) => this.#describe(user, 'cluster')),
+      ...fileUsers().map((user) => this.#describe(user, 'file')),
+    ]
+  }
+
+  get(name: string): User | undefined {
+    const ofFile = this.#ofFile(name)
+    const user = ofFile ?? this.#deps.managed.users.entries.get(userNameOf(name))
+    return user && this.#describe(user, ofFile === undefined ? 'cluster' : 'file')
+  }
+
+  /** Creates or changes a user. Returns whether it is new. */
+  async put(name: string, change: UserChange, options: NewUserOptions = {}): Promise<boolean> {
+    this.#requireNotInFile(name)
+    await this.#deps.managed.users.refresh(userNameOf(name))
+    const isNew = this.get(name) === undefined
+    await (isNew ? this.create(name, change, options) : this.update(name, change))
+    return isNew
+  }
+
+  /** Rejects with conflict if the name is taken, or if `allowAnonymous` is missing for the first user. */
+  async create(name: string, change: UserChange, { allowAnonymous, isRestricted = false }: NewUserOptions = {}): Promise<User> {
+    const { managed, permissions } = this.#deps
+    const userName = userNameOf(name)
+    const taken = new PlatformError(ERROR_CODES.conflict, `there is a user '${userName}' already`)
+    this.#requireNotInFile(userName)
+    if (managed.users.entries.has(userName)) throw taken
+    if (allowAnonymous === undefined && this.isEmpty)
+      throw new PlatformError(ERROR_CODES.conflict, 'this is the first user; create it with `robustmq ctl users create`')
+    const user = this.#entryOf(userName, await this.credentialsOf(change), change)
+    if (isRestricted) await permissions.store(userName, (record) => record ?? emptyRecord(userName))
+    if (allowAnonymous !== undefined) await managed.setAllowAnonymous(allowAnonymous)
+    if (!(await managed.users.add(userName, user))) throw taken
+    await managed.applyNow()
+    return this.#describe(user, 'cluster')
+  }
+
+  /** Rejects with notFound. */
+  async update(name: string, change: UserChange): Promise<User> {
+    const { managed } = this.#deps
+    const userName = userNameOf(name)
+    const hasPassword = change.password !== undefined || change.passwordHash !== undefined
+    const credentials = hasPassword ? await this.credentialsOf(change) : undefined
+    await managed.users.refresh(userName)
+    const before = managed.users.entries.get(userName)
+    if (before === undefined) throw noUser(name)
+    const user = await this.store(userName, credentials ?? before, change)
+    await managed.applyNow()
+    return this.#describe(user, 'cluster')
+  }
+
+  /** Deletes a user and its permissions, and disconnects its clients. Rejects with notFound. */
+  async delete(name: string): Promise<void> {
+    if (!(await this.remove(userNameOf(name)))) throw noUser(name)
+    await this.#deps.managed.applyNow()
+  }
+
+  /** Rejects with RequestProblem unless exactly one of password and hash is given. */
+  async credentialsOf({ password, passwordHash }: UserChange): Promise<StoredCredentials> {
+    const { hashing, random } = this.#deps.ports
+    if ((password === undefined) === (passwordHash === undefined) || password === '')
+      throw new RequestProblem([{ field: 'body.password', message: 'expected either password or passwordHash' }])
+    if (hasReference(password ?? '')) throw new RequestProblem([{ field: 'body.password', message: REFERENCE_REFUSED }])
+    if (password !== undefined)
+      return { passwordHash: formatStoredPassword(await hashWithScrypt(hashing, Buffer.from(password), random.bytes(SALT_BYTES))) }
+    if (passwordHash === undefined || parseStoredPassword(passwordHash) === undefined)
+      throw new RequestProblem([{ field: 'body.passwordHash', message: `expected ${HASH_EXPECTED}` }])
+    return { passwordHash }
+  }
+
+  /** Writes a user, and keeps the role and tags that `change` leaves out. The caller applies the change. */
+  async store(userName: string, credentials: StoredCredentials, change: UserChange = {}): Promise<UserEntry> {
+    const { users } = this.#deps.managed
+    const before = users.entries.get(userName)
+    const user = this.#entryOf(userName, credentials, {
+      superuser: change.superuser ?? before?.superuser,
+      tags: change.tags ?? before?.tags,
+    })
+    await users.put(userName, user)
+    return user
+  }
+
+  /**
+   * Like `delete`, but the caller applies the change. The permissions are emptied first and lifted last, so that an interruption leaves
+   * nothing for a later user of this name to inherit. A name that can still log in stays restricted.
+   */
+  async remove(userName: string): Promise<boolean> {
+    const { managed, permissions, hasOtherLogins } = this.#deps
+    await managed.users.refresh(userName)
+    if (!managed.users.entries.has(userName)) return false
+    const isInFile = this.#ofFile(userName) !== undefined
+    if (!isInFile) await permissions.store(userName, (record) => record && emptyRecord(userName))
+    const isRemoved = await managed.users.remove(userName)
+    if (!isInFile && !hasOtherLogins()) await permissions.store(userName, () => undefined)
+    return isRemoved
+  }
+
+  #entryOf(userName: string, { passwordHash, secondHash }: StoredCredentials, { superuser = false, tags = [] }: UserChange): UserEntry {
+    if (tags.length > 0) this.#deps.permissions.requireSupport()
+    const reading = readUser({ userName, passwordHash, superuser, ...(tags.length > 0 && { tags: [...new Set(tags)] }) })
+    if (reading.kind === 'read') return { ...reading.row, secondHash }
+    throw new RequestProblem(
+      reading.problems.map(({ key, text }) => ({ field: `body.${key === 'userName' ? 'username' : key}`, message: text })),
+    )
+  }
+
+  #describe({ userName, superuser = false, tags = [] }: UserEntry, source: User['source']): User {
+    return { name: userName, superuser, tags, source, isRestricted: this.#deps.permissions.recordOf(userName) !== undefined }
+  }
+
+  #ofFile(name: string): UserEntry | undefined {
+    const users = this.#deps.fileUsers()
+    const index = this.#fileIndexes.get(users) ?? new Map(users.map((user) => [userNameOf(user.userName), user]))
+    this.#fileIndexes.set(users, index)
+    return index.get(userNameOf(name))
+  }
+
+  #requireNotInFile(name: string): void {
+    if (this.#ofFile(name) !== undefined)
+      throw new PlatformError(ERROR_CODES.conflict, `the configuration file has a user '${userNameOf(name)}'`)
+  }
+}
+
+const noUser = (name: string): PlatformError =>
+  new PlatformError(
+    ERROR_CODES.notFound,
+    `there is no user '${name}' that can be changed here; those of the configuration file are changed there`,
+  )
