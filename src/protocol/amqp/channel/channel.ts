@@ -9,6 +9,8 @@ import { ContentAssembler, type Publication, withOwnBuffers } from '../codec/con
 import { heapBytesOf } from '../codec/field-table.ts'
 import { FRAME_BODY, FRAME_METHOD } from '../codec/frame.ts'
 import { closeArguments, decodeMethod, getLongLong, METHOD_ID_BYTES, METHODS, type Method, TAG_AND_FLAGS_BYTES } from '../codec/methods.ts'
+import { warn } from '../context.ts'
+import type { Queue } from '../topology/model.ts'
 import type { Consumer } from './consumer.ts'
 import { Declarations } from './declarations.ts'
 import { Deliveries } from './deliveries.ts'
@@ -24,6 +26,7 @@ type Outcome = Method | undefined | Promise<Method> | Promise<void>
 
 const PUBLISH_ID = METHODS['basic.publish'].id
 const ACK_ID = METHODS['basic.ack'].id
+const OPEN_ID = METHODS['channel.open'].id
 const CLOSE_ID = METHODS['channel.close'].id
 const CLOSE_OK_ID = METHODS['channel.close-ok'].id
 /** How long an error waits for the confirms of earlier messages and for requeueing. */
@@ -51,7 +54,7 @@ export class AmqpChannel {
     this.#host = host
     this.#assembler = new ContentAssembler(host.deps.config().amqp.messageBytesMax)
     this.#publisher = new Publisher(host, number)
-    this.#deliveries = new Deliveries(host, number)
+    this.#deliveries = new Deliveries(host, number, (error, queue) => this.#onAckTimeout(error, queue))
     this.#declarations = new Declarations(host)
   }
 
@@ -165,6 +168,7 @@ export class AmqpChannel {
   #runMethod(bytes: Buffer, start: number, end: number): void {
     const id = getUint32(bytes, start)
     try {
+      if (id === OPEN_ID) throw secondOpen()
       if (this.#state !== 'open') {
         // The two channel.close methods may have crossed.
         if (id === CLOSE_ID) this.#send({ name: 'channel.close-ok' })
@@ -199,8 +203,6 @@ export class AmqpChannel {
     const declarations = this.#declarations
     const deliveries = this.#deliveries
     switch (method.name) {
-      case 'channel.open':
-        throw new AmqpError('CHANNEL_ERROR', "second 'channel.open' seen")
       case 'channel.flow':
         if (!method.active) throw new AmqpError('NOT_IMPLEMENTED', 'active=false')
         return { name: 'channel.flow-ok', active: true }
@@ -292,10 +294,21 @@ export class AmqpChannel {
     this.#publisher.close()
   }
 
+  /** Of the requests that arrive meanwhile, only a further close is answered, because another thread of the client may wait for that. */
   async #close(): Promise<void> {
     await this.#release()
-    this.#send({ name: 'channel.close-ok' })
+    const ids = this.#backlog.slice(0, this.#backlog.size).map((request) => (Buffer.isBuffer(request) ? getUint32(request, 0) : PUBLISH_ID))
+    if (ids.includes(OPEN_ID)) return this.#host.fail(secondOpen(), OPEN_ID)
+    for (const id of [CLOSE_ID, ...ids]) if (id === CLOSE_ID) this.#send({ name: 'channel.close-ok' })
     this.#remove()
+  }
+
+  /** A running request completes first, because the acknowledgement may wait behind it. The timeout is reported again. */
+  #onAckTimeout(error: AmqpError, queue: Queue): void {
+    if (this.#isBusy || this.#state !== 'open') return
+    const { deps, vhost } = this.#host
+    warn(deps, 'an AMQP consumer has not acknowledged a message in time', { vhost, queue: queue.name }, String(queue.uid))
+    this.#waitFor(this.#fail(error, 0))
   }
 
   #remove(): void {
@@ -314,6 +327,8 @@ export class AmqpChannel {
     this.#send({ name: 'channel.close', ...closeArguments(error, methodId) })
   }
 }
+
+const secondOpen = (): AmqpError => new AmqpError('CHANNEL_ERROR', "second 'channel.open' seen")
 
 function sizeOf(request: Request): number {
   if (request instanceof AmqpError) return REQUEST_OVERHEAD_BYTES

@@ -3,6 +3,7 @@
 import type { ConsumerListener, QueueConsumer, QueueMessage } from '#contract/client/queue-client'
 import type { Method } from '../codec/methods.ts'
 import type { Queue } from '../topology/model.ts'
+import { consumerTimeoutOf } from './ack-timeout.ts'
 
 export interface ConsumerOwner {
   onMessages(consumer: Consumer, messages: readonly QueueMessage[]): void
@@ -15,6 +16,8 @@ export class Consumer implements ConsumerListener {
   readonly queue: Queue
   readonly noAck: boolean
   readonly isExclusive: boolean
+  /** Overrides the acknowledgement timeout of the queue. */
+  readonly timeoutMs: number | undefined
   readonly #owner: ConsumerOwner
   /** Undefined before the start, and after cancellation or the queue's deletion. */
   #source: QueueConsumer | undefined
@@ -24,13 +27,14 @@ export class Consumer implements ConsumerListener {
   /** Granted and not yet used. Credit cannot be withdrawn, so a lower prefetch limit takes effect once it is used up. */
   #credit = 0
 
-  constructor(owner: ConsumerOwner, queue: Queue, tag: string, { noAck, exclusive }: Method<'basic.consume'>) {
+  constructor(owner: ConsumerOwner, queue: Queue, tag: string, { noAck, exclusive, arguments: table }: Method<'basic.consume'>) {
     this.#owner = owner
     this.queue = queue
     this.tag = tag
     this.tagBytes = Buffer.from(tag)
     this.noAck = noAck
     this.isExclusive = exclusive
+    this.timeoutMs = consumerTimeoutOf(table)
   }
 
   /** 0 for no limit. */

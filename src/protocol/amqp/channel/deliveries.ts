@@ -14,7 +14,9 @@ import { unreadableKeyOf } from '../topic/topic-permissions.ts'
 import { QUORUM_DELIVERY_LIMIT } from '../topology/arguments.ts'
 import type { Queue } from '../topology/model.ts'
 import { TYPE_NAMES } from '../topology/validation.ts'
+import { AckTimeout } from './ack-timeout.ts'
 import { Consumer, type ConsumerOwner } from './consumer.ts'
+import { DELIVERY_COUNT, deliveryCountOf } from './delivery-count.ts'
 import type { ChannelHost } from './host.ts'
 import { type Disposition, Unacked } from './unacked.ts'
 
@@ -27,6 +29,7 @@ export class Deliveries implements ConsumerOwner {
   })
   readonly #host: ChannelHost
   readonly #channel: number
+  readonly #ackTimeout: AckTimeout
   readonly #consumers = new Map<string, Consumer>()
   /** Opened on first use, and undefined again after `close`. */
   #holder: LeaseHolder | undefined
@@ -34,9 +37,10 @@ export class Deliveries implements ConsumerOwner {
   #reply: { readonly consumer: Consumer; readonly address: string } | undefined
   #closing: Promise<void> | undefined
 
-  constructor(host: ChannelHost, channel: number) {
+  constructor(host: ChannelHost, channel: number, onAckTimeout: (error: AmqpError, queue: Queue) => void) {
     this.#host = host
     this.#channel = channel
+    this.#ackTimeout = new AckTimeout(host.deps, channel, this.unacked, onAckTimeout)
   }
 
   get consumers(): Iterable<Consumer> {
@@ -112,10 +116,11 @@ export class Deliveries implements ConsumerOwner {
     if (refusal !== undefined) throw refusal
     const { exchange, routingKey } = decodeMessage(message.headers, message.payload)
     const deliveryTag = this.#track(queue, message, undefined, noAck)
-    const redelivered = message.attempt > 1
+    const count = deliveryCountOf(deps.topology.catalog, queue, message)
+    const redelivered = count > 0
     output.send(this.#channel, { name: 'basic.get-ok', deliveryTag, redelivered, exchange, routingKey, messageCount: ready })
     output.countReply(message.headers.length + message.payload.length)
-    this.#writeContent(queue, message)
+    this.#writeContent(queue, message, count)
   }
 
   /** Resolves when the transaction's settlements are committed. */
@@ -140,8 +145,9 @@ export class Deliveries implements ConsumerOwner {
         return
       }
       const tag = this.#track(queue, message, consumer, noAck)
-      frames.deliver(this.#channel, tagBytes, tag, message.attempt > 1, message.headers, ADDRESS_START, addressEnd(message.headers))
-      this.#writeContent(queue, message)
+      const count = deliveryCountOf(this.#host.deps.topology.catalog, queue, message)
+      frames.deliver(this.#channel, tagBytes, tag, count > 0, message.headers, ADDRESS_START, addressEnd(message.headers))
+      this.#writeContent(queue, message, count)
     }
   }
 
@@ -169,6 +175,7 @@ export class Deliveries implements ConsumerOwner {
     const holder = this.#holder
     this.#holder = undefined
     this.unacked.clear()
+    this.#ackTimeout.stop()
     for (const consumer of consumers) this.#remove(consumer)
     await Promise.all([...consumers.map((consumer) => consumer.cancel()), holder?.close()]).catch((error: unknown) => {
       ignoreFailure(error)
@@ -263,18 +270,21 @@ export class Deliveries implements ConsumerOwner {
     const { position, attempt } = message
     const tag = this.unacked.nextTag()
     if (noAck) this.#holderOf(queue)?.settle(queue.id, message, 'accept')
-    else this.unacked.add({ position, attempt, tag, queue, queueId: queue.id, consumer })
+    else {
+      this.unacked.add({ position, attempt, tag, queue, queueId: queue.id, consumer, seenMs: undefined })
+      this.#ackTimeout.start()
+    }
     metrics.sent.add(1)
     this.#host.authorizer.scope.sent(1, message.payload.length)
     if (attempt > 1) metrics.redelivered.add(1)
     return tag
   }
 
-  #writeContent(queue: Queue, { headers, payload, attempt }: QueueMessage): void {
-    const { frames } = this.#host.output
+  #writeContent(queue: Queue, { headers, payload }: QueueMessage, deliveryCount: number): void {
+    const { output } = this.#host
     const start = propertiesStart(headers)
-    if (attempt === 1 || queue.type !== 'quorum') frames.content(this.#channel, headers, start, payload)
-    else frames.content(this.#channel, withHeader(headers.subarray(start), 'x-delivery-count', integerField(attempt - 1)), 0, payload)
+    if (deliveryCount === 0 || queue.type !== 'quorum') output.sendContent(this.#channel, headers, start, payload)
+    else output.sendContent(this.#channel, withHeader(headers.subarray(start), DELIVERY_COUNT, integerField(deliveryCount)), 0, payload)
   }
 }
 

@@ -47,6 +47,8 @@ export interface ChannelOutput {
   /** So many replies are unread that no further request may run. */
   readonly isFull: boolean
   send(channel: number, method: Method): void
+  /** The properties extend from `start` to the end of their buffer. Headers that do not fit into one frame are omitted (D-1912). */
+  sendContent(channel: number, properties: Buffer, start: number, body: Buffer): void
   /** Accounts for a reply that was written directly to `frames`. */
   countReply(bytes: number): void
   /** Lets `source` add frames just before the next socket write. */

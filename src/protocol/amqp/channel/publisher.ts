@@ -178,7 +178,7 @@ export class Publisher implements EnqueueListener {
     const { output } = this.#host
     output.send(this.#channel, { name: 'basic.return', replyCode: REPLY_CODES.NO_ROUTE, replyText: 'NO_ROUTE', exchange, routingKey })
     output.countReply(properties.length + body.length)
-    output.frames.content(this.#channel, properties, 0, body)
+    output.sendContent(this.#channel, properties, 0, body)
   }
 
   #requireTransaction(): void {

@@ -13,6 +13,8 @@ export interface Delivery extends Receipt {
   readonly queueId: QueueId
   /** Undefined for basic.get. */
   readonly consumer: Consumer | undefined
+  /** When `AckTimeout` first saw the delivery. */
+  seenMs: number | undefined
 }
 
 export type Disposition = 'ack' | 'requeue' | 'discard'
@@ -30,6 +32,16 @@ export class Unacked {
 
   get size(): number {
     return this.#deliveries.size
+  }
+
+  /** Excludes those whose settlement awaits the commit. */
+  get deliveries(): Iterable<Delivery> {
+    return this.#deliveries.values()
+  }
+
+  /** No delivery is unacknowledged, or would be after a rollback. */
+  get isSettled(): boolean {
+    return this.#deliveries.size === 0 && this.#uncommitted.length === 0
   }
 
   nextTag(): number {

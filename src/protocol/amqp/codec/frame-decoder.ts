@@ -62,8 +62,10 @@ export class FrameDecoder {
     const size = getUint32(bytes, at + 3)
     if ((type < FRAME_METHOD || type > FRAME_BODY) && type !== FRAME_HEARTBEAT)
       throw new AmqpError('FRAME_ERROR', `type ${type}: unknown_frame`)
-    if (size > this.frameBytesMax)
-      throw new AmqpError('FRAME_ERROR', `type ${type}: {frame_too_large,${size},${this.frameBytesMax - FRAME_OVERHEAD_BYTES}}`)
+    if (size > this.frameBytesMax) {
+      const reason = `{frame_too_large,${size},${this.frameBytesMax - FRAME_OVERHEAD_BYTES}}`
+      throw new AmqpError('FRAME_ERROR', `type ${type}, all octets = <<>>: ${reason}`)
+    }
     return size + FRAME_OVERHEAD_BYTES
   }
 

@@ -43,6 +43,11 @@ export class FrameWriter {
     this.#sink = sink
   }
 
+  /** A content header cannot be split into several frames. */
+  get propertiesBytesMax(): number {
+    return this.frameBytesMax - FRAME_OVERHEAD_BYTES - PROPERTIES_OFFSET
+  }
+
   heartbeat(): void {
     this.#frame(FRAME_HEARTBEAT, 0, 0)
   }

@@ -5,7 +5,7 @@ import { ByteReader } from '#base/binary/byte-reader'
 import { ByteWriter } from '#base/binary/byte-writer'
 import { getUint16, getUint32 } from '#base/binary/bytes'
 import { AmqpError } from './amqp-error.ts'
-import { decodeTable, encodeTable, type FieldTable, type FieldValue, findField, validateTable } from './field-table.ts'
+import { decodeTable, encodeTable, type FieldTable, type FieldValue, findField, integerField, validateTable } from './field-table.ts'
 import { readShortString, shortStringOf, writeShortString } from './short-string.ts'
 
 /** In wire order, from the highest flag bit. */
@@ -46,6 +46,7 @@ const REPLY_TO = NAMES.indexOf('replyTo')
 const EXPIRATION = NAMES.indexOf('expiration')
 const USER_ID = NAMES.indexOf('userId')
 
+const OMITTED_HEADERS = 'x-omitted-headers'
 const FLAGS_BYTES = 2
 const UNDEFINED_FLAGS = 0b11
 /** Ten years, as in RabbitMQ. */
@@ -113,6 +114,25 @@ export function withHeader(properties: Buffer, name: string, value: FieldValue |
   if (value === undefined) headers.delete(name)
   else headers.set(name, value)
   return encodeProperties({ ...decoded, headers })
+}
+
+/**
+ * A copy of at most `bytesMax` bytes, without the largest headers. The header x-omitted-headers counts them. The other properties
+ * take less than 3 KiB, and so fit into the smallest frame.
+ */
+export function withoutLargestHeaders(properties: Buffer, bytesMax: number): Buffer {
+  const decoded = decodeProperties(properties)
+  const sizes = Array.from(decoded.headers ?? [], (entry) => ({ name: entry[0], bytes: encodeTable(new Map([entry])).length }))
+  const headers = new Map(decoded.headers).set(OMITTED_HEADERS, integerField(0))
+  let excess = encodeProperties({ ...decoded, headers }).length - bytesMax
+  let omitted = 0
+  for (const { name, bytes } of sizes.sort((a, b) => b.bytes - a.bytes)) {
+    if (excess <= 0 || name === OMITTED_HEADERS) continue
+    headers.delete(name)
+    excess -= bytes
+    omitted++
+  }
+  return encodeProperties({ ...decoded, headers: headers.set(OMITTED_HEADERS, integerField(omitted)) })
 }
 
 const peekOctet = (properties: Buffer, index: number): number | undefined =>

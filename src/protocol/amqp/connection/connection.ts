@@ -47,6 +47,8 @@ const HANDSHAKE_MS_MAX = 30_000
 const DRAIN_MS_MAX = 30_000
 /** Time allowed for each step of closing: messages in flight at shutdown, the client's close-ok, and cleanup. */
 const CLOSE_MS_MAX = 2_000
+/** Each thread of a client may send connection.close, and wait for its own reply. */
+const CLOSE_REQUESTS_MAX = 256
 const CHANNEL_HEAP_BYTES = 4096
 const CLOSED = 'an AMQP connection was closed'
 const EMPTY: Buffer = Buffer.alloc(0)
@@ -84,7 +86,9 @@ export class AmqpConnection
   /** The channel of the previous frame in this chunk. */
   #current: AmqpChannel | undefined
   #released: Promise<void> | undefined
+  /** Runs once the server has sent connection.close or close-ok. */
   #closeTimer: Timer | undefined
+  #closeRequests = 0
   #isEnded = false
   #isSocketClosed = false
   #onSocketClosed: (() => void) | undefined
@@ -159,10 +163,10 @@ export class AmqpConnection
         if (this.#current?.number !== number) this.#switchTo(this.#channels.get(number))
         if (this.#current === undefined) this.#openChannel(number, methodId)
         else this.#current.onFrame(type, bytes, start, end)
-      } else if (this.#state === 'closed') {
-        if (methodId === METHODS['connection.close'].id) this.#confirmClose()
-        else if (methodId === METHODS['connection.close-ok'].id) this.#end()
-      } else if (this.#state === 'finishing' || (number === 0 && type === FRAME_HEARTBEAT)) return
+      } else if (this.#state === 'finishing' || this.#state === 'closed') {
+        if (methodId === METHODS['connection.close'].id) this.#onCloseRequest()
+        else if (methodId === METHODS['connection.close-ok'].id && this.#closeTimer !== undefined) this.#end()
+      } else if (number === 0 && type === FRAME_HEARTBEAT) return
       else if (number === 0 && type === FRAME_METHOD) {
         this.#onMethod(decodeMethod(Buffer.from(bytes.subarray(start, end))))?.catch((error: unknown) => this.fail(error, methodId))
       } else throw new AmqpError('UNEXPECTED_FRAME', `type ${type} on channel ${number} in connection state ${this.#state}`)
@@ -286,10 +290,10 @@ export class AmqpConnection
 
   #onMethod(method: Method): Promise<void> | undefined {
     const state = this.#state
-    if (method.name === 'connection.close') return this.#onCloseRequest()
     if (method.name === 'connection.start-ok' && state === 'starting') return this.#onStartOk(method)
     if (method.name === 'connection.update-secret' && state === 'running') return this.#onUpdateSecret(method)
-    if (method.name === 'connection.tune-ok' && state === 'tuning') this.#onTuneOk(method)
+    if (method.name === 'connection.close') this.#onCloseRequest()
+    else if (method.name === 'connection.tune-ok' && state === 'tuning') this.#onTuneOk(method)
     else if (method.name === 'connection.open' && state === 'opening') this.#onOpen(method)
     else throw new AmqpError('CHANNEL_ERROR', `unexpected method in connection state ${state}`)
     return undefined
@@ -339,10 +343,14 @@ export class AmqpConnection
   }
 
   /** Close-ok means that published messages are stored, unacknowledged ones are requeued, and exclusive queues are gone. */
-  async #onCloseRequest(): Promise<void> {
-    await this.#finish()
-    await this.#release()
-    this.#confirmClose()
+  #onCloseRequest(): void {
+    if (++this.#closeRequests > CLOSE_REQUESTS_MAX) return
+    if (this.#closeTimer !== undefined) this.#confirmClose()
+    else
+      this.#finish()
+        .then(() => this.#release())
+        .then(() => this.#confirmClose())
+        .catch((error: unknown) => this.fail(error, 0))
   }
 
   /** Applies the current login to the virtual host. */
@@ -356,11 +364,14 @@ export class AmqpConnection
   #openChannel(number: number, methodId: number): void {
     // A client may confirm a close that crossed its own.
     if (methodId === METHODS['channel.close-ok'].id) return
+    // As in RabbitMQ, channel_max limits how many channels are open, and not their numbers.
+    const { size } = this.#channels
+    if (size >= this.#channelsMax) {
+      this.fail(new AmqpError('NOT_ALLOWED', `number of channels opened (${size}) has reached the negotiated channel_max (${size})`), 0)
+      return
+    }
     if (methodId === 0) throw new AmqpError('UNEXPECTED_FRAME', 'expected method frame, got non method frame instead')
     if (methodId !== METHODS['channel.open'].id) throw new AmqpError('CHANNEL_ERROR', "expected 'channel.open'")
-    const { size } = this.#channels
-    if (size >= this.#channelsMax)
-      throw new AmqpError('NOT_ALLOWED', `number of channels opened (${size}) has reached the negotiated channel_max (${size})`)
     if (!this.deps.shared.network.heapBudget.take(CHANNEL_HEAP_BYTES))
       throw new AmqpError('RESOURCE_ERROR', 'the node has no memory for another channel')
     this.#channels.set(number, new AmqpChannel(this, number))
@@ -413,13 +424,19 @@ export class AmqpConnection
     if (this.#isEnded || state === 'header' || (state === 'securing' && !this.client.acceptsLoginFailure)) this.#end()
     else {
       this.output.send(0, { name: 'connection.close', ...closeArguments(error, methodId) })
-      this.#closeTimer = this.deps.ports.clock.after(CLOSE_MS_MAX, () => this.#socket.destroy())
+      this.#awaitDisconnect()
     }
   }
 
   #confirmClose(): void {
-    if (!this.#isEnded) this.output.send(0, { name: 'connection.close-ok' })
-    this.#end()
+    if (this.#isEnded) return
+    this.output.send(0, { name: 'connection.close-ok' })
+    this.#awaitDisconnect()
+  }
+
+  /** The client closes the socket. Its other threads may still be writing or closing, and would report our closing it as an error. */
+  #awaitDisconnect(): void {
+    this.#closeTimer ??= this.deps.ports.clock.after(CLOSE_MS_MAX, () => this.#socket.destroy())
   }
 
   /** Closes the socket after the remaining output. */

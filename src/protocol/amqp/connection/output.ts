@@ -6,6 +6,7 @@ import type { Flushable, Stallable } from '#broker'
 import type { ChannelOutput } from '../channel/host.ts'
 import { type FrameSink, FrameWriter } from '../codec/frame-writer.ts'
 import type { Method } from '../codec/methods.ts'
+import { withoutLargestHeaders } from '../codec/properties.ts'
 import type { ConnectionDeps } from './deps.ts'
 
 export interface OutputListener {
@@ -14,6 +15,7 @@ export interface OutputListener {
   onOutput(bytes: Buffer): void
   /** The client has read nothing for `mqtt.write_stall_timeout`. */
   onWriteStall(): void
+  logRefusal(what: string): void
 }
 
 /** Both limits shrink with the node's output budget. */
@@ -56,6 +58,15 @@ export class Output implements ChannelOutput, FrameSink, Flushable, Stallable {
 
   send(channel: number, method: Method): void {
     this.countReply(this.frames.method(channel, method))
+  }
+
+  sendContent(channel: number, properties: Buffer, start: number, body: Buffer): void {
+    const { frames } = this
+    if (properties.length - start <= frames.propertiesBytesMax) frames.content(channel, properties, start, body)
+    else {
+      this.#listener.logRefusal('an AMQP client gets a message without its largest headers, because they exceed its frame_max')
+      frames.content(channel, withoutLargestHeaders(properties.subarray(start), frames.propertiesBytesMax), 0, body)
+    }
   }
 
   countReply(bytes: number): void {

@@ -69,6 +69,15 @@ export function earlierKeysOf({ isDeadLetter, properties }: AmqpMessage, exchang
   })
 }
 
+/** How often consumers of some queues have rejected a dead letter. */
+export function rejectionsOf(properties: Buffer, includesQueue: (name: string) => boolean): number {
+  let count = 0
+  for (const entry of entriesOf(peekHeader(properties, 'x-death')))
+    if (stringOf(entry.get('reason')) === REASON_NAMES.rejected && includesQueue(stringOf(entry.get('queue')) ?? ''))
+      count += integerOf(entry.get('count')) ?? 0
+  return count
+}
+
 const entriesOf = (field: FieldValue | undefined): readonly FieldTable[] =>
   field?.type === 'array' ? field.value.flatMap((item) => (item.type === 'table' ? [item.value] : [])) : []
 
