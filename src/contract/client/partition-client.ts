@@ -9,7 +9,7 @@ import type { LogId, PartitionName, Position } from './engine-client.ts'
 export interface PartitionRetentionPolicy {
   /** 0 for no limit. */
   readonly maxAgeMs: number
-  /** 0 for no limit. */
+  /** The newest records with at least this much payload stay. 0 for no limit, and 1 to keep nothing. */
   readonly maxBytes: number
   /** Set for compacted topics. */
   readonly compaction?: Compaction | undefined
@@ -18,6 +18,9 @@ export interface PartitionRetentionPolicy {
 export type RetentionLookup = (partition: PartitionName) => PartitionRetentionPolicy | undefined
 
 export interface Compaction {
+  /** The newest messages form the active segment, which is not compacted until it has reached this age or this size. */
+  readonly segmentMs: number
+  readonly segmentBytes: number
   /** Minimum age before a message may be compacted. */
   readonly lagMinMs: number
   /** Forces compaction once an uncompacted message reaches this age. No limit by default. */
@@ -159,8 +162,11 @@ export interface PartitionClient {
   expectGrowth(log: LogId): void
   /** Deletes the records before `position`, at most the log's end, on all replicas. Resolves once this node's `extent` shows it. */
   trim(log: LogId, position: Position): Promise<void>
-  /** First position of the first packed record whose `newestMs` is not before `timeMs`; undefined when there is none. For Infinity, of the first one with the highest `newestMs`. */
-  packedAt(log: LogId, timeMs: number): Promise<Position | undefined>
+  /**
+   * First position of the first packed record whose `newestMs` is not before `timeMs`; undefined when there is none. For Infinity, of the
+   * first one with the highest `newestMs`. Records that end at or before `from` do not count, unless the host runs an older version.
+   */
+  packedAt(log: LogId, timeMs: number, from?: Position): Promise<Position | undefined>
   /** The position after the last stored record that matches `filter`, or undefined. Repeated calls are cheap. */
   endOfMatching(log: LogId, filter: string): Promise<Position | undefined>
 }

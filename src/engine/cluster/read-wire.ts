@@ -41,10 +41,10 @@ export const decodePositionsRequest = (bytes: Buffer): { readonly log: LogId; re
 export const decodeTimeRequest = (bytes: Buffer): { readonly log: LogId; readonly timeMs: number } =>
   parse(bytes) as { readonly log: LogId; readonly timeMs: number }
 
-/** JSON has no Infinity: it arrives as null. */
-export function decodePackedRequest(bytes: Buffer): { readonly log: LogId; readonly timeMs: number } {
-  const { log, timeMs } = parse(bytes) as { readonly log: LogId; readonly timeMs: number | null }
-  return { log, timeMs: timeMs ?? Number.POSITIVE_INFINITY }
+/** JSON has no Infinity: it arrives as null. Older nodes send no `from`. */
+export function decodePackedRequest(bytes: Buffer): { readonly log: LogId; readonly timeMs: number; readonly from: Position } {
+  const { log, timeMs, from = 0 } = parse(bytes) as { readonly log: LogId; readonly timeMs: number | null; readonly from?: Position }
+  return { log, timeMs: timeMs ?? Number.POSITIVE_INFINITY, from }
 }
 
 export const decodeMatchRequest = (bytes: Buffer): { readonly log: LogId; readonly filter: string; readonly range: Range } =>

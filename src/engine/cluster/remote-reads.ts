@@ -73,8 +73,8 @@ export class RemoteReads implements LogReads, LogSearches {
     return decodeBatches(await this.#request(log, READ_CALL.time, encodeReadRequest({ log, timeMs }))).value as Position
   }
 
-  async packedAt(log: LogId, timeMs: number): Promise<Position | undefined> {
-    return decodeBatches(await this.#request(log, READ_CALL.packed, encodeReadRequest({ log, timeMs }))).value as Position | undefined
+  async packedAt(log: LogId, timeMs: number, from: Position = 0): Promise<Position | undefined> {
+    return decodeBatches(await this.#request(log, READ_CALL.packed, encodeReadRequest({ log, timeMs, from }))).value as Position | undefined
   }
 
   async lastMatch(log: LogId, filter: string, range: Range): Promise<Position | undefined> {
@@ -117,8 +117,8 @@ export const serveSearches = (searches: LogSearches): readonly (readonly [string
   [
     READ_CALL.packed,
     async (request) => {
-      const { log, timeMs } = decodePackedRequest(request)
-      return encodeBatches([], await searches.packedAt(log, timeMs))
+      const { log, timeMs, from } = decodePackedRequest(request)
+      return encodeBatches([], await searches.packedAt(log, timeMs, from))
     },
   ],
   [

@@ -195,6 +195,7 @@ test('share groups on one node', async (context) => {
     const name = 'compacted'
     const settings = [
       { name: 'cleanup.policy', value: 'compact' },
+      { name: 'segment.ms', value: '1' },
       { name: 'min.cleanable.dirty.ratio', value: '0' },
     ]
     await wire.call(CREATE_TOPICS, { topics: [{ name, settings }] })

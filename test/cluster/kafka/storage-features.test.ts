@@ -12,7 +12,7 @@ import { runKcat } from './kcat.ts'
 
 const topic = 'customers'
 const settings = ['engine.stripes=1', 'engine.retention.check_interval=1s', 'kafka.cluster_admins=ANONYMOUS']
-const COMPACTED = { 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0', 'delete.retention.ms': '0' }
+const COMPACTED = { 'cleanup.policy': 'compact', 'segment.ms': '1', 'min.cleanable.dirty.ratio': '0', 'delete.retention.ms': '0' }
 
 async function run(...words: readonly string[]): Promise<void> {
   const command = await ServerProcess.run(words)

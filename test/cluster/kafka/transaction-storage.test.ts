@@ -94,6 +94,7 @@ test('nested aborted transactions hide only their own records, before and after 
     const expected = ['v-kept', 'v-later', LAST]
     const configEntries = [
       { name: 'cleanup.policy', value: 'compact' },
+      { name: 'segment.ms', value: '1' },
       { name: 'min.cleanable.dirty.ratio', value: '0' },
     ]
     await admin.alterConfigs({ validateOnly: false, resources: [{ type: kafkajs.ConfigResourceTypes.TOPIC, name: topic, configEntries }] })

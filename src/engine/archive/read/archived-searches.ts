@@ -56,17 +56,23 @@ export class ArchivedSearches {
   async packedAt(
     machine: StripeMachine,
     timeMs: number,
+    from: Position,
     local: (timeMs: number) => Promise<Position | undefined>,
   ): Promise<Position | undefined> {
+    const first = Math.max(from, machine.oldest)
     let wantedMs = timeMs
     if (timeMs === NEWEST) {
       wantedMs = -1
-      for await (const { pack } of this.#evictedPacks(machine)) wantedMs = Math.max(wantedMs, pack.newestPackedMs ?? -1)
+      for await (const { series, pack } of this.#evictedPacks(machine, first)) {
+        if (pack.from >= first) wantedMs = Math.max(wantedMs, pack.newestPackedMs ?? -1)
+        else for await (const { newestMs } of this.#packedIn(machine, series, pack, first)) wantedMs = Math.max(wantedMs, newestMs)
+      }
       if (wantedMs < 0 || (await local(wantedMs + 1)) !== undefined) return await local(NEWEST)
     }
-    for await (const { series, pack } of this.#evictedPacks(machine)) {
-      const found = (pack.newestPackedMs ?? -1) < wantedMs ? undefined : await this.#packedIn(machine, series, pack, wantedMs)
-      if (found !== undefined) return Math.max(found, machine.oldest)
+    for await (const { series, pack } of this.#evictedPacks(machine, first)) {
+      if ((pack.newestPackedMs ?? -1) < wantedMs) continue
+      for await (const { position, newestMs } of this.#packedIn(machine, series, pack, first))
+        if (newestMs >= wantedMs) return Math.max(position, machine.oldest)
     }
     return await local(timeMs)
   }
@@ -81,29 +87,33 @@ export class ArchivedSearches {
     return await access.read(machine.log, series, pack, (located) => packs.positionAt(located, timeMs))
   }
 
-  /** Yields the packs that hold evicted records. Only for a dedicated log, whose series are consecutive. */
-  async *#evictedPacks(machine: StripeMachine): AsyncGenerator<{ readonly series: Series; readonly pack: Pack }, void> {
+  /** Yields the packs that hold evicted records from `first` on. Only for a dedicated log, whose series are consecutive. */
+  async *#evictedPacks(machine: StripeMachine, first: Position): AsyncGenerator<{ readonly series: Series; readonly pack: Pack }, void> {
     const list = new PackList(this.#context.kv, machine)
-    for (const series of seriesFor(machine, EVERYTHING, machine.oldest))
-      for await (const pack of list.each(series.id, Math.max(machine.oldest, series.progress.start))) {
+    for (const series of seriesFor(machine, EVERYTHING, first))
+      for await (const pack of list.each(series.id, Math.max(first, series.progress.start))) {
         if (pack.from >= localFrom(machine, [series])) break
         yield { series, pack }
       }
   }
 
-  /** The first packed record of a pack that has a message of that time or later. */
-  async #packedIn(machine: StripeMachine, series: Series, pack: Pack, timeMs: number): Promise<Position | undefined> {
+  /** Yields the packed records of a pack that end after `first`. */
+  async *#packedIn(
+    machine: StripeMachine,
+    series: Series,
+    pack: Pack,
+    first: Position,
+  ): AsyncGenerator<{ readonly position: Position; readonly newestMs: number }, void> {
     const { access, packs } = this.#context
     const cursor = new RecordCursor()
-    for (let from = Math.max(pack.from, machine.oldest); from < pack.to; ) {
+    for (let from = Math.max(pack.from, first); from < pack.to; ) {
       const wanted = { filters: EVERYTHING, from, to: pack.to, bytesMax: READ_BYTES, recordsMax: Number.POSITIVE_INFINITY }
       const { batches, next } = await access.read(machine.log, series, pack, (located) => packs.read(located, wanted))
       for (const batch of batches) {
         cursor.reset(batch)
-        while (cursor.next()) if ((cursor.packed?.newestMs ?? -1) >= timeMs) return cursor.position
+        while (cursor.next()) if (cursor.packed !== undefined) yield { position: cursor.position, newestMs: cursor.packed.newestMs }
       }
       from = next
     }
-    return undefined
   }
 }

@@ -8,11 +8,11 @@ import type { Kv } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
 import type { Compaction, PackedFormat } from '#contract/client/partition-client'
 import type { SegmentStore } from '../maintenance/segment-retention.ts'
-import { CHUNK_SPAN_MS_MAX } from '../store/chunk-builder.ts'
 import { keysOfLog } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import { ChunkCompactor } from './chunk-compactor.ts'
 import { type CompactionState, decodeCompactionState, encodeCompactionState, NEVER_COMPACTED } from './compaction-state.ts'
+import { DirtyRange } from './dirty-range.ts'
 import { KEYS_MAX, LatestPositions } from './latest-positions.ts'
 import { Survivors } from './survivors.ts'
 
@@ -36,19 +36,12 @@ export interface CompactionDeps {
 /** Runs one step of a pass, exclusive of other maintenance. Resolves with undefined when the pass must abort. */
 export type Step = <Result>(work: () => Promise<Result>) => Promise<Result | undefined>
 
-/** The part of the log that was written since the last pass and is old enough to compact. */
-interface DirtyRange {
-  to: Position
-  bytes: number
-  oldestMs: number
-}
-
 export class LogCompaction {
   readonly #machine: StripeMachine
   readonly #store: StripeStore
   readonly #deps: CompactionDeps
   #state = NEVER_COMPACTED
-  #dirty = dirtyAfter(NEVER_COMPACTED)
+  #dirty = new DirtyRange(0)
   /** The log's replacement count when the state was loaded. */
   #replacements = -1
 
@@ -84,28 +77,25 @@ export class LogCompaction {
     await this.#store.writer.persist()
     const value = await this.#deps.kv.get(this.#store.log.keys.compaction)
     this.#state = value === undefined ? NEVER_COMPACTED : decodeCompactionState(value)
-    this.#dirty = dirtyAfter(this.#state)
+    this.#dirty = new DirtyRange(this.#state.cleanTo)
     this.#replacements = count
     return true
   }
 
-  /** Extends the dirty range by the chunks that are now old enough. An idle log costs no read. False when the pass must abort. */
-  async #extendDirtyRange({ lagMinMs }: Compaction, step: Step): Promise<boolean> {
+  /** Extends the dirty range by the segments that may now be cleaned. An idle log costs no read. False when the pass must abort. */
+  async #extendDirtyRange(rules: Compaction, step: Step): Promise<boolean> {
     const { log } = this.#store
     const dirty = this.#dirty
     const bound = Math.min(this.#machine.storedStableEnd, this.#machine.retainedUpTo, this.#machine.archive.unarchivedFrom)
-    const newestMs = lagMinMs === 0 ? Number.POSITIVE_INFINITY : expiryTime(this.#deps.clock) - lagMinMs - CHUNK_SPAN_MS_MAX
-    while (dirty.to < bound) {
-      const chunks = await step(async () => await log.chunks(await log.chunkBaseAt(dirty.to), bound, CHUNKS_STEP))
+    const nowMs = expiryTime(this.#deps.clock)
+    dirty.startAt(this.#machine.start)
+    while (dirty.scannedTo < bound) {
+      const chunks = await step(async () => await log.chunks(await log.chunkBaseAt(dirty.scannedTo), bound, CHUNKS_STEP))
       if (chunks === undefined) return false
-      for (const { end, bytes, appendTimeMs } of chunks) {
-        if (end > bound || appendTimeMs > newestMs) return true
-        dirty.to = end
-        dirty.bytes += bytes
-        dirty.oldestMs = Math.min(dirty.oldestMs, appendTimeMs)
-      }
-      if (chunks.length < CHUNKS_STEP) dirty.to = bound
+      if (!chunks.every((chunk) => chunk.end <= bound && dirty.add(chunk, rules, nowMs))) break
+      if (chunks.length < CHUNKS_STEP) dirty.scannedTo = bound
     }
+    dirty.rollIfOld(rules, nowMs)
     return true
   }
 
@@ -205,10 +195,8 @@ export class LogCompaction {
   async #save(state: CompactionState): Promise<void> {
     const { writer, log } = this.#store
     this.#state = state
-    this.#dirty = dirtyAfter(state)
+    this.#dirty = this.#dirty.after(state.cleanTo)
     writer.add([{ key: log.keys.compaction, value: encodeCompactionState(state) }], 0)
     await writer.persist()
   }
 }
-
-const dirtyAfter = ({ cleanTo }: CompactionState): DirtyRange => ({ to: cleanTo, bytes: 0, oldestMs: Number.POSITIVE_INFINITY })

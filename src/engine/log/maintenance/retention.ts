@@ -23,6 +23,8 @@ export interface RetentionLimits {
   readonly maxAgeMs: number
   /** Oldest records are removed while those of the log have more bytes than this; 0 for no limit. */
   readonly maxBytes: number
+  /** Makes `maxBytes` a lower bound: a chunk stays if the log would be smaller without it. */
+  readonly keepsMaxBytes?: boolean
 }
 
 export class Retention {
@@ -112,7 +114,7 @@ export class Retention {
 
   /** The oldest chunks that exceed a limit or are already before the log's first position. */
   async #expired(nowMs: number, through: number, dropsAll: boolean): Promise<Chunk[]> {
-    const { maxAgeMs, maxBytes } = this.#limits
+    const { maxAgeMs, maxBytes, keepsMaxBytes } = this.#limits
     const bound = this.#bound(dropsAll)
     const chunks = await this.#store.log.chunks(this.#cleared, bound, CHUNKS_STEP)
     let bytesOver = maxBytes === 0 ? 0 : this.#store.writer.storedBytes - maxBytes
@@ -120,7 +122,8 @@ export class Retention {
     for (const chunk of chunks) {
       const isOld = maxAgeMs > 0 && chunk.appendTimeMs < nowMs - maxAgeMs
       const isInFreedFile = chunk.extent !== undefined && chunk.extent.first <= through
-      if (chunk.end > bound || !(chunk.end <= this.#machine.first || dropsAll || isOld || isInFreedFile || bytesOver > 0)) break
+      const isExcess = bytesOver > 0 && (keepsMaxBytes !== true || bytesOver >= chunk.bytes)
+      if (chunk.end > bound || !(chunk.end <= this.#machine.first || dropsAll || isOld || isInFreedFile || isExcess)) break
       bytesOver -= chunk.bytes
       count++
     }

@@ -31,6 +31,7 @@ interface Span {
 
 interface TimedRecord {
   readonly position: Position
+  readonly end: Position
   readonly newestMs: number
 }
 
@@ -78,11 +79,11 @@ export class TimestampIndex {
   }
 
   /** As `packedAt` of the PartitionClient, but never before the first position of the log. Rejects with notReady on a replica that lacks records. */
-  find(timeMs: number): Promise<Position | undefined> {
+  find(timeMs: number, from: Position = 0): Promise<Position | undefined> {
     return this.#mutex.run(async () => {
       if (!this.#isLoaded) await this.#load()
       this.#coverTo(this.#machine.end)
-      return timeMs === UNKNOWN ? await this.#newest() : await this.#firstFrom(Math.max(0, timeMs))
+      return timeMs === UNKNOWN ? await this.#newest(from) : await this.#firstFrom(Math.max(0, timeMs), from)
     })
   }
 
@@ -101,25 +102,27 @@ export class TimestampIndex {
     })
   }
 
-  async #firstFrom(timeMs: number): Promise<Position | undefined> {
+  async #firstFrom(timeMs: number, from: Position): Promise<Position | undefined> {
     for (let at = 0; at < this.#spans.length; at++) {
-      if ((this.#spans[at] as Span).newestMs < timeMs) continue
-      const found = (await this.#examine(at)).find(({ newestMs }) => newestMs >= timeMs)
+      const span = this.#spans[at] as Span
+      if (span.newestMs < timeMs || span.end <= from) continue
+      const found = (await this.#examine(at)).find(({ end, newestMs }) => end > from && newestMs >= timeMs)
       if (found !== undefined) return Math.max(found.position, this.#machine.first)
     }
     return undefined
   }
 
   /** Terminates because an unsuccessful round lowers the bounds that were too high. */
-  async #newest(): Promise<Position | undefined> {
+  async #newest(from: Position): Promise<Position | undefined> {
     for (;;) {
       let newestMs = NONE
       for (let at = 0; at < this.#spans.length; at++) {
         const span = this.#spans[at] as Span
-        if (span.newestMs === UNKNOWN) await this.#examine(at)
-        newestMs = Math.max(newestMs, span.newestMs)
+        if (span.end <= from) continue
+        if (span.newestMs !== UNKNOWN && span.base >= from) newestMs = Math.max(newestMs, span.newestMs)
+        else for (const record of await this.#examine(at)) if (record.end > from) newestMs = Math.max(newestMs, record.newestMs)
       }
-      const found = newestMs === NONE ? undefined : await this.#firstFrom(newestMs)
+      const found = newestMs === NONE ? undefined : await this.#firstFrom(newestMs, from)
       if (found !== undefined || newestMs === NONE) return found
     }
   }
@@ -149,8 +152,8 @@ export class TimestampIndex {
     const cursor = this.#cursor
     cursor.reset(batch)
     while (cursor.next()) {
-      const { packed, position } = cursor
-      if (packed !== undefined) records.push({ position, newestMs: packed.newestMs })
+      const { packed, position, count } = cursor
+      if (packed !== undefined) records.push({ position, end: position + count, newestMs: packed.newestMs })
     }
     return records
   }

@@ -25,11 +25,11 @@ export class LocalSearches implements LogSearches {
     this.#registry = registry
   }
 
-  async packedAt(log: LogId, timeMs: number): Promise<Position | undefined> {
+  async packedAt(log: LogId, timeMs: number, from: Position = 0): Promise<Position | undefined> {
     const machine = this.#requireFull(log, 0)
     const times = this.#registry.timesOf(machine.log)
     if (times === undefined) throw new PlatformError(ERROR_CODES.notReady, `log ${log} is not open as a partition on this node`)
-    const found = await (this.#archived?.packedAt(machine, timeMs, (ms) => times.find(ms)) ?? times.find(timeMs))
+    const found = await (this.#archived?.packedAt(machine, timeMs, from, (ms) => times.find(ms, from)) ?? times.find(timeMs, from))
     this.#requireFull(log, 0)
     return found
   }

@@ -15,11 +15,14 @@ import type { StripeMetrics } from '../../log/stripe-metrics.ts'
 import type { RetentionRound } from '../maintenance/maintenance.ts'
 import { UNLIMITED } from '../maintenance/retention-plan.ts'
 import type { Purger } from '../maintenance/space-reclaimer.ts'
+import { FRAMING_FACTOR_MAX, PayloadSizes } from './payload-sizes.ts'
 
 /** While retention is removing records, a file is rolled at this fraction of the log's size, which bounds the disk overhead. */
 const ROLL_FRACTION = 1 / 4
 const FILE_BYTES_MIN = 1024 * 1024
 const CHUNKS_STEP = 1000
+/** The size limit that keeps no record. */
+const KEEPS_NOTHING = 1
 
 export interface PartitionRetentionDeps {
   readonly files: SegmentStore
@@ -33,10 +36,13 @@ export class PartitionRetention implements RetentionRound {
   readonly #stripe: Stripe
   readonly #store: StripeStore
   readonly #deps: PartitionRetentionDeps
-  readonly #limits = { maxAgeMs: 0, maxBytes: 0 }
+  readonly #limits = { maxAgeMs: 0, maxBytes: 0, keepsMaxBytes: false }
   readonly #retention: Retention
-  /** The oldest chunk's append time and location, cached for this start position. */
-  #oldest: { readonly start: Position; readonly ms: number; readonly isInline: boolean } | undefined
+  readonly #sizes: PayloadSizes
+  /** The policy's size limit in stored bytes, as last measured. */
+  #measured = { limit: 0, storedBytes: 0 }
+  /** The oldest chunk's append time, size and location, cached for this start position. */
+  #oldest: { readonly start: Position; readonly ms: number; readonly bytes: number; readonly isInline: boolean } | undefined
   /** The log's extent at the last completed round. */
   #seen = { start: 0, end: 0 }
   /** Total bytes written when a file was last rolled. */
@@ -47,6 +53,7 @@ export class PartitionRetention implements RetentionRound {
     this.#store = must(stripe.machine.stored, 'a partition with files is stored')
     this.#deps = deps
     this.#retention = new Retention(stripe.machine, this.#limits, deps.metrics)
+    this.#sizes = new PayloadSizes(stripe.machine, this.#store)
   }
 
   get limits(): RetentionLimits {
@@ -92,7 +99,7 @@ export class PartitionRetention implements RetentionRound {
       const { storedBytes } = this.#store.writer
       // A goal in bytes concerns the key-value store, and one in entries a file.
       const maxBytes = Number.isFinite(bytes) ? Math.max(1, storedBytes - (await this.#inlineBytes(bytes))) : 0
-      Object.assign(this.#limits, { maxAgeMs: 0, maxBytes })
+      Object.assign(this.#limits, { maxAgeMs: 0, maxBytes, keepsMaxBytes: false })
       await this.#retention.run(0, () => machine.isAbandoned, maxBytes === 0 ? through : 0)
       await this.#store.writer.persist()
       return { bytes: Math.max(0, storedBytes - this.#store.writer.storedBytes), lost: isLoss ? machine.start - start : 0 }
@@ -101,10 +108,10 @@ export class PartitionRetention implements RetentionRound {
 
   async run(nowMs: number, stopped: () => boolean): Promise<void> {
     const { machine } = this.#stripe
-    Object.assign(this.#limits, this.#outlivesArchive && !this.#stripe.leading ? UNLIMITED : this.limits)
-    if (stopped() || machine.isAbandoned || !(await this.#isDue(nowMs))) return
+    const limits = this.#outlivesArchive && !this.#stripe.leading ? UNLIMITED : this.limits
+    if (stopped() || machine.isAbandoned || !(await this.#isDue(limits, nowMs))) return
     const { start: before, end } = machine
-    await this.#retention.run(nowMs, stopped)
+    await this.#removeBeyond(limits, nowMs, stopped)
     if (machine.start > before) this.#replicateStart()
     await this.#deps.times.removeOld()
     // The index lags one round behind, because a snapshot that is being taken may still start there.
@@ -117,22 +124,43 @@ export class PartitionRetention implements RetentionRound {
     this.#seen = { start: machine.start, end }
   }
 
+  async #removeBeyond({ maxAgeMs, maxBytes }: RetentionLimits, nowMs: number, stopped: () => boolean): Promise<void> {
+    const { machine } = this.#stripe
+    const { writer } = this.#store
+    const keepsMaxBytes = maxBytes > KEEPS_NOTHING
+    // The first step leaves little to measure, however far the log exceeds its limit.
+    Object.assign(this.#limits, { maxAgeMs, maxBytes: keepsMaxBytes ? maxBytes * FRAMING_FACTOR_MAX : maxBytes, keepsMaxBytes })
+    await this.#retention.run(nowMs, stopped)
+    if (!keepsMaxBytes || writer.storedBytes <= maxBytes || stopped() || machine.isPartial || machine.isAbandoned) return
+    this.#measured = { limit: maxBytes, storedBytes: await this.#sizes.storedBytesFor(maxBytes) }
+    this.#limits.maxBytes = this.#measured.storedBytes
+    await this.#retention.run(nowMs, stopped)
+    await this.#oldestMs()
+  }
+
   /** Avoids store reads and fsyncs for partitions with nothing to remove, of which there may be thousands. */
-  async #isDue(nowMs: number): Promise<boolean> {
+  async #isDue({ maxAgeMs, maxBytes }: RetentionLimits, nowMs: number): Promise<boolean> {
     const { start, first, end, isPartial, storesInline } = this.#stripe.machine
-    const { maxAgeMs, maxBytes } = this.#limits
     if (this.#seen.start !== start || first > start || isPartial) return true
     // A round persists the state, which bounds the replay after a crash. The write-ahead log has its own bound.
     if (this.#seen.end !== end && !storesInline) return true
-    if (maxBytes > 0 && this.#store.writer.storedBytes > maxBytes) return true
+    if (maxBytes > 0 && (await this.#exceeds(maxBytes))) return true
     return maxAgeMs > 0 && (await this.#oldestMs()) < nowMs - maxAgeMs
+  }
+
+  /** A log that has settled at its limit exceeds it by less than its oldest chunk. */
+  async #exceeds(maxBytes: number): Promise<boolean> {
+    const { storedBytes } = this.#store.writer
+    if (storedBytes <= maxBytes || this.#measured.limit !== maxBytes) return storedBytes > maxBytes
+    await this.#oldestMs()
+    return storedBytes - (this.#oldest?.bytes ?? 0) >= this.#measured.storedBytes
   }
 
   async #oldestMs(): Promise<number> {
     const { start, end } = this.#stripe.machine
     if (this.#oldest?.start === start) return this.#oldest.ms
     const [chunk] = await this.#store.log.chunks(start, end, 1)
-    if (chunk !== undefined) this.#oldest = { start, ms: chunk.appendTimeMs, isInline: chunk.extent?.count === 0 }
+    if (chunk !== undefined) this.#oldest = { start, ms: chunk.appendTimeMs, bytes: chunk.bytes, isInline: chunk.extent?.count === 0 }
     return chunk?.appendTimeMs ?? Number.POSITIVE_INFINITY
   }
 

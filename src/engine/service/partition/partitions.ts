@@ -191,11 +191,11 @@ export class Partitions implements PartitionClient {
     if (table.offsetsOf(log).first < position) await this.catchUp([log])
   }
 
-  async packedAt(log: LogId, timeMs: number): Promise<Position | undefined> {
+  async packedAt(log: LogId, timeMs: number, from?: Position): Promise<Position | undefined> {
     const { table } = this.#deps
     const { first, end } = table.offsetsOf(log)
     if (first === end || table.describe(log)?.partition === undefined) return undefined
-    return await this.#search(log, (searches) => searches.packedAt(log, timeMs))
+    return await this.#search(log, (searches) => searches.packedAt(log, timeMs, from))
   }
 
   async endOfMatching(log: LogId, filter: string): Promise<Position | undefined> {

@@ -7,7 +7,7 @@ import { isPlatformError } from '#base/error'
 import type { Compression } from '#base/port/compression'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import type { PartitionClient } from '#contract/client/partition-client'
-import { BATCH_AT, isControl, readInt64 } from '../record/kafka-batch.ts'
+import { BATCH_AT, isControl, NONE, readInt64 } from '../record/kafka-batch.ts'
 import { openRecords } from '../record/kafka-record-cursor.ts'
 import type { ServedBatch } from '../record/view-batches.ts'
 import type { KafkaTopic } from '../topic/topic.ts'
@@ -58,13 +58,42 @@ export class TimeSearch {
 
   /** The first of the messages with the highest time. */
   async newest(topic: KafkaTopic, log: LogId): Promise<TimedOffset | undefined> {
-    const { partitions, reader } = this.#deps
+    const { partitions, slicer } = this.#deps
     const { filter } = topic
     const end = filter === undefined ? undefined : await partitions.endOfMatching(log, filter)
     const position = filter === undefined ? await partitions.packedAt(log, Number.POSITIVE_INFINITY) : end && end - 1
     if (position === undefined) return undefined
-    const [batch] = (await reader.read(topic, log, Math.max(position, partitions.offsetsOf(log).first), 1)).batches
-    return batch && (await this.firstSince(topic, log, Math.max(0, newestOf(batch))))
+    const { first } = partitions.offsetsOf(log)
+    const batch = await this.#batchAt(topic, log, Math.max(position, first))
+    if (batch === undefined) return undefined
+    if (filter !== undefined || batch.baseOffset >= first) return await this.firstSince(topic, log, Math.max(0, newestOf(batch)))
+    // DeleteRecords has cut the batch, whose header may name the time of a deleted message.
+    const inRest = await slicer.run(this.#newestIn(batch, first))
+    const next = await partitions.packedAt(log, Number.POSITIVE_INFINITY, batch.end)
+    const later = next === undefined || next < batch.end ? undefined : await this.#batchAt(topic, log, next)
+    if (later === undefined || isControl(later.bytes) || (inRest !== undefined && inRest.timeMs >= newestOf(later))) return inRest
+    return await slicer.run(this.#newestIn(later, first))
+  }
+
+  async #batchAt(topic: KafkaTopic, log: LogId, position: Position): Promise<ServedBatch | undefined> {
+    return (await this.#deps.reader.read(topic, log, position, 1)).batches[0]
+  }
+
+  /** The first message with the highest time among those from `first` on. For an undecodable batch, what its header says. */
+  *#newestIn(batch: ServedBatch, first: Position): Sliced<TimedOffset | undefined> {
+    try {
+      const records = yield* openRecords(this.#deps.compression, batch.bytes)
+      let newest: TimedOffset | undefined
+      while (records.next()) {
+        if (records.endsSlice()) yield
+        const offset = batch.baseOffset + records.offsetDelta
+        if (offset >= first && records.timeMs > (newest?.timeMs ?? NONE)) newest = { offset, timeMs: records.timeMs }
+      }
+      return newest
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      return { offset: Math.max(batch.baseOffset, first), timeMs: newestOf(batch) }
+    }
   }
 
   /** Returns the start of an undecodable batch, so that a seeking consumer misses nothing. */

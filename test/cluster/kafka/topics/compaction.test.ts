@@ -32,7 +32,7 @@ test('the latest record of each key keeps its offset, and tombstones expire', as
   const node = await startKafkaNode(context, { settings: ['engine.retention.check_interval=1s'] })
   const kafka = new kafkajs.Kafka({ brokers: [node.bootstrap], logLevel: kafkajs.logLevel.NOTHING, retry: { retries: 10 } })
   const admin = kafka.admin()
-  const settings = { 'cleanup.policy': 'compact', 'delete.retention.ms': '1', 'min.cleanable.dirty.ratio': '0' }
+  const settings = { 'cleanup.policy': 'compact', 'segment.ms': '1', 'delete.retention.ms': '1', 'min.cleanable.dirty.ratio': '0' }
   const configEntries = Object.entries(settings).map(([name, value]) => ({ name, value }))
   await admin.createTopics({ topics: [{ topic: TOPIC, numPartitions: 1, configEntries }] })
   await admin.disconnect()

@@ -146,7 +146,7 @@ test('a removed topic is not read from its packs, and what is published to it la
 test('a partition keeps its first offset when its own retention removes the local copies, and a compacted one is not archived', async () => {
   const one = await ArchivingNode.start([{ filter: 't', archive: 'cold' }])
   const { engine } = one
-  const compaction = { lagMinMs: 1e9, tombstoneMs: 0, dirtyRatioMin: 1 }
+  const compaction = { segmentMs: 0, segmentBytes: 0, lagMinMs: 1e9, tombstoneMs: 0, dirtyRatioMin: 1 }
   engine.useFormat(new JsonFormat())
   engine.partitions.setRetentionLookup(({ index }) =>
     index === 0 ? { maxAgeMs: SECOND, maxBytes: 0 } : { maxAgeMs: 0, maxBytes: 0, compaction },
@@ -163,6 +163,9 @@ test('a partition keeps its first offset when its own retention removes the loca
   )
   const at = (timeMs: number): Promise<number | undefined> => one.during(engine.partitions.packedAt(log, timeMs))
   assert.deepEqual([await at(5), await at(15), await at(31), await at(Number.POSITIVE_INFINITY)], [0, 3, undefined, 3])
+  assert.equal(await one.during(engine.partitions.packedAt(log, Number.POSITIVE_INFINITY, 6)), 6)
+  await one.during(engine.partitions.trim(log, 6))
+  assert.equal(await at(Number.POSITIVE_INFINITY), 6, 'the newest record of the pack is trimmed away')
   await one.during(engine.partitions.trim(log, 9))
   await one.pass(10 * SECOND)
   assert.deepEqual([engine.extent(log).first, one.cold.objects.size], [9, 0])

@@ -11,7 +11,10 @@ import { ArchivingNode, SECOND } from './archiving-node.ts'
 
 const ARCHIVED: TopicArchiving = { filter: 't', archive: 'cold', keepLocal: SECOND }
 const DELETE: PartitionRetentionPolicy = { maxAgeMs: 0, maxBytes: 0 }
-const COMPACT: PartitionRetentionPolicy = { ...DELETE, compaction: { lagMinMs: 0, tombstoneMs: 0, dirtyRatioMin: 0 } }
+const COMPACT: PartitionRetentionPolicy = {
+  ...DELETE,
+  compaction: { segmentMs: 0, segmentBytes: 0, lagMinMs: 0, tombstoneMs: 0, dirtyRatioMin: 0 },
+}
 
 async function setUp(tables: readonly TopicArchiving[], initial: PartitionRetentionPolicy) {
   const node = await ArchivingNode.start(tables)

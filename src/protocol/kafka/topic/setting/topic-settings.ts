@@ -79,13 +79,20 @@ const EFFECTIVE = {
     'A partition is compacted when this part of its bytes is new.',
   ),
   'min.compaction.lag.ms': setting(long(0n), 0, 'log.cleaner.min.compaction.lag.ms', 'Younger messages are not compacted.'),
-  'retention.bytes': setting(long(), -1, 'log.retention.bytes', 'Bytes that each partition keeps; -1 for no limit.'),
+  'retention.bytes': setting(long(), -1, 'log.retention.bytes', 'Bytes that each partition keeps at least; -1 for no limit.'),
   'retention.ms': setting(
     long(-1n),
     ({ engine }) => engine.retention.maxAge,
     'log.retention.ms',
     'How long messages are kept; -1 for no limit.',
   ),
+  'segment.bytes': setting(
+    int(14n),
+    2 ** 30,
+    'log.segment.bytes',
+    'The newest messages are not compacted until they take this many bytes.',
+  ),
+  'segment.ms': setting(long(1n), 7 * DAY_MS, 'log.roll.ms', 'The newest messages are not compacted until the first of them is this old.'),
 }
 
 const STORED_ONLY = {
@@ -111,10 +118,8 @@ const STORED_ONLY = {
   'remote.log.copy.disable': setting(flag, false),
   'remote.log.delete.on.disable': setting(flag, false),
   'remote.storage.enable': setting(flag, false),
-  'segment.bytes': setting(int(14n), 2 ** 30, 'log.segment.bytes'),
   'segment.index.bytes': setting(int(4n), 10 * 2 ** 20, 'log.index.size.max.bytes'),
   'segment.jitter.ms': setting(long(0n), 0, 'log.roll.jitter.ms'),
-  'segment.ms': setting(long(1n), 7 * DAY_MS, 'log.roll.ms'),
   'unclean.leader.election.enable': setting(flag, false, 'unclean.leader.election.enable'),
 }
 
@@ -165,6 +170,8 @@ export function retentionOf(overrides: TopicOverrides, config: Config): Partitio
   const limitOf = (name: keyof typeof EFFECTIVE): number =>
     hasPolicy(overrides, 'delete', config) && numberOf(name) >= 0 ? Math.max(numberOf(name), 1) : 0
   const compaction = {
+    segmentMs: numberOf('segment.ms'),
+    segmentBytes: numberOf('segment.bytes'),
     lagMinMs: numberOf('min.compaction.lag.ms'),
     lagMaxMs: numberOf('max.compaction.lag.ms'),
     tombstoneMs: numberOf('delete.retention.ms'),

@@ -12,7 +12,7 @@ import { fill, order, runUntilDone } from '../replica-moves.ts'
 import { type Replica, StripeCluster } from '../stripe-cluster.ts'
 
 const HOUR_MS = 3_600_000
-const EAGER: Compaction = { lagMinMs: 0, tombstoneMs: HOUR_MS, dirtyRatioMin: 0 }
+const EAGER: Compaction = { segmentMs: 0, segmentBytes: 0, lagMinMs: 0, tombstoneMs: HOUR_MS, dirtyRatioMin: 0 }
 const SEEDS = Number(process.env['SEEDS'] ?? 2)
 
 class Partition {
@@ -145,6 +145,47 @@ describe('compaction', () => {
     await partition.write(['a=3'], ['a=4'])
     await partition.compact(replica, { lagMinMs: HOUR_MS / 2 })
     assert.deepEqual(await partition.shown(replica), ['1 a=2', '2 a=3', '3 a=4'])
+  })
+
+  test('the active segment stays, and supersedes nothing, until it rolls by age', async () => {
+    const rules = { segmentMs: HOUR_MS, segmentBytes: 1 << 30 }
+    const { partition, replica } = await written(['a=1'], ['a=2'])
+    partition.age(0.75 * HOUR_MS)
+    await partition.write(['a=3'])
+    await partition.compact(replica, rules)
+    assert.deepEqual(await partition.shown(replica), ['0 a=1', '1 a=2', '2 a=3'])
+    partition.age(0.5 * HOUR_MS)
+    await partition.write(['a=4'], ['a=5'])
+    await partition.compact(replica, rules)
+    assert.deepEqual(await partition.shown(replica), ['2 a=3', '3 a=4', '4 a=5'])
+    partition.age(HOUR_MS)
+    await partition.compact(replica, rules)
+    assert.deepEqual(await partition.shown(replica), ['4 a=5'], 'an idle segment rolls too')
+  })
+
+  test('a segment rolls by size, or at the maximum lag', async () => {
+    const texts = Array.from({ length: 8 }, (_, at) => `a=${String(at).repeat(1000)}`)
+    const { partition, replica } = await written(...texts.map((text) => [text]))
+    const rules = { segmentMs: 100 * HOUR_MS, segmentBytes: 4000, lagMaxMs: HOUR_MS }
+    await partition.compact(replica, rules)
+    assert.deepEqual(await partition.shown(replica), numbered(texts).slice(5), 'two segments of three messages are closed')
+    partition.age(HOUR_MS)
+    await partition.compact(replica, rules)
+    assert.deepEqual(await partition.shown(replica), numbered(texts).slice(7))
+  })
+
+  test('a closed segment waits until its newest message has the minimum lag', async () => {
+    const rules = { segmentMs: HOUR_MS, segmentBytes: 1 << 30, lagMinMs: HOUR_MS }
+    const { partition, replica } = await written(['a=1'], ['a=2'])
+    partition.age(0.75 * HOUR_MS)
+    await partition.write(['a=3'])
+    partition.age(0.75 * HOUR_MS)
+    await partition.write(['a=4'])
+    await partition.compact(replica, rules)
+    assert.equal((await partition.shown(replica)).length, 4)
+    partition.age(0.5 * HOUR_MS)
+    await partition.compact(replica, rules)
+    assert.deepEqual(await partition.shown(replica), ['2 a=3', '3 a=4'])
   })
 
   test('a pass waits until enough of the log is dirty or the maximum lag has passed', async () => {

@@ -9,7 +9,7 @@ import { JsonFormat } from '../../packed-samples.ts'
 import { partitionOf, pass, produce } from './partition-node.ts'
 
 const ROUND_MS = 60_000
-const COMPACTION = { lagMinMs: 0, tombstoneMs: 0, dirtyRatioMin: 0 }
+const COMPACTION = { segmentMs: 0, segmentBytes: 0, lagMinMs: 0, tombstoneMs: 0, dirtyRatioMin: 0 }
 
 /** Partitions 0 and 1 of a topic, each with six messages of one key. Only the first is to be compacted. */
 async function started(format: PackedFormat = new JsonFormat()): Promise<{ node: EngineNode; logs: readonly [LogId, LogId] }> {

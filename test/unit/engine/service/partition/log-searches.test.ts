@@ -28,12 +28,13 @@ for (const seed of [1, 2])
       else if (rng < 37) node = await node.restart()
       if (random.range(0, 8) > 0) continue
       const start = node.engine.extent(log).first
-      const kept = records.filter((record) => record.end > start)
+      const from = random.range(0, 2) === 0 ? 0 : random.range(start, end + count + 1)
+      const kept = records.filter((record) => record.end > Math.max(start, from))
       for (const timeMs of random.range(0, 2) === 0 ? [NEWEST, random.range(0, 10 * step + 200)] : [random.range(0, 10 * step + 200)]) {
         const wantedMs = timeMs === NEWEST ? Math.max(...kept.map((record) => record.newestMs)) : timeMs
         const base = kept.find((record) => record.newestMs >= wantedMs)?.base
         assert.equal(
-          await node.engine.partitions.packedAt(log, timeMs),
+          await node.engine.partitions.packedAt(log, timeMs, from),
           base === undefined ? base : Math.max(base, start),
           `${timeMs} at step ${step}`,
         )

@@ -9,7 +9,7 @@ import { recordsOf, settled } from '../../engine-node.ts'
 import { JsonFormat, packedBatch } from '../../packed-samples.ts'
 import { partitionOf } from './partition-node.ts'
 
-const compacted = (tombstoneMs: number) => ({ compaction: { lagMinMs: 0, tombstoneMs, dirtyRatioMin: 0 } })
+const compacted = (tombstoneMs: number) => ({ compaction: { segmentMs: 0, segmentBytes: 0, lagMinMs: 0, tombstoneMs, dirtyRatioMin: 0 } })
 
 async function setUp(policy: Partial<PartitionRetentionPolicy> = {}, isArchived = false) {
   const node = await ArchivingNode.start(isArchived ? [{ filter: 't', archive: 'cold', keepLocal: SECOND }] : [])

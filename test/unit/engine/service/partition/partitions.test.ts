@@ -6,12 +6,14 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId } from '#contract/client/engine-client'
 import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
+import { RecordCursor } from '#contract/record/record-batch'
+import { SimRandom } from '../../../../sim/world/random.ts'
 import { EngineNode } from '../../engine-node.ts'
 import { partitionOf, pass, produce, trim } from './partition-node.ts'
 
 const SEGMENT = 2
 const ROUND_MS = 60_000
-const COMPACTION = { lagMinMs: 10 * ROUND_MS, tombstoneMs: 0, dirtyRatioMin: 1 }
+const COMPACTION = { segmentMs: 0, segmentBytes: 0, lagMinMs: 10 * ROUND_MS, tombstoneMs: 0, dirtyRatioMin: 1 }
 
 const create = (node: EngineNode, topic: string, index = 0): Promise<LogId> =>
   node.engine.partitions.create(partitionOf(topic, index), undefined)
@@ -106,15 +108,39 @@ test('each partition has its own retention limits, and node and topic limits do 
   for (const log of logs) await fill(node, log, 10)
   const firsts = () => logs.map((log) => node.engine.extent(log).first)
   await pass(node, ROUND_MS)
-  assert.deepEqual(firsts(), [0, 0, 0, 70])
+  assert.deepEqual(firsts(), [0, 0, 0, 60])
   await pass(node, ROUND_MS)
-  assert.deepEqual(firsts(), [0, 0, 100, 70])
+  assert.deepEqual(firsts(), [0, 0, 100, 60])
   retentions.set('all', { maxAgeMs: 0, maxBytes: 2_000 })
   await pass(node, ROUND_MS)
-  assert.deepEqual(firsts(), [0, 90, 100, 70], 'a partition at rest follows a change of its limits')
+  assert.deepEqual(firsts(), [0, 80, 100, 60], 'a partition at rest follows a change of its limits')
   const { pairsRead } = node.kv
   await pass(node, ROUND_MS)
   assert.equal(node.kv.pairsRead, pairsRead, 'partitions at rest cost no read')
+})
+
+test('a size limit keeps at least that much payload and little more, however small the batches are', async () => {
+  const maxBytes = 20_000
+  const random = new SimRandom(1)
+  let node = await EngineNode.start()
+  const log = await create(node, 'orders')
+  for (const bytesMax of [10, 1000, 10, 200]) {
+    node = await node.restart()
+    node.engine.partitions.setRetentionLookup(() => ({ maxAgeMs: 0, maxBytes }))
+    for (let written = 0; written < 2 * maxBytes; ) {
+      const [count, bytes] = [random.range(1, 4), random.range(20, 20 + bytesMax)]
+      await produce(node, log, { count, bytes })
+      written += count * bytes
+      if (random.range(0, 2) === 0) await node.flush()
+    }
+    await node.flush()
+    await pass(node, ROUND_MS)
+    const { batches } = await node.engine.read({ log, from: 0, filters: ['#'], bytesMax: 1 << 20, asStored: true })
+    const cursor = new RecordCursor()
+    let payload = 0
+    for (const batch of batches) for (cursor.reset(batch); cursor.next(); ) payload += cursor.end - cursor.payloadStart
+    assert.ok(payload >= maxBytes && payload < 1.5 * maxBytes, `${payload} bytes are left of messages up to ${bytesMax} bytes`)
+  }
 })
 
 test('a trim can fall inside a packed record, applies immediately and after a restart, and lets retention delete earlier records', async () => {
