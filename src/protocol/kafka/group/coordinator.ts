@@ -22,7 +22,7 @@ import { ClaimStore, coordinatorOf, type StoredClaim } from './store/claim-store
 import { GROUP_KEYS } from './store/group-keys.ts'
 import { readGroup } from './store/group-store.ts'
 
-export type CoordinatorContext = Pick<KafkaContext, 'config' | 'kvShards' | 'liveness'> & {
+export type CoordinatorContext = Pick<KafkaContext, 'config' | 'kvShards' | 'liveness' | 'supportsFormat9'> & {
   readonly kv: KvShard
   readonly ports: Pick<KafkaContext['ports'], 'clock' | 'logger' | 'crash' | 'metrics' | 'random'>
 }
@@ -73,6 +73,7 @@ export class Coordinator implements Component {
       catalogue: this.#catalogue,
       shares,
       settings: () => this.settings,
+      mixesProtocols: context.supportsFormat9,
       freeBytes: () => this.freeBytes,
       grown: (bytes) => {
         this.#bytes += bytes

@@ -9,10 +9,12 @@ import type { Config } from '#base/config/schema'
 import { errorOf, isPlatformError, type PlatformError } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
+import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { ClassicGroup } from './core/classic-group.ts'
 import { ConsumerGroup } from './core/consumer-group.ts'
-import type { TopicCatalogue } from './core/consumer-member.ts'
+import type { HeartbeatResult, TopicCatalogue } from './core/consumer-member.ts'
 import type { GroupLimits } from './core/membership.ts'
+import { downgrade, upgrade } from './core/migration.ts'
 import { OffsetTable } from './core/offset-table.ts'
 import { missedSince } from './core/predecessor.ts'
 import { ShareGroup } from './core/share-group.ts'
@@ -28,6 +30,8 @@ export interface GroupHost {
   readonly catalogue: TopicCatalogue
   readonly shares: ShareState
   settings(): Config['kafka']
+  /** False while the cluster has nodes that would misread a group with members of both protocols. */
+  mixesProtocols(): boolean
   /** Bytes by which all groups together may still grow. */
   freeBytes(): number
   grown(bytes: number): void
@@ -38,6 +42,8 @@ export interface GroupHost {
 /** Write throttle for large groups, whose membership is always rewritten in full. */
 const MEMBER_BYTES_PER_MS = 4096
 const UNPACED_BYTES_MAX = 64 * 1024
+/** Differs from every count of changes. */
+const UNSAVED = -1
 const SAVED = Promise.resolve(true)
 
 export class LoadedGroup {
@@ -110,16 +116,22 @@ export class LoadedGroup {
     return { membersMax: groupMembersMax, bytesMax: Math.min(groupBytesMax, this.#members.bytes + this.#host.freeBytes()) }
   }
 
-  /** For a client that joins. An empty consumer group changes its protocol; undefined for any other group of another type. */
-  asClassic(): ClassicGroup | undefined {
+  /** The group that a classic client joins, if any. An empty consumer group changes its protocol. */
+  forClassicJoin(): ClassicGroup | ConsumerGroup | undefined {
     if (this.#members.type === 'consumer' && this.#members.size === 0) this.#replace(new ClassicGroup(this.#members.generation))
+    if (this.#members.type === 'consumer' && this.#host.mixesProtocols()) return this.#members
     return this.#members.type === 'classic' ? this.#members : undefined
   }
 
-  asConsumer(): ConsumerGroup | undefined {
-    if (this.#members.type === 'classic' && this.#members.size === 0)
-      this.#replace(new ConsumerGroup(this.#host.catalogue, this.#members.generation))
-    return this.#members.type === 'consumer' ? this.#members : undefined
+  /** Runs a heartbeat as a step. A classic group is upgraded only if that admits the sender. Returns the reason if it cannot be. */
+  stepAsConsumer(heartbeat: (members: ConsumerGroup, nowMs: number) => HeartbeatResult): HeartbeatResult | string {
+    return this.step((nowMs) => {
+      const members = this.#asConsumer(nowMs)
+      if (typeof members === 'string') return members
+      const result = heartbeat(members, nowMs)
+      if (members !== this.#members && result.error === KAFKA_ERROR.none) this.#migrate(members)
+      return result
+    })
   }
 
   /** Only a group without members and offsets becomes a share group, and it stays one until it is deleted. */
@@ -132,7 +144,10 @@ export class LoadedGroup {
   /** Every change to members or offsets must run inside a step. */
   step<T>(work: (nowMs: number) => T): T {
     const { clock } = this.#host.ports
-    const result = work(clock.monotonic())
+    const nowMs = clock.monotonic()
+    const result = work(nowMs)
+    const members = this.#members
+    if (members.type === 'consumer' && members.hasOnlyClassicMembers) this.#migrate(downgrade(members, this.#host.catalogue, nowMs))
     this.#usedAtMs = clock.realtime()
     if (!this.#isUnloaded) this.#afterStep()
     return result
@@ -172,6 +187,25 @@ export class LoadedGroup {
     this.#timer?.cancel()
     this.#members.abandon()
     this.#host.grown(-this.#seen.bytes)
+  }
+
+  #asConsumer(nowMs: number): ConsumerGroup | string {
+    const members = this.#members
+    if (members.type !== 'classic') return members.type === 'consumer' ? members : 'it is a share group'
+    if (members.size === 0) return new ConsumerGroup(this.#host.catalogue, members.generation)
+    const upgraded = this.#host.mixesProtocols()
+      ? upgrade(members, this.#host.catalogue, nowMs)
+      : 'the cluster has nodes of an older version'
+    return typeof upgraded === 'string' ? `the classic group must be empty to change its protocol, because ${upgraded}` : upgraded
+  }
+
+  #migrate(members: ClassicGroup | ConsumerGroup): void {
+    const former = this.#members
+    if (former.type === 'classic') former.abandon(KAFKA_ERROR.rebalanceInProgress)
+    if (former.size > 0)
+      this.#host.ports.logger.log('info', 'a running consumer group has changed its protocol', { group: this.id, protocol: members.type })
+    this.#replace(members)
+    this.#seen.changes = UNSAVED
   }
 
   #replace(members: AnyGroup): void {

@@ -12,6 +12,8 @@ import {
   classicMember,
   electProtocol,
   failPending,
+  hasCommonProtocol,
+  isWaiting,
   type Join,
   type JoinResult,
   joinError,
@@ -23,8 +25,8 @@ import {
   type SyncResult,
   syncError,
 } from './classic-member.ts'
-import { CONSUMER_PROTOCOL_TYPE, decodeSubscription } from './consumer-protocol.ts'
-import { type GroupLimits, type GroupState, MEMBER_BYTES, type Membership, type Sender } from './membership.ts'
+import { CONSUMER_PROTOCOL_TYPE, decodeAssignment, decodeSubscription, decodeSubscriptionDetails } from './consumer-protocol.ts'
+import { type GroupLimits, type GroupState, MEMBER_BYTES, type Membership, type Sender, type TopicPartitions } from './membership.ts'
 import { shortenPredecessorSession } from './predecessor.ts'
 
 export interface JoinRules extends GroupLimits {
@@ -42,7 +44,7 @@ export interface ClassicSnapshot {
   readonly protocolType: string
   readonly protocolName: string | null
   readonly leader: string
-  readonly members: readonly Pick<ClassicMember, 'id' | 'offer' | 'assignment'>[]
+  readonly members: readonly Pick<ClassicMember, 'id' | 'offer' | 'assignment' | 'epoch'>[]
 }
 
 const NEVER = Number.POSITIVE_INFINITY
@@ -83,9 +85,19 @@ export class ClassicGroup implements Membership {
     group.protocolName = snapshot.protocolName
     group.#leader = snapshot.leader
     const isSyncPending = snapshot.state === 'CompletingRebalance'
-    for (const { id, offer, assignment } of snapshot.members)
-      group.#add({ ...classicMember(id, offer, nowMs), assignment, isNew: false, isSyncPending, missedSinceMs })
+    for (const { id, offer, assignment, epoch } of snapshot.members)
+      group.#add({ ...classicMember(id, offer, nowMs), assignment, epoch, isNew: false, isSyncPending, missedSinceMs })
     if (snapshot.state !== 'Stable') group.#beginPhase(nowMs)
+    return group
+  }
+
+  /** Continues a consumer group. */
+  static rebalancing(generation: number, members: readonly ClassicMember[], nowMs: number): ClassicGroup {
+    const group = new ClassicGroup(generation)
+    group.protocolType = CONSUMER_PROTOCOL_TYPE
+    for (const member of members) group.#add(member)
+    group.protocolName = group.#elect() ?? null
+    group.#prepareRebalance(nowMs)
     return group
   }
 
@@ -195,14 +207,13 @@ export class ClassicGroup implements Membership {
     return names
   }
 
-  abandon(): void {
-    for (const member of this.#members.values()) failPending(member, KAFKA_ERROR.notCoordinator)
+  abandon(error: KafkaError = KAFKA_ERROR.notCoordinator): void {
+    for (const member of this.#members.values()) failPending(member, error)
   }
 
   #checkJoin({ memberId, protocolType, offer }: Join, known: ClassicMember | undefined, limits: GroupLimits): KafkaError {
-    const others = this.members.filter((member) => member !== known)
-    const hasCommonProtocol = [...offer.protocols.keys()].some((name) => others.every((other) => other.offer.protocols.has(name)))
-    if (!hasCommonProtocol || protocolType === '' || (this.size > 0 && protocolType !== this.protocolType))
+    const others = this.members.filter((member) => member !== known).map((member) => member.offer)
+    if (!hasCommonProtocol(offer, others) || protocolType === '' || (this.size > 0 && protocolType !== this.protocolType))
       return KAFKA_ERROR.inconsistentGroupProtocol
     const isPending = offer.instanceId === null && this.#pendingIds.has(memberId)
     const error = memberId === '' || isPending ? KAFKA_ERROR.none : this.#checkMember(memberId, offer.instanceId)
@@ -230,7 +241,8 @@ export class ClassicGroup implements Membership {
 
   #checkSender({ memberId, instanceId, generation }: Sender): KafkaError {
     const error = this.#checkMember(memberId, instanceId)
-    return error === KAFKA_ERROR.none && generation !== this.generation ? KAFKA_ERROR.illegalGeneration : error
+    const current = this.#members.get(memberId)?.epoch ?? this.generation
+    return error === KAFKA_ERROR.none && generation !== current ? KAFKA_ERROR.illegalGeneration : error
   }
 
   /** A request of the current generation renews the session of its sender. */
@@ -295,7 +307,7 @@ export class ClassicGroup implements Membership {
     this.#add(member)
     if (leader === former.id) this.#leader = member.id
     const [before, after] = [former, member].map(({ offer }) => this.#topicsOf(offer)?.toSorted().join())
-    if (this.state !== 'Stable' || before !== after || this.#elect() !== this.protocolName) {
+    if (this.state !== 'Stable' || before !== after || this.#elect() !== this.protocolName || this.#owesRejoin(former)) {
       member.joining = reply
       this.#prepareRebalance(nowMs)
       return
@@ -303,6 +315,17 @@ export class ClassicGroup implements Membership {
     // A new assignment would be ignored. A leader too old for SkipAssignment is told that another member leads.
     const answer = this.#joinResult(member)
     reply(join.canSkipAssignment ? { ...answer, skipsAssignment: this.#leader === member.id } : { ...answer, leader, members: [] })
+  }
+
+  /** A cooperative assignor withholds a moving partition until its owner has revoked it and rejoined, which a successor would not do. */
+  #owesRejoin({ offer }: ClassicMember): boolean {
+    if (this.protocolType !== CONSUMER_PROTOCOL_TYPE) return false
+    const keysOf = (topics: readonly TopicPartitions[]): readonly string[] =>
+      topics.flatMap(({ name, partitions }) => partitions.map((partition) => `${name} ${partition}`))
+    const owned = keysOf(decodeSubscriptionDetails(offer.protocols.get(this.protocolName ?? '') ?? NO_BYTES).owned)
+    if (owned.length === 0) return false
+    const assigned = new Set(this.members.flatMap(({ assignment }) => keysOf(decodeAssignment(assignment))))
+    return owned.some((key) => !assigned.has(key))
   }
 
   #prepareRebalance(nowMs: number): void {
@@ -335,6 +358,7 @@ export class ClassicGroup implements Membership {
     for (const member of this.#members.values()) {
       this.#setAssignment(member, NO_BYTES)
       member.isNew = false
+      member.epoch = undefined
       member.isSyncPending = member.joining !== undefined
       if (member.joining === undefined) continue
       member.joining(this.#joinResult(member))
@@ -445,5 +469,3 @@ export class ClassicGroup implements Membership {
     this.dueMs = Math.min(this.dueMs, timeMs)
   }
 }
-
-const isWaiting = ({ joining, syncing }: ClassicMember): boolean => joining !== undefined || syncing !== undefined

@@ -65,6 +65,8 @@ export interface ClassicMember extends StoredMember {
   isSyncPending: boolean
   /** The last generation whose beginning has made a commit or heartbeat of the member fail. */
   overtakenBy: number | undefined
+  /** For a member of a downgraded consumer group: its epoch there, which counts as its generation until the next one begins. */
+  epoch: number | undefined
   /** Session deadline; suspended while a join or sync is pending. */
   expiresMs: number
   joining: ((answer: JoinResult) => void) | undefined
@@ -78,6 +80,7 @@ export const classicMember = (id: string, offer: MemberMetadata, nowMs: number):
   isNew: true,
   isSyncPending: false,
   overtakenBy: undefined,
+  epoch: undefined,
   expiresMs: nowMs + offer.sessionTimeoutMs,
   missedSinceMs: undefined,
   joining: undefined,
@@ -97,6 +100,8 @@ export const joinError = (error: KafkaError, memberId: string): JoinResult => ({
 
 export const syncError = (error: KafkaError): SyncResult => ({ error, protocolType: null, protocolName: null, assignment: NO_BYTES })
 
+export const isWaiting = ({ joining, syncing }: ClassicMember): boolean => joining !== undefined || syncing !== undefined
+
 /** Fails the member's pending JoinGroup and SyncGroup. */
 export function failPending(member: ClassicMember, error: KafkaError): void {
   member.joining?.(joinError(error, member.id))
@@ -104,11 +109,18 @@ export function failPending(member: ClassicMember, error: KafkaError): void {
   member.joining = member.syncing = undefined
 }
 
-export function metadataBytes({ instanceId, clientId, protocols }: MemberMetadata): number {
-  let bytes = MEMBER_BYTES + 2 * (clientId.length + (instanceId?.length ?? 0))
+export const metadataBytes = ({ instanceId, clientId, protocols }: MemberMetadata): number =>
+  MEMBER_BYTES + 2 * (clientId.length + (instanceId?.length ?? 0)) + protocolBytes(protocols)
+
+export function protocolBytes(protocols: MemberMetadata['protocols']): number {
+  let bytes = 0
   for (const [name, metadata] of protocols) bytes += name.length + metadata.length
   return bytes
 }
+
+/** Whether all `others` speak one of the protocols of `offer`. */
+export const hasCommonProtocol = (offer: MemberMetadata, others: readonly Pick<MemberMetadata, 'protocols'>[]): boolean =>
+  [...offer.protocols.keys()].some((name) => others.every(({ protocols }) => protocols.has(name)))
 
 export function offersSameProtocols(one: MemberMetadata, other: MemberMetadata): boolean {
   const others = [...other.protocols]

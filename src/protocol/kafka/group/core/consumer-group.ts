@@ -5,9 +5,14 @@
 // A change of members, subscriptions or topics bumps the group epoch and recomputes the targets. A member first revokes partitions
 // outside its target. Once it acknowledges that, it enters the new epoch and receives each target partition as its previous owner
 // releases it.
+//
+// During a migration the group also has classic members. They follow the same steps: JoinGroup reports what a member owns and reconciles
+// it, SyncGroup delivers its assignment, and Heartbeat asks for another join. The generation is the member's epoch, and nobody is leader.
 import { must } from '#base/assert'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { ASSIGNORS, DEFAULT_ASSIGNOR } from './assignors.ts'
+import { hasCommonProtocol, type Join, type JoinResult, joinError, type Sync, type SyncResult, syncError } from './classic-member.ts'
+import { assignmentBytesOf, classicSubscriberOf } from './classic-subscriber.ts'
 import {
   bytesOfProfile,
   bytesOfStrings,
@@ -25,15 +30,15 @@ import {
   type TopicCatalogue,
 } from './consumer-member.ts'
 import { CONSUMER_PROTOCOL_TYPE } from './consumer-protocol.ts'
-import type { GroupState, Membership, Sender } from './membership.ts'
-import { isSameSet, NO_PARTITIONS, type PartitionSet, without } from './partition-set.ts'
+import type { GroupLimits, GroupState, Membership, Sender } from './membership.ts'
+import { isSameSet, NO_PARTITIONS, PartitionHolders, type PartitionSet, without } from './partition-set.ts'
 import { type StoredMember, shortenPredecessorSession } from './predecessor.ts'
 
 /** The state that survives a coordinator failover. */
 export interface ConsumerSnapshot {
   readonly type: 'consumer'
   readonly generation: number
-  readonly members: readonly Omit<ConsumerMember, keyof StoredMember | 'revokesUntilMs'>[]
+  readonly members: readonly Omit<ConsumerMember, keyof StoredMember | 'respondsUntilMs'>[]
   readonly matches: readonly Omit<Matches, 'version'>[]
   /** Partition counts by topic id when the targets were computed. */
   readonly partitionCounts: readonly (readonly [string, number])[]
@@ -52,9 +57,10 @@ export class ConsumerGroup implements Membership {
   readonly #catalogue: TopicCatalogue
   readonly #members = new Map<string, ConsumerMember>()
   /** Partitions that a member has as `assigned` or `revoking`, and that cannot be reassigned yet. */
-  readonly #held = new Set<string>()
+  readonly #held = new PartitionHolders()
   /** By regular expression. */
   readonly #matches = new Map<string, Matches>()
+  #classicCount = 0
   #profileBytes = 0
   /** The topics that an expression matches count for each of its members, as if it had named them. */
   #matchedBytes = 0
@@ -75,16 +81,31 @@ export class ConsumerGroup implements Membership {
     nowMs: number,
     missedSinceMs = nowMs,
   ): ConsumerGroup {
-    const group = new ConsumerGroup(catalogue, snapshot.generation)
-    for (const stored of snapshot.members) {
-      const revokesUntilMs = nowMs + Math.max(sessionTimeoutMs, stored.profile.rebalanceTimeoutMs)
-      group.#add({ ...stored, expiresMs: nowMs + sessionTimeoutMs, missedSinceMs, revokesUntilMs })
-      group.dueMs = nowMs + sessionTimeoutMs
-    }
+    const members = snapshot.members.map((stored) => {
+      const { classic, rebalanceTimeoutMs } = stored.profile
+      const sessionMs = classic?.sessionTimeoutMs ?? sessionTimeoutMs
+      const respondsUntilMs = stored.revoking.size === 0 ? NEVER : nowMs + Math.max(sessionMs, rebalanceTimeoutMs)
+      return { ...stored, expiresMs: nowMs + sessionMs, missedSinceMs, respondsUntilMs }
+    })
+    const group = ConsumerGroup.of(catalogue, snapshot.generation, members)
     for (const matches of snapshot.matches) group.#matches.set(matches.regex, { ...matches, version: NO_VERSION })
     group.#weighMatches()
     group.#partitionCounts = new Map(snapshot.partitionCounts)
     return group
+  }
+
+  /** The first heartbeat computes the targets. */
+  static of(catalogue: TopicCatalogue, generation: number, members: readonly ConsumerMember[]): ConsumerGroup {
+    const group = new ConsumerGroup(catalogue, generation)
+    for (const member of members) {
+      group.#add(member)
+      group.#wakeFor(member)
+    }
+    return group
+  }
+
+  get hasOnlyClassicMembers(): boolean {
+    return this.size > 0 && this.#classicCount === this.size
   }
 
   get size(): number {
@@ -132,29 +153,80 @@ export class ConsumerGroup implements Membership {
     if (known !== undefined && epoch < 0) return this.#leave(known, epoch, nowMs + rules.sessionTimeoutMs)
 
     const profile = profileAfter(heartbeat, isJoining ? undefined : known?.profile)
-    const growth = this.#growthBy(profile, known?.profile, heartbeat.matched)
-    if (growth > 0 && this.bytes + growth > rules.bytesMax) return withoutAssignment(KAFKA_ERROR.groupMaxSizeReached, 0)
+    if (!this.#fits(profile, known?.profile, heartbeat.matched, rules)) return withoutAssignment(KAFKA_ERROR.groupMaxSizeReached, 0)
     const hasNewSubscription = known === undefined || !isSameSubscription(known.profile, profile)
-    if (known === undefined)
-      this.dueMs = Math.min(
-        this.dueMs,
-        shortenPredecessorSession([...this.#members.values()], (other) => other.profile, profile),
-      )
     const member = known === undefined || isJoining ? this.#admit(memberId, profile, known) : this.#update(known, profile)
-    member.expiresMs = nowMs + rules.sessionTimeoutMs
-    member.missedSinceMs = undefined
+    renew(member, nowMs + rules.sessionTimeoutMs)
     const matchesOthers = heartbeat.matched !== undefined && this.#takeMatches(heartbeat.matched)
     if (hasNewSubscription) this.changes++
     if (hasNewSubscription || matchesOthers || this.#haveTopicsChanged()) this.#computeTargets()
 
     const before = member.assigned
     this.#reconcile(member, owned, nowMs)
-    this.dueMs = Math.min(this.dueMs, deadlineOf(member))
+    this.#wakeFor(member)
     // A client that may have missed a response sends a full heartbeat.
     const isFullRequest = heartbeat.topicNames !== null && owned !== null
     const isKnown = !isFullRequest && epoch === member.epoch && member.assigned === before && member.revoking.size === 0
     const assignment = isKnown && (owned === null || isSameSet(owned, before)) ? undefined : member.assigned
     return { error, epoch: member.epoch, assignment, isWaiting: member.revoking.size === 0 && !this.#isReconciled(member) }
+  }
+
+  /** Answers at once: a classic member waits for nobody, and joins again when more of its target is free. */
+  classicJoin(join: Join, limits: GroupLimits, nowMs: number): JoinResult {
+    const { memberId, freshId, protocolType, offer } = join
+    const known = this.#find(memberId, offer.instanceId)
+    const error = this.#checkClassicJoin(join, known, limits)
+    if (error !== KAFKA_ERROR.none) return joinError(error, memberId)
+    const subscriber = classicSubscriberOf(offer, this.#catalogue)
+    if (subscriber === undefined) return joinError(KAFKA_ERROR.inconsistentGroupProtocol, memberId)
+    if (memberId === '' && join.learnsIdFirst && offer.instanceId === null) return joinError(KAFKA_ERROR.memberIdRequired, freshId)
+    const isRejoining = known?.id === memberId
+    const profile = isRejoining ? { ...subscriber.profile, instanceId: known.profile.instanceId } : subscriber.profile
+    if (!this.#fits(profile, known?.profile, undefined, limits)) return joinError(KAFKA_ERROR.groupMaxSizeReached, memberId)
+    const hasNewSubscription = known === undefined || !isSameSubscription(known.profile, profile)
+    const member = isRejoining ? this.#update(known, profile) : this.#admit(memberId || freshId, profile, known)
+    if (hasNewSubscription || this.#haveTopicsChanged()) this.#computeTargets()
+
+    // What the member has already given up needs no further round.
+    this.#revoke(member, without(without(member.assigned, member.target), subscriber.owned))
+    this.#reconcile(member, subscriber.owned, nowMs)
+    renew(member, nowMs + offer.sessionTimeoutMs)
+    member.respondsUntilMs = nowMs + Math.max(offer.rebalanceTimeoutMs, offer.sessionTimeoutMs)
+    this.#wakeFor(member)
+    this.changes++
+    const [protocolName = null] = offer.protocols.keys()
+    return {
+      error,
+      memberId: member.id,
+      generation: member.epoch,
+      protocolType,
+      protocolName,
+      leader: '',
+      skipsAssignment: false,
+      members: [],
+    }
+  }
+
+  classicSync(sync: Sync, nowMs: number): SyncResult {
+    const member = this.#classicSender(sync, nowMs)
+    if (typeof member === 'number') return syncError(member)
+    const { protocolType } = this
+    const offered = [...must(member.profile.classic, 'the sender is classic').protocols.keys()]
+    const protocolName = offered.find((name) => name === (sync.protocolName ?? name))
+    if (protocolName === undefined || (sync.protocolType ?? protocolType) !== protocolType)
+      return syncError(KAFKA_ERROR.inconsistentGroupProtocol)
+    // A revoking member stays in its old epoch, and needs the assignment to learn what to revoke.
+    if (member.epoch !== this.generation && member.revoking.size === 0) return syncError(this.#askToRejoin(member, nowMs))
+    member.respondsUntilMs = NEVER
+    return { error: KAFKA_ERROR.none, protocolType, protocolName, assignment: assignmentBytesOf(member, this.#catalogue) }
+  }
+
+  classicHeartbeat(sender: Sender, nowMs: number): KafkaError {
+    const member = this.#classicSender(sender, nowMs)
+    if (typeof member === 'number') return member
+    if (this.#haveTopicsChanged()) this.#computeTargets()
+    const canProgress = member.epoch !== this.generation || (!this.#isReconciled(member) && this.#held.freeOf(member.target).length > 0)
+    return canProgress ? this.#askToRejoin(member, nowMs) : KAFKA_ERROR.none
   }
 
   leave({ memberId, instanceId }: Omit<Sender, 'generation'>): KafkaError {
@@ -166,11 +238,12 @@ export class ConsumerGroup implements Membership {
     return KAFKA_ERROR.none
   }
 
-  checkCommit({ memberId, generation }: Sender): KafkaError {
+  checkCommit({ memberId, instanceId, generation }: Sender): KafkaError {
     if (generation < 0 && this.size === 0) return KAFKA_ERROR.none
     const member = this.#members.get(memberId)
-    if (member === undefined) return KAFKA_ERROR.unknownMemberId
-    return generation >= member.commitEpochMin && generation <= member.epoch ? KAFKA_ERROR.none : KAFKA_ERROR.staleMemberEpoch
+    if (member === undefined) return this.#errorForStranger(instanceId)
+    if (generation >= member.commitEpochMin && generation <= member.epoch) return KAFKA_ERROR.none
+    return isClassic(member) ? KAFKA_ERROR.illegalGeneration : KAFKA_ERROR.staleMemberEpoch
   }
 
   tick(nowMs: number): readonly string[] {
@@ -196,20 +269,56 @@ export class ConsumerGroup implements Membership {
   abandon(): void {}
 
   #find(memberId: string, instanceId: string | null): ConsumerMember | undefined {
-    const staticMember = instanceId === null ? undefined : this.members.find(({ profile }) => profile.instanceId === instanceId)
-    return staticMember ?? this.#members.get(memberId)
+    return this.#staticMember(instanceId) ?? this.#members.get(memberId)
+  }
+
+  #staticMember(instanceId: string | null): ConsumerMember | undefined {
+    return instanceId === null ? undefined : this.members.find(({ profile }) => profile.instanceId === instanceId)
+  }
+
+  #errorForStranger(instanceId: string | null): KafkaError {
+    return this.#staticMember(instanceId) === undefined ? KAFKA_ERROR.unknownMemberId : KAFKA_ERROR.fencedInstanceId
+  }
+
+  /** Also renews the sender's session. */
+  #classicSender({ memberId, instanceId, generation }: Sender, nowMs: number): ConsumerMember | KafkaError {
+    const member = this.#members.get(memberId)
+    if (member?.profile.classic === undefined) return this.#errorForStranger(instanceId)
+    if (generation !== member.epoch) return KAFKA_ERROR.illegalGeneration
+    renew(member, nowMs + member.profile.classic.sessionTimeoutMs)
+    return member
+  }
+
+  #askToRejoin(member: ConsumerMember, nowMs: number): KafkaError {
+    if (member.respondsUntilMs === NEVER) member.respondsUntilMs = nowMs + member.profile.rebalanceTimeoutMs
+    this.#wakeFor(member)
+    return KAFKA_ERROR.rebalanceInProgress
+  }
+
+  /** Classic members need a protocol in common, for the downgrade. Any unused id is accepted, so MEMBER_ID_REQUIRED stores nothing. */
+  #checkClassicJoin({ memberId, protocolType, offer }: Join, known: ConsumerMember | undefined, limits: GroupLimits): KafkaError {
+    const others = this.members.flatMap((member) => (member === known ? [] : (member.profile.classic ?? [])))
+    if (protocolType !== this.protocolType || !hasCommonProtocol(offer, others)) return KAFKA_ERROR.inconsistentGroupProtocol
+    if (known === undefined && memberId !== '' && offer.instanceId !== null) return KAFKA_ERROR.unknownMemberId
+    if (known === undefined) return this.size < limits.membersMax ? KAFKA_ERROR.none : KAFKA_ERROR.groupMaxSizeReached
+    // A restarted static member replaces its predecessor of either protocol.
+    if (memberId === '') return KAFKA_ERROR.none
+    if (known.id !== memberId) return KAFKA_ERROR.fencedInstanceId
+    return isClassic(known) ? KAFKA_ERROR.none : KAFKA_ERROR.unknownMemberId
   }
 
   #checkJoin(memberId: string, known: ConsumerMember | undefined, rules: HeartbeatRules): KafkaError {
     if (known === undefined) return this.size < rules.membersMax ? KAFKA_ERROR.none : KAFKA_ERROR.groupMaxSizeReached
-    const succeeds = known.epoch === EPOCH.away && !this.#members.has(memberId)
+    // A static classic member does not leave when it stops.
+    const succeeds = (known.epoch === EPOCH.away || isClassic(known)) && !this.#members.has(memberId)
     return known.id === memberId || succeeds ? KAFKA_ERROR.none : KAFKA_ERROR.unreleasedInstanceId
   }
 
-  #growthBy(profile: MemberProfile, before: MemberProfile | undefined, matched: Matches | undefined): number {
+  #fits(profile: MemberProfile, before: MemberProfile | undefined, matched: Matches | undefined, { bytesMax }: GroupLimits): boolean {
     const { regex } = profile
     const names = regex === null || regex === before?.regex ? [] : ((matched ?? this.#matches.get(regex))?.names ?? [])
-    return bytesOfProfile(profile) + bytesOfStrings(names) - (before === undefined ? 0 : bytesOfProfile(before))
+    const growth = bytesOfProfile(profile) + bytesOfStrings(names) - (before === undefined ? 0 : bytesOfProfile(before))
+    return growth <= 0 || this.bytes + growth <= bytesMax
   }
 
   #weighMatches(): void {
@@ -220,6 +329,11 @@ export class ConsumerGroup implements Membership {
   /** A joining member owns nothing, but inherits the target of the member it replaces. */
   #admit(id: string, profile: MemberProfile, former: ConsumerMember | undefined): ConsumerMember {
     if (former !== undefined) this.#remove(former)
+    else
+      this.dueMs = Math.min(
+        this.dueMs,
+        shortenPredecessorSession([...this.#members.values()], (other) => other.profile, profile),
+      )
     const member = { ...consumerMember(id, profile), target: former?.target ?? NO_PARTITIONS }
     this.#add(member)
     return member
@@ -244,18 +358,17 @@ export class ConsumerGroup implements Membership {
     const hasRevoked = member.revoking.size > 0
     if (hasRevoked) {
       if (owned === null || [...member.revoking].some((key) => owned.has(key))) return
-      for (const key of member.revoking) this.#held.delete(key)
+      this.#held.remove(member.revoking)
       member.revoking = NO_PARTITIONS
+      member.respondsUntilMs = NEVER
       member.commitEpochMin = member.epoch
       this.changes++
     }
     if (this.#isReconciled(member)) return
     const surplus = without(member.assigned, member.target)
     if (surplus.size > 0) {
-      member.assigned = without(member.assigned, surplus)
-      member.revoking = surplus
-      member.revokesUntilMs = nowMs + member.profile.rebalanceTimeoutMs
-      this.changes++
+      this.#revoke(member, surplus)
+      member.respondsUntilMs = nowMs + member.profile.rebalanceTimeoutMs
       return
     }
     if (member.epoch !== this.generation) {
@@ -264,11 +377,21 @@ export class ConsumerGroup implements Membership {
       member.epoch = this.generation
       this.changes++
     }
-    const free = without(member.target, this.#held)
-    if (free.size === 0) return
-    for (const key of free) this.#held.add(key)
+    const free = this.#held.freeOf(member.target)
+    if (free.length === 0) return
+    this.#held.add(free)
     member.assigned = new Set([...member.assigned, ...free])
     this.changes++
+  }
+
+  #revoke(member: ConsumerMember, partitions: PartitionSet): void {
+    member.assigned = without(member.assigned, partitions)
+    member.revoking = new Set([...member.revoking, ...partitions])
+    this.changes++
+  }
+
+  #wakeFor(member: ConsumerMember): void {
+    this.dueMs = Math.min(this.dueMs, deadlineOf(member))
   }
 
   /** Comparing sizes suffices: at the group epoch, `assigned` is a subset of `target`. */
@@ -315,13 +438,15 @@ export class ConsumerGroup implements Membership {
 
   #add(member: ConsumerMember): void {
     this.#members.set(member.id, member)
-    for (const key of [...member.assigned, ...member.revoking]) this.#held.add(key)
+    this.#held.add([...member.assigned, ...member.revoking])
+    if (isClassic(member)) this.#classicCount++
     this.#profileBytes += member.id.length + bytesOfProfile(member.profile)
   }
 
   #remove(member: ConsumerMember): void {
     this.#members.delete(member.id)
-    for (const key of [...member.assigned, ...member.revoking]) this.#held.delete(key)
+    this.#held.remove([...member.assigned, ...member.revoking])
+    if (isClassic(member)) this.#classicCount--
     this.#profileBytes -= member.id.length + bytesOfProfile(member.profile)
     this.changes++
   }
@@ -332,13 +457,20 @@ function checkHeartbeat({ memberId, epoch, owned }: ConsumerHeartbeat, known: Co
   if (known === undefined) return KAFKA_ERROR.unknownMemberId
   // Tools remove a static member by its instance id alone.
   if (known.id !== memberId) return memberId === '' && epoch === EPOCH.leaving ? KAFKA_ERROR.none : KAFKA_ERROR.fencedInstanceId
+  if (isClassic(known)) return KAFKA_ERROR.unknownMemberId
   if (epoch < 0 || epoch === known.epoch) return KAFKA_ERROR.none
   const hasMissedAnswer =
     epoch === known.previousEpoch && owned !== null && without(without(owned, known.assigned), known.revoking).size === 0
   return hasMissedAnswer ? KAFKA_ERROR.none : KAFKA_ERROR.fencedMemberEpoch
 }
 
-const deadlineOf = ({ expiresMs, revoking, revokesUntilMs }: ConsumerMember): number =>
-  revoking.size === 0 ? expiresMs : Math.min(expiresMs, revokesUntilMs)
+function renew(member: ConsumerMember, expiresMs: number): void {
+  member.expiresMs = expiresMs
+  member.missedSinceMs = undefined
+}
+
+const isClassic = ({ profile }: ConsumerMember): boolean => profile.classic !== undefined
+
+const deadlineOf = ({ expiresMs, respondsUntilMs }: ConsumerMember): number => Math.min(expiresMs, respondsUntilMs)
 
 const withoutAssignment = (error: KafkaError, epoch: number): HeartbeatResult => ({ error, epoch, assignment: undefined, isWaiting: false })

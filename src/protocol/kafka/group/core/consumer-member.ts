@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Members of a KIP-848 consumer group and their heartbeats.
 import type { KafkaError } from '../../codec/kafka-error.ts'
+import { type MemberMetadata, protocolBytes } from './classic-member.ts'
 import { type GroupLimits, MEMBER_BYTES } from './membership.ts'
 import { NO_PARTITIONS, type PartitionSet } from './partition-set.ts'
 import type { StoredMember } from './predecessor.ts'
@@ -18,6 +19,8 @@ export interface MemberProfile {
   readonly topicNames: readonly string[]
   readonly regex: string | null
   readonly assignor: string | null
+  /** Present for a member that speaks the classic protocol. */
+  readonly classic?: Pick<MemberMetadata, 'sessionTimeoutMs' | 'protocols'> | undefined
 }
 
 export interface ConsumerMember extends StoredMember {
@@ -34,12 +37,12 @@ export interface ConsumerMember extends StoredMember {
   revoking: PartitionSet
   /** The target assignment at the group epoch. */
   target: PartitionSet
-  /** Deadline for acknowledging `revoking`. */
-  revokesUntilMs: number
+  /** Deadline for acknowledging `revoking`, or for the JoinGroup or SyncGroup that a classic member owes. Infinite if nothing is due. */
+  respondsUntilMs: number
 }
 
 /** Null fields and a negative timeout mean unchanged. */
-export interface ConsumerHeartbeat extends Omit<MemberProfile, 'topicNames'> {
+export interface ConsumerHeartbeat extends Omit<MemberProfile, 'topicNames' | 'classic'> {
   readonly memberId: string
   readonly epoch: number
   readonly topicNames: readonly string[] | null
@@ -88,7 +91,7 @@ export const consumerMember = (id: string, profile: MemberProfile): ConsumerMemb
   target: NO_PARTITIONS,
   expiresMs: 0,
   missedSinceMs: undefined,
-  revokesUntilMs: 0,
+  respondsUntilMs: Number.POSITIVE_INFINITY,
 })
 
 /** Applies a heartbeat to a profile. `before` is undefined on join. An empty regex ends the regex subscription. */
@@ -115,5 +118,8 @@ export const isSameSubscription = (one: MemberProfile, other: MemberProfile): bo
 
 export const bytesOfStrings = (texts: readonly (string | null)[]): number => texts.reduce((sum, text) => sum + (text?.length ?? 0) + 4, 0)
 
-export const bytesOfProfile = ({ instanceId, rackId, clientId, regex, topicNames }: MemberProfile): number =>
-  MEMBER_BYTES + bytesOfStrings([instanceId, rackId, clientId, regex]) + bytesOfStrings(topicNames)
+export const bytesOfProfile = ({ instanceId, rackId, clientId, regex, topicNames, classic }: MemberProfile): number =>
+  MEMBER_BYTES +
+  bytesOfStrings([instanceId, rackId, clientId, regex]) +
+  bytesOfStrings(topicNames) +
+  (classic === undefined ? 0 : protocolBytes(classic.protocols))

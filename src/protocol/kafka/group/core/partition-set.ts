@@ -33,3 +33,29 @@ export function listPartitions(set: PartitionSet): readonly PartitionsOfTopic[] 
 export const without = (set: PartitionSet, other: PartitionSet): PartitionSet => new Set([...set].filter((key) => !other.has(key)))
 
 export const isSameSet = (set: PartitionSet, other: PartitionSet): boolean => set.size === other.size && without(set, other).size === 0
+
+/** How many members hold each partition. Only the members of a former classic group can hold one together. */
+export class PartitionHolders {
+  readonly #counts = new Map<string, number>()
+
+  count(key: string): number {
+    return this.#counts.get(key) ?? 0
+  }
+
+  /** The partitions of `set` that nobody holds. */
+  freeOf(set: PartitionSet): readonly string[] {
+    return [...set].filter((key) => !this.#counts.has(key))
+  }
+
+  add(keys: Iterable<string>): void {
+    for (const key of keys) this.#counts.set(key, this.count(key) + 1)
+  }
+
+  remove(keys: Iterable<string>): void {
+    for (const key of keys) {
+      const count = this.count(key) - 1
+      if (count > 0) this.#counts.set(key, count)
+      else this.#counts.delete(key)
+    }
+  }
+}

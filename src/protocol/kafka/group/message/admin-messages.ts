@@ -39,8 +39,7 @@ export const DESCRIBE_GROUPS = api(
 )
 
 const ASSIGNMENT = struct({ topics: list({ topicId: uuid, name: string, partitions: array(int32) }) })
-/** The only MemberType used: groups never mix protocols here. */
-const CONSUMER_MEMBER = 1
+export const MEMBER_TYPE = Object.freeze({ unknown: -1, classic: 0, consumer: 1 })
 
 export const CONSUMER_GROUP_DESCRIBE = api(
   { name: 'ConsumerGroupDescribe', key: 69, versions: [0, 1], flexibleFrom: 0 },
@@ -66,7 +65,7 @@ export const CONSUMER_GROUP_DESCRIBE = api(
         regex: nullableString,
         assignment: ASSIGNMENT,
         target: ASSIGNMENT,
-        memberType: int8.since(1, CONSUMER_MEMBER),
+        memberType: int8.since(1, MEMBER_TYPE.unknown),
       }).or([]),
       operations: int32.or(OPERATIONS_OMITTED),
     }),

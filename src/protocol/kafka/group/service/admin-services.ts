@@ -6,7 +6,7 @@ import { type Caller, type Service, serve } from '../../service.ts'
 import { groupOperations, OPERATIONS_OMITTED } from '../../topic/request/operations.ts'
 import type { LoadedGroup } from '../loaded-group.ts'
 import { assignorOf, memberViews, namedPartitions } from '../member-views.ts'
-import { CONSUMER_GROUP_DESCRIBE, DELETE_GROUPS, DESCRIBE_GROUPS, LIST_GROUPS } from '../message/admin-messages.ts'
+import { CONSUMER_GROUP_DESCRIBE, DELETE_GROUPS, DESCRIBE_GROUPS, LIST_GROUPS, MEMBER_TYPE } from '../message/admin-messages.ts'
 import { forEachGroup } from './each-group.ts'
 import type { GroupDeps } from './group-deps.ts'
 
@@ -81,6 +81,7 @@ function describeConsumers(
     const members = group.members.map(({ id, profile, epoch, assigned, target }) => ({
       ...profile,
       memberId: id,
+      memberType: profile.classic === undefined ? MEMBER_TYPE.consumer : MEMBER_TYPE.classic,
       epoch,
       assignment: { topics: namedPartitions(deps.topics, assigned) },
       target: { topics: namedPartitions(deps.topics, target) },

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
+// JoinGroup, SyncGroup, Heartbeat and LeaveGroup, for classic groups and the classic members of consumer groups.
 import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Call, type Caller, type Service, serve } from '../../service.ts'
 import type { ClassicGroup } from '../core/classic-group.ts'
 import { type Join, type JoinResult, joinError, type SyncResult, syncError } from '../core/classic-member.ts'
+import type { ConsumerGroup } from '../core/consumer-group.ts'
 import type { LoadedGroup } from '../loaded-group.ts'
 import { HEARTBEAT, JOIN_GROUP, LEAVE_GROUP, SYNC_GROUP } from '../message/member-messages.ts'
 import { asMember, type GroupDeps, hostOfMember, logRejection, randomId } from './group-deps.ts'
@@ -28,7 +29,11 @@ export const classicServices = (deps: GroupDeps): readonly Service[] => [
       deps,
       request.groupId,
       call,
-      (group, members) => ({ error: group.step((nowMs) => members.heartbeat(request, nowMs)) }),
+      (group, members) => ({
+        error: group.step((nowMs) =>
+          members.type === 'classic' ? members.heartbeat(request, nowMs) : members.classicHeartbeat(request, nowMs),
+        ),
+      }),
       (error) => ({ error }),
     ),
   ),
@@ -39,11 +44,11 @@ function inClassic<T>(
   deps: GroupDeps,
   groupId: string,
   { caller }: Call,
-  found: (group: LoadedGroup, members: ClassicGroup) => T | Promise<T>,
+  found: (group: LoadedGroup, members: ClassicGroup | ConsumerGroup) => T | Promise<T>,
   refused: (error: KafkaError) => T,
 ): T | Promise<T> {
   const ifClassic = (group: LoadedGroup): T | Promise<T> =>
-    group.members.type === 'classic' ? found(group, group.members) : refused(KAFKA_ERROR.unknownMemberId)
+    group.members.type === 'share' ? refused(KAFKA_ERROR.unknownMemberId) : found(group, group.members)
   return asMember(deps, { caller, groupId, access: 'find' }, ifClassic, refused)
 }
 
@@ -70,18 +75,22 @@ function join(deps: GroupDeps, request: RequestOf<typeof JOIN_GROUP>, call: Call
   if (sessionTimeoutMs < sessionTimeoutMin || sessionTimeoutMs > sessionTimeoutMax) return refused(KAFKA_ERROR.invalidSessionTimeout)
   if (protocols.length > PROTOCOLS_MAX) return refused(KAFKA_ERROR.inconsistentGroupProtocol)
   const found = async (group: LoadedGroup): Promise<JoinResult> => {
-    const members = group.asClassic()
+    const members = group.forClassicJoin()
     if (members === undefined) return refused(KAFKA_ERROR.inconsistentGroupProtocol)
+    const joining = joinOf(deps, request, call)
     const isAfterLoss = deps.ports.clock.monotonic() - deps.brokers.missedAtMs < AFTER_LOSS_MS
     const rules = { ...group.limits, initialDelayMs: initialRebalanceDelay, isAfterLoss }
-    const answer = await waitFor<JoinResult>(
-      caller,
-      (reply) => group.step((nowMs) => members.join(joinOf(deps, request, call), rules, nowMs, reply)),
-      (reply) => {
-        reply(refused(KAFKA_ERROR.notCoordinator))
-        group.step((nowMs) => members.withdraw(reply, nowMs))
-      },
-    )
+    const answer =
+      members.type === 'consumer'
+        ? group.step((nowMs) => members.classicJoin(joining, rules, nowMs))
+        : await waitFor<JoinResult>(
+            caller,
+            (reply) => group.step((nowMs) => members.join(joining, rules, nowMs, reply)),
+            (reply) => {
+              reply(refused(KAFKA_ERROR.notCoordinator))
+              group.step((nowMs) => members.withdraw(reply, nowMs))
+            },
+          )
     return answer.error !== KAFKA_ERROR.none || (await group.saved()) ? answer : refused(KAFKA_ERROR.notCoordinator)
   }
   return asMember(deps, { caller, groupId, access: memberId === '' ? 'create' : 'find' }, found, refused)
@@ -107,12 +116,15 @@ function joinOf(deps: GroupDeps, request: RequestOf<typeof JOIN_GROUP>, { caller
 }
 
 function sync(deps: GroupDeps, request: RequestOf<typeof SYNC_GROUP>, call: Call): SyncResult | Promise<SyncResult> {
-  const found = async (group: LoadedGroup, members: ClassicGroup): Promise<SyncResult> => {
-    const answer = await waitFor<SyncResult>(
-      call.caller,
-      (reply) => group.step((nowMs) => members.sync(request, group.limits, nowMs, reply)),
-      (reply) => reply(syncError(KAFKA_ERROR.notCoordinator)),
-    )
+  const found = async (group: LoadedGroup, members: ClassicGroup | ConsumerGroup): Promise<SyncResult> => {
+    const answer =
+      members.type === 'consumer'
+        ? group.step((nowMs) => members.classicSync(request, nowMs))
+        : await waitFor<SyncResult>(
+            call.caller,
+            (reply) => group.step((nowMs) => members.sync(request, group.limits, nowMs, reply)),
+            (reply) => reply(syncError(KAFKA_ERROR.notCoordinator)),
+          )
     logRejection(call.caller, group.id, answer.error)
     return answer.error !== KAFKA_ERROR.none || (await group.saved()) ? answer : syncError(KAFKA_ERROR.notCoordinator)
   }

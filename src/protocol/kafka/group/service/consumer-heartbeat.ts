@@ -63,19 +63,14 @@ async function answer(deps: GroupDeps, group: LoadedGroup, request: Request, { c
   const matched = regex === undefined || request.epoch < 0 ? undefined : await match(deps, caller, regex)
   if (coordinator.loaded(group.id) !== group) return { error: KAFKA_ERROR.notCoordinator }
   if (request.epoch !== EPOCH.joining && group.members.type !== 'consumer') return { error: KAFKA_ERROR.unknownMemberId }
-  if (group.members.type === 'share') return { error: KAFKA_ERROR.groupIdNotFound, message: 'it is a share group' }
-  const members = group.asConsumer()
-  if (members === undefined)
-    return {
-      error: KAFKA_ERROR.groupIdNotFound,
-      message: 'the group has members of the classic protocol; it can change its protocol when it is empty',
-    }
 
   const { consumerSessionTimeout } = coordinator.settings
   const owned = request.owned && partitionSetOf(request.owned)
   const heartbeat = { ...request, memberId, clientId, host: hostOfMember(caller), owned, matched }
   const rules = { ...group.limits, sessionTimeoutMs: consumerSessionTimeout }
-  const { error, epoch, assignment, isWaiting } = group.step((nowMs) => members.heartbeat(heartbeat, rules, nowMs))
+  const result = group.stepAsConsumer((members, nowMs) => members.heartbeat(heartbeat, rules, nowMs))
+  if (typeof result === 'string') return { error: KAFKA_ERROR.groupIdNotFound, message: result }
+  const { error, epoch, assignment, isWaiting } = result
   logRejection(caller, group.id, error)
   if (!(await group.saved())) return { error: KAFKA_ERROR.notCoordinator }
   if (error !== KAFKA_ERROR.none) return { error }

@@ -9,6 +9,7 @@ import { int32, int64, list, string } from '../../codec/field.ts'
 import { WireReader } from '../../codec/wire-reader.ts'
 import { WireWriter } from '../../codec/wire-writer.ts'
 import type { ClassicSnapshot } from '../core/classic-group.ts'
+import type { MemberMetadata } from '../core/classic-member.ts'
 import type { ConsumerSnapshot } from '../core/consumer-group.ts'
 import type { OffsetBlock } from '../core/offset-table.ts'
 import { listPartitions, partitionSetOf } from '../core/partition-set.ts'
@@ -74,20 +75,29 @@ function parse(bytes: Buffer): { readonly emptySinceMs: number; readonly group: 
   }
 }
 
+type Protocols = MemberMetadata['protocols']
+
+const protocolsToJson = (protocols: Protocols) => [...protocols].map(([name, metadata]) => [name, metadata.toString('base64')] as const)
+
+const protocolsOfJson = (json: ReturnType<typeof protocolsToJson>): Protocols =>
+  new Map(json.map(([name, metadata]) => [name, Buffer.from(metadata, 'base64')]))
+
 const classicToJson = (snapshot: ClassicSnapshot) => ({
   ...snapshot,
-  members: snapshot.members.map(({ id, offer, assignment }) => ({
+  members: snapshot.members.map(({ id, offer, assignment, epoch }) => ({
     id,
-    offer: { ...offer, protocols: [...offer.protocols].map(([name, metadata]) => [name, metadata.toString('base64')] as const) },
+    epoch,
+    offer: { ...offer, protocols: protocolsToJson(offer.protocols) },
     assignment: assignment.toString('base64'),
   })),
 })
 
 const classicOfJson = (json: ClassicJson): ClassicSnapshot => ({
   ...json,
-  members: json.members.map(({ id, offer, assignment }) => ({
+  members: json.members.map(({ id, offer, assignment, epoch }) => ({
     id,
-    offer: { ...offer, protocols: new Map(offer.protocols.map(([name, metadata]) => [name, Buffer.from(metadata, 'base64')])) },
+    epoch,
+    offer: { ...offer, protocols: protocolsOfJson(offer.protocols) },
     assignment: Buffer.from(assignment, 'base64'),
   })),
 })
@@ -97,7 +107,7 @@ const consumerToJson = (snapshot: ConsumerSnapshot) => ({
   matches: snapshot.matches.map(({ regex, names }) => ({ regex, names })),
   members: snapshot.members.map(({ id, profile, epoch, previousEpoch, commitEpochMin, assigned, revoking, target }) => ({
     id,
-    profile,
+    profile: { ...profile, classic: profile.classic && { ...profile.classic, protocols: protocolsToJson(profile.classic.protocols) } },
     epoch,
     previousEpoch,
     commitEpochMin,
@@ -109,8 +119,9 @@ const consumerToJson = (snapshot: ConsumerSnapshot) => ({
 
 const consumerOfJson = (json: ConsumerJson): ConsumerSnapshot => ({
   ...json,
-  members: json.members.map((member) => ({
+  members: json.members.map(({ profile, ...member }) => ({
     ...member,
+    profile: { ...profile, classic: profile.classic && { ...profile.classic, protocols: protocolsOfJson(profile.classic.protocols) } },
     assigned: partitionSetOf(member.assigned),
     revoking: partitionSetOf(member.revoking),
     target: partitionSetOf(member.target),

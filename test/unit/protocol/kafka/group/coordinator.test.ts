@@ -418,8 +418,9 @@ describe('requests about groups', () => {
     assert.equal(await listed(one), '')
   })
 
-  it('change the protocol of a group only while it is empty, and its offsets stay', async () => {
+  it('change the protocol of a group only while it is empty if older nodes remain, and its offsets stay', async () => {
     const world = await GroupWorld.create()
+    world.isUpgraded = false
     const one = await world.node(1)
     const sender = await member(one)
     await commit(one, 5, sender)

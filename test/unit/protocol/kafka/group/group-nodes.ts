@@ -57,6 +57,8 @@ export class GroupWorld {
   readonly clock = new HandClock(NOW_MS)
   readonly topics = new FakeTopics()
   readonly meta: MetaNode
+  /** False while the cluster has nodes of the previous release. */
+  isUpgraded = true
 
   private constructor(meta: MetaNode) {
     this.meta = meta
@@ -156,6 +158,7 @@ export class GroupNode {
       kv: tapped(world.meta.service.kv, tap),
       kvShards: { of: () => shard },
       liveness: undefined,
+      supportsFormat9: () => world.isUpgraded,
     }
     const coordinator = new Coordinator(this.context, brokers, world.topics, this.metrics.counter('rebalances', ''), NO_SHARES)
     this.side = { ports, coordinator, brokers, topics: world.topics, commits: this.metrics.counter('commits', '') }
