@@ -9,6 +9,7 @@ import { type Numeric, plainDecimal } from '#base/value/number'
 import { operandOf } from '#base/value/operand'
 import { isExactNumber, isValueObject } from '#base/value/value'
 import { ARITHMETIC, areEqual, COMPARISONS, integerValue, isNumeric, negated, truncated } from './cel-numbers.ts'
+import { entriesOf } from './property-map.ts'
 import { lengthOf, WorkBudget } from './work-budget.ts'
 
 /** An error that `||`, `exists` and the like absorb has still captured a stack and quoted the expression. */
@@ -17,6 +18,8 @@ const NUMBER_STEPS = 4
 /** Thrown for an absent member or a null operand. Shared, since many messages lack a member and a stack trace is expensive. */
 const MISSING = new Error('no such value')
 const MISSING_STEPS = 100
+/** The operators and methods that hold for a repeated property if they hold for any of its values. */
+const EXISTENTIAL: readonly unknown[] = ['==', 'in', 'startsWith', 'endsWith', 'contains', 'like']
 
 export class CelProgram {
   /** The budget of the evaluation in progress. */
@@ -68,7 +71,31 @@ export class CelProgram {
   #wrapHandlers(node: ASTNode): void {
     for (const inner of nodesIn(node.args)) this.#wrapHandlers(inner)
     const target = node.meta.alternate ?? node
-    if (target.handle !== undefined) target.handle = this.#handlerOf(target, target.handle)
+    if (target.handle !== undefined) target.handle = this.#overAllValues(target, this.#handlerOf(target, target.handle))
+  }
+
+  /** Extends a comparison with `properties[name]` to every value of that name. `!=` remains the negation of `==`. */
+  #overAllValues(node: ASTNode, compare: Handler): Handler {
+    const method = node.op === 'rcall' ? calledBy(node) : undefined
+    if (node.op !== '!=' && !EXISTENTIAL.includes(method ?? node.op)) return compare
+    const operands = nodesIn(node.args)
+    const at = operands.findIndex(isPropertyAccess)
+    const access = operands[at]
+    const read = access?.handle
+    if (access === undefined || read === undefined) return compare
+    let entries: ReturnType<typeof entriesOf>
+    access.handle = (map, name, ...rest) => {
+      entries = entriesOf(map, name)
+      return read(map, name, ...rest)
+    }
+    return (...args) => {
+      if (entries === undefined) return compare(...args)
+      const holdsFor = ([, value]: readonly [string, string]): boolean => {
+        const replace = (list: readonly unknown[]): unknown[] => list.map((operand, index) => (index === at ? value : operand))
+        return compare(...(method === undefined ? replace(args) : [replace(args[0] as unknown[]), ...args.slice(1)])) === true
+      }
+      return node.op === '!=' ? entries.every(holdsFor) : entries.some(holdsFor)
+    }
   }
 
   #handlerOf(node: ASTNode, builtIn: Handler): Handler {
@@ -176,6 +203,11 @@ export function nodesIn(args: unknown): readonly ASTNode[] {
 /** Name of the function that a node calls. */
 export const calledBy = ({ op, args }: ASTNode): string | undefined =>
   (op === 'rcall' || op === 'call') && Array.isArray(args) ? String(args[0]) : undefined
+
+function isPropertyAccess({ op, args }: ASTNode): boolean {
+  const [container] = nodesIn(args)
+  return (op === '.' || op === '[]') && container?.op === 'id' && container.args === 'properties'
+}
 
 const libraryScalar = (value: unknown): unknown => (isExactNumber(value) ? operandOf(value) : value)
 

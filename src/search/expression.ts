@@ -11,6 +11,7 @@ import type { MessageProperties } from '#contract/client/message-client'
 import { payloadOf } from '#contract/record/payload'
 import { ARITHMETIC, areEqual, epochMsOf, truncated } from './cel-numbers.ts'
 import { CelProgram, calledBy, nodesIn } from './cel-program.ts'
+import { propertyMapOf } from './property-map.ts'
 import { WorkBudget } from './work-budget.ts'
 
 /** A message. Only the members that an expression needs are read. */
@@ -59,7 +60,7 @@ const VARIABLES: readonly (readonly [name: string, type: string, read: (message:
   ['id', 'string', ({ id }) => id],
   ['topic', 'string', ({ topic }) => topic],
   ['payload', 'dyn', (message) => message.json ?? payloadOf(message)],
-  ['properties', 'map', ({ properties }) => Object.fromEntries(properties.userProperties ?? [])],
+  ['properties', 'map', ({ properties }) => propertyMapOf(properties.userProperties ?? [])],
   ['timestamp', 'double', ({ timeMs }) => timeMs],
   ['qos', 'int', ({ qos }) => BigInt(qos)],
   ['retain', 'bool', ({ retain }) => retain],

@@ -29,6 +29,26 @@ it('an expression reads message fields and computes with them', async () => {
   for (const [text, value] of Object.entries(values)) assert.deepEqual(await result(text), value, text)
 })
 
+it('a comparison with a repeated property holds if it holds for any of its values', async () => {
+  const keyed = (...keys: string[]) =>
+    recordOf('t', { id: 'k1' }, { properties: { userProperties: [['unit', 'C'], ...keys.map((key) => ['key', key] as const)] } })
+  const values = {
+    'properties["key"] == "k1"': [true, false],
+    '"k2" == properties.key && properties.key == "last"': [true, false],
+    'properties.key == payload.id': [true, false],
+    'properties.key != "k1"': [false, true],
+    'properties.key in ["k0", "k2"]': [true, false],
+    'properties.key.startsWith("k") && properties.key.like("^k2$")': [true, false],
+    '"a k1".contains(properties.key)': [true, false],
+    'properties.key == "C" || properties.unit == "k1"': [false, false],
+    'properties.key + "!"': ['last!', 'last!'],
+  }
+  for (const [text, expected] of Object.entries(values)) {
+    const expression = await compileExpression(text)
+    assert.deepEqual([expression(keyed('k1', 'k2', 'last')), expression(keyed('last'))], expected, text)
+  }
+})
+
 it('a missing field yields no value', async () => {
   assert.equal(await result('payload.missing > 1'), undefined)
   assert.equal((await compileExpression('payload.temp > 1'))(recordOf('t', 'text')), undefined)
