@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Compression by Node's zlib.
 import { promisify } from 'node:util'
-import { constants, gunzip, gunzipSync, gzip, gzipSync } from 'node:zlib'
+import { constants, gunzip, gunzipSync, gzip, gzipSync, inflateSync } from 'node:zlib'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Compression } from '#base/port/compression'
@@ -14,7 +14,15 @@ export class NodeCompression implements Compression {
     try {
       return gunzipSync(bytes, { maxOutputLength: bytesMax })
     } catch (cause) {
-      throw gunzipError(cause, bytesMax)
+      throw decompressionError('gzip', cause, bytesMax)
+    }
+  }
+
+  inflate(bytes: Buffer, bytesMax: number): Buffer {
+    try {
+      return inflateSync(bytes, { maxOutputLength: bytesMax })
+    } catch (cause) {
+      throw decompressionError('zlib', cause, bytesMax)
     }
   }
 
@@ -28,7 +36,7 @@ export class NodeCompression implements Compression {
       const chunkSize = Math.max(CHUNK_BYTES, Math.min(bytes.readUInt32LE(bytes.length - 4), bytesMax) + 1)
       return await promisify(gunzip)(bytes, { maxOutputLength: bytesMax, chunkSize })
     } catch (cause) {
-      throw gunzipError(cause, bytesMax)
+      throw decompressionError('gzip', cause, bytesMax)
     }
   }
 
@@ -37,7 +45,7 @@ export class NodeCompression implements Compression {
   }
 }
 
-const gunzipError = (cause: unknown, bytesMax: number): PlatformError =>
+const decompressionError = (format: string, cause: unknown, bytesMax: number): PlatformError =>
   (cause as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE'
     ? new PlatformError(ERROR_CODES.tooLarge, `the decompressed content has more than ${bytesMax} bytes`, { cause })
-    : new PlatformError(ERROR_CODES.invalid, `gzip: ${messageOf(cause)}`, { cause })
+    : new PlatformError(ERROR_CODES.invalid, `${format}: ${messageOf(cause)}`, { cause })

@@ -4,6 +4,8 @@
 export interface Compression {
   /** The content of a gzip stream (RFC 1952). Throws invalid, and tooLarge as soon as the content exceeds `bytesMax`. */
   gunzip(bytes: Buffer, bytesMax: number): Buffer
+  /** Like `gunzip`, for a zlib stream (RFC 1950). */
+  inflate(bytes: Buffer, bytesMax: number): Buffer
   /** Favours speed over compression ratio. */
   gzip(bytes: Buffer): Buffer
   /** `gunzip` off the event loop. */

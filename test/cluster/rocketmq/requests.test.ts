@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { test } from 'node:test'
-import { gzipSync } from 'node:zlib'
+import { deflateSync, gzipSync } from 'node:zlib'
 import { SignJWT } from 'jose'
 import { type Message, StatusResponse, TelemetryCommand } from '#contract/proto/generated/rocketmq'
 import type { MessageInit } from '#contract/proto/message-codec'
@@ -44,6 +44,7 @@ const MESSAGES: readonly (readonly [keyof typeof CODE, MessageInit<Message>])[] 
   ['FORBIDDEN', messageOf('view', 'x')],
   ['MESSAGE_BODY_TOO_LARGE', messageOf('t', OVERSIZED)],
   ['MESSAGE_BODY_TOO_LARGE', messageOf('t', gzipSync(OVERSIZED), { bodyEncoding: ENCODING.gzip })],
+  ['MESSAGE_BODY_TOO_LARGE', messageOf('t', deflateSync(OVERSIZED), { bodyEncoding: ENCODING.gzip })],
   ['MESSAGE_CORRUPTED', messageOf('t', 'not gzip', { bodyEncoding: ENCODING.gzip })],
   ['MESSAGE_PROPERTIES_TOO_LARGE', withProperty('k', 'v'.repeat(70_000))],
   ['ILLEGAL_MESSAGE_PROPERTY_KEY', withProperty('rocketmq.tag', 'v')],
@@ -58,6 +59,7 @@ const MESSAGES: readonly (readonly [keyof typeof CODE, MessageInit<Message>])[] 
   ['BAD_REQUEST', messageOf('typed', 'x', { deliveryTimestamp: LATER })],
   ['BAD_REQUEST', messageOf('typed', 'x', { messageType: MESSAGE_TYPE.transaction })],
   ['OK', messageOf('volatile', 'x')],
+  ['OK', messageOf('typed', deflateSync('42'), { bodyEncoding: ENCODING.gzip })],
   ['OK', messageOf('typed', gzipSync('42'), { bodyEncoding: ENCODING.gzip })],
 ]
 

@@ -14,6 +14,7 @@ import { ENCODING, MESSAGE_TYPE } from '../wire.ts'
 const PROPERTIES_BYTES_MAX = 32 * 1024
 /** For ids, tags and message groups. */
 const LABEL_LENGTH_MAX = 255
+const GZIP_FIRST_BYTE = 0x1f
 
 const CODE_OF_PROPERTY: ReadonlyMap<string, keyof typeof CODE> = new Map([
   [PROPERTY.id, 'ILLEGAL_MESSAGE_ID'],
@@ -69,9 +70,10 @@ export function payloadOf(compression: Compression, { body, systemProperties }: 
   if (body.length > bytesMax) throw tooLarge()
   if (bodyEncoding !== ENCODING.gzip) return body
   try {
-    return compression.gunzip(body, bytesMax)
+    // The C++ client labels zlib's format as gzip.
+    return body[0] === GZIP_FIRST_BYTE ? compression.gunzip(body, bytesMax) : compression.inflate(body, bytesMax)
   } catch (error) {
-    throw isPlatformError(error, ERROR_CODES.tooLarge) ? tooLarge() : new StatusError('MESSAGE_CORRUPTED', 'the body is not valid gzip')
+    throw isPlatformError(error, ERROR_CODES.tooLarge) ? tooLarge() : new StatusError('MESSAGE_CORRUPTED', 'the body is not valid gzip or zlib')
   }
 }
 
