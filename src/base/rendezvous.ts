@@ -17,6 +17,10 @@ export function rendezvousOwner(nodes: readonly number[], key: string): number {
   return chosen
 }
 
+/** Weighted rendezvous hashing: the candidate with the highest score for a key's hash owns the key, with a chance proportional to its weight. */
+export const rendezvousScore = (keyHash: number, candidateHash: number, weight: number): number =>
+  -weight / Math.log((mix(keyHash ^ mix(candidateHash)) + 0.5) / 2 ** 32)
+
 /** The last step of MurmurHash3. A CRC is linear: without this, keys that differ in one digit would favour the same nodes. */
 function mix(value: number): number {
   const first = Math.imul(value ^ (value >>> 16), 0x85ebca6b)

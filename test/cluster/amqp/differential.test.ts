@@ -15,7 +15,7 @@ test('the same operations get the same answers from RabbitMQ and RobustMQ', asyn
   const program = findReferenceRabbitmq()
   if (program === undefined) return context.skip("it needs conda-forge's rabbitmq-server 4.2 on PATH")
   const [rabbitmq, node, { brokers }] = await Promise.all([
-    launchRabbitmq(context, program),
+    launchRabbitmq(context, program, [], ['rabbitmq_consistent_hash_exchange']),
     startAmqpNode(context),
     startAmqpCluster(context),
   ])

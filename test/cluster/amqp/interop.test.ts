@@ -20,7 +20,7 @@ const CONFIG = `
 amqp.virtual_hosts = ["other"]
 kafka.topic = [{ name = "commands", filter = "command/#" }]
 topic = [{ filter = "typed/#", schema = "reading" }, { filter = "own/#", model = "independent" }]
-security.acl = [{ permission = "deny", action = "all", topics = ["secret/#"] }]
+security.acl = [{ permission = "deny", action = "all", topics = ["secret/#", "$vault/#"] }]
 `
 const LAGGING = 'robustmq_amqp_forwarder_lagging_queues'
 
@@ -181,6 +181,35 @@ test('a mandatory message is returned unless a queue or a subscriber wants it; o
       ['wanted'],
     ),
   )
+})
+
+test("a key that starts with '$' is an ordinary key, even if MQTT reserves it, and reaches no topic", async () => {
+  const channel = await open()
+  const keys = ['$SYS.broker.uptime', '$robustmq-internal.a', '$share.g.secret.a', '$price']
+  for (const key of keys) await declareBound(channel, 'dollar', key)
+  const packets = await subscribe('$price')
+  for (const key of keys) await publish(channel, 'amq.topic', key, key)
+  await mqtt.publishAsync('$price', 'from MQTT', { qos: 1 })
+  assert.deepEqual(bodiesOf(await (await consume(channel, 'dollar')).atLeast(keys.length)), keys)
+  await until(() => packets.length > 0)
+  assert.equal(String(packets[0]?.payload), 'from MQTT')
+  assert.match(await refusalOf((other) => publish(other, 'amq.topic', '$vault.a', '')), /403.*write access to topic/)
+  assert.match(await refusalOf((other) => declareBound(other, 'spy', '$vault.#')), /403.*read access to topic/)
+})
+
+test('with amqp.copy_to_topics off, only queues get an AMQP publish, and they still get those of MQTT', async (context) => {
+  const own = await startAmqpNode(context, { settings: ['amqp.copy_to_topics=false'] })
+  const [channel, client] = [await open(own.url), await connectMqtt(context, own)]
+  const payloads: string[] = []
+  await client.on('message', (_topic, payload) => payloads.push(String(payload))).subscribeAsync('job/#', { qos: 1 })
+  await declareBound(channel, 'jobs', 'job.a')
+  const returned = once(channel, 'return')
+  await publish(channel, 'amq.topic', 'job.a', 'from AMQP', { persistent: true })
+  await publish(channel, 'amq.topic', 'job.b', 'unroutable', { mandatory: true })
+  await client.publishAsync('job/a', 'from MQTT', { qos: 1 })
+  assert.deepEqual(bodiesOf(await (await consume(channel, 'jobs')).atLeast(2)), ['from AMQP', 'from MQTT'])
+  assert.deepEqual(bodiesOf(await returned), ['unroutable'])
+  await eventually(() => assert.deepEqual(payloads, ['from MQTT']))
 })
 
 test('topic ACL rules and schemas apply, and internal topics are closed to MQTT clients', async () => {

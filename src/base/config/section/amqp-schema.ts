@@ -32,5 +32,10 @@ export const AMQP = section('Queues for RabbitMQ clients (AMQP 0-9-1). Off until
   }),
   channelsMax: integer({ default: 2047, min: 1, max: 65535, reload: true, text: 'Maximum channels per connection.' }),
   consumersMax: integer({ default: 10_000, min: 1, max: 1_000_000, reload: true, text: 'Maximum consumers per connection.' }),
+  copyToTopics: boolean({
+    default: true,
+    reload: true,
+    text: 'Also store messages that are published to amq.topic as topics, for MQTT, Kafka and connectors. If off, only queues get them.',
+  }),
   messageBytesMax: size({ default: '16MiB', min: '1KiB', max: '16MiB', text: 'Maximum size of a message body.' }),
 })

@@ -12,7 +12,7 @@ import { hasRole, type PageProps } from '../page.ts'
 import { ArgumentsField, argumentsIn } from './arguments.tsx'
 import { resourceKey, resourceLink, useVhosts, VhostField, VhostFilter, vhostColumns } from './vhost.tsx'
 
-const TYPES = ['direct', 'fanout', 'topic', 'headers', 'x-delayed-message'].map((type) => [type, type] as const)
+const TYPES = ['direct', 'fanout', 'topic', 'headers', 'x-consistent-hash', 'x-delayed-message'].map((type) => [type, type] as const)
 
 export const featuresOf = ({ durable, autoDelete, internal }: AmqpExchange): string =>
   [durable ? 'durable' : 'transient', autoDelete && 'auto-delete', internal && 'internal'].filter(Boolean).join(', ')

@@ -4,8 +4,9 @@ import { stringOf } from '../codec/field-table.ts'
 import { peekHeaders } from '../codec/properties.ts'
 import type { AmqpMessage } from '../message.ts'
 import { canonicalEntry } from '../topology/canonical-field.ts'
-import type { Binding, RoutingType } from '../topology/model.ts'
+import type { Binding, Exchange } from '../topology/model.ts'
 import { MultiMap } from '../topology/multi-map.ts'
+import { ConsistentHashIndex } from './consistent-hash.ts'
 import { routingKeysOf } from './extra-keys.ts'
 import { TopicMatcher } from './topic-matcher.ts'
 
@@ -115,4 +116,5 @@ function ruleOf({ arguments: table }: Binding): { readonly conditions: readonly 
 
 const INDEXES = { direct: DirectIndex, fanout: FanoutIndex, topic: TopicIndex, headers: HeadersIndex }
 
-export const createBindingIndex = (type: RoutingType): BindingIndex => new INDEXES[type]()
+export const createBindingIndex = (exchange: Exchange): BindingIndex =>
+  exchange.routingType === 'x-consistent-hash' ? new ConsistentHashIndex(exchange) : new INDEXES[exchange.routingType]()

@@ -142,7 +142,7 @@ export class Router {
 
   #index(object: TopologyObject): void {
     if (object.kind !== 'binding') return
-    const index = this.#indexes.get(object.source) ?? createBindingIndex(object.source.routingType)
+    const index = this.#indexes.get(object.source) ?? createBindingIndex(object.source)
     this.#indexes.set(object.source, index)
     index.add(object)
   }

@@ -24,8 +24,24 @@ const CONNECTED_KEY: ResourceKind<'publish' | 'subscribe'> = {
   decide: (access, action, key) => !access.deniesSpecifically(action, swapSeparators(key), IMPLIED_QOS),
 }
 
-export const mayPublishKey = ({ access }: ClientScope, key: string, qos = IMPLIED_QOS): boolean =>
-  access.mayPublish(swapSeparators(key), qos, false)
+/**
+ * A key that starts with '$' reaches no topic, and AMQP gives that character no meaning. So the names that MQTT reserves are open, and
+ * a rule on '#' covers such a key as it covers any other.
+ */
+const asOrdinary = (name: string): string => `%24${name.slice(1)}`
+
+export function mayPublishKey({ access }: ClientScope, key: string, qos = IMPLIED_QOS): boolean {
+  const topic = swapSeparators(key)
+  if (access.mayPublish(topic, qos, false)) return true
+  return key.startsWith('$') && !access.deniesSpecifically('publish', topic, qos) && access.mayPublish(asOrdinary(topic), qos, false)
+}
+
+function mayBindKey({ access }: ClientScope, key: string): boolean {
+  const filter = coveringFilter(key)
+  if (access.maySubscribe(filter, IMPLIED_QOS)) return true
+  if (!key.startsWith('$') || access.deniesSpecifically('subscribe', filter, IMPLIED_QOS)) return false
+  return access.maySubscribe(asOrdinary(filter), IMPLIED_QOS)
+}
 
 /** The first routing key of the message to whose topic the client may not publish. */
 export function deniedKeyOf(scope: ClientScope, message: AmqpMessage): string | undefined {
@@ -35,7 +51,7 @@ export function deniedKeyOf(scope: ClientScope, message: AmqpMessage): string | 
 
 /** Adding or removing a binding needs the same permission as a subscription. Throws ACCESS_REFUSED. */
 export function authorizeTopicBinding(client: TopicClient, { vhost, source, routingKey }: BindingDeclaration): void {
-  if (source === TOPIC_EXCHANGE && vhost === TOPIC_VHOST && !client.scope.access.maySubscribe(coveringFilter(routingKey), IMPLIED_QOS))
+  if (source === TOPIC_EXCHANGE && vhost === TOPIC_VHOST && !mayBindKey(client.scope, routingKey))
     throw client.topicRefusal('read', source, routingKey)
 }
 

@@ -47,8 +47,9 @@ export class TopicSpace {
   targetsOf(client: TopicClient | undefined, vhost: string, message: AmqpMessage, isMandatory: boolean): readonly Target[] {
     const scope = client?.scope ?? this.#context.shared.scopes.http
     if (message.exchange === TOPIC_EXCHANGE && vhost === TOPIC_VHOST) {
-      const { diversion, copy } = this.#admit(scope, client, message)
-      if (diversion !== undefined) return [diversion]
+      const admission = this.#admit(scope, client, message)
+      if (admission.diversion !== undefined) return [admission.diversion]
+      const copy = this.#context.config().amqp.copyToTopics ? admission.copy : undefined
       const routed = this.#router.route(vhost, message)
       const isReturned =
         isMandatory && routed.length === 0 && copy !== undefined && !this.#context.engine.hasSubscribers(swapSeparators(message.routingKey))

@@ -4,9 +4,17 @@ import type { QueueId } from '#contract/client/queue-client'
 import type { BrokerIdentity } from '#contract/record/session'
 import type { FieldTable } from '../codec/field-table.ts'
 
-export const ROUTING_TYPES = ['direct', 'fanout', 'topic', 'headers'] as const
+export const CONSISTENT_HASH_TYPE = 'x-consistent-hash'
+export const ROUTING_TYPES = ['direct', 'fanout', 'topic', 'headers', CONSISTENT_HASH_TYPE] as const
 export type RoutingType = (typeof ROUTING_TYPES)[number]
 export const DELAYED_EXCHANGE_TYPE = 'x-delayed-message'
+
+/** The values of a consistent-hash exchange's argument hash-property, and the message properties that they name. */
+export const HASH_PROPERTIES: ReadonlyMap<string, 'correlationId' | 'messageId' | 'timestamp'> = new Map([
+  ['correlation_id', 'correlationId'],
+  ['message_id', 'messageId'],
+  ['timestamp', 'timestamp'],
+] as const)
 
 export const QUEUE_TYPES = ['classic', 'quorum', 'stream'] as const
 export type QueueType = (typeof QUEUE_TYPES)[number]

@@ -9,9 +9,11 @@ import { SHORT_STRING_BYTES_MAX } from '../codec/short-string.ts'
 import { effectiveArguments, queueTypeOf, routingTypeOf } from './arguments.ts'
 import {
   type BindingDeclaration,
+  CONSISTENT_HASH_TYPE,
   DELAYED_EXCHANGE_TYPE,
   type Declaration,
   type ExchangeDeclaration,
+  HASH_PROPERTIES,
   QUEUE_TYPES,
   type QueueDeclaration,
   type QueueType,
@@ -140,6 +142,19 @@ export function validateExchange(declaration: ExchangeDeclaration): void {
   checkNotDefaultExchange(declaration.name)
   checkNotReserved('exchange', declaration.name)
   checkDeclaration('exchange', declaration, 'alternate-exchange')
+  if (routingTypeOf(declaration) === CONSISTENT_HASH_TYPE) checkHashArguments(declaration.arguments)
+}
+
+function checkHashArguments(table: FieldTable): void {
+  const [header, property] = [table.get('hash-header'), table.get('hash-property')]
+  if (header !== undefined && property !== undefined) throw failed('hash-header and hash-property are mutually exclusive')
+  if (header !== undefined && header.type !== 'string') throw failed(`invalid type '${TYPE_NAMES[header.type]}' for arg 'hash-header'`)
+  if (property !== undefined && !HASH_PROPERTIES.has(stringOf(property) ?? '')) throw failed(`Unsupported property: ${printed(property)}`)
+}
+
+function checkWeight(bindingKey: string): void {
+  if (!/^[+-]?\d+$/.test(bindingKey)) throw failed(`The binding key must be an integer: <<${bindingKey && `"${bindingKey}"`}>>`)
+  if (Number(bindingKey) < 1) throw failed('The binding key must be greater than 0')
 }
 
 /** Checks the declaration of a queue that does not exist yet. */
@@ -170,7 +185,9 @@ export function validateBinding(declaration: BindingDeclaration, source?: Exchan
   if (declaration.destinationKind === 'exchange') checkNotDefaultExchange(declaration.destination)
   checkName('binding key', declaration.routingKey)
   checkSize(declaration.arguments, 'a binding')
-  const match = source !== undefined && routingTypeOf(source) === 'headers' ? declaration.arguments.get('x-match') : undefined
+  const type = source && routingTypeOf(source)
+  if (type === CONSISTENT_HASH_TYPE) checkWeight(declaration.routingKey)
+  const match = type === 'headers' ? declaration.arguments.get('x-match') : undefined
   if (match === undefined) return
   if (match.type !== 'string')
     throw failed(`Invalid x-match field type ${TYPE_NAMES[match.type]} (value ${printed(match)}); expected longstr`)

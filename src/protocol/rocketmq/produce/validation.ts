@@ -73,7 +73,9 @@ export function payloadOf(compression: Compression, { body, systemProperties }: 
     // The C++ client labels zlib's format as gzip.
     return body[0] === GZIP_FIRST_BYTE ? compression.gunzip(body, bytesMax) : compression.inflate(body, bytesMax)
   } catch (error) {
-    throw isPlatformError(error, ERROR_CODES.tooLarge) ? tooLarge() : new StatusError('MESSAGE_CORRUPTED', 'the body is not valid gzip or zlib')
+    throw isPlatformError(error, ERROR_CODES.tooLarge)
+      ? tooLarge()
+      : new StatusError('MESSAGE_CORRUPTED', 'the body is not valid gzip or zlib')
   }
 }
 

@@ -87,6 +87,27 @@ export const SCRIPTS: Readonly<Record<string, readonly Step[]>> = {
       (fields): Command => ['ExchangeDeclare', { exchange, ...fields }],
     ),
   ),
+  'a consistent-hash exchange': each(
+    declare(),
+    ...[{ 'hash-header': 'h', 'hash-property': 'message_id' }, { 'hash-property': 'app_id' }, {}].map(
+      (args): Command => ['ExchangeDeclare', { exchange, type: 'x-consistent-hash', arguments: args }],
+    ),
+    publish('no binding', {}, { exchange, mandatory: true }),
+    ...['', 'a', '1.5', '0', '-1', '+2', '3'].map((routingKey): Command => ['QueueBind', { queue, exchange, routingKey }]),
+    publish('once', {}, { exchange, mandatory: true }),
+    get,
+    get,
+  ),
+  "keys that start with '$'": ['$SYS.a', '$robustmq-internal.a', '$share.g.a', '$'].flatMap((routingKey) =>
+    each(
+      declare(),
+      publish('unbound', {}, { exchange: 'amq.topic', routingKey, mandatory: true }),
+      ['QueueBind', { queue, exchange: 'amq.topic', routingKey }],
+      publish('bound', {}, { exchange: 'amq.topic', routingKey, mandatory: true }),
+      get,
+      remove,
+    ),
+  ),
   'the default exchange': useExchange(''),
   'a predeclared exchange': useExchange('amq.direct'),
   'a reserved exchange name': useExchange('amq.mine'),

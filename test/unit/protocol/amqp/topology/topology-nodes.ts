@@ -85,7 +85,7 @@ export async function topologyNodes(real?: Pick<Ports, 'clock' | 'logger'> & { r
   const start = async (node: number, bootEpoch = 1) => {
     const context = {
       ports,
-      meta: { tables: new KvTables(kv, clock, SILENT) },
+      meta: { tables: new KvTables(kv, clock, SILENT), supportsFormat9: true },
       engine: { queues: real?.queues ?? queues },
       nodes: { self: node, share: () => undefined },
       shared: { network: { identity: () => ({ node, bootEpoch }), heapBudget: { take: () => true } } },
