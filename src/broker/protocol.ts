@@ -6,6 +6,7 @@ import type { ListenerSettings } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
 import type { Channel, ChannelHandler } from '#base/port/network'
+import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { PackedFormat } from '#contract/client/partition-client'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
@@ -55,6 +56,8 @@ export interface Protocol {
   readonly inspector?: ClientInspector
   /** Decodes the batches that the protocol stores in its own wire format. */
   readonly recordFormat?: PackedFormat
+  /** Lets source connectors consume another AMQP server and store into the local queues. */
+  readonly amqpGateway?: AmqpGateway
   /** Pauses the protocol's transactions, which span logs, for a backup. */
   readonly transactionBarrier?: TransactionBarrier
   /** Called with the topic settings at startup and after every change. */

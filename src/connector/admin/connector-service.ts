@@ -106,6 +106,7 @@ export class ConnectorService {
     const nested = nest(given)
     const table = keepSecrets(nested, before?.table ?? {}, secretsOf(String(nested['type'])))
     const definition = await readDefinition(name, table, secrets, new LoopShare(this.#clock))
+    this.#connectors.requireSupported(definition)
     // Tools that apply an existing definition again keep working.
     if (JSON.stringify(table) !== JSON.stringify(before?.table)) refuseDefects(definition)
     if (before === undefined) await this.#connectors.begin(definition)
@@ -160,7 +161,7 @@ export class ConnectorService {
     const definition = await readDefinition('preview', table, secrets, new LoopShare(this.#clock))
     refuseDefects(definition)
     const { filters, accepts, compute } = definition
-    if (!filters.some((filter) => matches(filter, topic))) return { isCarried: false }
+    if (filters.length > 0 && !filters.some((filter) => matches(filter, topic))) return { isCarried: false }
     const sample = sampleOf(topic, payload, this.#clock.realtime())
     if (!accepts(sample)) return { isCarried: false }
     const record = { ...sample, fields: compute?.(sample) ?? {} }

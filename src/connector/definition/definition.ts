@@ -45,6 +45,8 @@ const SOURCE_SCHEMA = z.strictObject({
   filter: COMMON_SCHEMA.shape.filter.default('#').describe('Remote topics: a topic filter, or a list of them. By default all.'),
 })
 
+const UNFILTERED_SCHEMA = COMMON_SCHEMA.omit({ filter: true })
+
 const SINK_SCHEMA = z.strictObject({
   ...COMMON_SCHEMA.shape,
   key: TEMPLATE.optional().describe('Messages with the same key are forwarded in order. Defaults to the topic.'),
@@ -93,9 +95,10 @@ export const TYPES = [...SINK_TYPES, ...SOURCE_TYPES].map(({ type }) => type).jo
 export function schemaOf({ type }: ConnectorTable): z.ZodObject | undefined {
   if (typeof type !== 'string') return undefined
   const [sink, source] = [sinkTypeOf(type), sourceTypeOf(type)]
-  if (source !== undefined) return z.strictObject({ ...SOURCE_SCHEMA.shape, ...source.schema.shape })
-  const crossKeyChecks = (sink?.schema.def.checks ?? []) as z.core.$ZodCheck<unknown>[]
-  return sink && z.strictObject({ ...SINK_SCHEMA.shape, ...sink.schema.shape }).check(...crossKeyChecks)
+  const own = (source ?? sink)?.schema
+  const common = source === undefined ? SINK_SCHEMA : source.hasNoFilter === true ? UNFILTERED_SCHEMA : SOURCE_SCHEMA
+  const crossKeyChecks = (own?.def.checks ?? []) as z.core.$ZodCheck<unknown>[]
+  return own && z.strictObject({ ...common.shape, ...own.shape }).check(...crossKeyChecks)
 }
 
 /** Rejects with configInvalid, listing every error. With `share`, compilation yields to the event loop between expressions. */
@@ -109,7 +112,7 @@ export async function readDefinition(name: string, table: ConnectorTable, places
     throw new PlatformError(ERROR_CODES.configInvalid, redact(settingErrorsIn(error, schema, resolved).map(formatSettingError).join('; ')))
   const own = (source ?? sink)?.schema.shape ?? {}
   const settings = Object.fromEntries(Object.entries(data).filter(([key]) => Object.hasOwn(own, key)))
-  const { filter, where, set = {} } = data as z.output<typeof COMMON_SCHEMA>
+  const { filter = [], where, set = {} } = data as Partial<z.output<typeof COMMON_SCHEMA>>
   const compiled = await compileExpressions(where, set, share).catch((cause: unknown) => {
     throw isPlatformError(cause) ? new PlatformError(cause.code, redact(cause.message)) : cause
   })

@@ -10,6 +10,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
+import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
@@ -62,6 +63,9 @@ export interface ConnectorHost {
   storeAuthors(filters: readonly string[]): void
   readonly scopes: RunServices['scopes']
   readonly decompress: SourceServices['decompress']
+  /** Undefined on a node that runs without AMQP. */
+  readonly amqp?: AmqpGateway | undefined
+  readonly supportsFormat9?: () => boolean
 }
 
 const RECONCILE_MS = 1_000
@@ -188,6 +192,12 @@ export class Connectors implements Component {
     }
   }
 
+  /** Throws notReady if a member of the cluster would misread the definition. */
+  requireSupported({ source }: Definition): void {
+    if (source?.needsFormat9 === true && this.#host.supportsFormat9?.() !== true)
+      throw new PlatformError(ERROR_CODES.notReady, `the type ${source.type} can be used once all members of the cluster are upgraded`)
+  }
+
   /** Saves a new connector's start offsets before its definition is visible, so that it misses nothing published afterwards. */
   async begin(definition: Definition): Promise<void> {
     const { name, filters, source } = definition
@@ -284,6 +294,7 @@ export class Connectors implements Component {
         frame,
         scopes,
         decompress: this.#host.decompress,
+        amqp: this.#host.amqp,
         messageBytesMax: this.#messageBytesMax,
         bufferBytes: () => Math.min(BUFFER_BYTES_MAX, BUFFERS_BYTES / Math.max(1, this.#runningCount)),
       },

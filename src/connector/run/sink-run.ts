@@ -6,6 +6,7 @@ import type { Semaphore } from '#base/async/semaphore'
 import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
+import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
 import type { ShardSequences, ShardStore, SubmitMessage } from '#messaging'
 import type { SinkDefinition } from '../definition/definition.ts'
@@ -60,6 +61,7 @@ export interface RunServices {
   readonly fileAppends: Semaphore
   readonly scopes: Readonly<Record<'http' | 'connector', SourceScope>>
   readonly decompress: SourceServices['decompress']
+  readonly amqp?: AmqpGateway | undefined
   /** A larger message can't be stored. */
   readonly messageBytesMax: number
 }

@@ -2,12 +2,13 @@
 // A source connector running on this node: keeps the source connected and publishes the messages it receives.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { Ingest } from '#contract/http/ingest'
 import type { PublishOwner } from '#messaging'
 import type { SourceDefinition } from '../definition/definition.ts'
 import type { ReceivedMessage } from '../source/received-message.ts'
-import type { Ingress, Receiver, Source, SourceEnd } from '../source/source.ts'
+import type { DrainServices, Ingress, Receiver, Source, SourceEnd } from '../source/source.ts'
 import { ConnectorStatus } from './connector-status.ts'
 import { DeadLetters } from './dead-letters.ts'
 import { BLOCKED_MS, classifyThrown, RetryWaits } from './retry-waits.ts'
@@ -35,9 +36,12 @@ export class SourceRun implements Run {
   readonly #deadLetters: DeadLetters
   readonly #waits: RetryWaits
   #working: Promise<void> | undefined
+  /** The current attempt has had a healthy connection. */
+  #hasWorked = false
   #written = 0
   #lost = 0
   #waiting = 0
+  #backlog: number | undefined
 
   constructor(definition: SourceDefinition, identity: SourceIdentity, services: RunServices) {
     const { ports, logger, store, storage, frame, counters, messageBytesMax } = services
@@ -57,6 +61,7 @@ export class SourceRun implements Run {
       hashing: ports.hashing,
       socket: (address, handler) => sources.socket(address, handler),
       decompress: services.decompress,
+      drain: services.amqp && this.#drainServicesOf(services.amqp),
       messageBytesMax,
     })
   }
@@ -86,7 +91,7 @@ export class SourceRun implements Run {
   stats(): RunStats {
     const { trouble, lastError } = this.#status
     const { count: deadLetters } = this.#deadLetters
-    const [written, lost, buffered] = [this.#written, this.#lost, this.#waiting]
+    const [written, lost, buffered] = [this.#written, this.#lost, this.#backlog ?? this.#waiting]
     return { trouble, lastError, written, deadLetters, lost, buffered, unread: 0, oldestMs: undefined, isAtRisk: false }
   }
 
@@ -98,14 +103,12 @@ export class SourceRun implements Run {
     for (let attempt = 0; !this.#waits.isStopped; attempt++) {
       if (!(await this.#waits.until(this.#services.mayWrite))) return
       if (this.ingest === undefined && !(await this.#waitOutAlarm())) return
-      let hasWorked = false
-      const { kind, reason } = await this.#receive(() => {
-        hasWorked = true
-      })
+      this.#hasWorked = false
+      const end = await this.#receive()
       if (this.#waits.isStopped) return
-      if (hasWorked) attempt = 0
-      this.#status.failed(kind === 'blocked' ? 'blocked' : 'retrying', reason)
-      if (kind === 'blocked') await this.#waits.sleep(BLOCKED_MS)
+      if (this.#hasWorked) attempt = 0
+      this.#fail(end)
+      if (end.kind === 'blocked') await this.#waits.sleep(BLOCKED_MS)
       else await this.#waits.backOff(attempt)
     }
   }
@@ -118,15 +121,24 @@ export class SourceRun implements Run {
     return await this.#waits.until(() => this.#scope.refusal() === undefined && this.#services.mayWrite())
   }
 
-  async #receive(worked: () => void): Promise<SourceEnd> {
+  #succeed(): void {
+    this.#hasWorked = true
+    this.#status.succeeded()
+  }
+
+  #fail({ kind, reason }: SourceEnd): void {
+    this.#status.failed(kind === 'blocked' ? 'blocked' : 'retrying', reason)
+  }
+
+  async #receive(): Promise<SourceEnd> {
     try {
-      return await this.#source.receive((receiver) => this.#ingressOf(receiver, worked))
+      return await this.#source.receive((receiver) => this.#ingressOf(receiver))
     } catch (error) {
       return classifyThrown(error)
     }
   }
 
-  #ingressOf(receiver: Receiver, worked: () => void): Ingress {
+  #ingressOf(receiver: Receiver): Ingress {
     const { publisher, epoch } = this.#identity
     const { store } = this.#services
     const logs = new Map<number, LogId>()
@@ -151,10 +163,24 @@ export class SourceRun implements Run {
         await store.release(publisher, sequence, log, epoch)
       },
       forget: () => store.forget([publisher]),
-      reportHealthy: () => {
-        worked()
-        this.#status.succeeded()
+      reportHealthy: () => this.#succeed(),
+    }
+  }
+
+  #drainServicesOf(amqp: AmqpGateway): DrainServices {
+    return {
+      amqp,
+      reportHealthy: () => this.#succeed(),
+      reportTrouble: (trouble) => this.#fail(trouble),
+      reportBacklog: (messages) => {
+        this.#backlog = messages
       },
+      reportStored: (messages) => {
+        this.#written += messages
+        this.#services.counters.written.add(messages)
+      },
+      refusal: () => this.#scope.refusal() ?? (this.#services.mayWrite() ? undefined : 'this node cannot reach the metadata'),
+      deadLetter: (message, reason) => this.#deadLetter(message, reason),
     }
   }
 
@@ -194,12 +220,16 @@ export class SourceRun implements Run {
 
   /** Resolves with false when the message must be redelivered. */
   async #refuse(message: ReceivedMessage, { code, message: reason }: PlatformError): Promise<boolean> {
-    const { source, settings } = this.#definition
-    if (code !== ERROR_CODES.tooLarge) return await this.#deadLetters.add(message, reason, source.destinationOf?.(settings, message))
+    if (code !== ERROR_CODES.tooLarge) return await this.#deadLetter(message, reason)
     this.#status.refused(reason)
     this.#lost++
     this.#services.counters.lost.add(1)
     return true
+  }
+
+  #deadLetter(message: ReceivedMessage, reason: string): Promise<boolean> {
+    const { source, settings } = this.#definition
+    return this.#deadLetters.add(message, reason, source.destinationOf?.(settings, message))
   }
 
   /** Whether to acknowledge the message: it is stored, or permanently rejected. */

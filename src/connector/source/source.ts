@@ -9,6 +9,7 @@ import type { PlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Hashing } from '#base/port/hashing'
 import type { SourceClients } from '#base/port/source-client'
+import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { NewMessage } from '#contract/client/message-client'
 import type { Ingest } from '#contract/http/ingest'
 import type { SinkRecord } from '../sink/sink.ts'
@@ -58,6 +59,21 @@ export interface Source {
   readonly ingest?: Ingest
 }
 
+/** What a source needs to drain a remote queue, whose messages it keeps until they are stored. */
+export interface DrainServices extends Pick<Ingress, 'reportHealthy'> {
+  readonly amqp: AmqpGateway
+  /** Reports a problem that the source waits out without ending `receive`. */
+  reportTrouble(trouble: SourceEnd): void
+  /** Reports how many messages the remote system still has. */
+  reportBacklog(messages: number): void
+  /** Counts messages that the source has stored without an `Ingress`. */
+  reportStored(messages: number): void
+  /** Why nothing may be stored now, such as a disk alarm. */
+  refusal(): string | undefined
+  /** Stores a message that `Receiver.refused` was told of as a dead letter. Resolves with false if that must be repeated. */
+  deadLetter(message: ReceivedMessage, reason: string): Promise<boolean>
+}
+
 /** The node services available to a source. */
 export interface SourceServices {
   /** Name of the connector. */
@@ -71,6 +87,8 @@ export interface SourceServices {
   readonly socket: SourceClients['socket']
   /** The records of a Kafka batch, by the number of its codec. Throws invalid and tooLarge. */
   readonly decompress: (codec: number, bytes: Buffer) => Buffer | Promise<Buffer>
+  /** Absent on a node that runs without AMQP. */
+  readonly drain?: DrainServices | undefined
   /** A larger message can't be stored. */
   readonly messageBytesMax: number
 }
@@ -87,6 +105,10 @@ export interface SourceType<Settings = unknown> {
   defects?(settings: Settings): string[]
   /** The source runs on every node, since any node may receive a request. */
   readonly isEverywhere?: boolean
+  /** The remote system has no topics to select from, so there is no `filter` setting. */
+  readonly hasNoFilter?: boolean
+  /** A node of an earlier release would take the definition for a sink's. */
+  readonly needsFormat9?: boolean
   /** Connects to nothing: `receive` does. */
   open(settings: Settings, filters: readonly string[], services: SourceServices): Source
   /** Builds the local message, or throws a PlatformError. `cluster` is '' for a preview. */
