@@ -6,6 +6,10 @@ import type { BrokerServices } from '#broker'
 /** The value of `protocol` in metrics and the admin API, and the owner of AMQP's queues. */
 export const PROTOCOL_NAME = 'amqp'
 
+/** What the server calls itself by default, because client libraries choose their behaviour by this name and version (D-1911). */
+export const RABBITMQ_PRODUCT = 'RabbitMQ'
+export const RABBITMQ_VERSION = '4.2.0'
+
 /** The broker's services, with the logger scoped to AMQP. */
 export type AmqpContext = BrokerServices
 

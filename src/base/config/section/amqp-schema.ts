@@ -37,5 +37,13 @@ export const AMQP = section('Queues for RabbitMQ clients (AMQP 0-9-1). Off until
     reload: true,
     text: 'Also store messages that are published to amq.topic as topics, for MQTT, Kafka and connectors. If off, only queues get them.',
   }),
+  consumerTimeout: duration({
+    default: 'never',
+    min: '1s',
+    max: '365d',
+    never: true,
+    reload: true,
+    text: 'Time for acknowledging a delivery, after which its channel is closed. x-consumer-timeout and policies override it.',
+  }),
   messageBytesMax: size({ default: '16MiB', min: '1KiB', max: '16MiB', text: 'Maximum size of a message body.' }),
 })

@@ -52,7 +52,7 @@ export class AckTimeout {
     const byQueue = new Map<Queue, number>()
     for (const delivery of this.#unacked.deliveries) {
       const { queue, consumer } = delivery
-      if (!byQueue.has(queue)) byQueue.set(queue, consumerTimeoutOf(effectiveArguments(queue)) ?? Number.POSITIVE_INFINITY)
+      if (!byQueue.has(queue)) byQueue.set(queue, consumerTimeoutOf(effectiveArguments(queue)) ?? this.#deps.config().amqp.consumerTimeout)
       const timeoutMs = consumer?.timeoutMs ?? (byQueue.get(queue) as number)
       delivery.seenMs ??= nowMs
       if (nowMs - delivery.seenMs < timeoutMs) continue
