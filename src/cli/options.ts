@@ -158,7 +158,8 @@ function convert(type: ValueType, text: string, previous: unknown): { readonly v
   const assign = (key: string, item: unknown) => ({ value: { ...(previous as object | undefined), [key]: item } })
   if (typeof type !== 'string') {
     if (!('from' in type)) return type.includes(text) ? { value: text } : { expected: `one of ${type.join(', ')}` }
-    return number >= type.from && number <= type.to ? { value: number } : { expected: `a number from ${type.from} to ${type.to}` }
+    const signed = /^-[1-9]\d{0,14}$/.test(text) ? Number(text) : number
+    return signed >= type.from && signed <= type.to ? { value: signed } : { expected: `a number from ${type.from} to ${type.to}` }
   }
   switch (type) {
     case 'text':

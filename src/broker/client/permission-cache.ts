@@ -7,6 +7,8 @@ import type { Security } from '../security/security.ts'
 export interface ResourceKind<Action extends string> {
   /** `qualifier` completes the name, as a virtual host does. The result may depend only on the arguments and the security settings. */
   decide(access: Access, action: Action, name: string, qualifier: string | undefined): boolean
+  /** A wrong denial refuses no request, so even one that a failed callback caused may be cached. */
+  readonly isPrecaution?: boolean
 }
 
 interface Decision {
@@ -42,7 +44,7 @@ export class PermissionCache {
     for (let known = first; known !== undefined; known = known.next)
       if (known.kind === kind && known.action === action && known.qualifier === qualifier) return known.isAllowed
     const isAllowed = kind.decide(this.#access, action, name, qualifier)
-    if (name.length <= NAME_LENGTH_MAX && (isAllowed || this.#security.areDenialsCacheable)) {
+    if (name.length <= NAME_LENGTH_MAX && (isAllowed || kind.isPrecaution === true || this.#security.areDenialsCacheable)) {
       this.#byName.set(name, { kind, action, qualifier, isAllowed, next: first })
       this.#count++
     }

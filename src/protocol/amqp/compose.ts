@@ -7,6 +7,7 @@ import type { BrokerServices, Endpoint, Frontend, Protocol } from '#broker'
 import { composeAdmin } from './admin/compose-admin.ts'
 import type { ChannelDeps } from './channel/host.ts'
 import { TRANSACTION_BYTES_MAX } from './channel/publisher.ts'
+import { AmqpError } from './codec/amqp-error.ts'
 import { FRAME_BYTES_MAX } from './codec/frame.ts'
 import { AmqpConnection, amqpConnections } from './connection/connection.ts'
 import { type ConnectionDeps, createConnectionMetrics } from './connection/deps.ts'
@@ -24,6 +25,7 @@ export function amqpProtocol(services: BrokerServices): Protocol {
   const { ports } = services
   const context: AmqpContext = { ...services, ports: { ...ports, logger: ports.logger.scope(PROTOCOL_NAME) } }
   const topology = new Topology(context)
+  topology.vhosts.onDelete((vhost) => context.permissions.deleteVhost(vhost))
   const router = new Router(context, topology)
   const streams = new Streams(context, topology, router)
   const replies = new DirectReplies(context, router)
@@ -58,6 +60,10 @@ function createFrontend(parts: Omit<ChannelDeps, 'metrics'>): Frontend | undefin
     inputBytes: () => inputPool.bytes,
   })
   const deps: ConnectionDeps = { ...parts, metrics, inputPool, outputBuffers: new BufferPool() }
+  parts.topology.vhosts.onClose((vhost) => {
+    const error = new AmqpError('CONNECTION_FORCED', `broker forced connection closure with reason 'vhost '${vhost}' is deleted'`)
+    for (const connection of amqpConnections(shared.network.connections)) if (connection.vhost === vhost) connection.fail(error, 0)
+  })
   let lastId = 0
   const accept: Endpoint['accept'] = (socket) => new AmqpConnection(deps, socket, ++lastId)
   return { endpoints: listeners.map((settings) => ({ ...settings, alpn: [], accept })), inWorkers: false, packetBytesMax: FRAME_BYTES_MAX }

@@ -1,10 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands for AMQP queues, exchanges, bindings, consumers and definitions files.
+// Commands for AMQP queues, exchanges, bindings, consumers, policies, virtual hosts and definitions files.
 import { type Command, columns, command, operand, option, UPLOAD } from '../command.ts'
 import { ENCODING, MESSAGE, PAYLOAD } from './client-commands.ts'
 
 const QUEUE = operand('QUEUE', 'path.name', 'Name of the queue')
 const EXCHANGE = operand('EXCHANGE', 'path.name', 'Name of the exchange')
+const POLICY = operand('POLICY', 'path.name', 'Name of the policy')
+const VHOST_NAME = operand('VHOST', 'path.name', 'Name of the virtual host')
+const OPERATOR = option('operator', 'query.operator', 'An operator policy, which applies in addition and caps the limits')
+const APPLY_TO = ['all', 'exchanges', 'queues', 'classic_queues', 'quorum_queues', 'streams']
+const PRIORITIES = { from: -(2 ** 31), to: 2 ** 31 - 1 }
 const VHOST = option('vhost NAME', 'query.vhost', 'Virtual host (default /)')
 const VHOST_FILTER = option('vhost NAME', 'query.vhost', 'Only this virtual host')
 const CONTAINS = option('contains TEXT', 'query.contains', 'Only names that contain TEXT')
@@ -147,8 +152,62 @@ export const AMQP_COMMANDS: readonly Command[] = [
       'UNACKED unacked number',
     ),
   }),
-  command('vhosts list', 'GET /amqp/vhosts', 'List AMQP virtual hosts', { columns: columns('VHOST name', 'QUEUES queues number') }),
-  command('definitions export', 'GET /amqp/definitions', "Print exchanges, queues and bindings in RabbitMQ's definitions format", {
+  command('policies list', 'GET /amqp/policies', 'List AMQP policies and operator policies', {
+    shows: 'pages',
+    options: [VHOST_FILTER],
+    columns: columns(
+      'VHOST vhost',
+      'POLICY name',
+      'OPERATOR operator flag',
+      'PATTERN pattern',
+      'APPLY_TO applyTo',
+      'PRIORITY priority number',
+      'DEFINITION definition',
+    ),
+  }),
+  command('policies show', 'GET /amqp/policies/{name}', 'Show a policy', { operands: [POLICY], options: [VHOST, OPERATOR] }),
+  command('policies set', 'PUT /amqp/policies/{name}', "Create or replace a policy: policies set cap '^app\\.' max-length=1000", {
+    operands: [
+      POLICY,
+      operand('PATTERN', 'body.pattern', 'A regular expression for the names of queues and exchanges'),
+      operand('KEY=VALUE...', 'body.definition', 'The definition, such as message-ttl=60000', 'table'),
+    ],
+    options: [
+      VHOST,
+      option('apply-to KIND', 'body.applyTo', `One of ${APPLY_TO.join(', ')} (default all)`, APPLY_TO),
+      option('priority NUMBER', 'body.priority', 'The matching policy with the highest priority applies (default 0)', PRIORITIES),
+      OPERATOR,
+    ],
+  }),
+  command('policies delete', 'DELETE /amqp/policies/{name}', 'Delete a policy', {
+    operands: [POLICY],
+    options: [VHOST, OPERATOR],
+    done: 'the policy {name} is deleted',
+  }),
+  command('vhosts list', 'GET /amqp/vhosts', 'List AMQP virtual hosts', {
+    columns: columns(
+      'VHOST name',
+      'QUEUES queues number',
+      'STATE state',
+      'QUEUE_TYPE defaultQueueType',
+      'TAGS tags',
+      'DESCRIPTION description',
+    ),
+  }),
+  command('vhosts show', 'GET /amqp/vhosts/{name}', 'Show a virtual host', { operands: [VHOST_NAME] }),
+  command('vhosts set', 'PUT /amqp/vhosts/{name}', 'Create a virtual host, or change the given properties', {
+    operands: [VHOST_NAME],
+    options: [
+      option('description TEXT', 'body.description', 'A description'),
+      option('tag TAG', 'body.tags', 'A tag; may be repeated', 'list'),
+      option('default-queue-type TYPE', 'body.defaultQueueType', 'classic, quorum or stream', ['classic', 'quorum', 'stream']),
+    ],
+  }),
+  command('vhosts delete', 'DELETE /amqp/vhosts/{name}', 'Delete a virtual host with all its messages, and close its connections', {
+    operands: [VHOST_NAME],
+    done: 'the virtual host {name} is deleted',
+  }),
+  command('definitions export', 'GET /amqp/definitions', "Print the topology and policies in RabbitMQ's definitions format", {
     shows: 'json',
     options: [VHOST_FILTER],
   }),

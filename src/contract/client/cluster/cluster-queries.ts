@@ -31,6 +31,7 @@ export const QUERY_SERVICES = Object.freeze([
   'topics',
   'connectors',
   'amqpTopology',
+  'amqpSettings',
   'amqpForwarders',
   'amqpConsumers',
   'amqpQueues',

@@ -11,7 +11,7 @@ import { SHORT_STRING_BYTES_MAX } from '../codec/short-string.ts'
 import type { AmqpContext } from '../context.ts'
 import type { Router } from '../routing/router.ts'
 import type { TopicSpace } from '../topic/topic-space.ts'
-import type { Declaration } from '../topology/model.ts'
+import type { Declaration, Exchange, Queue } from '../topology/model.ts'
 import type { Topology } from '../topology/topology.ts'
 import { sortKey } from './page.ts'
 
@@ -49,7 +49,9 @@ export const DECLARATION = z.object({
   durable: z.boolean(),
   autoDelete: z.boolean(),
   arguments: TABLE,
-  policy: TABLE.optional().describe('Arguments from an imported RabbitMQ policy, which override `arguments`.'),
+  policy: TABLE.optional().describe('Arguments that policies add, or that override `arguments`.'),
+  policyName: z.string().optional().describe('The policy that applies.'),
+  operatorPolicyName: z.string().optional().describe('The operator policy that applies.'),
 })
 
 export const NEW_DECLARATION = {
@@ -59,31 +61,32 @@ export const NEW_DECLARATION = {
   arguments: TABLE.default({}),
 }
 
-export const declarationJson = ({ vhost, name, isDurable, isAutoDelete, arguments: table, policy }: Declaration) => ({
+export const declarationJson = ({ vhost, name, isDurable, isAutoDelete, arguments: table, policy, applied }: Queue | Exchange) => ({
   vhost,
   name,
   durable: isDurable,
   autoDelete: isAutoDelete,
   arguments: tableToJson(table),
   policy: policy && tableToJson(policy),
+  policyName: applied?.policy?.name,
+  operatorPolicyName: applied?.operatorPolicy?.name,
 })
 
 /** The sort key of a queue or exchange, if it matches the query. */
 export const nameKey = ({ vhost, name }: Declaration, query: z.output<typeof NAME_QUERY>): string | undefined =>
   (query.vhost ?? vhost) === vhost && name.includes(query.contains) ? sortKey(vhost, name) : undefined
 
-export const configuredVhosts = ({ config }: Pick<AdminDeps, 'config'>): readonly string[] => ['/', ...config().amqp.virtualHosts]
-
 /** Includes virtual hosts that were removed from the configuration, so that their queues can be found and deleted. */
-export const knownVhosts = (deps: AdminDeps): readonly string[] =>
-  [...new Set([...configuredVhosts(deps), ...deps.topology.catalog.usedVhosts()])].sort()
+export function knownVhosts({ topology: { vhosts, catalog } }: Pick<AdminDeps, 'topology'>): readonly string[] {
+  return [...new Set([...vhosts.list().map(({ name }) => name), ...catalog.vhostRows.keys(), ...catalog.usedVhosts()])].sort()
+}
 
 /** The named virtual host, or all of them. Throws notFound. */
-export function selectVhosts(deps: AdminDeps, vhost: string | undefined): readonly string[] {
-  const known = knownVhosts(deps)
-  if (vhost === undefined) return known
-  if (known.includes(vhost)) return [vhost]
-  throw new PlatformError(ERROR_CODES.notFound, `there is no virtual host '${vhost}'; see amqp.virtual_hosts`)
+export function selectVhosts(deps: Pick<AdminDeps, 'topology'>, vhost: string | undefined): readonly string[] {
+  const { vhosts, catalog } = deps.topology
+  if (vhost === undefined) return knownVhosts(deps)
+  if (vhosts.has(vhost) || catalog.vhostRows.has(vhost) || catalog.isUsed(vhost)) return [vhost]
+  throw new PlatformError(ERROR_CODES.notFound, `there is no virtual host '${vhost}'`)
 }
 
 /** Reports what `check` refuses as a problem of one request field. */
@@ -99,7 +102,8 @@ export function checkField<T>(field: string, check: () => T): T {
 export const guarded = (deps: AdminDeps, route: ApiRoute): ApiRoute => ({
   ...route,
   handle: async (request) => {
-    selectVhosts(deps, VHOST_FILTER.parse(request.query).vhost)
+    const { vhost } = VHOST_FILTER.parse(request.query)
+    if (vhost !== undefined) selectVhosts(deps, vhost)
     try {
       return await route.handle(request)
     } catch (error) {

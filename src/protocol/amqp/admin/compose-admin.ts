@@ -1,25 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 // Builds AMQP's admin routes and queue metrics.
-import { z } from 'zod'
 import { LoopShare } from '#base/async/loop-share'
 import type { Protocol } from '#broker'
-import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, route } from '#contract/http/route'
 import { AmqpInspector } from './amqp-inspector.ts'
 import { bindingRoutes } from './bindings-admin.ts'
 import { Brokers } from './brokers.ts'
-import { type AdminDeps, COUNT, guarded, knownVhosts, READ } from './common-admin.ts'
+import { type AdminDeps, guarded } from './common-admin.ts'
 import { consumerRoute } from './consumers-admin.ts'
 import { exportRoute } from './definitions/export-admin.ts'
 import { importRoute } from './definitions/import-admin.ts'
 import { exchangeRoutes } from './exchanges-admin.ts'
 import { deadLetterRoutes, messageRoutes } from './messages-admin.ts'
+import { policyRoutes } from './policies-admin.ts'
 import { publishRoutes } from './publish-admin.ts'
 import { QueueMetrics } from './queue-metrics.ts'
 import { QueueRates } from './queue-rates.ts'
 import { queueRoutes } from './queues-admin.ts'
+import { vhostRoutes } from './vhosts-admin.ts'
 
 const ROUTES = [
-  vhostRoute,
+  vhostRoutes,
+  policyRoutes,
   queueRoutes,
   messageRoutes,
   publishRoutes,
@@ -28,9 +29,7 @@ const ROUTES = [
   bindingRoutes,
   consumerRoute,
   exportRoute,
-  importRoute,
 ]
-const VHOST = z.object({ name: z.string(), queues: COUNT }).meta({ id: 'AmqpVhost' })
 
 /** What the management API needs besides the topology. */
 export interface AdminServices extends AdminDeps {
@@ -47,13 +46,7 @@ export function composeAdmin(
     services: { ...deps, rates, brokers: new Brokers(deps) },
     components: [new QueueMetrics(deps, rates)],
     inspector: new AmqpInspector(deps),
-    routes: ROUTES.flatMap((create) => create(deps)).map((one) => guarded(deps, one)),
+    // An import creates its virtual host.
+    routes: [...ROUTES.flatMap((create) => create(deps)).map((one) => guarded(deps, one)), importRoute(deps)],
   }
-}
-
-function vhostRoute(deps: AdminDeps): ApiRoute {
-  return route(
-    { ...READ, path: '/amqp/vhosts', summary: 'List virtual hosts', query: z.object(LIMIT_QUERY), reply: listOf(VHOST) },
-    async ({ query }) => firstOf(knownVhosts(deps), query.limit, (name) => ({ name, queues: deps.topology.catalog.queues(name).size })),
-  )
 }

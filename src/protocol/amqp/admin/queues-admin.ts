@@ -71,7 +71,7 @@ export function queueRoutes(deps: AdminDeps): readonly ApiRoute[] {
           arguments: table,
         }
         checkField('body.name', () => checkNotReserved('queue', body.name))
-        checkField('body.arguments', () => validateQueue(declaration))
+        checkField('body.arguments', () => validateQueue(topology.withDefaultType(declaration)))
         return await describe(deps, (await topology.declareQueue(declaration, undefined)).queue)
       },
     ),

@@ -32,6 +32,16 @@ export function fieldToJson(field: FieldValue): unknown {
   }
 }
 
+/** Like `tableToJson`, for `stringifyValue`. */
+export const exactTable = (table: FieldTable): object => Object.fromEntries(Array.from(table, ([key, field]) => [key, exactField(field)]))
+
+/** Keeps 64-bit integers as numbers, which RabbitMQ reads exactly. As strings they would no longer match headers. */
+function exactField(field: FieldValue): unknown {
+  if (field.type === 'table') return exactTable(field.value)
+  if (field.type === 'array') return field.value.map(exactField)
+  return field.type === 'int64' ? field.value : fieldToJson(field)
+}
+
 /** Whole numbers become int64 and other numbers double. Accepts the exact numbers of `base/value`. */
 export const tableFromJson = (json: Readonly<Record<string, unknown>>): FieldTable => entriesFromJson(json, 1)
 

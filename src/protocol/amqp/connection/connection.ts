@@ -357,7 +357,7 @@ export class AmqpConnection
   #authorize(vhost: string): void {
     const scope = must(this.#login.sasl.authorizedScope, 'a connection closes when its access is revoked')
     const userName = this.#login.sasl.name ?? ''
-    checkVirtualHost(this.deps.config(), vhost, scope.access, userName)
+    checkVirtualHost(this.deps.topology.vhosts, vhost, scope.access, userName)
     this.#authorizer ??= new Authorizer(scope, userName, vhost)
   }
 

@@ -12,6 +12,7 @@ import { FRAME_BYTES_MAX, FRAME_BYTES_MIN, PROTOCOL_HEADER } from '../codec/fram
 import type { Method } from '../codec/methods.ts'
 import type { AmqpContext } from '../context.ts'
 import { mayOpen } from '../permissions.ts'
+import type { VirtualHosts } from '../topology/virtual-hosts.ts'
 
 export interface ClientProperties extends ClientTraits {
   /** The connection name, which serves as the client id. */
@@ -96,9 +97,8 @@ function checkNegotiated(name: string, value: number, min: number, max: number):
   throw new AmqpError('NOT_ALLOWED', `negotiated ${name} = ${value === 0 ? '0 (no limit)' : value} is ${bound}`)
 }
 
-export function checkVirtualHost({ amqp }: Config, vhost: string, access: Access, userName: string): void {
-  if (vhost !== '/' && !amqp.virtualHosts.includes(vhost))
-    throw new AmqpError('NOT_ALLOWED', `vhost ${vhost} not found (amqp.virtual_hosts)`)
+export function checkVirtualHost(vhosts: VirtualHosts, vhost: string, access: Access, userName: string): void {
+  if (!vhosts.has(vhost)) throw new AmqpError('NOT_ALLOWED', `vhost ${vhost} not found`)
   if (!mayOpen(access, vhost)) throw new AmqpError('NOT_ALLOWED', `access to vhost '${vhost}' refused for user '${userName}'`)
 }
 

@@ -45,6 +45,8 @@ export const replyQueueOf = (vhost: string): Queue => ({
   arguments: EMPTY_TABLE,
   owner: undefined,
   deadLetter: undefined,
+  applied: undefined,
+  fixedPolicy: undefined,
 })
 
 export const isReplyQueue = ({ uid }: Queue): boolean => uid === 0

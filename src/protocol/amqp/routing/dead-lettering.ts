@@ -2,7 +2,6 @@
 // Handles the events of AMQP's queues on the leaders of their logs: forwards dead letters and deletes unused queues. The source keeps a
 // dead letter until it is forwarded, and targets drop repeats by origin, so a failover neither loses nor duplicates one (D-1148).
 // A letter that a target does not take waits in a lane of the source, and delays only later letters for that target (D-1603).
-import { must } from '#base/assert'
 import { LoopShare } from '#base/async/loop-share'
 import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
@@ -23,7 +22,8 @@ import { AmqpError } from '../codec/amqp-error.ts'
 import { type AmqpContext, PROTOCOL_NAME } from '../context.ts'
 import { type AmqpMessage, decodeMessage } from '../message.ts'
 import { queueSettingsOf } from '../topology/arguments.ts'
-import type { Queue } from '../topology/model.ts'
+import type { DeadLetterSettings, Queue } from '../topology/model.ts'
+import { deletesItself } from '../topology/queue-lifecycle.ts'
 import type { Topology } from '../topology/topology.ts'
 import { DESTINATIONS_LANE, isOversizedLane, laneOf, oversizedLaneOf, uidOfLane } from './dead-letter-lanes.ts'
 import { type Copy, DeadLetterSender } from './dead-letter-sender.ts'
@@ -35,11 +35,23 @@ import type { Router } from './router.ts'
 const WINDOW_BYTES = 8 * 1024 * 1024
 const WINDOW_COPIES = 4096
 const WARNING_INTERVAL_MS = 600_000
+/** Addresses the letters that are still held for a target after a change of policies has removed the dead-letter exchange. */
+const NO_EXCHANGE: DeadLetterSettings = {
+  exchange: '',
+  routingKey: undefined,
+  isKeyDenied: false,
+  isKeyBorrowed: false,
+  isAtLeastOnce: true,
+  includesRefused: false,
+}
 
 interface Route {
   readonly message: AmqpMessage
   readonly targets: readonly Target[]
-  /** Why there is no target, unless all routes are cycles. 'limit': routing exceeds a limit, or a topic refuses the letter. */
+  /**
+   * Why there is no target, unless all routes are cycles. 'limit': routing exceeds a limit, a topic refuses the letter, or the queue
+   * has lost its dead-letter exchange.
+   */
   readonly problem: 'unroutable' | 'limit' | undefined
 }
 
@@ -68,6 +80,7 @@ export class DeadLettering implements Component, QueueOwner {
     this.#share = new LoopShare(context.ports.clock)
     const onChanged = (): void => void this.routesVersion++
     topology.catalog.watch({ onAdded: onChanged, onRemoved: onChanged })
+    topology.catalog.watchPolicies(onChanged)
     router.extend({ refused: (queue, message, sender) => this.#forwardRefused(queue, message, sender) })
   }
 
@@ -79,7 +92,9 @@ export class DeadLettering implements Component, QueueOwner {
   async stop(): Promise<void> {}
 
   async onUnused(id: QueueId): Promise<void> {
-    await this.#topology.deleteIfUnused(this.#queueOf(id))
+    const queue = this.#queueOf(id)
+    // The policy that made the queue expire may be gone.
+    if (deletesItself(queue)) await this.#topology.deleteIfUnused(queue)
   }
 
   describe({ uid }: QueueId): LogFields {
@@ -228,6 +243,10 @@ export class DeadLettering implements Component, QueueOwner {
 
   #route(source: Queue, original: AmqpMessage, reason: DeathReason): Route {
     const { message, cycleQueues } = this.#recordDeath(source, original, reason)
+    if (source.deadLetter === undefined) {
+      this.#warn(source, 'holding dead letters: a change of policies has removed the dead-letter exchange')
+      return { message, targets: [], problem: 'limit' }
+    }
     const exchange = this.#topology.catalog.exchange(source.vhost, message.exchange)
     try {
       const all = exchange === undefined ? [] : this.#router.routeDeferred(exchange, message)
@@ -246,9 +265,9 @@ export class DeadLettering implements Component, QueueOwner {
       queue: source.name,
       reason,
       timeMs: this.#context.ports.clock.realtime(),
-      isDeadLetterKeyDenied: source.isDeadLetterKeyDenied,
+      isDeadLetterKeyDenied: source.deadLetter?.isKeyDenied,
     }
-    return recordDeath(original, death, must(source.deadLetter, 'only a queue with a dead-letter exchange has dead letters'))
+    return recordDeath(original, death, source.deadLetter ?? NO_EXCHANGE)
   }
 
   /** A queue has no row while it is being declared or deleted. The call is repeated until either has finished. */

@@ -30,7 +30,7 @@ const CONNECTED_KEY: ResourceKind<'publish' | 'subscribe'> = {
  */
 const asOrdinary = (name: string): string => `%24${name.slice(1)}`
 
-export function mayPublishKey({ access }: ClientScope, key: string, qos = IMPLIED_QOS): boolean {
+export function mayPublishKey({ access }: Pick<ClientScope, 'access'>, key: string, qos = IMPLIED_QOS): boolean {
   const topic = swapSeparators(key)
   if (access.mayPublish(topic, qos, false)) return true
   return key.startsWith('$') && !access.deniesSpecifically('publish', topic, qos) && access.mayPublish(asOrdinary(topic), qos, false)
@@ -55,19 +55,36 @@ export function authorizeTopicBinding(client: TopicClient, { vhost, source, rout
     throw client.topicRefusal('read', source, routingKey)
 }
 
-/** Marks a message that one of its targets will route again, if the client may not send it to amq.topic that way. */
+/** The routing key of a message in a queue that a policy may give a dead-letter exchange later. The qualifier is the QoS. */
+const FUTURE_KEY: ResourceKind<'publish'> = {
+  decide: (access, _action, key, qos) => mayPublishKey({ access }, key, Number(qos)),
+  isPrecaution: true,
+}
+
+/** Marks a message that one of its targets may route again, if the client may not send it to amq.topic that way. */
 export function withTopicDenials(scope: ClientScope, vhost: string, message: AmqpMessage, targets: readonly Target[]): AmqpMessage {
   if (vhost !== TOPIC_VHOST) return message
   let topicDenials = 0
   let keepsKeys = false
+  let isQueued = false
   for (const target of targets) {
     const deadLetter = target.kind === 'queue' ? target.deadLetter : undefined
+    isQueued ||= target.kind === 'queue' && target.type !== 'stream'
     if (deadLetter?.routingKey === undefined) keepsKeys ||= (target.kind === 'queue' ? deadLetter : target.due) !== undefined
-    else if (!scope.may('publish', CONNECTED_KEY, deadLetter.routingKey)) topicDenials |= TOPIC_DENIAL.deadLetterKey
+    else if (!mayUseDeadLetterKey(scope, deadLetter.routingKey, deadLetter.isKeyBorrowed)) topicDenials |= TOPIC_DENIAL.deadLetterKey
   }
-  if (keepsKeys && deniedKeyOf(scope, message) !== undefined) topicDenials |= TOPIC_DENIAL.ownKeys
+  if (keepsKeys || (isQueued && message.extraKeys !== undefined)) {
+    if (deniedKeyOf(scope, message) !== undefined) topicDenials |= TOPIC_DENIAL.ownKeys
+  } else if (
+    isQueued &&
+    !scope.may('publish', FUTURE_KEY, message.routingKey, qosOf(peekDeliveryMode(message.properties)) === 0 ? '0' : '1')
+  )
+    topicDenials |= TOPIC_DENIAL.ownKeys
   return topicDenials === 0 ? message : { ...message, topicDenials }
 }
+
+const mayUseDeadLetterKey = (scope: ClientScope, key: string, isBorrowed: boolean): boolean =>
+  isBorrowed ? mayPublishKey(scope, key) : scope.may('publish', CONNECTED_KEY, key)
 
 /** If a queued message came from a topic that the client is denied to read, directly or before it was dead-lettered, returns that key. */
 export function unreadableKeyOf(scope: ClientScope, vhost: string, headers: Buffer, payload: Buffer): string | undefined {

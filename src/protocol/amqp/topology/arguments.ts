@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the validated arguments of queues, exchanges and bindings mean.
 import type { QueueSettings } from '#contract/client/queue-client'
-import { type FieldTable, integerOf, stringOf } from '../codec/field-table.ts'
+import { type FieldTable, integerOf, stringField, stringOf } from '../codec/field-table.ts'
 import { PROTOCOL_NAME } from '../context.ts'
 import {
   DELAYED_EXCHANGE_TYPE,
@@ -9,6 +9,8 @@ import {
   type Declaration,
   type ExchangeDeclaration,
   QUEUE_TYPES,
+  type Queue,
+  type QueueDeclaration,
   type QueueType,
   ROUTING_TYPES,
   type RoutingType,
@@ -16,12 +18,20 @@ import {
 
 export const QUORUM_DELIVERY_LIMIT = 20
 
-export const effectiveArguments = ({ arguments: own, policy }: Declaration): FieldTable =>
+/** With the current policies, for a queue or exchange of the catalog. */
+export const effectiveArguments = ({ arguments: own, policy }: Pick<Declaration, 'arguments' | 'policy'>): FieldTable =>
   policy === undefined ? own : new Map([...own, ...policy])
 
 export function queueTypeOf(table: FieldTable): QueueType {
   const name = stringOf(table.get('x-queue-type'))
   return QUEUE_TYPES.find((type) => type === name) ?? 'classic'
+}
+
+/** Gives a declaration without a type the default of its virtual host, unless only a classic queue can have its properties. */
+export function withDefaultType(declaration: QueueDeclaration, type: QueueType = 'classic'): QueueDeclaration {
+  const { arguments: table, isDurable, isExclusive, isAutoDelete } = declaration
+  if (type === 'classic' || table.has('x-queue-type') || !isDurable || isExclusive || isAutoDelete) return declaration
+  return { ...declaration, arguments: new Map(table).set('x-queue-type', stringField(type)) }
 }
 
 /** Undefined for an unknown type. */
@@ -30,13 +40,22 @@ export function routingTypeOf(declaration: ExchangeDeclaration): RoutingType | u
   return ROUTING_TYPES.find((type) => type === name)
 }
 
-export function deadLetterSettingsOf(table: FieldTable): DeadLetterSettings | undefined {
+/** `isOwnKeyDenied`: see `QueueDeclaration.isDeadLetterKeyDenied`. */
+export function deadLetterSettingsOf(
+  queue: Pick<Queue, 'arguments' | 'policy' | 'applied'>,
+  isOwnKeyDenied: boolean,
+): DeadLetterSettings | undefined {
+  const table = effectiveArguments(queue)
   const exchange = stringOf(table.get('x-dead-letter-exchange'))
   if (exchange === undefined) return undefined
   const overflow = stringOf(table.get('x-overflow'))
+  const { arguments: own, applied } = queue
+  const hasPolicyKey = !own.has('x-dead-letter-routing-key') && applied?.policy?.table.has('dead-letter-routing-key') === true
   return {
     exchange,
     routingKey: stringOf(table.get('x-dead-letter-routing-key')),
+    isKeyDenied: hasPolicyKey ? applied?.policy?.isDeadLetterKeyDenied === true : isOwnKeyDenied,
+    isKeyBorrowed: hasPolicyKey && own.has('x-dead-letter-exchange'),
     isAtLeastOnce: stringOf(table.get('x-dead-letter-strategy')) === 'at-least-once',
     includesRefused: overflow === 'reject-publish-dlx',
   }

@@ -4,7 +4,8 @@ import type { VersionedTable } from '#contract/client/cluster/cluster-table'
 import type { Binding, Exchange, Queue, TopologyListener, TopologyObject } from './model.ts'
 import { MultiMap } from './multi-map.ts'
 import { StoredBinding, StoredExchange, StoredQueue } from './objects.ts'
-import type { BindingRow, Row } from './rows.ts'
+import { PolicySet, StoredPolicy } from './policy-index.ts'
+import { type BindingRow, type Row, type VhostRow, vhostOfKey } from './rows.ts'
 
 const PREDECLARED = [
   { name: '', type: 'direct' },
@@ -15,10 +16,15 @@ const PREDECLARED = [
   { name: 'amq.topic', type: 'topic' },
 ]
 
+const NO_QUEUES: ReadonlyMap<string, Queue> = new Map()
+
 interface VirtualHost {
   readonly exchanges: Map<string, Exchange>
   readonly queues: Map<string, Queue>
+  readonly policies: PolicySet
 }
+
+type VhostListener = (name: string, before: VhostRow | undefined, after: VhostRow | undefined) => void
 
 type Table = Pick<VersionedTable<Row>, 'entries' | 'revisionOf'>
 
@@ -32,16 +38,26 @@ export class Catalog {
   readonly #bySource = new MultiMap<Exchange, Binding>()
   readonly #byDestination = new MultiMap<Exchange | Queue, Binding>()
   readonly #danglingKeys = new Set<string>()
+  /** By row key. */
+  readonly #policies = new Map<string, StoredPolicy>()
+  readonly #vhostRows = new Map<string, VhostRow>()
   readonly #counts = { exchange: 0, queue: 0, binding: 0 }
   readonly #listeners: TopologyListener[] = []
+  readonly #policyListeners: ((policy: StoredPolicy) => void)[] = []
+  readonly #vhostListeners: VhostListener[] = []
 
   constructor(table: Table) {
     this.#table = table
   }
 
   /** Without the predeclared exchanges. */
-  get counts(): Readonly<Record<TopologyObject['kind'], number>> {
-    return this.#counts
+  get counts(): Readonly<Record<TopologyObject['kind'] | 'policy' | 'vhost', number>> {
+    return { ...this.#counts, policy: this.#policies.size, vhost: this.#vhostRows.size }
+  }
+
+  /** By name. */
+  get vhostRows(): ReadonlyMap<string, VhostRow> {
+    return this.#vhostRows
   }
 
   /** The keys of stored bindings that have no effect, because one of their ends was deleted. */
@@ -51,7 +67,23 @@ export class Catalog {
 
   /** The virtual hosts in which something is declared. */
   *usedVhosts(): Iterable<string> {
-    for (const [vhost, { exchanges, queues }] of this.#hosts) if (queues.size > 0 || exchanges.size > PREDECLARED.length) yield vhost
+    for (const vhost of this.#hosts.keys()) if (this.isUsed(vhost)) yield vhost
+  }
+
+  isUsed(vhost: string): boolean {
+    const host = this.#hosts.get(vhost)
+    if (host === undefined) return false
+    const { queues, exchanges, policies } = host
+    if (queues.size > 0 || exchanges.size > PREDECLARED.length || policies.size > 0) return true
+    return [...exchanges.values()].some((exchange) => this.hasBindingsFrom(exchange))
+  }
+
+  policiesOf(vhost: string): PolicySet | undefined {
+    return this.#hosts.get(vhost)?.policies
+  }
+
+  allPolicies(): Iterable<StoredPolicy> {
+    return this.#policies.values()
   }
 
   exchanges(vhost: string): ReadonlyMap<string, Exchange> {
@@ -59,7 +91,7 @@ export class Catalog {
   }
 
   queues(vhost: string): ReadonlyMap<string, Queue> {
-    return this.#host(vhost).queues
+    return this.#hosts.get(vhost)?.queues ?? NO_QUEUES
   }
 
   exchange(vhost: string, name: string): Exchange | undefined {
@@ -113,19 +145,64 @@ export class Catalog {
     for (const object of this.#objects.values()) listener.onAdded(object)
   }
 
+  /** Reports each policy that is added or removed from now on. A change is both. */
+  watchPolicies(listener: (policy: StoredPolicy) => void): void {
+    this.#policyListeners.push(listener)
+  }
+
+  watchVhosts(listener: VhostListener): void {
+    this.#vhostListeners.push(listener)
+  }
+
   /** Follows a change of the table. */
   apply(keys: readonly string[]): void {
     for (const key of keys) this.#removeIfOutdated(key)
+    for (const key of keys) this.#applyPolicy(key)
     for (const key of keys) {
       const row = this.#objects.has(key) ? undefined : this.#table.entries.get(key)
-      if (row?.kind === 'exchange') this.#add(key, new StoredExchange(row))
-      else if (row?.kind === 'queue') this.#add(key, new StoredQueue(row))
+      if (row?.kind === 'exchange') this.#add(key, new StoredExchange(row, this.#host(row.vhost).policies))
+      else if (row?.kind === 'queue') this.#add(key, new StoredQueue(row, this.#host(row.vhost).policies))
     }
     for (const key of keys) {
       const row = this.#table.entries.get(key)
       this.#danglingKeys.delete(key)
       if (row?.kind === 'binding') this.#addBinding(key, row)
     }
+    for (const key of keys) this.#applyVhost(key)
+  }
+
+  #applyPolicy(key: string): void {
+    const row = this.#table.entries.get(key)
+    const before = this.#policies.get(key)
+    const after = row?.kind === 'policy' || row?.kind === 'operatorPolicy' ? new StoredPolicy(row) : undefined
+    if (before === undefined && after === undefined) return
+    if (before !== undefined) this.#host(before.vhost).policies.delete(before)
+    if (after === undefined) this.#policies.delete(key)
+    else {
+      this.#policies.set(key, after)
+      this.#host(after.vhost).policies.add(after)
+    }
+    for (const listener of this.#policyListeners) for (const policy of [before, after]) if (policy !== undefined) listener(policy)
+  }
+
+  #applyVhost(key: string): void {
+    const name = vhostOfKey(key)
+    if (name === undefined) return
+    const row = this.#table.entries.get(key)
+    const [before, after] = [this.#vhostRows.get(name), row?.kind === 'vhost' ? row : undefined]
+    if (after !== undefined) this.#vhostRows.set(name, after)
+    else {
+      this.#vhostRows.delete(name)
+      if (!this.isUsed(name)) this.#forget(name)
+    }
+    for (const listener of this.#vhostListeners) listener(name, before, after)
+  }
+
+  /** Lets the listeners release what they keep for the predeclared exchanges. */
+  #forget(vhost: string): void {
+    const exchanges = this.#hosts.get(vhost)?.exchanges.values() ?? []
+    this.#hosts.delete(vhost)
+    for (const exchange of exchanges) for (const listener of this.#listeners) listener.onRemoved(exchange)
   }
 
   #removeIfOutdated(key: string): void {
@@ -188,9 +265,9 @@ export class Catalog {
   #host(vhost: string): VirtualHost {
     let host = this.#hosts.get(vhost)
     if (host === undefined) {
-      host = { exchanges: new Map(), queues: new Map() }
+      host = { exchanges: new Map(), queues: new Map(), policies: new PolicySet() }
       const common = { kind: 'exchange', vhost, uid: 0, isDurable: true, isAutoDelete: false, isInternal: false, arguments: '' } as const
-      for (const { name, type } of PREDECLARED) host.exchanges.set(name, new StoredExchange({ ...common, name, type }))
+      for (const { name, type } of PREDECLARED) host.exchanges.set(name, new StoredExchange({ ...common, name, type }, host.policies))
       this.#hosts.set(vhost, host)
     }
     return host

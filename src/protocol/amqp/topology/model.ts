@@ -3,6 +3,9 @@
 import type { QueueId } from '#contract/client/queue-client'
 import type { BrokerIdentity } from '#contract/record/session'
 import type { FieldTable } from '../codec/field-table.ts'
+import type { AppliedPolicies } from './policy-model.ts'
+
+export const DEFAULT_VHOST = '/'
 
 export const CONSISTENT_HASH_TYPE = 'x-consistent-hash'
 export const ROUTING_TYPES = ['direct', 'fanout', 'topic', 'headers', CONSISTENT_HASH_TYPE] as const
@@ -32,7 +35,7 @@ export interface Declaration {
   readonly isDurable: boolean
   readonly isAutoDelete: boolean
   readonly arguments: FieldTable
-  /** Further arguments, from an imported RabbitMQ policy. They override `arguments`, and a redeclaration need not repeat them. */
+  /** Further arguments, from policies. They override `arguments`, and a redeclaration need not repeat them. */
   readonly policy?: FieldTable | undefined
 }
 
@@ -56,7 +59,14 @@ export interface BindingDeclaration {
   readonly arguments: FieldTable
 }
 
-export interface Exchange extends ExchangeDeclaration {
+/** These properties, `policy` and what follows from it change with the policies. */
+interface Governed {
+  readonly applied: AppliedPolicies | undefined
+  /** The arguments that an earlier version derived from the policies of an imported file. Each holds until a policy sets its key. */
+  readonly fixedPolicy: FieldTable | undefined
+}
+
+export interface Exchange extends ExchangeDeclaration, Governed {
   readonly kind: 'exchange'
   /** Distinguishes exchanges that had the same name. 0 for predeclared exchanges, which are not stored. */
   readonly uid: number
@@ -68,13 +78,17 @@ export interface Exchange extends ExchangeDeclaration {
 export interface DeadLetterSettings {
   readonly exchange: string
   readonly routingKey: string | undefined
+  /** Whoever chose `routingKey` may not publish to its topic. */
+  readonly isKeyDenied: boolean
+  /** A policy chose the key, but the queue's client the exchange. The policy's author has therefore not opened a way to a topic. */
+  readonly isKeyBorrowed: boolean
   /** x-dead-letter-strategy is at-least-once: a dead letter waits while it has no route or a target is full. */
   readonly isAtLeastOnce: boolean
   /** x-overflow is reject-publish-dlx. */
   readonly includesRefused: boolean
 }
 
-export interface Queue extends QueueDeclaration {
+export interface Queue extends Omit<QueueDeclaration, 'isDeadLetterKeyDenied'>, Governed {
   readonly kind: 'queue'
   /** Distinguishes queues that had the same name. */
   readonly uid: number

@@ -14,7 +14,9 @@ import type { DeleteConditions, QueueClient, QueueId, QueueStats } from '#contra
 import type { AmqpContext } from '../context.ts'
 import { effectiveArguments, queueSettingsOf, queueTypeOf } from './arguments.ts'
 import type { ExclusiveOwner, Queue, QueueDeclaration } from './model.ts'
-import { declaredRowOf, keyOf, type QueueRow } from './rows.ts'
+import { policyArguments } from './policy-keys.ts'
+import { declaredRowOf, keyOf, type QueueRow, vhostKeyOf } from './rows.ts'
+import type { SettingsSync } from './settings-sync.ts'
 import type { TopologyStore } from './store.ts'
 
 const DEAD_LETTER_WAIT_MS_MAX = 5_000
@@ -34,14 +36,16 @@ type DeleteOutcome = number | 'inUse' | 'notEmpty'
 export class QueueLifecycle {
   streams: StreamStorage | undefined
   readonly #store: TopologyStore
+  readonly #sync: SettingsSync
   readonly #queues: QueueClient
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #repairs = new Map<Queue, Promise<boolean>>()
   readonly #inDoubt = new Set<Queue>()
 
-  constructor({ engine, ports }: AmqpContext, store: TopologyStore) {
+  constructor({ engine, ports }: AmqpContext, store: TopologyStore, sync: SettingsSync) {
     this.#store = store
+    this.#sync = sync
     this.#queues = engine.queues
     this.#clock = ports.clock
     this.#logger = ports.logger
@@ -54,17 +58,43 @@ export class QueueLifecycle {
   /** Resolves with undefined if another declaration took the name first. */
   async create(declaration: QueueDeclaration, owner: ExclusiveOwner | undefined): Promise<Queue | undefined> {
     const uid = this.#store.newUid()
-    const isStream = queueTypeOf(effectiveArguments(declaration)) === 'stream'
-    const id = await (isStream ? this.#streams.create(uid, declaration) : this.#queues.place(uid))
-    if (!isStream) await this.#queues.create(id, queueSettingsOf(declaration))
+    const { vhost } = declaration
+    const isStream = queueTypeOf(declaration.arguments) === 'stream'
+    const id = await (isStream ? this.#streams.create(uid, this.#withPolicy(declaration)) : this.#queues.place(uid))
+    const version = this.#policyVersion(vhost)
+    if (!isStream) await this.#queues.create(id, queueSettingsOf(this.#withPolicy(declaration)))
     const isDurable = declaration.isDurable && owner === undefined
     const isDeadLetterKeyDenied = declaration.isDeadLetterKeyDenied || undefined
     const row: QueueRow = { kind: 'queue', ...declaredRowOf(declaration, uid), isDurable, log: id.log, owner, isDeadLetterKeyDenied }
     const key = keyOf(row)
-    if (await this.#store.update(() => (this.#store.row(key) === undefined ? { reads: [key], writes: [[key, row]] } : undefined)))
-      return this.#store.catalog.queueById(uid)
-    await (isStream ? this.#streams.delete({ id, uid }) : this.#queues.delete(id, {})).catch(ignoreFailure)
-    return undefined
+    const isCreated = await this.#store.update(() => {
+      this.#store.checkVhost(vhost)
+      return this.#store.row(key) === undefined ? { reads: [key, vhostKeyOf(vhost)], writes: [[key, row]] } : undefined
+    })
+    if (!isCreated) await this.#deleteMessages({ id, uid }, isStream).catch(ignoreFailure)
+    else if (version !== this.#policyVersion(vhost)) await this.#sync.everywhere()
+    return this.#store.catalog.queueById(uid)
+  }
+
+  #withPolicy(declaration: QueueDeclaration): QueueDeclaration {
+    const { vhost, name, arguments: table } = declaration
+    const type = queueTypeOf(table)
+    const applied = this.#store.catalog.policiesOf(vhost)?.select(type, name)
+    return applied === undefined ? declaration : { ...declaration, policy: policyArguments(type, table, applied) }
+  }
+
+  #policyVersion(vhost: string): number {
+    return this.#store.catalog.policiesOf(vhost)?.version ?? 0
+  }
+
+  async #deleteMessages(queue: Pick<Queue, 'id' | 'uid'>, isStream: boolean): Promise<void> {
+    await (isStream ? this.#streams.delete(queue) : this.#queues.delete(queue.id, {}))
+  }
+
+  /** Deletes a queue without waiting for its dead letters. If its log does not respond, the messages are left to the sweeps. */
+  async discard(queue: Queue): Promise<void> {
+    await this.#store.remove(queue)
+    await this.#deleteMessages(queue, queue.type === 'stream').catch(ignoreFailure)
   }
 
   /** Also restarts the x-expires period. */
@@ -97,7 +127,9 @@ export class QueueLifecycle {
       await this.#store.remove(queue)
       return false
     }
+    const version = this.#policyVersion(queue.vhost)
     await this.#queues.create(queue.id, queueSettingsOf(queue))
+    if (version !== this.#policyVersion(queue.vhost)) await this.#sync.everywhere(queue)
     this.#logger.log('warn', 'recreated a queue that was missing from its log; it is empty', { vhost: queue.vhost, queue: queue.name })
     return true
   }
@@ -166,6 +198,6 @@ export class QueueLifecycle {
   }
 }
 
-const deletesItself = (queue: Queue): boolean => queue.isAutoDelete || effectiveArguments(queue).has('x-expires')
+export const deletesItself = (queue: Queue): boolean => queue.isAutoDelete || effectiveArguments(queue).has('x-expires')
 
 const countOf = (outcome: DeleteOutcome | 'deleted'): DeleteOutcome => (outcome === 'deleted' ? 0 : outcome)

@@ -4,15 +4,27 @@
 //   'a' uid             marks an auto-delete exchange as used, and orders any exchange's deletion against new bindings
 //   'b' hash            a binding, keyed by everything that identifies it
 //   'e' [vhost, name]   an exchange
+//   'o' [vhost, name]   an operator policy
+//   'p' [vhost, name]   a policy
 //   'q' [vhost, name]   a queue
+//   'v' name            a virtual host
 //
 // The table is loaded in key order, and later pages can be newer. With this order, a loaded marker implies that its bindings are loaded,
-// and a loaded binding that its ends are.
+// and a loaded binding that its ends are. Policies and virtual hosts need data format 9.
 import type { Hashing } from '#base/port/hashing'
-import { isBoolean, isCount, isString, objectOf, optional, unionOf } from '#base/text/json-shape'
+import { arrayOf, isBoolean, isCount, isString, objectOf, optional, unionOf } from '#base/text/json-shape'
 import { decodeTable, EMPTY_TABLE, encodeTable, type FieldTable } from '../codec/field-table.ts'
 import { canonicalTable } from './canonical-field.ts'
-import type { Binding, BindingDeclaration, Declaration, Exchange, ExclusiveOwner } from './model.ts'
+import {
+  type Binding,
+  type BindingDeclaration,
+  type Declaration,
+  type Exchange,
+  type ExclusiveOwner,
+  QUEUE_TYPES,
+  type QueueType,
+} from './model.ts'
+import { APPLY_TO, type PolicyDeclaration, type PolicyKind } from './policy-model.ts'
 
 export const TABLE_NAME = 'amqp'
 
@@ -24,6 +36,7 @@ export interface DeclaredRow {
   readonly isDurable: boolean
   readonly isAutoDelete: boolean
   readonly arguments: string
+  /** The fixed arguments that an earlier version derived from the policies of an imported file. No longer written. */
   readonly policy?: string | undefined
 }
 
@@ -50,7 +63,24 @@ export interface BindingRow extends Omit<BindingDeclaration, 'arguments'> {
   readonly arguments: string
 }
 
-export type Row = ExchangeRow | QueueRow | BindingRow | { readonly kind: 'marker' }
+export interface PolicyRow extends Omit<PolicyDeclaration, 'definition'> {
+  readonly kind: PolicyKind
+  readonly definition: string
+}
+
+export interface VhostRow {
+  readonly kind: 'vhost'
+  readonly name: string
+  /** Changes when a deletion starts. */
+  readonly uid: number
+  /** 'configured': the row only has the properties of a virtual host that exists while a node's configuration lists it. */
+  readonly state: 'created' | 'configured' | 'deleting'
+  readonly description: string
+  readonly tags: readonly string[]
+  readonly defaultQueueType?: QueueType | undefined
+}
+
+export type Row = ExchangeRow | QueueRow | BindingRow | PolicyRow | VhostRow | { readonly kind: 'marker' }
 
 const DECLARED = {
   vhost: isString,
@@ -60,6 +90,21 @@ const DECLARED = {
   isAutoDelete: isBoolean,
   arguments: isString,
   policy: optional(isString),
+}
+
+const isOneOf =
+  (values: readonly unknown[]) =>
+  (value: unknown): boolean =>
+    values.includes(value)
+
+const POLICY = {
+  vhost: isString,
+  name: isString,
+  pattern: isString,
+  applyTo: isOneOf(APPLY_TO),
+  priority: Number.isFinite,
+  definition: isString,
+  isDeadLetterKeyDenied: optional(isBoolean),
 }
 
 const isRow = unionOf<Row['kind']>('kind', {
@@ -75,19 +120,37 @@ const isRow = unionOf<Row['kind']>('kind', {
     vhost: isString,
     source: isString,
     sourceUid: isCount,
-    destinationKind: (kind) => kind === 'queue' || kind === 'exchange',
+    destinationKind: isOneOf(['queue', 'exchange']),
     destination: isString,
     destinationUid: isCount,
     routingKey: isString,
     arguments: isString,
   },
   marker: {},
+  policy: POLICY,
+  operatorPolicy: POLICY,
+  vhost: {
+    name: isString,
+    uid: isCount,
+    state: isOneOf(['created', 'configured', 'deleting']),
+    description: isString,
+    tags: arrayOf(isString),
+    defaultQueueType: optional(isOneOf(QUEUE_TYPES)),
+  },
 })
 
 export const readRow = (value: unknown): Row | undefined => (isRow(value) ? (value as Row) : undefined)
 
 export const keyOf = ({ kind, vhost, name }: Pick<ExchangeRow | QueueRow, 'kind' | 'vhost' | 'name'>): string =>
   (kind === 'exchange' ? 'e' : 'q') + JSON.stringify([vhost, name])
+
+export const policyKeyOf = ({ kind, vhost, name }: Pick<PolicyRow, 'kind' | 'vhost' | 'name'>): string =>
+  (kind === 'policy' ? 'p' : 'o') + JSON.stringify([vhost, name])
+
+export const vhostKeyOf = (name: string): string => `v${name}`
+
+/** Undefined for the key of any other row. */
+export const vhostOfKey = (key: string): string | undefined => (key.startsWith('v') ? key.slice(1) : undefined)
 
 export const markerKeyOf = ({ uid }: Exchange): string => `a${uid}`
 
@@ -110,10 +173,10 @@ export const bindingRowOf = ({ source, destination, routingKey, arguments: table
   arguments: storeTable(table),
 })
 
-export function declaredRowOf({ vhost, name, isDurable, isAutoDelete, arguments: table, policy }: Declaration, uid: number): DeclaredRow {
-  return { vhost, name, uid, isDurable, isAutoDelete, arguments: storeTable(table), policy: policy && storeTable(policy) }
+export function declaredRowOf({ vhost, name, isDurable, isAutoDelete, arguments: table }: Declaration, uid: number): DeclaredRow {
+  return { vhost, name, uid, isDurable, isAutoDelete, arguments: storeTable(table) }
 }
 
-const storeTable = (table: FieldTable): string => (table.size === 0 ? '' : encodeTable(table).toString('base64'))
+export const storeTable = (table: FieldTable): string => (table.size === 0 ? '' : encodeTable(table).toString('base64'))
 
 export const loadTable = (text: string): FieldTable => (text === '' ? EMPTY_TABLE : decodeTable(Buffer.from(text, 'base64')))

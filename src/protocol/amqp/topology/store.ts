@@ -9,18 +9,18 @@ import type { VersionedTable } from '#contract/client/cluster/cluster-table'
 import { AmqpError } from '../codec/amqp-error.ts'
 import type { AmqpContext } from '../context.ts'
 import { Catalog } from './catalog.ts'
-import type { Exchange, Queue, TopologyObject } from './model.ts'
+import { DEFAULT_VHOST, type Exchange, type Queue } from './model.ts'
 import { keyOf, markerKeyOf, type Row, readRow, TABLE_NAME } from './rows.ts'
 
 /** Per cluster. Each node checks its own copy, so declarations in flight can exceed them. */
-export const TOPOLOGY_LIMITS = Object.freeze({ exchange: 250_000, queue: 250_000, binding: 500_000 })
+export const TOPOLOGY_LIMITS = Object.freeze({ exchange: 250_000, queue: 250_000, binding: 500_000, policy: 10_000, vhost: 10_000 })
 
 const READ_DEADLINE_MS = 10_000
 /** How long a reply waits for a node that neither responds nor is fenced yet. */
 const PROPAGATION_MS_MAX = 1_000
 const ATTEMPTS_MAX = 32
 /** Keeps a transaction with the largest bindings within the limits of the key-value store. */
-const DELETES_PER_COMMIT = 50
+export const DELETES_PER_COMMIT = 50
 /** A generous estimate of an object's share of the heap. */
 const OBJECT_BYTES = 16 * 1024
 /** An estimate of the temporary memory that one change takes on its way through Raft and the store. */
@@ -68,6 +68,39 @@ export class TopologyStore {
     return this.#table.isComplete
   }
 
+  get revision(): number {
+    return this.#table.revision
+  }
+
+  /** Resolves when the catalog has another node's `revision`. */
+  reached(revision: number): Promise<void> {
+    return this.#table.reached(revision)
+  }
+
+  isConfigured(vhost: string): boolean {
+    return vhost === DEFAULT_VHOST || this.#context.config().amqp.virtualHosts.includes(vhost)
+  }
+
+  hasVhost(vhost: string): boolean {
+    const state = this.catalog.vhostRows.get(vhost)?.state
+    return state === 'created' || (state !== 'deleting' && this.isConfigured(vhost))
+  }
+
+  /**
+   * Throws NOT_FOUND unless rows may be added to the virtual host; the change must then read its key. That includes one that has contents
+   * but is not in this node's configuration.
+   */
+  checkVhost(vhost: string): void {
+    const isDeleting = this.catalog.vhostRows.get(vhost)?.state === 'deleting'
+    if (isDeleting || !(this.hasVhost(vhost) || this.catalog.isUsed(vhost))) throw new AmqpError('NOT_FOUND', `vhost '${vhost}' not found`)
+  }
+
+  /** An older node cannot read the rows of `what`. */
+  requireFormat9(what: string): void {
+    if (!this.#context.meta.supportsFormat9)
+      throw new PlatformError(ERROR_CODES.notReady, `${what} can be changed once all members of the cluster are upgraded`)
+  }
+
   load(): Promise<void> {
     return this.#table.watch((keys) => {
       this.catalog.apply(keys)
@@ -98,7 +131,7 @@ export class TopologyStore {
     }
   }
 
-  checkCapacity(kind: TopologyObject['kind']): void {
+  checkCapacity(kind: keyof typeof TOPOLOGY_LIMITS): void {
     const limit = TOPOLOGY_LIMITS[kind]
     if (this.catalog.counts[kind] >= limit)
       throw new AmqpError('PRECONDITION_FAILED', `cannot declare ${kind}: ${kind} limit in cluster (${limit}) is reached`)

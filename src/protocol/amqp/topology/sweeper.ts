@@ -11,6 +11,7 @@ import type { ExclusiveQueues } from './exclusive-queues.ts'
 import type { Queue } from './model.ts'
 import type { QueueLifecycle } from './queue-lifecycle.ts'
 import type { TopologyStore } from './store.ts'
+import type { VirtualHosts } from './virtual-hosts.ts'
 
 const METADATA_SWEEP_MS = 10_000
 const ORPHAN_SWEEP_MS = 60_000
@@ -21,18 +22,20 @@ export class Sweeper {
   readonly #store: TopologyStore
   readonly #lifecycle: QueueLifecycle
   readonly #exclusive: ExclusiveQueues
+  readonly #vhosts: VirtualHosts
   readonly #metadataSweep = new CoalescedCall(() => this.#sweepMetadata().catch(ignoreFailure))
   readonly #tasks: readonly PeriodicTask[]
   /** The uids of the queues that had no row at the previous sweep. */
   #suspects: ReadonlySet<number> = new Set()
   #isStopped = false
 
-  constructor(context: AmqpContext, store: TopologyStore, lifecycle: QueueLifecycle, exclusive: ExclusiveQueues) {
+  constructor(context: AmqpContext, store: TopologyStore, lifecycle: QueueLifecycle, exclusive: ExclusiveQueues, vhosts: VirtualHosts) {
     const { clock } = context.ports
     this.#context = context
     this.#store = store
     this.#lifecycle = lifecycle
     this.#exclusive = exclusive
+    this.#vhosts = vhosts
     this.#tasks = [
       new PeriodicTask(clock, METADATA_SWEEP_MS, () => this.#metadataSweep.join()),
       new PeriodicTask(clock, ORPHAN_SWEEP_MS, () => this.#sweepOrphans().catch(ignoreFailure)),
@@ -64,6 +67,7 @@ export class Sweeper {
     const isResponsible = (cluster?.roster.serving('engine')[0] ?? nodes.self) === nodes.self
     await this.deleteAbandoned(this.#exclusive.abandoned().filter((queue) => isResponsible || this.#exclusive.isLocal(queue)))
     if (isResponsible) {
+      await this.#vhosts.finishDeletions()
       await store.removeDangling()
       const obsolete = [...store.catalog.allExchanges()].filter((exchange) => store.isObsolete(exchange))
       await this.#forEach(obsolete, (exchange) => store.autoDelete(exchange))

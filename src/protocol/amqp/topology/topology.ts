@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // The operations on exchanges, queues and bindings. Each is decided on current metadata, and resolves when it is in effect on all live
-// nodes. A refusal is an AmqpError; a PlatformError means that the cluster is unavailable. Callers check permissions and virtual hosts.
+// nodes. A refusal is an AmqpError; a PlatformError means that the cluster is unavailable. Callers check permissions.
 import { must } from '#base/assert'
 import type { Component } from '#base/component'
+import type { Config } from '#base/config/schema'
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { DeleteConditions, QueueId } from '#contract/client/queue-client'
 import { AmqpError, describeResource } from '../codec/amqp-error.ts'
 import type { AmqpContext } from '../context.ts'
-import { routingTypeOf } from './arguments.ts'
+import { routingTypeOf, withDefaultType } from './arguments.ts'
 import type { Catalog } from './catalog.ts'
 import { ExclusiveQueues } from './exclusive-queues.ts'
 import {
@@ -21,8 +22,10 @@ import {
   type Queue,
   type QueueDeclaration,
 } from './model.ts'
+import { Policies } from './policies.ts'
 import { QueueLifecycle, type StreamStorage } from './queue-lifecycle.ts'
-import { bindingKeyOf, bindingRowOf, declaredRowOf, type ExchangeRow, keyOf, markerKeyOf, type NewBinding } from './rows.ts'
+import { bindingKeyOf, bindingRowOf, declaredRowOf, type ExchangeRow, keyOf, markerKeyOf, type NewBinding, vhostKeyOf } from './rows.ts'
+import { SettingsSync } from './settings-sync.ts'
 import { TopologyStore } from './store.ts'
 import { Sweeper } from './sweeper.ts'
 import {
@@ -38,6 +41,7 @@ import {
   validateExchange,
   validateQueue,
 } from './validation.ts'
+import { VirtualHosts } from './virtual-hosts.ts'
 
 const DECLARE_ATTEMPTS_MAX = 16
 
@@ -57,8 +61,12 @@ export interface TopologyHooks {
 export class Topology implements Component {
   readonly name = 'amqp topology'
   readonly catalog: Catalog
+  readonly vhosts: VirtualHosts
+  readonly policies: Policies
+  readonly operatorPolicies: Policies
   readonly #context: AmqpContext
   readonly #store: TopologyStore
+  readonly #sync: SettingsSync
   readonly #lifecycle: QueueLifecycle
   readonly #exclusive: ExclusiveQueues
   readonly #sweeper: Sweeper
@@ -67,20 +75,30 @@ export class Topology implements Component {
   constructor(context: AmqpContext) {
     this.#context = context
     this.#store = new TopologyStore(context)
-    this.#lifecycle = new QueueLifecycle(context, this.#store)
+    this.#sync = new SettingsSync(context, this.#store)
+    this.#lifecycle = new QueueLifecycle(context, this.#store, this.#sync)
+    this.vhosts = new VirtualHosts(context, this.#store, this.#lifecycle)
+    this.policies = new Policies('policy', this.#store, this.#sync)
+    this.operatorPolicies = new Policies('operatorPolicy', this.#store, this.#sync)
     this.#exclusive = new ExclusiveQueues(context)
-    this.#sweeper = new Sweeper(context, this.#store, this.#lifecycle, this.#exclusive)
+    this.#sweeper = new Sweeper(context, this.#store, this.#lifecycle, this.#exclusive, this.vhosts)
     this.catalog = this.#store.catalog
     this.catalog.watch(this.#exclusive)
   }
 
   async start(): Promise<void> {
     await this.#store.load()
+    this.#sync.start()
     this.#sweeper.start()
   }
 
   async stop(): Promise<void> {
+    this.#sync.stop()
     this.#sweeper.stop()
+  }
+
+  reload({ amqp }: Config): void {
+    this.vhosts.reload(amqp.virtualHosts)
   }
 
   /** False if this version cannot read some of the topology, in which case a missing object proves nothing. */
@@ -108,6 +126,7 @@ export class Topology implements Component {
     await this.upToDate()
     if (this.catalog.exchange(vhost, name) === undefined) await this.#hooks?.beforeNewExchange(declaration)
     await this.#store.update(() => {
+      this.#store.checkVhost(vhost)
       const existing = this.catalog.exchange(vhost, name)
       if (existing !== undefined) {
         checkExchangeEquivalence(existing, declaration)
@@ -118,7 +137,7 @@ export class Topology implements Component {
         throw new AmqpError('PRECONDITION_FAILED', `the exchange type '${CONSISTENT_HASH_TYPE}' needs all nodes to be upgraded`)
       this.#store.checkCapacity('exchange')
       const row: ExchangeRow = { kind: 'exchange', ...declaredRowOf(declaration, this.#store.newUid()), type, isInternal }
-      return { reads: [keyOf(row)], writes: [[keyOf(row), row]] }
+      return { reads: [keyOf(row), vhostKeyOf(vhost)], writes: [[keyOf(row), row]] }
     })
     await this.#store.propagate()
   }
@@ -162,13 +181,20 @@ export class Topology implements Component {
     return `amq.gen-${this.#context.ports.random.bytes(16).toString('base64url')}`
   }
 
+  /** The declaration with the default queue type of its virtual host, as `declareQueue` will see it. */
+  withDefaultType(declaration: QueueDeclaration): QueueDeclaration {
+    return withDefaultType(declaration, this.catalog.vhostRows.get(declaration.vhost)?.defaultQueueType)
+  }
+
   async declareQueue(declaration: QueueDeclaration, connection: ConnectionId | undefined, isServerNamed = false): Promise<DeclaredQueue> {
     if (!isServerNamed) checkNotReserved('queue', declaration.name)
     const owner = declaration.isExclusive ? this.#exclusive.register(must(connection, 'an exclusive queue has a connection')) : undefined
     await this.upToDate()
     for (let attempt = 0; attempt < DECLARE_ATTEMPTS_MAX; attempt++) {
+      this.#store.checkVhost(declaration.vhost)
+      const typed = this.withDefaultType(declaration)
       const existing = this.#accessibleQueue(declaration.vhost, declaration.name, connection)
-      const declared = await (existing ? this.#redeclare(existing, declaration) : this.#create(declaration, owner, isServerNamed))
+      const declared = await (existing ? this.#redeclare(existing, typed) : this.#create(typed, owner, isServerNamed))
       if (declared === undefined) continue
       await this.#store.propagate()
       return declared
@@ -221,6 +247,7 @@ export class Topology implements Component {
     await this.upToDate()
     await this.#hooks?.beforeBindingChange(this.#resolve(declaration, connection))
     await this.#store.update(() => {
+      this.#store.checkVhost(declaration.vhost)
       const binding = this.#resolve(declaration, connection)
       const { source, destination } = binding
       validateBinding(declaration, source)
@@ -228,7 +255,10 @@ export class Topology implements Component {
       if (this.#store.row(key) !== undefined) return undefined
       this.#store.checkCapacity('binding')
       const marker = source.uid === 0 ? [] : [[markerKeyOf(source), { kind: 'marker' }] as const]
-      return { reads: [key, keyOf(source), keyOf(destination)], writes: [[key, bindingRowOf(binding)], ...marker] }
+      return {
+        reads: [key, keyOf(source), keyOf(destination), vhostKeyOf(source.vhost)],
+        writes: [[key, bindingRowOf(binding)], ...marker],
+      }
     })
     await this.#store.propagate()
   }

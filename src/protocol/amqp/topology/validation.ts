@@ -201,7 +201,6 @@ function checkDeclaration(kind: 'queue' | 'exchange', declaration: Declaration, 
   checkName(`${kind} name`, declaration.name)
   const resource = describeResource(kind, declaration.vhost, declaration.name)
   checkSize(declaration.arguments, resource)
-  if (declaration.policy !== undefined) checkSize(declaration.policy, resource)
   const field = effectiveArguments(declaration).get(exchangeArgument)
   if (field !== undefined && field.type !== 'string')
     throw failed(`invalid type '${TYPE_NAMES[field.type]}' for arg '${exchangeArgument}' in ${resource}`)
@@ -213,7 +212,13 @@ function checkName(what: string, name: string): void {
     throw failed(`the ${what} must be at most ${SHORT_STRING_BYTES_MAX} bytes of UTF-8`)
 }
 
-function checkSize(table: FieldTable, resource: string): void {
+/** For the names that only operators choose. */
+export function checkLabel(what: string, label: string): void {
+  checkName(what, label)
+  if (!/^\P{Cc}+$/u.test(label)) throw failed(`the ${what} must not be empty or contain control characters`)
+}
+
+export function checkSize(table: FieldTable, resource: string): void {
   if (table.size > 0 && encodeTable(table).length > ARGUMENT_BYTES_MAX)
     throw failed(`the arguments of ${resource} are larger than ${ARGUMENT_BYTES_MAX} bytes`)
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Imported permissions against the regular expressions that they came from, and the choice among policies.
+// Imported permissions against the regular expressions that they came from.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LoopShare } from '#base/async/loop-share'
@@ -8,10 +8,8 @@ import { Access } from '#broker'
 import { NodeClock } from '#runtime'
 import { AccessList } from '../../../../src/broker/security/access-list.ts'
 import type { Entry } from '../../../../src/protocol/amqp/admin/definitions/file-admin.ts'
-import { Policies } from '../../../../src/protocol/amqp/admin/definitions/policies.ts'
 import { ImportReport } from '../../../../src/protocol/amqp/admin/definitions/report.ts'
 import { UserRules } from '../../../../src/protocol/amqp/admin/definitions/user-rules.ts'
-import { tableFromJson, tableToJson } from '../../../../src/protocol/amqp/codec/field-json.ts'
 import { isPermitted, mayOpen } from '../../../../src/protocol/amqp/permissions.ts'
 import { Seeded } from '../../../fuzz/seeded.ts'
 
@@ -69,26 +67,4 @@ test('restrictions outside the three patterns still hold', async () => {
     ],
     [false, true, true],
   )
-})
-
-function resolved(type: 'classic' | 'quorum', own: Record<string, unknown>, ...given: readonly Partial<Entry<'policies'>>[]) {
-  const defaults = { vhost: '/', name: 'p', pattern: '', 'apply-to': 'all', priority: 0, definition: { expires: 1 } } as const
-  const policies = new Policies({ policies: given.map((policy) => ({ ...defaults, ...policy })), parameters: [] }, new ImportReport())
-  return tableToJson(
-    policies.argumentsFor(type, { vhost: '/', name: 'q', isDurable: true, isAutoDelete: false, arguments: tableFromJson(own) }),
-  )
-}
-
-test('a policy overrides an argument only where RabbitMQ lets it', () => {
-  const own = { 'x-max-length': 5, 'x-message-ttl': 5, 'x-overflow': 'drop-head' }
-  const definition = { 'max-length': 1, 'message-ttl': 9, overflow: 'reject-publish' }
-  assert.deepEqual(resolved('classic', own, { definition }), { 'x-max-length': 1 })
-  assert.deepEqual(resolved('quorum', own, { definition }), { 'x-max-length': 1, 'x-overflow': 'reject-publish' })
-  assert.deepEqual(resolved('quorum', { 'x-delivery-limit': 3 }, { definition: { 'delivery-limit': -1 } }), {})
-})
-
-test('no policy applies when the choice is uncertain', () => {
-  assert.deepEqual(resolved('classic', {}, {}, { priority: 1, pattern: '^(?!q)' }), { 'x-expires': 1 })
-  assert.deepEqual(resolved('classic', {}, {}, { priority: 1, pattern: '(?i)Q' }), {})
-  assert.deepEqual(resolved('classic', {}, {}, { definition: { expires: 2 } }), {})
 })

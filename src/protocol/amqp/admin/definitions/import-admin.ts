@@ -7,12 +7,13 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type ApiRoute, FLAG_PARAM, route } from '#contract/http/route'
 import { AmqpError } from '../../codec/amqp-error.ts'
-import { type AdminDeps, CHANGE, COUNT, configuredVhosts } from '../common-admin.ts'
+import { type AdminDeps, CHANGE, COUNT } from '../common-admin.ts'
 import { type Definitions, parseDefinitions } from './file-admin.ts'
-import { OPERATOR_POLICY } from './policies.ts'
+import { OPERATOR_POLICY, PolicyPlan } from './policy-plan.ts'
 import { ImportReport } from './report.ts'
 import { TopologyPlan } from './topology-plan.ts'
 import { UserPlan } from './user-plan.ts'
+import { VhostPlan } from './vhost-plan.ts'
 
 const FILE_BYTES_MAX = 64 * 1024 * 1024
 const FIRST_USERS = 'the file creates the first users, so passwords are checked from then on. Decide about anonymous clients'
@@ -50,18 +51,29 @@ export function importRoute(deps: AdminDeps): ApiRoute {
   )
 }
 
-async function importDefinitions(deps: AdminDeps, bytes: Buffer, options: z.output<typeof QUERY>): Promise<z.input<typeof REPORT>> {
+export interface ImportOptions extends z.output<typeof QUERY> {
+  /** Every entry goes to `vhost`, whichever it names, and the file's list of virtual hosts is ignored. */
+  readonly isSingleVhost?: boolean
+}
+
+export async function importDefinitions(deps: AdminDeps, bytes: Buffer, options: ImportOptions): Promise<z.input<typeof REPORT>> {
   const report = new ImportReport()
-  const parsed = await parseDefinitions(bytes, options.vhost, deps.share, report)
+  const given = await parseDefinitions(bytes, options.vhost, deps.share, report)
+  const parsed = options.isSingleVhost ? movedTo(options.vhost, given) : given
   const file = options.skipUsers ? { ...parsed, users: [], permissions: [], topic_permissions: [] } : parsed
   report.counts.users.skipped = parsed.users.length - file.users.length
-  checkVhosts(deps, file, report)
   warnOfParameters(file, report)
-  const topology = new TopologyPlan(deps, file, report)
+  const vhosts = new VhostPlan(deps, report)
+  const policies = new PolicyPlan(deps, file, report)
+  await vhosts.validate(file.vhosts, vhostsNamedIn(file, policies))
+  const topology = new TopologyPlan(deps, file, report, (vhost) => vhosts.defaultTypeOf(vhost))
   const users = new UserPlan(deps, file, report)
+  await policies.validate()
   await topology.validate()
   await users.validate()
   report.throwIfRefused()
+  if (!deps.meta.supportsFormat9 && !(vhosts.isEmpty && policies.isEmpty))
+    throw new PlatformError(ERROR_CODES.notReady, 'policies and virtual hosts can be imported once all members of the cluster are upgraded')
   if (users.createsFirstUser && options.allowAnonymous === undefined) {
     if (!options.dryRun)
       throw new PlatformError(
@@ -72,30 +84,26 @@ async function importDefinitions(deps: AdminDeps, bytes: Buffer, options: z.outp
   }
   if (options.dryRun) report.warn('dry run', 'nothing was changed')
   else {
-    await topology.apply().catch(interrupted)
+    await vhosts.apply().catch(interrupted)
+    await policies.apply(() => topology.apply()).catch(interrupted)
     await users.apply(options.allowAnonymous).catch(interrupted)
   }
   return { data: Object.entries(report.counts).map(([kind, counts]) => ({ kind, ...counts })), warnings: [...report.warnings] }
 }
 
-function checkVhosts(deps: AdminDeps, file: Definitions, report: ImportReport): void {
-  const configured = new Set(configuredVhosts(deps))
-  const needed = new Set([...configured, ...file.vhosts.map(({ name }) => name)])
-  for (const entries of [file.exchanges, file.queues, file.bindings, file.permissions]) for (const { vhost } of entries) needed.add(vhost)
-  if (needed.size === configured.size) return
-  needed.delete('/')
-  report.refuse(['vhosts'], `some virtual hosts are not configured; first set amqp.virtual_hosts = ${JSON.stringify([...needed])}`)
-  report.throwIfRefused()
+function movedTo(vhost: string, file: Definitions): Definitions {
+  const move = (entry: object): object => ('vhost' in entry ? { ...entry, vhost } : entry)
+  return { ...file, ...Object.fromEntries(Object.entries(file).map(([section, entries]) => [section, entries.map(move)])), vhosts: [] }
+}
+
+function* vhostsNamedIn(file: Definitions, policies: PolicyPlan): Iterable<string> {
+  for (const entries of [file.exchanges, file.queues, file.bindings, file.permissions, file.topic_permissions])
+    for (const { vhost } of entries) yield vhost
+  yield* policies.vhosts
 }
 
 /** Names parameters without their values, which can hold passwords. */
-function warnOfParameters({ vhosts, parameters, global_parameters }: Definitions, report: ImportReport): void {
-  for (const { name, limits, metadata, ...fields } of vhosts) {
-    const isSet = ([key, value]: [string, unknown]): boolean =>
-      key !== 'default_queue_type' && !['', 'Default virtual host'].includes(String(value ?? ''))
-    const lost = Object.entries({ ...fields, ...metadata, ...limits }).filter(isSet)
-    if (lost.length > 0) report.warn(`vhost '${name}'`, `not imported: ${lost.map(([key]) => key).join(', ')}`)
-  }
+function warnOfParameters({ parameters, global_parameters }: Definitions, report: ImportReport): void {
   for (const { component, name, vhost } of parameters)
     if (component !== OPERATOR_POLICY) report.warn(`${component} '${name}' in vhost '${vhost}'`, 'not imported')
   for (const { name } of global_parameters) report.warn(`global parameter '${name}'`, 'not imported')

@@ -8,7 +8,14 @@ const PROBLEMS_MAX = 100
 const noCounts = () => ({ new: 0, existing: 0, skipped: 0 })
 
 export class ImportReport {
-  readonly counts = { exchanges: noCounts(), queues: noCounts(), bindings: noCounts(), users: noCounts() }
+  readonly counts = {
+    vhosts: noCounts(),
+    policies: noCounts(),
+    exchanges: noCounts(),
+    queues: noCounts(),
+    bindings: noCounts(),
+    users: noCounts(),
+  }
   readonly warnings = new Set<string>()
   readonly #problems: FieldProblem[] = []
 

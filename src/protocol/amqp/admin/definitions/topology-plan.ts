@@ -3,10 +3,16 @@
 import { slicesOf } from '#base/collection/slices'
 import { describeResource } from '../../codec/amqp-error.ts'
 import { tableFromJson } from '../../codec/field-json.ts'
-import { areTablesEquivalent, EMPTY_TABLE, type FieldTable, stringField } from '../../codec/field-table.ts'
-import { queueTypeOf } from '../../topology/arguments.ts'
+import { withDefaultType } from '../../topology/arguments.ts'
 import { canonicalTable } from '../../topology/canonical-field.ts'
-import type { BindingDeclaration, Declaration, ExchangeDeclaration, QueueDeclaration } from '../../topology/model.ts'
+import type {
+  BindingDeclaration,
+  Declaration,
+  ExchangeDeclaration,
+  QueueDeclaration,
+  QueueType,
+  TopologyObject,
+} from '../../topology/model.ts'
 import { TOPOLOGY_LIMITS } from '../../topology/store.ts'
 import {
   checkExchangeEquivalence,
@@ -20,7 +26,6 @@ import type { AdminDeps } from '../common-admin.ts'
 import { EXCHANGE_TYPES } from '../exchanges-admin.ts'
 import { sortKey } from '../page.ts'
 import type { Definitions, Entry } from './file-admin.ts'
-import { Policies } from './policies.ts'
 import type { ImportReport } from './report.ts'
 
 const CONCURRENT_DECLARATIONS = 256
@@ -29,9 +34,7 @@ export class TopologyPlan {
   readonly #deps: AdminDeps
   readonly #file: Definitions
   readonly #report: ImportReport
-  readonly #policies: Policies
-  /** By virtual host, where the default is not classic. */
-  readonly #defaultTypes = new Map<string, string>()
+  readonly #defaultTypeOf: (vhost: string) => QueueType | undefined
   // The entries to create. Declarations are built again when needed, because their field tables take far more memory.
   readonly #exchanges = new Map<string, Entry<'exchanges'>>()
   readonly #queues = new Map<string, Entry<'queues'>>()
@@ -39,17 +42,11 @@ export class TopologyPlan {
   /** Includes both the existing and the planned bindings. */
   readonly #bindingKeys = new Set<string>()
 
-  constructor(deps: AdminDeps, file: Definitions, report: ImportReport) {
+  constructor(deps: AdminDeps, file: Definitions, report: ImportReport, defaultTypeOf: (vhost: string) => QueueType | undefined) {
     this.#deps = deps
     this.#file = file
     this.#report = report
-    this.#policies = new Policies(file, report)
-    for (const { name, metadata, default_queue_type } of file.vhosts) {
-      const type = metadata['default_queue_type'] ?? default_queue_type
-      if (type !== 'quorum' && type !== 'stream') continue
-      this.#defaultTypes.set(name, type)
-      report.warn(`vhost '${name}'`, `the default queue type ${type} applies only to the queues that this file creates`)
-    }
+    this.#defaultTypeOf = defaultTypeOf
   }
 
   async validate(): Promise<void> {
@@ -66,12 +63,12 @@ export class TopologyPlan {
 
   async apply(): Promise<void> {
     const { topology } = this.#deps
-    await inBatches(this.#exchanges.values(), (entry) => topology.declareExchange(this.#exchangeOf(entry)))
+    await inBatches(this.#exchanges.values(), (entry) => topology.declareExchange(exchangeOf(entry)))
     await inBatches(this.#queues.values(), (entry) => topology.declareQueue(this.#queueOf(entry), undefined))
     await inBatches(this.#bindings, (entry) => topology.bind(bindingOf(entry), undefined))
   }
 
-  async #validateAll<T>(kind: keyof typeof TOPOLOGY_LIMITS, entries: readonly T[], add: (entry: T) => void): Promise<void> {
+  async #validateAll<T>(kind: TopologyObject['kind'], entries: readonly T[], add: (entry: T) => void): Promise<void> {
     const section = `${kind}s` as const
     for (const [index, entry] of entries.entries()) {
       await this.#deps.share.enter()
@@ -84,12 +81,12 @@ export class TopologyPlan {
   #addExchange(entry: Entry<'exchanges'>): void {
     const { vhost, name, type } = entry
     const subject = describeResource('exchange', vhost, name)
-    const declaration = this.#exchangeOf(entry)
+    const declaration = exchangeOf(entry)
     const existing = this.#findExchange(vhost, name)
     if (!EXCHANGE_TYPES.includes(type)) this.#report.skip('exchanges', subject, `the type '${type}' is not supported`)
     else if (existing !== undefined) {
       checkExchangeEquivalence(existing, declaration)
-      this.#keep('exchanges', subject, existing, declaration)
+      this.#report.counts.exchanges.existing++
     } else if (name.startsWith(RESERVED_PREFIX)) this.#report.skip('exchanges', subject, 'it is internal to RabbitMQ')
     else {
       validateExchange(declaration)
@@ -107,7 +104,7 @@ export class TopologyPlan {
     else if (/^mqtt-subscription-.*qos[01]$/s.test(name)) this.#report.skip('queues', subject, 'MQTT sessions do not use queues here')
     else if (existing !== undefined) {
       checkQueueEquivalence(existing, declaration)
-      this.#keep('queues', subject, existing, declaration)
+      this.#report.counts.queues.existing++
     } else {
       validateQueue(declaration)
       this.#queues.set(sortKey(vhost, name), entry)
@@ -133,17 +130,9 @@ export class TopologyPlan {
     }
   }
 
-  #keep(kind: 'exchanges' | 'queues', subject: string, existing: Declaration, wanted: Declaration): void {
-    const settingsOf = ({ policy }: Declaration): FieldTable =>
-      new Map([...(policy ?? EMPTY_TABLE)].filter(([name]) => name !== 'x-queue-type'))
-    this.#report.counts[kind].existing++
-    if (!areTablesEquivalent(settingsOf(existing), settingsOf(wanted)))
-      this.#report.warn(subject, "already exists and keeps its settings, which differ from the file's policies")
-  }
-
   #findExchange(vhost: string, name: string): ExchangeDeclaration | undefined {
     const planned = this.#exchanges.get(sortKey(vhost, name))
-    return planned ? this.#exchangeOf(planned) : this.#deps.topology.catalog.exchange(vhost, name)
+    return planned ? exchangeOf(planned) : this.#deps.topology.catalog.exchange(vhost, name)
   }
 
   #findQueue(vhost: string, name: string): QueueDeclaration | undefined {
@@ -151,21 +140,13 @@ export class TopologyPlan {
     return planned ? this.#queueOf(planned) : this.#deps.topology.catalog.queue(vhost, name)
   }
 
-  #exchangeOf(entry: Entry<'exchanges'>): ExchangeDeclaration {
-    const declaration = declarationOf(entry, entry.arguments)
-    const policy = this.#policies.argumentsFor('exchange', declaration)
-    return { ...declaration, type: entry.type, isInternal: entry.internal, policy: policy.size > 0 ? policy : undefined }
-  }
-
+  /** A classic queue names its type if the default of its virtual host is another. */
   #queueOf(entry: Entry<'queues'>): QueueDeclaration {
-    const defaultType = entry.durable && !entry.auto_delete ? this.#defaultTypes.get(entry.vhost) : undefined
-    const named = entry.type?.replace(/^rabbit_(.*)_queue$/, '$1') ?? defaultType ?? 'classic'
-    const declaration = declarationOf(entry, named === 'classic' ? entry.arguments : { 'x-queue-type': named, ...entry.arguments })
-    const type = queueTypeOf(declaration.arguments)
-    const policy = this.#policies.argumentsFor(type, declaration)
-    // Lets clients redeclare the queue without its type, as they did in RabbitMQ.
-    if (type === defaultType) policy.set('x-queue-type', stringField(type))
-    return { ...declaration, isExclusive: false, policy: policy.size > 0 ? policy : undefined }
+    const defaultType = this.#defaultTypeOf(entry.vhost) ?? 'classic'
+    const type = entry.type?.replace(/^rabbit_(.*)_queue$/, '$1')
+    const isImplied = type === undefined || (type === 'classic' && defaultType === 'classic')
+    const declaration = declarationOf(entry, isImplied ? entry.arguments : { 'x-queue-type': type, ...entry.arguments })
+    return withDefaultType({ ...declaration, isExclusive: false }, defaultType)
   }
 }
 
@@ -181,6 +162,12 @@ const declarationOf = ({ vhost, name, durable, auto_delete }: Entry<'queues'>, j
   isDurable: durable,
   isAutoDelete: auto_delete,
   arguments: tableFromJson(json),
+})
+
+const exchangeOf = (entry: Entry<'exchanges'>): ExchangeDeclaration => ({
+  ...declarationOf(entry, entry.arguments),
+  type: entry.type,
+  isInternal: entry.internal,
 })
 
 const bindingOf = ({ destination_type, routing_key, ...entry }: Entry<'bindings'>): BindingDeclaration => ({

@@ -10,6 +10,7 @@ import type { AmqpMessage } from '../../../../../src/protocol/amqp/message.ts'
 import { DeadLettering } from '../../../../../src/protocol/amqp/routing/dead-lettering.ts'
 import { Router } from '../../../../../src/protocol/amqp/routing/router.ts'
 import type { BindingDeclaration, ExchangeDeclaration, QueueDeclaration } from '../../../../../src/protocol/amqp/topology/model.ts'
+import type { PolicyDeclaration } from '../../../../../src/protocol/amqp/topology/policy-model.ts'
 import { Topology } from '../../../../../src/protocol/amqp/topology/topology.ts'
 import { SimRandom } from '../../../../sim/world/random.ts'
 import { HandClock } from '../../../hand-clock.ts'
@@ -42,6 +43,20 @@ export const bindingOf = (source: string, destination: string, routingKey = ''):
   arguments: EMPTY_TABLE,
 })
 
+export const policyOf = (
+  name: string,
+  definition: PolicyDeclaration['definition'],
+  rest: Partial<PolicyDeclaration> = {},
+): PolicyDeclaration => ({
+  vhost: '/',
+  name,
+  pattern: '',
+  applyTo: 'all',
+  priority: 0,
+  definition,
+  ...rest,
+})
+
 export const messageTo = (exchange: string, routingKey: string): AmqpMessage => ({
   exchange,
   routingKey,
@@ -53,7 +68,14 @@ function createQueueLogs() {
   const stored = new Map<number, { ready: number; readonly settings: QueueSettings }>()
   const statsOf = (ready: number) => ({ ready, enqueued: ready, consumers: 0 }) as QueueStats
   const stats: QueueClient['stats'] = async ({ uid }) => (stored.has(uid) ? statsOf(stored.get(uid)!.ready) : 'deleted')
-  const queues: Pick<QueueClient, 'place' | 'create' | 'delete' | 'enqueue' | 'stats' | 'touch' | 'led'> = {
+  const queues: Pick<QueueClient, 'place' | 'create' | 'delete' | 'enqueue' | 'stats' | 'touch' | 'led' | 'configurator'> = {
+    configurator: {
+      leads: () => true,
+      watch: (onLeading) => onLeading(1),
+      async configure(_log, settingsByUid) {
+        for (const [uid, settings] of settingsByUid) Object.assign(stored.get(uid) ?? {}, { settings })
+      },
+    },
     place: async (uid) => ({ log: 1, uid }),
     create: async ({ uid }, settings) => void stored.set(uid, stored.get(uid) ?? { ready: 0, settings }),
     async delete({ uid }, { ifEmpty }) {
@@ -83,9 +105,12 @@ export async function topologyNodes(real?: Pick<Ports, 'clock' | 'logger'> & { r
   const clock = new HandClock()
   const ports = { clock, memory: {}, random: new SimRandom(1), hashing: new NodeHashing(1), logger: SILENT, ...real }
   const start = async (node: number, bootEpoch = 1) => {
+    const meta = { tables: new KvTables(kv, clock, SILENT), supportsFormat9: true }
+    const amqp = { virtualHosts: [] as string[] }
     const context = {
       ports,
-      meta: { tables: new KvTables(kv, clock, SILENT), supportsFormat9: true },
+      config: () => ({ amqp }),
+      meta,
       engine: { queues: real?.queues ?? queues },
       nodes: { self: node, share: () => undefined },
       shared: { network: { identity: () => ({ node, bootEpoch }), heapBudget: { take: () => true } } },
@@ -96,7 +121,7 @@ export async function topologyNodes(real?: Pick<Ports, 'clock' | 'logger'> & { r
     await topology.start()
     const publish = (message: AmqpMessage): Promise<EnqueueOutcome> =>
       new Promise((resolve) => router.deliver(router.route('/', message), message, { onEnqueued: (_, outcome) => resolve(outcome) }, 0))
-    return { topology, router, owner, publish }
+    return { topology, router, owner, publish, meta, amqp }
   }
   /** Lets every node run its sweeps once. */
   const sweep = async (): Promise<void> => {

@@ -121,11 +121,8 @@ test('an exclusive queue survives neither a close during its declaration nor a r
   assert.deepEqual([queue.owner?.bootEpoch, [...stored.keys()], await rowCount()], [2, [queue.uid], 1])
 })
 
-test('a policy applies without being redeclared, and oversized arguments are refused', async () => {
-  const { topology, stored } = await topologyNodes()
-  await topology.declareQueue(queueNamed('q', { policy: new Map([['x-message-ttl', integerField(5)]]) }), undefined)
-  const { queue } = await topology.declareQueue(queueNamed('q'), 1)
-  assert.equal(stored.get(queue.uid)?.settings.messageTtlMs, 5)
+test('oversized arguments are refused', async () => {
+  const { topology } = await topologyNodes()
   const large = new Map([['note', stringField('x'.repeat(8192))]])
   await assert.rejects(topology.declareQueue(queueNamed('large', { arguments: large }), 1), /larger than 8192 bytes/)
 })

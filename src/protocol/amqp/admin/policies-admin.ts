@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+// Admin routes that list, set and delete policies and operator policies.
+import { z } from 'zod'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { type ApiRoute, FLAG_PARAM, pageOf, route } from '#contract/http/route'
+import { type Policies, policyRowOf } from '../topology/policies.ts'
+import { APPLY_TO, KIND_NAMES, type Policy } from '../topology/policy-model.ts'
+import { type AdminDeps, CHANGE, checkField, LIST_QUERY, NAME_PARAMS, READ, TABLE, VHOST_QUERY } from './common-admin.ts'
+import { itemsOf, metaOf, scanPage, sortKey } from './page.ts'
+
+const ONE_QUERY = VHOST_QUERY.extend({ operator: FLAG_PARAM.optional().describe('The operator policy of this name.') })
+
+const BODY = z.strictObject({
+  pattern: z.string().describe('A regular expression that is searched for in the names.'),
+  applyTo: z.enum(APPLY_TO).default('all'),
+  priority: z.number().default(0).describe('Of the matching policies, only the one with the highest priority applies.'),
+  definition: TABLE.describe("RabbitMQ's policy keys, such as `max-length`."),
+})
+
+const POLICY = z
+  .object({
+    vhost: z.string(),
+    name: z.string(),
+    operator: z.boolean().describe('An operator policy applies in addition, and caps the limits.'),
+    pattern: z.string(),
+    applyTo: z.enum(APPLY_TO),
+    priority: z.number(),
+    definition: TABLE,
+  })
+  .meta({ id: 'AmqpPolicy' })
+
+export function policyRoutes({ topology, share }: AdminDeps): readonly ApiRoute[] {
+  const path = '/amqp/policies'
+  const one = { path: `${path}/{name}`, params: NAME_PARAMS, query: ONE_QUERY }
+  const policiesOf = (isOperator = false): Policies => (isOperator ? topology.operatorPolicies : topology.policies)
+  const show = (policies: Policies, vhost: string, name: string): z.input<typeof POLICY> => {
+    const policy = policies.get(vhost, name)
+    if (policy === undefined) throw missing(policies, vhost, name)
+    return policyJson(policy)
+  }
+  return [
+    route(
+      { ...READ, path, summary: 'List policies and operator policies', query: LIST_QUERY, reply: pageOf(POLICY) },
+      async ({ query }) => {
+        const page = await scanPage(share, topology.catalog.allPolicies(), query, ({ vhost, name, kind }) =>
+          (query.vhost ?? vhost) === vhost ? sortKey(vhost, name, kind) : undefined,
+        )
+        return { data: itemsOf(page).map(policyJson), meta: metaOf(page) }
+      },
+    ),
+    route({ ...READ, ...one, summary: 'Show a policy', reply: POLICY }, async ({ params, query }) =>
+      show(policiesOf(query.operator), query.vhost, params.name),
+    ),
+    route(
+      {
+        ...CHANGE,
+        ...one,
+        method: 'put',
+        summary: 'Create or replace a policy; it applies to existing queues and exchanges at once',
+        body: BODY.meta({ examples: [{ pattern: '^orders\\.', applyTo: 'queues', definition: { 'max-length': 100_000 } }] }),
+        reply: POLICY,
+      },
+      async ({ params: { name }, query: { vhost, operator }, body }) => {
+        const policies = policiesOf(operator)
+        const declaration = { vhost, name, ...body }
+        checkField('body', () => policyRowOf(policies.kind, declaration, false))
+        await policies.put(declaration)
+        return show(policies, vhost, name)
+      },
+    ),
+    route({ ...CHANGE, ...one, method: 'delete', summary: 'Delete a policy' }, async ({ params: { name }, query: { vhost, operator } }) => {
+      if (!(await policiesOf(operator).delete(vhost, name))) throw missing(policiesOf(operator), vhost, name)
+    }),
+  ]
+}
+
+const missing = ({ kind }: Policies, vhost: string, name: string): PlatformError =>
+  new PlatformError(ERROR_CODES.notFound, `there is no ${KIND_NAMES[kind]} '${name}' in vhost '${vhost}'`)
+
+const policyJson = ({ kind, vhost, name, pattern, applyTo, priority, definition }: Policy): z.input<typeof POLICY> => ({
+  vhost,
+  name,
+  operator: kind === 'operatorPolicy',
+  pattern,
+  applyTo,
+  priority,
+  definition,
+})
