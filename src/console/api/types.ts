@@ -95,6 +95,7 @@ export type RocketmqGroup = AdminApiSchemas['RocketmqGroup']
 
 // AMQP
 export type AmqpVhost = AdminApiSchemas['AmqpVhost']
+export type AmqpPolicy = AdminApiSchemas['AmqpPolicy']
 export type AmqpQueue = AdminApiSchemas['AmqpQueue']
 export type AmqpExchange = AdminApiSchemas['AmqpExchange']
 export type AmqpBinding = AdminApiSchemas['AmqpBinding']

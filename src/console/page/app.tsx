@@ -8,8 +8,10 @@ import { useTraffic } from '../api/traffic.ts'
 import { AccessPage } from './access/access.tsx'
 import { ExchangePage } from './amqp/exchange.tsx'
 import { ExchangesPage } from './amqp/exchanges.tsx'
+import { PoliciesPage } from './amqp/policies.tsx'
 import { QueuePage } from './amqp/queue.tsx'
 import { QueuesPage } from './amqp/queues.tsx'
+import { VhostsPage } from './amqp/vhosts.tsx'
 import { ClientPage } from './client/client.tsx'
 import { ClientsPage } from './client/clients.tsx'
 import { ConnectionPage } from './client/connection.tsx'
@@ -64,6 +66,8 @@ const PAGES: ReadonlyMap<string, readonly [title: string, Page: FunctionComponen
   ['rocketmq-groups', ['RocketMQ groups', RocketmqGroupsPage]],
   ['queues', ['Queues', QueuesPage]],
   ['exchanges', ['Exchanges', ExchangesPage]],
+  ['policies', ['Policies', PoliciesPage]],
+  ['vhosts', ['Virtual hosts', VhostsPage]],
   ['events', ['Events', EventsPage]],
   ['trace', ['Trace', TracePage]],
   ['mqtt-client', ['MQTT client', MqttClientPage]],

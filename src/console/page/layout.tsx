@@ -47,6 +47,8 @@ const NAVIGATION: readonly (readonly [heading: string, sections: readonly (reado
     [
       ['queues', 'Queues'],
       ['exchanges', 'Exchanges'],
+      ['policies', 'Policies'],
+      ['vhosts', 'Virtual hosts'],
     ],
   ],
   ['RocketMQ', [['rocketmq-groups', 'RocketMQ groups']]],

@@ -4,6 +4,7 @@ import { isJson } from '../../api/exact-json.ts'
 import type { AmqpQueue } from '../../api/types.ts'
 import { TextAreaField } from '../../component/dialog-form.tsx'
 import { settingsIn } from '../kafka/settings-text.ts'
+import { linkTo } from '../route.ts'
 
 type Arguments = AmqpQueue['arguments']
 
@@ -28,17 +29,30 @@ export const argumentsText = (table: Arguments): string =>
     .map(([name, value]) => `${name}=${JSON.stringify(value)}`)
     .join(', ')
 
-export const ArgumentsNote = ({ of: { arguments: table, policy } }: { readonly of: Pick<AmqpQueue, 'arguments' | 'policy'> }) => (
-  <>
-    {Object.keys(table).length > 0 && (
-      <p>
-        <span class="muted">Arguments</span> <code>{argumentsText(table)}</code>
-      </p>
-    )}
-    {policy && (
-      <p>
-        <span class="muted">Imported policy</span> <code>{argumentsText(policy)}</code>
-      </p>
-    )}
-  </>
-)
+/** The inverse of `argumentsIn`. */
+export const argumentsLines = (table: Arguments): string =>
+  Object.entries(table)
+    .map(([name, value]) => `${name}=${JSON.stringify(value)}`)
+    .join('\n')
+
+type Declared = Pick<AmqpQueue, 'vhost' | 'arguments' | 'policy' | 'policyName' | 'operatorPolicyName'>
+
+export function ArgumentsNote({ of: { vhost, arguments: table, policy, policyName, operatorPolicyName } }: { readonly of: Declared }) {
+  const names = [policyName, operatorPolicyName && `${operatorPolicyName} (operator)`].filter(Boolean).join(', ')
+  return (
+    <>
+      {Object.keys(table).length > 0 && (
+        <p>
+          <span class="muted">Arguments</span> <code>{argumentsText(table)}</code>
+        </p>
+      )}
+      {(policy || names) && (
+        <p>
+          <span class="muted">{names ? 'Policy' : 'Imported policy'}</span>{' '}
+          {names && <a href={linkTo(['policies'], new URLSearchParams({ vhost }))}>{names}</a>}{' '}
+          {policy && <code>{argumentsText(policy)}</code>}
+        </p>
+      )}
+    </>
+  )
+}
