@@ -77,6 +77,7 @@ export function composeMessaging(
   const slicer = new Slicer(ports.clock)
   const connectors = new Connectors(ports, config, {
     store: engine,
+    retained: { reader: (filter) => meta.retainedReader(filter), upTo: (log, position) => engine.retainedUpTo(log, position) },
     kv: meta.kv,
     tables: meta.tables,
     liveness: cluster?.clusterDeps.liveness,
@@ -86,7 +87,7 @@ export function composeMessaging(
     storeAuthors: (filters) => broker.shared.messaging.router.storeAuthors(filters),
     scopes: broker.shared.scopes,
   })
-  const connecting = [...connectorRoutes(new ConnectorService(connectors, ports.clock, nodes)), ...connectorTypeRoutes()]
+  const connecting = [...connectorRoutes(new ConnectorService(connectors, ports.clock, nodes, meta)), ...connectorTypeRoutes()]
   const routes = [...broker.routes, ...engineRoutes(nodes, stored, engine), ...connecting]
   return {
     components: [topics, connectors.definitions, engine, ...broker.components, claims, connectors, searches],

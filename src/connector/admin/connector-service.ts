@@ -9,6 +9,7 @@ import { matches } from '#base/topic-filter'
 import { valueOrUndefined } from '#base/value/json'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import { roundRate } from '#contract/http/route'
+import { MQTT_BRIDGE } from '../bridge/bridge-type.ts'
 import { type ConnectorTable, type Definition, readDefinition } from '../definition/definition.ts'
 import { keepSecrets, withoutSecrets, withReferences } from '../definition/secrets.ts'
 import type { LastError } from '../run/connector-status.ts'
@@ -59,9 +60,11 @@ const REPLAY_MS = 30_000
 export class ConnectorService {
   readonly #connectors: Connectors
   readonly #clock: Clock
+  readonly #cluster: { readonly supportsFormat9: boolean }
   readonly #nodes: ClusterQueryClient<ConnectorRequests>
 
-  constructor(connectors: Connectors, clock: Clock, nodes: ClusterQueries) {
+  constructor(connectors: Connectors, clock: Clock, nodes: ClusterQueries, cluster: { readonly supportsFormat9: boolean }) {
+    this.#cluster = cluster
     this.#connectors = connectors
     this.#clock = clock
     this.#nodes = nodes.share<ConnectorRequests>('connectors', {
@@ -104,6 +107,8 @@ export class ConnectorService {
     if (before === undefined && known.size >= CONNECTORS_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `there are ${CONNECTORS_MAX} connectors already`)
     const nested = nest(given)
+    if (nested['type'] === MQTT_BRIDGE.type && !this.#cluster.supportsFormat9)
+      throw new PlatformError(ERROR_CODES.notReady, `${MQTT_BRIDGE.type} needs every member of the cluster to be upgraded`)
     const table = keepSecrets(nested, before?.table ?? {}, secretsOf(String(nested['type'])))
     const definition = await readDefinition(name, table, secrets, new LoopShare(this.#clock))
     this.#connectors.requireSupported(definition)
@@ -228,7 +233,7 @@ function sampleOf(topic: string, payload: Buffer, timeMs: number): SinkRecord {
 
 /** What the target would be sent, or what would be published here. */
 function resultOf(definition: Definition, record: SinkRecord): unknown {
-  if (definition.source === undefined) return definition.sink.preview(definition.settings, record)
+  if (definition.source === undefined) return (definition.sink ?? MQTT_BRIDGE).preview(definition.settings, record)
   const { topic, payload, qos, retain } = definition.source.publishedAs(definition.settings, record, '')
   return { topic, payload: payload.toString(), qos, retain }
 }

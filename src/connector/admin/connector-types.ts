@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// All sink and source types.
+// All connector types.
 import type { z } from 'zod'
+import { MQTT_BRIDGE } from '../bridge/bridge-type.ts'
 import { SINK_TYPES } from '../sink/sink-types.ts'
 import { SOURCE_TYPES } from '../source/source-types.ts'
 
 interface ConnectorType {
   readonly type: string
-  readonly direction: 'out' | 'in'
+  readonly direction: 'out' | 'in' | 'both'
   readonly summary: string
   readonly schema: z.ZodObject
   readonly secrets: readonly string[]
@@ -15,6 +16,7 @@ interface ConnectorType {
 export const CONNECTOR_TYPES: readonly ConnectorType[] = Object.freeze([
   ...SINK_TYPES.map((sink) => ({ ...sink, direction: 'out' as const })),
   ...SOURCE_TYPES.map((source) => ({ ...source, direction: 'in' as const })),
+  { ...MQTT_BRIDGE, direction: 'both' },
 ])
 
 /** The settings of a type whose values are masked. */

@@ -7,10 +7,12 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Redact } from '#base/secret/redaction'
 import { isValidFilter } from '#base/topic-filter'
+import { MQTT_BRIDGE } from '../bridge/bridge-type.ts'
+import { TopicRoutes } from '../bridge/topic-routes.ts'
 import { DURATION } from '../sink/setting.ts'
 import type { SinkType } from '../sink/sink.ts'
 import { SINK_TYPES, sinkTypeOf } from '../sink/sink-types.ts'
-import { hasAuthorPlaceholder, TEMPLATE, type Template } from '../sink/template.ts'
+import { hasAuthorPlaceholder, parseTemplate, TEMPLATE, type Template } from '../sink/template.ts'
 import type { SourceType } from '../source/source.ts'
 import { SOURCE_TYPES, sourceTypeOf } from '../source/source-types.ts'
 import { compileExpressions, type Expressions } from './expressions.ts'
@@ -69,6 +71,8 @@ interface CommonDefinition extends Expressions {
   readonly defects: readonly string[]
   /** Local topic filters for a sink, remote ones for a source. */
   readonly filters: readonly string[]
+  /** Set for a bridge, whose `filters` are the local ones. */
+  readonly remoteFilters?: readonly string[]
 }
 
 export interface SourceDefinition extends CommonDefinition {
@@ -86,14 +90,20 @@ export interface SinkDefinition extends CommonDefinition {
   readonly batch: { readonly records: number; readonly bytes: number; readonly waitMs: number }
 }
 
-export type Definition = SinkDefinition | SourceDefinition
+/** A sink and a source that share one connection. */
+export interface BridgeDefinition extends Omit<SinkDefinition, 'sink'> {
+  readonly sink?: undefined
+}
+
+export type Definition = SinkDefinition | SourceDefinition | BridgeDefinition
 
 /** The valid values of `type`, for error messages. */
-export const TYPES = [...SINK_TYPES, ...SOURCE_TYPES].map(({ type }) => type).join(', ')
+export const TYPES = [...SINK_TYPES, ...SOURCE_TYPES, MQTT_BRIDGE].map(({ type }) => type).join(', ')
 
 /** All keys that a connector of the type has; undefined when there is no such type. */
 export function schemaOf({ type }: ConnectorTable): z.ZodObject | undefined {
   if (typeof type !== 'string') return undefined
+  if (type === MQTT_BRIDGE.type) return z.strictObject({ type: COMMON_SCHEMA.shape.type, ...MQTT_BRIDGE.schema.shape })
   const [sink, source] = [sinkTypeOf(type), sourceTypeOf(type)]
   const own = (source ?? sink)?.schema
   const common = source === undefined ? SINK_SCHEMA : source.hasNoFilter === true ? UNFILTERED_SCHEMA : SOURCE_SCHEMA
@@ -106,11 +116,12 @@ export async function readDefinition(name: string, table: ConnectorTable, places
   const type = String(table['type'])
   const [sink, source, schema] = [sinkTypeOf(type), sourceTypeOf(type), schemaOf(table)]
   if (schema === undefined) throw new PlatformError(ERROR_CODES.configInvalid, `type: expected one of ${TYPES}`)
-  const { resolved, redact } = await resolveTable(table, (source ?? sink)?.secrets ?? [], places)
+  const kind = source ?? sink ?? MQTT_BRIDGE
+  const { resolved, redact } = await resolveTable(table, kind.secrets, places)
   const { success, data, error } = schema.safeParse(resolved)
   if (!success)
     throw new PlatformError(ERROR_CODES.configInvalid, redact(settingErrorsIn(error, schema, resolved).map(formatSettingError).join('; ')))
-  const own = (source ?? sink)?.schema.shape ?? {}
+  const own = kind.schema.shape
   const settings = Object.fromEntries(Object.entries(data).filter(([key]) => Object.hasOwn(own, key)))
   const { filter = [], where, set = {} } = data as Partial<z.output<typeof COMMON_SCHEMA>>
   const compiled = await compileExpressions(where, set, share).catch((cause: unknown) => {
@@ -120,10 +131,14 @@ export async function readDefinition(name: string, table: ConnectorTable, places
   if (source !== undefined && needsAuthor(table)) defects.push('${clientid} and ${username} are only available in sinks')
   const common = { ...compiled, name, filters: [filter].flat(), settings, redact, defects }
   const definition =
-    source === undefined ? sinkDefinition(common, sink as SinkType, data as z.output<typeof SINK_SCHEMA>) : { ...common, source }
+    sink !== undefined
+      ? sinkDefinition(common, sink, data as z.output<typeof SINK_SCHEMA>)
+      : source !== undefined
+        ? { ...common, source }
+        : bridgeDefinition(common, table)
   return {
     ...definition,
-    defects: [...definition.defects, ...((source ?? sink)?.defects?.(settings) ?? [])].map((defect) => redact(defect)),
+    defects: [...definition.defects, ...(kind.defects?.(settings) ?? [])].map((defect) => redact(defect)),
   }
 }
 
@@ -148,6 +163,21 @@ function sinkDefinition(common: CommonDefinition, sink: SinkType, data: z.output
   }
 }
 
+function bridgeDefinition(common: CommonDefinition, table: ConnectorTable): BridgeDefinition {
+  const { localFilters: filters, remoteFilters } = TopicRoutes.of(table['topics'])
+  // One key keeps the order across topics.
+  const key = parseTemplate('')
+  return {
+    ...common,
+    filters,
+    remoteFilters,
+    key,
+    start: 'latest',
+    rate: Number.POSITIVE_INFINITY,
+    batch: { ...MQTT_BRIDGE.batch(), bytes: BATCH_BYTES },
+  }
+}
+
 function unbatchedDefects({ batch_records = 1, batch_time = 0 }: z.output<typeof SINK_SCHEMA>): readonly string[] {
   return [...(batch_records > 1 ? ['batch_records'] : []), ...(batch_time > 0 ? ['batch_time'] : [])].map(
     (key) => `${key}: has no effect, because these settings send one message per request (HTTP batches need array = true)`,
@@ -166,8 +196,10 @@ function filterDefects(filters: readonly string[]): readonly string[] {
 }
 
 /** The local topic filters of a validated table. A source has none. */
-export const filtersOf = ({ type, filter }: ConnectorTable): readonly string[] =>
-  sourceTypeOf(String(type)) === undefined ? ([filter].flat() as readonly string[]) : []
+export function filtersOf({ type, filter, topics }: ConnectorTable): readonly string[] {
+  if (type === MQTT_BRIDGE.type) return TopicRoutes.of(topics).localFilters
+  return sourceTypeOf(String(type)) === undefined ? ([filter].flat() as readonly string[]) : []
+}
 
 /** Reads the unparsed table, because every broker must know the answer, even one that lacks the connector's secrets. */
 export const needsAuthor = (table: ConnectorTable): boolean => stringsIn(table).some(hasAuthorPlaceholder)

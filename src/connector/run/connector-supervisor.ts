@@ -12,6 +12,7 @@ import type { BrokerIdentity } from '#contract/record/session'
 import { type ConnectorTable, type Definition, readDefinition } from '../definition/definition.ts'
 import type { SecretStores } from '../definition/secrets.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
+import { BridgeRun, type RetainedStore } from './bridge-run.ts'
 import { isSameIncarnation, NO_TOTALS, type Progress, type ProgressStore, type Totals } from './progress-store.ts'
 import type { Run, RunStats } from './run.ts'
 import { type RunServices, SinkRun } from './sink-run.ts'
@@ -29,6 +30,7 @@ export interface SupervisorDeps {
   readonly progress: ProgressStore
   readonly secrets: SecretStores
   readonly store: StartStore
+  readonly retained: RetainedStore
   /** This node's current incarnation. */
   readonly incarnation: () => BrokerIdentity
   /** Whether the owner's incarnation has ended. */
@@ -161,16 +163,17 @@ export class ConnectorSupervisor {
     const found = await progress.read(key)
     if (found !== undefined && !this.#isFree(found.progress)) return
     const incarnation = this.#deps.incarnation()
-    const { filters } = definition
-    const before = found?.progress ?? { places: await startOffsets(store, definition), totals: NO_TOTALS, filters }
+    const { filters, remoteFilters } = definition
+    const before: Omit<Progress, 'owner'> = found?.progress ?? { places: await startOffsets(store, definition), totals: NO_TOTALS, filters }
     // Logs that only the new filters match have no offset yet and start at their end.
     const isSame = before.filters.join('\0') === filters.join('\0')
     const places = isSame ? before.places : merged(await startOffsets(store, definition, 'latest'), before.places)
-    const next: Progress = { owner: incarnation, filters, places, totals: before.totals }
+    const next: Progress = { owner: incarnation, filters, remoteFilters, places, totals: before.totals }
     const askedAtMs = this.#nowMs()
     const revision = await progress.save(key, found?.revision ?? 0, next, incarnation)
     if (revision === undefined) return
-    const identity = { publisher: PUBLISHERS_FIRST + (found?.created ?? revision), epoch: revision, filtersBefore: before.filters }
+    const filtersBefore = remoteFilters === undefined ? before.filters : (before.remoteFilters ?? [])
+    const identity = { publisher: PUBLISHERS_FIRST + (found?.created ?? revision), epoch: revision, filtersBefore }
     this.#start(definition, identity, table, incarnation, next, revision, askedAtMs)
   }
 
@@ -195,8 +198,7 @@ export class ConnectorSupervisor {
   ): void {
     const mayWrite = (): boolean => this.#nowMs() - owned.confirmedAtMs < LEASE_MS
     const services = { ...this.#deps.services, mayWrite }
-    const run =
-      definition.source === undefined ? new SinkRun(definition, saved.places, services) : new SourceRun(definition, identity, services)
+    const run = this.#runOf(definition, identity, saved, services)
     const owned: Ownership = {
       definition,
       run,
@@ -215,9 +217,16 @@ export class ConnectorSupervisor {
     this.#log('info', 'a connector runs on this node')
   }
 
+  #runOf(definition: Definition, identity: SourceIdentity, { places }: Progress, services: RunServices): Run {
+    if (definition.source !== undefined) return new SourceRun(definition, identity, services)
+    if (definition.sink !== undefined) return new SinkRun(definition, places, services)
+    return new BridgeRun(definition, identity, places, services, this.#deps.retained)
+  }
+
   /** Saves changed progress and renews the ownership lease. */
   async #save(owned: Ownership, owner: BrokerIdentity | undefined = owned.incarnation): Promise<void> {
-    const next: Progress = { owner, filters: owned.definition.filters, places: owned.run.offsets(), totals: totalsOf(owned) }
+    const { filters, remoteFilters } = owned.definition
+    const next: Progress = { owner, filters, remoteFilters, places: owned.run.offsets(), totals: totalsOf(owned) }
     const key = this.#progressKey(owned.table)
     const askedAtMs = this.#nowMs()
     count(owned, askedAtMs)

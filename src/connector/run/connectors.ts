@@ -24,6 +24,7 @@ import { type ConnectorTable, type Definition, filtersOf, needsAuthor } from '..
 import type { SecretStores } from '../definition/secrets.ts'
 import type { SourceServices } from '../source/source.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
+import type { RetainedStore } from './bridge-run.ts'
 import { configurationProblems, deliveryProblems, lagProblems } from './connector-health.ts'
 import { ConnectorSupervisor, type SupervisorDeps } from './connector-supervisor.ts'
 import { DeadLetterReader } from './dead-letter-reader.ts'
@@ -49,6 +50,7 @@ export interface KnownConnector {
 /** The node services that connectors depend on. */
 export interface ConnectorHost {
   readonly store: ShardStore
+  readonly retained: RetainedStore
   readonly kv: KvClient
   readonly tables: ClusterTables
   /** Undefined on a single node. */
@@ -267,7 +269,7 @@ export class Connectors implements Component {
   }
 
   #supervisorDeps(): SupervisorDeps {
-    const { store, liveness, properties, scopes } = this.#host
+    const { store, retained, liveness, properties, scopes } = this.#host
     const cluster = (): string => this.#cluster
     const frame = {
       ...properties,
@@ -280,6 +282,7 @@ export class Connectors implements Component {
       progress: this.progress,
       secrets: this.secrets,
       store,
+      retained,
       incarnation: () => liveness?.incarnation ?? this.#ownIncarnation,
       isDead: (owner) => liveness?.isFenced(owner) ?? true,
       acquireDelay: () => (liveness === undefined ? 0 : Math.min(ACQUIRE_DELAY_MAX, this.#runningCount)),

@@ -156,10 +156,10 @@ export class LogReader {
   #copyIfMatching(progress: LogProgress, { batch, topic, record }: PageReader): StoredRecord | undefined {
     if (!this.#filters.some((filter) => matches(filter, topic))) return undefined
     const { bytes, appendTimeMs: timeMs } = batch
-    const { position, qos, retain } = record
+    const { position, qos, retain, expiryMs, publisher } = record
     const payload = Buffer.from(bytes.subarray(record.payloadStart, record.end))
     const headers = Buffer.from(bytes.subarray(record.headersStart, record.headersEnd))
     const author = authorOf(batch, record)
-    return new StoredRecord(this.#frame, progress, position, topic, payload, headers, { timeMs, qos, retain, author })
+    return new StoredRecord(this.#frame, progress, position, topic, payload, headers, { timeMs, qos, retain, expiryMs, publisher, author })
   }
 }

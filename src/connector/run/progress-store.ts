@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Stores each connector's offsets and owner. Every update is a compare-and-set, which fences a former owner.
 //
-//   key := 'connector/' NAME        value := JSON {"version": 1, "owner"?, "filters", "places": [[log, next]…], "totals"}
+//   key := 'connector/' NAME        value := JSON {"version": 1, "owner"?, "filters", "remoteFilters"?, "places": [[log, next]…], "totals"}
 //   'connector/' NAME '/' NODE      the same of a node, for a connector that runs at all of them
 import type { KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -22,6 +22,8 @@ export interface Progress {
   readonly owner: BrokerIdentity | undefined
   /** The filters that the offsets apply to. */
   readonly filters: readonly string[]
+  /** A bridge's subscriptions at the remote broker. */
+  readonly remoteFilters?: readonly string[] | undefined
   /** The resume offset in each log. */
   readonly places: readonly (readonly [LogId, Position])[]
   readonly totals: Totals
@@ -102,6 +104,6 @@ const encode = (progress: Progress): Buffer => Buffer.from(JSON.stringify({ vers
 /** Accepts newer versions, which only add fields. */
 function decode(item: KvItem | undefined): SavedProgress | undefined {
   if (item === undefined) return undefined
-  const { owner, filters, places, totals } = JSON.parse(item.value.toString()) as Progress
-  return { progress: { owner, filters, places, totals }, revision: item.modRevision, created: item.createRevision }
+  const { owner, filters, remoteFilters, places, totals } = JSON.parse(item.value.toString()) as Progress
+  return { progress: { owner, filters, remoteFilters, places, totals }, revision: item.modRevision, created: item.createRevision }
 }

@@ -40,6 +40,8 @@ export class StoredRecord implements SinkRecord {
   readonly timeMs: number
   readonly qos: number
   readonly retain: boolean
+  readonly expiryMs: number | undefined
+  readonly publisher: number | undefined
   readonly author: RecordAuthor | undefined
   fields = NOTHING
   isJson: boolean | undefined
@@ -64,7 +66,7 @@ export class StoredRecord implements SinkRecord {
     topic: string,
     payload: Buffer,
     headers: Buffer,
-    stored: Pick<SinkRecord, 'timeMs' | 'qos' | 'retain' | 'author'>,
+    stored: Pick<SinkRecord, 'timeMs' | 'qos' | 'retain' | 'expiryMs' | 'publisher' | 'author'>,
   ) {
     this.#frame = frame
     this.origin = origin
@@ -75,6 +77,8 @@ export class StoredRecord implements SinkRecord {
     this.timeMs = stored.timeMs
     this.qos = stored.qos
     this.retain = stored.retain
+    this.expiryMs = stored.expiryMs
+    this.publisher = stored.publisher
     this.author = stored.author
   }
 

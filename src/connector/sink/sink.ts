@@ -31,6 +31,10 @@ export interface SinkRecord {
   readonly timeMs: number
   readonly qos: number
   readonly retain: boolean
+  /** When the message expires, ms since 1970; 0 or absent for never. */
+  readonly expiryMs?: number | undefined
+  /** The id of the session or source connector that published the message. */
+  readonly publisher?: number | undefined
   /** Known only if a connector needed it when the message was published. */
   readonly author?: RecordAuthor | undefined
   /** The lazily parsed payload; undefined when it is not JSON. */

@@ -1,40 +1,84 @@
 // SPDX-License-Identifier: Apache-2.0
-// Subscribes to a remote MQTT broker and publishes locally. Together with an 'mqtt' sink it forms a bidirectional bridge.
+// Subscribes to a remote MQTT broker, with a persistent session, and publishes locally.
+import type { IConnackPacket, Packet } from 'mqtt-packet'
 import type { MessageProperties } from '#contract/client/message-client'
-import { markEntering } from '../../sink/loop-detection.ts'
+import { type BridgeRoute, markEntering, mayEnter } from '../../sink/loop-detection.ts'
 import { payloadFor } from '../../sink/template-bytes.ts'
 import { destinationFor, topicFor } from '../../sink/topic-name.ts'
+import type { ReceivedMessage } from '../received-message.ts'
 import { type OpenIngress, type Source, type SourceEnd, type SourceServices, sourceType } from '../source.ts'
+import { type ConnectionOwner, REFUSED_FROM, RemoteConnection } from './remote-connection.ts'
 import { MQTT_SETTINGS, type Settings } from './settings.ts'
-import { Subscription } from './subscription.ts'
 
-class MqttSource implements Source {
+const KEEP_ALIVE_SECONDS = 60
+
+class MqttSource implements Source, ConnectionOwner {
   readonly #settings: Settings
   readonly #filters: readonly string[]
   readonly #services: SourceServices
-  #subscription: Subscription | undefined
+  readonly #route: BridgeRoute
+  #connection: RemoteConnection | undefined
   /** The remote session has exactly the current subscriptions. */
   #isSubscribed = false
-  /** Cleared when the server rejects the bridge bit in the protocol version. */
-  #isBridge = true
+  /** Cleared when the server rejects the bridge bit. */
+  #hasBridgeBit: boolean
 
   constructor(settings: Settings, filters: readonly string[], services: SourceServices) {
     this.#settings = settings
     this.#filters = filters
     this.#services = services
+    this.#route = { cluster: services.cluster, url: settings.url, hopsMax: settings.hops_max }
+    this.#hasBridgeBit = settings.version !== '5'
   }
 
   async receive(open: OpenIngress): Promise<SourceEnd> {
-    const subscription = new Subscription(this.#settings, this.#filters, this.#services, this.#isBridge, this.#isSubscribed)
-    this.#subscription = subscription
-    const end = await subscription.receive(open)
-    this.#isSubscribed = subscription.isSubscribed
-    if (this.#isBridge && subscription.isVersionRefused) this.#isBridge = false
-    return end
+    const protocolLevel = this.#settings.version === '5' ? 5 : 4
+    const connection = new RemoteConnection(
+      { ...this.#settings, protocolLevel, hasBridgeBit: this.#hasBridgeBit, isClean: false, keepAliveSeconds: KEEP_ALIVE_SECONDS },
+      this,
+      this.#services,
+    )
+    this.#connection = connection
+    const end = await connection.receive(open)
+    if (!connection.isVersionRefused) return end
+    this.#hasBridgeBit = false
+    return protocolLevel === 5
+      ? { kind: 'blocked', reason: `${end.reason}: set version to "3.1.1"` }
+      : { kind: 'retry', reason: `${end.reason}: retrying without the bridge bit` }
   }
 
   close(): void {
-    this.#subscription?.close()
+    this.#connection?.close()
+  }
+
+  // ---- ConnectionOwner
+
+  connected({ sessionPresent }: IConnackPacket): void {
+    const connection = this.#connection as RemoteConnection
+    this.#isSubscribed &&= sessionPresent
+    if (this.#isSubscribed) {
+      connection.established()
+      return
+    }
+    const old = this.#services.filtersBefore.filter((filter) => !this.#filters.includes(filter))
+    if (old.length > 0) connection.send({ cmd: 'unsubscribe', messageId: 2, unsubscriptions: [...old] })
+    const { qos, version } = this.#settings
+    // Retain As Published, and retained messages only for a new subscription.
+    const options = version === '5' ? { rap: true, rh: 1, nl: false } : {}
+    connection.send({ cmd: 'subscribe', messageId: 1, subscriptions: this.#filters.map((topic) => ({ topic, qos, ...options })) })
+  }
+
+  answered(packet: Packet): void {
+    if (packet.cmd !== 'suback') return
+    const codes = packet.granted as readonly number[]
+    const refused = this.#filters.filter((_, at) => (codes[at] ?? 0) >= REFUSED_FROM)
+    this.#isSubscribed = refused.length === 0
+    if (this.#isSubscribed) this.#connection?.established()
+    else this.#connection?.finish('blocked', `the remote broker refuses the subscription to ${refused.join(', ')}`)
+  }
+
+  admit({ properties, qos }: ReceivedMessage): ReceivedMessage['qos'] | undefined {
+    return mayEnter(properties, this.#route) ? qos : undefined
   }
 }
 

@@ -20,6 +20,11 @@ export class ReplyQueue {
     return this.#kinds.length - this.#head
   }
 
+  /** Messages pushed so far. */
+  get total(): number {
+    return this.#first + this.#kinds.length
+  }
+
   /** Returns the tag of the message. */
   push(qos: number, packetId: number): number {
     this.#kinds.push(REPLIES[qos] as number)

@@ -42,7 +42,7 @@ export function ConnectorForm({ api, types, names, actions, text, existing }: Co
       {type !== undefined && (
         <>
           {existing === undefined && <Field key={chosen} name="name" label="Name" value={unusedName(chosen, names)} isRequired />}
-          {type.settings.properties?.['filter'] === undefined && (
+          {type.direction !== 'both' && type.settings.properties?.['filter'] === undefined && (
             <Field
               name="filter"
               label="Topics"
@@ -53,13 +53,15 @@ export function ConnectorForm({ api, types, names, actions, text, existing }: Co
             />
           )}
           <SettingsFields key={`settings ${chosen}`} type={type} values={existing?.settings ?? {}}>
-            <Field
-              name="where"
-              label="Condition"
-              placeholder="payload.temp > 30"
-              note="A CEL expression. Empty: all messages"
-              value={settingText(existing?.settings['where'])}
-            />
+            {type.direction !== 'both' && (
+              <Field
+                name="where"
+                label="Condition"
+                placeholder="payload.temp > 30"
+                note="A CEL expression. Empty: all messages"
+                value={settingText(existing?.settings['where'])}
+              />
+            )}
             {existing === undefined && type.direction === 'out' && <SelectField name="start" label="Start from" options={STARTS} />}
           </SettingsFields>
           <PreviewPanel api={api} settingsIn={settingsIn} />
@@ -101,6 +103,7 @@ function TypeField({ types, chosen, onChosen }: TypeFieldProps) {
         </option>
         {group('out', 'Sinks')}
         {group('in', 'Sources')}
+        {group('both', 'Bridges')}
       </select>
       <small>{types.find(({ type }) => type === chosen)?.summary}</small>
     </label>

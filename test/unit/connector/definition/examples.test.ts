@@ -27,7 +27,7 @@ it('the sink examples are valid, and show how a message is transformed', async (
   const types = new Set<string>()
   for (const [name, table] of examples) {
     const { source, ...definition } = await readDefinition(name, table, places)
-    assert.ok(source === undefined && 'sink' in definition)
+    assert.ok(source === undefined && 'sink' in definition && definition.sink !== undefined)
     const { sink, settings } = definition
     types.add(sink.type)
     assert.ok(sink.preview(settings, recordOf('plant/7/a', { temp: 21.5, ts: 1_769_851_800 })), name)

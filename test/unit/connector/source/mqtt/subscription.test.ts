@@ -4,9 +4,9 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { generate, type Packet, parser } from 'mqtt-packet'
 import type { SocketAddress, SocketHandler } from '#base/port/source-client'
+import { MQTT_SOURCE } from '../../../../../src/connector/source/mqtt/mqtt-source.ts'
 import { MQTT_SETTINGS } from '../../../../../src/connector/source/mqtt/settings.ts'
-import { Subscription } from '../../../../../src/connector/source/mqtt/subscription.ts'
-import type { Ingress, SourceEnd } from '../../../../../src/connector/source/source.ts'
+import type { Ingress, Receiver, SourceEnd } from '../../../../../src/connector/source/source.ts'
 import { HandClock } from '../../../hand-clock.ts'
 
 interface SetUp {
@@ -59,8 +59,12 @@ async function connected({ publishMs = 0, settings = {}, sequences = [], filters
     reportHealthy: () => calls.push('worked'),
   }
   const parsed = MQTT_SETTINGS.parse({ url: 'mqtt://other:1884', ...settings })
-  const subscription = new Subscription(parsed, ['plant/#'], services, true, false)
-  const end: Promise<SourceEnd> = subscription.receive(() => ingress)
+  const source = MQTT_SOURCE.open(parsed, ['plant/#'], services)
+  let receiver: Receiver | undefined
+  const end: Promise<SourceEnd> = source.receive((given) => {
+    receiver = given
+    return ingress
+  })
   await turn()
   handler?.opened()
   const takeSent = (): string[] => sent.splice(0).map(wordsOf)
@@ -68,7 +72,7 @@ async function connected({ publishMs = 0, settings = {}, sequences = [], filters
     for (const packet of packets) handler?.received(generate(packet as Packet, options))
     await turn()
   }
-  return { subscription, clock, end, takeSent, fromBroker, calls, address: address as SocketAddress }
+  return { subscription: receiver as Receiver, clock, end, takeSent, fromBroker, calls, address: address as SocketAddress }
 }
 
 function wordsOf(packet: Packet): string {

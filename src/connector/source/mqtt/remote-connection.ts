@@ -1,33 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
-// One connection to a remote broker, with a persistent session. Messages are acknowledged once stored locally. QoS 2 messages are
-// deduplicated by packet id, also across failover.
+// One connection to a remote broker, and the messages that arrive on it. Messages are acknowledged once stored locally. QoS 2 messages
+// are deduplicated by packet id, also across failover. The connection's owner subscribes and publishes.
 
-import {
-  generate,
-  type IConnackPacket,
-  type IConnectPacket,
-  type IPublishPacket,
-  type ISubackPacket,
-  type Packet,
-  parser,
-} from 'mqtt-packet'
+import { generate, type IConnackPacket, type IConnectPacket, type IPublishPacket, type Packet, parser } from 'mqtt-packet'
 import { LoopShare } from '#base/async/loop-share'
 import { messageOf } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import type { OutgoingSocket, SocketHandler } from '#base/port/source-client'
 import type { MessageProperties } from '#contract/client/message-client'
-import { type BridgeRoute, mayEnter } from '../../sink/loop-detection.ts'
 import { ReceivedMessage } from '../received-message.ts'
 import type { Ingress, OpenIngress, Receiver, SourceEnd, SourceServices } from '../source.ts'
 import { ReplyQueue } from './reply-queue.ts'
 import type { Settings } from './settings.ts'
 
-const KEEP_ALIVE_SECONDS = 60
 /** Timeout for connecting and subscribing. */
 const ANSWER_MS_MAX = 30_000
 /** Backpressure: reading pauses at this many unstored messages and resumes at half. */
 const WAITING_MAX = 1_000
-const REFUSED_FROM = 0x80
 const PUBCOMP = 0x70
 const PINGREQ = Buffer.of(0xc0, 0)
 const DISCONNECT = Buffer.of(0xe0, 0)
@@ -37,16 +26,41 @@ const CONFIG_ERRORS: readonly number[] = [2, 4, 5, 0x81, 0x82, 0x85, 0x86, 0x87,
 const VERSION_REFUSED: readonly number[] = [1, 0x84]
 const TAKEN_OVER = 0x8e
 
-export class Subscription implements SocketHandler, Receiver {
-  /** The remote broker has the subscriptions. */
-  isSubscribed: boolean
+/** Reason codes from here on are failures. */
+export const REFUSED_FROM = 0x80
+
+export interface ConnectOptions
+  extends Pick<Settings, 'url' | 'username' | 'password' | 'client_id' | 'session_expiry' | 'ca' | 'client_cert' | 'client_key'> {
+  readonly protocolLevel: 3 | 4 | 5
+  /** Before MQTT 5, the bridge bit asks the server to preserve the retain flag, and not to return the client's own messages. */
+  readonly hasBridgeBit: boolean
+  readonly isClean: boolean
+  readonly keepAliveSeconds: number
+  readonly will?: IConnectPacket['will']
+  /** The recorded packet ids belong to a session at another server. */
+  readonly isOtherServer?: boolean
+}
+
+export interface ConnectionOwner {
+  /** The remote broker has accepted the connection. The owner calls `established` once it has subscribed. */
+  connected(connack: IConnackPacket): void
+  /** An answer to a packet of the owner, or to a ping. */
+  answered(packet: Packet): void
+  /** The QoS at which to store the message, or undefined to skip it. */
+  admit(message: ReceivedMessage, packet: IPublishPacket): ReceivedMessage['qos'] | undefined
+  /** The write buffer is empty. */
+  drained?(): void
+}
+
+export const clientIdOf = (configured: string | undefined, { cluster, name }: Pick<SourceServices, 'cluster' | 'name'>): string =>
+  configured ?? `robustmq-${cluster}-${name}`
+
+export class RemoteConnection implements SocketHandler, Receiver {
   isVersionRefused = false
-  readonly #settings: Settings
-  readonly #filters: readonly string[]
+  readonly #options: ConnectOptions
+  readonly #owner: ConnectionOwner
   readonly #share: LoopShare
   readonly #services: SourceServices
-  readonly #isBridge: boolean
-  readonly #passage: BridgeRoute
   readonly #parser: ReturnType<typeof parser>
   readonly #replies = new ReplyQueue()
   /** Packet ids of QoS 2 that are stored and not released. */
@@ -59,21 +73,19 @@ export class Subscription implements SocketHandler, Receiver {
   #isPaused = false
   #timer: Timer | undefined
   #lastReceivedMs = 0
-  #keepAliveSeconds = KEEP_ALIVE_SECONDS
+  #keepAliveSeconds: number
   #end: SourceEnd | undefined
   #resolve: (end: SourceEnd) => void = () => undefined
 
-  constructor(settings: Settings, filters: readonly string[], services: SourceServices, isBridge: boolean, isSubscribed: boolean) {
-    this.#settings = settings
-    this.#filters = filters
+  constructor(options: ConnectOptions, owner: ConnectionOwner, services: SourceServices) {
+    this.#options = options
+    this.#owner = owner
     this.#share = new LoopShare(services.clock)
     this.#services = services
-    this.#isBridge = isBridge
-    this.isSubscribed = isSubscribed
-    this.#passage = { cluster: services.cluster, url: settings.url, hopsMax: settings.hops_max }
-    this.#parser = parser({ protocolVersion: this.#version } as never)
+    this.#keepAliveSeconds = options.keepAliveSeconds
+    this.#parser = parser({ protocolVersion: options.protocolLevel } as never)
     this.#parser.on('packet', (packet: Packet) => this.#packets.push(packet))
-    this.#parser.on('error', (error: Error) => this.#finish('retry', `the remote broker sent a malformed packet: ${error.message}`))
+    this.#parser.on('error', (error: Error) => this.finish('retry', `the remote broker sent a malformed packet: ${error.message}`))
   }
 
   async receive(open: OpenIngress): Promise<SourceEnd> {
@@ -86,7 +98,7 @@ export class Subscription implements SocketHandler, Receiver {
         return
       }
       this.#resolve = resolve
-      const { url, ca, client_cert: cert, client_key: key } = this.#settings
+      const { url, ca, client_cert: cert, client_key: key } = this.#options
       const { protocol, hostname, port } = new URL(url)
       const isTls = protocol === 'mqtts:'
       const host = hostname.replace(/^\[(.*)\]$/, '$1')
@@ -98,38 +110,68 @@ export class Subscription implements SocketHandler, Receiver {
   }
 
   close(): void {
-    this.#finish('retry', 'the connector was stopped')
+    this.finish('retry', 'the connector was stopped')
   }
 
-  get #version(): 4 | 5 {
-    return this.#settings.version === '5' ? 5 : 4
+  get isOpen(): boolean {
+    return this.#end === undefined
+  }
+
+  /** Messages that have arrived on this connection, and how many of them are stored or skipped. */
+  get counts(): { readonly received: number; readonly settled: number } {
+    const { total, size } = this.#replies
+    return { received: total, settled: total - size }
+  }
+
+  /** Ends the connect timeout, and reports the source healthy. */
+  established(): void {
+    if (!this.isOpen) return
+    this.#ingress?.reportHealthy()
+    this.#keepAlive()
+  }
+
+  encode(packet: Packet): Buffer {
+    return generate(packet, { protocolVersion: this.#options.protocolLevel } as never)
+  }
+
+  /** False signals backpressure. */
+  send(packet: Packet | Buffer): boolean {
+    return this.isOpen && this.#socket?.write(Buffer.isBuffer(packet) ? packet : this.encode(packet)) === true
+  }
+
+  finish(kind: SourceEnd['kind'], reason: string): void {
+    if (this.#end !== undefined) return
+    this.#end = { kind, reason }
+    this.#timer?.cancel()
+    // DISCONNECT would discard the will message.
+    if (this.#options.will === undefined) this.#socket?.write(DISCONNECT)
+    this.#socket?.destroy()
+    this.#resolve(this.#end)
   }
 
   // ---- the socket
 
   opened(): void {
-    const { client_id: clientId, username, password, session_expiry: expiryMs } = this.#settings
-    const { name, cluster, messageBytesMax } = this.#services
+    const { client_id: clientId, username, password, session_expiry: expiryMs, protocolLevel, hasBridgeBit, isClean, will } = this.#options
     const packet: IConnectPacket = {
       cmd: 'connect',
-      protocolId: 'MQTT',
-      protocolVersion: this.#version,
-      clientId: clientId ?? `robustmq-${cluster}-${name}`,
-      clean: false,
-      keepalive: KEEP_ALIVE_SECONDS,
+      protocolId: protocolLevel === 3 ? 'MQIsdp' : 'MQTT',
+      protocolVersion: protocolLevel,
+      clientId: clientIdOf(clientId, this.#services),
+      clean: isClean,
+      keepalive: this.#options.keepAliveSeconds,
+      ...(will !== undefined && { will }),
       ...(username !== undefined && { username }),
       ...(password !== undefined && { password: Buffer.from(password) }),
-      ...(this.#version === 5 && {
+      ...(protocolLevel === 5 && {
         properties: {
-          sessionExpiryInterval: Math.min(Math.ceil(expiryMs / 1000), 0xffff_ffff),
+          sessionExpiryInterval: isClean ? 0 : Math.min(Math.ceil(expiryMs / 1000), 0xffff_ffff),
           receiveMaximum: WAITING_MAX,
-          maximumPacketSize: messageBytesMax,
+          maximumPacketSize: this.#services.messageBytesMax,
         },
       }),
     }
-    // In MQTT 3.1.1, the bridge bit asks the server to preserve the retain flag.
-    const bridge = this.#version === 4 && this.#isBridge
-    this.#send({ ...packet, ...(bridge && { bridgeMode: true }) } as Packet)
+    this.send({ ...packet, ...(hasBridgeBit && { bridgeMode: true }) } as Packet)
   }
 
   received(chunk: Buffer): void {
@@ -140,10 +182,12 @@ export class Subscription implements SocketHandler, Receiver {
     if (this.#isHeld) this.#socket?.pause()
   }
 
-  drained(): void {}
+  drained(): void {
+    this.#owner.drained?.()
+  }
 
   closed(reason = 'the remote broker has closed the connection'): void {
-    this.#finish(/CERT|VERIFY|SIGNED/.test(reason) ? 'blocked' : 'retry', reason)
+    this.finish(/CERT|VERIFY|SIGNED/.test(reason) ? 'blocked' : 'retry', reason)
   }
 
   // ---- Receiver
@@ -151,7 +195,7 @@ export class Subscription implements SocketHandler, Receiver {
   settled(tag: number, isSafe: boolean): void {
     if (this.#end !== undefined) return
     if (!isSafe) {
-      this.#finish('retry', 'a message could not be stored here; it will come again')
+      this.finish('retry', 'a message could not be stored here; it will come again')
       return
     }
     if (this.#replies.isOfQos2(tag)) this.#stored.add(this.#replies.packetId(tag))
@@ -189,7 +233,7 @@ export class Subscription implements SocketHandler, Receiver {
         after()
         this.#work()
       },
-      (error: unknown) => this.#finish('retry', messageOf(error)),
+      (error: unknown) => this.finish('retry', messageOf(error)),
     )
   }
 
@@ -204,66 +248,36 @@ export class Subscription implements SocketHandler, Receiver {
       case 'connack':
         this.#connected(packet)
         break
-      case 'suback':
-        this.#subscribed(packet)
-        break
       case 'disconnect': {
         const { reasonCode = 0, properties } = packet
         const reason = reasonCode === TAKEN_OVER ? 'another client has connected with the same client id' : properties?.reasonString
-        this.#finish('retry', reason ?? `the remote broker ends the connection with code ${reasonCode}`)
+        this.finish('retry', reason ?? `the remote broker ends the connection with code ${reasonCode}`)
         break
       }
       default:
+        this.#owner.answered(packet)
     }
   }
 
-  #connected({ reasonCode, returnCode, sessionPresent, properties }: IConnackPacket): void {
+  #connected(connack: IConnackPacket): void {
+    const { reasonCode, returnCode, sessionPresent, properties } = connack
+    const { keepAliveSeconds, isOtherServer } = this.#options
     const code = reasonCode ?? returnCode ?? 0
     // A Server Keep Alive replaces the client's own [MQTT-3.2.2-21]. Pinging more often is allowed.
-    this.#keepAliveSeconds = Math.min(properties?.serverKeepAlive || KEEP_ALIVE_SECONDS, KEEP_ALIVE_SECONDS)
+    this.#keepAliveSeconds = Math.min(properties?.serverKeepAlive || keepAliveSeconds, keepAliveSeconds)
     if (VERSION_REFUSED.includes(code)) {
       this.isVersionRefused = true
-      const next = this.#version === 5 ? 'set version to "3.1.1"' : 'retrying without the bridge bit'
-      this.#finish(this.#version === 5 ? 'blocked' : 'retry', `the remote broker does not know this version of MQTT: ${next}`)
+      this.finish('retry', 'the remote broker does not know this version of MQTT')
     } else if (code !== 0) {
       const reason = properties?.reasonString ?? 'the remote broker refuses the connection'
-      this.#finish(CONFIG_ERRORS.includes(code) ? 'blocked' : 'retry', `${reason} (code ${code})`)
-    } else if (sessionPresent) this.#subscribe()
+      this.finish(CONFIG_ERRORS.includes(code) ? 'blocked' : 'retry', `${reason} (code ${code})`)
+    } else if (sessionPresent && isOtherServer !== true) this.#owner.connected(connack)
     else {
       // A new session reuses packet ids.
-      this.isSubscribed = false
       const isKnown = this.#stored.size > 0
       this.#stored.clear()
-      this.#holdFor(isKnown ? (this.#ingress as Ingress).forget() : Promise.resolve(), () => this.#subscribe())
+      this.#holdFor(isKnown ? (this.#ingress as Ingress).forget() : Promise.resolve(), () => this.#owner.connected(connack))
     }
-  }
-
-  #subscribe(): void {
-    if (this.isSubscribed) {
-      this.#established()
-      return
-    }
-    const old = this.#services.filtersBefore.filter((filter) => !this.#filters.includes(filter))
-    if (old.length > 0) this.#send({ cmd: 'unsubscribe', messageId: 2, unsubscriptions: [...old] })
-    const { qos } = this.#settings
-    // Retain As Published, and retained messages only for a new subscription.
-    const options = this.#version === 5 ? { rap: true, rh: 1, nl: false } : {}
-    this.#send({ cmd: 'subscribe', messageId: 1, subscriptions: this.#filters.map((topic) => ({ topic, qos, ...options })) })
-  }
-
-  #subscribed({ granted }: ISubackPacket): void {
-    const codes = granted as readonly number[]
-    const refused = this.#filters.filter((_, at) => (codes[at] ?? 0) >= REFUSED_FROM)
-    if (refused.length > 0) this.#finish('blocked', `the remote broker refuses the subscription to ${refused.join(', ')}`)
-    else {
-      this.isSubscribed = true
-      this.#established()
-    }
-  }
-
-  #established(): void {
-    this.#ingress?.reportHealthy()
-    this.#keepAlive()
   }
 
   #take(packet: IPublishPacket): void {
@@ -276,8 +290,14 @@ export class Subscription implements SocketHandler, Receiver {
     }
     const tag = this.#replies.push(qos, messageId)
     const message = this.#messageOf(packet)
-    if ((qos === 2 && this.#stored.has(messageId)) || !mayEnter(message.properties, this.#passage)) this.settled(tag, true)
-    else this.#ingress?.take(message, qos === 2 ? messageId : -1, tag)
+    const storedQos = qos === 2 && this.#stored.has(messageId) ? undefined : this.#owner.admit(message, packet)
+    if (storedQos === undefined) this.settled(tag, true)
+    else
+      this.#ingress?.take(
+        storedQos === qos ? message : this.#messageOf({ ...packet, qos: storedQos }),
+        storedQos === 2 ? messageId : -1,
+        tag,
+      )
     if (this.#replies.size < WAITING_MAX || this.#isPaused) return
     this.#isPaused = true
     this.#socket?.pause()
@@ -288,7 +308,7 @@ export class Subscription implements SocketHandler, Receiver {
       this.#stored.delete(packetId)
       if (this.#end === undefined) this.#socket?.write(Buffer.of(PUBCOMP, 2, packetId >>> 8, packetId & 0xff))
     }
-    this.#ingress?.release(packetId).then(released, (error: unknown) => this.#finish('retry', messageOf(error)))
+    this.#ingress?.release(packetId).then(released, (error: unknown) => this.finish('retry', messageOf(error)))
   }
 
   #messageOf({ topic, payload, qos, retain, properties }: IPublishPacket): ReceivedMessage {
@@ -309,32 +329,19 @@ export class Subscription implements SocketHandler, Receiver {
   // ---- time
 
   #expectAnswer(): void {
-    this.#timer = this.#services.clock.after(ANSWER_MS_MAX, () => this.#finish('retry', 'the remote broker does not answer'))
+    this.#timer = this.#services.clock.after(ANSWER_MS_MAX, () => this.finish('retry', 'the remote broker does not answer'))
   }
 
   #keepAlive(): void {
     this.#timer?.cancel()
     this.#timer = this.#services.clock.after((this.#keepAliveSeconds * 1000) / 2, () => {
       const silentMs = this.#services.clock.monotonic() - this.#lastReceivedMs
-      if (!this.#isPaused && !this.#isHeld && silentMs > KEEP_ALIVE_SECONDS * 1500)
-        this.#finish('retry', 'the remote broker does not answer')
+      if (!this.#isPaused && !this.#isHeld && silentMs > this.#options.keepAliveSeconds * 1500)
+        this.finish('retry', 'the remote broker does not answer')
       else {
         this.#socket?.write(PINGREQ)
         this.#keepAlive()
       }
     })
-  }
-
-  #send(packet: Packet): void {
-    this.#socket?.write(generate(packet, { protocolVersion: this.#version } as never))
-  }
-
-  #finish(kind: SourceEnd['kind'], reason: string): void {
-    if (this.#end !== undefined) return
-    this.#end = { kind, reason }
-    this.#timer?.cancel()
-    this.#socket?.write(DISCONNECT)
-    this.#socket?.destroy()
-    this.#resolve(this.#end)
   }
 }
