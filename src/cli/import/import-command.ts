@@ -32,7 +32,7 @@ const IMPORTERS: readonly Importer[] = [
   {
     name: 'emqx',
     positionals: ['FILE'],
-    about: "Prints [[security.users]] tables for a CSV or JSON file of EMQX's users.",
+    about: "Prints [[security.users]] tables for a CSV or JSON file of EMQX's users, or [[security.acl]] tables for its acl.conf.",
     options: EMQX_OPTIONS,
     run: (args, shell, report) => print(importEmqx(args.positionals[0] ?? '', args, shell, report), shell, report),
   },

@@ -8,7 +8,7 @@ export interface Translation {
   readonly summary: string
 }
 
-type Value = string | number | boolean | readonly string[]
+type Value = string | number | boolean | readonly (string | number)[]
 /** Undefined values are omitted. */
 export type Table = Readonly<Record<string, Value | undefined>>
 

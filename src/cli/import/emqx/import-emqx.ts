@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// `robustmq import emqx`: translates EMQX's users into [[security.users]] tables.
+// `robustmq import emqx`: translates EMQX's users into [[security.users]] tables, or its acl.conf into ACL rules.
 import { DIGEST_BY_LENGTH, formatSalted, parseForeignPassword } from '#base/foreign-password'
 import { DIGEST_BYTES, SALT_BYTES } from '#base/password'
 import { usageError } from '../../message/message-options.ts'
@@ -8,6 +8,7 @@ import type { ImportShell } from '../import-shell.ts'
 import { plural, type Report, readText } from '../report.ts'
 import { formatTables, type Table, type Translation } from '../toml.ts'
 import { userNameProblem } from '../user-name.ts'
+import { isAclFile, translateAcl } from './acl-file.ts'
 import { readUserRows, type UserRow } from './user-rows.ts'
 
 export const EMQX_OPTIONS: readonly Option[] = [
@@ -28,6 +29,11 @@ export const EMQX_OPTIONS: readonly Option[] = [
   ]),
   option('iterations', '--iterations COUNT', 'Required for PBKDF2', { from: 1, to: 10_000_000 }),
   option('encoding', '--encoding NAME', 'For a file that is not UTF-8 or UTF-16, such as windows-1252 or gbk'),
+  option('noMatch', '--no-match RESULT', 'For acl.conf: what EMQX does when no rule matches, allow or deny (default deny)', [
+    'allow',
+    'deny',
+  ]),
+  option('version', '--emqx-version VERSION', 'For acl.conf: 4 or 5, if the file does not show whose placeholders it has', ['4', '5']),
 ]
 
 /** Spreadsheets write booleans in their user's language. */
@@ -45,6 +51,12 @@ export function importEmqx(path: string, args: ParsedArgs, shell: ImportShell, r
     throw usageError('--iterations and --hash pbkdf2-sha256 or pbkdf2-sha512 must be given together')
   const text = readText(shell.files, path, report, args.text('encoding'))
   if (text === undefined) return undefined
+  if (!isAclFile(path, text)) return importUsers(path, text, args, shell, report)
+  const rules = translateAcl(path, text, { version: args.text('version') as '4' | '5' | undefined, noMatch: args.text('noMatch') }, report)
+  return { toml: formatTables('security.acl', [NO_REPLAY, ...rules]), summary: plural(rules.length, 'ACL rule') }
+}
+
+function importUsers(path: string, text: string, args: ParsedArgs, shell: ImportShell, report: Report): Translation | undefined {
   const rows = readUserRows(path, text, report)
   const locations = new Map<string, string>()
   const users: Table[] = []
@@ -63,7 +75,7 @@ export function importEmqx(path: string, args: ParsedArgs, shell: ImportShell, r
   }
   if (report.errors > 0) return undefined
   if (users.length === 0) return report.error(path, 'the file has no users')
-  report.warn(path, 'authorization rules are not imported: these users get what [[security.acl]] and security.acl_default allow')
+  report.warn(path, 'these users get what [[security.acl]] and security.acl_default allow: import acl.conf too, or write the rules')
   return { toml: formatTables('security.acl', [NO_REPLAY]) + formatTables('security.users', users), summary: plural(users.length, 'user') }
 }
 
