@@ -6,40 +6,14 @@ import { createHash } from 'node:crypto'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import mqtt, { type IClientOptions, type IPublishPacket } from 'mqtt'
+import type { IClientOptions, MqttClient } from 'mqtt'
 import { Authority, readPair, withoutOpenssl } from '../certificates.ts'
 import { eventually, until } from '../eventually.ts'
 import { freePort, ServerProcess, type TestScope, temporaryDirectory } from '../server-process.ts'
+import { connect, runImport, succeeds } from './importing.ts'
 import { Mosquitto, withoutMosquitto } from './mosquitto.ts'
 
 const skip = withoutMosquitto || withoutOpenssl
-
-async function runImport(expectedCode: number, ...words: readonly string[]): Promise<ServerProcess> {
-  const command = await ServerProcess.run(['import', ...words])
-  assert.equal(await command.exited, expectedCode, command.stderr)
-  return command
-}
-
-/** Rejects if the broker refuses the client. */
-async function connect(context: TestScope, options: IClientOptions) {
-  const client = mqtt.connect({ host: '127.0.0.1', protocolVersion: 5, reconnectPeriod: 0, ...options })
-  const packets: IPublishPacket[] = []
-  client.on('message', (_topic, _payload, packet) => packets.push(packet))
-  context.after(() => void client.end(true))
-  await new Promise((resolve, reject) =>
-    client
-      .on('connect', resolve)
-      .on('error', reject)
-      .on('close', () => reject(new Error('closed'))),
-  )
-  return { client, packets, received: () => packets.map(({ topic, payload }) => `${topic} ${payload}`).sort() }
-}
-
-const succeeds = (attempt: Promise<unknown>): Promise<boolean> =>
-  attempt.then(
-    () => true,
-    () => false,
-  )
 
 const ACL = `
 topic read public/#
@@ -79,8 +53,8 @@ const FILTERS = ['#', '$app/#']
 /** Every client publishes to every topic and subscribes to everything. Returns a function that reports what each has seen so far. */
 async function exercise(context: TestScope, clients: Readonly<Record<string, IClientOptions>>) {
   const results: Record<string, () => unknown> = {}
-  const open: mqtt.MqttClient[] = []
-  const admitted = new Map<string, mqtt.MqttClient>()
+  const open: MqttClient[] = []
+  const admitted = new Map<string, MqttClient>()
   const attach = async (name: string, role: string, filters: readonly string[], qos: 0 | 1 | 2 = 1) => {
     const session = role === 'offline' && { clean: false, properties: { sessionExpiryInterval: 600 } }
     const { client, received } = await connect(context, { ...clients[name], clientId: `${name}-${role}`, ...session })

@@ -116,7 +116,7 @@ describe('import mosquitto', () => {
     assert.deepEqual(config.security.users, [{ userName: 'ann', passwordHash: hash('A') }])
     assert.deepEqual(
       config.security.acl.map(({ topics }) => topics),
-      [['x/+'], ['"\u00a0\\'], ['own/%u']],
+      [['x/+'], ['"\u00a0\\'], undefined, ['own/%u']],
     )
     assert.deepEqual(warnings, ['/a:1', '/a:3', '/a:6', '/m:5', '/p:2', '/p:4', '/p:5'])
     assert.doesNotMatch(err, /hunter2/)

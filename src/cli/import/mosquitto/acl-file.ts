@@ -3,12 +3,12 @@
 //
 // Mosquitto checks a client's own `topic` lines and then the `pattern` lines, each with the denials first. A user's grant therefore
 // overrides a denying pattern. `topic` lines before the first `user` apply to anonymous clients only.
+import { hasSpecialPrefix } from '#base/bridge-topic'
 import { isValidFilter } from '#base/topic-filter'
 import type { Report } from '../report.ts'
 import type { Table } from '../toml.ts'
 import { userNameProblem } from '../user-name.ts'
 import type { Listener } from './listeners.ts'
-import type { User } from './password-file.ts'
 import { type Directive, directiveOf, type SourceFiles } from './source-files.ts'
 
 /** In evaluation order. */
@@ -19,8 +19,8 @@ const ACCESS_TYPES: ReadonlyMap<string, Table> = new Map([
   ['write', { permission: 'allow', action: 'publish' }],
 ])
 const PLACEHOLDER = /%[cu]/
-/** Ordinary or unreachable topics in Mosquitto, for which a rule here would grant other topics or resources. */
-const RESERVED = /^\$(share|exclusive|delayed|amqp|kafka|rocketmq|queue|dlq)(\/|$)/
+/** Mosquitto applies no pattern to a client with a wildcard in its name or id. */
+const WILDCARD = '[+#]'
 
 interface Entry {
   readonly access: string
@@ -34,7 +34,7 @@ interface AclFile {
 }
 
 /** Returns rules for `acl_default = "deny"`. */
-export function translateAcls(listeners: readonly Listener[], users: ReadonlyMap<string, User>, source: SourceFiles): readonly Table[] {
+export function translateAcls(listeners: readonly Listener[], source: SourceFiles): readonly Table[] {
   const open = listeners.filter(({ isLocked }) => !isLocked)
   return open.flatMap((listener) => {
     const { aclFile, isUserNameId } = listener
@@ -45,30 +45,27 @@ export function translateAcls(listeners: readonly Listener[], users: ReadonlyMap
     const file = parseAclFile(aclFile, source)
     const patterns = file.patterns.map((entry) => (isUserNameId ? { ...entry, filter: entry.filter.replaceAll('%c', '%u') } : entry))
     const hasUserPattern = patterns.some(({ filter }) => filter.includes('%u'))
-    if (hasUserPattern) warnOfSlashes(users, source.report)
     for (const { name, passwordFile, hasCertificateUsers } of group)
       if (passwordFile === undefined && !hasCertificateUsers && (hasUserPattern || file.users.size > 0))
-        source.report.warn(aclFile, `user sections and %u do not apply on listener ${name}, where no password_file verifies user names`)
-    // Mosquitto applies no pattern to a user with a wildcard in its name.
-    const excluded = [...new Set([...users.keys(), ...file.users.keys()])].filter((name) => /[+#]/.test(name))
+        source.report.warn(
+          aclFile,
+          `clients of listener ${name} get nothing from user sections and %u, because no password_file verifies their names`,
+        )
+    const exclusions = [{ user_regex: WILDCARD }, ...(isUserNameId ? [] : [{ client_id_regex: WILDCARD }])]
     return [
       ...rulesOf(file.anonymous, { anonymous: true, ...scope }),
       ...[...file.users].flatMap(([name, entries]) => rulesOf(entries, { users: [name], ...scope })),
-      ...(excluded.length > 0 && patterns.length > 0 ? [{ ...ACCESS_TYPES.get('deny'), users: excluded, ...scope }] : []),
+      ...(patterns.length === 0 ? [] : exclusions.map((exclusion) => ({ ...ACCESS_TYPES.get('deny'), ...exclusion, ...scope }))),
       ...rulesOf(patterns, scope),
     ]
   })
 }
 
-function warnOfSlashes(users: ReadonlyMap<string, User>, report: Report): void {
-  for (const [name, { at }] of users)
-    if (name.includes('/')) report.warn(at, `patterns with %u grant nothing to '${name}', because the name contains "/"`)
-}
-
 const rulesOf = (entries: readonly Entry[], conditions: Table): readonly Table[] =>
   [...ACCESS_TYPES].flatMap(([type, rule]) => {
     const topics = new Set(entries.filter(({ access }) => access === type).map(({ filter }) => filter))
-    return topics.size === 0 ? [] : [{ ...rule, ...conditions, topics: [...topics] }]
+    const isMultiLevel = type !== 'deny' && [...topics].some((filter) => PLACEHOLDER.test(filter))
+    return topics.size === 0 ? [] : [{ ...rule, ...conditions, topics: [...topics], multi_level_placeholders: isMultiLevel || undefined }]
   })
 
 /** An invalid line is an error, as in Mosquitto: it may be a denial, or the start of another user's section. */
@@ -86,11 +83,17 @@ function parseAclFile(path: string, source: SourceFiles): AclFile {
       if (problem === undefined) file.users.set(value, section)
       else report.warn(at, `the section is not imported: ${problem}`)
     } else {
-      const entry = entryOf(directive, report)
+      const entry = withoutReserved(entryOf(directive, report))
       if (entry !== undefined) (name === 'pattern' ? file.patterns : section).push(entry)
     }
   }
   return file
+}
+
+/** Mosquitto lets nobody use a topic that merely begins with "$share", or write to one that merely begins with "$SYS". */
+function withoutReserved(entry: Entry | undefined): Entry | undefined {
+  if (entry === undefined || entry.access === 'deny' || !/^\$(share|SYS)[^/]/.test(entry.filter)) return entry
+  return entry.access === 'write' || entry.filter.startsWith('$share') ? undefined : { ...entry, access: 'read' }
 }
 
 function entryOf({ at, name, value }: Directive, report: Report): Entry | undefined {
@@ -100,16 +103,18 @@ function entryOf({ at, name, value }: Directive, report: Report): Entry | undefi
   if (!isValidFilter(filter)) return report.error(at, `'${filter}' is not a valid topic filter`)
   if (value[access.length] === '\t') return report.error(at, 'Mosquitto takes a tab as part of the topic: write a space')
   const isDenial = access === 'deny'
-  if (RESERVED.test(filter) || (!isDenial && /^\$[^/]*%[cu]/.test(filter)))
-    return report.warn(at, `not imported: the first level of '${filter}' has a special meaning in RobustMQ`)
+  if (hasSpecialPrefix(filter) || (!isDenial && /^\$[^/]*%[cu]/.test(filter)))
+    return report.warn(at, `nobody gets access to '${filter}', because its first level has a special meaning in RobustMQ`)
+  if (name === 'pattern' && !isDenial && /^%[cu]/.test(filter))
+    report.warn(at, `a client whose name or id begins with "$" gets no access to '${filter}'`)
   if (name === 'topic' && PLACEHOLDER.test(filter)) {
     const cause = 'Mosquitto takes %u and %c literally in a topic line (did you mean pattern?)'
-    if (!isDenial) return report.warn(at, `not imported: ${cause}`)
+    if (!isDenial) return report.warn(at, `nobody gets access to '${filter}': ${cause}`)
     const wider = filter
       .split('/')
       .map((level) => (PLACEHOLDER.test(level) ? '+' : level))
       .join('/')
-    report.warn(at, `imported as a denial of '${wider}': ${cause}`)
+    report.warn(at, `all of '${wider}' is denied: ${cause}`)
     return { access, filter: wider }
   }
   // Here a denial of '#' would include $SYS.

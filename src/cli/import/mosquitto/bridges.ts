@@ -1,66 +1,78 @@
 // SPDX-License-Identifier: Apache-2.0
-// Translates a Mosquitto bridge into MQTT connectors: one for each combination of direction, QoS and prefixes.
+// Translates each Mosquitto bridge into an `mqtt-bridge` connector, which takes the same topic lines.
+import { BRIDGE_TOPIC_SYNTAX, bridgeTopicProblem, isBridgeable, parseBridgeTopic } from '#base/bridge-topic'
 import { hasMistypedReference, hasReference } from '#base/secret/reference'
-import { isValidFilter } from '#base/topic-filter'
 import type { Report } from '../report.ts'
 import type { Table } from '../toml.ts'
 import type { Scope } from './conf-file.ts'
 import { type Directive, type SourceFiles, wordsOf } from './source-files.ts'
 
-interface Route {
-  readonly direction: 'in' | 'out'
-  readonly qos: number
-  /** The topic prefixes on the sending and the receiving broker. */
-  readonly from: string
-  readonly to: string
-  readonly filter: string
-}
-
 const SYSTEM_CAPATH = /^\/etc\/(ssl|pki\/tls)\/certs\/?$/
+const VERSIONS: Readonly<Record<string, string>> = { mqttv31: '3.1', mqttv311: '3.1.1', mqttv50: '5' }
+/** Mosquitto raises a lower value to this. */
+const KEEP_ALIVE_SECONDS_MIN = 5
+
+const isReference = (text = ''): boolean => hasReference(text) || hasMistypedReference(text)
 
 export function translateBridges(bridges: readonly Scope[], source: SourceFiles): readonly Table[] {
-  const counts = new Map<string, number>()
-  const uniqueName = (name: string): string => {
-    const count = (counts.get(name) ?? 0) + 1
-    counts.set(name, count)
-    return count === 1 ? name : `${name}-${count}`
+  const names = new Set<string>()
+  const uniqueName = (stem: string): string => {
+    let name = stem
+    for (let count = 2; names.has(name); count++) name = `${stem}-${count}`
+    names.add(name)
+    return name
   }
-  return bridges.flatMap((bridge) => translate(bridge, source, uniqueName))
+  return bridges.map((bridge) => translate(bridge, source, uniqueName)).filter((table) => table !== undefined)
 }
 
-function translate(bridge: Scope, source: SourceFiles, uniqueName: (name: string) => string): readonly Table[] {
+function translate(bridge: Scope, source: SourceFiles, uniqueName: (name: string) => string): Table | undefined {
   const remote = remoteOf(bridge, source)
-  if (remote === undefined) return []
+  if (remote === undefined) return undefined
   const [written = ''] = wordsOf(bridge.one('connection')?.value ?? '')
   const stem =
     written
       .replace(/[^\w.-]/g, '-')
       .replace(/^[_.-]+/, '')
       .slice(0, 50) || 'bridge'
-  const routes = bridge.all('topic').flatMap((topic) => routesOf(topic, source.report))
-  if (routes.length === 0) return bridge.discard('the bridge has no topic that can be imported') ?? []
-  const keyOf = ({ direction, qos, from, to }: Route): string => `${direction} ${qos} ${from} ${to}`
-  const groups = new Map(routes.map((route) => [keyOf(route), route]))
+  const topics = bridge.all('topic').flatMap((topic) => topicLineOf(topic, source.report) ?? [])
+  if (topics.length === 0) return bridge.discard('the bridge has no topic that can be imported')
   const clientId = bridge.one('remote_clientid')?.value
-  if (groups.size > 1) bridge.warn('remote_clientid', 'each connector has its own connection, so its name is appended to the client id')
-  if (bridge.last('bridge_protocol_version')?.value !== 'mqttv50')
-    bridge.warn('bridge_protocol_version', 'the connectors use MQTT 5, which loop detection needs')
-  if (bridge.flag('cleansession') === true) bridge.warn('cleansession', 'not imported: connectors catch up after an outage')
-  const retain = bridge.flag('bridge_outgoing_retain')
-  return [...groups].map(([key, { direction, qos, from, to }]) => {
-    const name = uniqueName(`${stem}-${direction}`)
-    return {
-      name,
-      type: direction === 'out' ? 'mqtt' : 'mqtt-source',
-      filter: [...new Set(routes.filter((route) => keyOf(route) === key).map(({ filter }) => filter))],
-      strip_prefix: from || undefined,
-      topic: to === '' ? undefined : `${to}\${topic}`,
-      qos,
-      retain: direction === 'out' ? retain : undefined,
-      client_id: clientId !== undefined && groups.size > 1 ? `${clientId}-${name}` : clientId,
-      ...remote,
-    }
-  })
+  if (clientId === undefined)
+    bridge.warn(
+      'connection',
+      `the bridge gets a new client id, so it loses its session at the remote broker and whatever is tied to the id there; to keep them, set client_id = "HOSTNAME.${written}"`,
+    )
+  return { name: uniqueName(stem), type: 'mqtt-bridge', topics, client_id: clientId, ...sessionOf(bridge), ...stateOf(bridge), ...remote }
+}
+
+function sessionOf(bridge: Scope): Table {
+  const isClean = bridge.flag('cleansession')
+  const isLocalClean = bridge.flag('local_cleansession')
+  if (isLocalClean ?? isClean)
+    bridge.warn(
+      isLocalClean ? 'local_cleansession' : 'cleansession',
+      'messages that are published here during an outage are forwarded afterwards, where Mosquitto drops them',
+    )
+  if ((bridge.last('start_type')?.value ?? 'automatic') !== 'automatic') bridge.warn('start_type', 'the bridge always stays connected')
+  const keepAlive = bridge.number('keepalive_interval')
+  return {
+    version: VERSIONS[bridge.choice('bridge_protocol_version', Object.keys(VERSIONS)) ?? 'mqttv311'],
+    bridge_bit: bridge.flag('try_private'),
+    clean_session: isClean,
+    keep_alive: keepAlive === undefined ? undefined : `${Math.max(KEEP_ALIVE_SECONDS_MIN, keepAlive)}s`,
+    unsubscribe: bridge.flag('bridge_attempt_unsubscribe'),
+    retain: bridge.flag('bridge_outgoing_retain'),
+    max_packet_size: bridge.number('bridge_max_packet_size') || undefined,
+  }
+}
+
+function stateOf(bridge: Scope): Table {
+  const topic = bridge.one('notification_topic')?.value
+  const isLocal = bridge.flag('notifications_local_only') === true
+  if (bridge.flag('notifications') === false) return {}
+  if (topic === undefined || (isBridgeable(topic) && !isReference(topic))) return { state: isLocal ? 'local' : 'both', state_topic: topic }
+  bridge.warn('notification_topic', 'the topic is reserved in RobustMQ, so the state of the bridge is not published')
+  return {}
 }
 
 /** The connection settings; undefined if the bridge is left out. */
@@ -74,13 +86,19 @@ function remoteOf(bridge: Scope, source: SourceFiles): Table | undefined {
   if (bridge.one('bridge_psk') !== undefined) return omit('TLS-PSK is not supported')
   if (cafile === undefined && capath !== undefined && !SYSTEM_CAPATH.test(capath.value))
     return omit('it needs bridge_cafile instead of bridge_capath')
-  if ([username, password].some((text = '') => hasReference(text) || hasMistypedReference(text)))
-    return omit('its credentials would be read as a secret reference')
+  if ([username, password].some(isReference)) return omit('its credentials would be read as a secret reference')
   if (cafile !== undefined) bridge.warn('bridge_capath', 'not imported: only bridge_cafile is trusted')
-  if (fallbacks.length > 0) bridge.warn('address', 'only the first address is imported')
-  const [, host = address, port = '1883'] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? []
+  if (bridge.flag('bridge_insecure') === true)
+    bridge.warn('bridge_insecure', "not imported: the bridge cannot connect unless the remote broker's certificate names its address")
+  if (bridge.flag('round_robin') !== true && fallbacks.length > 0)
+    bridge.warn('address', 'the bridge returns to the first address only when its connection to another one ends')
+  const urlOf = (written: string): string => {
+    const [, host = written, port = '1883'] = /^\[?(.*?)\]?:(\d+)$/.exec(written) ?? []
+    return `${isTls ? 'mqtts' : 'mqtt'}://${host.includes(':') ? `[${host}]` : host}:${port}`
+  }
   return {
-    url: `${isTls ? 'mqtts' : 'mqtt'}://${host.includes(':') ? `[${host}]` : host}:${port}`,
+    url: urlOf(address),
+    fallback_urls: fallbacks.length === 0 ? undefined : fallbacks.map(urlOf),
     username,
     password,
     // Connectors read no files outside the data directory.
@@ -90,17 +108,10 @@ function remoteOf(bridge: Scope, source: SourceFiles): Table | undefined {
   }
 }
 
-/** Parses `topic PATTERN [[[out | in | both] QOS] LOCAL-PREFIX REMOTE-PREFIX]`. */
-function routesOf({ at, value }: Directive, report: Report): readonly Route[] {
-  const [pattern = '', way = 'out', qos = '0', local = '', remote = ''] = wordsOf(value).map((word) => (word === '""' ? '' : word))
-  const filters = [local + pattern, remote + pattern]
-  if (!/^(in|out|both) [012]$/i.test(`${way} ${qos}`) || /[+#]/.test(local + remote) || !filters.every((filter) => isValidFilter(filter)))
-    return report.error(at, 'expected "topic PATTERN [in|out|both [QOS [LOCAL-PREFIX REMOTE-PREFIX]]]"') ?? []
-  if (filters.some((filter) => /^\$|\$\{/.test(filter)))
-    return report.warn(at, 'topic is not imported: connectors do not bridge topics with "$"') ?? []
-  const both: readonly Route[] = [
-    { direction: 'out', qos: Number(qos), from: local, to: remote, filter: local + pattern },
-    { direction: 'in', qos: Number(qos), from: remote, to: local, filter: remote + pattern },
-  ]
-  return both.filter(({ direction }) => [direction, 'both'].includes(way.toLowerCase()))
+function topicLineOf({ at, value }: Directive, report: Report): string | undefined {
+  const line = wordsOf(value).join(' ')
+  const topic = parseBridgeTopic(line)
+  if (topic === undefined) return report.error(at, `expected "topic ${BRIDGE_TOPIC_SYNTAX}"`)
+  const problem = isReference(line) ? 'it would be read as a secret reference' : bridgeTopicProblem(topic)
+  return problem === undefined ? line : report.warn(at, `topic is not imported, so its messages are not bridged: ${problem}`)
 }

@@ -13,7 +13,9 @@ const LISTENER_OPTIONS = names(`
   bind_interface cafile capath certfile crlfile keyfile listener_allow_anonymous max_connections max_qos max_topic_alias mount_point
   plugin_use protocol psk_hint require_certificate socket_domain tls_engine tls_version use_identity_as_username use_subject_as_username
   use_username_as_clientid`)
-const BRIDGE_OPTIONS = names('address topic cleansession remote_clientid remote_password remote_username')
+const BRIDGE_OPTIONS = names(`
+  address topic cleansession local_cleansession keepalive_interval notifications notifications_local_only notification_topic
+  remote_clientid remote_password remote_username round_robin start_type try_private`)
 const ALIASES: ReadonlyMap<string, string> = new Map([
   ['addresses', 'address'],
   ['auth_plugin', 'plugin'],

@@ -19,10 +19,10 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
   [/^(acl_file|password_file|allow_anonymous)$/, 'it applies to no imported listener that admits clients'],
   [/^(cafile|capath|crlfile)$/, 'only cafile and crlfile are used, and only with require_certificate; put intermediates in certfile'],
   [/^include_dir$/, 'Mosquitto ignores it outside the main file'],
-  [/^local_/, 'connectors need no local session or login'],
-  [/^notification/, 'robustmq ctl connectors list shows the state of a bridge'],
-  [/^try_private$/, 'connectors detect loops with MQTT 5 user properties'],
-  [/^bridge_insecure$/, 'connectors always verify the host name'],
+  [/^local_/, 'bridges need no local session or login'],
+  [/^restart_timeout$/, 'a bridge reconnects after 1 second, and backs off up to a minute'],
+  [/^bridge_alpn$/, 'a remote broker that needs ALPN, such as AWS IoT on port 443, refuses the bridge; use its port 8883'],
+  [/^upgrade_outgoing_qos$/, 'subscribers and bridges get a message at no higher QoS than it was published with'],
 ]
 
 const reasonFor = (name: string): string => REASONS.find(([pattern]) => pattern.test(name))?.[1] ?? 'there is no equivalent setting'
@@ -33,7 +33,7 @@ export function importMosquitto(source: SourceFiles): Translation | undefined {
   const listeners = translateListeners(conf, source)
   const users = translateUsers(listeners, source)
   const isRestricted = listeners.length === 0 || listeners.some(({ aclFile, isLocked }) => aclFile !== undefined || isLocked)
-  const rules = isRestricted ? translateAcls(listeners, users, source) : []
+  const rules = isRestricted ? translateAcls(listeners, source) : []
   const connectors = translateBridges(conf.bridges, source)
   const { mqtt, offline } = translateLimits(conf.broker, listeners)
   const hasDefault = listeners.some(({ scope }) => scope === conf.defaultListener)
@@ -53,11 +53,12 @@ export function importMosquitto(source: SourceFiles): Translation | undefined {
       })),
     ),
     formatTables('connector', connectors),
-    // Mosquitto's subscribers cannot read history.
+    // Mosquitto's subscribers cannot read history, and its sessions belong to no user.
     formatTable('[security]', {
       allow_anonymous: isAnonymous,
       allow_replay: false,
-      ...(isRestricted && { acl_default: 'deny', denied_subscribe: 'filter' }),
+      bind_sessions: false,
+      ...(isRestricted && { acl_default: 'deny', denied_subscribe: 'filter', denied_will: 'ignore' }),
     }),
     formatTables('security.acl', rules),
     formatTables(
