@@ -168,8 +168,9 @@ export class SaslLogin {
     const { security } = this.#deps.scopes
     const { userName, password, proves, onBehalfOf } = secret
     this.#claimedName = userName === '' ? undefined : userName
-    // Without any users a name cannot be verified, so the client is treated as anonymous.
-    const isAnonymous = !security.hasUsers(DEFAULT_ADMISSION) && security.allowsAnonymous(DEFAULT_ADMISSION)
+    // Blank credentials claim no name, and without any users a name cannot be verified.
+    const isBlank = userName === '' && password.length === 0 && onBehalfOf === ''
+    const isAnonymous = (isBlank || !security.hasUsers(DEFAULT_ADMISSION)) && security.allowsAnonymous(DEFAULT_ADMISSION)
     if (isAnonymous) return this.#grant(this.#certified, clientId) ?? { kind: 'accepted', data: NOTHING }
     const verdict = await security.login({ userName, password, proves, clientId, address: this.#peer.address }, DEFAULT_ADMISSION)
     if (verdict.kind !== 'accepted') return refusalOf(verdict)

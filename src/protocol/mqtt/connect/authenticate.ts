@@ -109,18 +109,18 @@ export class Authentication {
     this.#expecting = undefined
   }
 
-  async #admitByPassword({ userName, password }: ConnectPacket, clientId: string): Promise<Admission> {
+  async #admitByPassword({ userName = '', password = NO_PASSWORD }: ConnectPacket, clientId: string): Promise<Admission> {
     const security = this.#security
     // A verified certificate takes precedence over the credentials in CONNECT.
     const certified = security.accountOf(this.#certificate, this.#admission)
     if (certified !== undefined) return this.#admitted(clientId, certified, undefined)
-    // An unverified user name is ignored, so ACL rules never see it.
-    const isAnonymous = userName === undefined && (password === undefined || !security.takesTokens(this.#admission))
+    // Firmware sends blank fields as empty strings. An unverified user name is ignored, so ACL rules never see it.
+    const isAnonymous = userName === '' && (password.length === 0 || !security.takesTokens(this.#admission))
     if (isAnonymous || !security.hasUsers(this.#admission)) {
       return security.allowsAnonymous(this.#admission) ? this.#admitted(clientId, undefined, undefined) : NO_USER
     }
     if (!this.#accepts('password')) return NO_PASSWORDS
-    const credentials = { userName: userName ?? '', password: password ?? NO_PASSWORD, clientId, address: this.#address }
+    const credentials = { userName, password, clientId, address: this.#address }
     const verdict = await security.login(credentials, this.#admission)
     return verdict.kind === 'accepted' ? this.#admitted(clientId, verdict.account, undefined) : refusalOf(verdict)
   }
