@@ -35,11 +35,12 @@ export type { Principal } from './security/access-rule.ts'
 export { type AclBinding, type AclOperation, type AclResourceType, ANONYMOUS_USER, type BindingVerdict } from './security/acl-bindings.ts'
 export type { Exchange } from './security/authenticator.ts'
 export { BanList } from './security/ban-list.ts'
+export { expandVariables, GrantIndex, Grants, type Permission, patternOf } from './security/grants.ts'
 export { LoginThrottle } from './security/login-throttle.ts'
 export type { StoredRule } from './security/managed-security.ts'
-export type { PermissionRecord, TopicPermission, VhostPermission } from './security/permission-record.ts'
-export type { PermissionService, UserPermission } from './security/permission-service.ts'
-export { escapeLevel, IMPLIED_QOS } from './security/resource-names.ts'
+export { PERMISSIONS_ORDER, type PermissionRecord, type TopicPermission, type VhostPermission } from './security/permission-record.ts'
+export { type PermissionService, RECORD_BYTES_MAX, type UserPermission } from './security/permission-service.ts'
+export { escapeLevel, IMPLIED_QOS, swapSeparators, TOPIC_EXCHANGE, TOPIC_VHOST } from './security/resource-names.ts'
 export {
   type AccountStatus,
   type LoginStep,
@@ -48,7 +49,7 @@ export {
   type SecuritySettings,
   securitySettings,
 } from './security/security.ts'
-export type { User, UserChange, UserService } from './security/user-service.ts'
+export { splitTags, type User, type UserChange, type UserService } from './security/user-service.ts'
 export type { Account, UserEntry } from './security/user-table.ts'
 export { compareKeys, mergePages, type PageOrder } from './service/merged-page.ts'
 export { BrokerEvents } from './system/events.ts'

@@ -7,7 +7,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, RequestProblem, route } from '#contract/http/route'
 import type { ManagedSecurity, StoredRule, StoredTable } from '../security/managed-security.ts'
-import type { User, UserService } from '../security/user-service.ts'
+import { splitTags, type User, type UserService } from '../security/user-service.ts'
 
 /** The ACL rules of the configuration file, which are read-only here. */
 export interface FileSecurity {
@@ -17,7 +17,9 @@ export interface FileSecurity {
 const SOURCE = z.enum(['cluster', 'file']).describe('"file": of the configuration file, and only changed there.')
 const NAME = z.string().min(1).max(1024)
 const TAGS = z.array(z.string()).describe("RabbitMQ's tags: management, policymaker, monitoring or administrator.")
-const TAGS_MAX = 32
+const NEW_TAGS = z
+  .union([z.array(z.string()).max(32), z.string().max(1024).transform(splitTags)])
+  .describe(`${TAGS.description} A list, or one string with commas.`)
 const RESTRICTED = z.boolean().describe('The user may do only what its RabbitMQ permissions grant.')
 const USER = z
   .object({ username: z.string(), superuser: z.boolean(), tags: TAGS, restricted: RESTRICTED, source: SOURCE })
@@ -83,7 +85,7 @@ export function userRoutes(users: UserService, anonymousCount: () => Promise<num
             password: PASSWORD.optional(),
             passwordHash: z.string().optional().describe('In place of the password, as `robustmq --hash-password` writes it.'),
             superuser: z.boolean().default(false).describe('A superuser bypasses the ACL.'),
-            tags: TAGS.max(TAGS_MAX).optional(),
+            tags: NEW_TAGS.optional(),
             allowAnonymous: z.boolean().optional().describe('Required with the first user: whether anonymous clients may still connect.'),
           })
           .meta({ examples: [{ username: 'meter-7', password: 'correct horse', allowAnonymous: true }] }),
@@ -113,7 +115,7 @@ function changeRoutes(users: UserService): readonly ApiRoute[] {
             password: PASSWORD.optional(),
             passwordHash: z.string().optional(),
             superuser: z.boolean().optional(),
-            tags: TAGS.max(TAGS_MAX).optional(),
+            tags: NEW_TAGS.optional(),
           })
           .meta({ examples: [{ password: 'correct horse' }] }),
         reply: USER,

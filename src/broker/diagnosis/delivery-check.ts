@@ -114,8 +114,9 @@ export class DeliveryCheck {
   }
 
   #rightOf(principal: Principal, filter: string): SubscribePermission {
-    const { allows, place } = this.#deps.security.decideSubscribe(principal, parseShared(filter)?.filter ?? filter)
+    const { allows, place, reason } = this.#deps.security.decideSubscribe(principal, parseShared(filter)?.filter ?? filter)
     if (place === undefined) return { allows, by: 'security.acl_default' }
+    if (place === 'permissions') return { allows, by: `the RabbitMQ permissions of '${principal.userName}'`, reason }
     if (place === 'binding') return { allows, by: 'a Kafka ACL' }
     const name = this.#deps.managed.ruleNameAt(place)
     return { allows, by: name === undefined ? 'a rule of the configuration file' : `rule '${name}'` }

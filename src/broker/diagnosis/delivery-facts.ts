@@ -54,6 +54,8 @@ export interface SubscribePermission {
   readonly allows: boolean
   /** The source of the decision, such as "rule 'plant'". */
   readonly by: string
+  /** Set if the user's RabbitMQ permissions deny the subscription. */
+  readonly reason?: string | undefined
 }
 
 export interface PublishedFacts {

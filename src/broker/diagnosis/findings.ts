@@ -148,6 +148,10 @@ function denied({ clientId, topic, refused, right }: DeliveryFacts): Finding {
     const text = `The client was refused its subscription to '${filter}'. The current ACL allows it.`
     return { ...common, text, advice: 'The client must subscribe again. Most clients do so after you disconnect them.' }
   }
+  if (by.reason !== undefined) {
+    const text = `The client may not subscribe to '${filter}': ${by.by} do not grant it, because ${by.reason}.`
+    return { ...common, text, advice: 'Change them with robustmq ctl permissions set, or topic-permissions set.' }
+  }
   return {
     ...common,
     text: `The client may not subscribe to '${filter}': ${by.by} denies it.`,

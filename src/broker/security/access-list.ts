@@ -8,19 +8,31 @@ import type { Clock } from '#base/port/clock'
 import { AccessRule, type ClientRule, type Principal } from './access-rule.ts'
 import { type AclBinding, AclBindings } from './acl-bindings.ts'
 import { ClientPermissions, decidesSubscribe } from './client-permissions.ts'
+import { GrantIndex, Grants } from './grants.ts'
+import type { PermissionRecord } from './permission-record.ts'
+import { RestrictedPermissions } from './restricted-permissions.ts'
 import { RuleIndex } from './rule-index.ts'
 
 /** Whether a client may subscribe to a filter, and which rule decided. */
 export interface SubscribeDecision {
   readonly allows: boolean
-  /** The index among all active rules; 'binding' for a Kafka ACL; undefined when the default applies. */
-  readonly place: number | 'binding' | undefined
+  /** The index among all active rules; 'binding' for a Kafka ACL; 'permissions' for RabbitMQ's; undefined when the default applies. */
+  readonly place: number | 'binding' | 'permissions' | undefined
+  /** Why the RabbitMQ permissions do not grant the subscription. */
+  readonly reason?: string | undefined
+}
+
+/** What only the cluster stores. */
+export interface ManagedAccess {
+  readonly bindings?: readonly AclBinding[]
+  readonly permissions?: readonly PermissionRecord[]
+  /** How many of the first rules override RabbitMQ permissions. */
+  readonly overridingCount?: number
 }
 
 export type AccessSettings = Pick<Config['security'], 'acl' | 'aclDefault'> &
-  Partial<Pick<Config['security'], 'deniedSubscribe' | 'allowReplay' | 'aclDefaultForGroups'>> & {
-    readonly bindings?: readonly AclBinding[]
-  }
+  Partial<Pick<Config['security'], 'deniedSubscribe' | 'allowReplay' | 'aclDefaultForGroups'>> &
+  ManagedAccess
 
 /** Rules indexed by user and client id: a large ACL typically has only one or two rules for each. */
 export class RuleSet {
@@ -30,6 +42,9 @@ export class RuleSet {
   readonly allowsGroupsByDefault: boolean
   readonly #fallback: boolean
   readonly #rules: AccessRule[] = []
+  readonly #overridingCount: number
+  /** By user name. */
+  readonly #grants = new Map<string, GrantIndex>()
   /** Indexes of the rules that name neither users nor client ids. */
   readonly #general: number[] = []
   readonly #byUser = new Map<string, number[]>()
@@ -39,7 +54,14 @@ export class RuleSet {
   /** Built lazily, for clients that have only the common rules. */
   #commonIndex: RuleIndex | undefined
 
-  private constructor({ aclDefault, aclDefaultForGroups = false, deniedSubscribe, allowReplay = true }: AccessSettings) {
+  private constructor({
+    aclDefault,
+    aclDefaultForGroups = false,
+    deniedSubscribe,
+    allowReplay = true,
+    overridingCount = 0,
+  }: AccessSettings) {
+    this.#overridingCount = overridingCount
     this.allowsReplay = allowReplay
     this.filtersDelivery = deniedSubscribe === 'filter'
     this.#fallback = aclDefault === 'allow'
@@ -50,6 +72,7 @@ export class RuleSet {
     const set = new RuleSet(settings)
     for (const rule of settings.acl) set.#add(rule)
     for (const binding of settings.bindings ?? []) set.bindings.add(binding)
+    for (const record of settings.permissions ?? []) set.#addGrants(record)
     return set
   }
 
@@ -58,6 +81,7 @@ export class RuleSet {
     const set = new RuleSet(settings)
     await inTurns(clock, settings.acl, (rule) => set.#add(rule))
     await inTurns(clock, settings.bindings ?? [], (binding) => set.bindings.add(binding))
+    await inTurns(clock, settings.permissions ?? [], (record) => set.#addGrants(record))
     return set
   }
 
@@ -65,6 +89,8 @@ export class RuleSet {
   permissionsOf(principal: Principal, own: readonly AccessRule[]): ClientPermissions | undefined {
     const common = this.#rulesFor(principal)
     const rules = own.length === 0 ? common : [...common, ...own.flatMap((rule) => rule.forClient(principal) ?? [])]
+    const grants = this.#grantsOf(principal)
+    if (grants !== undefined) return new RestrictedPermissions(rules, this.#overridingRulesFor(principal), grants)
     if (rules.length === 0 && this.#fallback) return undefined
     if (rules !== this.#common) return new ClientPermissions(rules, this.#fallback)
     this.#commonIndex ??= new RuleIndex(rules)
@@ -75,11 +101,30 @@ export class RuleSet {
   decideSubscribe(principal: Principal, filter: string, qos: number): SubscribeDecision {
     if (this.bindings.deniesSubscribe(principal, filter)) return { allows: false, place: 'binding' }
     const levels = filterLevels(filter)
+    const grants = this.#grantsOf(principal)
     for (const place of this.#ruleIndexesFor(principal)) {
       const rule = this.#rules[place]?.forClient(principal)
-      if (rule !== undefined && decidesSubscribe(rule, levels, levels, qos)) return { allows: rule.allows, place }
+      if (rule === undefined || !decidesSubscribe(rule, levels, levels, qos)) continue
+      if (grants === undefined || !rule.allows || place < this.#overridingCount) return { allows: rule.allows, place }
+      break
     }
-    return { allows: this.#fallback, place: undefined }
+    if (grants === undefined) return { allows: this.#fallback, place: undefined }
+    const reason = grants.explainSubscribe(filter, qos)
+    return { allows: reason === undefined, place: 'permissions', reason }
+  }
+
+  #addGrants(record: PermissionRecord): void {
+    this.#grants.set(record.userName, new GrantIndex(record))
+  }
+
+  #grantsOf(principal: Principal): Grants | undefined {
+    const index = principal.userName === undefined ? undefined : this.#grants.get(principal.userName)
+    return index && new Grants(index, principal)
+  }
+
+  #overridingRulesFor(principal: Principal): readonly ClientRule[] {
+    const places = this.#ruleIndexesFor(principal).filter((place) => place < this.#overridingCount)
+    return places.flatMap((place) => this.#rules[place]?.forClient(principal) ?? [])
   }
 
   #add(settings: AccessSettings['acl'][number]): void {

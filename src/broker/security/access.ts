@@ -7,6 +7,8 @@ import { isCopyTopic, originsOf } from '#contract/record/copy-origin'
 import type { AccessList } from './access-list.ts'
 import type { Principal } from './access-rule.ts'
 import { type ClientPermissions, PUBLISH_ALL, PUBLISH_NONE, type PublishMask, publishBit, TOPICS_MAX } from './client-permissions.ts'
+import type { Grants } from './grants.ts'
+import { RestrictedPermissions } from './restricted-permissions.ts'
 import type { Account } from './user-table.ts'
 
 const SHARE_PREFIX = '$share/'
@@ -43,9 +45,15 @@ export class Access {
     return this.#account
   }
 
-  /** The user's RabbitMQ tags. */
+  /** The user's RabbitMQ tags. A user who is limited to localhost has none elsewhere. */
   get tags(): readonly string[] {
-    return this.#account?.tags ?? NO_TAGS
+    return this.grants?.isApplicable === false ? NO_TAGS : (this.#account?.tags ?? NO_TAGS)
+  }
+
+  /** Undefined unless RabbitMQ permissions restrict the user. A grant alone allows nothing: pass it to `mayPerform`. */
+  get grants(): Grants | undefined {
+    this.#refresh()
+    return this.#permissions instanceof RestrictedPermissions ? this.#permissions.grants : undefined
   }
 
   /** Called when the account has changed or the client has reauthenticated. */
@@ -77,6 +85,22 @@ export class Access {
     if (!exclusive && !filter.startsWith('$')) return this.#permissions.maySubscribe(filter, qos)
     const name = exclusive ? EXCLUSIVE_PREFIX + filter : filter
     return this.#permissions.maySubscribe(innerFilter(name), qos, name)
+  }
+
+  /**
+   * Decides an AMQP operation that ACL rules know as `action` on `name`. Such a name loses what RabbitMQ's patterns need, so the caller
+   * asks `grants` and passes the answer as `isGranted`, which counts only for a restricted user.
+   */
+  mayPerform(action: 'publish' | 'subscribe', name: string, qos: number, isGranted: boolean): boolean {
+    this.#refresh()
+    const permissions = this.#permissions
+    if (!(permissions instanceof RestrictedPermissions))
+      return action === 'publish' ? this.mayPublish(name, qos, false) : this.maySubscribe(name, qos)
+    const isDenied =
+      action === 'publish'
+        ? isReserved(name) || this.#bindingDeniesPublish(name)
+        : isInternalTopic(name) || this.bindingDeniesSubscribe(name)
+    return !isDenied && permissions.mayPerform(action, name, qos, isGranted)
   }
 
   /**

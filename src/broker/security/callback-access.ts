@@ -32,6 +32,10 @@ export class CallbackAccess extends Access {
     return super.maySubscribe(filter, qos, exclusive) && this.#allows('subscribe', innerFilter(filter))
   }
 
+  override mayPerform(action: AuthorizationRequest['action'], name: string, qos: number, isGranted: boolean): boolean {
+    return super.mayPerform(action, name, qos, isGranted) && this.#allows(action, name)
+  }
+
   override ruleOnPublish(topic: string, qos: number): boolean | undefined {
     return this.#restrict(super.ruleOnPublish(topic, qos), 'publish', topic)
   }

@@ -7,7 +7,7 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { ClusterTable, ClusterTables, SerialTable, VersionedTable } from '#contract/client/cluster/cluster-table'
 import { type AclBinding, readBinding } from './acl-bindings.ts'
 import { type Ban, readBan } from './ban-list.ts'
-import { importedUserOf, type PermissionRecord, readPermissionRecord } from './permission-record.ts'
+import { importedUserOf, PERMISSIONS_ORDER, type PermissionRecord, readPermissionRecord } from './permission-record.ts'
 import type { SecuritySettings } from './security.ts'
 import type { UserEntry } from './user-table.ts'
 
@@ -78,15 +78,17 @@ export class ManagedSecurity {
 
   /** Returns the effective settings. A user in the file overrides a managed user of the same name. */
   mergeInto(settings: SecuritySettings): SecuritySettings {
-    const { users, rules, bindings } = this
-    if (users.entries.size === 0 && rules.entries.size === 0 && bindings.entries.size === 0) return settings
+    const { users, permissions, rules, bindings } = this
+    if ([users, permissions, rules, bindings].every(({ entries }) => entries.size === 0)) return settings
     const named = new Set(settings.users.map(({ userName }) => userName))
     const ownUsers = [...users.entries.values()].filter(({ userName }) => !named.has(userName))
-    const ownRules = this.#ownRules().map(({ row }) => row)
+    const ownRules = this.#ownRules()
     return {
       ...settings,
       users: [...settings.users, ...ownUsers],
-      acl: [...ownRules, ...settings.acl],
+      acl: [...ownRules.map(({ row }) => row), ...settings.acl],
+      overridingCount: ownRules.filter(({ order }) => order < PERMISSIONS_ORDER).length,
+      permissions: [...permissions.entries.values()],
       bindings: [...bindings.entries.values()],
       allowAnonymous: ownUsers.length === 0 ? settings.allowAnonymous : (this.allowsAnonymous ?? settings.allowAnonymous),
     }
@@ -111,9 +113,9 @@ export class ManagedSecurity {
   #ownRules() {
     return [...this.rules.entries]
       .sort(([nameA, a], [nameB, b]) => a.order - b.order || (nameA < nameB ? -1 : 1))
-      .flatMap(([name, { table }]) => {
+      .flatMap(([name, { order, table }]) => {
         const row = rowOf(readRule(table))
-        return row === undefined ? [] : { name, row }
+        return row === undefined ? [] : { name, order, row }
       })
   }
 

@@ -44,7 +44,7 @@ const RECORD = z.object({
 
 export const readPermissionRecord = (value: unknown): PermissionRecord | undefined => RECORD.safeParse(value).data
 
-/** Earlier versions imported permissions as ACL rules with this prefix and these orders. */
+/** Earlier versions imported permissions as ACL rules with these names. */
 const IMPORTED_RULE = /^rabbitmq-.*-[\da-f]{12}-(?:(?:allow|deny)-(?:publish|subscribe)|deny-all)$/
 
 /** The ACL rules with a lower order can grant a restricted user more than its permissions do. */

@@ -17,9 +17,9 @@ import { userNameOf } from '#base/text/saslprep'
 import type { SessionUser, WillAuthor } from '#contract/record/session'
 import type { SecurityMetrics } from '../metric/security-metrics.ts'
 import { Access } from './access.ts'
-import { AccessList, RuleSet, type SubscribeDecision } from './access-list.ts'
+import { AccessList, type ManagedAccess, RuleSet, type SubscribeDecision } from './access-list.ts'
 import { AccessRule, type Principal, type RuleSettings } from './access-rule.ts'
-import type { AclBinding, AclBindings } from './acl-bindings.ts'
+import type { AclBindings } from './acl-bindings.ts'
 import type { Credentials, Exchange, ExchangeStep } from './authenticator.ts'
 import { AuthenticatorChain, type ChainVerdict } from './authenticator-chain.ts'
 import { type Ban, BanList } from './ban-list.ts'
@@ -32,14 +32,14 @@ import { SourceSet } from './source/source-set.ts'
 import { looksLikeToken, TOKEN_QUEUE_MAX } from './source/token.ts'
 import { type Account, type ExternalAccount, UserTable } from './user-table.ts'
 
-export type SecuritySettings = Config['security'] & {
-  /** Which name of a verified client certificate is the user name of its client. */
-  readonly certificateIdentity: Config['tls']['identity']
-  /** The per-listener overrides. */
-  readonly admissions: readonly ListenerAdmission[]
-  readonly authentication: Config['authentication']
-  readonly bindings?: readonly AclBinding[]
-}
+export type SecuritySettings = Config['security'] &
+  ManagedAccess & {
+    /** Which name of a verified client certificate is the user name of its client. */
+    readonly certificateIdentity: Config['tls']['identity']
+    /** The per-listener overrides. */
+    readonly admissions: readonly ListenerAdmission[]
+    readonly authentication: Config['authentication']
+  }
 
 export const securitySettings = ({ security, authentication, tls, listener }: Config): SecuritySettings => ({
   ...security,
@@ -305,7 +305,7 @@ export class Security {
     return new Access(this.#list, principal, account, admission)
   }
 
-  /** For diagnostics: which rule decides a QoS 0 subscription to the filter. */
+  /** For diagnostics: what decides a QoS 0 subscription to the filter. */
   decideSubscribe(principal: Principal, filter: string): SubscribeDecision {
     const isSuperuser = principal.userName !== undefined && this.#users.find(principal.userName)?.superuser === true
     return isSuperuser ? { allows: true, place: undefined } : this.#list.decideSubscribe(principal, filter, 0)
@@ -415,7 +415,8 @@ export class Security {
 
 /** Compares row by row: there may be a hundred thousand. */
 async function isEqual(clock: Clock, a: SecuritySettings, b: SecuritySettings): Promise<boolean> {
-  const rest = ({ users: _, acl: __, bindings = [], ...others }: SecuritySettings): string => JSON.stringify([others, bindings.length])
+  const rest = ({ users: _, acl: __, bindings = [], permissions = [], ...others }: SecuritySettings): string =>
+    JSON.stringify([others, bindings.length, permissions.length])
   if (a.users.length !== b.users.length || a.acl.length !== b.acl.length || rest(a) !== rest(b)) return false
   let equal = true
   const compareRows = async (rows: readonly object[], others: readonly object[]): Promise<void> => {
@@ -427,6 +428,7 @@ async function isEqual(clock: Clock, a: SecuritySettings, b: SecuritySettings): 
   await compareRows(a.users, b.users)
   await compareRows(a.acl, b.acl)
   await compareRows(a.bindings ?? [], b.bindings ?? [])
+  await compareRows(a.permissions ?? [], b.permissions ?? [])
   return equal
 }
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads and changes users, for the admin API, the management API, imports and Kafka's SCRAM requests. Every stored credential is made by
-// `credentialsOf` and written by `store`.
+// `credentialsOf`, or is a SCRAM verifier, and passes `#entryOf`.
 import { readUser } from '#base/config/security-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { formatStoredPassword, HASH_EXPECTED, hashWithScrypt, parseStoredPassword, SALT_BYTES } from '#base/password'
+import { bareHashOf, formatStoredPassword, HASH_EXPECTED, hashWithScrypt, parseStoredPassword, SALT_BYTES } from '#base/password'
 import type { Ports } from '#base/port/ports'
 import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
 import { userNameOf } from '#base/text/saslprep'
@@ -52,6 +52,9 @@ export interface UserServiceDeps {
   /** Whether a certificate or an external source can vouch for a name that has no password here. */
   readonly hasOtherLogins: () => boolean
 }
+
+/** RabbitMQ's tools write the tags of a user as one string. */
+export const splitTags = (text: string): string[] => text.split(/[\s,]+/).filter((tag) => tag !== '')
 
 export class UserService {
   readonly #deps: UserServiceDeps
@@ -137,7 +140,12 @@ export class UserService {
       return { passwordHash: formatStoredPassword(await hashWithScrypt(hashing, Buffer.from(password), random.bytes(SALT_BYTES))) }
     if (passwordHash === undefined || parseStoredPassword(passwordHash) === undefined)
       throw new RequestProblem([{ field: 'body.passwordHash', message: `expected ${HASH_EXPECTED}` }])
-    return { passwordHash }
+    return { passwordHash: bareHashOf(passwordHash) }
+  }
+
+  /** Writes a new user, or returns false if the name is taken. The caller applies the change. */
+  insert(userName: string, credentials: StoredCredentials, change: UserChange): Promise<boolean> {
+    return this.#deps.managed.users.add(userName, this.#entryOf(userName, credentials, change))
   }
 
   /** Writes a user, and keeps the role and tags that `change` leaves out. The caller applies the change. */

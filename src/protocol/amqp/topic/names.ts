@@ -1,15 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Translates between routing keys of amq.topic and MQTT topics. Swapping '.' and '/' is reversible for every name.
+import { swapSeparators, TOPIC_EXCHANGE, TOPIC_VHOST } from '#broker'
 import type { Exchange } from '../topology/model.ts'
 
-export const TOPIC_EXCHANGE = 'amq.topic'
-/** Topics have no virtual hosts, so amq.topic is an ordinary exchange in all others (D-1160). */
-export const TOPIC_VHOST = '/'
+export { swapSeparators, TOPIC_EXCHANGE, TOPIC_VHOST }
 
 export const isTopicExchange = ({ vhost, name }: Exchange): boolean => name === TOPIC_EXCHANGE && vhost === TOPIC_VHOST
-
-/** Turns a routing key into a topic, and a topic into a routing key. */
-export const swapSeparators = (name: string): string => name.replace(/[./]/g, (separator) => (separator === '.' ? '/' : '.'))
 
 /** A level that no topic can have. */
 const INVALID_LEVEL = /[+#\0]/
