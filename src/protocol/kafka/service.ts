@@ -29,8 +29,9 @@ export interface RequestQuota {
   chargeMutation(partitions: number): void
 }
 
-/** Whether ACL rules keep the client from reading or writing some topics. Such a client has a partition quota. */
+/** Whether ACL rules keep the client from reading or writing some topics. Such a client has a partition quota, unless it may create any topic. */
 export function isRestricted(permissions: KafkaPermissions): boolean {
+  if (permissions.can('create', 'cluster', CLUSTER_NAME)) return false
   return !(permissions.can('read', 'topic', '+') && permissions.can('write', 'topic', '+'))
 }
 

@@ -69,11 +69,12 @@ export const FETCH = api(
 )
 
 export const LIST_OFFSETS = api(
-  { name: 'ListOffsets', key: 2, versions: [1, 9], flexibleFrom: 6 },
+  { name: 'ListOffsets', key: 2, versions: [1, 11], flexibleFrom: 6 },
   {
     replica: int32.or(-1),
     isolation: int8.since(2, 0),
     topics: list({ name: string, partitions: list({ index: int32, leaderEpoch: int32.since(4, -1), timeMs: int64 }) }),
+    timeoutMs: int32.since(10, 0),
   },
   {
     throttleMs: int32.since(2, 0),

@@ -19,6 +19,9 @@ import { type Caller, CLUSTER_NAME, type KafkaPermissions, type Operation } from
 /** The levels under which ACL rules name resources other than topics. */
 export const RULE_PREFIX = Object.freeze({ group: '$kafka/group/', transactionalId: '$kafka/transaction/' })
 
+/** As in Kafka, these operations on the cluster allow the same on every topic. */
+const GRANTED_BY_CLUSTER: ReadonlySet<Operation> = new Set(['create', 'delete'])
+
 export interface PermissionDeps {
   readonly security: Security
   readonly resourceKinds: ResourceKinds
@@ -41,7 +44,9 @@ export class AclPermissions implements KafkaPermissions {
     const scope = this.#login.authorizedScope
     if (scope === undefined) return false
     if (type === 'cluster') return decideCluster(this.#deps, scope.access, operation)
-    return scope.may(operation, this.#deps.resourceKinds[type], name, filter)
+    const { resourceKinds } = this.#deps
+    const isGranted = type === 'topic' && GRANTED_BY_CLUSTER.has(operation) && decideCluster(this.#deps, scope.access, operation)
+    return scope.may(operation, isGranted ? resourceKinds.grantedTopic : resourceKinds[type], name, filter)
   }
 
   may(operation: Operation, type: AclResourceType, name: string, filter?: string): boolean {
@@ -67,22 +72,24 @@ export class AclPermissions implements KafkaPermissions {
   }
 }
 
-type ResourceKinds = Readonly<Record<Exclude<AclResourceType, 'cluster'>, ResourceKind<Operation>>>
+type NamedType = Exclude<AclResourceType, 'cluster'>
+
+/** `grantedTopic` is a topic for a client whose permission on the cluster allows the operation, unless an ACL or a rule denies it. */
+type ResourceKinds = Readonly<Record<NamedType | 'grantedTopic', ResourceKind<Operation>>>
 
 /** A topic's qualifier is its MQTT filter, if it is a view. */
 export function resourceKindsOf(security: Security): ResourceKinds {
-  const kindOf = (type: keyof ResourceKinds): ResourceKind<Operation> => ({
+  const kindOf = (type: NamedType, isGranted = false): ResourceKind<Operation> => ({
     decide(access, operation, name, filter) {
       const verdict = access.account?.superuser === true ? 'allow' : verdictOf(security, access, operation, type, name)
       if (verdict === 'deny') return false
       const isOpen = type === 'topic' ? security.allowsByDefault : security.allowsGroupsByDefault
-      const fallback = verdict === 'allow' || (verdict === 'unbound' && isOpen)
+      const fallback = isGranted || verdict === 'allow' || (verdict === 'unbound' && isOpen)
       if (type !== 'topic') return access.ruleOnResource(RULE_PREFIX[type] + escapeLevel(name)) ?? fallback
-      const mayCreateAny = operation === 'create' && verdictOf(security, access, 'create', 'cluster', CLUSTER_NAME) === 'allow'
-      return applyTopicRules(access, operation, name, filter, fallback || mayCreateAny)
+      return applyTopicRules(access, operation, name, filter, fallback)
     },
   })
-  return { topic: kindOf('topic'), group: kindOf('group'), transactionalId: kindOf('transactionalId') }
+  return { topic: kindOf('topic'), grantedTopic: kindOf('topic', true), group: kindOf('group'), transactionalId: kindOf('transactionalId') }
 }
 
 /** `fallback` applies where no rule matches. */

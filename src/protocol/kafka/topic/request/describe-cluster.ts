@@ -3,7 +3,7 @@
 import { api } from '../../codec/api.ts'
 import { array, bool, int8, int16, int32, int64, list, nullableList, nullableString, string } from '../../codec/field.ts'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
-import { type Service, serve } from '../../service.ts'
+import { CLUSTER_NAME, type Service, serve } from '../../service.ts'
 import { orTimeout, Refusal } from '../refusal.ts'
 import { controllerOf, type TopicDeps } from '../topic-deps.ts'
 import type { KnownTopic } from '../topics.ts'
@@ -65,9 +65,10 @@ export const describeLogDirsService = ({ context, topics, brokers, places }: Top
           (index) => (wanted === null || wanted.get(topic.name)?.has(index)) && places.of(topic, index).replicas.includes(brokers.self),
         )
         .map((index) => ({ index, bytes: topics.bytesOf(topic, index) }))
+    const seesAll = caller.permissions.can('describe', 'cluster', CLUSTER_NAME)
     const shown = topics
       .all()
-      .filter(({ name, filter }) => (wanted?.has(name) ?? true) && caller.permissions.can('describe', 'topic', name, filter))
+      .filter(({ name, filter }) => (wanted?.has(name) ?? true) && (seesAll || caller.permissions.can('describe', 'topic', name, filter)))
       .map((topic) => ({ name: topic.name, partitions: partitionsOf(topic) }))
       .filter(({ partitions }) => partitions.length > 0)
     return { directories: [{ path: context.config().dataPath, topics: shown, ...(space instanceof Refusal ? {} : space) }] }

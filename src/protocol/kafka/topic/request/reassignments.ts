@@ -6,7 +6,7 @@ import type { LogId } from '#contract/client/engine-client'
 import { api, type RequestOf } from '../../codec/api.ts'
 import { array, bool, int16, int32, list, nullableArray, nullableList, nullableString, string } from '../../codec/field.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
-import { type Service, serve } from '../../service.ts'
+import { CLUSTER_NAME, type Service, serve } from '../../service.ts'
 import { authorizeCluster, orTimeout, Refusal } from '../refusal.ts'
 import { hasPartition, type KafkaTopic } from '../topic.ts'
 import type { TopicDeps } from '../topic-deps.ts'
@@ -132,5 +132,8 @@ export const listPartitionReassignmentsService = ({ context, topics }: TopicDeps
       name,
       partitions: partitions.flatMap((index) => progressOf(topics.byName(name), index)),
     }))
-    return { topics: results.filter(({ name, partitions }) => partitions.length > 0 && permissions.can('describe', 'topic', name)) }
+    const seesAll = permissions.can('describe', 'cluster', CLUSTER_NAME)
+    return {
+      topics: results.filter(({ name, partitions }) => partitions.length > 0 && (seesAll || permissions.can('describe', 'topic', name))),
+    }
   })

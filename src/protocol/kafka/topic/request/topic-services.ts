@@ -12,6 +12,7 @@ import { describeProducersService } from './describe-producers.ts'
 import { describeQuorumService } from './describe-quorum.ts'
 import { describeTopicPartitionsService } from './describe-topic-partitions.ts'
 import { electLeadersService } from './elect-leaders.ts'
+import { listConfigResourcesService } from './list-config-resources.ts'
 import { metadataService } from './metadata.ts'
 import { alterPartitionReassignmentsService, listPartitionReassignmentsService } from './reassignments.ts'
 
@@ -27,6 +28,7 @@ export const topicServices = (deps: TopicDeps): readonly Service[] => [
   deleteTopicsService(deps),
   deleteRecordsService(deps),
   describeConfigsService(deps),
+  listConfigResourcesService(deps),
   alterConfigsService(deps),
   incrementalAlterConfigsService(deps),
   describeClusterService(deps),

@@ -99,6 +99,11 @@ export class GroupSettings implements Component {
     }
   }
 
+  /** The groups that have a config of their own. */
+  groupIds(): readonly string[] {
+    return [...this.#table.entries.keys()]
+  }
+
   describe(groupId: string): readonly DescribedSetting[] {
     return [...BY_NAME].map(([name, [type, defaultValue]]) => {
       const value = this.#table.entries.get(groupId)?.[name]

@@ -24,14 +24,14 @@ const OPERATIONS = ['read', 'write', 'create', 'delete', 'alter', 'describe', 'd
 const CLOSED = { acl_default: 'deny' }
 const rule = (permission: string, topic: string) => ({ acl: [{ permission, action: 'subscribe', topics: [topic] }] })
 
-async function annWith(bindings: readonly Partial<AclBinding>[], settings: object = {}, superuser = false) {
+async function annWith(bindings: readonly Partial<AclBinding>[], settings: object = {}, superuser = false, admins: string[] = []) {
   const { security, open } = scopeRig(new HandClock())
   await security.reload({ ...settingsOf({ security: settings }), bindings: bindings.map((binding) => ({ ...BASE, ...binding })) })
   const account = { userName: 'ann', source: 'users', superuser, revision: '', stored: undefined } as const
   const scope = open('kafka', {}, account)
   const mqtt = scope.access
   const kafka = new AclPermissions(
-    { security, clusterAdmins: () => [], resourceKinds: resourceKindsOf(security) },
+    { security, clusterAdmins: () => admins, resourceKinds: resourceKindsOf(security) },
     { scope, authorizedScope: scope },
     { refused: () => {} },
   )
@@ -56,6 +56,16 @@ test('bindings replace the default, and a denial from either table wins', async 
   ]
   for (const [bindings, settings, expected] of cases)
     assert.equal((await annWith(bindings, settings)).on('orders'), expected, JSON.stringify([bindings, settings]))
+})
+
+test('an administrator may create and delete any topic that nothing denies, for as long as it is one', async () => {
+  const admins = ['ann']
+  const { on } = await annWith([{ user: 'bob' }, { name: 'secret', operation: 'all', permission: 'deny' }], CLOSED, false, admins)
+  assert.deepEqual([on('orders'), on('other'), on('secret')], ['create delete', 'create delete', ''])
+  admins.pop()
+  assert.equal(on('orders'), '')
+  assert.equal((await annWith([], { ...CLOSED, ...rule('deny', '#') }, false, ['ann'])).on('orders'), 'create')
+  assert.equal((await annWith([{ resourceType: 'cluster', name: CLUSTER_NAME, operation: 'all' }], CLOSED)).on('orders'), 'create delete')
 })
 
 test('a group is open until a binding or a rule names it', async () => {
