@@ -23,6 +23,7 @@ import { SILENT } from '../wiring/silent-logger.ts'
 import { type RestoreReport, reportRestore, restoreText } from './archive-restore-report.ts'
 import { directoryOfLog } from './log-directory.ts'
 import { requireSoleFounder, withBackupCounts } from './restore.ts'
+import { RestoredEpochs } from './restored-epochs.ts'
 import { RestoredIds } from './restored-ids.ts'
 
 /** Collects the metadata and the log states of one snapshot. */
@@ -30,6 +31,7 @@ class SnapshotScan {
   readonly meta: RestoredMeta
   readonly logs = new SnapshotLogs()
   readonly ids = new RestoredIds()
+  readonly epochs = new RestoredEpochs()
   readonly #archives: readonly Archive[]
 
   constructor(node: number, archives: readonly Archive[]) {
@@ -41,6 +43,7 @@ class SnapshotScan {
     this.meta.take(pair)
     this.logs.take(pair)
     this.ids.take(pair)
+    this.epochs.take(pair)
   }
 
   continues(owner: string): Promise<boolean> {
@@ -88,7 +91,7 @@ export async function restoreFromArchives(
         await markRestored(disk, random)
         return await openStore({ clock, disk, crash }, dataPath)
       }
-      await restoreStates({ disk, clock }, { nodeId, open, pages: pagesOf(plan), groups: plan.groups })
+      await restoreStates({ disk, clock }, { nodeId, open, pages: pagesOf(plan, clock.realtime()), groups: plan.groups })
     }
     return options.isJson ? `${JSON.stringify(plan.report)}\n` : restoreText(plan.report, clock.realtime(), disk && dataPath)
   } finally {
@@ -138,11 +141,15 @@ function withoutSnapshot({ owner, damage }: FoundCluster<SnapshotScan>, { config
 }
 
 /** The snapshot is read once more, since the metadata may not fit into memory. */
-async function* pagesOf({ config, cluster, logs }: Plan): AsyncGenerator<readonly KvPair[], void> {
+async function* pagesOf({ config, cluster, logs }: Plan, nowMs: number): AsyncGenerator<readonly KvPair[], void> {
   const meta = new RestoredMeta(config.nodeId, GROUP)
   if (cluster.newest !== undefined)
     for await (const page of snapshotPairs(cluster.newest)) yield page.flatMap((pair) => meta.take(pair) ?? [])
   yield meta.extraPairs()
-  if (cluster.newest !== undefined) yield cluster.newest.visitor.ids.pairs(new Map(logs.map(({ log, end }) => [log, end])))
+  if (cluster.newest !== undefined) {
+    const { ids, epochs } = cluster.newest.visitor
+    const ends = new Map(logs.map(({ log, end }) => [log, end]))
+    yield [...ids.pairs(ends), ...epochs.pairs(ends, nowMs)]
+  }
   for (const log of logs) yield* log.pages()
 }

@@ -19,6 +19,7 @@ import { droppedDirectoryOf } from './log-directory.ts'
 import { reconcile, replayMeta } from './recover/reconcile.ts'
 import { type SurvivorReport, survivorText } from './recover/report.ts'
 import type { Survivor } from './recover/surviving-replicas.ts'
+import { RestoredEpochs } from './restored-epochs.ts'
 import { createGroupLogs, finishCollected } from './restored-groups.ts'
 import { RestoredIds } from './restored-ids.ts'
 
@@ -56,6 +57,7 @@ export async function restoreInto(
   let report: SurvivorReport | undefined
   let { config } = loaded
   const ids = new RestoredIds()
+  const epochs = new RestoredEpochs()
   const groups = createGroupLogs({ disk, clock }, config)
   const target = {
     groups,
@@ -70,6 +72,7 @@ export async function restoreInto(
     // The addresses, ids and replica sets of the old cluster must not reach the new one. `reconcile` reads them first, and removes them itself.
     keeps: (pair: KvPair) => {
       ids.take(pair)
+      epochs.take(pair)
       if (head?.isCollected && isNodeRow(pair.key)) return false
       return head?.isAsItIs || (!isClusterSpecificKey(pair.key) && restorePolicyOf(pair.key) !== 'never')
     },
@@ -80,8 +83,8 @@ export async function restoreInto(
         if (head?.isCollected) await finishCollected(ports.kv, config, head, groups)
         else if (head?.isAsItIs) report = await reconcile({ ...ports, node: head.nodeId }, config, otherSurvivors)
         else await bootstrapGroups(ports, config.nodeId, (await replayMeta(ports, config, () => true)).restarted)
-        const ends = report?.logs.map(({ log, end }) => [log, Math.min(end, ids.appliedEnds.get(log) ?? 0)] as const)
-        await ports.kv.write(ids.pairs(new Map(ends ?? ids.appliedEnds)), { sync: true })
+        const ends = new Map(report?.logs.map(({ log, appliedEnd }) => [log, appliedEnd] as const) ?? ids.appliedEnds)
+        await ports.kv.write([...ids.pairs(ends), ...epochs.pairs(ends, clock.realtime())], { sync: true })
       } finally {
         await ports.kv.close()
       }

@@ -21,7 +21,15 @@ export { StripeBootstrap } from './controller/stripe-bootstrap.ts'
 export { UsedTokens } from './controller/used-tokens.ts'
 export { createMetaMachine } from './machine/create.ts'
 export { MetaObjectCounter } from './meta-object-counter.ts'
-export { cataloguedLogOf, keysOfMetaGroup, metaIndexOf, RestoredItem, RestoredMeta, skipSessionEpochs } from './meta-snapshot.ts'
+export {
+  cataloguedLogOf,
+  keysOfMetaGroup,
+  metaIndexOf,
+  RestoredItem,
+  RestoredMeta,
+  RestoredTable,
+  skipSessionEpochs,
+} from './meta-snapshot.ts'
 export { PROGRAM_VERSION, type ProgramVersion } from './program-version.ts'
 export { ClusterKvClient } from './remote/cluster-kv-client.ts'
 export { type AdmissionAccess, admitEngine } from './remote/engine-admission.ts'

@@ -9,6 +9,7 @@ import { decodeCount, encodeCount } from './codec/count-codec.ts'
 import { catalogueLogOf, GROUP_PREFIX_BYTES, GroupKeys, groupOfKey, isClusterSpecificKey, META_RANGE } from './codec/key.ts'
 import { decodePair, encodePair } from './codec/kv-codec.ts'
 import { decodeCatalogueLog, encodeCatalogueLog } from './codec/log-codec.ts'
+import { encodeEntry, prefixOfTable } from './service/kv/kv-table.ts'
 
 /** The first group of each kind. */
 export interface FirstGroups {
@@ -117,6 +118,31 @@ export class RestoredItem {
   }
 
   pairWith(value: Buffer): KvPair {
-    return { key: this.#key, value: encodePair({ createRevision: 1, modRevision: 1, version: 1, value }) }
+    return restoredPair(this.#key, value)
   }
 }
+
+/** A cluster table to which a restore adds entries. */
+export class RestoredTable {
+  /** The names of the entries in the old cluster. */
+  readonly names: string[] = []
+  readonly #prefix: Buffer
+
+  constructor(group: number, table: string) {
+    this.#prefix = new GroupKeys(group).kvPair(Buffer.from(prefixOfTable(table)))
+  }
+
+  take({ key }: KvPair): void {
+    const { length } = this.#prefix
+    if (key.length > length && this.#prefix.compare(key, 0, length) === 0) this.names.push(key.toString('utf8', length))
+  }
+
+  pairWith(name: string, entry: unknown): KvPair {
+    return restoredPair(Buffer.concat([this.#prefix, Buffer.from(name)]), encodeEntry(entry))
+  }
+}
+
+const restoredPair = (key: Buffer, value: Buffer): KvPair => ({
+  key,
+  value: encodePair({ createRevision: 1, modRevision: 1, version: 1, value }),
+})

@@ -2,5 +2,6 @@
 export { amqpProtocol } from './amqp/compose.ts'
 export { kafkaProtocol } from './kafka/compose.ts'
 export { decompress } from './kafka/record/compression/decompress.ts'
+export { entriesOfRestore, LEADER_EPOCHS_TABLE } from './kafka/topic/leader-epochs.ts'
 export { mqttProtocol } from './mqtt/compose.ts'
 export { rocketmqProtocol } from './rocketmq/compose.ts'

@@ -63,8 +63,17 @@ export async function reconcile(own: Survivor, config: Config, others?: AsyncIte
   const outcomes = [...logs].map(([log, { topic }]): LogOutcome => {
     const found = replicas.get(log)
     const copy = found === undefined ? 'none' : found.log.isPartial ? 'partial' : 'full'
-    const { end = 0, newestMs = 0 } = found?.log ?? {}
-    return { log, topic, copy, end, newestMs, knownEnd: knownEnds.get(log) ?? 0, donor: found?.node === own.node ? undefined : found?.node }
+    const { end = 0, appliedEnd = 0, newestMs = 0 } = found?.log ?? {}
+    return {
+      log,
+      topic,
+      copy,
+      end,
+      appliedEnd,
+      newestMs,
+      knownEnd: knownEnds.get(log) ?? 0,
+      donor: found?.node === own.node ? undefined : found?.node,
+    }
   })
   const metaGroups = (['data', 'offset'] as const).map((kind) => {
     const all = metaGroupsOf(config, kind)

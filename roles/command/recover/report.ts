@@ -11,6 +11,8 @@ export interface LogOutcome {
   /** The other survivor whose replica was used. */
   readonly donor: number | undefined
   readonly end: number
+  /** The records before this position were committed. The old cluster may have replaced later ones. */
+  readonly appliedEnd: number
   /** The highest position that the metadata knows of. */
   readonly knownEnd: number
   /** Timestamp of the newest message; 0 if unknown. */
@@ -29,7 +31,7 @@ const META_CONTENTS = {
 }
 
 const CAVEATS = `May be lost: whatever the other nodes acknowledged without this one, including changes to sessions, users and ACL rules.
-Messages may be delivered again. Check the offsets of Kafka consumer groups, which are not adjusted.
+Messages may be delivered again. Check the offsets of Kafka consumer groups whose clients do not use leader epochs.
 `
 
 export function survivorText({ counts, metaGroups, logs }: SurvivorReport, nowMs: number): string {

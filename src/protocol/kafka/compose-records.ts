@@ -18,7 +18,7 @@ import { PartitionReader } from './fetch/partition-reader.ts'
 import { TimeSearch } from './fetch/time-search.ts'
 import { ViewBatches } from './record/view-batches.ts'
 import { type Service, serve } from './service.ts'
-import type { KafkaTopics } from './topic/topic.ts'
+import type { Topics } from './topic/topics.ts'
 
 export interface RecordComponents {
   readonly services: readonly Service[]
@@ -29,27 +29,24 @@ export interface RecordComponents {
   readonly onSent: FetchService['onSent']
 }
 
-export function composeRecords(
-  { ports, shared, partitions, liveness }: KafkaContext,
-  topics: KafkaTopics,
-  brokers: Brokers,
-): RecordComponents {
+export function composeRecords({ ports, shared, partitions, liveness }: KafkaContext, topics: Topics, brokers: Brokers): RecordComponents {
   const { clock, compression, memory, metrics } = ports
   const { store } = shared.messaging
+  const { epochs } = topics
   const ends = new PartitionEnds(partitions, topics, new ViewScanner(clock, store))
   const slicer = new Slicer(clock)
   const lookup = new PartitionLookup(topics, liveness, slicer)
-  const reader = new PartitionReader(clock, store, new ViewBatches())
+  const reader = new PartitionReader(clock, store, new ViewBatches(), epochs)
   const share = new LoopShare(clock)
   const waiters = new DelayedFetches(partitions, store)
   topics.watch((removed) => {
     if (removed.length > 0) waiters.wakeAll()
   })
   const losses = new BrokerLossNotifier(clock, brokers, waiters)
-  const fetches = new FetchService({ clock, memory, metrics, topics, ends, reader, share, lookup, waiters, losses })
+  const fetches = new FetchService({ clock, memory, metrics, topics, epochs, ends, reader, share, lookup, waiters, losses })
   const sessions = new FetchSessions(clock, metrics, fetches)
   const search = new TimeSearch({ compression, store, partitions, reader, share, slicer })
-  const offsets = new OffsetService({ topics, lookup, ends, search, share })
+  const offsets = new OffsetService({ topics, epochs, lookup, ends, search, share })
 
   const services = [
     serve(FETCH, (request, call) => sessions.answer(request, call)),

@@ -22,6 +22,8 @@ export class SurvivingLog {
   readonly #replicaModes: ReplicaModeTable
   #tablesIndex = 0
   end: Position = 0
+  /** The end of the stored state. Entries after it may not have been committed. */
+  appliedEnd: Position = 0
   /** Append time of the newest record; 0 when it is not known. */
   newestMs = 0
 
@@ -44,7 +46,7 @@ export class SurvivingLog {
     const { state, lastAppendTimeMs } = loaded
     this.#replicaModes.load(await this.#stored.rowsOf(this.#replicaModes))
     this.#tablesIndex = state.tablesIndex ?? 0
-    this.end = state.end
+    this.end = this.appliedEnd = state.end
     this.newestMs = lastAppendTimeMs
     return state.appliedIndex
   }

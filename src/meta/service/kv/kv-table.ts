@@ -60,7 +60,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
     this.#clock = clock
     this.#sleeper = new Sleeper(clock)
     this.#logger = logger
-    this.#prefix = `table/${name}/`
+    this.#prefix = prefixOfTable(name)
     // '.' sorts immediately before '/', and '0' immediately after it.
     this.#head = Buffer.from(`table/${name}.`)
     this.#span = { gte: this.#head, lt: Buffer.from(`table/${name}0`) }
@@ -91,7 +91,9 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
     const key = this.#head
     const writes = [...changes].map(
       ([name, entry]): KvAction =>
-        entry === undefined ? { kind: 'delete', key: this.#keyOf(name) } : { kind: 'put', key: this.#keyOf(name), value: encode(entry) },
+        entry === undefined
+          ? { kind: 'delete', key: this.#keyOf(name) }
+          : { kind: 'put', key: this.#keyOf(name), value: encodeEntry(entry) },
     )
     const { succeeded, revision, results } = await this.#kv.transaction({
       compares,
@@ -108,11 +110,11 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
   }
 
   async put(name: string, entry: Entry): Promise<void> {
-    await this.reached((await this.#kv.put(this.#keyOf(name), encode(entry))).revision)
+    await this.reached((await this.#kv.put(this.#keyOf(name), encodeEntry(entry))).revision)
   }
 
   async add(name: string, entry: Entry): Promise<boolean> {
-    const reply = await this.#kv.compareAndSet(this.#keyOf(name), 0, encode(entry))
+    const reply = await this.#kv.compareAndSet(this.#keyOf(name), 0, encodeEntry(entry))
     await this.reached(reply.kind === 'done' ? reply.revision : (reply.item?.modRevision ?? 0))
     return reply.kind === 'done'
   }
@@ -330,4 +332,6 @@ export class KvTables implements ClusterTables {
   }
 }
 
-const encode = (entry: unknown): Buffer => Buffer.from(JSON.stringify({ version: VERSION, entry }))
+export const prefixOfTable = (table: string): string => `table/${table}/`
+
+export const encodeEntry = (entry: unknown): Buffer => Buffer.from(JSON.stringify({ version: VERSION, entry }))

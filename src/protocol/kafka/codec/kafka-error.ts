@@ -58,6 +58,8 @@ export const KAFKA_ERROR = Object.freeze({
   groupIdNotFound: 69,
   fetchSessionIdNotFound: 70,
   invalidFetchSessionEpoch: 71,
+  fencedLeaderEpoch: 74,
+  unknownLeaderEpoch: 75,
   unsupportedCompressionType: 76,
   memberIdRequired: 79,
   preferredLeaderNotAvailable: 80,

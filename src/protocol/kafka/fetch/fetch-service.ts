@@ -6,8 +6,9 @@ import type { Clock } from '#base/port/clock'
 import type { Memory } from '#base/port/memory'
 import type { Counter, Metrics } from '#base/port/metrics'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
-import { KAFKA_ERROR } from '../codec/kafka-error.ts'
+import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { Call, Caller } from '../service.ts'
+import type { LeaderEpochs } from '../topic/leader-epochs.ts'
 import type { KafkaTopics } from '../topic/topic.ts'
 import { type BrokerLossNotifier, KAFKAJS_VERSION } from './broker-loss-notifier.ts'
 import { awaitedLogOf, type DelayedFetches } from './delayed-fetches.ts'
@@ -26,6 +27,7 @@ export interface FetchDeps extends PartitionReadDeps {
   readonly memory: Pick<Memory, 'noteBulk'>
   readonly topics: Pick<KafkaTopics, 'logOf' | 'byId'>
   readonly lookup: PartitionLookup
+  readonly epochs: Pick<LeaderEpochs, 'check'>
   readonly waiters: DelayedFetches
   readonly losses: Pick<BrokerLossNotifier, 'shouldNotify'>
 }
@@ -65,14 +67,17 @@ export class FetchService {
   }
 
   async answer(request: Request, call: Call): Promise<Response> {
-    const { clock, lookup } = this.#deps
+    const { clock, lookup, epochs } = this.#deps
     const untilMs = clock.monotonic() + waitMsOf(request, call)
     const options = { caller: call.caller, isReadCommitted: request.isolation === READ_COMMITTED }
     const byTopic = await lookup.find<Request['topics'][number]['partitions'][number], PartitionFetch | Result>(
       request.topics,
       call.caller,
-      (topic, wanted) => new PartitionFetch(this.#deps, topic, wanted, options),
-      (error, { index }) => ({ index, error, records: [] }),
+      (topic, wanted) => {
+        const error = epochs.check(wanted.leaderEpoch, call.caller)
+        return error === undefined ? new PartitionFetch(this.#deps, topic, wanted, options) : failed(error, wanted)
+      },
+      failed,
     )
     const all = byTopic.flat()
     const fetches = all.filter((one) => one instanceof PartitionFetch)
@@ -227,6 +232,8 @@ export class FetchService {
     }
   }
 }
+
+const failed = (error: KafkaError, { index }: { readonly index: number }): Result => ({ index, error, records: [] })
 
 /**
  * The leading partitions that can be read concurrently, which saves round trips to their hosts. They must not compete: their limits fit

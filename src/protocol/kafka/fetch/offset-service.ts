@@ -6,6 +6,7 @@ import { SLICE_ITEMS } from '#base/async/slicer'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { Caller } from '../service.ts'
+import type { LeaderEpochs } from '../topic/leader-epochs.ts'
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
 import { type LIST_OFFSETS, type OFFSET_FOR_LEADER_EPOCH, READ_COMMITTED } from './fetch-api.ts'
 import type { PartitionEnds } from './partition-ends.ts'
@@ -16,13 +17,17 @@ import type { TimedOffset, TimeSearch } from './time-search.ts'
 export interface OffsetDeps {
   readonly topics: Pick<KafkaTopics, 'logOf'>
   readonly lookup: PartitionLookup
+  readonly epochs: LeaderEpochs
   readonly ends: PartitionEnds
   readonly search: TimeSearch
   readonly share: LoopShare
 }
 
-/** Sentinel timestamps of ListOffsets. -5 (latest tiered offset) finds nothing. */
+/** Sentinel timestamps of ListOffsets. -5 (latest tiered) and -6 (earliest pending upload) find nothing, as without tiered storage. */
 const TIMESTAMP = { latest: -1, earliest: -2, newest: -3, earliestLocal: -4 } as const
+
+/** Only a search by time yields a time. */
+type FoundOffset = Pick<TimedOffset, 'offset'> & Partial<TimedOffset>
 
 interface Outcome {
   readonly index: number
@@ -37,39 +42,51 @@ export class OffsetService {
   }
 
   async list({ topics, isolation }: RequestOf<typeof LIST_OFFSETS>, caller: Caller): Promise<ResponseOf<typeof LIST_OFFSETS>> {
+    const { epochs } = this.#deps
     return {
-      topics: await this.#answerEach(topics, caller, (topic, { index, timeMs }) =>
-        isolation === READ_COMMITTED && topic.filter === undefined
-          ? this.#stableOffsetAt(topic, index, timeMs)
-          : this.#offsetAt(topic, index, timeMs),
+      topics: await this.#answerEach(
+        topics,
+        caller,
+        ({ leaderEpoch }) => leaderEpoch,
+        async (topic, { index, timeMs }) => {
+          const isStable = isolation === READ_COMMITTED && topic.filter === undefined
+          const found = await (isStable ? this.#stableOffsetAt(topic, index, timeMs) : this.#offsetAt(topic, index, timeMs))
+          return found && { ...found, leaderEpoch: epochs.at(this.#deps.topics.logOf(topic, index), found.offset) }
+        },
       ),
     }
   }
 
-  /** Committed records are never truncated, so every epoch extends to the log end offset. */
   async endOfEpoch(
     { topics }: RequestOf<typeof OFFSET_FOR_LEADER_EPOCH>,
     caller: Caller,
   ): Promise<ResponseOf<typeof OFFSET_FOR_LEADER_EPOCH>> {
-    const { ends } = this.#deps
+    const { epochs, ends } = this.#deps
     return {
-      topics: await this.#answerEach(topics, caller, async (topic, { index, leaderEpoch }) => ({
-        leaderEpoch,
-        endOffset: ends.ofLog(topic, index).end,
-      })),
+      topics: await this.#answerEach(
+        topics,
+        caller,
+        ({ currentEpoch }) => currentEpoch,
+        async (topic, { index, leaderEpoch }) =>
+          epochs.endOf(this.#deps.topics.logOf(topic, index), leaderEpoch, ends.ofLog(topic, index).end),
+      ),
     }
   }
 
   async #answerEach<Partition extends { readonly index: number }, Found extends object>(
     named: readonly NamedTopic<Partition>[],
     caller: Caller,
+    currentEpochOf: (partition: Partition) => number,
     find: (topic: KafkaTopic, partition: Partition) => Promise<Found | undefined>,
   ): Promise<readonly { readonly name: string; readonly partitions: readonly (Outcome | (Outcome & Found))[] }[]> {
-    const { lookup, ends } = this.#deps
+    const { lookup, epochs, ends } = this.#deps
     const byTopic = await lookup.find<Partition, Outcome | { topic: KafkaTopic; index: number; partition: Partition }>(
       named,
       caller,
-      (topic, partition) => ({ topic, index: partition.index, partition }),
+      (topic, partition) => {
+        const error = epochs.check(currentEpochOf(partition), caller)
+        return error === undefined ? { topic, index: partition.index, partition } : { index: partition.index, error }
+      },
       (error, { index }) => ({ index, error }),
       'describeOffsets',
     )
@@ -94,14 +111,14 @@ export class OffsetService {
   }
 
   /** A search by time finds nothing at or after the last stable offset. */
-  async #stableOffsetAt(topic: KafkaTopic, index: number, timeMs: number): Promise<Partial<TimedOffset> | undefined> {
+  async #stableOffsetAt(topic: KafkaTopic, index: number, timeMs: number): Promise<FoundOffset | undefined> {
     const { stableEnd } = this.#deps.ends.ofLog(topic, index)
     if (timeMs === TIMESTAMP.latest) return { offset: stableEnd }
     const found = await this.#offsetAt(topic, index, timeMs)
-    return found?.timeMs !== undefined && (found.offset ?? 0) >= stableEnd ? undefined : found
+    return found?.timeMs !== undefined && found.offset >= stableEnd ? undefined : found
   }
 
-  async #offsetAt(topic: KafkaTopic, index: number, timeMs: number): Promise<Partial<TimedOffset> | undefined> {
+  async #offsetAt(topic: KafkaTopic, index: number, timeMs: number): Promise<FoundOffset | undefined> {
     const { topics, ends, search } = this.#deps
     if (timeMs === TIMESTAMP.earliest || timeMs === TIMESTAMP.earliestLocal) return { offset: ends.ofLog(topic, index).first }
     if (timeMs === TIMESTAMP.latest) return { offset: (await ends.of(topic, index)).end }

@@ -7,7 +7,7 @@ import { abortedLookup } from '#contract/client/aborted-lookup'
 import type { AbortedTransaction, LogId, Position } from '#contract/client/engine-client'
 import type { PartitionOffsets } from '#contract/client/partition-client'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
-import { BATCH_AT, isControl, readInt64, writeInt64 } from '../record/kafka-batch.ts'
+import { BATCH_AT, isControl, NONE, readInt64, writeInt64 } from '../record/kafka-batch.ts'
 import type { ServedBatch } from '../record/view-batches.ts'
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
 import type { PartitionEnds } from './partition-ends.ts'
@@ -31,7 +31,8 @@ export interface ResponseBudget {
 
 /** Smaller batches cost less to copy than to send each in two pieces. */
 const COPIED_BYTES_MAX = 8 * 1024
-const OFFSET_BYTES = BATCH_AT.length
+/** The start of a batch, with the fields that are set when it is served. */
+const PREFIX_BYTES = BATCH_AT.magic
 
 export class PartitionFetch {
   readonly topic: KafkaTopic
@@ -190,18 +191,20 @@ export class PartitionFetch {
 
 const isCopied = (bytes: Buffer): boolean => bytes.length <= COPIED_BYTES_MAX
 
-/** The batches with their offsets. Large ones are not copied: their first eight bytes are replaced by a piece of its own. */
+/** The batches with their offsets and epochs. Large ones are not copied: their prefix is replaced by a piece of its own. */
 export function piecesOf(batches: readonly ServedBatch[]): readonly Buffer[] {
-  const own = Buffer.allocUnsafe(batches.reduce((sum, { bytes }) => sum + (isCopied(bytes) ? bytes.length : OFFSET_BYTES), 0))
+  const own = Buffer.allocUnsafe(batches.reduce((sum, { bytes }) => sum + (isCopied(bytes) ? bytes.length : PREFIX_BYTES), 0))
   const pieces: Buffer[] = []
   let start = 0
   let at = 0
-  for (const { bytes, baseOffset } of batches) {
+  for (const { bytes, baseOffset, leaderEpoch = NONE } of batches) {
     if (isCopied(bytes)) own.set(bytes, at)
+    else own.writeInt32BE(bytes.readInt32BE(BATCH_AT.length), at + BATCH_AT.length)
     writeInt64(own, baseOffset, at)
-    at += isCopied(bytes) ? bytes.length : OFFSET_BYTES
+    own.writeInt32BE(leaderEpoch, at + BATCH_AT.leaderEpoch)
+    at += isCopied(bytes) ? bytes.length : PREFIX_BYTES
     if (isCopied(bytes)) continue
-    pieces.push(own.subarray(start, at), bytes.subarray(OFFSET_BYTES))
+    pieces.push(own.subarray(start, at), bytes.subarray(PREFIX_BYTES))
     start = at
   }
   if (at > start) pieces.push(own.subarray(start, at))

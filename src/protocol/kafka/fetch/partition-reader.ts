@@ -7,6 +7,7 @@ import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { BATCH_AT, isControl } from '../record/kafka-batch.ts'
 import type { CopyFilter, ServedBatch, ViewBatches } from '../record/view-batches.ts'
 import type { Caller } from '../service.ts'
+import type { LeaderEpochs } from '../topic/leader-epochs.ts'
 import type { KafkaTopic } from '../topic/topic.ts'
 
 export interface Page {
@@ -33,6 +34,7 @@ export class PartitionReader {
   readonly #clock: Pick<Clock, 'realtime'>
   readonly #store: Pick<EngineClient, 'read' | 'refreshExtents'>
   readonly #views: ViewBatches
+  readonly #epochs: Pick<LeaderEpochs, 'at'>
   readonly #cursor = new RecordCursor()
   /**
    * Maps an offset to the position scanned so far without a match. A consumer repeats its offset until it gets a message, so each
@@ -42,10 +44,16 @@ export class PartitionReader {
   /** Like `#skips`, for scans that passed messages which only this connection may not read. Keeps the latest per view and log. */
   readonly #privateSkips = new WeakMap<object, Map<string, { readonly offset: Position; readonly next: Position }>>()
 
-  constructor(clock: Pick<Clock, 'realtime'>, store: Pick<EngineClient, 'read' | 'refreshExtents'>, views: ViewBatches) {
+  constructor(
+    clock: Pick<Clock, 'realtime'>,
+    store: Pick<EngineClient, 'read' | 'refreshExtents'>,
+    views: ViewBatches,
+    epochs: Pick<LeaderEpochs, 'at'>,
+  ) {
     this.#clock = clock
     this.#store = store
     this.#views = views
+    this.#epochs = epochs
   }
 
   /**
@@ -57,7 +65,7 @@ export class PartitionReader {
       const page = await this.#store.read({ log, from, filters: [name], bytesMax, asStored: options?.isReadCommitted ? 'stable' : true })
       // The log's host has deleted records. Callers detect that by the log start offset, which may not have reached this node yet.
       if (page.from > from) await this.#store.refreshExtents?.([log])
-      return { batches: this.#payloadsOf(page.batches), next: page.next, aborted: page.aborted }
+      return { batches: this.#payloadsOf(log, page.batches), next: page.next, aborted: page.aborted }
     }
     const request = { log, from, filters: [filter], ...VIEW_READ, bytesMax: Math.min(bytesMax, VIEW_READ.bytesMax) }
     const { batches, next } = await this.#store.read(request)
@@ -69,7 +77,8 @@ export class PartitionReader {
       return isAllowed
     }
     const served = batches.flatMap((batch) => this.#views.of(id, log, batch, nowMs, mayRead))
-    return { batches: served, next, isFiltered }
+    // A batch from an archive can span a restore. The older epoch would then make a consumer at its end see a truncation.
+    return { batches: served.map((batch) => ({ ...batch, leaderEpoch: this.#epochs.at(log, batch.end - 1) })), next, isFiltered }
   }
 
   /** Where to begin to read for a consumer that asks for `offset`. */
@@ -94,7 +103,7 @@ export class PartitionReader {
     this.#privateSkips.set(caller, skips.set(`${topic.id}/${log}`, { offset, next }))
   }
 
-  #payloadsOf(batches: readonly RecordBatch[]): readonly ServedBatch[] {
+  #payloadsOf(log: LogId, batches: readonly RecordBatch[]): readonly ServedBatch[] {
     const cursor = this.#cursor
     const served: ServedBatch[] = []
     for (const batch of batches) {
@@ -109,6 +118,7 @@ export class PartitionReader {
           baseOffset: cursor.position,
           end: cursor.position + cursor.count,
           messages: isControl(bytes) ? 0 : count,
+          leaderEpoch: this.#epochs.at(log, cursor.position),
         })
       }
     }

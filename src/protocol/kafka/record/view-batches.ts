@@ -12,12 +12,14 @@ import { headersOf } from './property-mapping.ts'
 
 /** A Kafka batch on its way to a consumer. */
 export interface ServedBatch {
-  /** Shared, so never modified. The base offset in its header is meaningless. */
+  /** Shared, so never modified. The base offset and the leader epoch in its header are meaningless. */
   readonly bytes: Buffer
   readonly baseOffset: Position
   /** The offset after the last record. */
   readonly end: Position
   readonly messages: number
+  /** Set by the partition's reader. */
+  readonly leaderEpoch?: number
 }
 
 /** Whether the consumer may read a record, which may be a copy of a message that it is denied. */

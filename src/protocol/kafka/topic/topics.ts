@@ -7,6 +7,7 @@ import type { Component } from '#base/component'
 import type { TopicRow } from '#base/config/topic-table'
 import type { LogDescription, LogId, PartitionName } from '#contract/client/engine-client'
 import type { KafkaContext } from '../context.ts'
+import { LeaderEpochs } from './leader-epochs.ts'
 import { OrphanLogs } from './orphan-logs.ts'
 import { produceRulesOf, retentionOf, type TopicOverrides } from './setting/topic-settings.ts'
 import type { KafkaTopic, KafkaTopics } from './topic.ts'
@@ -26,6 +27,7 @@ const SWEEP_PAUSE_MS = 60_000
 export class Topics implements KafkaTopics, Component {
   readonly name = 'kafka topics'
   readonly changes: TopicChanges
+  readonly epochs: LeaderEpochs
   readonly #context: KafkaContext
   readonly #table: TopicTable
   readonly #orphans: OrphanLogs
@@ -44,6 +46,7 @@ export class Topics implements KafkaTopics, Component {
     const { ports, shared, partitions, tables, config } = context
     this.#context = context
     this.#table = new TopicTable(tables)
+    this.epochs = new LeaderEpochs(context)
     this.#orphans = new OrphanLogs(ports.logger, this.#table, () => shared.messaging.store.logs(), partitions)
     this.#sweeps = new PeriodicTask(ports.clock, SWEEP_PAUSE_MS, () => this.#orphans.sweep())
     this.changes = new TopicChanges(ports, config, this.#table, {
@@ -56,6 +59,7 @@ export class Topics implements KafkaTopics, Component {
   }
 
   async start(): Promise<void> {
+    await this.epochs.load()
     await this.#table.watch((changed) => this.#refresh(changed))
     this.reload()
     this.#context.partitions.setRetentionLookup(({ topicId }) => {

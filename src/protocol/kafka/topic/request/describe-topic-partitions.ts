@@ -90,7 +90,11 @@ async function pageOf(
     }
     const first = name === cursor?.name ? Math.min(cursor.index, topic.partitionCount) : 0
     const length = Math.min(left, topic.partitionCount - first)
-    const partitions = Array.from({ length }, (_, at) => ({ index: first + at, ...places.of(topic, first + at) }))
+    const partitions = Array.from({ length }, (_, at) => ({
+      index: first + at,
+      leaderEpoch: topics.epochs.current,
+      ...places.of(topic, first + at),
+    }))
     results.push({ name, id: topic.id, partitions, operations: topicOperations(permissions, topic) })
     left -= length
     if (first + length < topic.partitionCount) next = { name, index: first + length }

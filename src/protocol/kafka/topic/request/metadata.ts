@@ -171,11 +171,15 @@ const operationsOfMissing = (call: Call, wanted: RequestedTopic, hidden: KnownTo
     ? 0
     : topicOperations(call.caller.permissions, { name: wanted.name ?? '' })
 
-const describe = ({ places }: TopicDeps, { wantsTopicOperations }: Request, { caller }: Call, topic: KnownTopic): TopicResult => ({
+const describe = ({ topics, places }: TopicDeps, { wantsTopicOperations }: Request, { caller }: Call, topic: KnownTopic): TopicResult => ({
   error: KAFKA_ERROR.none,
   name: topic.name,
   id: topic.id,
-  partitions: Array.from({ length: topic.partitionCount }, (_, index) => ({ index, ...places.of(topic, index) })),
+  partitions: Array.from({ length: topic.partitionCount }, (_, index) => ({
+    index,
+    leaderEpoch: topics.epochs.current,
+    ...places.of(topic, index),
+  })),
   operations: wantsTopicOperations ? topicOperations(caller.permissions, topic) : OPERATIONS_OMITTED,
 })
 

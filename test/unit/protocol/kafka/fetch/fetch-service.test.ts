@@ -37,8 +37,9 @@ function rig(filter?: string) {
   const topics = { ...logs, upToDate: async () => {} }
   const waiters = new DelayedFetches(logs, logs)
   const brokers = { live: [1, 2], changed: (): void => {}, watch: (changed: () => void) => void Object.assign(brokers, { changed }) }
+  const epochs = { at: () => 0, check: () => undefined }
   const service = new FetchService({
-    ...{ clock, metrics, memory: {}, topics, waiters },
+    ...{ clock, metrics, memory: {}, topics, waiters, epochs },
     ends: new PartitionEnds(
       {
         offsetsOf: (log) => ({ ...logs.extent(log), stableEnd: logs.extent(log).end }),
@@ -48,7 +49,7 @@ function rig(filter?: string) {
       topics,
       new ViewScanner(clock, logs),
     ),
-    reader: new PartitionReader(clock, logs, new ViewBatches()),
+    reader: new PartitionReader(clock, logs, new ViewBatches(), epochs),
     share: new LoopShare(clock),
     losses: new BrokerLossNotifier(clock, brokers, waiters),
     lookup: new PartitionLookup(topics, node, new Slicer(clock)),
@@ -66,8 +67,8 @@ function rig(filter?: string) {
       isolation = 0,
     } = {},
   ) => {
-    const epochs = { leaderEpoch: -1, lastFetchedEpoch: -1, firstOffset: -1 }
-    const partitions = offsets.map((offset, index) => ({ index, offset, bytesMax: partitionBytesMax, ...epochs }))
+    const unset = { leaderEpoch: -1, lastFetchedEpoch: -1, firstOffset: -1 }
+    const partitions = offsets.map((offset, index) => ({ index, offset, bytesMax: partitionBytesMax, ...unset }))
     const plain = { replica: -1, isolation, session: 0, sessionEpoch, forgotten: [], rack: '' }
     const request = {
       ...plain,

@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+// Leader epochs (KIP-320), by which consumers notice that offsets were reused. Raft never truncates a committed record, so failovers and
+// moves keep the epoch. Only a restore begins a new one, for all partitions at once, and notes where each log ended. Batches are stored
+// without an epoch and get that of their offset when they are served (D-1952).
+//
+//   table 'kafka-leader-epochs'   name := epoch '/' page        entry := {"epoch", "starts": {LOG: POSITION}}
+//
+// An epoch starts at 0 in a log that it does not list. Epoch 0 has no entry.
+import type { ClusterTable } from '#contract/client/cluster/cluster-table'
+import type { LogId, Position } from '#contract/client/engine-client'
+import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
+import type { KafkaContext } from '../context.ts'
+import { NONE } from '../record/kafka-batch.ts'
+import type { Caller } from '../service.ts'
+
+export const LEADER_EPOCHS_TABLE = 'kafka-leader-epochs'
+
+/** A restore's epoch is the seconds since this time, so that it exceeds the epochs of earlier restores of the same data. */
+const EPOCH_ORIGIN_MS = Date.UTC(2026, 0)
+/** Leaves epochs for later restores after one with a wrong clock. */
+const TIMED_EPOCH_MAX = 2_000_000_000
+/** Keeps an entry below the size limit of a value. */
+const LOGS_PER_ENTRY = 4096
+
+interface EpochEntry {
+  readonly epoch: number
+  readonly starts: Readonly<Record<LogId, Position>>
+}
+
+export interface EpochEnd {
+  readonly leaderEpoch: number
+  readonly endOffset: Position
+}
+
+export class LeaderEpochs {
+  readonly #table: Pick<ClusterTable<EpochEntry>, 'entries' | 'watch'>
+  readonly #supportsFormat9: () => boolean
+  /** The epochs after 0, newest first. */
+  #restores: readonly EpochEntry[] = []
+
+  constructor({ tables, supportsFormat9 }: Pick<KafkaContext, 'tables' | 'supportsFormat9'>) {
+    this.#table = tables.table(LEADER_EPOCHS_TABLE, readEntry)
+    this.#supportsFormat9 = supportsFormat9
+  }
+
+  load(): Promise<void> {
+    return this.#table.watch(() => {
+      const byEpoch = new Map<number, EpochEntry['starts']>()
+      for (const { epoch, starts } of this.#table.entries.values()) byEpoch.set(epoch, Object.assign(byEpoch.get(epoch) ?? {}, starts))
+      this.#restores = Array.from(byEpoch, ([epoch, starts]) => ({ epoch, starts })).sort((a, b) => b.epoch - a.epoch)
+    })
+  }
+
+  /** -1 while older nodes report -1: a client that has seen a higher epoch may ignore their metadata. */
+  get current(): number {
+    return this.#restores[0]?.epoch ?? (this.#supportsFormat9() ? 0 : NONE)
+  }
+
+  /** The epoch in which an offset was written, or will be. `log` is undefined for a partition that has none yet. */
+  at(log: LogId | undefined, offset: Position): number {
+    for (const restore of this.#restores) if (startOf(restore, log) <= offset) return restore.epoch
+    return Math.min(this.current, 0)
+  }
+
+  /**
+   * The newest epoch up to `wanted`, and the offset at which it ends. An epoch above the current one was copied from another cluster
+   * together with an offset. Kafka reports it as undefined, on which consumers reset their position; here it extends to the log end.
+   */
+  endOf(log: LogId | undefined, wanted: number, logEnd: Position): EpochEnd {
+    if (wanted < 0) return { leaderEpoch: NONE, endOffset: NONE }
+    if (wanted >= this.current) return { leaderEpoch: wanted, endOffset: logEnd }
+    let endOffset = logEnd
+    for (const restore of this.#restores) {
+      if (restore.epoch <= wanted) return { leaderEpoch: restore.epoch, endOffset }
+      endOffset = Math.min(endOffset, startOf(restore, log))
+    }
+    return { leaderEpoch: 0, endOffset }
+  }
+
+  /** The error for a request that names `known` as the current epoch, if any. Clients react by refreshing their metadata. */
+  check(known: number, caller: Pick<Caller, 'refused'>): KafkaError | undefined {
+    const { current } = this
+    if (known < 0 || current < 0 || known === current) return undefined
+    if (known < current) return KAFKA_ERROR.fencedLeaderEpoch
+    caller.refused('a Kafka consumer has the leader epoch of another cluster: restart the consumer', { epoch: known, current })
+    return KAFKA_ERROR.unknownLeaderEpoch
+  }
+}
+
+/** The entries that a restore adds to those with the names `existing`. Records before `ends` are the same as in the old cluster. */
+export function entriesOfRestore(
+  existing: readonly string[],
+  ends: ReadonlyMap<LogId, Position>,
+  nowMs: number,
+): ReadonlyMap<string, unknown> {
+  const previous = existing.reduce((newest, name) => Math.max(newest, Number.parseInt(name, 10)), 0)
+  const epoch = Math.max(previous + 1, Math.min(Math.floor((nowMs - EPOCH_ORIGIN_MS) / 1000), TIMED_EPOCH_MAX))
+  const starts = [...ends].filter(([, end]) => end > 0)
+  const entries = new Map<string, EpochEntry>()
+  do entries.set(`${epoch}/${entries.size}`, { epoch, starts: Object.fromEntries(starts.splice(0, LOGS_PER_ENTRY)) })
+  while (starts.length > 0)
+  return entries
+}
+
+const startOf = ({ starts }: EpochEntry, log: LogId | undefined): Position => (log === undefined ? 0 : (starts[log] ?? 0))
+
+function readEntry(value: unknown): EpochEntry | undefined {
+  const { epoch, starts } = (value ?? {}) as Partial<Record<keyof EpochEntry, unknown>>
+  const hasStarts = typeof starts === 'object' && starts !== null && Object.values(starts).every(Number.isSafeInteger)
+  return Number.isInteger(epoch) && hasStarts ? (value as EpochEntry) : undefined
+}
