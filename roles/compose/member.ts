@@ -147,6 +147,7 @@ export function composeMember(
     service.awaitLeadersDuringStart(starting),
     ...settings.followers.add(backups.components),
     leadershipTransfer(host),
+    ...admin.management,
     ...(workers === undefined ? [] : [workers.component((ended) => removeDeadWorker(ended, controller, placement))]),
   ]
 }

@@ -103,6 +103,6 @@ function composeStandalone(
   const watched = { ...adminView, components: [time, ...messaging.components, ...backups.components] }
   const health = composeHealth(ports, config, alarms, nodes, watched, host)
   const routes = [...messaging.routes, ...meta.routes(), ...backups.routes, ...health.routes]
-  const { server, access } = composeAdmin(ports, config, adminView, nodes, meta.tables, routes, messaging)
-  return [...server, host, meta, time, ...access, ...messaging.components, ...backups.components, ...health.components]
+  const { server, access, management } = composeAdmin(ports, config, adminView, nodes, meta.tables, routes, messaging)
+  return [...server, host, meta, time, ...access, ...messaging.components, ...management, ...backups.components, ...health.components]
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Address and TLS of the admin port: the same for the running node and for the servers that answer health checks while it waits to start.
-import { adminTlsOf, type TlsSettings } from '#base/config/listener'
+// Address and TLS of the HTTP ports. Those of the admin port are the same for the running node and for the servers that answer health
+// checks while it waits to start.
+import { adminTlsOf, managementListenersOf, type TlsSettings } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import { CertificateFiles, CertificateWatch } from '#broker'
@@ -17,6 +18,15 @@ export function adminPortOf(ports: Pick<Ports, 'clock' | 'logger'>, config: Conf
   }
 }
 
+export const managementPortsOf = (ports: Pick<Ports, 'clock' | 'logger'>, config: Config): readonly HttpServerOptions[] =>
+  managementListenersOf(config).map(({ name, host, port, tls }) => ({
+    name,
+    host,
+    port,
+    connectionsMax: budgetDescriptors(descriptorLimit()).admin,
+    ...(tls && { tls: composeTls(ports, tls) }),
+  }))
+
 function composeTls(ports: Pick<Ports, 'clock' | 'logger'>, settings: TlsSettings): NonNullable<HttpServerOptions['tls']> {
   const logger = ports.logger.scope('admin')
   const certificates = new CertificateFiles(new NodeFileReader(), logger, settings)
@@ -24,7 +34,7 @@ function composeTls(ports: Pick<Ports, 'clock' | 'logger'>, settings: TlsSetting
   let front: HttpsAcceptor | undefined
   return {
     start: async (server) => {
-      front = new HttpsAcceptor(server, await certificates.read(), logger)
+      front = new HttpsAcceptor(server, await certificates.read(), logger, settings.verifyClient)
       watch.add(front, certificates)
     },
     reload: () => watch.refresh(),

@@ -12,6 +12,7 @@ import { commandLineOf } from '#cli'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { Ingest } from '#contract/http/ingest'
+import type { ManagementApi } from '#contract/http/management'
 import type { RegistryRoute } from '#contract/http/registry-route'
 import { type ApiRoute, hasRole } from '#contract/http/route'
 import { ForwardedFor, openTunnel, refusesConnections } from '#runtime'
@@ -44,7 +45,7 @@ import {
   withNodeSelector,
 } from '#server'
 import { destinationOf } from './admin-destinations.ts'
-import { adminPortOf } from './admin-port.ts'
+import { adminPortOf, managementPortsOf } from './admin-port.ts'
 
 /** The node state that the admin server exposes. */
 export interface NodeView {
@@ -71,12 +72,14 @@ export interface AdminView extends NodeView {
   readonly agreedLimits?: () => ReadonlyMap<string, string>
 }
 
-/** Additional APIs that a broker serves on the admin port. */
+/** Additional APIs that a broker serves. */
 export interface OtherApis {
   /** Accepts messages over HTTP. */
   readonly ingest?: Ingest
   /** The schema registry for Kafka clients. */
   readonly registry?: readonly RegistryRoute[]
+  /** RabbitMQ's management API, which has ports of its own. */
+  readonly management?: ManagementApi | undefined
 }
 
 export interface AdminComponents {
@@ -84,6 +87,8 @@ export interface AdminComponents {
   readonly server: readonly Component[]
   /** Starts after the metadata service, which stores the operators. */
   readonly access: readonly Component[]
+  /** Starts after the broker, and so stops before it. */
+  readonly management: readonly Component[]
 }
 
 /** `routes` holds the routes of all layers. With http_port = 0 there is no server, but other nodes can still query this one. */
@@ -94,16 +99,22 @@ export function composeAdmin(
   nodes: ClusterQueries,
   tables: ClusterTables,
   routes: readonly ApiRoute[],
-  { ingest, registry = [] }: OtherApis = {},
+  { ingest, registry = [], management }: OtherApis = {},
   peers?: ForwardingPeers,
 ): AdminComponents {
   const { roles } = config
   const { routes: processRoutes, watchers } = composeProcessAdmin(ports, config, view, nodes, tables)
   const allRoutes = withNodeSelector([...processRoutes, ...routes], nodes)
-  if (config.httpPort === 0) return { server: [], access: watchers }
+  if (config.httpPort === 0 && management === undefined) return { server: [], access: watchers, management: [] }
   const { clock, logger } = ports
   const access = accessOf(ports, config, tables)
   const addressOf = clientAddresses(ports, config)
+  const logins = new BasicLogins(access, ports)
+  const common = {
+    access: [access, ...watchers],
+    management: management ? managementServers(ports, config, management(logins), addressOf) : [],
+  }
+  if (config.httpPort === 0) return { ...common, server: [] }
   const apiOptions: ApiOptions = {
     clock,
     logger,
@@ -115,7 +126,6 @@ export function composeAdmin(
   }
   const api = createApi([...operatorRoutes(access), ...allRoutes], apiOptions)
   const metrics = config.prometheus.enable ? view.metrics : undefined
-  const logins = new BasicLogins(access, ports)
   const registryApp = createRegistryApp(registry, {
     ...apiOptions,
     open: config.admin.registryOpen,
@@ -144,11 +154,21 @@ export function composeAdmin(
         ...webSocketTarget(config, view),
       }),
   }
-  return {
-    server: [access.localToken, new HttpServer(clock, options, fetch)],
-    access: [access, ...watchers],
-  }
+  return { ...common, server: [access.localToken, new HttpServer(clock, options, fetch)] }
 }
+
+const managementServers = (
+  ports: Ports,
+  config: Config,
+  handle: ReturnType<ManagementApi>,
+  addressOf: (request: HttpBindings['incoming']) => string,
+): readonly Component[] =>
+  managementPortsOf(ports, config).map(
+    (options) =>
+      new HttpServer(ports.clock, options, (request, bindings) =>
+        handle(request, { address: addressOf((bindings as HttpBindings).incoming), isTls: options.tls !== undefined }),
+      ),
+  )
 
 /** Status, history and runtime configuration, which need a real process. */
 function composeProcessAdmin(

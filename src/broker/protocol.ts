@@ -10,6 +10,7 @@ import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { PackedFormat } from '#contract/client/partition-client'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
+import type { ManagementApi } from '#contract/http/management'
 import type { ApiRoute } from '#contract/http/route'
 import type { BrokerDeps, SessionCounts, SharedServices } from './compose.ts'
 import type { ClientInspector } from './connection/client-inspector.ts'
@@ -43,6 +44,8 @@ export interface Protocol {
   /** Started in order before the listeners open, and stopped in reverse after the last connection has closed. */
   readonly components: readonly Component[]
   readonly routes: readonly ApiRoute[]
+  /** The HTTP API of the protocol's original broker. Undefined when this process does not serve it. */
+  readonly management?: ManagementApi | undefined
   /** Undefined when this process accepts no clients of the protocol. */
   readonly frontend: Frontend | undefined
   /**

@@ -45,6 +45,8 @@ interface HttpTls {
 }
 
 export interface HttpServerOptions {
+  /** Names the server in the log and in the ready line, if it is not the admin server. */
+  readonly name?: string
   readonly host: string
   /** 0 lets the system choose. */
   readonly port: number
@@ -57,7 +59,7 @@ export interface HttpServerOptions {
 }
 
 export class HttpServer implements Component {
-  readonly name = 'http'
+  readonly name: string
   readonly #cadence = new InputCadence()
   readonly #clock: Clock
   readonly #options: HttpServerOptions
@@ -66,7 +68,8 @@ export class HttpServer implements Component {
   #address: string | undefined
   #interrupted = false
 
-  constructor(clock: Clock, options: HttpServerOptions, fetch: (request: Request) => Response | Promise<Response>) {
+  constructor(clock: Clock, options: HttpServerOptions, fetch: (request: Request, bindings: object) => Response | Promise<Response>) {
+    this.name = options.name ?? 'http'
     this.#clock = clock
     this.#options = options
     // Without a default host name the adaptor rejects HTTP/1.0 requests that have no Host header, such as HAProxy's health checks.
@@ -82,7 +85,8 @@ export class HttpServer implements Component {
   }
 
   addresses(): readonly string[] {
-    return this.#address === undefined ? [] : [`${this.#options.tls === undefined ? 'http' : 'https'} ${this.#address}`]
+    const { tls, name = tls === undefined ? 'http' : 'https' } = this.#options
+    return this.#address === undefined ? [] : [`${name} ${this.#address}`]
   }
 
   /** Rejects with addressInUse, or with configInvalid if the address is not local. */

@@ -100,6 +100,15 @@ export function sectionListenersOf(config: Config, name: ListenerSection): reado
   return both.filter(({ port }) => port !== 0)
 }
 
+/** The ports of RabbitMQ's management API. They take neither a PROXY header nor an identity from a certificate. */
+export function managementListenersOf(config: Config): readonly ListenerSettings[] {
+  const { managementPort: port, managementTlsPort: tlsPort } = config.amqp
+  return sectionListenersOf({ ...config, amqp: { ...config.amqp, port, tlsPort, proxyProtocol: false } }, 'amqp').map((listener) => {
+    const name = listener.tls === undefined ? 'management' : 'management-tls'
+    return { ...listener, name, scheme: name }
+  })
+}
+
 /** The [mqtt] TLS transports that stay closed for lack of a certificate. */
 export const closedListeners = ({ mqtt, tls }: Config): readonly Transport[] =>
   hasPair(tls) ? [] : portsOf(mqtt).flatMap(([transport, port]) => (isTls(transport) && port !== 0 ? [transport] : []))

@@ -45,13 +45,13 @@ export class LinearRegex {
   }
 
   /** Undefined if the pattern is invalid or breaks REGEX_RULE. */
-  static compile(pattern: string, { ignoresCase = false } = {}): LinearRegex | undefined {
+  static compile(pattern: string): LinearRegex | undefined {
     if (pattern.length > PATTERN_LENGTH_MAX) return undefined
     const tokens = [...pattern.matchAll(TOKEN)]
     if (tokens.reduce((length, [token]) => length + token.length, 0) < pattern.length || !fitsLimits(tokens)) return undefined
     try {
       // The outer group turns off re2js's one-pass analysis of anchored patterns, which takes cubic time.
-      return new LinearRegex(RE2JS.compile(`(${tokens.map(toRe2).join('')})`, ignoresCase ? RE2JS.CASE_INSENSITIVE : 0), widthOf(tokens))
+      return new LinearRegex(RE2JS.compile(`(${tokens.map(toRe2).join('')})`), widthOf(tokens))
     } catch (error) {
       if (error instanceof RE2JSException) return undefined
       throw error

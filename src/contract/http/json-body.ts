@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { isJsonObject } from '#base/text/json'
 import { outlineJson, SLICE_BYTES } from '#base/text/json-outline'
 import { decodeUtf8 } from '#base/text/utf8'
-import { stringifyValue } from '#base/value/json'
+import { parseValue, stringifyValue } from '#base/value/json'
 import { RequestProblem } from './route.ts'
 
 // Schema validation is synchronous and recursive, and reports every error. These three limits bound that work.
@@ -17,9 +17,11 @@ const VALUES_MAX = 10_000
 
 /**
  * Ignores the content type: tools that send JSON often call it something else. The member named `verbatim` is returned as a Buffer of its JSON text, and
- * only the limit on depth applies to it. Rejects with RequestProblem or tooLarge.
+ * only the limit on depth applies to it. Numbers that a double cannot hold are refused, or else become the exact numbers
+ * of `base/value`. Rejects with RequestProblem or tooLarge.
  */
-export async function readJson(bytes: Buffer, share: LoopShare, verbatim?: string): Promise<unknown> {
+export async function readJson(bytes: Buffer, share: LoopShare, verbatim?: string, { keepsExactNumbers = false } = {}): Promise<unknown> {
+  const parse = keepsExactNumbers ? parseExactly : parsePlainly
   if (bytes.length === 0) return undefined
   const outline = await outlineJson(bytes, { depthMax: DEPTH_MAX, membersMax: verbatim === undefined ? 0 : VALUES_MAX }, share)
   if (outline.kind !== 'valid') throw problem(outline.reason)
@@ -32,7 +34,13 @@ export async function readJson(bytes: Buffer, share: LoopShare, verbatim?: strin
   return { ...(others as object), [verbatim]: bytes.subarray(start, end) }
 }
 
-function parse(json: Buffer): unknown {
+function parseExactly(json: Buffer): unknown {
+  const parsed = parseValue(json)
+  if ('error' in parsed) throw problem(parsed.error)
+  return parsed.value
+}
+
+function parsePlainly(json: Buffer): unknown {
   const text = decodeUtf8(json)
   if (text === undefined) throw problem('expected JSON in UTF-8')
   // Trimming removes a byte order mark.

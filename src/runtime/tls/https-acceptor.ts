@@ -3,7 +3,7 @@
 import type { Server, Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { Logger } from '#base/port/logger'
-import type { TlsMaterial } from '#base/port/network'
+import type { TlsMaterial, VerifyClient } from '#base/port/network'
 import { plainSocketOf } from '../socket/socket.ts'
 import { TlsAcceptor } from './tls-acceptor.ts'
 
@@ -19,12 +19,13 @@ export class HttpsAcceptor {
   readonly #handshakes = new Set<Socket>()
 
   /** The present 'connection' listeners of `server` get TLS sockets from now on. Throws configInvalid. */
-  constructor(server: Server, tls: TlsMaterial, logger: Logger) {
-    this.#tls = new TlsAcceptor({ tls, verifyClient: 'none', alpn: ['http/1.1'], plaintextResponse: PLAINTEXT_RESPONSE }, logger)
+  constructor(server: Server, tls: TlsMaterial, logger: Logger, verifyClient: VerifyClient = 'none') {
+    this.#tls = new TlsAcceptor({ tls, verifyClient, alpn: ['http/1.1'], plaintextResponse: PLAINTEXT_RESPONSE }, logger)
     const listeners = server.listeners('connection')
     server.removeAllListeners('connection').on('connection', (socket: Socket) => this.#take(socket))
     this.#tls.server.on('secureConnection', (socket: TLSSocket) => {
       this.#handshakes.delete(plainSocketOf(socket))
+      if (verifyClient !== 'none' && this.#tls.admit(socket).kind === 'refused') return
       for (const listener of listeners) listener.call(server, socket)
     })
   }

@@ -3,12 +3,24 @@
 import { isLoopback } from '../../address.ts'
 import { hasExternalSources } from '../authentication.ts'
 import type { Conflict } from '../config-error.ts'
-import { isTls, isWebSocket, LISTENER_SECTIONS, type ListenerSettings, listenersOf, sectionListenersOf } from '../listener.ts'
+import {
+  isTls,
+  isWebSocket,
+  LISTENER_SECTIONS,
+  type ListenerSettings,
+  listenersOf,
+  managementListenersOf,
+  sectionListenersOf,
+} from '../listener.ts'
 import { type Config, rowPath } from '../schema.ts'
 
 export function checkListeners(config: Config, isSet: (path: string) => boolean): readonly Conflict[] {
   const listeners = listenersOf(config)
-  const all = [...listeners, ...LISTENER_SECTIONS.flatMap((section) => sectionListenersOf(config, section))]
+  const all = [
+    ...listeners,
+    ...LISTENER_SECTIONS.flatMap((section) => sectionListenersOf(config, section)),
+    ...managementListenersOf(config),
+  ]
   const further = listeners.slice(listeners.length - config.listener.length)
   return [
     ...checkExposure(config, all, isSet),
@@ -50,12 +62,14 @@ function checkTrustedProxies({ security, admin }: Config, listeners: readonly Li
 }
 
 function checkTls(config: Config): readonly Conflict[] {
-  const { tls, admin } = config
+  const { tls, admin, amqp } = config
   if (tls.cert === '' && tls.key !== '') return [{ path: 'tls.cert', expected: 'a certificate, because tls.key is set' }]
   if (tls.cert !== '' && tls.key === '') return [{ path: 'tls.key', expected: 'a private key, because tls.cert is set' }]
   const secured = LISTENER_SECTIONS.find((section) => config[section].tlsPort !== 0)
   if (tls.cert === '' && secured !== undefined)
     return [{ path: `${secured}.tls_port`, expected: '0, or a certificate in tls.cert and tls.key' }]
+  if (tls.cert === '' && amqp.managementTlsPort !== 0)
+    return [{ path: 'amqp.management_tls_port', expected: '0, or a certificate in tls.cert and tls.key' }]
   if (tls.cert === '' && admin.tls) return [{ path: 'admin.tls', expected: 'false, or a certificate in tls.cert and tls.key' }]
   if (tls.crl !== '' && [tls, ...config.listener].every(({ verifyClient = 'none' }) => verifyClient === 'none'))
     return [{ path: 'tls.crl', expected: 'verify_client = "required" or "optional" as well' }]

@@ -2,7 +2,7 @@
 // Detects port collisions within a node. The operating system's bind error would name neither key.
 import { joinAddress } from '../../address.ts'
 import type { Conflict } from '../config-error.ts'
-import { LISTENER_SECTIONS, listenersOf, sectionListenersOf } from '../listener.ts'
+import { LISTENER_SECTIONS, listenersOf, managementListenersOf, sectionListenersOf } from '../listener.ts'
 import { type Config, rowPath } from '../schema.ts'
 
 interface Binding {
@@ -46,6 +46,11 @@ function bindingsOf(config: Config): readonly Binding[] {
         path: `${section}.${transport === 'tls' ? 'tls_port' : 'port'}`,
       })),
     ),
+    ...(roles.includes('broker') ? managementListenersOf(config) : []).map(({ host, port, transport }) => ({
+      host,
+      port,
+      path: `amqp.management_${transport === 'tls' ? 'tls_port' : 'port'}`,
+    })),
   ]
 }
 

@@ -12,10 +12,17 @@ export const AMQP = section('Queues for RabbitMQ clients (AMQP 0-9-1). Off until
   // Listeners.
   port: integer({ default: 0, min: 0, max: 65535, text: 'Port for AMQP clients, usually 5672; 0 turns it off.' }),
   tlsPort: integer({ default: 0, min: 0, max: 65535, text: 'Port for AMQP clients with TLS, usually 5671; 0 turns it off. Needs [tls].' }),
+  managementPort: integer({ default: 0, min: 0, max: 65535, text: "Port of RabbitMQ's management API, usually 15672; 0 turns it off." }),
+  managementTlsPort: integer({
+    default: 0,
+    min: 0,
+    max: 65535,
+    text: 'Port of the management API with TLS, usually 15671; 0 turns it off. Needs [tls].',
+  }),
   bind: text({ default: '127.0.0.1', ...HOST, text: 'Bind address of the AMQP listeners. If unset, mqtt.bind applies.' }),
   proxyProtocol: boolean({
     default: false,
-    text: 'Whether both ports take client addresses from a PROXY protocol header (v1 or v2). Every connection must then come from security.trusted_proxies and send one.',
+    text: 'Whether port and tls_port take client addresses from a PROXY protocol header (v1 or v2). Every connection must then come from security.trusted_proxies and send one.',
   }),
   connectionsMax: integer({ default: 10_000, min: 1, max: 1_000_000, text: 'Maximum connections per AMQP listener.' }),
   plainWithoutTls: boolean({ default: true, reload: true, text: 'Allow remote clients to send passwords without TLS.' }),

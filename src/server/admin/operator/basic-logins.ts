@@ -3,13 +3,16 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
+import type { OperatorLogins } from '#contract/http/management'
 import type { Caller } from '#contract/http/route'
 import type { Login, OperatorAccess } from './operator-access.ts'
 
 const LOGINS_MAX = 1_000
 const SECRET_BYTES = 32
 
-export class BasicLogins {
+const basicOf = (authorization: string): string | undefined => /^basic +(\S+)$/i.exec(authorization.trim())?.[1]
+
+export class BasicLogins implements OperatorLogins {
   readonly #access: OperatorAccess
   readonly #hashing: Ports['hashing']
   readonly #secret: Buffer
@@ -22,22 +25,36 @@ export class BasicLogins {
     this.#secret = random.bytes(SECRET_BYTES)
   }
 
-  /** Like `OperatorAccess.identify`, but also accepts an operator's password. Rejects with quotaExceeded when throttled. */
-  async identify(authorization: string, address: string): Promise<Caller | undefined> {
+  has(name: string): boolean {
+    return this.#access.operators.entries.has(name) || this.#access.apiKeys.entries.has(name)
+  }
+
+  /** Like `OperatorAccess.identify`, but also accepts a password that this address has logged in with. */
+  async recall(authorization: string, address: string): Promise<Caller | undefined> {
     const known = this.#access.identify(authorization, address)
-    const encoded = /^basic +(\S+)$/i.exec(authorization.trim())?.[1]
+    const encoded = basicOf(authorization)
     if (known !== undefined || encoded === undefined) return known
-    const credentials = Buffer.from(encoded, 'base64')
-    const key = this.#hashing.hmac('sha256', this.#secret, `${address} ${encoded}`).toString('hex')
+    const key = this.#keyOf(encoded, address)
     const cached = this.#logins.get(key)
-    const caller = cached && (await this.#callerOf(key, cached, address))
-    if (caller !== undefined) return caller
-    const [name = '', ...password] = credentials.toString().split(':')
+    return cached && (await this.#callerOf(key, cached, address))
+  }
+
+  /** Like `recall`, but also verifies an operator's password. Rejects with quotaExceeded when throttled. */
+  async identify(authorization: string, address: string): Promise<Caller | undefined> {
+    const caller = await this.recall(authorization, address)
+    const encoded = basicOf(authorization)
+    if (caller !== undefined || encoded === undefined) return caller
+    const key = this.#keyOf(encoded, address)
+    const [name = '', ...password] = Buffer.from(encoded, 'base64').toString().split(':')
     const login = this.#logins.get(key) ?? this.#access.login(name, password.join(':'), address)
     this.#logins.set(key, login)
     const [oldest = key] = this.#logins.keys()
     if (this.#logins.size > LOGINS_MAX) this.#logins.delete(oldest)
     return await this.#callerOf(key, login, address)
+  }
+
+  #keyOf(encoded: string, address: string): string {
+    return this.#hashing.hmac('sha256', this.#secret, `${address} ${encoded}`).toString('hex')
   }
 
   /** Evicts the cached login if it failed or expired, or if the password has changed. */
