@@ -42,7 +42,11 @@ export const FULL_AREAS = {
   disk: { debian: [...CLIENTS, 'gcc', 'libc6-dev', 'e2fsprogs'], steps: [files('disk')] },
   upgrade: { debian: CLIENTS, steps: [files('upgrade')] },
   nodes: { debian: CLIENTS, steps: [files('nodes')] },
-  kafka: { debian: [...CLIENTS, 'chromium', 'protobuf-compiler'], steps: [files('kafka')] },
+  kafka: {
+    debian: [...CLIENTS, 'chromium', 'protobuf-compiler'],
+    conda: { python3: 'python-confluent-kafka=2.14' },
+    steps: [files('kafka')],
+  },
   amqp: {
     debian: [...CLIENTS, ...AMQP_CLIENTS, 'chromium', 'e2fsprogs', 'iproute2'],
     conda: { 'rabbitmq-server': 'rabbitmq-server=4.2' },

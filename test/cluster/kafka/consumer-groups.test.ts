@@ -125,6 +125,36 @@ describe('a consumer group', () => {
     }
   })
 
+  it('of kafkajs shares its partitions with a member of the consumer protocol, and takes them back', LONG_STALL_TIMEOUT, async (t) => {
+    const node = await startKafkaNode(t, { settings: ['kafka.consumer_heartbeat_interval=100ms'] })
+    const { kafka, send, committed, shares } = await operator(t, node.bootstrap)
+    const read: string[] = []
+    const classic = kafka.consumer({ groupId: 'mixed', heartbeatInterval: 100, maxWaitTimeInMs: 100 })
+    t.after(() => classic.disconnect())
+    await classic.subscribe({ topic: 'orders', fromBeginning: true })
+    await classic.run({ eachMessage: async ({ message }) => void read.push(String(message.value)) })
+    await send('a')
+    await until(async () => (await committed('mixed')) === '1,1,1,1')
+    const modern = new Consumer({ clientId: 'modern', groupId: 'mixed', bootstrapBrokers: [node.bootstrap], groupProtocol: 'consumer' })
+    const stream = await modern.consume({ topics: ['orders'], mode: 'committed', maxWaitTime: 100, autocommit: true })
+    try {
+      stream.on('data', ({ value }) => read.push(String(value)))
+      await until(async () => (await shares('mixed')) === '2,2')
+      await send('b')
+      await until(async () => (await committed('mixed')) === '2,2,2,2')
+    } finally {
+      stream.on('error', () => {})
+      await modern.close(true)
+    }
+    await until(async () => (await shares('mixed')) === '4')
+    await send('c')
+    await until(async () => (await committed('mixed')) === '3,3,3,3')
+    assert.deepEqual(
+      read.sort(),
+      [...'abc'].flatMap((round) => PARTITIONS.map((partition) => `${round}${partition}`)),
+    )
+  })
+
   it('of the consumer protocol loses the members that an admin client removes', LONG_STALL_TIMEOUT, async (t) => {
     const node = await startKafkaNode(t)
     await operator(t, node.bootstrap)

@@ -116,6 +116,17 @@ for (const protocol of ['classic', 'KIP-890'] as const) {
 }
 
 describe('the coordinator', () => {
+  it('advertises the features that Kafka 4 clients and tools look for', async () => {
+    const { supportedFeatures, finalizedFeatures } = await wire.call(API_VERSIONS, {})
+    const ranges = (features: typeof supportedFeatures): string =>
+      features
+        .map(({ name, min, max }) => `${name} ${min}-${max}`)
+        .sort()
+        .join()
+    assert.equal(ranges(supportedFeatures), 'group.version 0-1,metadata.version 21-21,share.version 0-1,transaction.version 0-2')
+    assert.equal(ranges(finalizedFeatures), 'group.version 1-1,metadata.version 21-21,share.version 1-1,transaction.version 2-2')
+  })
+
   it('advertises KIP-890, under which a delayed commit does not end the next transaction', async () => {
     const { finalizedFeatures } = await wire.call(API_VERSIONS, {})
     assert.equal(finalizedFeatures.find(({ name }) => name === 'transaction.version')?.max, 2)

@@ -27,12 +27,19 @@ export const apiVersionsOf = (ranges: readonly ApiRange[], error: KafkaError): R
     .sort((a, b) => a.key - b.key),
 })
 
+/** 3.9-IV0, as in inter.broker.protocol.version. Tools read a cluster's Kafka version from it. Unlike other features, it has no level 0. */
+const METADATA_VERSION: Feature = { name: 'metadata.version', level: 21 }
+
 export function withFeatures(response: Response, features: readonly Feature[], version: number): Response {
-  const finalizedFeatures = features.map(({ name, level }) => ({ name, max: level, min: level }))
+  const finalizedFeatures = [METADATA_VERSION, ...features].map(({ name, level }) => ({ name, max: level, min: level }))
   return {
     ...response,
     // Java clients before version 4 of the request fail on a minimum of 0.
-    supportedFeatures: finalizedFeatures.map(({ name, max }) => ({ name, min: version < 4 ? 1 : 0, max })),
+    supportedFeatures: finalizedFeatures.map(({ name, max }) => ({
+      name,
+      min: name === METADATA_VERSION.name ? max : version < 4 ? 1 : 0,
+      max,
+    })),
     // Clients keep the levels with the highest epoch, and levels only rise.
     featuresEpoch: finalizedFeatures.reduce((sum, { max }) => sum + max, 0),
     finalizedFeatures,

@@ -87,6 +87,11 @@ export class Coordinator implements Component {
     return this.#context.config().kafka
   }
 
+  /** False while the cluster has nodes of the previous release, which may become the next coordinator. */
+  get isClusterUpgraded(): boolean {
+    return this.#context.supportsFormat9()
+  }
+
   /** Bytes left in this node's memory budget for groups. */
   get freeBytes(): number {
     return this.settings.groupsMemoryMax - this.#bytes

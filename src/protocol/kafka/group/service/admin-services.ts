@@ -2,7 +2,7 @@
 // ListGroups, DescribeGroups, ConsumerGroupDescribe and DeleteGroups.
 import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
-import { type Caller, type Service, serve } from '../../service.ts'
+import { type Caller, CLUSTER_NAME, type Service, serve } from '../../service.ts'
 import { groupOperations, OPERATIONS_OMITTED } from '../../topic/request/operations.ts'
 import type { LoadedGroup } from '../loaded-group.ts'
 import { assignorOf, memberViews, namedPartitions } from '../member-views.ts'
@@ -38,10 +38,13 @@ async function listGroups(
   request: RequestOf<typeof LIST_GROUPS>,
 ): Promise<ResponseOf<typeof LIST_GROUPS>> {
   if (!(await coordinator.loadAll())) return { error: KAFKA_ERROR.coordinatorLoadInProgress, groups: [] }
+  const seesAll = permissions.can('describe', 'cluster', CLUSTER_NAME)
   const [isOfStates, isOfTypes] = [filterOf(request.states), filterOf(request.types)]
   const groups = [...coordinator.groups.values()]
     .map(({ id, members: { protocolType, state, type } }) => ({ groupId: id, protocolType, state, type }))
-    .filter(({ groupId, state, type }) => isOfStates(state) && isOfTypes(type) && permissions.can('describe', 'group', groupId))
+    .filter(
+      ({ groupId, state, type }) => isOfStates(state) && isOfTypes(type) && (seesAll || permissions.can('describe', 'group', groupId)),
+    )
   return { error: KAFKA_ERROR.none, groups }
 }
 

@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // ConsumerGroupHeartbeat: how KIP-848 members join, stay in and leave a group.
 
-import { LoopShare } from '#base/async/loop-share'
 import { heartbeatIntervalOf } from '#base/config/section/kafka-schema'
-import { LinearRegex } from '#base/text/linear-regex'
+import { LinearRegex, REGEX_RULE } from '#base/text/linear-regex'
 import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Call, type Caller, type Service, serve } from '../../service.ts'
+import type { KafkaTopic } from '../../topic/topic.ts'
 import { ASSIGNORS } from '../core/assignors.ts'
 import { EPOCH, type Matches } from '../core/consumer-member.ts'
 import { listPartitions, partitionSetOf } from '../core/partition-set.ts'
 import type { LoadedGroup } from '../loaded-group.ts'
 import { CONSUMER_GROUP_HEARTBEAT } from '../message/member-messages.ts'
 import { asMember, type GroupDeps, hostOfMember, logRejection, randomId } from './group-deps.ts'
+import { PatternMatcher } from './subscription-pattern.ts'
 
 type Request = RequestOf<typeof CONSUMER_GROUP_HEARTBEAT>
 type Response = ResponseOf<typeof CONSUMER_GROUP_HEARTBEAT>
@@ -20,21 +21,31 @@ type Response = ResponseOf<typeof CONSUMER_GROUP_HEARTBEAT>
 /** Members awaiting partitions heartbeat sooner, since those partitions go unconsumed meanwhile. */
 const WAITING_INTERVAL_MS = 250
 
-export const consumerHeartbeatService = (deps: GroupDeps): Service =>
-  serve(CONSUMER_GROUP_HEARTBEAT, (request, call) => {
-    const { groupId, epoch } = request
+interface Deps extends GroupDeps {
+  readonly patterns: PatternMatcher
+}
+
+export function consumerHeartbeatService(groupDeps: GroupDeps): Service {
+  const deps = { ...groupDeps, patterns: new PatternMatcher(groupDeps.ports.clock) }
+  const heartbeat = async (request: Request, call: Call): Promise<Response> => {
+    const { groupId, epoch, regex } = request
     const refusal = check(deps, request, call)
     if (refusal !== undefined) return refusal
+    // Before the group is created.
+    const compiled = regex && epoch === EPOCH.joining ? await deps.patterns.compile(regex) : undefined
+    if (typeof compiled === 'string') return invalidPattern(compiled)
     const access = epoch === EPOCH.joining ? 'create' : 'find'
-    return asMember(
+    return await asMember(
       deps,
       { caller: call.caller, groupId, access },
       (group) => answer(deps, group, request, call),
       (error): Response => ({ error }),
     )
-  })
+  }
+  return serve(CONSUMER_GROUP_HEARTBEAT, heartbeat, { feature: { name: 'group.version', level: 1 } })
+}
 
-function check({ topics }: GroupDeps, request: Request, { caller, version }: Call): Response | undefined {
+function check({ topics, coordinator }: GroupDeps, request: Request, { caller, version }: Call): Response | undefined {
   const { groupId, memberId, epoch, instanceId, topicNames, regex, assignor } = request
   const refusal = (error: KafkaError, message: string): Response => ({ error, message })
   const invalid = (message: string): Response => refusal(KAFKA_ERROR.invalidRequest, message)
@@ -47,20 +58,18 @@ function check({ topics }: GroupDeps, request: Request, { caller, version }: Cal
   if (epoch < 0) return undefined
   if (assignor !== null && !ASSIGNORS.has(assignor))
     return refusal(KAFKA_ERROR.unsupportedAssignor, `the assignors are ${[...ASSIGNORS.keys()].join(' and ')}`)
-  if (regex !== null && regex !== '' && compile(regex) === undefined)
-    return refusal(
-      KAFKA_ERROR.invalidRegularExpression,
-      'the regular expression is malformed, too large, or uses flags, look-around or references',
-    )
+  if (regex && !coordinator.isClusterUpgraded && LinearRegex.compile(regex) === undefined)
+    return invalidPattern(`while the cluster has nodes of an older version, ${REGEX_RULE}`)
   const denied = topicNames?.find((name) => !caller.permissions.may('read', 'topic', name, topics.byName(name)?.filter))
   return denied === undefined ? undefined : refusal(KAFKA_ERROR.topicAuthorizationFailed, `the ACL rules do not allow reading '${denied}'`)
 }
 
-async function answer(deps: GroupDeps, group: LoadedGroup, request: Request, { caller, clientId }: Call): Promise<Response> {
+async function answer(deps: Deps, group: LoadedGroup, request: Request, { caller, clientId }: Call): Promise<Response> {
   const { coordinator } = deps
   const memberId = request.memberId === '' && request.epoch === EPOCH.joining ? randomId(deps) : request.memberId
   const regex = group.members.type === 'consumer' ? group.members.regexToMatch(memberId, request.regex) : request.regex || undefined
   const matched = regex === undefined || request.epoch < 0 ? undefined : await match(deps, caller, regex)
+  if (typeof matched === 'string') return invalidPattern(matched)
   if (coordinator.loaded(group.id) !== group) return { error: KAFKA_ERROR.notCoordinator }
   if (request.epoch !== EPOCH.joining && group.members.type !== 'consumer') return { error: KAFKA_ERROR.unknownMemberId }
 
@@ -84,20 +93,14 @@ async function answer(deps: GroupDeps, group: LoadedGroup, request: Request, { c
   }
 }
 
-/** The authorized topics whose full name matches. */
-async function match({ ports, topics, coordinator }: GroupDeps, { permissions }: Caller, regex: string): Promise<Matches> {
+/** The authorized topics whose full name matches, or why the expression is refused. */
+async function match({ topics, coordinator, patterns }: Deps, { permissions }: Caller, regex: string): Promise<Matches | string> {
+  const compiled = await patterns.compile(regex)
   const version = coordinator.topicsVersion
-  const compiled = compile(regex)
-  const names: string[] = []
-  // One name can take milliseconds.
-  const share = new LoopShare(ports.clock)
-  for (const { name, filter } of topics.all()) {
-    await share.enter()
-    if (compiled?.test(name) && permissions.can('describe', 'topic', name, filter) && permissions.may('read', 'topic', name, filter))
-      names.push(name)
-  }
-  return { regex, names, version }
+  const isReadable = ({ name, filter }: KafkaTopic): boolean =>
+    permissions.can('describe', 'topic', name, filter) && permissions.may('read', 'topic', name, filter)
+  const matching = typeof compiled === 'string' ? compiled : await patterns.filter(compiled, topics.all(), isReadable)
+  return typeof matching === 'string' ? matching : { regex, names: matching.map(({ name }) => name), version }
 }
 
-/** It is compiled by itself first: `a)(b` would be valid between parentheses. */
-const compile = (regex: string): LinearRegex | undefined => LinearRegex.compile(regex) && LinearRegex.compile(`^(?:${regex})$`)
+const invalidPattern = (message: string): Response => ({ error: KAFKA_ERROR.invalidRegularExpression, message })

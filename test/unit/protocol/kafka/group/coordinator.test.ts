@@ -28,6 +28,7 @@ import { GroupMetrics } from '../../../../../src/protocol/kafka/group/operator/g
 import { LagCalculator } from '../../../../../src/protocol/kafka/group/operator/lag.ts'
 import { LocalGroups } from '../../../../../src/protocol/kafka/group/operator/local-groups.ts'
 import { claimKey, GROUP_KEYS, spanOf } from '../../../../../src/protocol/kafka/group/store/group-keys.ts'
+import { CLUSTER_NAME } from '../../../../../src/protocol/kafka/service.ts'
 import { type GroupNode, GroupWorld, NO_SHARES, type Tap } from './group-nodes.ts'
 
 const DAY_MS = 86_400_000
@@ -415,6 +416,8 @@ describe('requests about groups', () => {
     assert.equal(await committed(one), 'error 30')
     assert.equal((await one.call(JOIN_GROUP, JOIN)).error, KAFKA_ERROR.groupAuthorizationFailed)
     assert.equal((await one.call(DELETE_GROUPS, { groupIds: ['g'] })).results[0]?.error, KAFKA_ERROR.groupAuthorizationFailed)
+    assert.equal(await listed(one), 'g Stable', 'Describe on the cluster shows all groups')
+    one.denied.add(CLUSTER_NAME)
     assert.equal(await listed(one), '')
   })
 
@@ -443,7 +446,10 @@ describe('requests about groups', () => {
   it('match a regular expression against whole names, also of topics that come later', async () => {
     const world = await GroupWorld.create()
     const one = await world.node(1)
-    const join = { ...CONSUMER, topicNames: null, regex: 'a|b.' }
+    const join = { ...CONSUMER, topicNames: null, regex: '(?i)a|B.' }
+    world.isUpgraded = false
+    assert.match((await one.call(CONSUMER_GROUP_HEARTBEAT, join)).message ?? '', /older version/)
+    world.isUpgraded = true
     assert.equal((await one.call(CONSUMER_GROUP_HEARTBEAT, { ...join, regex: 'a)(b' })).error, KAFKA_ERROR.invalidRegularExpression)
     assert.equal((await one.call(CONSUMER_GROUP_HEARTBEAT, { ...join, assignor: 'other' })).error, KAFKA_ERROR.unsupportedAssignor)
     const { epoch } = await one.call(CONSUMER_GROUP_HEARTBEAT, join)
