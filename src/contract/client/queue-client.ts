@@ -21,6 +21,11 @@ export interface QueueSettings {
   readonly owner: string
   /** The highest priority, up to 255. Higher priorities are dispatched first. */
   readonly priorityMax?: number | undefined
+  /**
+   * Replaces `priorityMax` with two levels. Messages of at least this priority get two of every three deliveries, and requeued ones
+   * precede both levels. Ignored by `create` until all members support data format 9.
+   */
+  readonly highPriorityMin?: number | undefined
   /** Messages expire at the head of the queue, even without consumers. With 0, a message expires unless a consumer has credit for it. */
   readonly messageTtlMs?: number | undefined
   /** Limits on the ready messages and their payload bytes. With 'reject', held dead letters count too. */
@@ -33,7 +38,9 @@ export interface QueueSettings {
   /** Discarded messages stay stored until `QueueOwner.forward` has taken them. */
   readonly hasDeadLetters?: boolean | undefined
   readonly hasSingleActiveConsumer?: boolean | undefined
-  /** The queue is reported as unused after its last consumer has left, if it ever had one. */
+  /** A higher priority does not displace the active consumer. Ignored by `create` until all members support data format 9. */
+  readonly keepsActiveConsumer?: boolean | undefined
+  /** The queue is reported as unused after its last consumer has left, if it ever had one. A recent `touch` delays that if its node died. */
   readonly isAutoDelete?: boolean | undefined
   /** The queue is reported as unused after this long without a consumer, an `acquire` or a `touch`. */
   readonly idleMsMax?: number | undefined
@@ -97,6 +104,8 @@ export interface ConsumerOptions {
 
 export interface ConsumerListener {
   onMessages(messages: readonly QueueMessage[]): void
+  /** Answers `SharingConsumer.watch`. Reply with credit, or with `decline`. */
+  onDemand?(): void
   /** The last call. */
   onQueueDeleted(): void
 }
@@ -111,10 +120,20 @@ export interface QueueConsumer {
   cancel(): Promise<number>
 }
 
+/** Lets a client move a limited amount of credit between the consumers of several queues. Needs data format 9. */
+export interface SharingConsumer extends QueueConsumer {
+  /** Asks for one `onDemand`, when the consumer is without credit and its queue has a message for it. */
+  watch(): void
+  /** No credit follows the demand for now, so the queue need not keep expired or overflowing messages for this consumer. */
+  decline(): void
+  /** Gives up the credit, after using some if messages are ready. Add none, and start no other drain, until this resolves. */
+  drain(): Promise<void>
+}
+
 /** Owns leases, as an AMQP channel does. The leases of a closed holder, or of a dead or fenced broker, end as with 'fail'. */
 export interface LeaseHolder {
   /** 'inUse': exclusive access conflicts with another consumer. */
-  consume(queue: QueueId, options: ConsumerOptions, listener: ConsumerListener): Promise<QueueConsumer | 'inUse' | 'deleted'>
+  consume(queue: QueueId, options: ConsumerOptions, listener: ConsumerListener): Promise<SharingConsumer | 'inUse' | 'deleted'>
   /** Leases up to `count` ready messages. `ready` is the number left. */
   acquire(queue: QueueId, count: number): Promise<{ readonly messages: readonly QueueMessage[]; readonly ready: number } | 'deleted'>
   settle(queue: QueueId, receipt: Receipt, settlement: Settlement): void

@@ -71,6 +71,10 @@ const OPERATION = union({
   peekDeadLetters: { uid: uint, query: uint, count: uint, bytesMax: uint },
   purgeDeadLetters: { uid: uint, lane: optional(uint) },
   rangeRevoke: { name: text, receipts: list(RECEIPT) },
+  /** Asks for one 'demand'. Like a drain, it lasts as long as the connection. */
+  watch: { consumer: uint },
+  /** Answered by 'drained', after which the consumer has no credit. */
+  drain: { consumer: uint },
 })
 
 export const REQUEST = union({
@@ -113,6 +117,9 @@ export const EVENTS = list(
     /** The disk is not full, but the client must hold back all messages except dead letters until the next 'disk'. */
     overBudget: {},
     peekedDeadLetters: { query: uint, messages: list(struct({ ...MESSAGE, reason: DEATH_REASON, lane: optional(uint) })) },
+    /** With `isAwaited`, the queue keeps expired and overflowing messages until the consumer's next flow. */
+    demand: { consumer: uint, isAwaited: bool },
+    drained: { consumer: uint },
   }),
 )
 

@@ -82,7 +82,8 @@ export class QueueService implements QueueClient {
     return { log: await this.#deps.logs.place(uid), uid }
   }
 
-  async create({ log, uid }: QueueId, settings: QueueSettings): Promise<void> {
+  async create({ log, uid }: QueueId, wanted: QueueSettings): Promise<void> {
+    const settings = this.#deps.supportsFormat9() ? wanted : { ...wanted, highPriorityMin: undefined, keepsActiveConsumer: undefined }
     await this.#sessionOf(log).call({ kind: 'create', uid, settings })
   }
 

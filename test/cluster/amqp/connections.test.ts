@@ -158,24 +158,64 @@ test('AMQP connections', async (context) => {
     await until(() => client.methods.length === 401)
   })
 
-  await context.test('prefetch limits each consumer, and only a global one changes existing consumers', async () => {
+  await context.test("a consumer keeps its prefetch limit, and the channel's limit changes at once", async () => {
     await fill('prefetch', 10)
     const channel = await openChannel(bystander)
-    await channel.prefetch(2)
+    await channel.prefetch(5)
+    await channel.prefetch(2, true)
     const messages = await collect(channel, 'prefetch')
     const expectDelivered = async (count: number): Promise<void> => {
       await until(() => messages.length >= count)
       assert.equal(await depthOf('prefetch'), 10 - count)
     }
-    await channel.prefetch(9)
     await expectDelivered(2)
     await channel.prefetch(4, true)
     await expectDelivered(4)
     await channel.prefetch(2, true)
     channel.ack(messages[2] as Message, true)
     await expectDelivered(5)
+    await channel.prefetch(9)
+    await expectDelivered(8)
     await channel.close()
     assert.equal(await depthOf('prefetch'), 7)
+  })
+
+  await context.test('a message that is not acknowledged in time closes its channel, and is requeued', async () => {
+    const hold = async (queue: string, queueMs: number, consumerMs?: number): Promise<string> => {
+      await control.assertQueue(queue, { arguments: { 'x-consumer-timeout': queueMs } })
+      control.sendToQueue(queue, BODY)
+      const channel = await openChannel(bystander)
+      const failure = once(channel, 'error')
+      await channel.consume(queue, () => {}, { arguments: consumerMs === undefined ? {} : { 'x-consumer-timeout': consumerMs } })
+      const [{ message }] = await failure
+      await until(async () => (await depthOf(queue)) === 1)
+      return message
+    }
+    const [ofQueue, ofConsumer] = await Promise.all([hold('late', 500), hold('later', 3_600_000, 700)])
+    assert.match(ofQueue, /406.*delivery acknowledgement on channel \d+ timed out. Timeout value used: 500 ms/)
+    assert.match(ofConsumer, /Timeout value used: 700 ms/)
+  })
+
+  await context.test('each of two threads that close a channel gets its reply', async () => {
+    const client = await openClient()
+    const close = methodFrame(1, { name: 'channel.close', ...CLOSE })
+    client.send(close, close)
+    await client.expect('channel.close-ok')
+    await client.expect('channel.close-ok')
+  })
+
+  await context.test("the largest headers are omitted if they do not fit into the consumer's frames", async () => {
+    await control.assertQueue('headers')
+    const headers = { small: 1, large: 'x'.repeat(3000), largest: 'y'.repeat(3001) }
+    control.sendToQueue('headers', BODY, { headers, messageId: 'id' })
+    await control.waitForConfirms()
+    const connection = await connectAmqp({ url: `${node.url}?frameMax=4096` })
+    const message = await (await openChannel(connection)).get('headers')
+    await connection.close()
+    assert.ok(message)
+    assert.deepEqual(message.properties.headers, { small: 1, large: headers.large, 'x-omitted-headers': 1 })
+    assert.deepEqual([message.properties.messageId, message.content], ['id', BODY])
+    assert.deepEqual(((await control.get('headers', { noAck: true })) as Message).properties.headers, headers)
   })
 
   await context.test('a transaction holds back publishes and acknowledgements', async () => {

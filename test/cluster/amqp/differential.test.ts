@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // RobustMQ answers as RabbitMQ 4.2 does. AMQP_SEED=n starts from another seed.
+import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { startAmqpCluster, startAmqpNode } from './amqp-nodes.ts'
+import { CONSUMER_SCRIPTS } from './differential/consumer-steps.ts'
+import { FRAME_SCRIPTS, runFrames } from './differential/frame-scripts.ts'
 import { Lockstep } from './differential/lockstep.ts'
 import { RandomSteps } from './differential/random-steps.ts'
 import { SCRIPTS } from './differential/scripted-steps.ts'
@@ -26,6 +29,24 @@ test('the same operations get the same answers from RabbitMQ and RobustMQ', asyn
       script.after(() => lockstep.close())
       for (const step of steps) await lockstep.run(step)
     })
+  }
+
+  for (const [index, [name, steps]] of Object.entries(CONSUMER_SCRIPTS).entries()) {
+    await context.test(`${name}, on three nodes`, async (script) => {
+      const lockstep = new Lockstep(
+        rabbitmq.port,
+        brokers.map(({ amqpPort }) => amqpPort),
+        `consumers${index}-`,
+      )
+      script.after(() => lockstep.close())
+      for (const step of steps) await lockstep.run(step)
+    })
+  }
+
+  for (const [name, exchanges] of Object.entries(FRAME_SCRIPTS)) {
+    await context.test(name, async (script) =>
+      assert.deepEqual(await runFrames(script, node.amqpPort, exchanges), await runFrames(script, rabbitmq.port, exchanges)),
+    )
   }
 
   for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {

@@ -49,7 +49,7 @@ export class FrameClient {
   }
 
   /** Logs in as guest and opens channel 1. */
-  static async open(context: TestScope, port: number, { heartbeat = 0, proxyHeader = '' } = {}): Promise<FrameClient> {
+  static async open(context: TestScope, port: number, { heartbeat = 0, channelMax = 2047, proxyHeader = '' } = {}): Promise<FrameClient> {
     const client = new FrameClient(port)
     context.after(() => void client.socket.destroy())
     const response = Buffer.from('\0guest\0guest')
@@ -57,7 +57,7 @@ export class FrameClient {
     client.send(methodFrame(0, { name: 'connection.start-ok', clientProperties: EMPTY_TABLE, mechanism: 'PLAIN', response, locale: '' }))
     await client.expect('connection.start')
     client.send(
-      methodFrame(0, { ...(await client.expect('connection.tune')), name: 'connection.tune-ok', heartbeat }),
+      methodFrame(0, { ...(await client.expect('connection.tune')), name: 'connection.tune-ok', heartbeat, channelMax }),
       methodFrame(0, { name: 'connection.open', virtualHost: '/', capabilities: '', insist: false }),
       openFrame(1),
     )

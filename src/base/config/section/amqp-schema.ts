@@ -29,7 +29,12 @@ export const AMQP = section('Queues for RabbitMQ clients (AMQP 0-9-1). Off until
 
   // Connections.
   virtualHosts: texts({ default: [], ...SHORT_STRING, reload: true, text: 'Virtual hosts in addition to "/".' }),
-  product: text({ default: 'RobustMQ', ...SHORT_STRING, reload: true, text: 'Product name reported to clients.' }),
+  product: text({
+    default: 'RabbitMQ',
+    ...SHORT_STRING,
+    reload: true,
+    text: 'Product name reported to clients. Libraries choose their behaviour by it; "RabbitMQ" is reported with version 4.2.0.',
+  }),
   heartbeat: duration({
     default: '1m',
     min: '0s',

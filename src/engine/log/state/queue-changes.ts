@@ -43,8 +43,7 @@ export const LIMIT = optional<number>({
   read: uint.read,
 })
 
-export const SETTINGS: Codec<QueueSettings> = struct({
-  owner: text,
+const BASIC_SETTINGS: Codec<Omit<QueueSettings, 'owner'>> = struct({
   priorityMax: LIMIT,
   messageTtlMs: LIMIT,
   lengthMax: LIMIT,
@@ -56,6 +55,25 @@ export const SETTINGS: Codec<QueueSettings> = struct({
   isAutoDelete: optional(bool),
   idleMsMax: LIMIT,
 })
+const ORDER_SETTINGS = struct({ highPriorityMin: LIMIT, keepsActiveConsumer: optional(bool) })
+
+/** The order settings need data format 9. If one is set, they come first, after an empty string in the place of the owner. */
+export const SETTINGS: Codec<QueueSettings> = {
+  write(writer, settings) {
+    const { highPriorityMin, keepsActiveConsumer } = settings
+    if (highPriorityMin !== undefined || keepsActiveConsumer !== undefined) {
+      text.write(writer, '')
+      ORDER_SETTINGS.write(writer, { highPriorityMin, keepsActiveConsumer })
+    }
+    text.write(writer, settings.owner)
+    BASIC_SETTINGS.write(writer, settings)
+  },
+  read(reader) {
+    const owner = text.read(reader)
+    if (owner !== '') return { owner, ...BASIC_SETTINGS.read(reader) }
+    return { ...ORDER_SETTINGS.read(reader), owner: text.read(reader), ...BASIC_SETTINGS.read(reader) }
+  },
+}
 
 /** The messages of one priority that were never delivered: all records of the topic in [next, end). Never empty. */
 const BACKLOG = struct({ priority: uint, next: uint, end: uint, count: uint, bytes: uint, hasExpiry: bool })

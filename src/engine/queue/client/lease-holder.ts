@@ -7,10 +7,10 @@ import type {
   ConsumerListener,
   ConsumerOptions,
   LeaseHolder,
-  QueueConsumer,
   QueueId,
   Receipt,
   Settlement,
+  SharingConsumer,
 } from '#contract/client/queue-client'
 import type { LogSession, Subscription } from './log-session.ts'
 
@@ -126,12 +126,14 @@ export class ClientHolder implements LeaseHolder {
   }
 }
 
-class ClientConsumer implements QueueConsumer, Subscription {
+class ClientConsumer implements SharingConsumer, Subscription {
   readonly id: number
   readonly listener: ConsumerListener
   credit = 0
   unsentCredit = 0
   isPaused = false
+  isWatching = false
+  isAwaited = false
   isCancelling = false
   readonly #session: LogSession
   readonly #uid: number
@@ -145,6 +147,7 @@ class ClientConsumer implements QueueConsumer, Subscription {
     this.id = id
     this.listener = {
       onMessages: (messages) => listener.onMessages(messages),
+      onDemand: () => listener.onDemand?.(),
       onQueueDeleted: () => {
         siblings.delete(id)
         listener.onQueueDeleted()
@@ -164,6 +167,20 @@ class ClientConsumer implements QueueConsumer, Subscription {
     if (isPaused === this.isPaused) return
     this.isPaused = isPaused
     this.#session.onFlowChanged(this)
+  }
+
+  watch(): void {
+    if (this.isWatching) return
+    this.isWatching = true
+    this.#session.onFlowChanged(this)
+  }
+
+  decline(): void {
+    if (this.isAwaited) this.#session.onFlowChanged(this)
+  }
+
+  drain(): Promise<void> {
+    return this.#session.drain(this)
   }
 
   async cancel(): Promise<number> {

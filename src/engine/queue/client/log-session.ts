@@ -47,6 +47,10 @@ export interface Subscription {
   credit: number
   unsentCredit: number
   isPaused: boolean
+  /** A 'demand' is still to come. */
+  isWatching: boolean
+  /** The leader keeps messages for the consumer until its next flow. */
+  isAwaited: boolean
   isCancelling: boolean
 }
 
@@ -83,6 +87,8 @@ export class LogSession {
   #outbox = new Outbox()
   readonly #queries = new Map<number, PendingQuery>()
   readonly #changedFlows = new Set<Subscription>()
+  /** By consumer id, what ends its drain. */
+  readonly #drains = new Map<number, () => void>()
   readonly #backoff = new Backoff(RECONNECT)
   /** 0 until a leader has opened the session. */
   #id = 0
@@ -151,6 +157,22 @@ export class LogSession {
     this.#scheduleFlush()
   }
 
+  /** Credit ends with its connection too, so a lost leader does not hold it for the length of an election. */
+  async drain(subscription: Subscription): Promise<void> {
+    const onDrained = (): void => {
+      subscription.credit = subscription.unsentCredit = 0
+    }
+    if (this.#connection?.isAttached !== true) return onDrained()
+    await new Promise<void>((resolve) => {
+      this.#drains.set(subscription.id, () => {
+        this.#drains.delete(subscription.id)
+        onDrained()
+        resolve()
+      })
+      this.submit({ operation: { kind: 'drain', consumer: subscription.id }, isEnded: false })
+    })
+  }
+
   stop(): void {
     this.#isStopped = true
     this.#suspend()
@@ -162,7 +184,10 @@ export class LogSession {
     for (const subscription of this.#changedFlows) {
       const { id: consumer, unsentCredit: credit, isPaused } = subscription
       subscription.unsentCredit = 0
-      if (this.subscriptions.has(consumer)) this.#outbox.add({ operation: { kind: 'flow', consumer, credit, isPaused }, isEnded: false })
+      subscription.isAwaited = false
+      if (!this.subscriptions.has(consumer)) continue
+      this.#outbox.add({ operation: { kind: 'flow', consumer, credit, isPaused }, isEnded: false })
+      if (subscription.isWatching) this.#outbox.add({ operation: { kind: 'watch', consumer }, isEnded: false })
     }
     this.#changedFlows.clear()
   }
@@ -255,6 +280,7 @@ export class LogSession {
     this.#connection = undefined
     if (connection?.isAttached === true) this.#restartDeadline()
     connection?.leader.close()
+    for (const endDrain of this.#drains.values()) endDrain()
   }
 
   #suspend(): void {
@@ -285,6 +311,17 @@ export class LogSession {
         if (subscription?.isCancelling === false) subscription.listener.onQueueDeleted()
         break
       }
+      case 'demand': {
+        const subscription = this.subscriptions.get(event.consumer)
+        if (subscription === undefined) break
+        subscription.isWatching = false
+        subscription.isAwaited ||= event.isAwaited
+        subscription.listener.onDemand?.()
+        break
+      }
+      case 'drained':
+        this.#drains.get(event.consumer)?.()
+        break
       case 'disk':
         this.#outbox.setBlocked(event.isFull)
         break

@@ -20,7 +20,9 @@ export function endCall(call: Call, outcome: Result | PlatformError): void {
   call.onEnd?.(outcome)
 }
 
-const isUrgent = ({ kind }: Operation): boolean => kind === 'settle' || kind === 'flow' || kind === 'barrier'
+/** These last only as long as the connection. */
+const isFlowControl = (kind: Operation['kind']): boolean => kind === 'flow' || kind === 'watch' || kind === 'drain'
+const isUrgent = ({ kind }: Operation): boolean => kind === 'settle' || kind === 'barrier' || isFlowControl(kind)
 
 function windowBytesOf(operation: Operation): number {
   if (operation.kind === 'enqueue') return costOf(operation)
@@ -29,7 +31,7 @@ function windowBytesOf(operation: Operation): number {
 
 /** Operations that end leases or consumers are sent even after their caller has given up. Credit is restated after attaching. */
 const isResent = ({ operation: { kind }, isEnded }: Call): boolean =>
-  kind === 'settle' || kind === 'cancel' || kind === 'close' || kind === 'rangeRelease' || (kind !== 'flow' && !isEnded)
+  kind === 'settle' || kind === 'cancel' || kind === 'close' || kind === 'rangeRelease' || (!isFlowControl(kind) && !isEnded)
 
 export class Outbox {
   /** The number of the session's operations that have a result. */

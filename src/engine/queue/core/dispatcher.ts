@@ -259,6 +259,10 @@ export class Dispatcher {
       case 'flow':
         this.#flow(session, operation)
         return 0
+      case 'watch':
+      case 'drain':
+        this.#share(session, operation)
+        return 0
       case 'barrier':
         return 0
       case 'create':
@@ -327,13 +331,20 @@ export class Dispatcher {
     this.#touch(consumer.row.uid)?.offer(consumer)
   }
 
+  #share(session: Session, { kind, consumer: id }: OperationOf<'watch' | 'drain'>): void {
+    const consumer = session.consumers.get(id)
+    if (consumer !== undefined) this.#touch(consumer.row.uid)?.[kind](consumer)
+    else if (kind === 'drain') session.attachment?.emit({ kind: 'drained', consumer: id })
+  }
+
   #query(session: Session, attachment: Attachment, operation: OperationOf<'acquire' | 'stats' | 'peek' | 'peekDeadLetters'>): void {
     const target = this.#current(operation.uid)
     if (target === undefined) attachment.emit({ kind: 'deleted', query: operation.query })
     else if (operation.kind === 'peek' || operation.kind === 'peekDeadLetters')
       this.#output.peeks.push({ client: attachment.client, operation })
     else {
-      if (operation.kind === 'acquire' || operation.isUse) target.usedMs = stampOf(this.#log)
+      if (operation.kind === 'acquire') target.usedMs = stampOf(this.#log)
+      else if (operation.isUse) target.onDeclared()
       if (operation.kind === 'stats') target.query(operation.query, attachment)
       else target.query(operation.query, attachment, session.holder(operation.holder), operation.count)
     }
@@ -357,7 +368,7 @@ export class Dispatcher {
     if (target === undefined) return 'deleted'
     const { ready } = target.queue
     if (ifEmpty && ready > 0) return 'notEmpty'
-    if (ifUnused && target.consumerCount > 0) return 'inUse'
+    if (ifUnused && target.isInUse) return 'inUse'
     for (const message of target.queue.leases()) this.#holderOf(message).leases.delete(message)
     target.delete()
     this.#queues.delete(uid)
@@ -428,7 +439,7 @@ export class Dispatcher {
 
   #endSession(session: Session): void {
     this.#disconnect(session)
-    for (const holder of session.holders.values()) this.#closeHolder(holder)
+    for (const holder of session.holders.values()) this.#closeHolder(holder, true)
     this.#ranges?.endLeases('release', (lease) => lease.session === session.id)
     this.#sessions.delete(session.id)
     this.#log.entry.remove(session, { kind: 'sessionEnded', id: session.id })
@@ -438,8 +449,8 @@ export class Dispatcher {
     return must(this.#sessions.get(session), 'leases and consumers end with their session').holder(holder)
   }
 
-  #closeHolder(holder: Holder): void {
-    for (const consumer of holder.consumers) this.#touch(consumer.row.uid)?.cancel(consumer)
+  #closeHolder(holder: Holder, isLost = false): void {
+    for (const consumer of holder.consumers) this.#touch(consumer.row.uid)?.cancel(consumer, isLost)
     for (const message of holder.leases) this.#endLease(holder, message, 'fail')
     holder.session.holders.delete(holder.id)
   }

@@ -6,9 +6,9 @@ import type { Consumer } from './session.ts'
 
 /**
  * Why a consumer cannot receive. 'takeover': this leader is new. 'reattach': the consumer's session lost its connection. 'start': its
- * first credit is on the way. 'window': other queues have filled its session's window.
+ * first credit is on the way. 'window': other queues have filled its session's window. 'demand': its client has been asked for credit.
  */
-export type Delay = 'takeover' | 'reattach' | 'start' | 'window'
+export type Delay = 'takeover' | 'reattach' | 'start' | 'window' | 'demand'
 
 /** Outlasts the timeout of a detached session. */
 const FAILOVER_MS_MAX = 15_000

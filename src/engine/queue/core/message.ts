@@ -54,8 +54,9 @@ export const isReady = ({ status }: Pick<MessageRow, 'status'>): boolean => stat
 /** A postponed message lies between two positions, and shares that place only with other postponed ones. */
 export const placeOf = ({ status, position, behind }: Ordered): number => (status === 'postponed' ? behind - 0.5 : position)
 
-export const byDeliveryOrder = (a: Ordered, b: Ordered): number =>
-  b.priority - a.priority || placeOf(a) - placeOf(b) || a.serial - b.serial || a.position - b.position
+export const byPlace = (a: Ordered, b: Ordered): number => placeOf(a) - placeOf(b) || a.serial - b.serial || a.position - b.position
+
+export const byDeliveryOrder = (a: Ordered, b: Ordered): number => b.priority - a.priority || byPlace(a, b)
 
 export const deliveryOf = (
   { position, storedMs, headers, payload }: QueueRecord,

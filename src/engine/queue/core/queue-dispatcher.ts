@@ -43,6 +43,12 @@ const RETRY = { initialMs: 100, maxMs: 5_000 }
 const CAPPED_RETRY_MS = 1_000
 /** The time that a session gets after reattaching to repeat the pulls that keep a queue in use. */
 const REATTACH_MS = 1_000
+/** The fewest consumers that are asked for credit at a time, and how soon the next ones are if none of them answers. */
+const DEMAND_BATCH = 16
+const DEMAND_RETRY_MS = 100
+/** How long a declaration keeps an auto-delete queue whose last consumer was lost with its node, and how long many do (D-1913). */
+const RECLAIM_MS = 10_000
+const RECLAIM_MS_MAX = 20_000
 const NEVER = Number.POSITIVE_INFINITY
 
 /** A task in flight, or the backoff after it failed. */
@@ -60,9 +66,14 @@ export class QueueDispatcher {
   readonly #log: LogState
   /** Undefined without consumers. */
   #consumers: ConsumerSet | undefined
+  /** When the queue was last declared, and when the consumer that left last was lost with its node. */
+  #declaredMs = -NEVER
+  #lostMs = -NEVER
   #queries: Query[] | undefined
   /** Why `advance` stopped, unless it had nothing more to do. */
   #blockedBy: 'read' | 'cap' | undefined
+  /** A message waits, and some watching consumers have not been asked for credit yet. */
+  #hasUnasked = false
   #read: TaskState | undefined
   #ownerCall: TaskState | undefined
 
@@ -74,6 +85,11 @@ export class QueueDispatcher {
 
   get consumerCount(): number {
     return this.#consumers?.all.size ?? 0
+  }
+
+  /** Whether the queue has a consumer, or has been declared by a client that may be about to replace a lost one. */
+  get isInUse(): boolean {
+    return this.consumerCount > 0 || this.#log.nowMs < this.#reclaimedUntilMs()
   }
 
   get stats(): QueueStats {
@@ -90,6 +106,7 @@ export class QueueDispatcher {
     this.#log.entry.add(row)
     this.#log.entry.markDirty(this.queue)
     this.addConsumer(row, holder, 'start')
+    this.#pinActiveConsumer()
     return true
   }
 
@@ -103,21 +120,36 @@ export class QueueDispatcher {
   }
 
   onDetached(consumer: Consumer): void {
-    this.#consumers?.expect(consumer, 'reattach')
+    this.#consumers?.onDetached(consumer)
   }
 
-  cancel(consumer: Consumer): void {
+  onDeclared(): void {
+    this.usedMs = stampOf(this.#log)
+    this.#declaredMs = this.#log.nowMs
+  }
+
+  cancel(consumer: Consumer, isLost = false): void {
     const { holder, row } = consumer
+    this.#lostMs = isLost ? this.#log.nowMs : -NEVER
     holder.consumers.delete(consumer)
     holder.session.consumers.delete(row.id)
     this.#consumers?.delete(consumer)
     if (this.consumerCount === 0) this.#consumers = undefined
     this.usedMs = stampOf(this.#log)
     this.#log.entry.add({ kind: 'consumerEnded', uid: row.uid, serial: row.serial })
+    this.#pinActiveConsumer()
   }
 
   offer(consumer: Consumer): void {
     this.#consumers?.offer(consumer)
+  }
+
+  watch(consumer: Consumer): void {
+    this.#consumers?.watch(consumer)
+  }
+
+  drain(consumer: Consumer): void {
+    this.#consumers?.drain(consumer)
   }
 
   query(id: number, attachment: Attachment, holder?: Holder, count = 0): void {
@@ -142,8 +174,10 @@ export class QueueDispatcher {
 
   /** Works on the head until it has to wait. A message that just `arrived` goes to a consumer regardless of its TTL and the limits. */
   advance(arrived?: Position): void {
+    this.#hasUnasked = false
     this.#blockedBy = this.#dispatch(arrived)
     const consumers = this.#consumers
+    if (consumers?.hasDrains === true) consumers.endDrains(this.queue.ready > 0, this.#blockedBy === 'read' && !this.#isUnreadable)
     if (consumers?.grace !== undefined && !consumers.isAwaiting && this.#blockedBy !== 'read') consumers.grace = undefined
     if (this.#queries !== undefined) this.#answerQueries((query) => this.#answerTo(query))
   }
@@ -156,6 +190,7 @@ export class QueueDispatcher {
       expiresMs > nowMs ? expiresMs : NEVER,
       this.queue.ready > 0 && this.#consumers?.isAwaiting === true ? (this.#consumers.grace?.untilMs ?? NEVER) : NEVER,
       this.#blockedBy === 'cap' ? nowMs + CAPPED_RETRY_MS : NEVER,
+      this.#hasUnasked ? nowMs + DEMAND_RETRY_MS : NEVER,
       this.#blockedBy === 'read' ? this.#planRead('head', start) : NEVER,
       this.#planOwnerCall(start),
       this.#planLanes(start),
@@ -184,6 +219,7 @@ export class QueueDispatcher {
     while (queue.ready > 0) {
       const { head, canLease } = queue
       const taker = canLease ? (this.#nextPull() ?? this.#nextConsumer()) : undefined
+      if (canLease && taker === undefined) this.#askForCredit()
       if (head === undefined && (taker !== undefined || queue.isOverflowing || queue.mayExpire)) return 'read'
       const isDirect = taker !== undefined && head?.position === arrived
       const reason = head === undefined || isDirect ? undefined : this.#discardReason(head, taker !== undefined)
@@ -195,6 +231,23 @@ export class QueueDispatcher {
       else this.#grant(head, taker)
     }
     return undefined
+  }
+
+  /** The last read has failed, and its retry is not due yet. */
+  get #isUnreadable(): boolean {
+    return this.#read !== undefined && this.#read.retryAtMs > this.#log.nowMs && this.#read.retryAtMs !== NEVER
+  }
+
+  /** Asks only about as many consumers as there are messages, because each may have to take the credit from another queue. */
+  #askForCredit(): void {
+    const { queue } = this
+    const consumers = this.#consumers
+    if (consumers === undefined) return
+    if (this.#isUnreadable) this.#hasUnasked = true
+    else if (queue.settings.hasSingleActiveConsumer === true) {
+      const active = this.#activeConsumer()
+      if (active !== undefined) consumers.ask(active, queue.isPerishable)
+    } else this.#hasUnasked = consumers.askInTurn(Math.max(queue.ready, DEMAND_BATCH), queue.isPerishable)
   }
 
   #discardReason(head: Message, hasTaker: boolean): 'expired' | 'overflow' | undefined {
@@ -224,22 +277,35 @@ export class QueueDispatcher {
   }
 
   #nextConsumer(): Consumer | undefined {
+    if (this.queue.settings.hasSingleActiveConsumer !== true) return this.#consumers?.next()
+    const active = this.#activeConsumer()
+    return active !== undefined && this.#consumers?.canReceive(active) === true ? active : undefined
+  }
+
+  /** An active consumer that is kept must be chosen when its place becomes free, even if the queue is empty. */
+  #pinActiveConsumer(): void {
+    if (this.queue.settings.keepsActiveConsumer === true) this.#activeConsumer()
+  }
+
+  /** Undefined while a consumer of higher priority waits for the active one to finish its messages. */
+  #activeConsumer(): Consumer | undefined {
     const { queue } = this
-    if (queue.settings.hasSingleActiveConsumer !== true) return this.#consumers?.next()
+    const active = this.#consumers?.all.get(queue.activeConsumer)
     const preferred = this.#consumers?.preferred
-    if (preferred === undefined) return undefined
-    if (preferred.row.serial !== queue.activeConsumer) {
-      // A consumer of higher priority takes over once the active one has finished its messages.
-      if (queue.leased > 0 && this.#consumers?.all.has(queue.activeConsumer)) return undefined
-      queue.activeConsumer = preferred.row.serial
-      this.#log.entry.markDirty(queue)
-    }
-    return this.#consumers?.canReceive(preferred) ? preferred : undefined
+    if (preferred === undefined || preferred === active || (active !== undefined && queue.settings.keepsActiveConsumer === true))
+      return active
+    if (active !== undefined && queue.leased > 0) return undefined
+    queue.activeConsumer = preferred.row.serial
+    this.#log.entry.markDirty(queue)
+    return preferred
   }
 
   #grant(head: Message, taker: Consumer | Query): void {
     const holder = must(taker.holder, 'a pull has a holder')
     const attachment = must(holder.session.attachment, 'only an attached session receives')
+    // Otherwise a consumer with ample credit would keep those without any from their turns.
+    if (this.#consumers?.hasWatchers === true && this.queue.settings.hasSingleActiveConsumer !== true)
+      this.#consumers.askInTurn(1, this.queue.isPerishable)
     this.queue.leaseHead(holder.session.id, holder.id)
     holder.leases.add(head)
     const delivery = deliveryOf(must(head.record, 'the head was read'), head)
@@ -317,8 +383,12 @@ export class QueueDispatcher {
   #unusedAtMs(): number {
     const { settings, lastConsumer } = this.queue
     if (this.#consumers !== undefined || this.queue.deadLetters > 0) return NEVER
-    if (settings.isAutoDelete === true && lastConsumer > 0) return 0
+    if (settings.isAutoDelete === true && lastConsumer > 0) return this.#reclaimedUntilMs()
     return Math.max(this.usedMs + (settings.idleMsMax ?? NEVER), this.#log.detachedMs + REATTACH_MS)
+  }
+
+  #reclaimedUntilMs(): number {
+    return this.queue.settings.isAutoDelete === true ? Math.min(this.#declaredMs + RECLAIM_MS, this.#lostMs + RECLAIM_MS_MAX) : -NEVER
   }
 
   #backOff(state: TaskState | undefined): TaskState {

@@ -14,7 +14,8 @@ import { Backlog } from './backlog.ts'
 import type { EntryBuilder, QueueRecord } from './entry-builder.ts'
 import { type Lane, Lanes } from './lanes.ts'
 import { type QueueLimit, type QueueLimits, unsettledCapOf } from './limits.ts'
-import { byDeliveryOrder, deliveryOf, heldLetterOf, isReady, Message, placeOf, type RecordCache } from './message.ts'
+import { byDeliveryOrder, byPlace, deliveryOf, heldLetterOf, isReady, Message, placeOf, type RecordCache } from './message.ts'
+import { HIGH, isNormalTurn, NORMAL, takenOf } from './two-priorities.ts'
 
 /** What the queues of a log share. */
 export interface LogState {
@@ -49,8 +50,6 @@ const FORWARD_BYTES_MAX = 1024 * 1024
 const REPLAY_LETTERS_MAX = 4096
 const NO_LANES: ReadonlyMap<number, Lane> = new Map()
 const UNLIMITED = Number.POSITIVE_INFINITY
-
-const isBefore = (a: Message, b: Message): boolean => byDeliveryOrder(a, b) < 0
 
 export class Queue {
   readonly uid: number
@@ -152,6 +151,12 @@ export class Queue {
     return this.#headBacklog()?.hasExpiry === true
   }
 
+  /** Whether the head could expire or be dropped while it waits for a consumer. */
+  get isPerishable(): boolean {
+    const { overflow, lengthMax, bytesMax } = this.settings
+    return this.mayExpire || (this.head?.expiresMs ?? 0) !== 0 || (overflow !== 'reject' && (lengthMax ?? bytesMax) !== undefined)
+  }
+
   /** Whether a length limit requires dropping the head. */
   get isOverflowing(): boolean {
     return this.settings.overflow !== 'reject' && this.#exceedsLimit(0, 0)
@@ -184,7 +189,7 @@ export class Queue {
   /** Returns false if the message is refused. A duplicate counts as stored. */
   enqueue({ priority, ttlMs, origin, headers, payload }: OperationOf<'enqueue'>): boolean {
     const { entry, cache, nowMs, hold } = this.#log
-    const { overflow, priorityMax = 0, messageTtlMs = UNLIMITED } = this.settings
+    const { overflow, priorityMax = 0, highPriorityMin, messageTtlMs = UNLIMITED } = this.settings
     if (origin !== undefined) {
       const last = this.#origins?.get(origin.id) ?? 0
       if (origin.sequence <= last) return true
@@ -203,7 +208,7 @@ export class Queue {
       headers,
       payload,
     }
-    const level = Math.min(priority, priorityMax)
+    const level = highPriorityMin === undefined ? Math.min(priority, priorityMax) : priority >= highPriorityMin ? HIGH : NORMAL
     const backlog = this.#backlogOf(level) ?? this.#addBacklog(level)
     entry.append(backlog.topic, record)
     backlog.push(record, cache)
@@ -383,6 +388,7 @@ export class Queue {
   /** The backlog that holds the head. At the cap, postponed messages come first, because only they can be delivered. */
   #headBacklog(): Backlog | undefined {
     const requeued = this.#requeued?.peek()
+    if (this.settings.highPriorityMin !== undefined) return this.#backlogInTurn(requeued)
     for (const backlog of this.#backlogs) {
       if (backlog.count === 0) continue
       if (requeued === undefined || backlog.priority > requeued.priority) return backlog
@@ -390,6 +396,20 @@ export class Queue {
       return isBehind && this.#isBelowCap() ? backlog : undefined
     }
     return undefined
+  }
+
+  /** A backlog's position is a lower bound until its head is read, which choosing it causes. */
+  #backlogInTurn(requeued: Message | undefined): Backlog | undefined {
+    const high = this.#backlogOf(HIGH)
+    const normal = this.#backlogOf(NORMAL)
+    if (requeued !== undefined) {
+      const place = placeOf(requeued)
+      const isBehind = requeued.status === 'postponed' && (high?.precedes(place) === true || normal?.precedes(place) === true)
+      if (!isBehind || !this.#isBelowCap()) return undefined
+    }
+    if (normal === undefined || normal.count === 0) return high?.count === 0 ? undefined : high
+    if (high === undefined || high.count === 0) return normal
+    return isNormalTurn(takenOf(this.enqueued, this.#backlogs), high.next, normal.next) ? normal : high
   }
 
   #backlogOf(priority: number): Backlog | undefined {
@@ -477,7 +497,7 @@ export class Queue {
   #index(message: Message): void {
     if (message.status === 'leased') this.leased++
     else if (isReady(message)) {
-      this.#requeued ??= new Heap(isBefore)
+      this.#requeued ??= new Heap((a, b) => (this.settings.highPriorityMin === undefined ? byDeliveryOrder(a, b) : byPlace(a, b)) < 0)
       this.#requeued.push(message)
       this.#requeuedBytes += message.size
     } else {

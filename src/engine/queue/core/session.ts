@@ -17,6 +17,8 @@ export class Consumer {
   readonly holder: Holder
   credit = 0
   isPaused = false
+  /** The client waits for a 'demand'. */
+  isWatching = false
   /** Orders consumers of equal priority. Undefined while the consumer is not waiting in line. */
   turn: number | undefined = undefined
 

@@ -5,7 +5,8 @@ import type { DeadLetter, QueueMessage, WaitingLetter } from '#contract/client/q
 import { type BacklogRow, LANE_PRIORITY, type MessageRow, queueTopic } from '../../log/state/queue-changes.ts'
 import { unsettledOf } from '../../log/state/queue-table.ts'
 import type { QueueRecord } from '../core/entry-builder.ts'
-import { byDeliveryOrder, deliveryOf, heldLetterOf, isReady, type Ordered } from '../core/message.ts'
+import { byDeliveryOrder, byPlace, deliveryOf, heldLetterOf, isReady, type Ordered, placeOf } from '../core/message.ts'
+import { HIGH, isNormalTurn, NORMAL, takenOf } from '../core/two-priorities.ts'
 import { costOf, type OperationOf, type QueueEvent, WINDOW_BYTES } from '../protocol.ts'
 import type { QueueLog } from './queue-log.ts'
 
@@ -29,7 +30,9 @@ export async function peek(log: QueueLog, operation: OperationOf<'peek'>): Promi
   const rows = [...unsettledOf(queue)].filter(isReady)
   const backlogs = queue.progress?.backlogs.filter(({ priority }) => priority < LANE_PRIORITY) ?? []
   const spans = [...rows.map(spanOfRow), ...backlogs.flatMap((backlog) => splitAtPostponed(backlog, rows))]
-  const found = await readSpans(log, operation, spans.sort(byDeliveryOrder))
+  const found = await (queue.settings.highPriorityMin === undefined
+    ? readSpans(log, operation, spans.sort(byDeliveryOrder))
+    : readInTurns(log, operation, rows, backlogs, takenOf(queue.progress?.enqueued ?? 0, backlogs)))
   const messages = found.map(([record, { attempt, failures }]): QueueMessage => deliveryOf(record, { attempt: attempt + 1, failures }))
   return { kind: 'peeked', query, messages }
 }
@@ -51,6 +54,41 @@ export async function peekDeadLetters(log: QueueLog, operation: OperationOf<'pee
   return { kind: 'peekedDeadLetters', query, messages }
 }
 
+/** Reads the requeued messages and both backlogs of a queue with two priorities, and merges them as the queue would. */
+async function readInTurns(
+  log: QueueLog,
+  operation: OperationOf<'peek'>,
+  rows: readonly MessageRow[],
+  backlogs: readonly BacklogRow[],
+  takenBefore: number,
+): Promise<[QueueRecord, Span][]> {
+  const readBacklog = (level: number): Promise<[QueueRecord, Span][]> =>
+    readSpans(
+      log,
+      operation,
+      backlogs.flatMap(({ priority, next, end }) => (priority === level ? spanOfRange(priority, next, end) : [])),
+    )
+  const requeued = (await readSpans(log, operation, rows.map(spanOfRow).sort(byPlace))).reverse()
+  const high = (await readBacklog(HIGH)).reverse()
+  const normal = (await readBacklog(NORMAL)).reverse()
+  const firstOf = (messages: typeof high): Position => messages.at(-1)?.[0].position ?? Number.POSITIVE_INFINITY
+  const found: [QueueRecord, Span][] = []
+  for (let taken = takenBefore, bytes = 0; !isFull(operation, found.length, bytes); ) {
+    const span = requeued.at(-1)?.[1]
+    const isBehind = span === undefined || (span.status === 'postponed' && Math.min(firstOf(high), firstOf(normal)) < placeOf(span))
+    const backlog = high.length === 0 || isNormalTurn(taken, firstOf(high), firstOf(normal)) ? normal : high
+    const next = (isBehind ? backlog : requeued).pop()
+    if (next === undefined) break
+    if (isBehind) taken++
+    found.push(next)
+    bytes += costOf(next[0])
+  }
+  return found
+}
+
+const isFull = ({ count, bytesMax }: Pick<OperationOf<'peek'>, 'count' | 'bytesMax'>, found: number, bytes: number): boolean =>
+  found === count || bytes > Math.min(bytesMax, ANSWER_BYTES_MAX)
+
 function splitAtPostponed({ priority, next, end }: BacklogRow, rows: readonly MessageRow[]): Span[] {
   const places = rows.filter((row) => row.status === 'postponed' && row.priority === priority).map(({ behind }) => behind)
   const starts = [next, ...new Set(places.filter((place) => place > next && place < end))].sort((a, b) => a - b)
@@ -59,7 +97,7 @@ function splitAtPostponed({ priority, next, end }: BacklogRow, rows: readonly Me
 
 async function readSpans(
   log: QueueLog,
-  { uid, count, bytesMax }: Pick<OperationOf<'peek'>, 'uid' | 'count' | 'bytesMax'>,
+  operation: Pick<OperationOf<'peek'>, 'uid' | 'count' | 'bytesMax'>,
   spans: readonly Span[],
 ): Promise<[QueueRecord, Span][]> {
   const found: [QueueRecord, Span][] = []
@@ -69,11 +107,11 @@ async function readSpans(
     const { priority, position, end } = span
     for (let from = position; from < Math.min(end, log.end); from = page.next) {
       if (page.priority !== priority || page.next <= from || page.from > from)
-        page = { priority, from, ...(await log.read(queueTopic(uid, priority), from, READ_BYTES)) }
+        page = { priority, from, ...(await log.read(queueTopic(operation.uid, priority), from, READ_BYTES)) }
       if (page.next <= from) break
       for (const record of page.records) {
         if (record.position < from || record.position >= end) continue
-        if (found.length === count || bytes > Math.min(bytesMax, ANSWER_BYTES_MAX)) return found
+        if (isFull(operation, found.length, bytes)) return found
         found.push([record, span])
         bytes += costOf(record)
       }

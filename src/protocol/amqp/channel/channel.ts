@@ -74,6 +74,11 @@ export class AmqpChannel {
     return this.#deliveries.prefetch
   }
 
+  /** The limit that all consumers of the channel share; 0 for none. */
+  get globalPrefetch(): number {
+    return this.#deliveries.channelPrefetch
+  }
+
   get consumers(): Iterable<Consumer> {
     return this.#deliveries.consumers
   }
@@ -226,8 +231,7 @@ export class AmqpChannel {
       case 'exchange.unbind':
         return declarations.changeBinding(method)
       case 'basic.qos':
-        deliveries.setQos(method)
-        return { name: 'basic.qos-ok' }
+        return deliveries.setQos(method)
       case 'basic.consume':
         return deliveries.consume(declarations.queueName(method.queue), method)
       case 'basic.cancel':

@@ -7,6 +7,7 @@ import { AmqpError, describeResource } from '../codec/amqp-error.ts'
 import { integerField, integerOf } from '../codec/field-table.ts'
 import type { Method } from '../codec/methods.ts'
 import { withHeader } from '../codec/properties.ts'
+import { RABBITMQ_PRODUCT } from '../context.ts'
 import { ADDRESS_START, addressEnd, decodeMessage, propertiesStart } from '../message.ts'
 import { isReplyQueue, REPLY_QUEUE, replyQueueOf } from '../reply/direct-replies.ts'
 import { TOPIC_EXCHANGE } from '../topic/names.ts'
@@ -15,7 +16,8 @@ import { QUORUM_DELIVERY_LIMIT } from '../topology/arguments.ts'
 import type { Queue } from '../topology/model.ts'
 import { TYPE_NAMES } from '../topology/validation.ts'
 import { AckTimeout } from './ack-timeout.ts'
-import { Consumer, type ConsumerOwner } from './consumer.ts'
+import { ChannelPrefetch } from './channel-prefetch.ts'
+import { Consumer, type ConsumerOwner, type Source } from './consumer.ts'
 import { DELIVERY_COUNT, deliveryCountOf } from './delivery-count.ts'
 import type { ChannelHost } from './host.ts'
 import { type Disposition, Unacked } from './unacked.ts'
@@ -25,8 +27,12 @@ const CONSUMER_HEAP_BYTES = 2048
 export class Deliveries implements ConsumerOwner {
   readonly unacked = new Unacked((delivery, disposition) => {
     this.#holderOf(delivery.queue)?.settle(delivery.queueId, delivery, settlementOf(disposition, delivery.queue, delivery.attempt))
+    if (delivery.consumer?.isLimitable === true) this.limitedUnacked--
     delivery.consumer?.onSettled()
   })
+  /** The unacknowledged messages that count towards the channel's prefetch limit, also those of cancelled consumers. */
+  limitedUnacked = 0
+  pool: ChannelPrefetch | undefined
   readonly #host: ChannelHost
   readonly #channel: number
   readonly #ackTimeout: AckTimeout
@@ -34,6 +40,8 @@ export class Deliveries implements ConsumerOwner {
   /** Opened on first use, and undefined again after `close`. */
   #holder: LeaseHolder | undefined
   #prefetch = 0
+  /** The consumers' limits stand in for a channel limit that was set during a rolling upgrade. */
+  #hasInterimPrefetch = false
   #reply: { readonly consumer: Consumer; readonly address: string } | undefined
   #closing: Promise<void> | undefined
 
@@ -56,11 +64,28 @@ export class Deliveries implements ConsumerOwner {
     return this.#prefetch
   }
 
-  /** The limit is always per consumer. `global` only extends it to the existing consumers (D-1134). */
-  setQos({ prefetchSize, prefetchCount, global: isGlobal }: Method<'basic.qos'>): void {
+  /** 0 for no limit. */
+  get channelPrefetch(): number {
+    return this.pool?.limit ?? 0
+  }
+
+  /** As in RabbitMQ, a limit per consumer applies to later consumers, and lifts the limit of the channel. */
+  async setQos({ prefetchSize, prefetchCount, global }: Method<'basic.qos'>): Promise<Method> {
     if (prefetchSize !== 0) throw new AmqpError('NOT_IMPLEMENTED', `prefetch_size!=0 (${prefetchSize})`)
-    this.#prefetch = prefetchCount
-    if (isGlobal || this.#host.client.expectsLivePrefetch) for (const consumer of this.consumers) consumer.setPrefetch(prefetchCount)
+    const { client, deps } = this.#host
+    const isGlobal = global || (client.assumesChannelPrefetch && deps.config().amqp.product !== RABBITMQ_PRODUCT)
+    if (isGlobal && !deps.meta.supportsFormat9) {
+      // An older leader can neither ask for credit nor give it back, so each consumer gets the whole limit.
+      this.#prefetch = prefetchCount
+      for (const consumer of this.consumers) consumer.setPrefetch(prefetchCount)
+      this.#hasInterimPrefetch = true
+    } else if (isGlobal) await this.#setChannelLimit(prefetchCount)
+    else {
+      this.#prefetch = prefetchCount
+      this.#hasInterimPrefetch = false
+      this.#liftChannelLimit()
+    }
+    return { name: 'basic.qos-ok' }
   }
 
   async consume(queueName: string, method: Method<'basic.consume'>): Promise<void> {
@@ -87,7 +112,7 @@ export class Deliveries implements ConsumerOwner {
       throw new AmqpError('ACCESS_REFUSED', `read access to ${describeResource('queue', host.vhost, queueName)} was revoked`)
     }
     if (!method.nowait) host.output.send(this.#channel, { name: 'basic.consume-ok', consumerTag: tag })
-    consumer.start(source, this.#prefetch, host.output.congested)
+    consumer.start(source, this.#prefetchFor(consumer), host.output.congested)
   }
 
   /** Messages already on their way are delivered before cancel-ok, or requeued if the client does not wait for it. */
@@ -186,6 +211,29 @@ export class Deliveries implements ConsumerOwner {
     await Promise.all(Array.from(queues, (queue) => this.#host.deps.topology.consumersLeft(queue)))
   }
 
+  /** The channel's limit does not cover streams, whose consumers take it as their own if they have none. */
+  #prefetchFor({ isLimitable }: Consumer): number {
+    return isLimitable ? this.#prefetch : this.#prefetch || this.channelPrefetch
+  }
+
+  async #setChannelLimit(limit: number): Promise<void> {
+    if (limit === 0) this.#liftChannelLimit()
+    else this.pool ??= new ChannelPrefetch(this)
+    if (this.#hasInterimPrefetch) {
+      this.#hasInterimPrefetch = false
+      this.#prefetch = 0
+      for (const consumer of this.consumers) if (consumer.isLimitable) consumer.setPrefetch(0)
+    }
+    await this.pool?.setLimit(limit, this.consumers)
+  }
+
+  #liftChannelLimit(): void {
+    if (this.pool === undefined) return
+    this.pool.close()
+    this.pool = undefined
+    for (const consumer of this.consumers) consumer.refill()
+  }
+
   /** Streams and direct replies have no leases. */
   #holderOf(queue: Queue): LeaseHolder | undefined {
     return queue.type === 'stream' || isReplyQueue(queue) ? undefined : this.#holder
@@ -207,12 +255,13 @@ export class Deliveries implements ConsumerOwner {
     return deps.topology.queueFor(vhost, name, id)
   }
 
-  async #subscribe(consumer: Consumer, method: Method<'basic.consume'>): Promise<QueueConsumer> {
+  async #subscribe(consumer: Consumer, method: Method<'basic.consume'>): Promise<Source> {
     const { queue, isExclusive } = consumer
     const resource = describeResource('queue', queue.vhost, queue.name)
     if (isReplyQueue(queue)) return this.#subscribeToReplies(consumer)
     if (queue.type === 'stream') {
-      if (this.#prefetch === 0) throw new AmqpError('PRECONDITION_FAILED', `consumer prefetch count is not set for stream ${resource}`)
+      if (this.#prefetchFor(consumer) === 0)
+        throw new AmqpError('PRECONDITION_FAILED', `consumer prefetch count is not set for stream ${resource}`)
       if (consumer.noAck) throw new AmqpError('NOT_IMPLEMENTED', `automatic acknowledgement not supported by stream ${resource}`)
       return await this.#host.deps.streams.consume(queue, method.arguments, consumer)
     }
@@ -242,6 +291,7 @@ export class Deliveries implements ConsumerOwner {
     if (this.#consumers.get(consumer.tag) !== consumer) return false
     if (this.#reply?.consumer === consumer) this.#reply = undefined
     this.#host.consumerCount--
+    this.pool?.remove(consumer)
     return this.#consumers.delete(consumer.tag)
   }
 
@@ -272,6 +322,7 @@ export class Deliveries implements ConsumerOwner {
     if (noAck) this.#holderOf(queue)?.settle(queue.id, message, 'accept')
     else {
       this.unacked.add({ position, attempt, tag, queue, queueId: queue.id, consumer, seenMs: undefined })
+      if (consumer?.isLimitable === true) this.limitedUnacked++
       this.#ackTimeout.start()
     }
     metrics.sent.add(1)

@@ -36,8 +36,8 @@ export interface ChannelDeps extends AmqpContext {
 /** What the client has said about itself in connection.start-ok. */
 export interface ClientTraits {
   readonly acceptsCancel: boolean
-  /** The client expects every basic.qos to change its existing consumers. */
-  readonly expectsLivePrefetch: boolean
+  /** Unless the server's product is RabbitMQ, the client expects a basic.qos without `global` to limit the channel. */
+  readonly assumesChannelPrefetch: boolean
 }
 
 export interface ChannelOutput {

@@ -10,7 +10,7 @@ import { tableFromJson } from '../codec/field-json.ts'
 import { type FieldTable, stringOf } from '../codec/field-table.ts'
 import { FRAME_BYTES_MAX, FRAME_BYTES_MIN, PROTOCOL_HEADER } from '../codec/frame.ts'
 import type { Method } from '../codec/methods.ts'
-import type { AmqpContext } from '../context.ts'
+import { type AmqpContext, RABBITMQ_PRODUCT, RABBITMQ_VERSION } from '../context.ts'
 import { mayOpen } from '../permissions.ts'
 import type { VirtualHosts } from '../topology/virtual-hosts.ts'
 
@@ -55,9 +55,10 @@ export const startMethod = ({ amqp, clusterName }: Config, mechanisms: readonly 
   serverProperties: tableFromJson({
     capabilities: Object.fromEntries(CAPABILITIES.map((name) => [name, true])),
     cluster_name: clusterName,
+    information: `RobustMQ ${VERSION}`,
     platform: 'Node.js',
     product: amqp.product,
-    version: VERSION,
+    version: amqp.product === RABBITMQ_PRODUCT ? RABBITMQ_VERSION : VERSION,
   }),
   mechanisms: Buffer.from(mechanisms.join(' ')),
   locales: Buffer.from('en_US'),
@@ -73,8 +74,8 @@ export function readClientProperties(table: FieldTable): ClientProperties {
     acceptsBlocked: has('connection.blocked'),
     acceptsCancel: has('consumer_cancel_notify'),
     acceptsLoginFailure: has('authentication_failure_close'),
-    // Celery raises its prefetch for each scheduled task that it holds, and sets `global` only if the server calls itself RabbitMQ.
-    expectsLivePrefetch: text('product') === 'py-amqp',
+    // Celery raises its limit for each scheduled task that it holds, and would stall if that did not reach its consumers.
+    assumesChannelPrefetch: text('product') === 'py-amqp',
   }
 }
 

@@ -17,6 +17,7 @@ import {
 } from './model.ts'
 
 export const QUORUM_DELIVERY_LIMIT = 20
+const QUORUM_HIGH_PRIORITY_MIN = 5
 
 /** With the current policies, for a queue or exchange of the catalog. */
 export const effectiveArguments = ({ arguments: own, policy }: Pick<Declaration, 'arguments' | 'policy'>): FieldTable =>
@@ -67,17 +68,21 @@ export function queueSettingsOf(declaration: Declaration): QueueSettings {
     const value = integerOf(table.get(name))
     return value && Math.min(value, Number.MAX_SAFE_INTEGER)
   }
-  const deliveryLimit = queueTypeOf(table) === 'quorum' ? (integer('x-delivery-limit') ?? QUORUM_DELIVERY_LIMIT) : -1
+  const isQuorum = queueTypeOf(table) === 'quorum'
+  const hasSingleActiveConsumer = table.get('x-single-active-consumer')?.value === true
+  const deliveryLimit = isQuorum ? (integer('x-delivery-limit') ?? QUORUM_DELIVERY_LIMIT) : -1
   return {
     owner: PROTOCOL_NAME,
     priorityMax: integer('x-max-priority'),
+    highPriorityMin: isQuorum ? QUORUM_HIGH_PRIORITY_MIN : undefined,
     messageTtlMs: integer('x-message-ttl'),
     lengthMax: integer('x-max-length'),
     bytesMax: integer('x-max-length-bytes'),
     overflow: stringOf(table.get('x-overflow'))?.startsWith('reject-publish') ? 'reject' : 'dropHead',
     failuresMax: deliveryLimit < 0 ? undefined : deliveryLimit,
     hasDeadLetters: table.has('x-dead-letter-exchange'),
-    hasSingleActiveConsumer: table.get('x-single-active-consumer')?.value === true,
+    hasSingleActiveConsumer,
+    keepsActiveConsumer: (hasSingleActiveConsumer && !isQuorum) || undefined,
     isAutoDelete: declaration.isAutoDelete,
     idleMsMax: integer('x-expires'),
   }

@@ -13,6 +13,8 @@ export type ClientIndex = (typeof CLIENTS)[number]
 export interface Step {
   readonly client: ClientIndex
   readonly commands: readonly Command[]
+  /** RabbitMQ's quorum queues count a cancelled consumer that holds messages, and no standby consumer. */
+  readonly ignoresConsumerCounts?: boolean
 }
 
 /** AMQP orders the methods within each of these groups, but not between them. */
@@ -84,7 +86,7 @@ export class Lockstep {
   }
 
   /** Resolves with what each client has received. */
-  async run({ client, commands }: Step): Promise<readonly (readonly Received[])[]> {
+  async run({ client, commands, ignoresConsumerCounts = false }: Step): Promise<readonly (readonly Received[])[]> {
     this.#history.push(`client ${client} sends ${inspect(commands, { depth: 5, breakLength: Infinity, compact: true })}`)
     const named = commands.map(
       ([method, fields = {}, properties = {}, body = Buffer.alloc(0)]): Command => [
@@ -96,7 +98,8 @@ export class Lockstep {
     )
     const sides = [this.#rabbitmq, this.#robustmq]
     await Promise.all(sides.map((side) => side.run({ client, commands: named })))
-    const observe = (): Promise<string[]> => Promise.all(sides.map((side) => side.observe()))
+    const observe = (): Promise<string[]> =>
+      Promise.all(sides.map(async (side) => (await side.observe()).replace(/,"consumerCount":\d+/g, ignoresConsumerCounts ? '' : '$&')))
     let [previous] = await observe()
     // Effects such as dead-lettering are asynchronous, so RabbitMQ's state must also have stopped changing.
     const compare = async (): Promise<void> => {

@@ -119,3 +119,23 @@ test('a queue is not idle while the node that polls it is reattaching', async ()
   await cluster.wait(1500)
   assert.deepEqual(cluster.unused, [queue.uid])
 })
+
+test('an auto-delete queue outlives the node of its consumer only while a client that has just declared it may replace that', async () => {
+  const cluster = new QueueCluster()
+  const [abandoned, replaced, polled] = await Promise.all([1, 2, 3].map(() => cluster.create({ isAutoDelete: true })))
+  assert.ok(abandoned && replaced && polled)
+  for (const queue of [abandoned, replaced, polled]) await cluster.consume(queue, 1)
+  for (const queue of [replaced, polled]) await cluster.run(cluster.node(3).touch(queue))
+  cluster.isolated.add(2)
+  cluster.fenced.set(2, Number.MAX_SAFE_INTEGER)
+  await cluster.wait(2000)
+  assert.deepEqual(cluster.unused, [abandoned.uid])
+  assert.equal(await cluster.run(cluster.node(3).delete(replaced, { ifUnused: true })), 'inUse')
+
+  await cluster.consume(replaced, 1, { node: 3 })
+  for (let second = 0; second < 22; second++) {
+    await cluster.run(cluster.node(3).touch(polled))
+    await cluster.wait(1000)
+  }
+  assert.deepEqual(cluster.unused, [abandoned.uid, polled.uid])
+})
