@@ -86,6 +86,7 @@ export function composeMessaging(
     storeWhole: (filters) => broker.shared.messaging.router.forceDurable('connectors', filters),
     storeAuthors: (filters) => broker.shared.messaging.router.storeAuthors(filters),
     scopes: broker.shared.scopes,
+    amqp: broker.protocols.find(({ amqpGateway }) => amqpGateway)?.amqpGateway,
   })
   const connecting = [...connectorRoutes(new ConnectorService(connectors, ports.clock, nodes, meta)), ...connectorTypeRoutes()]
   const routes = [...broker.routes, ...engineRoutes(nodes, stored, engine), ...connecting]

@@ -66,8 +66,7 @@ export interface ConnectorHost {
   readonly scopes: RunServices['scopes']
   readonly decompress: SourceServices['decompress']
   /** Undefined on a node that runs without AMQP. */
-  readonly amqp?: AmqpGateway | undefined
-  readonly supportsFormat9?: () => boolean
+  readonly amqp: AmqpGateway | undefined
 }
 
 const RECONCILE_MS = 1_000
@@ -192,12 +191,6 @@ export class Connectors implements Component {
       const reached = new Map(saved?.progress.places)
       for (const filter of saved?.progress.filters ?? []) sink.offline(filter, reached)
     }
-  }
-
-  /** Throws notReady if a member of the cluster would misread the definition. */
-  requireSupported({ source }: Definition): void {
-    if (source?.needsFormat9 === true && this.#host.supportsFormat9?.() !== true)
-      throw new PlatformError(ERROR_CODES.notReady, `the type ${source.type} can be used once all members of the cluster are upgraded`)
   }
 
   /** Saves a new connector's start offsets before its definition is visible, so that it misses nothing published afterwards. */

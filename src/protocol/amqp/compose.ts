@@ -20,6 +20,7 @@ import { Streams } from './stream/streams.ts'
 import { Forwarders } from './topic/forwarders.ts'
 import { TopicSpace } from './topic/topic-space.ts'
 import { Topology } from './topology/topology.ts'
+import { createGateway } from './transfer/gateway.ts'
 
 export function amqpProtocol(services: BrokerServices): Protocol {
   const { ports } = services
@@ -38,6 +39,7 @@ export function amqpProtocol(services: BrokerServices): Protocol {
     components: [topology, streams, forwarders, new DeadLettering(context, topology, router), ...admin.components],
     routes: admin.routes,
     inspector: admin.inspector,
+    amqpGateway: createGateway({ ...context, topology, router, topicSpace }),
     frontend: createFrontend({ ...context, topology, router, streams, replies, topicSpace }),
     reportRetentionHolds: (sink) => forwarders.reportRetentionHolds(sink),
     // Leases and exclusive queues belong to the broker's incarnation as sessions do, but do not count in the session statistics.

@@ -18,13 +18,13 @@ export function findReferenceRabbitmq(): string | undefined {
   return bin === undefined ? undefined : join(bin, 'rabbitmq-server')
 }
 
-/** `settings` are lines of rabbitmq.conf. */
+/** `settings` are lines of rabbitmq.conf. With the returned `env`, `rabbitmqctl` reaches this server. */
 export async function launchRabbitmq(
   context: TestScope,
   program: string,
   settings: readonly string[] = [],
   plugins: readonly string[] = [],
-): Promise<UserServer> {
+): Promise<UserServer & { readonly env: Readonly<Record<string, string>> }> {
   const directory = temporaryDirectory(context)
   const [port, names, distribution] = [await freePort(), await freePort(), await freePort()]
   writeFileSync(`${directory}/rabbitmq.conf`, [...settings, ''].join('\n'))
@@ -49,5 +49,5 @@ export async function launchRabbitmq(
   }
   // Erlang would start a port mapper that outlives the test.
   await launch(context, directory, names, ['epmd', '-port', String(names), '-address', '127.0.0.1'], { env })
-  return await launch(context, directory, port, [program], { env })
+  return { ...(await launch(context, directory, port, [program], { env })), env }
 }
