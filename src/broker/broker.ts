@@ -115,6 +115,7 @@ export class Broker implements Component {
     const { deadlines } = this.shared.network
     const { delayed, shares } = this.shared.messaging
     const { security } = this.shared.scopes
+    await this.shared.moves.stop()
     this.#operation.stop()
     this.#managedSecurity.stop()
     deadlines.stop()

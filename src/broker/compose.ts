@@ -26,6 +26,7 @@ import type { ClusterDeps, Membership } from './membership.ts'
 import { type BrokerGauges, type BrokerMetrics, createBrokerMetrics } from './metric/broker-metrics.ts'
 import { RefusalLog } from './metric/refusal-log.ts'
 import { createSecurityMetrics } from './metric/security-metrics.ts'
+import { Moves } from './move/moves.ts'
 import { Backpressure } from './network/backpressure.ts'
 import { ConnectedClients } from './network/connected-clients.ts'
 import { DeadlineWheel } from './network/deadline-wheel.ts'
@@ -125,6 +126,7 @@ export interface SharedServices {
   readonly messaging: MessagingServices
   readonly network: NetworkServices
   readonly observers: Observers
+  readonly moves: Moves
 }
 
 /** Protocols reach schemas only through their scopes. */
@@ -184,7 +186,8 @@ export function composeShared(
   const rules = { security, deferredPermissions, flapping, retainedQuota, alarms: { disk, memory }, backpressure: network.backpressure }
   const reporting = { logger, refusals, spans, history: events.history, limits: metrics.limits, traffic: metrics.traffic }
   const scopes = new ClientScopes({ clock, router, publisher, deadlines: network.deadlines, ...rules, ...reporting }, config)
-  return { shared: { scopes, messaging: { ...messaging, producerSequences }, network, observers }, operation, schemas, guards }
+  const moves = new Moves(ports, nodes)
+  return { shared: { scopes, messaging: { ...messaging, producerSequences }, network, observers, moves }, operation, schemas, guards }
 }
 
 function composeNetwork(

@@ -26,6 +26,7 @@ import { ConnectionDirectory } from '../connection/connection-directory.ts'
 import { connectionRoutes } from '../connection/connections-admin.ts'
 import { ClientDiagnosis, type ClientDiagnosisDeps } from '../diagnosis/client-diagnosis.ts'
 import { DeliveryCheck } from '../diagnosis/delivery-check.ts'
+import { moveRoutes } from '../move/moves-admin.ts'
 import type { BrokerServices, Protocol, SessionAdmin } from '../protocol.ts'
 import { schemaRoutes } from '../schema/schemas-admin.ts'
 import { securitySettings } from '../security/security.ts'
@@ -67,6 +68,7 @@ export function brokerRoutes(
     seriesRoute(searches, clock),
     ...retainedRoutes(meta, messages, clock),
     ...delayedRoutes(delayed, meta.duties.clock),
+    ...moveRoutes(shared.moves),
     ...schemaRoutes(schemas, guards, new LoopShare(clock)),
     ...userRoutes(services.users, async () => (await allClients.anonymousCount()) + (await connections.anonymousCount())),
     ...ruleRoutes(managed, file),

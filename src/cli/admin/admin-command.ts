@@ -17,6 +17,7 @@ import { completionOf } from './completion.ts'
 import { helpText } from './help.ts'
 import { eventText, ListOutput } from './list-output.ts'
 import { deleteLogin, FIRST_OPERATOR, findTarget, findUrl, logIn, saveLogin } from './login.ts'
+import { followMove, type MoveReply, shortfallOf } from './move-progress.ts'
 import { SeriesMerger, type SeriesRow } from './series-merger.ts'
 import type { Shell } from './shell.ts'
 
@@ -95,6 +96,7 @@ async function readFiles(shell: Shell, { operands }: Command, values: Map<string
 async function executeOnce(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {
   if (command.shows === 'pages') return showPages(shell, target, command, values, common)
   if (command.shows === 'series') return showSeries(shell, target, command, values, common)
+  if (command.shows === 'move') return showMove(shell, target, command, values, common)
   const isStream = command.shows === 'events'
   const onEvent = (event: unknown): void => shell.out(`${common.isJson ? printableJson(event) : eventText(command, event, shell)}\n`)
   const saving = { send: (request: AdminRequest) => shell.saveBackup(request, String(values.get('local.file'))) }
@@ -121,6 +123,16 @@ function showReply(shell: Shell, command: Command, values: Values, reply: unknow
   else if (shows === 'one' || shows === 'backup') shell.out(recordText(reply, shell.clock.realtime()))
   else if (shows === 'bulk') shell.out(bulkText(command, reply as BulkReport))
   else shell.out(`${doneText(command, values)}\n`)
+}
+
+async function showMove(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {
+  const result = await followMove(shell, target, command, await callAdmin(shell, target, command, callOf(command, values)))
+  if (result.kind === 'failed') return fail(shell, result)
+  const move = result.reply as MoveReply
+  shell.out(common.isJson ? `${printableJson(move)}\n` : `${move.moved} of ${move.total} moved\n`)
+  const shortfall = shortfallOf(move)
+  if (shortfall !== undefined) shell.err(`robustmq: ${shortfall}\n`)
+  return shortfall === undefined ? 0 : 1
 }
 
 interface BulkReport {

@@ -15,6 +15,7 @@ import {
 } from './noun/client-commands.ts'
 import { CONNECTOR_COMMANDS } from './noun/connector-commands.ts'
 import { KAFKA_COMMANDS } from './noun/kafka-commands.ts'
+import { MOVE_COMMANDS } from './noun/move-commands.ts'
 import { NODE_COMMANDS, OPERATOR_COMMANDS, STORAGE_COMMANDS } from './noun/node-commands.ts'
 import { ROCKETMQ_COMMANDS } from './noun/rocketmq-commands.ts'
 import { SCHEMA_COMMANDS } from './noun/schema-commands.ts'
@@ -45,6 +46,7 @@ export const COMMANDS: readonly Command[] = [
   ...KAFKA_COMMANDS,
   ...AMQP_COMMANDS,
   ...ROCKETMQ_COMMANDS,
+  ...MOVE_COMMANDS,
   ...SCHEMA_COMMANDS,
   ...CONNECTOR_COMMANDS,
   ...NODE_COMMANDS,

@@ -5,6 +5,7 @@ import type { AmqpConsumer, AmqpQueue } from '../../api/types.ts'
 import { usePagedList } from '../../api/use-paged-list.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { ConfirmedButton } from '../../component/confirmed-button.tsx'
+import { DialogForm, Field } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { formatBytes, formatCount, formatRate } from '../../component/format.ts'
 import { List } from '../../component/list.tsx'
@@ -13,6 +14,7 @@ import { Stat } from '../../component/stat.tsx'
 import type { Column } from '../../component/table.tsx'
 import { Outcome, Tabs, Title, tabIn } from '../../component/title.tsx'
 import { type ActionRunner, useActionRunner } from '../../component/use-action-runner.ts'
+import { CountField, MoveStatus, startMove } from '../message/move-status.tsx'
 import { AmqpTestMessage } from '../message/test-message.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
@@ -61,6 +63,7 @@ export function QueuePage({ api, role, route }: PageProps) {
       </Title>
       <Outcome of={actions} />
       <Failure of={polled.failure} />
+      <MoveStatus api={api} role={role} actions={actions} vhost={resource.vhost} from={resource.name} />
       {queue === null && <p class="empty">There is no queue with this name.</p>}
       {queue && (
         <>
@@ -82,9 +85,40 @@ export function QueuePage({ api, role, route }: PageProps) {
 const noteOf = ({ type, durable, exclusive, autoDelete, vhost }: AmqpQueue): string =>
   [type, durable && 'durable', exclusive && 'exclusive', autoDelete && 'auto-delete', `virtual host ${vhost}`].filter(Boolean).join(', ')
 
-const Actions = ({ api, queue, actions }: { readonly api: AdminApi; readonly queue: AmqpQueue; readonly actions: ActionRunner }) => (
+interface ActionsProps {
+  readonly api: AdminApi
+  readonly queue: AmqpQueue
+  readonly actions: ActionRunner
+}
+
+const MoveActions = ({ api, queue, actions }: ActionsProps) => (
+  <>
+    <DialogForm
+      text="Move messages"
+      submitLabel="Move"
+      onSend={(fields) =>
+        startMove(api, actions, apiPath('queues', queue, '/move'), fields, { to: fields.get('to'), toVhost: fields.get('toVhost') })
+      }
+    >
+      <Field name="to" label="Target queue" note="Messages keep their order, routing key and properties" isRequired />
+      <Field name="toVhost" label="Virtual host of the target" value={queue.vhost} isRequired />
+      <CountField />
+    </DialogForm>
+    <DialogForm
+      text="Redrive"
+      submitLabel="Send back"
+      onSend={(fields) => startMove(api, actions, apiPath('queues', queue, '/redrive'), fields)}
+    >
+      <p>Sends each dead letter in this queue back to the queue that discarded it. Other messages stay here.</p>
+      <CountField />
+    </DialogForm>
+  </>
+)
+
+const Actions = ({ api, queue, actions }: ActionsProps) => (
   <>
     <AmqpTestMessage api={api} actions={actions} section="queues" to={queue} />
+    {queue.type !== 'stream' && <MoveActions api={api} queue={queue} actions={actions} />}
     {queue.type !== 'stream' && (
       <ConfirmedButton
         text="Purge"

@@ -6,10 +6,11 @@ import { usePolled } from '../../api/use-polled.ts'
 import { ConfirmedButton } from '../../component/confirmed-button.tsx'
 import { DialogForm, Field, SelectField, textIn } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
-import { formatLag } from '../../component/format.ts'
+import { formatCount, formatLag } from '../../component/format.ts'
 import { type Column, Table } from '../../component/table.tsx'
 import { Outcome, Title } from '../../component/title.tsx'
 import { useActionRunner } from '../../component/use-action-runner.ts'
+import { CountField, MoveStatus, startMove } from '../message/move-status.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { LAG_COLUMNS } from './rocketmq-groups.tsx'
@@ -49,7 +50,13 @@ export function RocketmqGroupPage({ api, role, name }: PageProps & { readonly na
       <p class="way">
         <a href={linkTo(['rocketmq-groups'])}>RocketMQ groups</a>
       </p>
-      <Title text={name} note={group && `lag ${formatLag(group)}, dead letter after attempt ${group.settings.attemptsMax}`}>
+      <Title
+        text={name}
+        note={
+          group &&
+          `lag ${formatLag(group)}, dead letter after attempt ${group.settings.attemptsMax}, ${formatCount(group.deadLetters)} in %DLQ%${name}`
+        }
+      >
         {group && hasRole(role, 'operator') && (
           <>
             <DialogForm text="Settings" submitLabel="Save" onSend={save}>
@@ -58,6 +65,10 @@ export function RocketmqGroupPage({ api, role, name }: PageProps & { readonly na
             <DialogForm text="Reset position" submitLabel="Reset" onSend={reset}>
               <SelectField name="topic" label="Topic" options={[['', 'All topics'], ...group.topics.map((one) => [one, one] as const)]} />
               <SelectField name="to" label="Reset to" options={TARGETS} />
+            </DialogForm>
+            <DialogForm text="Redrive" submitLabel="Send back" onSend={(fields) => startMove(api, actions, `${path}/redrive`, fields)}>
+              <p>Delivers the dead letters of this group again, to this group only.</p>
+              <CountField />
             </DialogForm>
             <ConfirmedButton
               text="Delete"
@@ -70,6 +81,7 @@ export function RocketmqGroupPage({ api, role, name }: PageProps & { readonly na
       </Title>
       <Outcome of={actions} />
       <Failure of={polled.failure} />
+      <MoveStatus api={api} role={role} actions={actions} from={name} />
       {group === null && <p class="empty">There is no RocketMQ group with this name.</p>}
       {group && group.subscriptions.length > 0 && (
         <Table label="Topics" entries={group.subscriptions} keyOf={({ topic, filter }) => `${topic} ${filter}`} columns={TOPIC_COLUMNS} />

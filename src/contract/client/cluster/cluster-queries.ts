@@ -30,6 +30,7 @@ export const QUERY_SERVICES = Object.freeze([
   'deferredPermissions',
   'topics',
   'connectors',
+  'moves',
   'amqpTopology',
   'amqpSettings',
   'amqpForwarders',

@@ -11,6 +11,7 @@ import { exportRoute } from './definitions/export-admin.ts'
 import { importRoute } from './definitions/import-admin.ts'
 import { exchangeRoutes } from './exchanges-admin.ts'
 import { deadLetterRoutes, messageRoutes } from './messages-admin.ts'
+import { moveRoutes } from './moves-admin.ts'
 import { policyRoutes } from './policies-admin.ts'
 import { publishRoutes } from './publish-admin.ts'
 import { QueueMetrics } from './queue-metrics.ts'
@@ -25,6 +26,7 @@ const ROUTES = [
   messageRoutes,
   publishRoutes,
   deadLetterRoutes,
+  moveRoutes,
   exchangeRoutes,
   bindingRoutes,
   consumerRoute,

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The history of a dead-lettered message: the header x-death, with one entry per queue and reason and the latest first.
+import { decodeUtf8 } from '#base/text/utf8'
 import type { DeadLetter } from '#contract/client/queue-client'
 import { type FieldTable, type FieldValue, integerField, integerOf, stringField, stringOf } from '../codec/field-table.ts'
 import { decodeProperties, encodeProperties, peekHeader } from '../codec/properties.ts'
+import { SHORT_STRING_BYTES_MAX } from '../codec/short-string.ts'
 import { type AmqpMessage, TOPIC_DENIAL } from '../message.ts'
 import type { DeadLetterSettings } from '../topology/model.ts'
 
@@ -60,6 +62,29 @@ export function recordDeath(message: AmqpMessage, death: Death, { exchange, rout
     cycleQueues: new Set((rejectedAt < 0 ? history : history.slice(0, rejectedAt)).map((entry) => stringOf(entry.get('queue')))),
   }
 }
+
+/**
+ * The queue that last discarded a dead letter, and the letter with the address that it had there. It keeps its history. Undefined unless
+ * the broker wrote that history, because a publisher's x-death could name any queue.
+ */
+export function beforeLastDeath(letter: AmqpMessage): { readonly queue: string; readonly message: AmqpMessage } | undefined {
+  const [entry] = entriesOf(letter.isDeadLetter === true ? peekHeader(letter.properties, 'x-death') : undefined)
+  const [queue, exchange] = [nameOf(entry?.get('queue')), nameOf(entry?.get('exchange'))]
+  const keys = entry?.get('routing-keys')
+  const [routingKey, ...cc] = keys?.type === 'array' ? keys.value.flatMap((key) => nameOf(key) ?? []) : []
+  if (queue === undefined) return undefined
+  const address =
+    exchange === undefined || routingKey === undefined
+      ? {}
+      : { exchange, routingKey, extraKeys: cc.length === 0 ? undefined : { cc, bcc: [] } }
+  // The letter no longer says which of its keys was denied.
+  const topicDenials = (letter.topicDenials ?? 0) === 0 ? 0 : TOPIC_DENIAL.ownKeys | TOPIC_DENIAL.deadLetterKey
+  return { queue, message: { ...letter, ...address, topicDenials } }
+}
+
+/** Another server may have written the history, so its names need not fit. */
+const nameOf = (field: FieldValue | undefined): string | undefined =>
+  field?.type === 'string' && field.value.length <= SHORT_STRING_BYTES_MAX ? decodeUtf8(field.value) : undefined
 
 /** For each time that a dead letter had come from `exchange` before it died, its routing keys at that time. */
 export function earlierKeysOf({ isDeadLetter, properties }: AmqpMessage, exchange: string): readonly (readonly string[])[] {

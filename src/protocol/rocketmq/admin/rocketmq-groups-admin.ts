@@ -7,13 +7,17 @@ import { formatDuration, parseDuration } from '#base/config/text/duration'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { parseRfc3339 } from '#base/text/rfc3339'
+import { MOVE, MOVE_COUNT, moveJson } from '#contract/http/move'
 import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, RequestProblem, route } from '#contract/http/route'
 import { ScanBudget } from '#messaging'
 import type { RocketmqContext } from '../context.ts'
 import type { Groups } from '../group/compose-groups.ts'
 import { GROUP_NAME, type Group, type GroupSettings, INVISIBLE_MS_MAX } from '../group/group.ts'
 import type { Members } from '../group/members.ts'
-import { resolveTopic } from '../topic.ts'
+import { isRetryTopic, redriveSubscriptionOf } from '../group/retry-topic.ts'
+import { resolveTopic, type Topic } from '../topic.ts'
+import { TopicWriter } from '../topic-writer.ts'
+import { Redrive } from './redrive.ts'
 
 const COUNT = z.number().int()
 const LAG = {
@@ -29,6 +33,7 @@ const SUMMARY = z
 const GROUP = SUMMARY.extend({
   settings: z.object({ attemptsMax: COUNT, retryDelay: z.string(), retryDelayMax: z.string(), consumeTimeout: z.string() }),
   subscriptions: z.array(z.object({ topic: z.string(), filter: z.string().describe('The stored topics behind the name.'), ...LAG })),
+  deadLetters: COUNT.describe('Stored dead letters that were not sent back yet.'),
   consumers: z.array(z.object({ clientId: z.string(), type: z.enum(['push', 'simple']), node: COUNT })),
 }).meta({ id: 'RocketmqGroup' })
 
@@ -69,6 +74,8 @@ const RESET = z
   })
   .meta({ examples: [{ to: 'latest', topic: 'orders' }] })
 
+const REDRIVE = z.strictObject({ count: MOVE_COUNT }).meta({ examples: [{ count: 100 }] })
+
 const ALL = { path: '/rocketmq/groups', tag: 'RocketMQ' }
 const ONE = {
   ...ALL,
@@ -78,7 +85,12 @@ const ONE = {
 }
 const CHANGE = { ...ONE, role: 'operator', failures: [ERROR_CODES.notFound, ERROR_CODES.conflict, ERROR_CODES.quotaExceeded] } as const
 
-export const rocketmqGroupRoutes = ({ config, ports }: RocketmqContext, groups: Groups): readonly ApiRoute[] => [
+export const rocketmqGroupRoutes = (context: RocketmqContext, groups: Groups): readonly ApiRoute[] => [
+  ...groupRoutes(context, groups),
+  redriveRoute(context, groups),
+]
+
+const groupRoutes = ({ config, ports }: RocketmqContext, groups: Groups): readonly ApiRoute[] => [
   route(
     {
       ...ALL,
@@ -100,7 +112,9 @@ export const rocketmqGroupRoutes = ({ config, ports }: RocketmqContext, groups: 
   ),
   route({ ...ONE, method: 'get', summary: 'Show a RocketMQ group', role: 'viewer', reply: GROUP }, async ({ params: { name } }) => {
     await requireGroup(groups, name)
-    return await describe(groups, name, await groups.members.inCluster([name]), new ScanBudget(ports.clock))
+    const budget = new ScanBudget(ports.clock)
+    const group = await describe(groups, name, await groups.members.inCluster([name]), budget)
+    return { ...group, deadLetters: (await groups.progress.lagOf(redriveSubscriptionOf(name), budget)).lag }
   }),
   route(
     { ...CHANGE, method: 'patch', summary: 'Create a RocketMQ group or change its settings', body: SETTINGS },
@@ -110,7 +124,9 @@ export const rocketmqGroupRoutes = ({ config, ports }: RocketmqContext, groups: 
     { ...CHANGE, method: 'post', path: '/rocketmq/groups/{name}/reset', summary: 'Set the position of a RocketMQ group', body: RESET },
     async ({ params: { name }, body }) => {
       const group = body.topic === undefined ? await requireGroup(groups, name) : (await groups.store.current()).get(name)
-      const topics = group?.topics.filter((topic) => topic.name === (body.topic ?? topic.name)) ?? []
+      // Replaying a retry topic would deliver its messages twice, because their originals are replayed too.
+      const isReset = ({ filter }: Topic): boolean => body.to === 'latest' || !isRetryTopic(filter)
+      const topics = group?.topics.filter((topic) => topic.name === (body.topic ?? topic.name) && isReset(topic)) ?? []
       if (body.topic !== undefined && topics.length === 0) topics.push(resolveTopic(config(), body.topic))
       for (const topic of topics) await groups.store.reset({ group: name, topic }, body.to)
     },
@@ -122,6 +138,26 @@ export const rocketmqGroupRoutes = ({ config, ports }: RocketmqContext, groups: 
     await groups.store.delete(name)
   }),
 ]
+
+function redriveRoute(context: RocketmqContext, groups: Groups): ApiRoute {
+  const writer = new TopicWriter(context)
+  const summary = 'Send the dead letters of a RocketMQ group back to that group'
+  return route(
+    { ...CHANGE, method: 'post', path: '/rocketmq/groups/{name}/redrive', summary, body: REDRIVE, reply: MOVE },
+    async ({ params: { name }, body: { count }, caller }) => {
+      await requireGroup(groups, name)
+      const redrive = new Redrive(context, groups, writer, name)
+      const waiting = await redrive.begin()
+      const plan = {
+        kind: 'rocketmq-dead-letters',
+        from: name,
+        total: Math.min(waiting, count ?? waiting),
+        startedBy: caller.name,
+      } as const
+      return moveJson(await context.shared.moves.start(plan, (move) => redrive.run(move)))
+    },
+  )
+}
 
 async function requireGroup({ store }: Groups, name: string): Promise<Group> {
   const group = (await store.current()).get(name)
@@ -146,12 +182,19 @@ async function describe(
   name: string,
   members: Awaited<ReturnType<Members['inCluster']>>,
   budget: ScanBudget,
-): Promise<z.input<typeof GROUP>> {
+): Promise<Omit<z.input<typeof GROUP>, 'deadLetters'>> {
   const { topics, attemptsMax, retryDelayMs, retryDelayMsMax, consumeTimeoutMs } = store.get(name)
   const subscriptions: z.input<typeof GROUP>['subscriptions'] = []
   for (const topic of topics) {
     const { isLagEstimated, ...lag } = await progress.lagOf({ group: name, topic }, budget)
-    subscriptions.push({ topic: topic.name, filter: topic.filter, ...lag, ...(isLagEstimated && { isLagEstimated }) })
+    const row = isRetryTopic(topic.filter) ? subscriptions.findLast((one) => one.topic === topic.name) : undefined
+    const counts = {
+      lag: lag.lag + (row?.lag ?? 0),
+      inFlight: lag.inFlight + (row?.inFlight ?? 0),
+      ...(isLagEstimated && { isLagEstimated }),
+    }
+    if (row === undefined) subscriptions.push({ topic: topic.name, filter: topic.filter, ...counts })
+    else Object.assign(row, counts)
   }
   const consumers = members.answers.flatMap(({ node, value }) =>
     value.flatMap(({ group, ...member }) => (group === name ? { ...member, node } : [])),

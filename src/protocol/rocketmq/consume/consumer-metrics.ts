@@ -58,8 +58,10 @@ export class ConsumerMetrics implements Component {
     for (const { group, topic } of store.subscriptions()) {
       await this.#share.enter()
       if (!this.#rounds.isRunning) return
-      if (resolveTopic(this.#config(), topic.name).filter === topic.filter)
-        lags.push({ labels: { group, topic: topic.name }, value: (await progress.lagOf({ group, topic })).lag })
+      if (resolveTopic(this.#config(), topic.name).filter !== topic.filter) continue
+      let value = 0
+      for (const subscription of store.withRetries({ group, topic })) value += (await progress.lagOf(subscription)).lag
+      lags.push({ labels: { group, topic: topic.name }, value })
     }
     this.#lags = lags.sort((one, other) => other.value - one.value).slice(0, LAG_SERIES_MAX)
   }

@@ -8,11 +8,11 @@ import type { SettleOutcome } from '#contract/client/range-queue-client'
 import { ORIGIN_PROPERTY, ROCKETMQ_DLQ_PREFIX } from '#contract/record/copy-origin'
 import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
 import type { RocketmqContext } from '../context.ts'
-import { queueOf, type Subscription } from '../group/group.ts'
+import type { Subscription } from '../group/group.ts'
+import { fetchRecords } from '../group/leased-records.ts'
 import { derivedMessageId, PROPERTY, STORED_TOPIC, type StoredRecord } from '../message.ts'
 import type { TopicWriter } from '../topic-writer.ts'
-import { fetchRecords } from './leased-records.ts'
-import type { Handle } from './receipt-handle.ts'
+import { type Handle, leasingQueueOf } from './receipt-handle.ts'
 
 /** The lease during a move, and so the delay before a failed move is repeated. */
 const MOVE_MS = 30_000
@@ -41,7 +41,7 @@ export class DeadLetters {
 
   async move(subscription: Subscription, handle: Handle): Promise<SettleOutcome> {
     const { rangeQueues } = this.#context.engine
-    const queue = queueOf(subscription, handle.log)
+    const queue = leasingQueueOf(subscription, handle)
     // This also proves that the position belongs to the subscription.
     const outcome = await rangeQueues.defer(queue, handle, MOVE_MS)
     if (outcome !== 'done') return outcome

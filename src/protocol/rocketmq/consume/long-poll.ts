@@ -7,18 +7,18 @@ import { waitAtMost } from '#base/async/deadline'
 import { Sleeper, sleep } from '#base/async/sleep'
 import { errorOf, ignoreFailure, isPlatformError, type PlatformError } from '#base/error'
 import { IMPLIED_QOS } from '#broker'
-import type { LogId } from '#contract/client/engine-client'
 import { isLastAttempt, type LeasedRange, type LeasePolicy, type Pull, type RangeQueueId } from '#contract/client/range-queue-client'
 import type { Message, ReceiveMessageRequest } from '#contract/proto/generated/rocketmq'
 import type { MessageInit } from '#contract/proto/message-codec'
 import { queueOf, type Subscription } from '../group/group.ts'
+import { fetchRecords } from '../group/leased-records.ts'
 import type { Member } from '../group/members.ts'
+import { isRetryTopic } from '../group/retry-topic.ts'
 import { PROPERTY, type StoredRecord, toMessage } from '../message.ts'
 import type { Caller } from '../method.ts'
 import { StatusError, statusOf } from '../status.ts'
 import { msOf, timeOf } from '../wire.ts'
 import type { ConsumerDeps } from './consumer-deps.ts'
-import { fetchRecords } from './leased-records.ts'
 import { formatHandle, type Handle } from './receipt-handle.ts'
 import { BATCH_SIZE_MAX, invisibleMsOf, subscriptionOf, tagsOf } from './request.ts'
 
@@ -42,6 +42,12 @@ const STRAGGLER_MS = 250
 /** How soon a sleeping poll notices a new log. */
 const RECHECK_MS = 1000
 
+/** One of the queues that a poll pulls from: a log of the topic, or of the group's retry topic. */
+interface Source extends RangeQueueId {
+  readonly key: string
+  readonly subscription: Subscription
+}
+
 export class LongPoll {
   readonly #deps: ConsumerDeps
   readonly #request: ReceiveMessageRequest
@@ -52,8 +58,8 @@ export class LongPoll {
   readonly #leaseMs: number
   readonly #pull: Pull
   readonly #sleeper: Sleeper
-  readonly #pulling = new Set<LogId>()
-  readonly #failures = new Map<LogId, PlatformError | StatusError>()
+  readonly #pulling = new Set<string>()
+  readonly #failures = new Map<string, PlatformError | StatusError>()
   /** Undefined until the response is decided. */
   #messages: readonly MessageInit<Message>[] | undefined
 
@@ -127,53 +133,63 @@ export class LongPoll {
     const { clock, random, crash } = this.#deps.ports
     const { filter } = this.#subscription.topic
     while (this.#isOpen && this.#authorize().topic.filter === filter) {
-      const logs = this.#deps.engine.rangeQueues.logsOf(filter)
-      const ready = this.#isPaused ? [] : logs.filter((log) => this.#isReady(log))
+      const sources = this.#sources()
+      const ready = this.#isPaused ? [] : sources.filter((source) => this.#isReady(source))
       const isBusy = ready.length > 0 || this.#pulling.size > 0
       const leftMs = Math.ceil((isBusy ? busyUntilMs : idleUntilMs) - clock.monotonic())
       if (leftMs <= 0 || (!isBusy && this.#failures.size > 0)) return
-      if (ready.length === 0) await this.#sleep(logs, Math.min(leftMs, RECHECK_MS))
+      if (ready.length === 0) await this.#sleep(sources, Math.min(leftMs, RECHECK_MS))
       else {
-        const pull = this.#pullFrom(ready[random.range(0, ready.length - 1)] as LogId).catch((error: unknown) => crash(errorOf(error)))
+        const pull = this.#pullFrom(ready[random.range(0, ready.length - 1)] as Source).catch((error: unknown) => crash(errorOf(error)))
         await waitAtMost(clock, STRAGGLER_MS, pull)
       }
     }
   }
 
-  #isReady(log: LogId): boolean {
-    if (this.#pulling.has(log) || this.#failures.has(log)) return false
-    return this.#deps.engine.rangeQueues.mayBeReady(queueOf(this.#subscription, log), this.#policy)
+  #sources(): readonly Source[] {
+    const { store, engine } = this.#deps
+    return store.withRetries(this.#subscription).flatMap((subscription) =>
+      engine.rangeQueues.logsOf(subscription.topic.filter).map((log) => {
+        const { name } = queueOf(subscription, log)
+        return { log, name, key: `${log} ${name}`, subscription }
+      }),
+    )
   }
 
-  async #sleep(logs: readonly LogId[], delayMs: number): Promise<void> {
+  #isReady(source: Source): boolean {
+    if (this.#pulling.has(source.key) || this.#failures.has(source.key)) return false
+    return this.#deps.engine.rangeQueues.mayBeReady(source, this.#policy)
+  }
+
+  async #sleep(sources: readonly Source[], delayMs: number): Promise<void> {
     const wake = (): void => this.#sleeper.wake()
     const { rangeQueues } = this.#deps.engine
-    const stops = [this.#caller.whenClosed(wake), ...logs.map((log) => rangeQueues.watch(queueOf(this.#subscription, log), wake))]
+    const stops = [this.#caller.whenClosed(wake), ...sources.map((source) => rangeQueues.watch(source, wake))]
     const stopWatching = this.#member?.lastAttempt.watch(wake)
     await this.#sleeper.sleep(delayMs)
     for (const stop of stops) stop()
     stopWatching?.()
   }
 
-  async #pullFrom(log: LogId): Promise<void> {
+  async #pullFrom(queue: Source): Promise<void> {
     const { engine, store } = this.#deps
-    const queue = queueOf(this.#subscription, log)
-    this.#pulling.add(log)
-    this.#member?.queues.set(`${log} ${queue.name}`, queue)
+    const { key, subscription, log } = queue
+    this.#pulling.add(key)
+    this.#member?.queues.set(key, queue)
     try {
       const ranges = await engine.rangeQueues.acquire(queue, this.#policy, this.#pull)
       if (ranges !== 'deleted') await this.#dispatch(queue, ranges)
-      else if (this.#isOpen) await store.openQueue(this.#subscription, log)
+      else if (this.#isOpen) await store.openQueue(subscription, log)
     } catch (error) {
       if (!(isPlatformError(error) || error instanceof StatusError)) throw error
-      this.#failures.set(log, error)
+      this.#failures.set(key, error)
     }
-    this.#pulling.delete(log)
+    this.#pulling.delete(key)
     this.#sleeper.wake()
   }
 
   /** Each range is one message. */
-  async #dispatch(queue: RangeQueueId, ranges: readonly LeasedRange[]): Promise<void> {
+  async #dispatch(queue: Source, ranges: readonly LeasedRange[]): Promise<void> {
     const { attemptsMax } = this.#policy
     const exhausted = ranges.filter(({ attempt }) => attempt > attemptsMax)
     const deliverable = ranges.filter(({ attempt }) => attempt <= attemptsMax)
@@ -183,7 +199,7 @@ export class LongPoll {
     ])
   }
 
-  async #deliver(queue: RangeQueueId, ranges: readonly LeasedRange[]): Promise<void> {
+  async #deliver(queue: Source, ranges: readonly LeasedRange[]): Promise<void> {
     const records = await this.#read(queue, ranges).catch(async (error: unknown) => {
       await this.#revoke(queue, ranges)
       throw error
@@ -192,7 +208,7 @@ export class LongPoll {
     const found = ranges.filter(({ from }) => records.has(from))
     const missing = ranges.filter(({ from }) => !records.has(from))
     if (found.length > 0) {
-      this.#messages = found.map((range) => this.#messageOf(records.get(range.from) as StoredRecord, range))
+      this.#messages = found.map((range) => this.#messageOf(queue, records.get(range.from) as StoredRecord, range))
       this.#member?.lastResponses.set(this.#subscription.topic.name, { attemptId: this.#request.attemptId, queue, ranges: found })
       const last = found.find((range) => isLastAttempt(range, this.#policy))
       if (last !== undefined) this.#member?.lastAttempt.hold(queue.log, last.from, this.#leaseMs)
@@ -215,10 +231,10 @@ export class LongPoll {
   }
 
   /** A failure does not concern this consumer, and a later poll repeats the move. */
-  async #deadLetter({ log }: RangeQueueId, ranges: readonly LeasedRange[]): Promise<void> {
+  async #deadLetter(queue: Source, ranges: readonly LeasedRange[]): Promise<void> {
     const { deadLetters } = this.#deps
     try {
-      await Promise.all(ranges.map((range) => deadLetters.move(this.#subscription, this.#handleOf(log, range))))
+      await Promise.all(ranges.map((range) => deadLetters.move(this.#subscription, this.#handleOf(queue, range))))
     } catch (error) {
       deadLetters.reportFailure(this.#subscription, statusOf(error).message)
     }
@@ -245,15 +261,16 @@ export class LongPoll {
     await this.#deps.engine.rangeQueues.settle(queue, this.#policy, this.#pull.owner, settlements).catch(ignoreFailure)
   }
 
-  #messageOf(record: StoredRecord, range: LeasedRange): MessageInit<Message> {
+  #messageOf(queue: Source, record: StoredRecord, range: LeasedRange): MessageInit<Message> {
     return toMessage(this.#deps.ports.hashing, this.#subscription.topic.name, record, {
-      receiptHandle: formatHandle(this.#handleOf(record.log, range)),
+      receiptHandle: formatHandle(this.#handleOf(queue, range)),
       deliveryAttempt: range.attempt,
       invisibleDuration: timeOf(this.#leaseMs),
     })
   }
 
-  #handleOf(log: LogId, { from, attempt }: LeasedRange): Handle {
-    return { log, position: from, attempt, owner: this.#pull.owner, isPush: this.#request.autoRenew }
+  #handleOf({ log, subscription }: Source, { from, attempt }: LeasedRange): Handle {
+    const isRetry = isRetryTopic(subscription.topic.filter)
+    return { log, position: from, attempt, owner: this.#pull.owner, isPush: this.#request.autoRenew, isRetry }
   }
 }

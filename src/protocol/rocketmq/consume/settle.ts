@@ -10,11 +10,11 @@ import {
   type Status,
   StatusResponse,
 } from '#contract/proto/generated/rocketmq'
-import { queueOf, retryDelayAfter, type Subscription } from '../group/group.ts'
+import { retryDelayAfter, type Subscription } from '../group/group.ts'
 import { type Caller, type Method, unary } from '../method.ts'
 import { CODE, combinedStatus, OK, statusOf } from '../status.ts'
 import type { ConsumerDeps } from './consumer-deps.ts'
-import { type Handle, parseHandle } from './receipt-handle.ts'
+import { type Handle, leasingQueueOf, leasingSubscriptionOf, parseHandle } from './receipt-handle.ts'
 import { invisibleMsOf, subscriptionOf } from './request.ts'
 
 const STATUSES: Readonly<Record<SettleOutcome, Status>> = {
@@ -40,7 +40,7 @@ export const settleMethods = (deps: ConsumerDeps): readonly Method[] => [
     const outcome = await withHandle(deps, caller, subscription, receiptHandle, (handle) =>
       handle.isPush
         ? retryLater(deps, subscription, handle)
-        : deps.engine.rangeQueues.defer(queueOf(subscription, handle.log), handle, invisibleMsOf(invisibleDuration, 0)),
+        : deps.engine.rangeQueues.defer(leasingQueueOf(subscription, handle), handle, invisibleMsOf(invisibleDuration, 0)),
     )
     return { status: STATUSES[outcome], receiptHandle }
   }),
@@ -54,7 +54,7 @@ export const settleMethods = (deps: ConsumerDeps): readonly Method[] => [
 
 async function acknowledge(deps: ConsumerDeps, caller: Caller, subscription: Subscription, text: string): Promise<Status> {
   const outcome = await withHandle(deps, caller, subscription, text, (handle) =>
-    deps.engine.rangeQueues.accept(queueOf(subscription, handle.log), handle),
+    deps.engine.rangeQueues.accept(leasingQueueOf(subscription, handle), handle),
   )
   if (outcome === 'done') deps.metrics.acknowledged.add(1)
   return STATUSES[outcome]
@@ -64,18 +64,19 @@ async function acknowledge(deps: ConsumerDeps, caller: Caller, subscription: Sub
 function retryLater({ store, engine, deadLetters }: ConsumerDeps, subscription: Subscription, handle: Handle): Promise<SettleOutcome> {
   const settings = store.get(subscription.group)
   if (handle.attempt >= settings.attemptsMax) return deadLetters.move(subscription, handle)
-  return engine.rangeQueues.defer(queueOf(subscription, handle.log), handle, retryDelayAfter(handle.attempt, settings))
+  return engine.rangeQueues.defer(leasingQueueOf(subscription, handle), handle, retryDelayAfter(handle.attempt, settings))
 }
 
 async function withHandle(
   { engine, members }: ConsumerDeps,
   { clientId }: Caller,
-  { group, topic }: Subscription,
+  subscription: Subscription,
   text: string,
   settle: (handle: Handle) => Promise<SettleOutcome>,
 ): Promise<SettleOutcome> {
   const { rangeQueues, partitions } = engine
   const handle = parseHandle(text)
+  const { group, topic } = leasingSubscriptionOf(subscription, handle)
   // The broker that issued the handle may know a newer log.
   if (engine.describe(handle.log) === undefined) await partitions.catchUp([])
   if (!rangeQueues.logsOf(topic.filter).includes(handle.log)) return 'deleted'

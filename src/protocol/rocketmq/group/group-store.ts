@@ -13,6 +13,7 @@ import { RANGE_QUEUES_MAX } from '#contract/client/range-queue-client'
 import type { RocketmqContext } from '../context.ts'
 import type { Topic } from '../topic.ts'
 import { type Group, type GroupSettings, NEW_GROUP, queueOf, type Subscription } from './group.ts'
+import { redriveSubscriptionOf, retrySubscriptionOf } from './retry-topic.ts'
 
 /** A number is a time. */
 export type ResetTarget = 'earliest' | 'latest' | number
@@ -71,6 +72,12 @@ export class GroupStore implements Component {
     return [...this.#table.entries].flatMap(([group, { topics }]) => topics.map((topic) => ({ group, topic })))
   }
 
+  /** The subscription, and that of its retry topic if dead letters were ever sent back. */
+  withRetries(subscription: Subscription): readonly Subscription[] {
+    const retry = retrySubscriptionOf(subscription)
+    return hasTopic(this.get(subscription.group), retry.topic) ? [subscription, retry] : [subscription]
+  }
+
   /** Creates the group if necessary, as do `configure` and `reset`. */
   async subscribe({ group, topic }: Subscription): Promise<void> {
     if (hasTopic(this.get(group), topic)) return
@@ -93,6 +100,11 @@ export class GroupStore implements Component {
     await this.#createQueue(subscription, log, 0, false)
   }
 
+  /** Creates the queue that remembers which of the group's dead letters were sent back. */
+  openRedriveQueue(group: string, log: LogId): Promise<void> {
+    return this.#createQueue(redriveSubscriptionOf(group), log, 0, false)
+  }
+
   /** Discards leases and attempt counts. Not atomic across logs, but idempotent. */
   async reset(subscription: Subscription, to: ResetTarget): Promise<void> {
     await this.subscribe(subscription)
@@ -103,7 +115,8 @@ export class GroupStore implements Component {
   async delete(group: string): Promise<void> {
     const { rangeQueues } = this.#context.engine
     const revision = this.#table.revisionOf(group)
-    for (const topic of this.get(group).topics) await this.#inEachLog(topic, (log) => rangeQueues.delete(queueOf({ group, topic }, log)))
+    for (const subscription of [...this.get(group).topics.map((topic) => ({ group, topic })), redriveSubscriptionOf(group)])
+      await this.#inEachLog(subscription.topic, (log) => rangeQueues.delete(queueOf(subscription, log)))
     if (!(await this.#commit(group, revision, undefined)))
       throw new PlatformError(ERROR_CODES.conflict, `the group '${group}' changed while it was being deleted; try again`)
   }

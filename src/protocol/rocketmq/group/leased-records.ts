@@ -5,8 +5,9 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordCursor } from '#contract/record/record-batch'
 import type { RocketmqContext } from '../context.ts'
 import type { StoredRecord } from '../message.ts'
+import { isRetryTopic, originalOf } from './retry-topic.ts'
 
-/** `positions` ascend. Records that have expired or were removed are left out. */
+/** `positions` ascend. Records that have expired or were removed are left out. A dead letter that was sent back reads as its original. */
 export async function fetchRecords(
   { engine, ports }: RocketmqContext,
   log: LogId,
@@ -19,12 +20,15 @@ export async function fetchRecords(
     for (cursor.reset(batch); cursor.next(); ) {
       const { position, expiryMs } = cursor
       if (expiryMs !== 0 && expiryMs <= nowMs) continue
+      const topic = batch.topics[cursor.topic] as string
+      const headers = batch.bytes.subarray(cursor.headersStart, cursor.headersEnd)
+      const original = isRetryTopic(topic) ? originalOf(headers) : undefined
       records.set(position, {
-        topic: batch.topics[cursor.topic] as string,
+        topic: original?.topic ?? topic,
         log,
         position,
         storedMs: batch.appendTimeMs,
-        headers: batch.bytes.subarray(cursor.headersStart, cursor.headersEnd),
+        headers: original?.headers ?? headers,
         payload: batch.bytes.subarray(cursor.payloadStart, cursor.end),
       })
     }
