@@ -99,6 +99,7 @@ export function composeMessaging(
       byProtocol: () => broker.shared.observers.metrics.traffic.split(broker.shared.network.connections),
     },
     transactionBarrier: broker.protocols.find((protocol) => protocol.transactionBarrier)?.transactionBarrier,
+    management: broker.protocols.find((protocol) => protocol.management)?.management,
     ingest: connectors.ingest,
     registry: registryRoutes(broker.schemas, broker.guards),
   }

@@ -2,7 +2,7 @@
 // Builds the AMQP protocol on the broker's shared services.
 
 import { BufferPool } from '#base/binary/buffer-pool'
-import { sectionListenersOf } from '#base/config/listener'
+import { managementListenersOf, sectionListenersOf } from '#base/config/listener'
 import type { BrokerServices, Endpoint, Frontend, Protocol } from '#broker'
 import { composeAdmin } from './admin/compose-admin.ts'
 import type { ChannelDeps } from './channel/host.ts'
@@ -13,6 +13,7 @@ import { AmqpConnection, amqpConnections } from './connection/connection.ts'
 import { type ConnectionDeps, createConnectionMetrics } from './connection/deps.ts'
 import { type AmqpContext, PROTOCOL_NAME } from './context.ts'
 import { delayedDestination } from './delayed/delayed-exchanges.ts'
+import { managementApi } from './management/app.ts'
 import { DirectReplies } from './reply/direct-replies.ts'
 import { DeadLettering } from './routing/dead-lettering.ts'
 import { Router } from './routing/router.ts'
@@ -39,6 +40,7 @@ export function amqpProtocol(services: BrokerServices): Protocol {
     components: [topology, streams, forwarders, new DeadLettering(context, topology, router), ...admin.components],
     routes: admin.routes,
     inspector: admin.inspector,
+    management: servesClients(context) && managementListenersOf(context.config()).length > 0 ? managementApi(admin.services) : undefined,
     amqpGateway: createGateway({ ...context, topology, router, topicSpace }),
     frontend: createFrontend({ ...context, topology, router, streams, replies, topicSpace }),
     reportRetentionHolds: (sink) => forwarders.reportRetentionHolds(sink),
@@ -47,11 +49,15 @@ export function amqpProtocol(services: BrokerServices): Protocol {
   }
 }
 
+/** Workers leave AMQP to their parent. */
+const servesClients = ({ config, ports }: AmqpContext): boolean =>
+  config().roles.includes('broker') && ports.network.acceptsElsewhere !== true
+
 function createFrontend(parts: Omit<ChannelDeps, 'metrics'>): Frontend | undefined {
   const { ports, shared } = parts
   const config = parts.config()
   const listeners = sectionListenersOf(config, PROTOCOL_NAME)
-  if (listeners.length === 0 || !config.roles.includes('broker') || ports.network.acceptsElsewhere === true) return undefined
+  if (listeners.length === 0 || !servesClients(parts)) return undefined
   // The largest transaction must fit alongside one waiting and one incomplete message.
   const inputPool = shared.network.memoryBudget.createPool(1.1 * TRANSACTION_BYTES_MAX + 2 * config.amqp.messageBytesMax)
   const total = (count: (connection: AmqpConnection) => number) => (): number =>

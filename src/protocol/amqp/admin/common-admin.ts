@@ -2,6 +2,7 @@
 // The dependencies, schemas and error mapping that AMQP's admin routes share.
 import { z } from 'zod'
 import type { LoopShare } from '#base/async/loop-share'
+import type { Semaphore } from '#base/async/semaphore'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type ApiRoute, JSON_VALUE, PAGE_QUERY, RequestProblem } from '#contract/http/route'
@@ -21,6 +22,8 @@ export interface AdminDeps extends AmqpContext {
   readonly topicSpace: TopicSpace
   /** The event-loop budget of all scans. */
   readonly share: LoopShare
+  /** Definitions files are imported one at a time. */
+  readonly imports: Semaphore
 }
 
 export const READ = { method: 'get', tag: 'AMQP', role: 'viewer', allowsNul: true, failures: [ERROR_CODES.notFound] } as const

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Builds AMQP's admin routes and queue metrics.
 import { LoopShare } from '#base/async/loop-share'
+import { Semaphore } from '#base/async/semaphore'
 import type { Protocol } from '#broker'
 import { AmqpInspector } from './amqp-inspector.ts'
 import { bindingRoutes } from './bindings-admin.ts'
@@ -40,9 +41,9 @@ export interface AdminServices extends AdminDeps {
 }
 
 export function composeAdmin(
-  context: Omit<AdminDeps, 'share'>,
+  context: Omit<AdminDeps, 'share' | 'imports'>,
 ): Required<Pick<Protocol, 'components' | 'routes' | 'inspector'>> & { readonly services: AdminServices } {
-  const deps: AdminDeps = { ...context, share: new LoopShare(context.ports.clock) }
+  const deps: AdminDeps = { ...context, share: new LoopShare(context.ports.clock), imports: new Semaphore(1) }
   const rates = new QueueRates(deps.ports.clock, deps.nodes)
   return {
     services: { ...deps, rates, brokers: new Brokers(deps) },

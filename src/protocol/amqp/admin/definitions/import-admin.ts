@@ -2,7 +2,6 @@
 // The admin route that imports a RabbitMQ definitions file. The whole file is validated before the first change, and every change is
 // idempotent, so an interrupted import can be repeated (D-1177).
 import { z } from 'zod'
-import { Semaphore } from '#base/async/semaphore'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type ApiRoute, FLAG_PARAM, route } from '#contract/http/route'
@@ -15,7 +14,7 @@ import { TopologyPlan } from './topology-plan.ts'
 import { UserPlan } from './user-plan.ts'
 import { VhostPlan } from './vhost-plan.ts'
 
-const FILE_BYTES_MAX = 64 * 1024 * 1024
+export const DEFINITIONS_BYTES_MAX = 64 * 1024 * 1024
 const FIRST_USERS = 'the file creates the first users, so passwords are checked from then on. Decide about anonymous clients'
 
 const QUERY = z.object({
@@ -33,7 +32,6 @@ const REPORT = z.object({
 })
 
 export function importRoute(deps: AdminDeps): ApiRoute {
-  const imports = new Semaphore(1)
   return route(
     {
       ...CHANGE,
@@ -44,10 +42,10 @@ export function importRoute(deps: AdminDeps): ApiRoute {
       query: QUERY,
       body: BODY,
       hasRawBody: true,
-      bodyBytesMax: FILE_BYTES_MAX,
+      bodyBytesMax: DEFINITIONS_BYTES_MAX,
       reply: REPORT,
     },
-    ({ query, body }) => imports.run(() => importDefinitions(deps, body as Buffer, query)),
+    ({ query, body }) => importDefinitions(deps, body as Buffer, query),
   )
 }
 
@@ -56,7 +54,10 @@ export interface ImportOptions extends z.output<typeof QUERY> {
   readonly isSingleVhost?: boolean
 }
 
-export async function importDefinitions(deps: AdminDeps, bytes: Buffer, options: ImportOptions): Promise<z.input<typeof REPORT>> {
+export const importDefinitions = (deps: AdminDeps, bytes: Buffer, options: ImportOptions): Promise<z.input<typeof REPORT>> =>
+  deps.imports.run(() => runImport(deps, bytes, options))
+
+async function runImport(deps: AdminDeps, bytes: Buffer, options: ImportOptions): Promise<z.input<typeof REPORT>> {
   const report = new ImportReport()
   const given = await parseDefinitions(bytes, options.vhost, deps.share, report)
   const parsed = options.isSingleVhost ? movedTo(options.vhost, given) : given

@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+// The pipeline of every request: authentication, the route's role or tag, the body limit, the handler, and an audit entry for each change.
+import { type Context, Hono } from 'hono'
+import { groupBy } from '#base/collection/group-by'
+import { messageOf } from '#base/error'
+import { BODY_BYTES_MAX } from '#contract/http/json-body'
+import type { HttpPeer, ManagementApi, OperatorLogins } from '#contract/http/management'
+import { RequestBodies } from '#contract/http/request-bodies'
+import type { AdminServices } from '../admin/compose-admin.ts'
+import { bindingRoutes } from './bindings.ts'
+import type { Caller } from './caller.ts'
+import { connectionRoutes } from './connections.ts'
+import { definitionRoutes } from './definitions.ts'
+import { exchangeRoutes } from './exchanges.ts'
+import { RequestLogin } from './login.ts'
+import { messageRoutes } from './messages.ts'
+import { overviewRoutes } from './overview.ts'
+import { policyRoutes } from './policies.ts'
+import { queueRoutes } from './queues.ts'
+import { notAuthorised, notFound, Refusal, refusalOf } from './reply.ts'
+import { ManagementRequest, type Route } from './route.ts'
+import { userRoutes } from './users.ts'
+import { vhostRoutes } from './vhosts.ts'
+
+type Env = { Bindings: HttpPeer }
+
+const ROUTES: readonly Route[] = [
+  ...overviewRoutes,
+  ...queueRoutes,
+  ...exchangeRoutes,
+  ...bindingRoutes,
+  ...messageRoutes,
+  ...connectionRoutes,
+  ...vhostRoutes,
+  ...policyRoutes,
+  ...userRoutes,
+  ...definitionRoutes,
+]
+
+export const managementApi =
+  (deps: AdminServices): ManagementApi =>
+  (operators) => {
+    const app = new Hono<Env>({ strict: false })
+    const pipeline = new Pipeline(deps, operators)
+    for (const [path, routes] of groupBy(ROUTES, (route) => route.path)) {
+      for (const route of routes) app.on(route.method, `/api${path}`, (context) => pipeline.run(route, context))
+      const allow = routes.map(({ method }) => method).join(', ')
+      app.all(`/api${path}`, () => new Refusal(405, 'method_not_allowed', `this path only allows ${allow}`, { allow }).response)
+    }
+    app.notFound(({ req }) => notFound(`there is no ${req.path}: this port serves a subset of RabbitMQ's HTTP API, and no web UI`).response)
+    return (request, peer) => app.fetch(request, peer)
+  }
+
+class Pipeline {
+  readonly #deps: AdminServices
+  readonly #operators: OperatorLogins
+  readonly #bodies = new RequestBodies()
+
+  constructor(deps: AdminServices, operators: OperatorLogins) {
+    this.#deps = deps
+    this.#operators = operators
+  }
+
+  async run(route: Route, context: Context<Env>): Promise<Response> {
+    const { logger } = this.#deps.ports
+    const { req, env: peer } = context
+    const { method, path } = req
+    // Any page can make a browser submit a form with its cached Basic credentials. Only browsers send this header.
+    if (route.method !== 'GET' && req.header('origin') !== undefined)
+      return new Refusal(403, 'forbidden', 'browsers cannot make changes through this API').response
+    const login = new RequestLogin(this.#deps, this.#operators, peer)
+    let caller: Caller | undefined
+    let response: Response
+    try {
+      caller = await login.authenticate(req.header('authorization'))
+      response = await this.#handle(route, context, caller)
+    } catch (thrown) {
+      const refusal = refusalOf(thrown)
+      if (refusal === undefined) logger.log('error', 'a request failed', { method, path, error: messageOf(thrown) })
+      response = (refusal ?? new Refusal(500, 'internal', 'internal error; see the server log')).response
+    } finally {
+      login.close()
+    }
+    if (caller !== undefined && route.method !== 'GET')
+      logger
+        .scope('audit')
+        .log('info', 'request', { [caller.kind]: caller.name, address: peer.address, method, path, status: response.status })
+    return response
+  }
+
+  /** The body is not read until the caller is admitted. */
+  async #handle(route: Route, { req }: Context<Env>, caller: Caller): Promise<Response> {
+    if (!caller.meets(route))
+      throw notAuthorised(
+        `this requires the ${caller.kind === 'user' ? `tag ${route.tag}` : `role ${route.role}`}, which ${caller.name} lacks`,
+      )
+    return await this.#bodies.use(req.raw, route.bodyBytesMax ?? BODY_BYTES_MAX, async (bytes) => {
+      // A 404 from an outdated copy would make Terraform forget the object.
+      if (route.isLocal !== true) await this.#deps.topology.upToDate()
+      return await route.handle(new ManagementRequest(this.#deps, caller, { params: req.param(), query: req.query(), raw: req.raw, bytes }))
+    })
+  }
+}

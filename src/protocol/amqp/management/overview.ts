@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+// Routes about the cluster as a whole: overview, feature flags, health, and the caller's identity.
+import { sectionListenersOf } from '#base/config/listener'
+import { VERSION } from '#base/version'
+import { roundRate } from '#contract/http/route'
+import { PROTOCOL_NAME, RABBITMQ_VERSION } from '../context.ts'
+import { exchangesIn } from './exchanges.ts'
+import { eachRow, list, show } from './listing.ts'
+import { json } from './reply.ts'
+import { type ManagementRequest, READ, type Route } from './route.ts'
+import { sumQueues } from './statistics.ts'
+
+/** The flags by which clients detect features that we have. None can be turned off. */
+const FEATURE_FLAGS = [
+  { name: 'implicit_default_bindings', desc: 'Every queue is bound to the default exchange' },
+  { name: 'quorum_queue', desc: 'Quorum queues' },
+  { name: 'stream_queue', desc: 'Streams, over AMQP 0-9-1' },
+  { name: 'virtual_host_metadata', desc: 'Descriptions and default queue types of virtual hosts' },
+]
+
+export const nodeName = (node: number): string => `robustmq@${node}`
+
+export const overviewRoutes: readonly Route[] = [
+  { ...READ, path: '/overview', handle: overview },
+  {
+    ...READ,
+    path: '/feature-flags',
+    isLocal: true,
+    handle: (request) =>
+      list(request, {
+        items: FEATURE_FLAGS,
+        keyOf: ({ name }) => name,
+        rowsOf: eachRow((flag) => ({ ...flag, doc_url: '', state: 'enabled', stability: 'required', provided_by: 'rabbit' })),
+      }),
+  },
+  {
+    ...READ,
+    path: '/health/checks/alarms',
+    isLocal: true,
+    handle: async ({ deps }) => {
+      const alarms = (await deps.brokers.alarms()).map(({ node, resource }) => ({ node: nodeName(node), resource }))
+      return alarms.length === 0 ? json({ status: 'ok' }) : json({ status: 'failed', reason: 'resource alarm(s) in effect', alarms }, 503)
+    },
+  },
+  { ...READ, path: '/whoami', isLocal: true, handle: ({ caller: { name, tags } }) => json({ name, tags }) },
+]
+
+async function overview(request: ManagementRequest): Promise<Response> {
+  const { deps, caller } = request
+  const config = deps.config()
+  const vhosts = request.vhosts()
+  const node = nodeName(deps.nodes.self)
+  let exchanges = 0
+  const [sums, clients] = await Promise.all([
+    sumQueues(request, vhosts),
+    caller.connections === undefined ? { connections: 0, channels: 0 } : deps.brokers.counts(caller.connections),
+    deps.share.each(exchangesIn(request, vhosts), (exchange) => {
+      if (caller.sees(exchange)) exchanges++
+    }),
+  ])
+  return show(request, {
+    rabbitmq_version: RABBITMQ_VERSION,
+    management_version: RABBITMQ_VERSION,
+    product_name: 'RobustMQ',
+    product_version: VERSION,
+    cluster_name: config.clusterName,
+    node,
+    disable_stats: false,
+    rates_mode: 'basic',
+    message_stats: sums.messageStats,
+    queue_totals: { ...sums.depths, messages_details: { rate: roundRate(sums.rates.enqueued - sums.rates.accepted) } },
+    object_totals: { ...clients, exchanges, queues: sums.queues, consumers: sums.consumers },
+    listeners: sectionListenersOf(config, PROTOCOL_NAME).map(({ host, port, tls }) => ({
+      node,
+      protocol: tls === undefined ? 'amqp' : 'amqp/ssl',
+      ip_address: host,
+      port,
+    })),
+    // rabbitmqadmin v2 cannot parse an overview without these.
+    erlang_version: '',
+    erlang_full_version: '',
+    statistics_db_event_queue: 0,
+    churn_rates: {},
+  })
+}

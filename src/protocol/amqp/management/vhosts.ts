@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+// Routes that list, show, create, change and delete virtual hosts.
+import { z } from 'zod'
+import { QUEUE_TYPES } from '../topology/model.ts'
+import type { VirtualHost } from '../topology/virtual-hosts.ts'
+import { Columns, list, type Row, show, type Wanted } from './listing.ts'
+import { json, noContent, notFound, stored } from './reply.ts'
+import { FLAG, type ManagementRequest, READ, type Route, TAGS } from './route.ts'
+import { DEPTH_FIELDS, sumQueues } from './statistics.ts'
+
+const VHOST = z.object({
+  description: z.string().nullish(),
+  tags: TAGS.nullish(),
+  // RabbitMQ 3.13 shows 'undefined' for no type, and tools send it back.
+  default_queue_type: z.enum([...QUEUE_TYPES, 'undefined', '']).nullish(),
+  tracing: FLAG.refine((isOn) => !isOn, 'the firehose tracer is not supported; see robustmq ctl trace').nullish(),
+})
+
+const ONE = { path: '/vhosts/:vhost', role: 'admin', tag: 'administrator' } as const
+
+export const vhostRoutes: readonly Route[] = [
+  {
+    ...READ,
+    path: '/vhosts',
+    handle: (request) =>
+      list(request, {
+        items: request.deps.topology.vhosts.list(),
+        isVisible: ({ name }) => request.caller.meets({ ...READ, tag: 'monitoring' }) || request.caller.seesInto(name),
+        keyOf: ({ name }) => name,
+        nameOf: ({ name }) => name,
+        rowsOf: async function* (vhosts, isWanted) {
+          for (const vhost of vhosts) yield [await vhostRow(request, vhost, isWanted)]
+        },
+      }),
+  },
+  {
+    ...ONE,
+    ...READ,
+    handle: async (request) => {
+      const vhost = request.deps.topology.vhosts.describe(request.vhost())
+      return show(request, await vhostRow(request, vhost, new Columns(request.query['columns']).isWanted))
+    },
+  },
+  { ...ONE, method: 'PUT', handle: putVhost },
+  {
+    ...ONE,
+    method: 'DELETE',
+    handle: async (request) => {
+      const name = request.param('vhost')
+      if (!(await request.deps.topology.vhosts.delete(name))) throw notFound(`there is no virtual host '${name}'`)
+      return noContent()
+    },
+  },
+  // Virtual hosts have no limits. Terraform asks for them with every virtual host, and takes a 404 for its deletion.
+  {
+    ...READ,
+    path: '/vhost-limits/:vhost?',
+    handle: (request) => {
+      request.vhosts()
+      return json([])
+    },
+  },
+]
+
+async function putVhost(request: ManagementRequest): Promise<Response> {
+  const { topology, permissions } = request.deps
+  const { caller } = request
+  const name = request.param('vhost')
+  const { description, tags, default_queue_type: type } = await request.body(VHOST)
+  const defaultQueueType = QUEUE_TYPES.find((known) => known === type)
+  const isNew = await topology.vhosts.put({ name, description: description ?? '', tags: tags ?? [], defaultQueueType })
+  // As in RabbitMQ, the creator may use its virtual host. A user without RabbitMQ permissions must not be restricted to this one.
+  if (isNew && caller.kind === 'user' && permissions.recordOf(caller.name) !== undefined)
+    await permissions.put(name, caller.name, { configure: '.*', write: '.*', read: '.*' })
+  return stored(isNew)
+}
+
+async function vhostRow(request: ManagementRequest, { name, description, tags, defaultQueueType }: VirtualHost, isWanted: Wanted) {
+  const metadata = { description, tags, default_queue_type: defaultQueueType ?? 'classic' }
+  const row: Row = { name, ...metadata, metadata, tracing: false }
+  if (request.query['disable_stats'] === 'true' || ![...DEPTH_FIELDS, 'message_stats'].some(isWanted)) return row
+  const { depths, messageStats } = await sumQueues(request, [name])
+  return { ...row, ...depths, message_stats: messageStats }
+}
