@@ -50,7 +50,7 @@ export {
   securitySettings,
 } from './security/security.ts'
 export { splitTags, type User, type UserChange, type UserService } from './security/user-service.ts'
-export type { Account, UserEntry } from './security/user-table.ts'
+export { type Account, signingKeyOfAccount, type UserEntry } from './security/user-table.ts'
 export { compareKeys, mergePages, type PageOrder } from './service/merged-page.ts'
 export { BrokerEvents } from './system/events.ts'
 export { isSystemFilter } from './system/sys-topics.ts'

@@ -21,8 +21,12 @@ const NEW_TAGS = z
   .union([z.array(z.string()).max(32), z.string().max(1024).transform(splitTags)])
   .describe(`${TAGS.description} A list, or one string with commas.`)
 const RESTRICTED = z.boolean().describe('The user may do only what its RabbitMQ permissions grant.')
+const HAS_SIGNING_KEY = z.boolean().describe('RocketMQ clients can log in with a signature alone.')
+const SIGNING_KEY = z
+  .boolean()
+  .describe("Store a key that verifies RocketMQ's signatures. Needs the password. Default: true if the cluster serves RocketMQ.")
 const USER = z
-  .object({ username: z.string(), superuser: z.boolean(), tags: TAGS, restricted: RESTRICTED, source: SOURCE })
+  .object({ username: z.string(), superuser: z.boolean(), tags: TAGS, restricted: RESTRICTED, signingKey: HAS_SIGNING_KEY, source: SOURCE })
   .meta({ id: 'User' })
 
 const RULE_BODY = z.strictObject({
@@ -86,6 +90,7 @@ export function userRoutes(users: UserService, anonymousCount: () => Promise<num
             passwordHash: z.string().optional().describe('In place of the password, as `robustmq --hash-password` writes it.'),
             superuser: z.boolean().default(false).describe('A superuser bypasses the ACL.'),
             tags: NEW_TAGS.optional(),
+            signingKey: SIGNING_KEY.optional(),
             allowAnonymous: z.boolean().optional().describe('Required with the first user: whether anonymous clients may still connect.'),
           })
           .meta({ examples: [{ username: 'meter-7', password: 'correct horse', allowAnonymous: true }] }),
@@ -116,6 +121,7 @@ function changeRoutes(users: UserService): readonly ApiRoute[] {
             passwordHash: z.string().optional(),
             superuser: z.boolean().optional(),
             tags: NEW_TAGS.optional(),
+            signingKey: SIGNING_KEY.optional(),
           })
           .meta({ examples: [{ password: 'correct horse' }] }),
         reply: USER,
@@ -183,11 +189,12 @@ export function ruleRoutes(managed: ManagedSecurity, file: () => FileSecurity): 
   ]
 }
 
-const shownUser = ({ name, superuser, tags, isRestricted, source }: User) => ({
+const shownUser = ({ name, superuser, tags, isRestricted, hasSigningKey, source }: User) => ({
   username: name,
   superuser,
   tags: [...tags],
   restricted: isRestricted,
+  signingKey: hasSigningKey,
   source,
 })
 

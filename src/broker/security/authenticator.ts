@@ -8,8 +8,8 @@ export interface Credentials {
   readonly userName: string
   /** Empty if absent. */
   readonly password: Buffer
-  /** Replaces `password` for a client that sends a signature made with it. Only a plaintext password can verify that. */
-  readonly proves?: ((password: string) => boolean) | undefined
+  /** Replaces `password` for a client that sends a signature made with it. Verifies the signature with a user's signing key. */
+  readonly proves?: ((signingKey: string) => boolean) | undefined
   readonly clientId: string
   /** IP address, without a port. */
   readonly address: string

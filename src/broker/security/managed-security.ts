@@ -4,6 +4,7 @@
 
 import { readRule, readUser } from '#base/config/security-table'
 import type { Clock, Timer } from '#base/port/clock'
+import { SIGNING_KEY } from '#base/secret/signing-key'
 import type { ClusterTable, ClusterTables, SerialTable, VersionedTable } from '#contract/client/cluster/cluster-table'
 import { type AclBinding, readBinding } from './acl-bindings.ts'
 import { type Ban, readBan } from './ban-list.ts'
@@ -30,6 +31,9 @@ export class ManagedSecurity {
   readonly bans: ClusterTable<Ban>
   /** Whether anonymous clients are allowed while managed users exist. */
   readonly #anonymousSetting: ClusterTable<boolean>
+  /** Has an entry once a broker has served clients that log in by signature. */
+  readonly #signatureLogins: ClusterTable<boolean>
+  #servesSignatureLogins = false
   readonly #clock: Clock
   readonly #changed: () => Promise<void>
   #timer: Timer | undefined
@@ -42,7 +46,8 @@ export class ManagedSecurity {
     this.bindings = tables.serialTable('kafka-acls', readBinding)
     this.rules = tables.table('mqtt-rules', readStoredRule)
     this.bans = tables.table('mqtt-bans', readBan)
-    this.#anonymousSetting = tables.table('mqtt-anonymous', (value) => (typeof value === 'boolean' ? value : undefined))
+    this.#anonymousSetting = tables.table('mqtt-anonymous', readFlag)
+    this.#signatureLogins = tables.table('signature-logins', readFlag)
     this.#clock = clock
     this.#changed = changed
   }
@@ -50,7 +55,7 @@ export class ManagedSecurity {
   /** Resolves when the tables have loaded. */
   async start(): Promise<void> {
     await Promise.all(
-      [this.users, this.permissions, this.rules, this.bindings, this.bans, this.#anonymousSetting].map((table) =>
+      [this.users, this.permissions, this.rules, this.bindings, this.bans, this.#anonymousSetting, this.#signatureLogins].map((table) =>
         table.watch(this.#scheduleApply),
       ),
     )
@@ -67,6 +72,16 @@ export class ManagedSecurity {
 
   setAllowAnonymous(allowed: boolean): Promise<void> {
     return this.#anonymousSetting.put(ANONYMOUS_KEY, allowed)
+  }
+
+  /** Whether clients of this cluster may log in by signature. The node that stores a password need not be the one that serves them. */
+  get hasSignatureLogins(): boolean {
+    return this.#servesSignatureLogins || this.#signatureLogins.entries.size > 0
+  }
+
+  async announceSignatureLogins(protocol: string): Promise<void> {
+    this.#servesSignatureLogins = true
+    if (!this.#signatureLogins.entries.has(protocol)) await this.#signatureLogins.put(protocol, true)
   }
 
   /** Resolves when all changes so far have been applied on this node. */
@@ -131,13 +146,16 @@ export class ManagedSecurity {
 
 const ANONYMOUS_KEY = 'allowed'
 
+const readFlag = (value: unknown): boolean | undefined => (typeof value === 'boolean' ? value : undefined)
+
 const rowOf = <Row>(reading: { readonly kind: 'read'; readonly row: Row } | { readonly kind: 'refused' }): Row | undefined =>
   reading.kind === 'read' ? reading.row : undefined
 
 function readStoredUser(value: unknown): UserEntry | undefined {
-  const { secondHash, ...table } = value as StoredTable
+  const { secondHash, signingKey, ...table } = value as StoredTable
   const row = rowOf(readUser(table))
-  return row !== undefined && typeof secondHash === 'string' ? { ...row, secondHash } : row
+  const hasSigningKey = typeof signingKey === 'string' && SIGNING_KEY.test(signingKey)
+  return row && { ...row, ...(typeof secondHash === 'string' && { secondHash }), ...(hasSigningKey && { signingKey }) }
 }
 
 function readStoredRule(value: unknown): StoredRule | undefined {

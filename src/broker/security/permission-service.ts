@@ -102,10 +102,14 @@ export class PermissionService {
     return (await this.#change(user, () => undefined)) !== undefined
   }
 
-  /** Throws notReady while a member of the cluster would ignore permissions, or could not read a user with tags. */
+  /** False while a member of the cluster would ignore permissions, or could not read a user with tags or a signing key. */
+  get isSupported(): boolean {
+    return this.#supportsFormat9()
+  }
+
   requireSupport(): void {
-    if (!this.#supportsFormat9())
-      throw new PlatformError(ERROR_CODES.notReady, 'RabbitMQ permissions and tags need every node of the cluster to be upgraded')
+    if (!this.isSupported)
+      throw new PlatformError(ERROR_CODES.notReady, 'permissions, tags and signing keys need every node of the cluster to be upgraded')
   }
 
   /**

@@ -7,6 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { bareHashOf, formatStoredPassword, HASH_EXPECTED, hashWithScrypt, parseStoredPassword, SALT_BYTES } from '#base/password'
 import type { Ports } from '#base/port/ports'
 import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
+import { signingKeyOf } from '#base/secret/signing-key'
 import { userNameOf } from '#base/text/saslprep'
 import { RequestProblem } from '#contract/http/route'
 import type { ManagedSecurity } from './managed-security.ts'
@@ -23,6 +24,8 @@ export interface User {
   readonly source: 'cluster' | 'file'
   /** Whether the user may do only what its RabbitMQ permissions grant. */
   readonly isRestricted: boolean
+  /** Whether a RocketMQ client can log in with a signature alone. */
+  readonly hasSigningKey: boolean
 }
 
 /** What is left out stays as it is. A new user needs a password or a hash. */
@@ -30,6 +33,8 @@ export interface UserChange {
   readonly password?: string | undefined
   /** In a format of `parseStoredPassword`. */
   readonly passwordHash?: string | undefined
+  /** Whether to store a signing key with `password`; by default, if the cluster serves RocketMQ. False alone removes the key. */
+  readonly signingKey?: boolean | undefined
   readonly superuser?: boolean | undefined
   readonly tags?: readonly string[] | undefined
 }
@@ -42,7 +47,7 @@ export interface NewUserOptions {
 }
 
 /** All that is stored of a password. A new password replaces all of it. */
-export type StoredCredentials = Pick<UserEntry, 'passwordHash' | 'secondHash'>
+export type StoredCredentials = Pick<UserEntry, 'passwordHash' | 'secondHash' | 'signingKey'>
 
 export interface UserServiceDeps {
   readonly ports: Pick<Ports, 'hashing' | 'random'>
@@ -114,12 +119,13 @@ export class UserService {
   async update(name: string, change: UserChange): Promise<User> {
     const { managed } = this.#deps
     const userName = userNameOf(name)
-    const hasPassword = change.password !== undefined || change.passwordHash !== undefined
+    const hasPassword = change.password !== undefined || change.passwordHash !== undefined || change.signingKey === true
     const credentials = hasPassword ? await this.credentialsOf(change) : undefined
     await managed.users.refresh(userName)
     const before = managed.users.entries.get(userName)
     if (before === undefined) throw noUser(name)
-    const user = await this.store(userName, credentials ?? before, change)
+    const kept = change.signingKey === false ? { ...before, signingKey: undefined } : before
+    const user = await this.store(userName, credentials ?? kept, change)
     await managed.applyNow()
     return this.#describe(user, 'cluster')
   }
@@ -131,13 +137,21 @@ export class UserService {
   }
 
   /** Rejects with RequestProblem unless exactly one of password and hash is given. */
-  async credentialsOf({ password, passwordHash }: UserChange): Promise<StoredCredentials> {
-    const { hashing, random } = this.#deps.ports
+  async credentialsOf({ password, passwordHash, signingKey }: UserChange): Promise<StoredCredentials> {
+    const { ports, managed, permissions } = this.#deps
+    const { hashing, random } = ports
+    if (signingKey === true && password === undefined)
+      throw new RequestProblem([{ field: 'body.signingKey', message: 'expected a password too: the key cannot be derived from a hash' }])
+    if (signingKey === true) permissions.requireSupport()
     if ((password === undefined) === (passwordHash === undefined) || password === '')
       throw new RequestProblem([{ field: 'body.password', message: 'expected either password or passwordHash' }])
     if (hasReference(password ?? '')) throw new RequestProblem([{ field: 'body.password', message: REFERENCE_REFUSED }])
-    if (password !== undefined)
-      return { passwordHash: formatStoredPassword(await hashWithScrypt(hashing, Buffer.from(password), random.bytes(SALT_BYTES))) }
+    if (password !== undefined) {
+      const secret = Buffer.from(password)
+      const isSigning = signingKey ?? (managed.hasSignatureLogins && permissions.isSupported)
+      const hash = formatStoredPassword(await hashWithScrypt(hashing, secret, random.bytes(SALT_BYTES)))
+      return { passwordHash: hash, signingKey: isSigning ? signingKeyOf(hashing, secret) : undefined }
+    }
     if (passwordHash === undefined || parseStoredPassword(passwordHash) === undefined)
       throw new RequestProblem([{ field: 'body.passwordHash', message: `expected ${HASH_EXPECTED}` }])
     return { passwordHash: bareHashOf(passwordHash) }
@@ -175,17 +189,22 @@ export class UserService {
     return isRemoved
   }
 
-  #entryOf(userName: string, { passwordHash, secondHash }: StoredCredentials, { superuser = false, tags = [] }: UserChange): UserEntry {
+  #entryOf(
+    userName: string,
+    { passwordHash, secondHash, signingKey }: StoredCredentials,
+    { superuser = false, tags = [] }: UserChange,
+  ): UserEntry {
     if (tags.length > 0) this.#deps.permissions.requireSupport()
     const reading = readUser({ userName, passwordHash, superuser, ...(tags.length > 0 && { tags: [...new Set(tags)] }) })
-    if (reading.kind === 'read') return { ...reading.row, secondHash }
+    if (reading.kind === 'read') return { ...reading.row, secondHash, signingKey }
     throw new RequestProblem(
       reading.problems.map(({ key, text }) => ({ field: `body.${key === 'userName' ? 'username' : key}`, message: text })),
     )
   }
 
-  #describe({ userName, superuser = false, tags = [] }: UserEntry, source: User['source']): User {
-    return { name: userName, superuser, tags, source, isRestricted: this.#deps.permissions.recordOf(userName) !== undefined }
+  #describe({ userName, password, signingKey, superuser = false, tags = [] }: UserEntry, source: User['source']): User {
+    const isRestricted = this.#deps.permissions.recordOf(userName) !== undefined
+    return { name: userName, superuser, tags, source, isRestricted, hasSigningKey: (password ?? signingKey) !== undefined }
   }
 
   #ofFile(name: string): UserEntry | undefined {

@@ -3,6 +3,8 @@
 import { must } from '#base/assert'
 import type { Config } from '#base/config/schema'
 import { parseStoredPassword, type ScramPassword, type StoredPassword } from '#base/password'
+import type { Hashing } from '#base/port/hashing'
+import { signingKeyOf } from '#base/secret/signing-key'
 import { userNameOf } from '#base/text/saslprep'
 import type { WillAuthor } from '#contract/record/session'
 import { type AccessRule, includesListener } from './access-rule.ts'
@@ -22,6 +24,8 @@ export interface Account {
   readonly stored: StoredPassword | undefined
   /** See `UserEntry.secondHash`. */
   readonly secondStored?: StoredPassword | undefined
+  /** See `UserEntry.signingKey`. Never log it. */
+  readonly signingKey?: string | undefined
   /** Set for users of an external source. */
   readonly outside?: ExternalAccount
 }
@@ -38,6 +42,8 @@ export interface ExternalAccount {
 export type UserEntry = Config['security']['users'][number] & {
   /** The hash for the other SCRAM mechanism, if Kafka's tools have set both. */
   readonly secondHash?: string | undefined
+  /** Verifies RocketMQ's signatures, which a password hash cannot (D-1502). */
+  readonly signingKey?: string | undefined
 }
 
 export type UserSettings = readonly UserEntry[]
@@ -122,12 +128,16 @@ export class UserTable {
   }
 }
 
-function accountOf({ userName: given, password, passwordHash, secondHash, superuser = false, tags }: UserEntry): Account {
+function accountOf({ userName: given, password, passwordHash, secondHash, signingKey, superuser = false, tags }: UserEntry): Account {
   const userName = userNameOf(given)
   const source = 'users'
   if (passwordHash === undefined)
     return { userName, source, superuser, tags, revision: must(password, 'a user has a password'), stored: undefined }
   const stored = must(parseStoredPassword(passwordHash), 'the schema accepts stored passwords only')
-  if (secondHash === undefined) return { userName, source, superuser, tags, revision: passwordHash, stored }
+  if (secondHash === undefined) return { userName, source, superuser, tags, revision: passwordHash, stored, signingKey }
   return { userName, source, superuser, tags, revision: passwordHash + secondHash, stored, secondStored: parseStoredPassword(secondHash) }
 }
+
+/** Undefined if only a hash of the password is known. */
+export const signingKeyOfAccount = (hashing: Hashing, { stored, revision, signingKey }: Account): string | undefined =>
+  stored === undefined ? signingKeyOf(hashing, Buffer.from(revision)) : signingKey

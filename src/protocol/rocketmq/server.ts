@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Assembles RocketMQ's MessagingService. Only a node that opens a RocketMQ port loads this module and its imports.
 import type { Component } from '#base/component'
+import { ignoreFailure } from '#base/error'
 import type { ServeGrpc } from '#base/port/grpc'
 import type { Endpoint } from '#broker'
 import { ClientRequest, QueryRouteRequest, QueryRouteResponse, StatusResponse } from '#contract/proto/generated/rocketmq'
 import { type ConnectionDeps, RocketmqConnection } from './connection/connection.ts'
 import { Telemetry } from './connection/telemetry.ts'
 import { composeConsumption } from './consume/compose-consumption.ts'
-import type { RocketmqContext } from './context.ts'
+import { PROTOCOL_NAME, type RocketmqContext } from './context.ts'
 import type { Groups } from './group/compose-groups.ts'
 import { type Method, unary } from './method.ts'
 import { ProducerService } from './produce/producer-service.ts'
@@ -30,6 +31,8 @@ const REQUEST_MARGIN_BYTES = 16 * 1024 * 1024
 
 export function createServer(context: RocketmqContext, groups: Groups, serveGrpc: ServeGrpc): RocketmqServer {
   const { config, shared, ports } = context
+  // After a failure, other nodes store signing keys only on request until the next start.
+  void context.managedSecurity.announceSignatureLogins(PROTOCOL_NAME).catch(ignoreFailure)
   const writer = new TopicWriter(context)
   const consumption = composeConsumption(context, writer, groups)
   const telemetry = new Telemetry(context, consumption.settings)

@@ -189,7 +189,7 @@ test('requests over TLS', { skip: withoutOpenssl }, async (context) => {
   ]
   const node = await startRocketmqNode(context, { config: CONFIG, settings })
   const api = await ConnectorApi.login(node.process.httpPort)
-  await api.ask('POST', '/users', { username: 'hashed', password: PASSWORD })
+  await api.ask('POST', '/users', { username: 'hashed', password: PASSWORD, signingKey: false })
   await api.ask('POST', '/schemas/number', { type: 'json', schema: '{"type": "number"}' })
   const tls = { ca: readFileSync(authority.cert), servername: 'localhost' }
   await context.test('the official client reports each refusal', { skip: withoutClient }, async (scope) => {

@@ -5,7 +5,10 @@ import type { Hashing } from '#base/port/hashing'
 import type { Ports } from '#base/port/ports'
 import { PasswordCache } from '#base/secret/password-cache'
 import type { Authenticator, Credentials, Verdict } from '../authenticator.ts'
-import type { Account, UserTable } from '../user-table.ts'
+import { type Account, signingKeyOfAccount, type UserTable } from '../user-table.ts'
+
+/** Makes the check of a user without a signing key take the usual time. */
+const DECOY_KEY = '0'.repeat(80)
 
 export class PasswordAuthenticator implements Authenticator {
   readonly name = 'users'
@@ -24,8 +27,9 @@ export class PasswordAuthenticator implements Authenticator {
     const users = this.#users()
     const account = users.find(userName)
     if (proves !== undefined) {
-      const isProven = proves(account?.revision ?? '')
-      return isProven && account !== undefined && account.stored === undefined ? { kind: 'accepted', account } : { kind: 'refused' }
+      const key = account && signingKeyOfAccount(this.#hashing, account)
+      const isProven = proves(key ?? DECOY_KEY)
+      return isProven && account !== undefined && key !== undefined ? { kind: 'accepted', account } : { kind: 'refused' }
     }
     if (account === undefined)
       return { kind: 'unknown', decoy: () => this.#cache.check(userName, '', password, () => this.#checkDecoy(users, password)) }

@@ -3,8 +3,9 @@
 import { hostOf, unmapped } from '#base/address'
 import type { GrpcCall } from '#base/port/grpc'
 import type { Channel, ClientCertificate } from '#base/port/network'
+import { signWith } from '#base/secret/signing-key'
 import { parseRfc3339 } from '#base/text/rfc3339'
-import { SaslLogin, type SaslPeer } from '#broker'
+import { SaslLogin, type SaslPeer, signingKeyOfAccount } from '#broker'
 import { PROTOCOL_NAME, type RocketmqContext } from '../context.ts'
 import { StatusError } from '../status.ts'
 
@@ -14,7 +15,7 @@ const CLOCK_WINDOW_HOURS = 15
 /** Some clients append '/region/service' to the access key. */
 const AUTHORIZATION =
   /^MQv2-HMAC-SHA1 Credential=(.{0,1024}?)(?:\/[^/]*\/RocketMQ)?, ?SignedHeaders=x-mq-date-time, ?Signature=([\da-f]{40})$/i
-const HASHED_PASSWORD_HINT = 'if the password is stored as a hash or externally, also pass it as the security token'
+const HASHED_PASSWORD_HINT = 'if the user has no signing key, set its password again, or also pass it as the security token'
 
 export interface Credentials {
   readonly clientId: string
@@ -97,7 +98,8 @@ export class Login implements SaslPeer {
     if (token !== undefined || (next.signature === signature && next.dateTime === dateTime)) return true
     const { account } = this.sasl
     if (account?.source !== 'users') return this.sasl.authorizedScope !== undefined
-    if (!this.#isRecent(next) || !this.#isSignedWith(account.revision, next)) return false
+    const key = signingKeyOfAccount(this.#context.ports.hashing, account)
+    if (key === undefined || !this.#isRecent(next) || !this.#isSignedWith(key, next)) return false
     this.#credentials = next
     return true
   }
@@ -111,7 +113,7 @@ export class Login implements SaslPeer {
       throw refusal('security tokens need TLS (rocketmq.plain_without_tls)')
     if (isSigned && !this.#isRecent(credentials))
       throw refusal(`x-mq-date-time is not within ${CLOCK_WINDOW_HOURS} hours of the broker's clock`)
-    const proves = isSigned ? (password: string): boolean => this.#isSignedWith(password, credentials) : undefined
+    const proves = isSigned ? (signingKey: string): boolean => this.#isSignedWith(signingKey, credentials) : undefined
     const outcome =
       isSigned || token !== undefined
         ? await this.sasl.check({ userName, password: Buffer.from(token ?? ''), onBehalfOf: '', proves }, clientId)
@@ -126,9 +128,8 @@ export class Login implements SaslPeer {
     return signedMs !== undefined && Math.abs(signedMs - this.#context.ports.clock.realtime()) <= CLOCK_WINDOW_HOURS * 3_600_000
   }
 
-  #isSignedWith(password: string, { dateTime, signature }: Credentials): boolean {
-    const { hashing } = this.#context.ports
-    return hashing.isEqual(hashing.hmac('sha1', Buffer.from(password), dateTime), Buffer.from(signature, 'hex'))
+  #isSignedWith(signingKey: string, { dateTime, signature }: Credentials): boolean {
+    return this.#context.ports.hashing.isEqual(signWith(signingKey, Buffer.from(dateTime)), Buffer.from(signature, 'hex'))
   }
 }
 
