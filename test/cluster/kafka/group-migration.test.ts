@@ -3,8 +3,6 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
-import { delimiter, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { it } from 'node:test'
 import { fileURLToPath } from 'node:url'
@@ -15,15 +13,10 @@ import { eventually, until } from '../eventually.ts'
 import type { TestScope } from '../server-process.ts'
 import { startKafkaCluster } from './kafka-nodes.ts'
 import { runKcat } from './kcat.ts'
+import { RECENT_PYTHON, WITHOUT_RECENT_PYTHON } from './recent-librdkafka.ts'
 import { WireClient } from './wire-client.ts'
 
-/** Debian's librdkafka is older than KIP-848. */
-const PYTHON = process.env['PATH']
-  ?.split(delimiter)
-  .filter((bin) => bin.includes('python-confluent-kafka'))
-  .map((bin) => join(bin, 'python3'))
-  .find(existsSync)
-const OPTIONS = { timeout: 600_000, skip: PYTHON === undefined && "it needs conda-forge's python-confluent-kafka on PATH" }
+const OPTIONS = { timeout: 600_000, skip: WITHOUT_RECENT_PYTHON }
 const PROGRAM = fileURLToPath(new URL('../../../../test/cluster/kafka/migrating-member.py', import.meta.url))
 const PARTITIONS = [0, 1, 2, 3, 4, 5]
 const NAMES = ['a', 'b', 'c']
@@ -36,7 +29,7 @@ interface Change {
 }
 
 function startMember(scope: TestScope, bootstrap: string, name: string, words: readonly string[], changes: Change[]) {
-  const child = spawn(PYTHON ?? '', [PROGRAM, bootstrap, name, ...words], { stdio: ['pipe', 'pipe', 'inherit'] })
+  const child = spawn(RECENT_PYTHON ?? '', [PROGRAM, bootstrap, name, ...words], { stdio: ['pipe', 'pipe', 'inherit'] })
   const closed = once(child, 'close')
   const owned = new Set<number>()
   scope.after(() => void child.kill('SIGKILL'))

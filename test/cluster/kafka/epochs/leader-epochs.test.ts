@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Consumers notice the offsets that a restore reuses, and nothing else disturbs them. librdkafka checks epochs from version 2.1 on.
 import assert from 'node:assert/strict'
-import { spawn, spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
-import { delimiter, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
@@ -19,16 +18,12 @@ import { buildReleased } from '../../released/program.ts'
 import { freePort, ServerProcess, type TestScope, temporaryDirectory } from '../../server-process.ts'
 import { startKafkaCluster, startKafkaNode } from '../kafka-nodes.ts'
 import { runKcat } from '../kcat.ts'
+import { RECENT_PYTHON, WITHOUT_RECENT_PYTHON } from '../recent-librdkafka.ts'
 import { WireClient } from '../wire-client.ts'
 
 const name = 'orders'
 const PROGRAM = fileURLToPath(new URL('../../../../../test/cluster/kafka/epochs/consumer.py', import.meta.url))
-const HAS_EPOCHS = 'import confluent_kafka as c; assert c.libversion()[1] >= 0x02010000'
-const PYTHON = process.env['PATH']
-  ?.split(delimiter)
-  .map((bin) => join(bin, 'python3'))
-  .find((python) => spawnSync(python, ['-c', HAS_EPOCHS]).status === 0)
-const WITH_CLIENT = { timeout: 900_000, skip: PYTHON === undefined && 'needs a python3 on PATH with confluent-kafka 2.1 or later' }
+const WITH_CLIENT = { timeout: 900_000, skip: WITHOUT_RECENT_PYTHON }
 
 /** librdkafka on partition 0. With `reset` set to 'error' it reports a truncation; otherwise it seeks to where the logs diverge. */
 class Consumer {
@@ -36,7 +31,7 @@ class Consumer {
   #lines: string[] = []
 
   constructor(context: TestScope, bootstrap: string, reset: 'latest' | 'error', group = 'none', topic = name) {
-    this.#child = spawn(PYTHON as string, ['-B', PROGRAM, bootstrap, topic, group, reset], { stdio: ['ignore', 'pipe', 'inherit'] })
+    this.#child = spawn(RECENT_PYTHON as string, ['-B', PROGRAM, bootstrap, topic, group, reset], { stdio: ['ignore', 'pipe', 'inherit'] })
     context.after(() => void this.#child.kill('SIGKILL'))
     createInterface(this.#child.stdout).on('line', (line) => this.#lines.push(line))
   }
