@@ -11,6 +11,8 @@ import { RequestProblem } from '#contract/http/route'
 import type { ManagedSecurity } from './managed-security.ts'
 import { emptyRecord, type PermissionRecord, type TopicPermission, type VhostPermission } from './permission-record.ts'
 
+const READ_DEADLINE_MS = 10_000
+
 export const RECORD_BYTES_MAX = 200 * 1024
 const ATTEMPTS_MAX = 20
 
@@ -82,6 +84,8 @@ export class PermissionService {
   /** Deletes all permissions in a virtual host. */
   async deleteVhost(vhost: string): Promise<void> {
     const isKept = (one: { readonly vhost: string }): boolean => one.vhost !== vhost
+    // A permission that this node has not seen yet would apply to the next virtual host of that name.
+    await this.#managed.permissions.upToDate(READ_DEADLINE_MS)
     for (const { userName, permissions, topicPermissions } of [...this.records.values()]) {
       if (permissions.every(isKept) && topicPermissions.every(isKept)) continue
       await this.store(

@@ -69,7 +69,7 @@ function createFrontend(parts: Omit<ChannelDeps, 'metrics'>): Frontend | undefin
   })
   const deps: ConnectionDeps = { ...parts, metrics, inputPool, outputBuffers: new BufferPool() }
   parts.topology.vhosts.onClose((vhost) => {
-    const error = new AmqpError('CONNECTION_FORCED', `broker forced connection closure with reason 'vhost '${vhost}' is deleted'`)
+    const error = new AmqpError('CONNECTION_FORCED', `broker forced connection closure with reason 'vhost '${vhost}' was removed'`)
     for (const connection of amqpConnections(shared.network.connections)) if (connection.vhost === vhost) connection.fail(error, 0)
   })
   let lastId = 0

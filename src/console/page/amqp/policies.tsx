@@ -16,7 +16,7 @@ import { useVhosts, VhostField, VhostFilter, vhostColumns } from './vhost.tsx'
 type Identity = Pick<AmqpPolicy, 'vhost' | 'name' | 'operator'>
 
 const APPLY_TO = {
-  all: 'Queues and exchanges',
+  all: 'All',
   queues: 'Queues and streams',
   classic_queues: 'Classic queues',
   quorum_queues: 'Quorum queues',
@@ -26,7 +26,7 @@ const APPLY_TO = {
 
 const NAME_COLUMN: Column<AmqpPolicy> = {
   title: 'Policy',
-  kind: 'name',
+  kind: 'text',
   render: ({ name, operator }) => (
     <>
       {name} {operator && <span class="muted">operator</span>}
@@ -85,7 +85,7 @@ export function PoliciesPage({ api, role, route }: PageProps) {
             <VhostField vhosts={vhosts} route={route} />
             <Field name="name" label="Name" isRequired note="Replaces an existing policy with this name" />
             <PolicyFields />
-            <CheckField name="operator" label="Operator policy, which applies in addition and caps the limits" />
+            <CheckField name="operator" label="Operator policy: caps the other limits" />
           </DialogForm>
         )}
       </Title>
@@ -117,7 +117,7 @@ const PolicyFields = ({ policy }: { readonly policy?: AmqpPolicy }) => (
     <TextAreaField
       name="settings"
       label="Definition"
-      rows={4}
+      rows={3}
       value={argumentsLines(policy?.definition ?? {})}
       placeholder={'max-length=100000\ndead-letter-exchange=dead'}
       note="One key=value per line. A lower length limit drops the oldest messages at once"

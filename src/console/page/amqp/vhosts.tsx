@@ -21,17 +21,17 @@ const STATES = { open: '', closed: 'closed: not in amqp.virtual_hosts', deleting
 const COLUMNS: readonly Column<AmqpVhost>[] = [
   {
     title: 'Virtual host',
-    kind: 'name',
+    kind: 'text',
     render: ({ name, state }) => (
       <>
         <a href={linkTo(['queues'], new URLSearchParams({ vhost: name }))}>{name}</a> <span class="muted">{STATES[state]}</span>
       </>
     ),
   },
-  { title: 'Queues', kind: 'number', render: ({ queues }) => formatCount(queues) },
+  { title: 'Queues', kind: 'number', isWide: true, render: ({ queues }) => formatCount(queues) },
   { title: 'Default queue type', isWide: true, render: ({ defaultQueueType }) => defaultQueueType },
   { title: 'Tags', kind: 'text', isWide: true, render: ({ tags }) => tags.join(', ') },
-  { title: 'Description', kind: 'text', isWide: true, render: ({ description }) => description },
+  { title: 'Description', kind: 'text', render: ({ description }) => description },
 ]
 
 const pathOf = (name: string): string => `/amqp/vhosts/${segmentOf(name)}`

@@ -76,6 +76,9 @@ export class VhostPlan {
     if (!this.#names.has(name)) this.#report.counts.vhosts[current === undefined ? 'new' : 'existing']++
     this.#names.add(name)
     validateVhost(change)
+    // The plan would take the objects that are about to go for existing ones.
+    if (this.#deps.topology.catalog.vhostRows.get(name)?.state === 'deleting')
+      this.#report.refuse(['vhosts'], `vhost '${name}' is being deleted; import the file when it is gone`)
     if (current === undefined) return void this.#changes.set(name, change)
     const { description = current.description, tags = current.tags, defaultQueueType = current.defaultQueueType } = change
     const isTypeChanged = (defaultQueueType ?? 'classic') !== (current.defaultQueueType ?? 'classic')
