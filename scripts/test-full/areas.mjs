@@ -49,7 +49,7 @@ export const FULL_AREAS = {
   },
   amqp: {
     debian: [...CLIENTS, ...AMQP_CLIENTS, 'chromium', 'e2fsprogs', 'iproute2'],
-    conda: { 'rabbitmq-server': 'rabbitmq-server=4.2' },
+    conda: { 'rabbitmq-server': 'rabbitmq-server=4.2', celery: 'celery=5' },
     steps: [files('amqp')],
   },
   rocketmq: {
