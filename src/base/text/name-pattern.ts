@@ -36,6 +36,7 @@ export class NamePattern {
   /** A name matches if it meets all conditions of a branch. */
   readonly #branches: (readonly Condition[])[] = []
   #size = 0
+  #hasInnerEnd = false
 
   constructor(source: string) {
     const bytes = bytesOf(source).replace(TEMPERED_DOT, '^(?!.*(?:$1)).$2$$')
@@ -47,10 +48,16 @@ export class NamePattern {
     else this.unsupported = this.#addEach(parsed.alternatives).map((at) => Buffer.from(parsed.sources[at] ?? '', 'latin1').toString())
   }
 
+  /** Something follows a `$`, and the pattern therefore matches no name that ends with a line feed, which `$` consumes here. */
+  get hasInnerEnd(): boolean {
+    return this.#hasInnerEnd
+  }
+
   matches(name: string): boolean {
     if (this.matchesAll) return true
     const bytes = bytesOf(name)
-    if ((this.isAsciiOnly && bytes !== name) || bytes.length * this.#size > STEPS_MAX) return false
+    if ((this.isAsciiOnly && bytes !== name) || (this.#hasInnerEnd && name.endsWith('\n'))) return false
+    if (bytes.length * this.#size > STEPS_MAX) return false
     // Not RE2JS.test: its DFA cache grows to 8 MiB per pattern.
     return this.#branches.some((conditions) => conditions.every(({ regex, isNegated }) => regex.matcher(bytes).find() !== isNegated))
   }
@@ -79,6 +86,7 @@ export class NamePattern {
       throw error
     }
     this.#size = size
+    this.#hasInnerEnd ||= tests.flat().some(({ sequence }) => hasInnerEnd(sequence))
     return true
   }
 }
@@ -126,6 +134,13 @@ function testsOf(branch: Sequence): readonly Test[] | undefined {
 }
 
 const hasFixedLength = ({ kind, quantifier }: Element): boolean => (kind === 'byte' || kind === 'start') && /^(\{\d+\})?$/.test(quantifier)
+
+const hasInnerEnd = (sequence: Sequence): boolean =>
+  sequence.some((element, at) =>
+    at === sequence.length - 1 && element.quantifier === ''
+      ? element.kind === 'group' && element.alternatives.some(hasInnerEnd)
+      : contains([element], ({ kind }) => kind === 'end'),
+  )
 
 const isUnsupported = ({ kind, text }: Element): boolean =>
   kind === 'unsupported' || ((kind === 'group' || kind === 'flags') && !/^\(\?[imsU-]*[:)]$/.test(text))

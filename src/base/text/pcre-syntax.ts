@@ -3,8 +3,8 @@
 // bytes, with the letters of Latin-1, so patterns and names are strings of one character per byte.
 
 export interface Atom {
-  /** 'start' is `^` or `\A`. 'empty' is any other element that matches no byte. */
-  readonly kind: 'byte' | 'start' | 'empty' | 'flags' | 'unsupported'
+  /** 'start' is `^` or `\A`, and 'end' is `$` or `\Z`. 'empty' is any other element that matches no byte. */
+  readonly kind: 'byte' | 'start' | 'end' | 'empty' | 'flags' | 'unsupported'
   readonly text: string
   quantifier: string
 }
@@ -102,8 +102,9 @@ const atom = (kind: Atom['kind'], text: string): Atom => ({ kind, text, quantifi
 
 function atomOf(token: string, { isMultiline, isCaseless }: { readonly isMultiline: boolean; readonly isCaseless: boolean }): Atom {
   if (token === '\\A' || (token === '^' && !isMultiline)) return atom('start', token)
-  if (token === '\\Z' || (token === '$' && !isMultiline)) return atom('empty', END)
-  if (/^(?:[$^]|\\[bBz])$/.test(token)) return atom('empty', token)
+  if (token === '\\Z' || (token === '$' && !isMultiline)) return atom('end', END)
+  if (token === '$') return atom('end', token)
+  if (/^(?:\^|\\[bBz])$/.test(token)) return atom('empty', token)
   if (token.startsWith('(')) return atom('flags', token)
   // PCRE does not fold the case of a Unicode property.
   if (token === '[' || token === '\\' || (isCaseless && /\\[pP]/.test(token))) return atom('unsupported', token)

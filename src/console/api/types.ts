@@ -70,6 +70,8 @@ export type ValidationResult = AdminApiResponses['POST /schemas/{name}/check']
 
 // Access control
 export type User = AdminApiSchemas['User']
+export type Permission = AdminApiSchemas['Permission']
+export type TopicPermission = AdminApiSchemas['TopicPermission']
 export type Rule = AdminApiSchemas['Rule']
 export type Ban = AdminApiSchemas['Ban']
 export type Operator = AdminApiSchemas['Operator']

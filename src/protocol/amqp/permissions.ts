@@ -1,30 +1,39 @@
 // SPDX-License-Identifier: Apache-2.0
-// RabbitMQ's three permissions in terms of ACL rules. The queue 'orders.new' is '$amqp/VHOST/queue/orders/new', so that a filter can cover
-// a prefix. Reading is `subscribe` and writing is `publish`. Configuring is `publish` on '$amqp/VHOST/configure-queue/orders/new'.
-import { type Access, escapeLevel, IMPLIED_QOS } from '#broker'
+// RabbitMQ's three permissions, decided by the user's patterns, if it has any, and by ACL rules. To the rules, the queue 'orders.new' is
+// '$amqp/VHOST/queue/orders/new', so that a filter can cover a prefix. Reading is `subscribe` and writing is `publish`. Configuring is
+// `publish` on '$amqp/VHOST/configure-queue/orders/new'.
+import { type Access, escapeLevel, IMPLIED_QOS, type Permission } from '#broker'
 
-export type Permission = 'configure' | 'read' | 'write'
+export type { Permission }
 export type ResourceType = 'queue' | 'exchange'
 
-export const vhostAclName = (vhost: string): string => `$amqp/${escapeLevel(vhost)}`
+const DEFAULT_EXCHANGE = 'amq.default'
 
-/** The levels that precede a resource's name. */
-export const aclPrefix = (permission: Permission, type: ResourceType, vhost: string): string =>
-  `${vhostAclName(vhost)}/${permission === 'configure' ? 'configure-' : ''}${type}/`
+const vhostAclName = (vhost: string): string => `$amqp/${escapeLevel(vhost)}`
 
-/** The default exchange is 'amq.default'. Rules cannot foresee generated queue names, so all of them are 'amq.gen'. */
-export const aclLevels = (name: string): string =>
-  escapeLevel(name.startsWith('amq.gen-') ? 'amq.gen' : name || 'amq.default').replaceAll('.', '/')
-
-/** Only a deny rule that spells out the virtual host refuses a connection. */
-export const mayOpen = (access: Access, vhost: string): boolean => !access.deniesByName(vhostAclName(vhost), IMPLIED_QOS)
-
-export function isPermitted(access: Access, permission: Permission, type: ResourceType, vhost: string, name: string): boolean {
-  const topic = aclPrefix(permission, type, vhost) + aclLevels(name)
-  if (permission === 'read') return access.maySubscribe(topic, IMPLIED_QOS)
-  // A rule that denies all use of a resource also protects it from deletion.
-  return access.mayPublish(topic, IMPLIED_QOS, false) && (permission === 'write' || mayUse(access, type, vhost, name))
+/** Rules cannot foresee generated queue names, so all of them are 'amq.gen'. */
+function aclName(permission: Permission, type: ResourceType, vhost: string, name: string): string {
+  const levels = escapeLevel(name.startsWith('amq.gen-') ? 'amq.gen' : name || DEFAULT_EXCHANGE).replaceAll('.', '/')
+  return `${vhostAclName(vhost)}/${permission === 'configure' ? 'configure-' : ''}${type}/${levels}`
 }
 
+/** Among ACL rules, only a denial that spells out the virtual host refuses a connection. */
+export function mayOpen(access: Access, vhost: string): boolean {
+  const name = vhostAclName(vhost)
+  if (access.deniesByName(name, IMPLIED_QOS)) return false
+  return access.grants?.hasVhost(vhost) !== false || access.mayPerform('subscribe', name, IMPLIED_QOS, false)
+}
+
+export function isPermitted(access: Access, permission: Permission, type: ResourceType, vhost: string, name: string): boolean {
+  const may = (wanted: Permission, isGranted: boolean): boolean =>
+    access.mayPerform(wanted === 'read' ? 'subscribe' : 'publish', aclName(wanted, type, vhost, name), IMPLIED_QOS, isGranted)
+  if (!may(permission, access.grants?.allows(permission, vhost, name || DEFAULT_EXCHANGE) === true)) return false
+  // A rule that denies all use of a resource also protects it from deletion.
+  return permission !== 'configure' || may('read', true) || may('write', true)
+}
+
+/** Whether the client has any permission on the resource. */
 export const mayUse = (access: Access, type: ResourceType, vhost: string, name: string): boolean =>
-  isPermitted(access, 'read', type, vhost, name) || isPermitted(access, 'write', type, vhost, name)
+  isPermitted(access, 'read', type, vhost, name) ||
+  isPermitted(access, 'write', type, vhost, name) ||
+  (access.grants !== undefined && isPermitted(access, 'configure', type, vhost, name))

@@ -40,26 +40,12 @@ const channelOf = async (user: string, vhost = '', password = `${user}-secret`):
 test('a refused import and a dry run change nothing', async () => {
   writeFileSync(`${file}.latin1`, EXPORT, 'latin1')
   await assert.rejects(ctl(api.port, 'definitions', 'import', `${file}.latin1`), /is not UTF-8/)
-  await assert.rejects(importFile(), /first set amqp.virtual_hosts = \["staging"\]/)
-  await ctl(api.port, 'config', 'set', 'amqp.virtual_hosts=staging')
   await assert.rejects(importFile(), /first users.*--refuse-anonymous/)
   const queues = [{ name: 'good' }, { name: 'bad', arguments: { 'x-max-length': -1 } }, { name: 'good', durable: false }]
   await assert.rejects(api.ask('POST', '/amqp/definitions', { queues }), /400.*queues\.1.*x-max-length.*queues\.2.*durable/)
   const report = await importFile('--dry-run')
-  assert.match(report, /exchanges +3 +0 +2\nqueues +6 +0 +0\nbindings +6 +0 +1\nusers +4 +0 +2\n$/)
-  const omitted = [
-    'x-consistent-hash',
-    "from 'shards'",
-    'amq.rabbitmq.log',
-    'queue-leader-locator',
-    'max-queues',
-    'max-connections',
-    'cluster_name',
-    "'legacy'",
-    "'certificate'",
-    'administrator',
-    '-dead$',
-  ]
+  assert.match(report, /exchanges +4 +0 +1\nqueues +6 +0 +0\nbindings +7 +0 +0\nusers +4 +0 +2\n$/)
+  const omitted = ['amq.rabbitmq.log', 'queue-leader-locator', 'max-queues', 'max-connections', 'cluster_name', "'legacy'", "'certificate'"]
   assert.deepEqual(
     omitted.filter((text) => !report.includes(text)),
     [],
@@ -69,9 +55,11 @@ test('a refused import and a dry run change nothing', async () => {
 
 test('a repeated import changes nothing', async () => {
   await importFile('--refuse-anonymous')
-  const rules = await api.ask('GET', '/rules')
-  assert.match(await importFile(), /exchanges +0 +3 +2\nqueues +0 +6 +0\nbindings +0 +6 +1\nusers +0 +4 +2\n$/)
-  assert.deepEqual(await api.ask('GET', '/rules'), rules)
+  const permissions = await api.ask('GET', '/amqp/permissions')
+  assert.match(JSON.stringify(permissions), /-dead\$/)
+  assert.match(JSON.stringify(await api.ask('GET', '/users')), /"tags":\["administrator"\]/)
+  assert.match(await importFile(), /exchanges +0 +4 +1\nqueues +0 +6 +0\nbindings +0 +7 +0\nusers +0 +4 +2\n$/)
+  assert.deepEqual(await api.ask('GET', '/amqp/permissions'), permissions)
 })
 
 test('policies act as in RabbitMQ, and applications redeclare their queues unchanged', async () => {
@@ -129,7 +117,7 @@ test('an export recreates the topology on another node', async (context) => {
   assert.match(exported, /"tenant":9007199254740993/)
   assert.doesNotMatch(exported, /amq\.gen|password/)
   writeFileSync(file, exported)
-  const { httpPort } = (await startAmqpNode(context, { settings: [`admin.password=${PASSWORD}`, 'amqp.virtual_hosts=staging'] })).process
+  const { httpPort } = (await startAmqpNode(context, { settings: [`admin.password=${PASSWORD}`] })).process
   await ctl(httpPort, 'definitions', 'import', file)
   const copy = await ConnectorApi.login(httpPort)
   for (const path of ['/amqp/exchanges', '/amqp/bindings']) assert.deepEqual(await copy.ask('GET', path), await api.ask('GET', path))

@@ -1,38 +1,96 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands for users, ACL rules and bans.
+// Commands for users, RabbitMQ permissions, ACL rules and bans.
 import { type Command, columns, command, operand, option } from '../command.ts'
 
 const USER = operand('USERNAME', 'path.username', 'Name of the user')
 const HASH = option('password-hash HASH', 'body.passwordHash', 'Use a hash from robustmq --hash-password instead of a password')
+const TAGS = option('tags TAG,...', 'body.tags', "RabbitMQ's tags: management, policymaker, monitoring, administrator; '' for none")
+const VHOST = option('vhost NAME', 'query.vhost', 'Virtual host (default /)')
+const EXCHANGE = operand('EXCHANGE', 'path.exchange', 'Name of the topic exchange')
+const PERMISSION_FILTERS = [
+  option('vhost NAME', 'query.vhost', 'Only this virtual host'),
+  option('username TEXT', 'query.contains', 'Only users whose name contains TEXT'),
+]
 const KIND = ['client-id', 'username', 'address']
 
 export const ACCESS_COMMANDS: readonly Command[] = [
-  command('users list', 'GET /users', 'List MQTT users', {
+  command('users list', 'GET /users', 'List users', {
     options: [option('username TEXT', 'query.username', 'Only users whose name contains TEXT')],
-    columns: columns('USERNAME username', 'SUPERUSER superuser flag', 'SOURCE source'),
+    columns: columns('USERNAME username', 'SUPERUSER superuser flag', 'SOURCE source', 'TAGS tags', 'RESTRICTED restricted flag'),
   }),
-  command('users create', 'POST /users', 'Create an MQTT user; prompts for the password', {
+  command('users create', 'POST /users', 'Create a user; prompts for the password', {
     operands: [{ ...USER, key: 'body.username' }],
     options: [
       option('superuser', 'body.superuser', 'Exempt the user from ACL rules'),
       HASH,
+      TAGS,
       option('allow-anonymous', 'body.allowAnonymous', 'With the first user: keep accepting anonymous clients'),
       option('refuse-anonymous', 'body.allowAnonymous', 'With the first user: refuse and disconnect anonymous clients', 'no'),
     ],
     secrets: [{ to: 'body.password', prompt: 'Password of the new user', isNew: true, unless: 'body.passwordHash' }],
   }),
-  command('users update', 'PUT /users/{username}', 'Change the password or role of an MQTT user', {
+  command('users update', 'PUT /users/{username}', 'Change the password, role or tags of a user', {
     operands: [USER],
     options: [
       option('password', 'body.password', 'Prompt for a new password', 'secret'),
       HASH,
+      TAGS,
       option('superuser', 'body.superuser', 'Exempt the user from ACL rules'),
       option('no-superuser', 'body.superuser', 'Apply ACL rules to the user', 'no'),
     ],
   }),
-  command('users delete', 'DELETE /users/{username}', 'Delete an MQTT user; its clients are disconnected', {
+  command('users delete', 'DELETE /users/{username}', 'Delete a user and its permissions; its clients are disconnected', {
     operands: [USER],
     done: 'user {username} is deleted',
+  }),
+  command('permissions list', 'GET /amqp/permissions', 'List RabbitMQ permissions', {
+    options: PERMISSION_FILTERS,
+    columns: columns(
+      'USERNAME username',
+      'VHOST vhost',
+      'CONFIGURE configure',
+      'WRITE write',
+      'READ read',
+      'LOCALHOST-ONLY loopbackOnly flag',
+    ),
+  }),
+  command('permissions set', 'PUT /amqp/permissions/{username}', 'Restrict a user to the queues and exchanges that match patterns', {
+    operands: [
+      USER,
+      operand('CONFIGURE', 'body.configure', "Regular expression for what it may declare and delete; '' for nothing"),
+      operand('WRITE', 'body.write', 'The same for publishing to exchanges and binding queues'),
+      operand('READ', 'body.read', 'The same for consuming from queues and binding to exchanges'),
+    ],
+    options: [VHOST],
+    done: 'the permissions of {username} are in effect',
+  }),
+  command('permissions delete', 'DELETE /amqp/permissions/{username}', 'Close a virtual host to a user', {
+    operands: [USER],
+    options: [VHOST],
+    done: 'the permissions of {username} are deleted',
+  }),
+  command('permissions lift', 'POST /amqp/permissions/{username}/lift', 'Delete all permissions of a user, so that only ACL rules apply', {
+    operands: [USER],
+    done: 'only ACL rules apply to {username}',
+  }),
+  command('topic-permissions list', 'GET /amqp/topic-permissions', 'List RabbitMQ topic permissions', {
+    options: PERMISSION_FILTERS,
+    columns: columns('USERNAME username', 'VHOST vhost', 'EXCHANGE exchange', 'WRITE write', 'READ read'),
+  }),
+  command('topic-permissions set', 'PUT /amqp/topic-permissions/{username}/{exchange}', 'Limit the routing keys of a user', {
+    operands: [
+      USER,
+      EXCHANGE,
+      operand('WRITE', 'body.write', 'Regular expression for the routing keys that it may publish with; may contain {username}'),
+      operand('READ', 'body.read', 'The same for binding keys'),
+    ],
+    options: [VHOST],
+    done: 'the topic permission of {username} on {exchange} is in effect',
+  }),
+  command('topic-permissions delete', 'DELETE /amqp/topic-permissions/{username}/{exchange}', 'Allow a user all routing keys again', {
+    operands: [USER, EXCHANGE],
+    options: [VHOST],
+    done: 'the topic permission of {username} on {exchange} is deleted',
   }),
   command('rules list', 'GET /rules', 'List ACL rules in evaluation order; the first match decides', {
     columns: columns(
@@ -63,7 +121,10 @@ export const ACCESS_COMMANDS: readonly Command[] = [
       },
     ],
     options: [
-      option('order NUMBER', 'body.order', 'Lower numbers are evaluated first (default 0)', 'number'),
+      option('order NUMBER', 'body.order', 'Lower numbers are evaluated first (default 0)', {
+        from: Number.MIN_SAFE_INTEGER,
+        to: Number.MAX_SAFE_INTEGER,
+      }),
       option('user NAME', 'body.users', 'Only for this user; may be repeated', 'list'),
       option('client-id ID', 'body.clientIds', 'Only for this client; may be repeated', 'list'),
       option('ip NETWORK', 'body.ip', 'Only from this address or network; may be repeated', 'list'),

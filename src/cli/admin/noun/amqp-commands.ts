@@ -209,7 +209,7 @@ export const AMQP_COMMANDS: readonly Command[] = [
   }),
   command('definitions export', 'GET /amqp/definitions', "Print the topology and policies in RabbitMQ's definitions format", {
     shows: 'json',
-    options: [VHOST_FILTER],
+    options: [VHOST_FILTER, option('users', 'query.users', 'Include users with their tags and permissions, without passwords')],
   }),
   command('definitions import', 'POST /amqp/definitions', 'Import a RabbitMQ definitions file', {
     shows: 'report',

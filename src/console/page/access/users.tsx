@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists and edits the users that clients authenticate as.
 import { type AdminApi, queryOf, segmentOf } from '../../api/admin-api.ts'
-import type { ClusterMember, ListResponse, User } from '../../api/types.ts'
+import type { ClusterMember, ListResponse, Permission, TopicPermission, User } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { ConfirmedButton } from '../../component/confirmed-button.tsx'
-import { CheckField, DialogForm, Field, PasswordOwner, SelectField } from '../../component/dialog-form.tsx'
+import { CheckField, DialogForm, Field, listIn, PasswordOwner, SelectField } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { Search, searchTextOf } from '../../component/search.tsx'
 import { type Column, Table } from '../../component/table.tsx'
@@ -12,12 +12,19 @@ import { Outcome } from '../../component/title.tsx'
 import { SHOWN_MAX, TruncationNotice } from '../../component/truncation-notice.tsx'
 import { type ActionRunner, useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
+import { PermissionForm, PermissionTables } from './permissions.tsx'
+
+const TAGS_NOTE = "For RabbitMQ's management API, separated by commas: management, policymaker, monitoring, administrator"
 
 export function Users({ api, role, route: { query } }: PageProps) {
   const username = searchTextOf(query, 'name', true)
   const path = `/users${queryOf({ username, limit: SHOWN_MAX })}`
   const users = usePolled(path, 10_000, () => api.get<ListResponse<User>>(path))
-  const actions = useActionRunner(() => users.refresh())
+  const granted = usePolled(`permissions ${path}`, 10_000, () => loadPermissions(api, username))
+  const actions = useActionRunner(() => {
+    users.refresh()
+    granted.refresh()
+  })
   const found = users.value?.data ?? []
   const isAdmin = hasRole(role, 'admin')
   const create = (fields: FormData): Promise<unknown> => {
@@ -25,17 +32,22 @@ export function Users({ api, role, route: { query } }: PageProps) {
       username: fields.get('username'),
       password: fields.get('password'),
       superuser: fields.has('superuser'),
+      tags: listIn(fields, 'tags'),
       ...(fields.has('anonymous') && { allowAnonymous: fields.get('anonymous') === 'allow' }),
     }
     return actions.send(api.send('POST', '/users', user), `${user.username} was created.`)
   }
   const columns: readonly Column<User>[] = [
     { title: 'User', kind: 'text', render: ({ username }) => username },
-    { title: 'Permissions', render: ({ superuser }) => (superuser ? <b>superuser</b> : 'per ACL rules') },
+    {
+      title: 'Permissions',
+      render: ({ superuser, restricted }) => (superuser ? <b>superuser</b> : restricted ? 'per RabbitMQ permissions' : 'per ACL rules'),
+    },
+    { title: 'Tags', kind: 'text', isWide: true, render: ({ tags }) => tags.join(', ') },
     { title: 'Source', isWide: true, render: ({ source }) => (source === 'file' ? 'configuration file' : 'cluster') },
     {
       title: '',
-      render: ({ username, source }) => isAdmin && source === 'cluster' && <UserActions api={api} actions={actions} username={username} />,
+      render: (user) => isAdmin && <UserActions api={api} actions={actions} user={user} />,
     },
   ]
   return (
@@ -44,24 +56,62 @@ export function Users({ api, role, route: { query } }: PageProps) {
         {isAdmin && <UserForm isFirst={username === undefined && users.value?.data.length === 0} onSend={create} />}
       </Search>
       <Outcome of={actions} />
-      <Failure of={users.failure} />
+      <Failure of={users.failure ?? granted.failure} />
       {found.length > 0 && (
         <Table label="Users" entries={found} keyOf={({ username, source }) => `${source} ${username}`} columns={columns} />
       )}
       <TruncationNotice of={users.value} />
       {users.value && found.length === 0 && <p class="empty">{username === undefined ? <NoUsers api={api} /> : 'No matching users.'}</p>}
+      {granted.value && (
+        <PermissionTables
+          api={api}
+          actions={actions}
+          isAdmin={isAdmin}
+          permissions={granted.value.permissions.data}
+          topicPermissions={granted.value.topicPermissions.data}
+        />
+      )}
+      <TruncationNotice of={granted.value?.permissions} />
     </>
   )
+}
+
+async function loadPermissions(api: AdminApi, contains: string | undefined) {
+  const query = queryOf({ contains, limit: SHOWN_MAX })
+  const [permissions, topicPermissions] = await Promise.all([
+    api.get<ListResponse<Permission>>(`/amqp/permissions${query}`),
+    api.get<ListResponse<TopicPermission>>(`/amqp/topic-permissions${query}`),
+  ])
+  return { permissions, topicPermissions }
 }
 
 interface UserActionsProps {
   readonly api: AdminApi
   readonly actions: ActionRunner
-  readonly username: string
+  readonly user: User
 }
 
-const UserActions = ({ api, actions, username }: UserActionsProps) => (
+const UserActions = ({ api, actions, user }: UserActionsProps) => (
   <span class="line">
+    {!user.superuser && <PermissionForm api={api} actions={actions} username={user.username} />}
+    {user.source === 'cluster' && <ClusterUserActions api={api} actions={actions} user={user} />}
+  </span>
+)
+
+const ClusterUserActions = ({ api, actions, user: { username, tags } }: UserActionsProps) => (
+  <>
+    <DialogForm
+      text="Set tags"
+      submitLabel="Save"
+      onSend={(fields) =>
+        actions.send(
+          api.send('PUT', `/users/${segmentOf(username)}`, { tags: listIn(fields, 'tags') ?? [] }),
+          `The tags of ${username} were set.`,
+        )
+      }
+    >
+      <Field name="tags" label={`Tags of ${username}`} value={tags.join(', ')} note={TAGS_NOTE} />
+    </DialogForm>
     <DialogForm
       text="New password"
       submitLabel="Change"
@@ -84,10 +134,10 @@ const UserActions = ({ api, actions, username }: UserActionsProps) => (
     <ConfirmedButton
       text="Delete"
       question={`Delete the user ${username}?`}
-      explanation="Clients of this user will be disconnected."
+      explanation="Its permissions will be deleted, and its clients disconnected."
       onConfirmed={() => void actions.run(() => api.remove(`/users/${segmentOf(username)}`), `${username} was deleted.`)}
     />
-  </span>
+  </>
 )
 
 interface UserFormProps {
@@ -100,6 +150,7 @@ const UserForm = ({ isFirst, onSend }: UserFormProps) => (
   <DialogForm text="Create user" submitLabel="Create" isPrimary onSend={onSend}>
     <Field name="username" label="User name" isRequired />
     <Field name="password" label="Password" type="password" isRequired />
+    <Field name="tags" label="Tags" note={TAGS_NOTE} />
     <CheckField name="superuser" label="Superuser (bypasses ACL rules)" />
     {isFirst && (
       <SelectField

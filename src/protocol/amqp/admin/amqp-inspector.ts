@@ -23,6 +23,8 @@ interface Facts {
   /** Empty during the handshake. */
   readonly vhost: string
   readonly isDenied: boolean
+  /** Why the user's RabbitMQ permissions do not let it read the queue. */
+  readonly missingGrant?: string | undefined
   /** The queue is exclusive to another connection. */
   readonly isLocked: boolean
   readonly isCongested: boolean
@@ -60,6 +62,7 @@ export class AmqpInspector implements ClientInspector<Facts> {
     return {
       vhost,
       isDenied: vhost !== '' && !connection.authorizer.may('read', 'queue', topic),
+      missingGrant: vhost === '' ? undefined : connection.authorizer.access.grants?.explain('read', vhost, topic),
       isLocked: owner !== undefined && (owner.connection !== id || owner.node !== this.#deps.nodes.self),
       isCongested: output.congested,
       consumers: all.flatMap(({ queue, prefetch, unacked }) => (queue.name === topic ? { prefetch, unacked } : [])),
@@ -146,8 +149,12 @@ function checkConsumer({ name }: Queue, facts: readonly Facts[], isComplete: boo
 }
 
 function checkAbsence(name: string, facts: readonly Facts[]): Finding {
-  if (facts.every(({ isDenied }) => isDenied))
-    return cause('denied', `The client may not read the queue '${name}'.`, 'Allow it to subscribe to the queue with an ACL rule.')
+  if (facts.every(({ isDenied }) => isDenied)) {
+    const [text, missingGrant] = [`The client may not read the queue '${name}'`, facts[0]?.missingGrant]
+    if (missingGrant === undefined) return cause('denied', `${text}.`, 'Allow it to subscribe to the queue with an ACL rule.')
+    const reason = `its user's RabbitMQ permissions do not grant it, because ${missingGrant}`
+    return cause('denied', `${text}: ${reason}.`, 'Change them with robustmq ctl permissions set.')
+  }
   if (facts.every(({ isLocked }) => isLocked)) return cause('exclusive-queue', `The queue '${name}' is exclusive to another connection.`)
   const others = quoted(facts.flatMap(({ queues }) => queues))
   const advice =

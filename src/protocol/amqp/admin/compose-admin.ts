@@ -13,6 +13,7 @@ import { importRoute } from './definitions/import-admin.ts'
 import { exchangeRoutes } from './exchanges-admin.ts'
 import { deadLetterRoutes, messageRoutes } from './messages-admin.ts'
 import { moveRoutes } from './moves-admin.ts'
+import { permissionRoutes, topicPermissionRoutes } from './permissions-admin.ts'
 import { policyRoutes } from './policies-admin.ts'
 import { publishRoutes } from './publish-admin.ts'
 import { QueueMetrics } from './queue-metrics.ts'
@@ -31,6 +32,8 @@ const ROUTES = [
   exchangeRoutes,
   bindingRoutes,
   consumerRoute,
+  permissionRoutes,
+  topicPermissionRoutes,
   exportRoute,
 ]
 

@@ -6,6 +6,7 @@ import { type FieldTable, stringOf } from '../codec/field-table.ts'
 import { isPermitted, mayUse, type Permission, type ResourceType } from '../permissions.ts'
 import { TOPIC_EXCHANGE, TOPIC_VHOST } from '../topic/names.ts'
 import { authorizeTopicBinding, mayPublishKey } from '../topic/topic-permissions.ts'
+import type { Catalog } from '../topology/catalog.ts'
 import type { BindingDeclaration } from '../topology/model.ts'
 
 const KINDS: Readonly<Record<ResourceType, ResourceKind<Permission>>> = {
@@ -61,16 +62,23 @@ export class Authorizer {
   }
 
   /** For adding or removing the binding. */
-  requireBinding(binding: BindingDeclaration): void {
+  requireBinding(binding: BindingDeclaration, catalog: Pick<Catalog, 'exchange'>): void {
+    const { vhost, source, routingKey } = binding
     this.require('write', binding.destinationKind, binding.destination)
-    this.require('read', 'exchange', binding.source)
-    authorizeTopicBinding(this, binding)
+    this.require('read', 'exchange', source)
+    if (source === TOPIC_EXCHANGE && vhost === TOPIC_VHOST) authorizeTopicBinding(this, binding)
+    // An exchange that this node does not know yet may turn out to be a topic exchange.
+    else if (
+      this.access.grants?.allowsKey('read', vhost, source, routingKey) === false &&
+      (catalog.exchange(vhost, source)?.type ?? 'topic') === 'topic'
+    )
+      throw this.topicRefusal('read', source, routingKey)
   }
 
   /** `userId` is the message's property, on which consumers rely. */
   requirePublish(exchange: string, userId: string | undefined): void {
     this.require('write', 'exchange', exchange)
-    if (userId !== undefined && userId !== this.userName)
+    if (userId !== undefined && userId !== this.userName && !this.access.tags.includes('impersonator'))
       throw new AmqpError('PRECONDITION_FAILED', `user_id property set to '${userId}' but authenticated user was '${this.userName}'`)
   }
 

@@ -74,7 +74,7 @@ export class Declarations {
   async changeBinding(method: BindingMethod): Promise<Method> {
     const { deps, authorizer, id } = this.#host
     const binding = this.#bindingOf(method)
-    authorizer.requireBinding(binding)
+    authorizer.requireBinding(binding, deps.topology.catalog)
     if (method.name.endsWith('.bind')) await deps.topology.bind(binding, id)
     else await deps.topology.unbind(binding, id)
     return { name: `${method.name}-ok` }

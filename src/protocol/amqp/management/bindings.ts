@@ -50,7 +50,7 @@ export const bindingRoutes: readonly Route[] = [
     path: `${BETWEEN}/:key`,
     handle: async (request) => {
       const binding = declarationOf(await findBinding(request))
-      request.caller.authorizer(binding.vhost)?.requireBinding(binding)
+      request.caller.authorizer(binding.vhost)?.requireBinding(binding, request.deps.topology.catalog)
       await request.deps.topology.unbind(binding, request.caller.connection)
       return noContent()
     },
@@ -61,7 +61,7 @@ async function bind(request: ManagementRequest): Promise<Response> {
   const ends = endsOf(request)
   const body = await request.body(NEW_BINDING)
   const binding = { ...ends, routingKey: body.routing_key ?? '', arguments: body.arguments }
-  request.caller.authorizer(binding.vhost)?.requireBinding(binding)
+  request.caller.authorizer(binding.vhost)?.requireBinding(binding, request.deps.topology.catalog)
   await request.deps.topology.bind(binding, request.caller.connection)
   return created({ location: [binding.destination, propertiesKey(request, binding)].map(encodeURIComponent).join('/') })
 }

@@ -37,6 +37,11 @@ export class Router {
     Object.assign(this.#extensions, extensions)
   }
 
+  /** Undefined if there is no such exchange. */
+  typeOf(vhost: string, exchange: string): string | undefined {
+    return this.#topology.catalog.exchange(vhost, exchange)?.type
+  }
+
   /** Routes a client's message. Throws if its exchange is missing or internal, or if it exceeds a limit. Each target appears once. */
   route(vhost: string, message: AmqpMessage, gate?: ExchangeGate): readonly Target[] {
     if (message.exchange === '' && message.extraKeys === undefined) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// How the ACL rules of topics apply to the routing keys of amq.topic. Every decision is made on the client's own broker, because the engine
-// that routes a message later knows neither the client nor, perhaps, the rules in the broker's file (D-1783).
+// How ACL rules and RabbitMQ permissions apply to the keys of amq.topic. Every decision is made on the client's own broker, because the
+// engine that routes a message later knows neither the client nor, perhaps, the rules in the broker's file (D-1783).
 import { type ClientScope, IMPLIED_QOS, type ResourceKind } from '#broker'
 import { isCopyTopic } from '#contract/record/copy-origin'
 import type { AmqpError } from '../codec/amqp-error.ts'
@@ -32,15 +32,21 @@ const asOrdinary = (name: string): string => `%24${name.slice(1)}`
 
 export function mayPublishKey({ access }: Pick<ClientScope, 'access'>, key: string, qos = IMPLIED_QOS): boolean {
   const topic = swapSeparators(key)
-  if (access.mayPublish(topic, qos, false)) return true
-  return key.startsWith('$') && !access.deniesSpecifically('publish', topic, qos) && access.mayPublish(asOrdinary(topic), qos, false)
+  const isGranted = access.grants?.allowsTopicKey('write', key) === true
+  if (access.mayPerform('publish', topic, qos, isGranted)) return true
+  return (
+    key.startsWith('$') &&
+    !access.deniesSpecifically('publish', topic, qos) &&
+    access.mayPerform('publish', asOrdinary(topic), qos, isGranted)
+  )
 }
 
 function mayBindKey({ access }: ClientScope, key: string): boolean {
   const filter = coveringFilter(key)
-  if (access.maySubscribe(filter, IMPLIED_QOS)) return true
+  const isGranted = access.grants?.allowsTopicKey('read', key) === true
+  if (access.mayPerform('subscribe', filter, IMPLIED_QOS, isGranted)) return true
   if (!key.startsWith('$') || access.deniesSpecifically('subscribe', filter, IMPLIED_QOS)) return false
-  return access.maySubscribe(asOrdinary(filter), IMPLIED_QOS)
+  return access.mayPerform('subscribe', asOrdinary(filter), IMPLIED_QOS, isGranted)
 }
 
 /** The first routing key of the message to whose topic the client may not publish. */
@@ -93,8 +99,9 @@ export function unreadableKeyOf(scope: ClientScope, vhost: string, headers: Buff
   const message = decodeMessage(headers, payload)
   const { access } = scope
   // If the client could not have bound the key itself, someone else has given it these copies.
-  const mayReadCopy = (key: string): boolean =>
-    access.mayReadCopy(key, toTopicMessage(message, 0).headers, IMPLIED_QOS, !access.maySubscribe(key, IMPLIED_QOS))
+  const mayBind = (key: string): boolean =>
+    access.mayPerform('subscribe', key, IMPLIED_QOS, access.grants?.allowsTopicKey('read', key) === true)
+  const mayReadCopy = (key: string): boolean => access.mayReadCopy(key, toTopicMessage(message, 0).headers, IMPLIED_QOS, !mayBind(key))
   const mayRead = (key: string): boolean => scope.may('subscribe', CONNECTED_KEY, key) && (!isCopyTopic(key) || mayReadCopy(key))
   // With CC or BCC, the publisher has addressed the readers of each key.
   const passages = [...(isOfTopic ? [routingKeysOf(message)] : []), ...earlierKeysOf(message, TOPIC_EXCHANGE)]

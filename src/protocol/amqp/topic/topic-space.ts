@@ -55,11 +55,21 @@ export class TopicSpace {
         isMandatory && routed.length === 0 && copy !== undefined && !this.#context.engine.hasSubscribers(swapSeparators(message.routingKey))
       return copy === undefined || isReturned ? routed : [...routed, copy]
     }
+    if (client !== undefined) this.#authorizeKeys(client, vhost, message)
     const targets = this.#router.route(vhost, message, (exchange) =>
       isTopicExchange(exchange) ? this.#admit(scope, client, message).diversion : undefined,
     )
     const refusal = this.#refusalOf(scope, client, targets)
     return refusal === undefined ? targets : [refusing(refusal)]
+  }
+
+  /** Applies RabbitMQ's topic permissions on any other topic exchange. As there, only the exchange that the client names counts. */
+  #authorizeKeys(client: TopicClient, vhost: string, message: AmqpMessage): void {
+    const { grants } = client.scope.access
+    const { exchange } = message
+    if (grants?.hasTopicPermission(vhost, exchange) !== true || this.#router.typeOf(vhost, exchange) !== 'topic') return
+    for (const key of routingKeysOf(message))
+      if (!grants.allowsKey('write', vhost, exchange, key)) throw client.topicRefusal('write', exchange, key)
   }
 
   /** Follows a delayed message along today's bindings, so that its publisher learns now of a refusal that is already certain. */

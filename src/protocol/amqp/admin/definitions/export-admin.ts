@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { escapePattern } from '#base/text/name-pattern'
 import { RawJson, stringifyValue } from '#base/value/json'
-import { type ApiRoute, route } from '#contract/http/route'
+import { type ApiRoute, FLAG_PARAM, route } from '#contract/http/route'
 import { exactTable } from '../../codec/field-json.ts'
 import { EMPTY_TABLE, type FieldTable, stringField } from '../../codec/field-table.ts'
 import type { Exchange, Queue } from '../../topology/model.ts'
@@ -15,6 +15,7 @@ import { selectBindings } from '../bindings-admin.ts'
 import { type AdminDeps, READ, selectVhosts, VHOST_FILTER } from '../common-admin.ts'
 import { namedExchanges } from '../exchanges-admin.ts'
 import { OPERATOR_POLICY } from './policy-plan.ts'
+import { exportUsers } from './user-export.ts'
 
 /** With one more name, a pattern is still within the limits of an import. */
 const PATTERN_LENGTH_TARGET = 2000
@@ -25,10 +26,12 @@ export const exportRoute = (deps: AdminDeps): ApiRoute =>
       ...READ,
       path: '/amqp/definitions',
       summary: "Export virtual hosts, policies, exchanges, queues and bindings in RabbitMQ's definitions format",
-      query: VHOST_FILTER,
+      query: VHOST_FILTER.extend({
+        users: FLAG_PARAM.optional().describe('Include users with their tags and permissions, without passwords.'),
+      }),
       reply: z.unknown().meta({ type: 'object' }),
     },
-    ({ query }) => exportDefinitions(deps, query.vhost),
+    async ({ query }) => ({ ...(await exportDefinitions(deps, query.vhost)), ...(query.users && (await exportUsers(deps, query.vhost))) }),
   )
 
 /** The result has raw JSON, for `stringifyValue`. */

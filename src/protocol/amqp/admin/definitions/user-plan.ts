@@ -1,157 +1,181 @@
 // SPDX-License-Identifier: Apache-2.0
-// Validates the users and permissions of a definitions file, and then stores them as managed users and ACL rules.
+// Validates the users, tags and permissions of a definitions file, and then stores them.
 import { groupBy } from '#base/collection/group-by'
-import { readRule } from '#base/config/security-table'
-import { formatStoredPassword, hashWithScrypt, parseStoredPassword, SALT_BYTES, verifyPassword } from '#base/password'
+import { isSame } from '#base/config/reload'
+import { readUser } from '#base/config/security-table'
+import { parseStoredPassword, verifyPassword } from '#base/password'
+import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
 import { userNameOf } from '#base/text/saslprep'
-import type { StoredRule } from '#broker'
-import { type AdminDeps, knownVhosts } from '../common-admin.ts'
+import { PERMISSIONS_ORDER, type PermissionRecord, RECORD_BYTES_MAX, splitTags, type UserChange } from '#broker'
+import type { AdminDeps } from '../common-admin.ts'
 import type { Definitions, Entry } from './file-admin.ts'
+import { PermissionWarnings } from './permission-warnings.ts'
 import type { ImportReport } from './report.ts'
 import { inBatches } from './topology-plan.ts'
-import { RULE_KINDS, type RuleDeps, UserRules } from './user-rules.ts'
-
-const RULE_PREFIX = 'rabbitmq-'
-/** Before the operator's rules, whose default order is 0, so that a general allow rule adds nothing to a user's permissions. */
-const RULE_ORDER = -100
-const RULE_BYTES_MAX = 200 * 1024
 
 export class UserPlan {
   readonly #deps: AdminDeps
   readonly #file: Definitions
   readonly #report: ImportReport
-  readonly #newUsers = new Map<string, Entry<'users'>>()
-  /** By rule name. Undefined removes a rule of an earlier import. */
-  readonly #changedRules = new Map<string, StoredRule | undefined>()
+  readonly #warnings: PermissionWarnings
+  readonly #permissions: ReadonlyMap<string, readonly Entry<'permissions'>[]>
+  readonly #topicPermissions: ReadonlyMap<string, readonly Entry<'topic_permissions'>[]>
+  /** The ACL rules that an earlier version made of imported permissions, by user. */
+  readonly #importedRules: ReadonlyMap<string, readonly string[]>
+  readonly #newUsers = new Map<string, UserChange>()
+  readonly #changedTags = new Map<string, readonly string[]>()
+  readonly #changedRecords: PermissionRecord[] = []
+  readonly #replacedRules: string[] = []
 
   constructor(deps: AdminDeps, file: Definitions, report: ImportReport) {
     this.#deps = deps
     this.#file = file
     this.#report = report
+    this.#warnings = new PermissionWarnings(report)
+    this.#permissions = groupBy(file.permissions, ({ user }) => userNameOf(user))
+    this.#topicPermissions = groupBy(file.topic_permissions, ({ user }) => userNameOf(user))
+    this.#importedRules = deps.managedSecurity.importedRules()
   }
 
-  /** From the first user on, the cluster checks passwords. */
   get createsFirstUser(): boolean {
-    const { managedSecurity, config } = this.#deps
-    return this.#newUsers.size > 0 && managedSecurity.users.entries.size === 0 && config().security.users.length === 0
+    return this.#newUsers.size > 0 && this.#deps.users.isEmpty
   }
 
   async validate(): Promise<void> {
-    const ruleDeps = this.#ruleDeps()
-    const permissions = groupBy(this.#file.permissions, ({ user }) => user)
-    const topicPermissions = groupBy(this.#file.topic_permissions, ({ user }) => user)
-    const configured = new Set(this.#deps.config().security.users.map(({ userName }) => userNameOf(userName)))
     const seen = new Set<string>()
     for (const [index, user] of this.#file.users.entries()) {
       await this.#deps.share.enter()
       const name = userNameOf(user.name)
       if (seen.has(name)) this.#report.refuse(['users', index], `the user '${name}' appears twice`)
       seen.add(name)
-      if (configured.has(name) || (await this.#hasOtherPassword(name, user))) {
-        this.#report.skip('users', `user '${name}'`, 'another user has this name; its password and rules are unchanged')
-        continue
+      if (await this.#isAnotherUser(name, user))
+        this.#report.skip('users', `user '${name}'`, 'another user has this name; its password, tags and permissions are unchanged')
+      else {
+        this.#addUser(index, name, user)
+        this.#addRecord(['users', index], name, undefined)
       }
-      this.#addUser(name, user)
-      const rules = new UserRules(ruleDeps, name)
-      // As in RabbitMQ, the last entry for a virtual host replaces earlier ones.
-      for (const [vhost, entry] of new Map(permissions.get(user.name)?.map((one) => [one.vhost, one])))
-        await rules.grant(entry, topicPermissions.get(user.name)?.filter((one) => one.vhost === vhost) ?? [])
-      this.#addRules(index, name, rules)
     }
-    for (const name of [...permissions.keys(), ...topicPermissions.keys()].filter((user) => !seen.has(userNameOf(user))))
-      this.#report.warn(`permissions of '${name}'`, 'not imported, because the file has no such user')
-    this.#warnOfOtherRules()
+    await this.#deps.share.each(new Set([...this.#permissions.keys(), ...this.#topicPermissions.keys()]), (name) => {
+      if (!seen.has(name)) this.#extendRecord(name)
+    })
+    this.#warnings.finish()
+    if (this.#changedRecords.length === 0) return
+    this.#deps.permissions.requireSupport()
+    this.#warnOfRules()
   }
 
-  /** Stores deny rules, then allow rules, then users, so that an interrupted import leaves nobody with too much access. */
+  /**
+   * Stores the permissions before their users, and before the rules that they replace are deleted, so that an interrupted import leaves
+   * nobody with too much access. Those rules lose their denials first, so that connected clients keep their access throughout.
+   */
   async apply(allowAnonymous: boolean | undefined): Promise<void> {
-    const { hashing, random } = this.#deps.ports
-    const managed = this.#deps.managedSecurity
-    for (const permission of ['deny', 'allow', undefined]) {
-      const rules = [...this.#changedRules].filter(([, rule]) => rule?.table['permission'] === permission)
-      await inBatches(rules, ([name, rule]) => (rule === undefined ? managed.rules.remove(name) : managed.rules.put(name, rule)))
+    const { users, permissions, managedSecurity: managed } = this.#deps
+    await inBatches(this.#changedRecords, (record) => permissions.store(record.userName, () => record))
+    for (const permission of ['deny', 'allow']) {
+      const rules = this.#replacedRules.filter((name) => managed.rules.entries.get(name)?.table['permission'] === permission)
+      await inBatches(rules, (name) => managed.rules.remove(name))
     }
-    const hashes = new Map<string, string>()
-    for (const [name, user] of this.#newUsers)
-      hashes.set(
-        name,
-        hashOf(user) ?? formatStoredPassword(await hashWithScrypt(hashing, Buffer.from(user.password ?? ''), random.bytes(SALT_BYTES))),
-      )
+    const created = []
+    for (const [name, change] of this.#newUsers) created.push({ name, change, credentials: await users.credentialsOf(change) })
     if (allowAnonymous !== undefined) await managed.setAllowAnonymous(allowAnonymous)
-    await inBatches(hashes, ([userName, passwordHash]) => managed.users.add(userName, { userName, passwordHash, superuser: false }))
+    await inBatches(created, ({ name, credentials, change }) => users.insert(name, credentials, change))
+    await inBatches(this.#changedTags, async ([name, tags]) => {
+      const user = managed.users.entries.get(name)
+      if (user !== undefined) await users.store(name, user, { tags })
+    })
     await managed.applyNow()
   }
 
-  #ruleDeps(): RuleDeps {
-    const { share, topology } = this.#deps
-    const { queues, exchanges } = this.#file
-    const imported = { queue: groupBy(queues, ({ vhost }) => vhost), exchange: groupBy(exchanges, ({ vhost }) => vhost) }
-    return {
-      share,
-      report: this.#report,
-      vhosts: knownVhosts(this.#deps),
-      *namesIn(type, vhost) {
-        for (const { name } of imported[type].get(vhost) ?? []) yield name
-        yield* topology.catalog[`${type}s`](vhost).keys()
-      },
-    }
-  }
-
-  async #hasOtherPassword(name: string, user: Entry<'users'>): Promise<boolean> {
-    const existing = this.#deps.managedSecurity.users.entries.get(name)
+  /** An entry that does not mention a password, as in our own export, stands for whichever user has the name. */
+  async #isAnotherUser(name: string, user: Entry<'users'>): Promise<boolean> {
+    const { users, managedSecurity, ports } = this.#deps
+    if (user.password === undefined && user.password_hash === undefined) return false
+    if (users.get(name)?.source === 'file') return true
+    const existing = managedSecurity.users.entries.get(name)
     if (existing === undefined || existing.passwordHash === hashOf(user)) return false
     const stored = parseStoredPassword(existing.passwordHash ?? '')
-    return !(stored && user.password && (await verifyPassword(this.#deps.ports.hashing, Buffer.from(user.password), stored)))
+    return !(stored && user.password && (await verifyPassword(ports.hashing, Buffer.from(user.password), stored)))
   }
 
-  #addUser(name: string, user: Entry<'users'>): void {
+  #addUser(index: number, name: string, user: Entry<'users'>): void {
     const subject = `user '${name}'`
-    if (this.#deps.managedSecurity.users.entries.has(name)) this.#report.counts.users.existing++
-    else if (hashOf(user) !== undefined || user.password) {
-      this.#newUsers.set(name, user)
+    const tags = [...new Set(splitTags(String(user.tags)))]
+    const passwordHash = hashOf(user)
+    const existing = this.#deps.users.get(name)
+    const reading = readUser({ userName: name, password: 'unused', ...(tags.length > 0 && { tags }) })
+    if (reading.kind === 'refused') for (const { text } of reading.problems) this.#report.refuse(['users', index], text)
+    if (existing !== undefined) {
+      this.#report.counts.users.existing++
+      const isChanged = !isSame(existing.tags, tags)
+      if (isChanged && existing.source === 'file')
+        this.#report.warn(subject, 'its tags are not imported; set them in the configuration file')
+      else if (isChanged) this.#changedTags.set(name, tags)
+      if (this.#changedTags.has(name) && existing.tags.length > 0) this.#report.warn(subject, `its tags (${existing.tags}) are replaced`)
+    } else if (passwordHash !== undefined || user.password) {
+      if (passwordHash === undefined && hasReference(user.password ?? ''))
+        this.#report.refuse(['users', index, 'password'], REFERENCE_REFUSED)
+      this.#newUsers.set(name, passwordHash === undefined ? { password: user.password, tags } : { passwordHash, tags })
       this.#report.counts.users.new++
     } else {
       const reason = user.password_hash ? 'its password hash is not salted SHA-256 or SHA-512' : 'it has no password'
-      this.#report.skip('users', subject, `${reason}; its permissions are imported, and apply once it can log in`)
+      const lost = tags.length > 0 ? `, but not its tags (${tags})` : ''
+      this.#report.skip('users', subject, `${reason}; its permissions are imported, and apply once it can log in${lost}`)
     }
-    if (user.tags.length > 0) this.#report.warn(subject, `tags are not imported (${user.tags}); console access needs an operator account`)
     for (const limit of Object.keys(user.limits)) this.#report.warn(subject, `the limit ${limit} is not imported`)
   }
 
-  #addRules(index: number, user: string, rules: UserRules): void {
-    // Rule names allow few characters, so the hash keeps those of different users apart.
-    const hash = this.#deps.ports.hashing.hash('sha256', Buffer.from(user)).toString('hex', 0, 6)
-    const tables = rules.finish()
-    for (const [offset, kind] of RULE_KINDS.entries()) {
-      const name = `${RULE_PREFIX}${user.replace(/[^\w.-]/g, '_').slice(0, 64)}-${hash}-${kind}`
-      const table = tables.get(kind)
-      const rule = table && { order: RULE_ORDER + offset, table }
-      const stored = this.#deps.managedSecurity.rules.entries.get(name)
-      if (JSON.stringify(stored) === JSON.stringify(rule)) continue
-      this.#changedRules.set(name, rule)
-      if (stored !== undefined) this.#report.warn(`user '${user}'`, 'the rules of an earlier import are replaced')
-      if (table !== undefined) this.#checkRule(index, table)
-    }
+  /** The file has permissions of a user that it does not describe, so they add to those that the user has. */
+  #extendRecord(name: string): void {
+    const stored = this.#deps.permissions.recordOf(name)
+    const skip = (reason: string): void => this.#report.warn(`permissions of '${name}'`, `not imported, because ${reason}`)
+    if (this.#importedRules.has(name)) skip('the file must list the user to replace the ACL rules of an earlier import')
+    else if (stored === undefined && this.#deps.users.get(name) === undefined) skip('the file has no such user')
+    else this.#addRecord(['permissions'], name, stored)
   }
 
-  #checkRule(index: number, table: StoredRule['table']): void {
-    const reading = readRule(table)
-    if (reading.kind === 'refused') for (const { text } of reading.problems) this.#report.refuse(['users', index], text)
-    if (Buffer.byteLength(JSON.stringify(table)) > RULE_BYTES_MAX)
-      this.#report.refuse(
-        ['users', index],
-        `the permissions need a rule of more than ${RULE_BYTES_MAX} bytes; use prefixes such as ^orders\\.`,
+  /** As in RabbitMQ, the last entry for a virtual host, or for an exchange in it, replaces earlier ones. */
+  #addRecord(path: readonly PropertyKey[], userName: string, base: PermissionRecord | undefined): void {
+    const permissions = [...(base?.permissions ?? []), ...(this.#permissions.get(userName) ?? [])]
+    const topics = [...(base?.topicPermissions ?? []), ...(this.#topicPermissions.get(userName) ?? [])]
+    const record: PermissionRecord = {
+      userName,
+      permissions: lastOfEach(permissions, ({ vhost }) => vhost).map(({ vhost, configure, write, read }) => ({
+        vhost,
+        configure,
+        write,
+        read,
+      })),
+      topicPermissions: lastOfEach(topics, ({ vhost, exchange }) => JSON.stringify([vhost, exchange])).map(
+        ({ vhost, exchange, write, read }) => ({ vhost, exchange, write, read }),
+      ),
+      isLoopbackOnly: base?.isLoopbackOnly ?? userName === 'guest',
+    }
+    if (Buffer.byteLength(JSON.stringify(record)) > RECORD_BYTES_MAX)
+      this.#report.refuse(path, `the permissions of '${userName}' exceed ${RECORD_BYTES_MAX} bytes`)
+    this.#warnings.check(record)
+    const stored = this.#deps.permissions.recordOf(userName)
+    const rules = this.#importedRules.get(userName) ?? []
+    const isChanged = !isSame(stored, record)
+    if (isChanged) this.#changedRecords.push(record)
+    this.#replacedRules.push(...rules)
+    if (rules.length > 0) this.#report.warn(`user '${userName}'`, 'the rules of an earlier import are replaced')
+    else if (isChanged && stored !== undefined && base === undefined)
+      this.#report.warn(`user '${userName}'`, 'its permissions are replaced')
+  }
+
+  #warnOfRules(): void {
+    const imported = new Set([...this.#importedRules.values()].flat())
+    if (this.#deps.config().security.acl.length + this.#deps.managedSecurity.rules.entries.size > imported.size)
+      this.#report.warn(
+        'existing ACL rules',
+        `a deny rule refuses the imported users what their permissions grant, and an allow rule adds to them only with an order below ${PERMISSIONS_ORDER}`,
       )
   }
-
-  #warnOfOtherRules(): void {
-    const { managedSecurity, config } = this.#deps
-    const hasOthers =
-      config().security.acl.length > 0 || [...managedSecurity.rules.entries.keys()].some((name) => !name.startsWith(RULE_PREFIX))
-    if (hasOthers && this.#changedRules.size > 0)
-      this.#report.warn('existing ACL rules', `only those with an order below ${RULE_ORDER} apply to the imported users`)
-  }
 }
+
+const lastOfEach = <T>(entries: readonly T[], keyOf: (entry: T) => string): readonly T[] => [
+  ...new Map(entries.map((entry) => [keyOf(entry), entry])).values(),
+]
 
 /** Undefined if the user has no hash that can be verified here. */
 function hashOf({ password_hash, hashing_algorithm }: Entry<'users'>): string | undefined {
