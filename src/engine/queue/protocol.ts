@@ -75,6 +75,7 @@ const OPERATION = union({
   watch: { consumer: uint },
   /** Answered by 'drained', after which the consumer has no credit. */
   drain: { consumer: uint },
+  rangeSuspend: { name: text, receipt: RECEIPT, leaseMs: uint },
 })
 
 export const REQUEST = union({

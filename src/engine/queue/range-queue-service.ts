@@ -111,6 +111,10 @@ export class RangeQueueService implements RangeQueueClient {
     return settleIn(this.#use(log), { kind: 'rangeDefer', name, receipt, leaseMs })
   }
 
+  suspend({ log, name }: RangeQueueId, receipt: Receipt, leaseMs: number): Promise<SettleOutcome> {
+    return settleIn(this.#use(log), { kind: this.#deps.supportsFormat9() ? 'rangeSuspend' : 'rangeDefer', name, receipt, leaseMs })
+  }
+
   async revoke({ log, name }: RangeQueueId, owner: string, messages: readonly LeasedRange[]): Promise<void> {
     const { session } = this.#use(log)
     if (this.#deps.supportsFormat9()) {

@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { test } from 'node:test'
 import {
   AckMessageRequest,
+  ChangeInvisibleDurationRequest,
   ForwardMessageToDeadLetterQueueRequest,
   ReceiveMessageRequest,
   ReceiveMessageResponse,
@@ -77,6 +78,26 @@ test('consumer requests', async (context) => {
     assert.equal((await client.status('ReceiveMessage', poll(0))).code, CODE.MESSAGE_NOT_FOUND)
     const [second] = await Promise.all([receive(client, poll(60_000)), ack('last', 'last', first.receiptHandle)])
     assert.deepEqual([first.messageId, second.messageId], ['a', 'b'])
+  })
+
+  await context.test('a suspended message uses up no attempt, and keeps its place in its message group', async () => {
+    await api.ask('PATCH', '/rocketmq/groups/pause', { attemptsMax: 2 })
+    await client.send(['a', 'b'].map((messageId) => messageOf('pause', 'x', { messageId, messageGroup: 'g' })))
+    const seen: string[] = []
+    for (const [autoRenew, suspend] of [
+      [false, true],
+      [true, true],
+      [false, false],
+      [true, true],
+      [false, false],
+      [false, true],
+    ]) {
+      const { messageId, deliveryAttempt, receiptHandle } = await receive(client, pollOf('pause', { autoRenew }))
+      seen.push(`${messageId}${deliveryAttempt}`)
+      const change = { group: { name: 'pause' }, topic: { name: 'pause' }, receiptHandle, invisibleDuration: timeOf(50), suspend }
+      assert.equal((await client.status('ChangeInvisibleDuration', ChangeInvisibleDurationRequest.encode(change))).code, CODE.OK)
+    }
+    assert.deepEqual(seen, ['a1', 'a1', 'a1', 'a2', 'a2', 'b1'])
   })
 
   await context.test('12,000 messages behind a blocked message group do not hold up another', async () => {

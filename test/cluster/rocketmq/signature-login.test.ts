@@ -9,7 +9,7 @@ import { ConnectorApi } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { freePort, temporaryDirectory } from '../server-process.ts'
-import { startClient, startRocketmqNode, withoutClient } from './clients.ts'
+import { startClient, startRocketmqNode, untilDisconnected, withoutClient } from './clients.ts'
 import { ADMIN } from './consumers.ts'
 import { RocketmqWireClient, signed } from './wire-client.ts'
 
@@ -36,6 +36,7 @@ test('the official client logs in after a kill, and the password is on no disk',
     })
     assert.equal(String((await consumer.receive(1, 30_000))[0]?.body), 'order 17')
   })
+  await untilDisconnected(node.process)
 })
 
 test('a signing key follows the password, also if another node than the broker stores it', async (context) => {

@@ -63,8 +63,8 @@ export interface AckMessageResultEntry { readonly messageId: string; readonly re
 export const AckMessageResultEntry = file.define<AckMessageResultEntry>('AckMessageResultEntry', { messageId: {"id":1,"type":"string"}, receiptHandle: {"id":2,"type":"string"}, status: {"id":3,"type":"Status"} })
 export interface AckMessageResponse { readonly status: Status; readonly entries: readonly AckMessageResultEntry[] }
 export const AckMessageResponse = file.define<AckMessageResponse>('AckMessageResponse', { status: {"id":1,"type":"Status"}, entries: {"id":2,"type":"AckMessageResultEntry","rule":"repeated"} })
-export interface ChangeInvisibleDurationRequest { readonly group: Resource; readonly topic: Resource; readonly receiptHandle: string; readonly invisibleDuration: Time }
-export const ChangeInvisibleDurationRequest = file.define<ChangeInvisibleDurationRequest>('ChangeInvisibleDurationRequest', { group: {"id":1,"type":"Resource"}, topic: {"id":2,"type":"Resource"}, receiptHandle: {"id":3,"type":"string"}, invisibleDuration: {"id":4,"type":"Time"} })
+export interface ChangeInvisibleDurationRequest { readonly group: Resource; readonly topic: Resource; readonly receiptHandle: string; readonly invisibleDuration: Time; readonly suspend: boolean }
+export const ChangeInvisibleDurationRequest = file.define<ChangeInvisibleDurationRequest>('ChangeInvisibleDurationRequest', { group: {"id":1,"type":"Resource"}, topic: {"id":2,"type":"Resource"}, receiptHandle: {"id":3,"type":"string"}, invisibleDuration: {"id":4,"type":"Time"}, suspend: {"id":7,"type":"bool"} })
 export interface ChangeInvisibleDurationResponse { readonly status: Status; readonly receiptHandle: string }
 export const ChangeInvisibleDurationResponse = file.define<ChangeInvisibleDurationResponse>('ChangeInvisibleDurationResponse', { status: {"id":1,"type":"Status"}, receiptHandle: {"id":2,"type":"string"} })
 export interface ForwardMessageToDeadLetterQueueRequest { readonly group: Resource; readonly topic: Resource; readonly receiptHandle: string }

@@ -305,6 +305,7 @@ export class Dispatcher {
       case 'rangeRelease':
       case 'rangeAccept':
       case 'rangeDefer':
+      case 'rangeSuspend':
       case 'rangeRevoke':
         return this.#ranges?.execute(session, attachment, operation) ?? 'deleted'
     }

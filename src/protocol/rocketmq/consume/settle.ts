@@ -35,13 +35,13 @@ export const settleMethods = (deps: ConsumerDeps): readonly Method[] => [
     return { status: combinedStatus(entries), entries }
   }),
   unary('ChangeInvisibleDuration', ChangeInvisibleDurationRequest, ChangeInvisibleDurationResponse, async (request, caller) => {
-    const { receiptHandle, invisibleDuration } = request
+    const { receiptHandle, invisibleDuration, suspend } = request
     const subscription = subscriptionOf(deps.config(), caller, request)
-    const outcome = await withHandle(deps, caller, subscription, receiptHandle, (handle) =>
-      handle.isPush
-        ? retryLater(deps, subscription, handle)
-        : deps.engine.rangeQueues.defer(leasingQueueOf(subscription, handle), handle, invisibleMsOf(invisibleDuration, 0)),
-    )
+    const outcome = await withHandle(deps, caller, subscription, receiptHandle, (handle) => {
+      if (handle.isPush && !suspend) return retryLater(deps, subscription, handle)
+      const { rangeQueues } = deps.engine
+      return rangeQueues[suspend ? 'suspend' : 'defer'](leasingQueueOf(subscription, handle), handle, invisibleMsOf(invisibleDuration, 0))
+    })
     return { status: STATUSES[outcome], receiptHandle }
   }),
   unary('ForwardMessageToDeadLetterQueue', ForwardMessageToDeadLetterQueueRequest, StatusResponse, async (request, caller) => {

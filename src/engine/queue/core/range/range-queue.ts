@@ -13,6 +13,9 @@ import { bytesOf, type Grant, type Lease, type Row } from './grant.ts'
 import { OrderingKeys, type Parking } from './ordering-keys.ts'
 import type { ScanResult, Span } from './record-source.ts'
 
+/** The `attemptsMax` of a lease that does not count as an attempt. */
+const SUSPENDED = 0
+
 export class RangeQueue {
   next: Position
   /** The number of positions in ranges. */
@@ -111,8 +114,10 @@ export class RangeQueue {
     return this.#updateLease(receipt, () => undefined) || (position < this.next && this.#rangeAt(position) === undefined)
   }
 
-  defer(receipt: Receipt, untilMs: number): boolean {
-    return this.#updateLease(receipt, (range, lease) => ({ ...range, lease: { ...lease, untilMs, session: NO_SESSION } }))
+  /** Only for a queue of single messages, which never discards one. */
+  defer(receipt: Receipt, untilMs: number, isSuspended: boolean): boolean {
+    const attemptsMax = isSuspended ? SUSPENDED : Number.MAX_SAFE_INTEGER
+    return this.#updateLease(receipt, (range, lease) => ({ ...range, lease: { ...lease, untilMs, attemptsMax, session: NO_SESSION } }))
   }
 
   revoke(receipt: Receipt): void {
@@ -156,7 +161,7 @@ export class RangeQueue {
 
   /** Undefined if the range has used up its attempts. */
   #requeue(range: Row, action: 'release' | 'revoke'): Row | undefined {
-    if (action === 'revoke') return { ...range, attempt: range.attempt - 1, lease: undefined }
+    if (action === 'revoke' || range.lease?.attemptsMax === SUSPENDED) return { ...range, attempt: range.attempt - 1, lease: undefined }
     if (range.attempt < (range.lease?.attemptsMax ?? 0)) return { ...range, lease: undefined }
     this.#discarded.push(range)
     return undefined

@@ -48,7 +48,10 @@ export class RangeQueues {
       case 'rangeAccept':
         return target.queue.accept(operation.receipt) ? 0 : 'notLeased'
       case 'rangeDefer':
-        return target.queue.defer(operation.receipt, Math.ceil(this.#log.nowMs + operation.leaseMs)) ? 0 : 'notLeased'
+      case 'rangeSuspend': {
+        const untilMs = Math.ceil(this.#log.nowMs + operation.leaseMs)
+        return target.queue.defer(operation.receipt, untilMs, operation.kind === 'rangeSuspend') ? 0 : 'notLeased'
+      }
       case 'rangeRevoke':
         for (const receipt of operation.receipts) target.queue.revoke(receipt)
         return 0
