@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The console's pages for queues and exchanges, in Chromium.
+// The console's pages for queues, exchanges, policies and virtual hosts, in Chromium.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
-import { launchChromium, logIn, openPage } from '../console-browser.ts'
+import { launchChromium, logIn, openPage, screenshot } from '../console-browser.ts'
 import { connectAmqp, openChannel, startAmqpNode } from './amqp-nodes.ts'
 
 const QUEUE = '<b>orders/#?%</b>'
@@ -73,4 +73,59 @@ test('a queue is created, bound, watched, peeked at, purged and deleted in the b
   await follow(QUEUE)
   await submit('Delete', 'Delete')
   await page.getByText('There is no queue with this name.').waitFor()
+})
+
+test('a virtual host and a policy are created, edited and deleted in the browser', async (context) => {
+  const node = await startAmqpNode(context, { settings: [`admin.password=${PASSWORD}`] })
+  const browser = await launchChromium()
+  context.after(() => browser.close())
+  const page = await openPage(context, browser, `http://127.0.0.1:${node.process.httpPort}/#/vhosts`)
+  await logIn(page, PASSWORD)
+  const dialog = page.getByRole('dialog')
+  const follow = (name: string) => page.getByRole('link', { name, exact: true }).first().click()
+  const submit = async (opener: string, button: string, fields: Readonly<Record<string, string>> = {}): Promise<void> => {
+    await page.getByRole('button', { name: opener }).last().click()
+    for (const [label, text] of Object.entries(fields)) await dialog.getByLabel(label, { exact: true }).fill(text)
+    await screenshot(page, `amqp-${opener}`)
+    await dialog.getByRole('button', { name: button }).click()
+  }
+
+  await submit('Create a virtual host', 'Create', { Name: QUEUE, Description: 'The <i>shop</i>', Tags: 'eu, test' })
+  await page.getByRole('row', { name: `${QUEUE} 0 classic eu, test The <i>shop</i>` }).waitFor()
+  await screenshot(page, 'amqp-vhosts')
+  const channel = await openChannel(await connectAmqp({ url: `${node.url}/${encodeURIComponent(QUEUE)}` }))
+  await channel.assertQueue('orders.new')
+  for (const text of 'abc') channel.sendToQueue('orders.new', Buffer.from(text))
+  await channel.waitForConfirms()
+
+  await follow('Policies')
+  await page.getByLabel('Virtual host').selectOption(QUEUE)
+  await submit('Add a policy', 'Save', { Name: 'cap/1', Pattern: '^orders\\.', Definition: 'x-max-length=2' })
+  await dialog.getByText("use 'max-length'").waitFor()
+  await dialog.getByLabel('Definition').fill('max-length=2\ndead-letter-exchange=dead')
+  await dialog.getByRole('button', { name: 'Save' }).click()
+  await page.getByText('max-length=2, dead-letter-exchange="dead"').waitFor()
+  assert.equal((await channel.checkQueue('orders.new')).messageCount, 2)
+  await submit('Edit', 'Save', { Priority: '-7' })
+  await page.getByRole('row', { name: /-7 max-length=2, dead-letter-exchange="dead"/ }).waitFor()
+  await screenshot(page, 'amqp-policies')
+  await follow('Queues')
+  await follow('orders.new')
+  await page.getByRole('link', { name: 'cap/1' }).waitFor()
+  await screenshot(page, 'amqp-queue-policy')
+  await follow('cap/1')
+  await page.getByRole('heading', { name: 'Policies' }).waitFor()
+  await page.setViewportSize({ width: 380, height: 700 })
+  await page.getByRole('button', { name: 'Edit' }).waitFor()
+  await screenshot(page, 'amqp-policies-phone')
+  assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 380)
+  await page.setViewportSize({ width: 1280, height: 720 })
+  await submit('Delete', 'Delete')
+  await page.getByText('There are no policies.').waitFor()
+
+  await follow('Virtual hosts')
+  await page.getByRole('link', { name: QUEUE }).waitFor()
+  await submit('Delete', 'Delete')
+  await page.getByText(`Virtual host ${QUEUE} was deleted.`).waitFor()
+  await assert.rejects(channel.checkQueue('orders.new'))
 })
