@@ -28,7 +28,7 @@ interface Facts {
   /** The queue is exclusive to another connection. */
   readonly isLocked: boolean
   readonly isCongested: boolean
-  readonly consumers: readonly Pick<Consumer, 'prefetch' | 'unacked'>[]
+  readonly consumers: readonly (Pick<Consumer, 'prefetch' | 'unacked'> & { readonly isChannelFull?: boolean })[]
   /** Some of the queues that the connection consumes. */
   readonly queues: readonly string[]
 }
@@ -46,10 +46,10 @@ export class AmqpInspector implements ClientInspector<Facts> {
   }
 
   async describe({ client, vhost, channels }: AmqpConnection): Promise<ConnectionDetail> {
-    const subscriptions = [...channels].flatMap(([channel, { consumers }]) =>
+    const subscriptions = [...channels].flatMap(([channel, { consumers, globalPrefetch }]) =>
       Array.from(consumers, ({ queue, noAck, unacked, prefetch }) => ({
         name: queue.name,
-        state: `channel ${channel}, ${noAck ? 'auto-ack' : `${unacked} unacknowledged, prefetch ${prefetch || 'unlimited'}`}`,
+        state: `channel ${channel}, ${noAck ? 'auto-ack' : `${unacked} unacknowledged, prefetch ${describeLimits(prefetch, globalPrefetch)}`}`,
       })),
     )
     return { library: client.product || undefined, vhost: vhost || undefined, subscriptions }
@@ -65,7 +65,11 @@ export class AmqpInspector implements ClientInspector<Facts> {
       missingGrant: vhost === '' ? undefined : connection.authorizer.access.grants?.explain('read', vhost, topic),
       isLocked: owner !== undefined && (owner.connection !== id || owner.node !== this.#deps.nodes.self),
       isCongested: output.congested,
-      consumers: all.flatMap(({ queue, prefetch, unacked }) => (queue.name === topic ? { prefetch, unacked } : [])),
+      consumers: [...channels.values()].flatMap(({ consumers, isAtGlobalPrefetch }) =>
+        [...consumers].flatMap(({ queue, prefetch, unacked, isLimitable }) =>
+          queue.name === topic ? { prefetch, unacked, isChannelFull: isLimitable && isAtGlobalPrefetch } : [],
+        ),
+      ),
       queues: all.slice(0, QUEUES_MAX).map(({ queue }) => queue.name),
     }
   }
@@ -142,10 +146,16 @@ function checkConsumer({ name }: Queue, facts: readonly Facts[], isComplete: boo
     consumers.reduce((sum, { unacked }) => sum + unacked, 0),
     'unacknowledged message',
   )
-  if (consumers.some(({ prefetch, unacked }) => prefetch === 0 || unacked < prefetch))
+  if (consumers.some(({ prefetch, unacked, isChannelFull }) => isChannelFull !== true && (prefetch === 0 || unacked < prefetch)))
     return [good('subscribed', `The client consumes '${name}', and holds ${held}.`)]
   const advice = 'The client must acknowledge or reject each message, and may be stuck. Disconnecting it requeues them.'
-  return [blocking('prefetch-full', `The client holds ${held}, which is its prefetch limit, so delivery is paused.`, advice)]
+  const limit = consumers.some(({ isChannelFull }) => isChannelFull) ? 'and its channel is at' : 'which is'
+  return [blocking('prefetch-full', `The client holds ${held}, ${limit} its prefetch limit, so delivery is paused.`, advice)]
+}
+
+function describeLimits(own: number, channel: number): string {
+  if (channel === 0) return String(own || 'unlimited')
+  return own === 0 ? `${channel} for the channel` : `${own}, and ${channel} for the channel`
 }
 
 function checkAbsence(name: string, facts: readonly Facts[]): Finding {

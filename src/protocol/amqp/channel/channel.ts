@@ -79,6 +79,10 @@ export class AmqpChannel {
     return this.#deliveries.channelPrefetch
   }
 
+  get isAtGlobalPrefetch(): boolean {
+    return this.globalPrefetch > 0 && this.#deliveries.limitedUnacked >= this.globalPrefetch
+  }
+
   get consumers(): Iterable<Consumer> {
     return this.#deliveries.consumers
   }
