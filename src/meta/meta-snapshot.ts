@@ -9,7 +9,7 @@ import { decodeCount, encodeCount } from './codec/count-codec.ts'
 import { catalogueLogOf, GROUP_PREFIX_BYTES, GroupKeys, groupOfKey, isClusterSpecificKey, META_RANGE } from './codec/key.ts'
 import { decodePair, encodePair } from './codec/kv-codec.ts'
 import { decodeCatalogueLog, encodeCatalogueLog } from './codec/log-codec.ts'
-import { encodeEntry, prefixOfTable } from './service/kv/kv-table.ts'
+import { encodeEntry, prefixOfTable } from './codec/table-codec.ts'
 
 /** The first group of each kind. */
 export interface FirstGroups {

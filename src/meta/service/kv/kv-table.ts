@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Implements the cluster tables on the key-value store. Each table is cached in memory and kept current by a watch.
+// Implements the cluster tables on the key-value store. Each table is cached in memory and kept current by a watch. Its entries
+// (codec/table-codec.ts) follow its head:
 //
-//   key := 'table/' table '/' name        value := JSON {"version": 1, "entry": …}
 //   head := 'table/' table '.'            empty; serial and versioned tables rewrite it with every change
 import { assert, must } from '#base/assert'
 import { Sleeper, sleep } from '#base/async/sleep'
@@ -10,8 +10,8 @@ import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { ClusterTable, ClusterTables, SerialTable, VersionedTable } from '#contract/client/cluster/cluster-table'
 import type { KvAction, KvClient, KvCompare, KvItem, KvRevision, KvSpan, KvWatch, KvWatchMessage } from '#contract/client/kv-client'
+import { encodeEntry, prefixOfTable, TABLE_ENTRY_VERSION } from '../../codec/table-codec.ts'
 
-const VERSION = 1
 const RETRY_MS = 1_000
 /** How long the initial load waits for a leader. */
 const INITIAL_LOAD_MS_MAX = 60_000
@@ -278,7 +278,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
   #decode(value: Buffer): Entry | undefined {
     try {
       const { version, entry } = JSON.parse(value.toString()) as { readonly version?: unknown; readonly entry?: unknown }
-      return version === VERSION ? this.#read(entry) : undefined
+      return version === TABLE_ENTRY_VERSION ? this.#read(entry) : undefined
     } catch {
       return undefined
     }
@@ -331,7 +331,3 @@ export class KvTables implements ClusterTables {
     for (const table of this.#tables.values()) table.stop()
   }
 }
-
-export const prefixOfTable = (table: string): string => `table/${table}/`
-
-export const encodeEntry = (entry: unknown): Buffer => Buffer.from(JSON.stringify({ version: VERSION, entry }))

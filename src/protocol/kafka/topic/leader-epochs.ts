@@ -10,13 +10,14 @@ import type { ClusterTable } from '#contract/client/cluster/cluster-table'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { KafkaContext } from '../context.ts'
-import { NONE } from '../record/kafka-batch.ts'
 import type { Caller } from '../service.ts'
 
 export const LEADER_EPOCHS_TABLE = 'kafka-leader-epochs'
 
-/** A restore's epoch is the seconds since this time, so that it exceeds the epochs of earlier restores of the same data. */
-const EPOCH_ORIGIN_MS = Date.UTC(2026, 0)
+/** An unknown epoch or offset. */
+const NONE = -1
+/** A restore's epoch is the seconds since 2026, so that it exceeds the epochs of earlier restores of the same data. */
+const EPOCH_ORIGIN_MS = 1_767_225_600_000
 /** Leaves epochs for later restores after one with a wrong clock. */
 const TIMED_EPOCH_MAX = 2_000_000_000
 /** Keeps an entry below the size limit of a value. */
