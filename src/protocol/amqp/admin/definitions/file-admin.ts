@@ -5,6 +5,7 @@ import type { LoopShare } from '#base/async/loop-share'
 import { outlineJson } from '#base/text/json-outline'
 import { parseValue } from '#base/value/json'
 import { RequestProblem } from '#contract/http/route'
+import { QUEUE_TYPES } from '../../topology/model.ts'
 import { TOPOLOGY_LIMITS } from '../../topology/store.ts'
 import { DESTINATION_TYPE } from '../bindings-admin.ts'
 import { NAME, SHORT_STRING, TABLE } from '../common-admin.ts'
@@ -26,6 +27,20 @@ export const POLICY_BODY = z.object({
   'apply-to': z.enum(['all', 'exchanges', 'queues', 'classic_queues', 'quorum_queues', 'streams']).default('all'),
   priority: z.number().default(0),
   definition: OBJECT,
+})
+
+const splitTags = (text: string): string[] => text.split(',').flatMap((tag) => tag.trim() || [])
+
+/** RabbitMQ writes the type as 'quorum', 'rabbit_quorum_queue' or, if there is none, 'undefined'. */
+const QUEUE_TYPE = z
+  .string()
+  .transform((type) => (type === 'undefined' ? undefined : type.replace(/^rabbit_(.*)_queue$/, '$1')))
+  .pipe(z.enum(QUEUE_TYPES).optional())
+
+export const VHOST_PROPERTIES = z.object({
+  description: z.string().nullish(),
+  tags: z.union([z.array(z.string()), z.string().transform(splitTags)], 'expected a list of strings').nullish(),
+  default_queue_type: QUEUE_TYPE.nullish(),
 })
 
 /** The entries in the export of a single virtual host do not name it. */

@@ -1,27 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates the virtual hosts of a definitions file, and then creates the missing ones and updates the properties that the file gives.
-import { z } from 'zod'
-import { DEFAULT_VHOST, QUEUE_TYPES, type QueueType } from '../../topology/model.ts'
+import { DEFAULT_VHOST, type QueueType } from '../../topology/model.ts'
 import { TOPOLOGY_LIMITS } from '../../topology/store.ts'
 import { type VirtualHostChange, validateVhost } from '../../topology/virtual-hosts.ts'
 import type { AdminDeps } from '../common-admin.ts'
-import type { Definitions, Entry } from './file-admin.ts'
+import { type Definitions, type Entry, VHOST_PROPERTIES } from './file-admin.ts'
 import type { ImportReport } from './report.ts'
 import { inBatches } from './topology-plan.ts'
-
-const splitTags = (text: string): string[] => text.split(',').flatMap((tag) => tag.trim() || [])
-
-/** RabbitMQ writes the type as 'quorum', 'rabbit_quorum_queue' or, if there is none, 'undefined'. */
-const QUEUE_TYPE = z
-  .string()
-  .transform((type) => (type === 'undefined' ? undefined : type.replace(/^rabbit_(.*)_queue$/, '$1')))
-  .pipe(z.enum(QUEUE_TYPES).optional())
-
-const PROPERTIES = z.object({
-  description: z.string().nullish(),
-  tags: z.union([z.array(z.string()), z.string().transform(splitTags)], 'expected a list of strings').nullish(),
-  default_queue_type: QUEUE_TYPE.nullish(),
-})
 
 export class VhostPlan {
   readonly #deps: AdminDeps
@@ -59,9 +44,9 @@ export class VhostPlan {
   }
 
   #addEntry({ name, limits, metadata, ...fields }: Entry<'vhosts'>, index: number): void {
-    const lost = Object.keys({ ...metadata, ...limits }).filter((key) => !Object.hasOwn(PROPERTIES.shape, key))
+    const lost = Object.keys({ ...metadata, ...limits }).filter((key) => !Object.hasOwn(VHOST_PROPERTIES.shape, key))
     if (lost.length > 0) this.#report.warn(`vhost '${name}'`, `not imported: ${lost.join(', ')}`)
-    const { data, error } = PROPERTIES.safeParse({ ...fields, ...metadata })
+    const { data, error } = VHOST_PROPERTIES.safeParse({ ...fields, ...metadata })
     for (const { path, message } of error?.issues ?? []) this.#report.refuse(['vhosts', index, ...path], message)
     if (data === undefined) return
     const isStockText = name === DEFAULT_VHOST && data.description === 'Default virtual host'
