@@ -64,7 +64,7 @@ export function kafkaProtocol({ ports, config, shared, managedSecurity, users, m
   const records = composeRecords(context, topics, brokers)
   const shareDeps = { ...records, topics, clock: ports.clock, queues: engine.rangeQueues, settings: topicDeps.groupSettings }
   const shares = new SharePartitions({ ...shareDeps, store: shared.messaging.store })
-  const groups = composeGroups(context, topics, brokers, { ...records, shares })
+  const groups = composeGroups(context, topicDeps, { ...records, shares })
   const transactions = composeTransactions(context, topics, groups.deps)
   const produce = produceService(context, topics, transactions.cluster)
   const services = [

@@ -14,6 +14,7 @@ import {
   SYNC_GROUP,
 } from '../../../src/protocol/kafka/group/message/member-messages.ts'
 import { OFFSET_COMMIT, OFFSET_FETCH } from '../../../src/protocol/kafka/group/message/offset-messages.ts'
+import { INCREMENTAL_ALTER_CONFIGS } from '../../../src/protocol/kafka/topic/request/alter-configs.ts'
 import { until } from '../eventually.ts'
 import type { TestScope } from '../server-process.ts'
 import { startKafkaCluster, startKafkaNode } from './kafka-nodes.ts'
@@ -176,6 +177,23 @@ describe('a consumer group', () => {
       [KAFKA_ERROR.fencedInstanceId, 0, 0, KAFKA_ERROR.unknownMemberId],
     )
     assert.deepEqual((await join('c', null)).assignment?.topics[0]?.partitions, PARTITIONS)
+  })
+
+  it('of the consumer protocol has the timeouts of its group configs', LONG_STALL_TIMEOUT, async (t) => {
+    const node = await startKafkaNode(t, { settings: ['kafka.consumer_session_timeout=1h'] })
+    const { admin } = await operator(t, node.bootstrap)
+    const client = await WireClient.connect(t, node.kafkaPort)
+    const settings = [
+      { name: 'consumer.session.timeout.ms', operation: 0, value: '1000' },
+      { name: 'consumer.heartbeat.interval.ms', operation: 0, value: '300' },
+    ]
+    await client.call(INCREMENTAL_ALTER_CONFIGS, { resources: [{ type: 32, name: 'hasty', settings }] })
+    const joining = { memberId: 'm', epoch: 0, rebalanceTimeoutMs: 60_000, topicNames: ['orders'], owned: [] }
+    const intervalOf = async (groupId: string) => (await client.call(CONSUMER_GROUP_HEARTBEAT, { ...joining, groupId })).heartbeatIntervalMs
+    assert.deepEqual([await intervalOf('plain'), await intervalOf('hasty')], [2000, 300])
+    const stateOf = async (groupId: string) => (await admin.describeGroups([groupId])).groups[0]?.state
+    await until(async () => (await stateOf('hasty')) === 'Empty')
+    assert.equal(await stateOf('plain'), 'Stable')
   })
 
   it('keeps its generation and offsets when its coordinator is killed', LONG_STALL_TIMEOUT, async (t) => {

@@ -65,6 +65,15 @@ test('share groups on one node', async (context) => {
     assert.deepEqual([await waiting, await one.fetch()], ['e2', 'f2'])
   })
 
+  await context.test('a group that disables renewal refuses it, and the record can still be accepted', async (scope) => {
+    await prepare(wire, 'brief', ['ab'], { 'renew.acknowledge.enable': 'false' })
+    const one = await join(scope, 'brief')
+    assert.equal(await one.fetch(), 'a1 b1')
+    assert.deepEqual([await one.acknowledge(0, accept, renew), await one.acknowledge(0, accept)], [KAFKA_ERROR.invalidRecordState, 0])
+    await configure(wire, 'brief', { 'renew.acknowledge.enable': 'true' })
+    assert.equal(await one.acknowledge(1, renew), 0)
+  })
+
   await context.test('a record that crashes its consumer takes no record of any partition with it', async (scope) => {
     const name = 'poisoned'
     await wire.call(CREATE_TOPICS, { topics: [{ name, partitionCount: 3 }] })

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Wires up the group coordinator and its request handlers.
 import type { Component } from '#base/component'
-import type { Brokers } from '../cluster/brokers.ts'
 import { servesKafka } from '../cluster/live-brokers.ts'
 import type { KafkaContext } from '../context.ts'
 import type { Service } from '../service.ts'
-import type { KafkaTopics } from '../topic/topic.ts'
+import type { TopicDeps } from '../topic/topic-deps.ts'
 import { Coordinator } from './coordinator.ts'
 import type { GroupDirectory } from './group-directory.ts'
 import { ClusterGroups } from './operator/cluster-groups.ts'
@@ -28,7 +27,11 @@ export interface GroupComponents {
   readonly deps?: GroupDeps
 }
 
-export function composeGroups(context: KafkaContext, topics: KafkaTopics, brokers: Brokers, lookups: OffsetLookups): GroupComponents {
+export function composeGroups(
+  context: KafkaContext,
+  { topics, brokers, groupSettings }: TopicDeps,
+  lookups: OffsetLookups,
+): GroupComponents {
   const { ports, nodes } = context
   if (!servesKafka(context)) return { components: [], services: [], directory: new ClusterGroups(nodes, undefined) }
   const rebalances = ports.metrics.counter(
@@ -36,7 +39,7 @@ export function composeGroups(context: KafkaContext, topics: KafkaTopics, broker
     'Rebalances of the consumer groups that this node coordinates.',
   )
   const commits = ports.metrics.counter('robustmq_kafka_offset_commits_total', 'Requests that have committed offsets.')
-  const coordinator = new Coordinator(context, brokers, topics, rebalances, lookups.shares)
+  const coordinator = new Coordinator({ ...context, groupSettings }, brokers, topics, rebalances, lookups.shares)
   const deps: GroupDeps = { ports, coordinator, brokers, topics, commits }
   return {
     deps,

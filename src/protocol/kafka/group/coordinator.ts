@@ -14,7 +14,7 @@ import type { KvShard } from '#contract/client/kv-client'
 import type { Brokers } from '../cluster/brokers.ts'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { KafkaContext } from '../context.ts'
-import { GROUP_ID_BYTES_MAX } from '../topic/setting/group-settings.ts'
+import { GROUP_ID_BYTES_MAX, type GroupSettings } from '../topic/setting/group-settings.ts'
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
 import type { TopicCatalogue } from './core/consumer-member.ts'
 import { type GroupHost, LoadedGroup } from './loaded-group.ts'
@@ -24,6 +24,7 @@ import { readGroup } from './store/group-store.ts'
 
 export type CoordinatorContext = Pick<KafkaContext, 'config' | 'kvShards' | 'liveness' | 'supportsFormat9'> & {
   readonly kv: KvShard
+  readonly groupSettings: Pick<GroupSettings, 'consumerTimeoutsOf'>
   readonly ports: Pick<KafkaContext['ports'], 'clock' | 'logger' | 'crash' | 'metrics' | 'random'>
 }
 
@@ -73,6 +74,7 @@ export class Coordinator implements Component {
       catalogue: this.#catalogue,
       shares,
       settings: () => this.settings,
+      consumerTimeoutsOf: (groupId) => context.groupSettings.consumerTimeoutsOf(groupId),
       mixesProtocols: context.supportsFormat9,
       freeBytes: () => this.freeBytes,
       grown: (bytes) => {

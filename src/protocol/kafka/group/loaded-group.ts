@@ -10,6 +10,7 @@ import { errorOf, isPlatformError, type PlatformError } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
+import type { GroupTimeouts } from '../topic/setting/group-settings.ts'
 import { ClassicGroup } from './core/classic-group.ts'
 import { ConsumerGroup } from './core/consumer-group.ts'
 import type { HeartbeatResult, TopicCatalogue } from './core/consumer-member.ts'
@@ -30,6 +31,7 @@ export interface GroupHost {
   readonly catalogue: TopicCatalogue
   readonly shares: ShareState
   settings(): Config['kafka']
+  consumerTimeoutsOf(groupId: string): GroupTimeouts
   /** False while the cluster has nodes that would misread a group with members of both protocols. */
   mixesProtocols(): boolean
   /** Bytes by which all groups together may still grow. */
@@ -82,7 +84,7 @@ export class LoadedGroup {
     if (snapshot === undefined) this.#members = new ClassicGroup()
     else if (snapshot.type === 'classic') this.#members = ClassicGroup.restore(snapshot, nowMs, missedSinceMs)
     else if (snapshot.type === 'share') this.#members = ShareGroup.restore(host.catalogue, snapshot, nowMs)
-    else this.#members = ConsumerGroup.restore(host.catalogue, snapshot, host.settings().consumerSessionTimeout, nowMs, missedSinceMs)
+    else this.#members = ConsumerGroup.restore(host.catalogue, snapshot, this.consumerTimeouts.sessionTimeoutMs, nowMs, missedSinceMs)
     // Members that were still joining are not stored: then the group is empty from now on.
     this.#emptySinceMs = members === undefined || this.#members.size > 0 ? 0 : members.emptySinceMs || this.#usedAtMs
     this.#seen.generation = this.#members.generation
@@ -109,6 +111,10 @@ export class LoadedGroup {
 
   get usedAtMs(): number {
     return this.#usedAtMs
+  }
+
+  get consumerTimeouts(): GroupTimeouts {
+    return this.#host.consumerTimeoutsOf(this.id)
   }
 
   get limits(): GroupLimits {

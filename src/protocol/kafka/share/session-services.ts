@@ -26,6 +26,7 @@ export interface SessionServiceDeps extends ShareDeps {
 const ACTIONS = ['skip', 'accept', 'release', 'reject', 'renew'] as const
 /** Clients retry a refused session at once. */
 const REFUSAL_DELAY_MS = 500
+const RENEWAL_DISABLED = new Refusal(KAFKA_ERROR.invalidRecordState, 'Locks cannot be renewed: share.renew.acknowledge.enable is false.')
 const NOT_ACQUIRED = new Refusal(KAFKA_ERROR.invalidRecordState, 'A record is not acquired by this member. Its lock may have expired.')
 
 export const sessionServices = (deps: SessionServiceDeps): readonly Service[] => [
@@ -96,6 +97,7 @@ async function acknowledge(
     const settlements = settlementsOf(batches, request.hasRenewals)
     if (settlements instanceof Refusal) return settlements
     const isRenewal = settlements.some(({ action }) => action === 'renew')
+    if (isRenewal && !deps.settings.of(groupId).mayRenew) return RENEWAL_DISABLED
     if (session.lastAttemptUntilMs > 0)
       session.lastAttemptUntilMs = isRenewal ? deps.ports.clock.monotonic() + deps.settings.of(groupId).leaseMs : 0
     try {

@@ -138,12 +138,31 @@ describe('topics on one node', () => {
         'share.isolation.level=read_uncommitted',
         'share.partition.max.record.locks=2000',
         'share.record.lock.duration.ms=30000',
+        'share.renew.acknowledge.enable=true',
         'share.session.timeout.ms=45000',
       ],
     )
-    const settings = [{ name: 'consumer.session.timeout.ms', operation: 0, value: '9000' }]
-    const altered = await wire.call(INCREMENTAL_ALTER_CONFIGS, { resources: [{ ...group, settings }] })
-    assert.deepEqual(errorsOf(altered.resources), [KAFKA_ERROR.policyViolation])
+  })
+
+  it("sets a group's timeouts, and keeps the heartbeat interval below the session timeout", async () => {
+    const [interval, timeout] = ['consumer.heartbeat.interval.ms', 'consumer.session.timeout.ms']
+    const alter = async (name: string, value: string | null, validateOnly = false): Promise<number | undefined> => {
+      const resources = [{ type: 32, name: 'patient', settings: [{ name, operation: value === null ? 1 : 0, value }] }]
+      return (await wire.call(INCREMENTAL_ALTER_CONFIGS, { resources, validateOnly })).resources[0]?.error
+    }
+    const shown = async (): Promise<string | undefined> => {
+      const [resource] = (await wire.call(DESCRIBE_CONFIGS, { resources: [{ type: 32, name: 'patient' }] })).resources
+      return resource?.settings.flatMap(({ name, value, source }) => (name.startsWith('consumer.') ? `${value} from ${source}` : [])).join()
+    }
+    const { invalidConfig } = KAFKA_ERROR
+    assert.deepEqual([await alter(interval, '45000'), await alter('share.heartbeat.interval.ms', '45000')], [invalidConfig, invalidConfig])
+    assert.deepEqual([await alter(timeout, '45s'), await alter('consumer.other', '1')], [invalidConfig, invalidConfig])
+    assert.deepEqual(
+      [await alter(interval, '9000'), await alter(timeout, '9000', true), await alter(timeout, '60000')],
+      [0, invalidConfig, 0],
+    )
+    assert.deepEqual([await alter(timeout, '50000', true), await shown()], [0, '9000 from 8,60000 from 8'])
+    assert.deepEqual([await alter(timeout, null), await shown()], [0, '9000 from 8,45000 from 5'])
   })
 
   it('describes the idempotent producers of a partition', async () => {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // ConsumerGroupHeartbeat: how KIP-848 members join, stay in and leave a group.
 
-import { heartbeatIntervalOf } from '#base/config/section/kafka-schema'
 import { LinearRegex, REGEX_RULE } from '#base/text/linear-regex'
 import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
@@ -73,17 +72,16 @@ async function answer(deps: Deps, group: LoadedGroup, request: Request, { caller
   if (coordinator.loaded(group.id) !== group) return { error: KAFKA_ERROR.notCoordinator }
   if (request.epoch !== EPOCH.joining && group.members.type !== 'consumer') return { error: KAFKA_ERROR.unknownMemberId }
 
-  const { consumerSessionTimeout } = coordinator.settings
+  const { sessionTimeoutMs, heartbeatIntervalMs: intervalMs } = group.consumerTimeouts
   const owned = request.owned && partitionSetOf(request.owned)
   const heartbeat = { ...request, memberId, clientId, host: hostOfMember(caller), owned, matched }
-  const rules = { ...group.limits, sessionTimeoutMs: consumerSessionTimeout }
+  const rules = { ...group.limits, sessionTimeoutMs }
   const result = group.stepAsConsumer((members, nowMs) => members.heartbeat(heartbeat, rules, nowMs))
   if (typeof result === 'string') return { error: KAFKA_ERROR.groupIdNotFound, message: result }
   const { error, epoch, assignment, isWaiting } = result
   logRejection(caller, group.id, error)
   if (!(await group.saved())) return { error: KAFKA_ERROR.notCoordinator }
   if (error !== KAFKA_ERROR.none) return { error }
-  const intervalMs = heartbeatIntervalOf(coordinator.settings)
   return {
     error,
     memberId,

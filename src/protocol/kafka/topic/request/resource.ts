@@ -40,6 +40,6 @@ export function brokerSettings(
 export function groupSettings(deps: TopicDeps, { permissions }: Caller, name: string): readonly DescribedSetting[] | Refusal {
   if (name === '') return new Refusal(KAFKA_ERROR.invalidRequest, 'The name of a group must not be empty.')
   return permissions.can('describeConfigs', 'group', name)
-    ? [...deps.settings.ofGroup(), ...deps.groupSettings.describe(name)]
+    ? deps.groupSettings.describe(name, deps.settings.ofGroup())
     : new Refusal(KAFKA_ERROR.groupAuthorizationFailed, 'Authorization failed.')
 }

@@ -94,7 +94,7 @@ export class SettingDescriber {
     ].sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
-  /** Configs of KIP-848 groups, sorted by name. */
+  /** The defaults of the configs of KIP-848 groups, sorted by name. */
   ofGroup(): readonly DescribedSetting[] {
     return [
       this.#readOnly('consumer.heartbeat.interval.ms', SETTING_TYPE.int, ({ kafka }) => heartbeatIntervalOf(kafka)),

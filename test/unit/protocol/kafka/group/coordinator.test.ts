@@ -443,6 +443,28 @@ describe('requests about groups', () => {
     assert.equal(none?.state, 'Dead')
   })
 
+  it("use the group's own timeouts, also after a failover", async () => {
+    const world = await GroupWorld.create()
+    const one = await world.node(1)
+    const changes = [
+      { name: 'consumer.session.timeout.ms', operation: 'set', value: '90000' },
+      { name: 'consumer.heartbeat.interval.ms', operation: 'set', value: '7000' },
+    ] as const
+    const alter = () => world.settle(one.groupSettings.alter('g', changes, { validateOnly: false, replacesAll: false }))
+    world.isUpgraded = false
+    assert.match((await alter())?.message ?? '', /once all nodes of the cluster are upgraded/)
+    world.isUpgraded = true
+    assert.equal(await alter(), undefined)
+    assert.equal((await one.call(CONSUMER_GROUP_HEARTBEAT, CONSUMER)).heartbeatIntervalMs, 7000)
+    await world.settle(one.side.coordinator.stop())
+    const two = await world.node(2)
+    assert.equal(await world.settle(two.side.coordinator.ensureLoaded('g', 'find')), 0)
+    await world.pass(80_000)
+    assert.equal(two.side.coordinator.loaded('g')?.members.size, 1)
+    await world.pass(10_000)
+    assert.equal(two.side.coordinator.loaded('g')?.members.size, 0)
+  })
+
   it('match a regular expression against whole names, also of topics that come later', async () => {
     const world = await GroupWorld.create()
     const one = await world.node(1)

@@ -15,6 +15,7 @@ import { findCoordinatorService } from '../../../../../src/protocol/kafka/group/
 import type { GroupDeps } from '../../../../../src/protocol/kafka/group/service/group-deps.ts'
 import { readAll } from '../../../../../src/protocol/kafka/group/store/claimed-keys.ts'
 import type { Caller, Service } from '../../../../../src/protocol/kafka/service.ts'
+import { GroupSettings } from '../../../../../src/protocol/kafka/topic/setting/group-settings.ts'
 import type { KafkaTopic, KafkaTopics } from '../../../../../src/protocol/kafka/topic/topic.ts'
 import { SimMetrics } from '../../../../sim/port/metrics.ts'
 import { SimRandom } from '../../../../sim/world/random.ts'
@@ -59,6 +60,8 @@ export class GroupWorld {
   readonly meta: MetaNode
   /** False while the cluster has nodes of the previous release. */
   isUpgraded = true
+  /** A table is opened once, so all nodes use the settings of the first. */
+  groupSettings: GroupSettings | undefined
 
   private constructor(meta: MetaNode) {
     this.meta = meta
@@ -71,7 +74,9 @@ export class GroupWorld {
 
   /** Each node believes that it is the coordinator of all groups, until it is told otherwise. */
   async node(id: number, settings: readonly string[] = [], tap: Tap = (run) => run()): Promise<GroupNode> {
+    const isFirst = this.groupSettings === undefined
     const node = new GroupNode(this, id, settings, tap)
+    if (isFirst) await node.groupSettings.start()
     await node.side.coordinator.start()
     return node
   }
@@ -117,6 +122,7 @@ export class GroupWorld {
 export class GroupNode {
   readonly side: GroupDeps
   readonly context: CoordinatorContext
+  readonly groupSettings: GroupSettings
   readonly metrics = new SimMetrics()
   /** Names of topics and groups that the client may not use. */
   readonly denied = new Set<string>()
@@ -152,13 +158,15 @@ export class GroupNode {
       pick: () => this.#picked,
       watch: (changed) => void this.#followers.push(changed),
     }
+    const shared = { ports, config: () => loaded.config, supportsFormat9: () => world.isUpgraded }
+    world.groupSettings ??= new GroupSettings({ ...shared, tables: world.meta.service.tables })
+    this.groupSettings = world.groupSettings
     this.context = {
-      ports,
-      config: () => loaded.config,
+      ...shared,
       kv: tapped(world.meta.service.kv, tap),
       kvShards: { of: () => shard },
       liveness: undefined,
-      supportsFormat9: () => world.isUpgraded,
+      groupSettings: this.groupSettings,
     }
     const coordinator = new Coordinator(this.context, brokers, world.topics, this.metrics.counter('rebalances', ''), NO_SHARES)
     this.side = { ports, coordinator, brokers, topics: world.topics, commits: this.metrics.counter('commits', '') }

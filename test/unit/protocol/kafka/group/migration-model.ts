@@ -62,6 +62,7 @@ export class ModelCoordinator {
       },
       shares: NO_SHARES,
       settings: () => loaded.config.kafka,
+      consumerTimeoutsOf: () => ({ sessionTimeoutMs: SESSION_MS, heartbeatIntervalMs: 1000 }),
       mixesProtocols: () => true,
       freeBytes: () => Number.POSITIVE_INFINITY,
       grown: () => {},
