@@ -22,10 +22,13 @@ import { ClaimStore, coordinatorOf, type StoredClaim } from './store/claim-store
 import { GROUP_KEYS } from './store/group-keys.ts'
 import { readGroup } from './store/group-store.ts'
 
-export type CoordinatorContext = Pick<KafkaContext, 'config' | 'kvShards' | 'liveness' | 'supportsFormat9'> & {
+export type CoordinatorContext = Pick<KafkaContext, 'config' | 'kvShards' | 'liveness'> & {
   readonly kv: KvShard
-  readonly groupSettings: Pick<GroupSettings, 'consumerTimeoutsOf'>
   readonly ports: Pick<KafkaContext['ports'], 'clock' | 'logger' | 'crash' | 'metrics' | 'random'>
+}
+
+export interface GroupCoordinatorContext extends CoordinatorContext, Pick<KafkaContext, 'supportsFormat9'> {
+  readonly groupSettings: Pick<GroupSettings, 'consumerTimeoutsOf'>
 }
 
 /** 'create': a group that does not exist is made. */
@@ -41,7 +44,7 @@ const LOAD_CONCURRENCY = 64
 
 export class Coordinator implements Component {
   readonly name = 'kafka groups'
-  readonly #context: CoordinatorContext
+  readonly #context: GroupCoordinatorContext
   readonly #brokers: Brokers
   readonly #topics: KafkaTopics
   readonly #store: ClaimStore
@@ -58,7 +61,7 @@ export class Coordinator implements Component {
   #haveBrokersChanged = false
   #isRunning = false
 
-  constructor(context: CoordinatorContext, brokers: Brokers, topics: KafkaTopics, rebalances: Counter, shares: GroupHost['shares']) {
+  constructor(context: GroupCoordinatorContext, brokers: Brokers, topics: KafkaTopics, rebalances: Counter, shares: GroupHost['shares']) {
     const { ports, kv, kvShards } = context
     this.#context = context
     this.#brokers = brokers

@@ -10,7 +10,7 @@ import type { ReadShape, Shape, WrittenShape } from '../../../../../src/protocol
 import { WireReader } from '../../../../../src/protocol/kafka/codec/wire-reader.ts'
 import { WireWriter } from '../../../../../src/protocol/kafka/codec/wire-writer.ts'
 import { groupServices } from '../../../../../src/protocol/kafka/group/compose-groups.ts'
-import { Coordinator, type CoordinatorContext } from '../../../../../src/protocol/kafka/group/coordinator.ts'
+import { Coordinator, type GroupCoordinatorContext } from '../../../../../src/protocol/kafka/group/coordinator.ts'
 import { findCoordinatorService } from '../../../../../src/protocol/kafka/group/service/find-coordinator.ts'
 import type { GroupDeps } from '../../../../../src/protocol/kafka/group/service/group-deps.ts'
 import { readAll } from '../../../../../src/protocol/kafka/group/store/claimed-keys.ts'
@@ -121,7 +121,7 @@ export class GroupWorld {
 
 export class GroupNode {
   readonly side: GroupDeps
-  readonly context: CoordinatorContext
+  readonly context: GroupCoordinatorContext
   readonly groupSettings: GroupSettings
   readonly metrics = new SimMetrics()
   /** Names of topics and groups that the client may not use. */
