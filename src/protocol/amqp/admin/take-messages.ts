@@ -46,6 +46,9 @@ export async function takeMessages(deps: AdminDeps, queue: Queue, options: TakeO
   const { vhost, name, id } = queue
   if (queue.type === 'stream')
     throw new AmqpError('NOT_IMPLEMENTED', `basic.get not supported by stream queues ${describeResource('queue', vhost, name)}`)
+  // Results are held until their callers have read them, which only the alarm bounds.
+  if (deps.alarms.raised.some((alarm) => alarm.name === 'memory'))
+    throw new PlatformError(ERROR_CODES.quotaExceeded, 'the broker is low on memory; try again, or consume over AMQP')
   let isLost = false
   const holder = deps.engine.queues.openHolder(() => {
     isLost = true

@@ -2,6 +2,7 @@
 // Routes that export and import definitions, of the cluster or of one virtual host.
 import { exportDefinitions } from '../admin/definitions/export-admin.ts'
 import { DEFINITIONS_BYTES_MAX, importDefinitions } from '../admin/definitions/import-admin.ts'
+import { exportUsers } from '../admin/definitions/user-export.ts'
 import { RABBITMQ_VERSION } from '../context.ts'
 import { DEFAULT_VHOST } from '../topology/model.ts'
 import { badRequest, json, noContent } from './reply.ts'
@@ -15,7 +16,11 @@ export const definitionRoutes: readonly Route[] = [
   {
     ...COMMON,
     ...READ,
-    handle: async (request) => json({ rabbitmq_version: RABBITMQ_VERSION, ...(await exportDefinitions(request.deps, vhostOf(request))) }),
+    handle: async (request) => {
+      const vhost = exportedVhost(request)
+      const users = vhost === undefined ? await exportUsers(request.deps, undefined) : {}
+      return json({ rabbitmq_version: RABBITMQ_VERSION, ...(await exportDefinitions(request.deps, vhost)), ...users })
+    },
   },
   {
     ...COMMON,
@@ -24,7 +29,7 @@ export const definitionRoutes: readonly Route[] = [
     bodyBytesMax: DEFINITIONS_BYTES_MAX,
     handle: async (request) => {
       const { deps, bytes } = request
-      const vhost = vhostOf(request)
+      const vhost = request.params['vhost'] && request.vhost()
       const options =
         vhost === undefined
           ? { vhost: DEFAULT_VHOST, allowAnonymous: anonymousDecision(request) }
@@ -37,8 +42,8 @@ export const definitionRoutes: readonly Route[] = [
   },
 ]
 
-/** Here, RabbitMQ answers an unknown virtual host with 400. */
-function vhostOf({ deps, params: { vhost } }: ManagementRequest): string | undefined {
+/** RabbitMQ answers an export of an unknown virtual host with 400. */
+function exportedVhost({ deps, params: { vhost } }: ManagementRequest): string | undefined {
   if (vhost === undefined || deps.topology.vhosts.has(vhost)) return vhost
   throw badRequest(`there is no virtual host '${vhost}'`)
 }

@@ -12,6 +12,9 @@ import { eachRow, list, type Row, show } from './listing.ts'
 import { noContent, notFound, stored } from './reply.ts'
 import { INTEGER, JSON_TABLE, type ManagementRequest, READ, type Route } from './route.ts'
 
+/** RabbitMQ lists policies by priority, which may be negative, and sort keys take no negative numbers. */
+const PRIORITY_OFFSET = 2 ** 31
+
 const POLICY = z.object({
   pattern: z.string(),
   definition: JSON_TABLE,
@@ -35,7 +38,7 @@ function routesOf(path: string, select: (topology: Topology) => Policies, requir
       handle: (request) =>
         list(request, {
           items: request.vhosts().flatMap((vhost) => select(request.deps.topology).list(vhost)),
-          keyOf: ({ vhost, name }) => sortKey(vhost, name),
+          keyOf: ({ priority, vhost, name }) => sortKey(Math.max(0, priority + PRIORITY_OFFSET), vhost, name),
           nameOf: ({ name }) => name,
           rowsOf: eachRow(policyRow),
         }),

@@ -2,6 +2,7 @@
 // How a route of the management API is declared, and how it reads its request.
 import { z } from 'zod'
 import { isExactNumber } from '#base/value/value'
+import { splitTags } from '#broker'
 import { readJson } from '#contract/http/json-body'
 import { fieldProblems, RequestProblem } from '#contract/http/route'
 import { NAME, SHORT_STRING } from '../admin/common-admin.ts'
@@ -43,8 +44,8 @@ export const JSON_TABLE = objectOrEmpty(z.record(SHORT_STRING, z.unknown()))
 export const FIELD_TABLE = JSON_TABLE.transform(tableFromJson)
 /** A list, or one string with commas. */
 export const TAGS = z
-  .union([z.array(z.string()), z.string().transform((text) => text.split(','))], 'expected a list of tags')
-  .transform((tags) => tags.map((tag) => tag.trim()).filter((tag) => tag !== ''))
+  .union([z.array(z.string()), z.string().transform(splitTags)], 'expected a list of tags')
+  .transform((tags) => tags.filter((tag) => tag !== ''))
 export const UINT64 = z.preprocess(
   (value) => (isExactNumber(value) || typeof value === 'number' ? String(value) : null),
   z
