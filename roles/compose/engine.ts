@@ -86,6 +86,7 @@ export function composeEngine(
   const options = {
     ...room,
     ...(isEngine && archives && { archives }),
+    ...(archives && { external: archives }),
     node: config.nodeId,
     reserve: shared?.reserve,
     keepsRecords,

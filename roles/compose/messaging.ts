@@ -68,7 +68,8 @@ export function composeMessaging(
   const topics = new TopicSettings(meta.topicSettings, ports.logger, config.topic, [
     (topics) => engine.setTopicLimits(topicLimits(topics)),
     (topics) => engine.archives?.setTopics(topics),
-    // Replica counts are updated first, because the broker then places its topics again.
+    // The next two come before the broker, which then places its topics again.
+    (topics) => engine.externalTopics.setTopics(topics),
     (topics) => cluster?.replicas.setTopics(topics),
     (topics) => broker.setTopics(topics),
   ])

@@ -12,7 +12,8 @@ import type { Founders } from '#contract/client/cluster/group-routes'
 import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
 import type { PlacementAdmin } from '#contract/client/cluster/placement-admin'
 import type { MetaAdminClient } from '#contract/client/meta-admin-client'
-import { isQueueLogName, STORAGE_TYPES, STRIPE_REPLICAS, stripeNamed } from '#engine'
+import { STRIPE_REPLICAS } from '#contract/client/stripe-set'
+import { isQueueLogName, STORAGE_TYPES, stripeNamed } from '#engine'
 import {
   AssignedMembership,
   BrokerNodes,
@@ -204,12 +205,13 @@ const composeTable = (config: Config, { tables, logDirectory }: MetaService, { g
     clusterId: () => guard?.peers.lineage.clusterId ?? config.clusterName,
   })
 
-/** Topics are hashed evenly over the stripes of one storage type and replica count, so those stripes are equally large. */
-const stripePool = (storage: string, replicas = STRIPE_REPLICAS): string => `${storage} stripes of ${replicas}`
+/** Topics are hashed evenly over the stripes of one storage type and set, so those stripes are equally large. */
+const stripePool = (storage: string, set = String(STRIPE_REPLICAS)): string => `${storage} stripes of ${set}`
 
-function poolOf({ storage, topic, replication }: CataloguedLog): string {
+function poolOf({ storage, topic }: CataloguedLog): string {
   if (isQueueLogName(topic)) return 'queue logs'
-  return stripeNamed(topic) === undefined ? storage : stripePool(storage, replication?.replicas)
+  const set = stripeNamed(topic)?.set
+  return set === undefined ? storage : stripePool(storage, set)
 }
 
 const range = (first: number, length: number): readonly number[] => Array.from({ length }, (_, at) => first + at)

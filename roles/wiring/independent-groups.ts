@@ -7,7 +7,15 @@ import type { Clock } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
 import type { StorageType } from '#contract/client/engine-client'
 import { checksumOfEntry } from '#contract/record/packed-batch'
-import { type LogGroups, MemoryProposer, type OpenedGroup, type ReplicatedGroup, type SegmentPressure, type SegmentStore } from '#engine'
+import {
+  type LogGroups,
+  type LogLayout,
+  MemoryProposer,
+  type OpenedGroup,
+  type ReplicatedGroup,
+  type SegmentPressure,
+  type SegmentStore,
+} from '#engine'
 import {
   BoundedDisk,
   type EntryCopies,
@@ -79,7 +87,7 @@ export class IndependentGroups implements LogGroups {
     this.#options = options
   }
 
-  open(log: number, storage: StorageType, machine: StateMachine, shared?: ReplicatedGroup, isPartition = false): OpenedGroup {
+  open(log: number, storage: StorageType, machine: StateMachine, shared?: ReplicatedGroup, layout: LogLayout = 'dedicated'): OpenedGroup {
     if (storage === 'memory') {
       const proposer = new MemoryProposer(machine, this.#crash, this.#clock.fastPath)
       return { proposer, leading: machine.open().then(() => proposer.lead()) }
@@ -87,11 +95,12 @@ export class IndependentGroups implements LogGroups {
     const id = this.#options.firstGroup + log
     const members = shared && { members: shared.members, isInitial: shared.isInitial }
     const kind = storeOf(storage, this.#options.keepsRecords)
-    if (kind !== 'retained' || shared?.isStripe === true) {
+    if (kind !== 'retained' || layout === 'stripe') {
       const { group, serving } = this.#host.addGroup({ id, machine, store: kind, ...members })
       const entries = kind === 'retained' && { entries: this.#host.locations.reader(group) }
       return { proposer: group, ...(shared && { replica: group }), leading: serving, ...entries }
     }
+    const isPartition = layout === 'partition'
     let store: FileLogStore | undefined
     const laterStore: LaterStore = {
       exists: () => this.#disk.exists(directoryOf(log)),

@@ -112,7 +112,11 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
   ],
   engine: [
     { part: 'index.ts', mayImport: ['*'] },
-    { part: 'service/', mayImport: ['admin/', 'archive/', 'archive/pack/', 'cluster/', 'interest/', 'log/', 'queue/', 'queue/core/', ''] },
+    {
+      part: 'service/',
+      mayImport: ['admin/', 'archive/', 'archive/pack/', 'cluster/', 'external/', 'interest/', 'log/', 'queue/', 'queue/core/', ''],
+    },
+    { part: 'external/', mayImport: ['archive/', 'archive/pack/', 'log/'] },
     { part: 'queue/', mayImport: ['queue/core/', 'queue/protocol.ts', 'log/'] },
     { part: 'queue/core/', mayImport: ['queue/protocol.ts', 'log/'] },
     { part: 'queue/protocol.ts', mayImport: ['log/'] },

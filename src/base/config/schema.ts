@@ -378,10 +378,10 @@ export const SCHEMA = section('', {
       storage: optional(
         choice({
           example: 'memory',
-          values: ['rocksdb', 'segment', 'memory'],
+          values: ['rocksdb', 'segment', 'memory', 'external'],
           aliases: STORAGE_NAMES,
           explain: explainStorage,
-          text: 'Overrides engine.default_storage.',
+          text: 'Overrides engine.default_storage. "external" writes payloads directly to the topic\'s archive, and to no node\'s disk.',
         }),
       ),
       model: optional(

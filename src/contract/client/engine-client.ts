@@ -35,9 +35,12 @@ export interface LogDescription {
   readonly topic?: string
   /** Set for a partition. */
   readonly partition?: PartitionName
-  /** Set for an additional stripe, created for topics with this replication factor. */
+  /** The key of a stripe's set, unless that is the initial one. The next four fields are set only with it. */
+  readonly set?: string
   readonly replicas?: number
-  /** Zero-based index among the additional stripes with the same replication factor. */
+  readonly copies?: 1 | undefined
+  readonly archive?: string | undefined
+  /** Zero-based index within the set. */
   readonly index?: number
   /** Set for a queue log, which only `QueueClient` uses. `logs` omits it, and no filter matches its records. */
   readonly holdsQueues?: true

@@ -14,7 +14,9 @@ export interface BatchContent {
 
 export const BATCH_MAGIC = 0x524d5142 // 'RMQB'
 export const BATCH_VERSION = 1
-export const PACKED_BATCH_VERSION = 2
+/** Added to the version of a batch that may have such records, so that programs that would misread it refuse it. */
+export const VERSION_STEP = { packed: 1, external: 2 } as const
+export const BATCH_VERSION_MAX = BATCH_VERSION + VERSION_STEP.packed + VERSION_STEP.external
 export const BATCH_HEADER_BYTES = 48
 
 /** Field offsets. The CRC covers everything from `checked` on. */
@@ -44,13 +46,17 @@ export const BATCH_FLAG = {
   followsForwarded: 0x80,
 } as const
 
+/** `attributes` is the union of the records' attributes. */
+export const versionOf = (attributes: number): number =>
+  BATCH_VERSION + (attributes & ATTRIBUTE.packed ? VERSION_STEP.packed : 0) + (attributes & ATTRIBUTE.external ? VERSION_STEP.external : 0)
+
 /** Writes the header into the complete batch `bytes`, zeroing the CRC and the leader's fields. */
 export function writeBatchHeader(bytes: Buffer, content: BatchContent, recordsEnd: number, followsForwarded = false): void {
   const { attributes } = content
   setUint32(bytes, AT.magic, BATCH_MAGIC)
   setUint32(bytes, AT.length, bytes.length)
   for (let at = AT.crc; at < AT.checked; at += 4) setUint32(bytes, at, 0)
-  bytes[AT.version] = attributes & ATTRIBUTE.packed ? PACKED_BATCH_VERSION : BATCH_VERSION
+  bytes[AT.version] = versionOf(attributes)
   bytes[AT.flags] =
     (attributes & ATTRIBUTE.retain ? BATCH_FLAG.retained : 0) |
     (attributes & ATTRIBUTE.sequence ? BATCH_FLAG.sequences : 0) |

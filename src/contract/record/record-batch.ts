@@ -14,14 +14,14 @@
 //
 // The CRC covers everything from `version` on: what the ingress broker wrote. All integers are big-endian; `length` counts
 // from the start of its own structure. `topic` is an index into the batch's own topics. `record count` counts positions: a packed record has many.
-// A batch with a packed record has version 2, which programs that would misread it refuse; all others have version 1.
+// The version is 1, plus 1 with a packed record, plus 2 with an external one.
 
 import { viewOf } from '#base/binary/byte-copier'
 import { getUint16, getUint32, readUint64, setUint32, writeUint64 } from '#base/binary/bytes'
 import { crc32c } from '#base/binary/crc32c'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { AT, BATCH_FLAG, BATCH_HEADER_BYTES, BATCH_MAGIC, BATCH_VERSION, PACKED_BATCH_VERSION } from './batch-header.ts'
+import { AT, BATCH_FLAG, BATCH_HEADER_BYTES, BATCH_MAGIC, BATCH_VERSION, BATCH_VERSION_MAX, VERSION_STEP } from './batch-header.ts'
 import { isCopyTopic } from './copy-origin.ts'
 import { hasTransactionAt, PACKED_FIELDS_BYTES, type PackedFields, readPackedFields } from './packed-record.ts'
 import { ATTRIBUTE } from './record-fields.ts'
@@ -115,7 +115,12 @@ export class RecordBatch {
   }
 
   get hasPacked(): boolean {
-    return this.bytes[AT.version] === PACKED_BATCH_VERSION
+    return (((this.bytes[AT.version] as number) - BATCH_VERSION) & VERSION_STEP.packed) !== 0
+  }
+
+  /** Whether a record may hold a pointer in place of its payload. The engine hands no such batch to its clients. */
+  get hasPointers(): boolean {
+    return (((this.bytes[AT.version] as number) - BATCH_VERSION) & VERSION_STEP.external) !== 0
   }
 
   /** Whether an appended batch is part of a transaction. Such a batch has one packed record. */
@@ -195,20 +200,21 @@ function checkHeader(bytes: Buffer): void {
   if (bytes.length < BATCH_HEADER_BYTES) throw corrupt(`${bytes.length} bytes are too few for a batch header`)
   if (bytes.readUInt32BE(AT.magic) !== BATCH_MAGIC) throw corrupt('no record batch begins here')
   if (bytes.readUInt32BE(AT.length) !== bytes.length) throw corrupt('the length in the header is not the length of the batch')
-  const version = bytes[AT.version]
-  if (version !== BATCH_VERSION && version !== PACKED_BATCH_VERSION)
+  const version = bytes[AT.version] as number
+  if (version < BATCH_VERSION || version > BATCH_VERSION_MAX)
     throw new PlatformError(ERROR_CODES.dataVersion, `record batch format ${version} is not supported by this version`)
 }
 
 function checkRecords(batch: RecordBatch): void {
   const cursor = new RecordCursor()
-  const { view, topics, hasPacked } = batch
+  const { view, topics, hasPacked, hasPointers } = batch
   let count = 0
   for (cursor.reset(batch); cursor.next(); count += cursor.count) {
     if (cursor.topic >= topics.length) throw corrupt('a record names a topic that the batch lacks')
     const delta = view.getUint32(cursor.start + 8)
     if (cursor.count === 0 || delta !== count) throw corrupt('the positions of the records are not consecutive')
     if (!hasPacked && cursor.attributes & ATTRIBUTE.packed) throw corrupt('a packed record is in a batch of version 1')
+    if (!hasPointers && cursor.attributes & ATTRIBUTE.external) throw corrupt('an external record is in a batch of version 1 or 2')
   }
   if (count === 0 || count !== batch.recordCount) throw corrupt('the record count does not match the records')
 }

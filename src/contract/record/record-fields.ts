@@ -23,6 +23,8 @@ export const ATTRIBUTE = {
   command: 0x0400,
   /** Qualifies `key`: the field holds the publisher's identity (`record-author`) and is not indexed. */
   author: 0x0800,
+  /** The payload field holds a pointer to the payload (`external-record`). */
+  external: 0x1000,
 } as const
 
 /** Whether the key field holds a lookup key. No producer mixes keys and authors in one batch. */

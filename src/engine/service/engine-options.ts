@@ -40,6 +40,8 @@ export interface EngineOptions {
   readonly reserve?: AppendReserve | undefined
   /** Absent on a node without data. */
   readonly archives?: ArchiveOptions
+  /** The same archives, on every node: brokers write and read the payloads of external topics themselves. */
+  readonly external?: ArchiveOptions
   /** Absent on a standalone node. */
   readonly relocateLog?: RelocateLog
   /** Additional files and key ranges to scrub. */

@@ -34,6 +34,8 @@ import type { ReplicaMode } from '#raft'
 import type { Archiving } from '../archive/archiving.ts'
 import { EngineCluster, type EngineClusterOptions } from '../cluster/engine-cluster.ts'
 import type { FeedListener } from '../cluster/feed/remote-log.ts'
+import { ExternalStores } from '../external/external-stores.ts'
+import { ExternalTopics } from '../external/external-topics.ts'
 import type { ShareLog } from '../interest/share-consumer.ts'
 import { TailFeed } from '../interest/tail-feed.ts'
 import type { Proposer } from '../log/append/append.ts'
@@ -90,6 +92,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
   readonly rangeQueues: RangeQueueService
   /** Undefined on a node without data. */
   readonly archives: Archiving | undefined
+  readonly externalTopics = new ExternalTopics()
+  readonly externalStores: ExternalStores
   readonly #partitionRegistry: PartitionRegistry
   readonly #compactor: Compactor
   readonly #growth = new LogGrowth()
@@ -122,6 +126,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
   ) {
     this.#ports = ports
     this.#options = options
+    this.externalStores = new ExternalStores(options.external?.archives)
     this.#feed = new TailFeed(ports.clock)
     const logger = ports.logger.scope('engine')
     this.#partitionRegistry = new PartitionRegistry(ports.kv)
@@ -318,8 +323,10 @@ export class EngineService implements EngineClient, ShareClient, Component {
   }
 
   logOf(storage: StorageType, topic: string, model: StorageModel = 'shared'): LogId {
-    const own = model === 'shared' ? undefined : this.#dynamicLogs.obtain(storage, topic)
-    return own ?? this.#dynamicLogs.share(storage, topic)
+    const archive = storage === 'memory' ? undefined : this.externalTopics.archiveOfTopic(topic)
+    const type = archive === undefined ? storage : 'segment'
+    const own = model === 'shared' ? undefined : this.#dynamicLogs.obtain(type, topic)
+    return own ?? this.#dynamicLogs.share(type, topic, archive)
   }
 
   abandonAppends(): void {

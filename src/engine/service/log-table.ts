@@ -57,8 +57,8 @@ export class LogTable {
   readonly #partitions = new Map<string, Set<LogId>>()
   #partitionCount = 0
   readonly #queueLogs = new Set<LogId>()
-  /** Replication factors that have dynamic stripes. */
-  readonly #replicationFactors = new Set<number>()
+  /** The keys of the stripe sets that have logs, without the initial one. */
+  readonly #stripeSets = new Set<string>()
   /** Scratch buffer for hashing a topic with its tenant. */
   readonly #hashed = Buffer.alloc(TENANT_PREFIX.length + TOPIC_BYTES_MAX)
   /** Rebuilt lazily, because many logs may be added at once. */
@@ -200,9 +200,9 @@ export class LogTable {
     return STORAGE_TYPES.indexOf(storage) * this.#stripeCount + this.#indexOf(topic)
   }
 
-  /** Catalogue name of the topic's stripe for a replication factor. */
-  dynamicStripeOf(topic: string, replicas: number): string {
-    return nameOfStripe({ replicas, index: this.#indexOf(topic) })
+  /** Catalogue name of the topic's stripe in a set other than the initial one. */
+  dynamicStripeOf(topic: string, set: string): string {
+    return nameOfStripe(set, this.#indexOf(topic))
   }
 
   /** Catalogue name of the log that a new queue hashes to. */
@@ -210,9 +210,9 @@ export class LogTable {
     return nameOfQueueLog(this.#indexOf(String(uid)))
   }
 
-  /** All stripes that may hold a topic, whose replication factor may have changed. */
+  /** All stripes that may hold a topic, whose settings may have changed. */
   stripeIdsOf(storage: StorageType, topic: string): readonly LogId[] {
-    const dynamic = [...this.#replicationFactors].flatMap((replicas) => this.idOf(storage, this.dynamicStripeOf(topic, replicas)) ?? [])
+    const dynamic = [...this.#stripeSets].flatMap((set) => this.idOf(storage, this.dynamicStripeOf(topic, set)) ?? [])
     return [this.sharedOf(storage, topic), ...dynamic]
   }
 
@@ -254,13 +254,13 @@ export class LogTable {
   add({ id, storage, topic: name, replication }: CataloguedLog): LogDescription {
     assert(!this.#entries.has(id) && !this.#byName[storage].has(name), 'a log is new, and the only one of its name and type')
     const description = describeNamed(id, storage, name)
-    const { replicas, partition } = description
+    const { set, partition } = description
     if (partition !== undefined) {
       this.#partitions.set(partition.topic, (this.#partitions.get(partition.topic) ?? new Set<LogId>()).add(id))
       this.#partitionCount++
     }
     if (description.holdsQueues) this.#queueLogs.add(id)
-    if (replicas !== undefined) this.#replicationFactors.add(replicas)
+    if (set !== undefined) this.#stripeSets.add(set)
     const entry: TableEntry = { stripe: undefined, remote: undefined, description, name, founders: replication ?? NO_FOUNDERS }
     this.#entries.set(id, entry)
     this.#byName[storage].set(name, entry)

@@ -2,9 +2,7 @@
 // The replication factor of each log, which is its number of voters. All other nodes are learners.
 import { FilterList } from '#base/collection/filter-list'
 import type { LogDescription } from '#contract/client/engine-client'
-
-/** Replication factor of the initial stripes. Other factors use dynamic stripes. */
-export const STRIPE_REPLICAS = 3
+import { STRIPE_REPLICAS } from '#contract/client/stripe-set'
 
 /** Only the first entry that matches a topic applies. */
 export interface TopicReplicas {

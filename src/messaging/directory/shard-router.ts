@@ -20,8 +20,10 @@ export interface StoragePolicy {
 }
 
 /** Settings of the topics that match a filter; what is undefined is taken from the cluster. */
-export interface TopicPolicy extends Partial<StoragePolicy>, Partial<OfflineLimit> {
+export interface TopicPolicy extends Partial<Omit<StoragePolicy, 'storage'>>, Partial<OfflineLimit> {
   readonly filter: string
+  /** The store keeps the pointers of an 'external' topic in a segment log. */
+  readonly storage?: StorageType | 'external' | undefined
   /** Default and maximum Message Expiry Interval, in ms. */
   readonly messageExpiry?: number | undefined
   /** The schema that payloads must conform to. */
@@ -172,7 +174,7 @@ export class ShardRouter {
   #rulesOf(own: TopicPolicy | undefined, isForced: boolean, guard: PayloadGuard | undefined): TopicRules {
     const storage = own?.storage ?? this.#cluster.storage
     return {
-      storage: isForced && storage === 'memory' ? 'segment' : storage,
+      storage: storage === 'external' || (isForced && storage === 'memory') ? 'segment' : storage,
       model: own?.model ?? this.#cluster.model,
       offline: isForced || (own?.offline ?? this.#cluster.offline),
       storeQos0: isForced || (own?.storeQos0 ?? this.#cluster.storeQos0),

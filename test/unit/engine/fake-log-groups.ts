@@ -3,7 +3,7 @@
 import type { PlatformError } from '#base/error'
 import type { CataloguedLog, LogCatalogue, LogCreation } from '#contract/client/cluster/log-catalogue'
 import type { LogId, StorageType } from '#contract/client/engine-client'
-import type { LogGroups, OpenedGroup, ReplicatedGroup } from '#engine'
+import type { LogGroups, LogLayout, OpenedGroup, ReplicatedGroup } from '#engine'
 import type { Entry, StateMachine } from '#raft'
 import { ManualGroup } from './manual-group.ts'
 
@@ -22,12 +22,12 @@ export class FakeLogGroups implements LogGroups {
     this.disk = new Map(disk)
   }
 
-  open(log: LogId, storage: StorageType, machine: StateMachine, shared?: ReplicatedGroup): OpenedGroup {
+  open(log: LogId, storage: StorageType, machine: StateMachine, shared?: ReplicatedGroup, layout?: LogLayout): OpenedGroup {
     const group = new ManualGroup(machine, storage === 'memory' ? [] : (this.disk.get(log) ?? []))
     const leading = this.#begin(log, group)
     const opened = { proposer: group, leading, ...(shared && { replica: group }) }
     if (storage !== 'segment') return opened
-    if (shared?.isStripe === true) return { ...opened, entries: group }
+    if (layout === 'stripe') return { ...opened, entries: group }
     const segments = {
       pressure: () => ({
         bytes: group.entries.slice(group.compactedTo).reduce((sum, { data }) => sum + data.length, 0),

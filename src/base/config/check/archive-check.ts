@@ -68,6 +68,7 @@ export function conflictsInTopic({ archive, keepLocal, storage, maxBytes }: Topi
   const conflicts: Conflict[] = []
   const refuse = (path: string, expected: string): void => void conflicts.push({ path, expected })
   if (archive === undefined) {
+    if (storage === 'external') refuse('storage', 'archive = "NAME" together with "external": it names the store of the payloads')
     if (keepLocal !== undefined) refuse('keep_local', 'archive = "NAME" as well; without an archive, max_age says how long messages stay')
     return conflicts
   }

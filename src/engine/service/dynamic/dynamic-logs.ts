@@ -3,7 +3,7 @@
 // `StandaloneLogs` and, in a cluster, `ReplicatedLogs`.
 
 import type { ReplicaStart } from '#contract/client/cluster/group-routes'
-import type { AppendOutcome, LogId, PartitionName, StorageType } from '#contract/client/engine-client'
+import type { AppendOutcome, LogDescription, LogId, PartitionName, StorageType } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { StateMachine } from '#raft'
 import type { ReplicaGroup } from '../../cluster/replicas.ts'
@@ -19,8 +19,8 @@ export interface DynamicLogs {
   stop(): Promise<void>
   /** Returns or creates a topic's dedicated log. Undefined if the topic must use a stripe. */
   obtain(storage: StorageType, topic: string): LogId | undefined
-  /** Returns or creates a topic's stripe. */
-  share(storage: StorageType, topic: string): LogId
+  /** Returns or creates a topic's stripe. `archive` is set for an external topic. */
+  share(storage: StorageType, topic: string, archive?: string): LogId
   /** Returns or creates a partition's log, regardless of the log limit. Calls for one partition must not overlap. Errors are retriable. */
   createPartition(partition: PartitionName, replicas: number | undefined): Promise<LogId>
   /** Returns or creates a queue log, like `createPartition`. */
@@ -42,18 +42,22 @@ export interface DynamicLogs {
 /** Opens and removes Raft groups at run time. */
 export interface LogGroups {
   /** Opens or creates a log's group. May be retried after a failure. Pass `shared` for a replicated log. */
-  open(log: LogId, storage: StorageType, machine: StateMachine, shared?: ReplicatedGroup, isPartition?: boolean): OpenedGroup
+  open(log: LogId, storage: StorageType, machine: StateMachine, shared?: ReplicatedGroup, layout?: LogLayout): OpenedGroup
   /** Stops a log's group and durably deletes its Raft log. Idempotent. */
   remove(log: LogId): Promise<void>
   /** Logs that have files on disk but no running group. */
   leftovers(): Promise<readonly LogId[]>
 }
 
+/** Stripes share their files, and a partition starts in the write-ahead log. Any other segment log has files of its own. */
+export type LogLayout = 'stripe' | 'partition' | 'dedicated'
+
+export const layoutOf = ({ model, partition, holdsQueues }: LogDescription): LogLayout =>
+  partition !== undefined ? 'partition' : model === 'shared' && !holdsQueues ? 'stripe' : 'dedicated'
+
 export interface ReplicatedGroup {
   /** Initial members of a new group. */
   readonly members: ReplicaStart
-  /** Stripes share their files. */
-  readonly isStripe: boolean
   /** One of the stripes that are created with the cluster. */
   readonly isInitial: boolean
 }

@@ -12,7 +12,7 @@ import { LeftoverReplica } from '#raft'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import type { LogTable } from '../log-table.ts'
-import type { LogGroups, LogLifecycle } from './dynamic-logs.ts'
+import { type LogGroups, type LogLifecycle, layoutOf } from './dynamic-logs.ts'
 import { LogsOnDisk } from './logs-on-disk.ts'
 import type { DynamicLogsPorts } from './standalone-logs.ts'
 
@@ -114,16 +114,11 @@ export class LogHosting {
     else if (start === undefined && stripe !== undefined) this.#run(log, this.#drop(stripe))
   }
 
-  #open({ id, storage, model, partition, holdsQueues }: LogDescription, members: ReplicaStart): void {
+  #open(description: LogDescription, members: ReplicaStart): void {
+    const { id, storage } = description
     const stripe = this.#lifecycle.create(id, storage)
-    const shared = { members, isStripe: model === 'shared' && !holdsQueues, isInitial: id < this.#table.firstDynamicId }
-    const { proposer, replica, entries, segments, leading } = this.#groups.open(
-      id,
-      storage,
-      stripe.machine,
-      shared,
-      partition !== undefined,
-    )
+    const shared = { members, isInitial: id < this.#table.firstDynamicId }
+    const { proposer, replica, entries, segments, leading } = this.#groups.open(id, storage, stripe.machine, shared, layoutOf(description))
     stripe.connect(proposer, entries, true)
     if (replica !== undefined) this.#cluster.addReplica(id, replica)
     this.#table.setReplica(id, stripe)

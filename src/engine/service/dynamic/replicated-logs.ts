@@ -5,12 +5,12 @@ import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { CataloguedLog, CatalogueListener, LogDirectory, LogReplication } from '#contract/client/cluster/log-catalogue'
 import { type AppendOutcome, type LogId, type PartitionName, PROVISIONAL_LOGS, type StorageType } from '#contract/client/engine-client'
+import { stripeSetKeyOf } from '#contract/client/stripe-set'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
 import { WaitingAppends } from '../../log/append/waiting-appends.ts'
 import type { LogTable } from '../log-table.ts'
 import { nameOfPartition } from '../partition/partition-name.ts'
-import { STRIPE_REPLICAS } from '../replica-counts.ts'
 import { DedicatedLogLimit } from './dedicated-log-limit.ts'
 import type { DynamicLogs } from './dynamic-logs.ts'
 import { stripeNamed } from './dynamic-stripe.ts'
@@ -90,12 +90,11 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
     return this.#request(storage, topic)
   }
 
-  share(storage: StorageType, topic: string): LogId {
-    const initial = this.#table.sharedOf(storage, topic)
-    const replicas = this.#options.cluster.replicasOf(topic)
-    if (storage === 'memory' || replicas === STRIPE_REPLICAS) return initial
-    const name = this.#table.dynamicStripeOf(topic, replicas)
-    return this.#knownAs(storage, name) ?? (this.#isStopping ? initial : this.#request(storage, name))
+  share(storage: StorageType, topic: string, archive?: string): LogId {
+    const set = stripeSetKeyOf({ replicas: this.#options.cluster.replicasOf(topic), archive })
+    if (storage === 'memory' || set === undefined) return this.#table.sharedOf(storage, topic)
+    const name = this.#table.dynamicStripeOf(topic, set)
+    return this.#knownAs(storage, name) ?? this.#request(storage, name)
   }
 
   createPartition(partition: PartitionName, replicas: number | undefined): Promise<LogId> {
@@ -174,7 +173,7 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
     const pending: PendingLog = { id: this.#nextProvisional++, storage, name, appends: new WaitingAppends(), isInFlight: false }
     this.#pending.set(keyOf(storage, name), pending)
     this.#pendingById.set(pending.id, pending)
-    this.#register(pending)
+    if (!this.#isStopping) this.#register(pending)
     return pending.id
   }
 

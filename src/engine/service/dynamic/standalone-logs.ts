@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Dynamic logs on a standalone node, created on first use and reopened at startup. The metadata catalogue is authoritative: a log
 // accepts no writes before it is listed, and its data is deleted only after it is unlisted. Startup completes any interrupted step.
+
+import { must } from '#base/assert'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -9,11 +11,12 @@ import type { Probe } from '#base/port/probe'
 import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
 import type { LogId, PartitionName, StorageType } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
+import { STRIPE_REPLICAS, stripeSetKeyOf } from '#contract/client/stripe-set'
 import type { Stripe } from '../../log/stripe.ts'
 import type { LogTable } from '../log-table.ts'
-import { nameOfPartition, partitionNamed } from '../partition/partition-name.ts'
+import { nameOfPartition } from '../partition/partition-name.ts'
 import { DedicatedLogLimit, type DedicatedLogLimitPorts } from './dedicated-log-limit.ts'
-import type { DynamicLogs, LogGroups, LogLifecycle } from './dynamic-logs.ts'
+import { type DynamicLogs, type LogGroups, type LogLifecycle, layoutOf } from './dynamic-logs.ts'
 import { LogsOnDisk } from './logs-on-disk.ts'
 
 export interface DynamicLogsPorts extends DedicatedLogLimitPorts {
@@ -89,13 +92,14 @@ export class StandaloneLogs implements DynamicLogs {
     const existing = this.#table.named(storage, topic)?.machine.log
     if (existing !== undefined || this.#stopping) return existing
     if (!this.#limit.admits({ existing: this.#logs.size - this.#table.exemptCount })) return undefined
-    const log = this.#add({ id: this.#nextId++, storage, topic, createdAtMs: this.#ports.clock.realtime() })
-    this.#create(log)
-    return log.entry.id
+    return this.#addNew(storage, topic)
   }
 
-  share(storage: StorageType, topic: string): LogId {
-    return this.#table.sharedOf(storage, topic)
+  share(storage: StorageType, topic: string, archive?: string): LogId {
+    const set = stripeSetKeyOf({ replicas: STRIPE_REPLICAS, archive })
+    if (set === undefined) return this.#table.sharedOf(storage, topic)
+    const name = this.#table.dynamicStripeOf(topic, set)
+    return this.#table.idOf(storage, name) ?? this.#addNew(storage, name)
   }
 
   createPartition(partition: PartitionName): Promise<LogId> {
@@ -142,6 +146,12 @@ export class StandaloneLogs implements DynamicLogs {
 
   get waiting(): readonly LogId[] {
     return [...this.#logs.values()].filter(({ stripe, work }) => stripe.isHeld && work === undefined).map(({ entry }) => entry.id)
+  }
+
+  #addNew(storage: StorageType, name: string): LogId {
+    const log = this.#add({ id: this.#nextId++, storage, topic: name, createdAtMs: this.#ports.clock.realtime() })
+    this.#create(log)
+    return log.entry.id
   }
 
   #add(entry: CataloguedLog): StandaloneLog {
@@ -191,8 +201,8 @@ export class StandaloneLogs implements DynamicLogs {
       log.isCatalogued = true
     }
     if (this.#stopping) throw new PlatformError(ERROR_CODES.stopping, `log ${entry.id} is not opened: this node is stopping`)
-    const isPartition = partitionNamed(entry.topic) !== undefined
-    const { proposer, entries, segments, leading } = this.#groups.open(entry.id, entry.storage, stripe.machine, undefined, isPartition)
+    const layout = layoutOf(must(this.#table.describe(entry.id), 'a log that is opened is in the table'))
+    const { proposer, entries, segments, leading } = this.#groups.open(entry.id, entry.storage, stripe.machine, undefined, layout)
     stripe.connect(proposer, entries)
     await leading
     this.#lifecycle.opened(stripe, segments)

@@ -50,7 +50,7 @@ export class DelayedFetches {
     this.#wake(log)
     const description = this.#store.describe(log)
     if (description?.partition !== undefined) this.#wake(description.partition.topicId)
-    else if (description?.replicas !== undefined) this.#wake(LATE_STRIPE)
+    else if (description?.set !== undefined) this.#wake(LATE_STRIPE)
   }
 
   #wake(log: AwaitedLog): void {

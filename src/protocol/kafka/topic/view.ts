@@ -5,11 +5,14 @@ import type { TopicRow } from '#base/config/topic-table'
 import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import type { Hashing } from '#base/port/hashing'
 import type { LogDescription, LogId, StorageType } from '#contract/client/engine-client'
+import { externalArchiveOf, STRIPE_REPLICAS, stripeSetKeyOf } from '#contract/client/stripe-set'
 
 /** One set of stripes. */
 export interface Stripes {
   readonly storage: StorageType
   /** Undefined for the initial stripes. */
+  readonly set: string | undefined
+  /** Undefined for the default of a standalone node or of the initial stripes. */
   readonly replicas: number | undefined
 }
 
@@ -23,18 +26,17 @@ export interface View {
   readonly warnings: readonly string[]
 }
 
-const INITIAL_STRIPE_REPLICAS = 3
-
 /** `rows`: the settings of MQTT topics, of which the first that matches a topic decides. */
 export function viewsOf(hashing: Pick<Hashing, 'hash'>, config: Config, rows: readonly TopicRow[], isCluster: boolean): readonly View[] {
   const { defaultStorage, defaultModel, defaultReplicas } = config.engine
   const stripesOf = (row: TopicRow | undefined): Stripes => {
     const storage = row?.storage ?? defaultStorage
-    const replicas = row?.replicas ?? defaultReplicas
+    const replicas = isCluster ? (row?.replicas ?? defaultReplicas) : STRIPE_REPLICAS
     // What a view shows is stored durably, whatever is set.
     return {
-      storage: storage === 'memory' ? 'segment' : storage,
-      replicas: isCluster && replicas !== INITIAL_STRIPE_REPLICAS ? replicas : undefined,
+      storage: storage === 'memory' || storage === 'external' ? 'segment' : storage,
+      set: stripeSetKeyOf({ replicas, archive: externalArchiveOf(row) }),
+      replicas: replicas === STRIPE_REPLICAS ? undefined : replicas,
     }
   }
   return config.kafka.topic.map(({ name, filter }) => {
@@ -48,16 +50,21 @@ export function viewsOf(hashing: Pick<Hashing, 'hash'>, config: Config, rows: re
       const topics = row === undefined ? 'topics without settings of their own' : `topics that match '${row.filter}'`
       return problem === undefined ? [] : [`the Kafka view '${name}' lacks the messages of ${topics}: ${problem}`]
     })
-    const identity = Buffer.from(JSON.stringify([name, filter, stripes.storage, stripes.replicas ?? INITIAL_STRIPE_REPLICAS]))
+    // Released ids have a bare replica count as a number.
+    const set = Number(stripes.set ?? STRIPE_REPLICAS) || stripes.set
+    const identity = Buffer.from(JSON.stringify([name, filter, stripes.storage, set]))
     return { name, filter, id: hashing.hash('sha256', identity).toString('hex', 0, 16), stripes, warnings }
   })
 }
 
 /** Indexed by partition. Lazily created stripes may be missing. */
-export function logsOf({ storage, replicas }: Stripes, logs: readonly LogDescription[]): readonly (LogId | undefined)[] {
+export function logsOf(
+  { storage, set }: Pick<Stripes, 'storage' | 'set'>,
+  logs: readonly LogDescription[],
+): readonly (LogId | undefined)[] {
   const found: LogId[] = []
   for (const log of logs) {
-    if (log.model === 'shared' && log.storage === storage && log.replicas === replicas) found[log.index ?? found.length] = log.id
+    if (log.model === 'shared' && log.storage === storage && log.set === set) found[log.index ?? found.length] = log.id
   }
   return found
 }
@@ -65,5 +72,6 @@ export function logsOf({ storage, replicas }: Stripes, logs: readonly LogDescrip
 function exclusionReason(shown: Stripes, theirs: Stripes, hasOwnLogs: boolean): string | undefined {
   if (hasOwnLogs) return 'each has a log of its own (model "independent")'
   if (theirs.storage !== shown.storage) return `they are stored in "${theirs.storage}", and it shows "${shown.storage}"`
-  return theirs.replicas === shown.replicas ? undefined : 'they have another number of replicas'
+  if (theirs.replicas !== shown.replicas) return 'they have another number of replicas'
+  return theirs.set === shown.set ? undefined : 'they have another number of copies or another external store'
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Brings up a cluster whose role layout has nodes besides the founders.
-import { STRIPE_REPLICAS } from '#engine'
+import { STRIPE_REPLICAS } from '#contract/client/stripe-set'
 import { GROUP } from '../../../../roles/wiring/group-ids.ts'
 import { SimFailure } from '../../world/world.ts'
 import { waitUntil } from '../liveness.ts'

@@ -193,7 +193,7 @@ test('topics with a different replica count share separate stripes that all subs
   await node.group(FIRST).commit()
   assert.deepEqual([old.outcome?.kind, answer.outcome], ['appended', { kind: 'appended', basePosition: 0 }])
   assert.deepEqual(directory.logs[0]?.replication, { replicas: 1, voters: [2], learners: [1, 3, 4] })
-  assert.deepEqual(node.engine.describe(FIRST), { id: FIRST, storage: 'segment', model: 'shared', replicas: 1, index: 0 })
+  assert.deepEqual(node.engine.describe(FIRST), { id: FIRST, storage: 'segment', model: 'shared', set: '1', replicas: 1, index: 0 })
   const reports = node.engine.storage().filter(({ type }) => type === 'segment')
   assert.deepEqual(
     reports.map(({ log: id, model, topic, end, retention }) => [id, model, topic, end, retention.maxBytes]),

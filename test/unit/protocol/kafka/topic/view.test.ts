@@ -23,8 +23,16 @@ describe('a view', () => {
   })
 
   it('shows the stripes that the settings of its topics name, and never those in memory', () => {
-    assert.deepEqual(viewOf('s/+', [{ filter: '#', storage: 'rocksdb', replicas: 5 }]).stripes, { storage: 'rocksdb', replicas: 5 })
-    assert.deepEqual(viewOf('s/+', [], 'engine.default_storage=memory').stripes, { storage: 'segment', replicas: undefined })
+    assert.deepEqual(viewOf('s/+', [{ filter: '#', storage: 'rocksdb', replicas: 5 }]).stripes, {
+      storage: 'rocksdb',
+      set: '5',
+      replicas: 5,
+    })
+    assert.deepEqual(viewOf('s/+', [], 'engine.default_storage=memory').stripes, {
+      storage: 'segment',
+      set: undefined,
+      replicas: undefined,
+    })
   })
 
   it('warns of matching topics that are stored elsewhere, and of no others', () => {
@@ -48,9 +56,10 @@ describe('a view', () => {
       { id: 8, storage: 'segment', model: 'shared' },
       { id: 9, storage: 'segment', model: 'shared' },
       { id: 12, storage: 'segment', model: 'independent', topic: 's/a' },
-      { id: 13, storage: 'segment', model: 'shared', replicas: 5, index: 1 },
+      { id: 13, storage: 'segment', model: 'shared', set: '5', replicas: 5, index: 1 },
+      { id: 14, storage: 'segment', model: 'shared', set: '5@lake', replicas: 5, archive: 'lake', index: 1 },
     ]
-    assert.deepEqual(logsOf({ storage: 'segment', replicas: undefined }, logs), [8, 9])
-    assert.deepEqual([...logsOf({ storage: 'segment', replicas: 5 }, logs)], [undefined, 13])
+    assert.deepEqual(logsOf({ storage: 'segment', set: undefined }, logs), [8, 9])
+    assert.deepEqual([...logsOf({ storage: 'segment', set: '5' }, logs)], [undefined, 13])
   })
 })
