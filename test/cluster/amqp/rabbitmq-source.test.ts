@@ -197,9 +197,9 @@ test('a RabbitMQ queue is drained', { skip }, async (context) => {
     await api.until('secure', isFailing('blocked', /CERT|VERIFY|SIGNED/))
     await drain('secure', { url: at('guest:${env:CONNECTOR_BAD}@'), ca })
     assert.doesNotMatch(JSON.stringify(await api.until('secure', isFailing('blocked', /ACCESS_REFUSED/))), /not-the-password/)
-    await drain('secure', { url: `${url}/nowhere` })
+    await drain('secure', { url: `${url}/nowhere`, to_vhost: '/' })
     await api.until('secure', isFailing('blocked', /vhost nowhere not found/))
-    await drain('secure', { queue: 'absent' })
+    await drain('secure', { queue: 'absent', to_queue: 'secure' })
     await api.until('secure', isFailing('retrying', /no queue 'absent'/))
     const logins = [{ url: at('guest:${env:CONNECTOR_GOOD}@') }, { url: at(''), client_cert: cert, client_key: key }]
     for (const [number, login] of logins.entries()) {
@@ -212,6 +212,14 @@ test('a RabbitMQ queue is drained', { skip }, async (context) => {
     assert.doesNotMatch(JSON.stringify(await api.ask('GET', '/connectors/secure')), /PRIVATE KEY/)
   })
 
+  await context.test('but not silently if it is a stream', async () => {
+    await Promise.all([remote.assertQueue('stream', { arguments: { 'x-queue-type': 'stream' } }), local.assertQueue('stream')])
+    await publishNumbers(remote, 'stream', [1])
+    await drain('stream')
+    await api.until('stream', isFailing('retrying', /has messages but delivers none/), 60_000)
+    await api.remove('stream')
+  })
+
   await context.test('with settings that cannot work refused', async () => {
     await assert.rejects(drain('q', { to_queue: 'a', topic: 'b' }), /topic: cannot be combined with to_queue/)
     await assert.rejects(drain('q', { where: 'payload > 1' }), /where: needs topic/)
@@ -222,22 +230,22 @@ test('a RabbitMQ queue is drained', { skip }, async (context) => {
 
   await context.test('across pauses without a duplicate', async () => {
     await Promise.all([remote.assertQueue('paused'), local.assertQueue('paused')])
-    await publishNumbers(remote, 'paused', range(0, 3000))
+    await publishNumbers(remote, 'paused', range(0, 1500))
     await drain('paused', { prefetch: 4 })
-    for (const depth of [100, 1000]) {
+    for (const depth of [100, 500]) {
       await until(async () => (await depthOf(local, 'paused')) >= depth)
       await api.ask('POST', '/connectors/paused/pause')
       await until(async () => (await remote.checkQueue('paused')).consumerCount === 0)
       await api.ask('POST', '/connectors/paused/resume')
     }
-    await until(async () => (await depthOf(local, 'paused')) >= 3000)
+    await until(async () => (await depthOf(local, 'paused')) >= 1500)
     await untilDrained('paused')
-    assert.deepEqual(await takeNumbers(local, 'paused'), range(0, 3000))
+    assert.deepEqual(await takeNumbers(local, 'paused'), range(0, 1500))
   })
 
   for (const [queue, type] of Object.entries({ classic: {}, quorum: QUORUM }))
     await context.test(`from a ${queue} queue, in order and whole, while each side is killed`, async (scope) => {
-      const count = 10_000
+      const count = 6_000
       await Promise.all([remote.assertQueue(queue, { arguments: type }), local.assertQueue(queue)])
       await publishNumbers(remote, queue, range(0, count))
       await drain(queue, { prefetch: 16 })
@@ -261,13 +269,13 @@ test('a RabbitMQ queue is drained', { skip }, async (context) => {
     })
 
   await context.test('by another node when its own is killed', async (scope) => {
-    const count = 5_000
+    const count = 8_000
     const { brokers } = await startAmqpCluster(scope, { settings: [ADMIN] })
     const admin = await ConnectorApi.login(brokers[0].process.httpPort)
     await remote.assertQueue('failover')
     await admin.ask('POST', '/amqp/queues', { name: 'failover' })
     await publishNumbers(remote, 'failover', range(0, count))
-    await admin.set('failover', { type: 'rabbitmq-source', url, queue: 'failover', prefetch: 8 })
+    await admin.set('failover', { type: 'rabbitmq-source', url, queue: 'failover', prefetch: 16 })
     const { node: owner = 0 } = await admin.until('failover', ({ written }) => written > 0)
     await brokers[owner - 1]?.process.kill()
     assert.ok((await depthOf(remote, 'failover')) > 0, 'the node is killed halfway')

@@ -11,6 +11,9 @@ import type { DrainServices } from '../source.ts'
 /** A consumer frees room in a full queue all the time, so the first retries are quick, and are not reported. */
 const QUICK_RETRY = { intervalMs: 50, forMs: 1_000 }
 export const RETRY_MS = 1_000
+/** How long the remote queue may have messages without delivering any, before that is reported. */
+const WITHHELD_MS_MAX = 10_000
+const WITHHELD = 'the remote queue has messages but delivers none: it is a stream, or another consumer takes precedence'
 
 const NOTHING_REFUSED: StoreResult['refused'] = new Map()
 
@@ -24,6 +27,8 @@ export class Drain implements RemoteListener {
   #refused = NOTHING_REFUSED
   #obstacle: Obstacle | undefined
   #progressMs: number
+  /** When this side last had a message, or the remote queue was last empty. */
+  #suppliedMs: number
   #depth = 0
   #isConsuming = false
   #isStopping = false
@@ -34,7 +39,7 @@ export class Drain implements RemoteListener {
     this.#target = target
     this.#services = services
     this.#sleeper = new Sleeper(clock)
-    this.#progressMs = clock.monotonic()
+    this.#progressMs = this.#suppliedMs = clock.monotonic()
   }
 
   /** A message that could not be stored, and that another delivery would bring closer to being discarded. */
@@ -77,6 +82,7 @@ export class Drain implements RemoteListener {
 
   onDepth(messages: number): void {
     this.#depth = messages
+    if (messages === 0 || !this.#isConsuming) this.#suppliedMs = this.#clock.monotonic()
     this.#services.reportBacklog(messages + this.#unacked.length)
   }
 
@@ -89,9 +95,14 @@ export class Drain implements RemoteListener {
     return this.#clock.monotonic() - this.#progressMs >= QUICK_RETRY.forMs
   }
 
+  get #isWithheld(): boolean {
+    return this.#depth > 0 && this.#clock.monotonic() - this.#suppliedMs >= WITHHELD_MS_MAX
+  }
+
   async #storeBatch(consumer: RemoteConsumer): Promise<void> {
     const { stored, refused, obstacle } = await this.#offer([...this.#unacked])
     for (const message of stored) consumer.ack(message)
+    if (this.#unacked.length > 0) this.#suppliedMs = this.#clock.monotonic()
     const acked = new Set(stored)
     this.#unacked = this.#unacked.filter((message) => !acked.has(message))
     this.#refused = refused
@@ -115,6 +126,7 @@ export class Drain implements RemoteListener {
     else if (reason !== undefined) {
       const count = size === 1 ? '1 message stays' : `${size} messages stay`
       this.#services.reportTrouble({ kind: 'blocked', reason: `${count} unacknowledged in the remote queue: ${reason}` })
-    } else if (this.#isConsuming) this.#services.reportHealthy()
+    } else if (this.#isWithheld) this.#services.reportTrouble({ kind: 'retry', reason: WITHHELD })
+    else if (this.#isConsuming) this.#services.reportHealthy()
   }
 }
