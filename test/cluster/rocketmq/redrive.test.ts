@@ -46,6 +46,7 @@ test('dead letters are sent back', { skip: withoutClient }, async (context) => {
     await until(() => billing.length >= 8 && shipping.length >= 4)
     assert.equal(summaryOf(billing), 'a#1 b#1 c#1 a#1 b#1 c#1 a#1 d#1')
     assert.deepEqual(billing.slice(3, 7).map(identityOf), [...billing.slice(0, 3), ...billing.slice(0, 1)].map(identityOf))
+    await untilLag(api, 'billing', 0, 0)
     assert.equal(summaryOf(shipping), 'a#1 b#1 c#1 d#1')
     assertFields(await api.ask('GET', '/rocketmq/groups/billing'), {
       subscriptions: [{ topic: 'orders', filter: 'orders', lag: 0, inFlight: 0 }],
