@@ -16,6 +16,7 @@ import { findReferenceRabbitmq, launchRabbitmq } from './rabbitmq-server.ts'
 const GUIDE = readFileSync(new URL('../../../../docs/protocols/amqp-migration.md', import.meta.url), 'utf8')
 const program = findReferenceRabbitmq()
 const QUEUES = ['orders', 'audit'] as const
+const PREFETCH = 10
 
 type Stop = () => Promise<void>
 
@@ -74,14 +75,15 @@ test('the cut-over procedure delivers every message once and in order', {
     (await promisify(execFile)('sh', ['-ec', steps[step - 1] as string], { cwd: directory, env })).stdout
 
   let published = 0
-  const received = new Map(QUEUES.map((queue) => [queue, [] as unknown[]]))
+  const received = new Map(QUEUES.map((queue) => [queue, [] as ReturnType<typeof summaryOf>[]]))
   async function startPublisher(url: string): Promise<Stop> {
     const connection = await connectAmqp({ url })
     const channel = await openChannel(connection)
     const timer = setInterval(() => {
       const { exchange, routingKey, body, properties } = messageOf(published++)
       channel.publish(exchange, routingKey, Buffer.from(body), properties)
-    }, 10).unref()
+    }, 10)
+    connection.once('close', () => clearInterval(timer))
     return async () => {
       clearInterval(timer)
       await channel.waitForConfirms()
@@ -91,7 +93,7 @@ test('the cut-over procedure delivers every message once and in order', {
   async function startConsumers(url: string): Promise<Stop> {
     const connection = await connectAmqp({ url })
     const channel = await openChannel(connection)
-    await channel.prefetch(10)
+    await channel.prefetch(PREFETCH)
     for (const [queue, messages] of received)
       await channel.consume(queue, (message) => message && messages.push(summaryOf(message)) && channel.ack(message), {
         consumerTag: queue,
@@ -118,6 +120,7 @@ test('the cut-over procedure delivers every message once and in order', {
 
   await follow(1)
   await stopOldConsumers()
+  const consumedBefore = consumed()
   await follow(2)
   await untilMore(() => published)
   await follow(3)
@@ -134,6 +137,9 @@ test('the cut-over procedure delivers every message once and in order', {
   await stopConsumers()
 
   context.diagnostic(`${published} messages in each of ${QUEUES.length} queues`)
+  // RabbitMQ has counted a delivery for the messages that were on their way to the consumer when it stopped.
+  for (const { properties } of received.get('orders')?.slice(consumedBefore, consumedBefore + PREFETCH) ?? [])
+    delete properties['headers']['x-delivery-count']
   const expected = Array.from({ length: published }, (_, number) => messageOf(number))
   for (const messages of received.values()) assert.deepEqual(messages, expected)
   for (const queue of QUEUES) assert.deepEqual(await setUp.checkQueue(queue), { queue, messageCount: 0, consumerCount: 0 })
