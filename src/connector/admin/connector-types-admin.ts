@@ -11,6 +11,7 @@ const TYPE = z
     summary: z.string(),
     settings: z.record(z.string(), JSON_VALUE).describe('JSON Schema of the settings specific to this type.'),
     secrets: z.array(z.string()).describe('Keys whose values are never shown.'),
+    hasNoFilter: z.boolean().optional().describe('The type takes no `filter` setting.'),
   })
   .meta({ id: 'ConnectorType' })
 
@@ -25,12 +26,13 @@ export const connectorTypeRoutes = (): readonly ApiRoute[] => [
       reply: z.object({ data: z.array(TYPE) }),
     },
     async () => ({
-      data: CONNECTOR_TYPES.map(({ type, direction, summary, schema, secrets }) => ({
+      data: CONNECTOR_TYPES.map(({ type, direction, summary, schema, secrets, hasNoFilter }) => ({
         type,
         direction,
         summary,
         settings: z.toJSONSchema(schema, { io: 'input' }) as z.input<typeof TYPE>['settings'],
         secrets: [...secrets],
+        hasNoFilter,
       })),
     }),
   ),

@@ -11,6 +11,7 @@ interface ConnectorType {
   readonly summary: string
   readonly schema: z.ZodObject
   readonly secrets: readonly string[]
+  readonly hasNoFilter?: boolean
 }
 
 export const CONNECTOR_TYPES: readonly ConnectorType[] = Object.freeze([

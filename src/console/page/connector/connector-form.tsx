@@ -42,7 +42,7 @@ export function ConnectorForm({ api, types, names, actions, text, existing }: Co
       {type !== undefined && (
         <>
           {existing === undefined && <Field key={chosen} name="name" label="Name" value={unusedName(chosen, names)} isRequired />}
-          {type.direction !== 'both' && type.settings.properties?.['filter'] === undefined && (
+          {type.direction !== 'both' && type.hasNoFilter !== true && type.settings.properties?.['filter'] === undefined && (
             <Field
               name="filter"
               label="Topics"

@@ -54,7 +54,7 @@ export function RocketmqGroupPage({ api, role, name }: PageProps & { readonly na
         text={name}
         note={
           group &&
-          `lag ${formatLag(group)}, dead letter after attempt ${group.settings.attemptsMax}, ${formatCount(group.deadLetters)} in %DLQ%${name}`
+          `lag ${formatLag(group)}, dead letter after attempt ${group.settings.attemptsMax}, ${formatCount(group.deadLetters)} to redrive`
         }
       >
         {group && hasRole(role, 'operator') && (
