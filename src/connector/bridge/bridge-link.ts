@@ -136,10 +136,10 @@ export class BridgeLink implements ConnectionOwner {
     this.#changes.wake()
   }
 
-  admit({ topic, payload, qos, retain }: ReceivedMessage, packet: IPublishPacket): Qos | undefined {
+  admit({ topic, qos, retain }: ReceivedMessage, packet: IPublishPacket): Qos | undefined {
     const { settings, echoes } = this.#deps
     if (retain) this.#retainedCount++
-    if (this.#subscriptions?.isExtraCopy(packet) === true || echoes.take(topic, payload)) return undefined
+    if (this.#subscriptions?.isExtraCopy(packet) === true || echoes.take(packet)) return undefined
     return settings.topics.incoming.qosOf(topic, qos)
   }
 

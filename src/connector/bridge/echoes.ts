@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Recognizes a bridge's own messages when an MQTT 3 broker returns them, which it does for clients without the bridge bit. Such a
 // message has no property to mark, so each one that is sent cancels one with the same topic and payload (D-1971).
+import type { IPublishPacket } from 'mqtt-packet'
 import type { Clock } from '#base/port/clock'
 import type { Hashing } from '#base/port/hashing'
 
@@ -13,6 +14,8 @@ export class Echoes {
   readonly #hashing: Pick<Hashing, 'hash'>
   /** The deadlines of the expected echoes, oldest first, by digest. */
   readonly #expected = new Map<string, number[]>()
+  /** The digests of dropped echoes by packet id, because one comes again if its acknowledgement is lost. */
+  readonly #dropped = new Map<number, string>()
   #count = 0
   #nextSweepMs = 0
 
@@ -37,11 +40,15 @@ export class Echoes {
   }
 
   /** Whether the message is an expected echo, which is then no longer expected. */
-  take(topic: string, payload: Buffer): boolean {
-    if (this.#count === 0) return false
-    const digest = this.#digestOf(topic, payload)
+  take({ topic, payload, qos, dup, messageId = 0 }: IPublishPacket): boolean {
+    if (!dup) this.#dropped.delete(messageId)
+    if (this.#count === 0 && !this.#dropped.has(messageId)) return false
+    const digest = this.#digestOf(topic, payload as Buffer)
+    if (this.#dropped.get(messageId) === digest) return true
     this.#dropExpired(digest, this.#clock.monotonic())
-    return this.#dropFirst(digest)
+    if (!this.#dropFirst(digest)) return false
+    if (qos > 0) this.#dropped.set(messageId, digest)
+    return true
   }
 
   #dropExpired(digest: string, nowMs: number): void {
