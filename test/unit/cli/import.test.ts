@@ -1,39 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { createHash, pbkdf2Sync } from 'node:crypto'
-import { basename, dirname, resolve } from 'node:path'
 import { describe, it } from 'node:test'
 import { must } from '#base/assert'
 import { parseStoredPassword, verifyPassword } from '#base/password'
-import { openImportShell } from '../../../roles/command/import-shell.ts'
-import { readConfig } from '../../../roles/configuration/configuration.ts'
-import { runImportCommand } from '../../../src/cli/import/import-command.ts'
 import { NodeHashing } from '../../../src/runtime/node-hashing.ts'
-
-type Files = Readonly<Record<string, string | Buffer>>
-
-async function run(words: readonly string[], files: Files) {
-  let [out, err] = ['', '']
-  const code = await runImportCommand(words, {
-    ...openImportShell(process, {
-      read: (path) => Buffer.from(must(files[path], 'the file exists')),
-      list: (directory) => Object.keys(files).flatMap((path) => (dirname(path) === directory ? basename(path) : [])),
-      exists: (wanted) => Object.keys(files).some((path) => path === wanted || dirname(path) === wanted),
-      resolve,
-    }),
-    out: async (text) => {
-      out += text
-    },
-    err: (text) => {
-      err += text
-    },
-  })
-  const loaded = readConfig({ file: 'out', settings: [] }, { environment: {}, readFile: () => Buffer.from(out) })
-  assert.ok(loaded.kind === 'loaded')
-  assert.equal(out === '', code !== 0, err)
-  const located = (kind: string) => [...(err.match(new RegExp(`^.*(?=: ${kind}: )`, 'gm')) ?? [])].sort()
-  return { code, out, err, config: loaded.config, warnings: located('warning'), errors: located('error') }
-}
+import { type Files, run } from './run-import.ts'
 
 describe('import mosquitto', () => {
   const OPEN = 'listener 1883 127.0.0.1\nallow_anonymous true\n'
@@ -106,6 +78,39 @@ describe('import mosquitto', () => {
       '/a:2',
       '/a:3',
     ])
+  })
+
+  it("translates a bridge's options, and says what changes", async () => {
+    const conf = `${OPEN}connection a b\naddress one:1 two\ntopic # both 1 x/ "" # all\ntopic $SYS/# out\ntopic $SYS/# in 0 far/ ""
+cleansession true\ntry_private false\nkeepalive_interval 1\nnotification_topic up\nnotifications_local_only true
+connection a\naddress h\nremote_clientid id\nbridge_protocol_version mqttv50\nnotifications false\ntopic $aws/things/+/shadow/#`
+    const { config, warnings } = await mosquitto(conf)
+    const first = {
+      topics: ['# both 1 x/ ""', '$SYS/# in 0 far/ ""'],
+      version: '3.1.1',
+      bridge_bit: false,
+      clean_session: true,
+      keep_alive: '5s',
+    }
+    assert.deepEqual(JSON.parse(JSON.stringify(config.connector)), [
+      {
+        name: 'a',
+        settings: {
+          type: 'mqtt-bridge',
+          ...first,
+          state: 'local',
+          state_topic: 'up',
+          url: 'mqtt://one:1',
+          fallback_urls: ['mqtt://two:1883'],
+        },
+      },
+      {
+        name: 'a-2',
+        settings: { type: 'mqtt-bridge', topics: ['$aws/things/+/shadow/#'], client_id: 'id', version: '5', url: 'mqtt://h:1883' },
+      },
+    ])
+    assert.deepEqual(warnings, ['/m:3', '/m:4', '/m:6', '/m:8'])
+    assert.deepEqual((await mosquitto(`${OPEN}connection a\naddress h\ntopic a sideways\ntopic a in 0 +/`)).errors, ['/m:5', '/m:6'])
   })
 
   it('omits users and grants that would give broader access here', async () => {

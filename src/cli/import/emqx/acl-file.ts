@@ -47,13 +47,16 @@ export function translateAcl(path: string, text: string, options: AclOptions, re
   if (report.errors > 0) return []
   const end = rules.findIndex(matchesEverything)
   for (const { at } of end < 0 ? [] : rules.splice(end + 1)) report.warn(at, 'not imported: an earlier rule matches everything')
-  if (end < 0) rules.push({ at: path, isDenial: options.noMatch !== 'allow', clients: [{}], action: 'all', filters: undefined, exact: [] })
+  if (end < 0) rules.push(catchAll(path, options.noMatch !== 'allow'))
   if (end < 0 && options.noMatch === undefined)
     report.warn(path, "whatever matches no rule is denied; pass --no-match allow if that is EMQX's authorization.no_match or acl_nomatch")
   warnOfDenials(rules, report)
   warnOfGrants(path, rules, version, report)
-  return coverDollarTopics(rules, report).flatMap(tablesOf)
+  const covered = coverDollarTopics(rules, report)
+  return [...covered, ...(covered.some(matchesEverything) ? [] : [catchAll(path, true)])].flatMap(tablesOf)
 }
+
+const catchAll = (at: string, isDenial: boolean): Rule => ({ at, isDenial, clients: [{}], action: 'all', filters: undefined, exact: [] })
 
 const matchesEverything = ({ clients, action, qos, retain, filters }: Rule): boolean =>
   action === 'all' && (qos ?? retain ?? filters) === undefined && clients.some((client) => Object.keys(client).length === 0)
@@ -147,7 +150,7 @@ function warnOfGrants(path: string, rules: readonly Rule[], version: Version, re
   warn('a name or id with "+", "#", "/" or a leading "$" gets no access from a placeholder', (_, filters) => has(filters, /%[cu]/))
   warn(
     "a grant of 'a/+' does not allow a subscription to 'a/#', which EMQX may accept",
-    ({ action }, filters) => action !== 'publish' && has(filters, /\+$/),
+    ({ action }, filters) => action !== 'publish' && has(filters, /\+(\/#)?$/),
   )
   if (version !== '5')
     warn(
