@@ -3,7 +3,6 @@
 // named by a warning.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -59,8 +58,17 @@ const scenarios = fc.sample(scenario, { seed: SEED, numRuns: FILES, unbiased: tr
 /** What a client could do: 'connect', or 'read', 'retained', 'write' or 'will' with a topic. */
 type Grant = readonly [file: number, client: number, action: string, topic?: string]
 
-/** Each file has its own listener. The last one has no ACL. */
-async function observe(context: TestScope, ports: readonly number[]): Promise<() => ReadonlySet<string>> {
+function assertGranted(wanted: readonly string[], granted: ReadonlySet<string>, by = 'the node'): void {
+  const missing = wanted.find((grant) => !granted.has(grant))
+  if (missing === undefined) return
+  const [file, index] = JSON.parse(missing) as Grant
+  assert.fail(
+    `${by} does not grant ${missing} to ${JSON.stringify(scenarios[file]?.clients[index])} with: ${scenarios[file]?.lines.join('; ')}`,
+  )
+}
+
+/** Each file has its own listener. The last one has no ACL. A client stays connected until it has the `expected` messages. */
+async function observe(context: TestScope, ports: readonly number[], expected: readonly string[] = []): Promise<() => ReadonlySet<string>> {
   const observer = await connect(context, { port: ports.at(-1) as number })
   for (const subscription of SUBSCRIPTIONS) await observer.client.subscribeAsync(subscription, { qos: 1 })
   const publishAll = (sender: typeof observer, payload: string, retain = false) =>
@@ -78,12 +86,15 @@ async function observe(context: TestScope, ports: readonly number[]): Promise<()
       await publishAll(subject, `${file} ${index} write`)
       for (const subscription of SUBSCRIPTIONS) await succeeds(subject.client.subscribeAsync(subscription, { qos: 1 }))
       await publishAll(observer, 'read')
+      const read = (): readonly Grant[] =>
+        subject.packets.flatMap(({ topic, payload }): Grant[] =>
+          /^re/.test(String(payload)) ? [[file, index, String(payload), topic]] : [],
+        )
+      const awaited = expected.filter((grant) => grant.startsWith(`[${file},${index},"re`))
+      await eventually(() => assertGranted(awaited, new Set(read().map((grant) => JSON.stringify(grant)))), { timeoutMs: 20_000 })
       await subject.client.unsubscribeAsync('none')
-      const closed = once(subject.client.stream, 'close')
-      subject.client.stream.end()
-      await closed
-      grants.push([file, index, 'connect'])
-      for (const { topic, payload } of subject.packets) if (/^re/.test(String(payload))) grants.push([file, index, String(payload), topic])
+      grants.push([file, index, 'connect'], ...read())
+      subject.client.stream.destroy()
     }
   return () => {
     const published = observer.packets.flatMap(({ topic, payload }): Grant[] => {
@@ -144,14 +155,10 @@ test(`an imported ACL is never wider than in Mosquitto, and warns where it is na
 
   const { stdout: config, stderr: warnings } = await runImport(0, 'mosquitto', conf)
   await ServerProcess.start({ directory: temporaryDirectory(context), config, context })
-  const observeImported = await observe(context, ports)
-  const describe = (grants: readonly string[]): readonly string[] =>
-    grants.slice(0, 5).map((grant) => {
-      const [file, index] = JSON.parse(grant) as Grant
-      return `${grant} by ${JSON.stringify(scenarios[file]?.clients[index])} with: ${scenarios[file]?.lines.join('; ')}`
-    })
-  const narrowed = (imported = observeImported()) => [...original].filter((grant) => !imported.has(grant))
-  await eventually(() => assert.deepEqual(describe(narrowed().filter((grant) => !isAnnounced(grant, warnings))), []), { timeoutMs: 20_000 })
-  assert.deepEqual(describe([...observeImported()].filter((grant) => !original.has(grant))), [], 'wider than Mosquitto')
-  context.diagnostic(`${original.size} grants, of which ${narrowed().length} are lost with a warning`)
+  const expected = [...original].filter((grant) => !isAnnounced(grant, warnings))
+  const observeImported = await observe(context, ports, expected)
+  await eventually(() => assertGranted(expected, observeImported()), { timeoutMs: 20_000 })
+  const imported = observeImported()
+  assertGranted([...imported], original, 'Mosquitto')
+  context.diagnostic(`${original.size} grants, of which ${original.size - imported.size} are lost with a warning`)
 })

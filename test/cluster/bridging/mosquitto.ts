@@ -42,12 +42,12 @@ export class Mosquitto {
     await until(() => isListenedOn(this.port))
   }
 
-  /** Stops Mosquitto gracefully, so that it saves its state. */
-  async stop(): Promise<void> {
+  /** Stops Mosquitto gracefully, so that it saves its state, unless `signal` is SIGKILL. */
+  async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
     const running = this.#process
     this.#process = undefined
     if (running === undefined || running.exitCode !== null) return
-    running.kill()
+    running.kill(signal)
     await once(running, 'exit')
   }
 }
