@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `mqtt-bridge` connector type: its settings, and how a message is translated in each direction.
 import { isBridgeable } from '#base/bridge-topic'
-import { isValidTopic } from '#base/topic-filter'
+import { isValidTopic, matches } from '#base/topic-filter'
 import { byName } from '../sink/headers.ts'
 import { RecordError } from '../sink/record-error.ts'
 import type { SinkRecord, SinkType } from '../sink/sink.ts'
@@ -17,10 +17,13 @@ export type LocalMessage = Pick<SinkRecord, 'topic' | 'payload' | 'properties' |
 /** The bridge's connection state, whose topic is already a local one. */
 export class StateMessage extends ReceivedMessage {}
 
-/** Undefined for an expired message. Throws a RecordError if the remote topic is invalid. */
+/** Undefined for an expired message. Throws a RecordError if it has no valid remote topic. */
 export function outgoingOf({ topics, retain }: BridgeSettings, message: LocalMessage, nowMs: number): OutgoingMessage | undefined {
   const { id, payload, expiryMs = 0 } = message
   if (expiryMs !== 0 && expiryMs <= nowMs) return undefined
+  // A replayed dead letter has not passed the filters.
+  if (!topics.localFilters.some((filter) => matches(filter, message.topic)))
+    throw new RecordError('no outgoing topic line matches the topic')
   const topic = topics.outgoing.rename(message.topic)
   if (!isValidTopic(topic, LEVELS_MAX)) throw new RecordError(`'${topic}' is not a valid topic name`)
   const { contentType, responseTopic, correlationData, isText, userProperties = [] } = message.properties

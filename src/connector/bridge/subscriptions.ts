@@ -64,14 +64,16 @@ export class Subscriptions {
     }
   }
 
-  /** A refused filter is replaced by the lines that it covered. */
+  /** After the last answer, refused filters are replaced by the lines that they covered. */
   acknowledged({ messageId = 0, granted }: ISubackPacket): void {
     const filter = this.#pending.get(messageId)
     this.#pending.delete(messageId)
-    if (filter === undefined || (granted[0] as number) < REFUSED_FROM) return
-    this.#filters.delete(filter)
-    this.refused.add(filter)
-    this.subscribe()
+    if (filter === undefined) return
+    if ((granted[0] as number) >= REFUSED_FROM) {
+      this.#filters.delete(filter)
+      this.refused.add(filter)
+    }
+    if (this.isComplete && this.refused.size > 0) this.subscribe()
   }
 
   /** Unsubscribes from those of `filters` that are not in use. */

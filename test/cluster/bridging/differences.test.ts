@@ -24,7 +24,8 @@ interface Broker {
 const ACL = 'pattern %c/#\nuser ann\ntopic ann/#\n'
 const ANN = { username: 'ann', password: 'pw' }
 const persistent = (clientId: string): IClientOptions => ({ clientId, clean: false, properties: { sessionExpiryInterval: 600 } })
-const publish = ({ client }: Peer, topic: string, payload = 'x', retain = false) => succeeds(client.publishAsync(topic, payload, { qos: 1, retain }))
+const publish = ({ client }: Peer, topic: string, payload = 'x', retain = false) =>
+  succeeds(client.publishAsync(topic, payload, { qos: 1, retain }))
 const subscribe = ({ client }: Peer, filter: string) => succeeds(client.subscribeAsync(filter, { qos: 1 }))
 
 /** The messages so far. After a round trip, a client has everything that the broker had queued for it. */
@@ -73,13 +74,26 @@ const ROWS: Readonly<Record<string, readonly [probe: (broker: Broker) => Promise
     2,
     4,
   ],
-  'Shared subscription without a readable topic': [async (broker) => subscribe(await broker.connect(ANN, 'secured'), '$share/g/other'), true, false],
-  'User name without a password file or certificate': [async (broker) => publish(await broker.connect(ANN, 'unverified'), 'ann/a'), true, false],
-  'Pattern that begins with `%c` or `%u`': [async (broker) => publish(await broker.connect({ ...ANN, clientId: '$id' }, 'secured'), '$id/a'), true, false],
+  'Shared subscription without a readable topic': [
+    async (broker) => subscribe(await broker.connect(ANN, 'secured'), '$share/g/other'),
+    true,
+    false,
+  ],
+  'User name without a password file or certificate': [
+    async (broker) => publish(await broker.connect(ANN, 'unverified'), 'ann/a'),
+    true,
+    false,
+  ],
+  'Pattern that begins with `%c` or `%u`': [
+    async (broker) => publish(await broker.connect({ ...ANN, clientId: '$id' }, 'secured'), '$id/a'),
+    true,
+    false,
+  ],
   'Repeated wrong passwords': [
     async (broker) => {
       const codes: unknown[] = []
-      for (let attempt = 0; attempt < 7; attempt++) await broker.connect({ username: 'eve', password: 'no' }, 'secured').catch(({ code }) => codes.push(code))
+      for (let attempt = 0; attempt < 7; attempt++)
+        await broker.connect({ username: 'eve', password: 'no' }, 'secured').catch(({ code }) => codes.push(code))
       return [codes[0], codes.includes(0x9f)]
     },
     [0x87, false],
@@ -153,10 +167,18 @@ test('the table of differences from Mosquitto is true', { skip: withoutMosquitto
   }
   const [acl, passwords] = [write('acl', ACL), write('passwd', 'ann:pw\n')]
   execFileSync('mosquitto_passwd', ['-U', passwords])
-  const options = { websocket: 'protocol websockets', secured: `password_file ${passwords}\nacl_file ${acl}`, unverified: `acl_file ${acl}`, open: '' }
+  const options = {
+    websocket: 'protocol websockets',
+    secured: `password_file ${passwords}\nacl_file ${acl}`,
+    unverified: `acl_file ${acl}`,
+    open: '',
+  }
   const ports = { websocket: await freePort(), secured: await freePort(), unverified: await freePort(), open: await freePort() }
   const listeners = LISTENERS.map((name) => `listener ${ports[name]} 127.0.0.1\nallow_anonymous true\n${options[name]}\n`)
-  const conf = write('mosquitto.conf', `per_listener_settings true\nuser root\nset_tcp_nodelay true\npersistence true\npersistence_location ${directory}/\n${listeners.join('')}`)
+  const conf = write(
+    'mosquitto.conf',
+    `per_listener_settings true\nuser root\nset_tcp_nodelay true\npersistence true\npersistence_location ${directory}/\n${listeners.join('')}`,
+  )
   const probeAll = async (killAndRestart: Broker['killAndRestart']) => {
     const broker: Broker = { connect: (given, listener = 'open') => connect(context, { port: ports[listener], ...given }), killAndRestart }
     const results: Record<string, unknown> = {}
@@ -175,6 +197,9 @@ test('the table of differences from Mosquitto is true', { skip: withoutMosquitto
   assert.deepEqual([original, imported], [column(1), column(2)])
 
   const [, table = ''] = readFileSync('docs/protocols/mqtt.md', 'utf8').split('## Differences from Mosquitto')
-  const subjects = [...table.split('\n## ')[0]?.matchAll(/^\| (.+?) \|/gm) ?? []].map(([, subject]) => subject)
-  assert.deepEqual(Object.keys(ROWS).filter((name) => !subjects.includes(name)), [])
+  const subjects = [...(table.split('\n## ')[0]?.matchAll(/^\| (.+?) \|/gm) ?? [])].map(([, subject]) => subject)
+  assert.deepEqual(
+    Object.keys(ROWS).filter((name) => !subjects.includes(name)),
+    [],
+  )
 })

@@ -173,5 +173,5 @@ for (const version of ['4', '5'] as const)
             assert.ok(ours || !original || isWarned, `narrower: ${what}`)
           }
     })
-    await fc.assert(property, { seed: 1, numRuns: Number(process.env['EMQX_RUNS'] ?? 100), includeErrorInReport: true })
+    await fc.assert(property, { seed: 1, numRuns: 100, includeErrorInReport: true })
   })

@@ -113,6 +113,10 @@ connection a\naddress h\nremote_clientid id\nbridge_protocol_version mqttv50\nno
     assert.deepEqual((await mosquitto(`${OPEN}connection a\naddress h\ntopic a sideways\ntopic a in 0 +/`)).errors, ['/m:5', '/m:6'])
   })
 
+  it('warns of an empty password or ACL file', async () => {
+    assert.deepEqual((await mosquitto(`${OPEN}password_file p\nacl_file a`, { '/p': '', '/a': '# none' })).warnings, ['/a', '/p'])
+  })
+
   it('omits users and grants that would give broader access here', async () => {
     const { config, warnings, err } = await mosquitto(`${OPEN}password_file p\nacl_file a\nuse_username_as_clientid true`, {
       '/p': `ann:${hash('A')}\r\nplain:hunter2\ntwice:${hash('A')}\ntwice:${hash('B')}\nａnn:${hash('B')}`,

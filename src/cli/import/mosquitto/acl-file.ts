@@ -73,7 +73,9 @@ function parseAclFile(path: string, source: SourceFiles): AclFile {
   const { report } = source
   const file = { anonymous: [] as Entry[], users: new Map<string, Entry[]>(), patterns: [] as Entry[] }
   let section = file.anonymous
-  for (const directive of source.lines(path).map(directiveOf)) {
+  const lines = source.lines(path)
+  if (lines.length === 0) report.warn(path, 'the file has no rules, so its clients can neither publish nor receive')
+  for (const directive of lines.map(directiveOf)) {
     const { at, name, value } = directive
     if (value === '' || !['user', 'topic', 'pattern'].includes(name))
       report.error(at, 'expected "user NAME", "topic [ACCESS] FILTER" or "pattern [ACCESS] FILTER"')

@@ -42,7 +42,15 @@ function translate(bridge: Scope, source: SourceFiles, uniqueName: (name: string
       'connection',
       `the bridge gets a new client id, so it loses its session at the remote broker and whatever is tied to the id there; to keep them, set client_id = "HOSTNAME.${written}"`,
     )
-  return { name: uniqueName(stem), type: 'mqtt-bridge', topics, client_id: clientId, ...sessionOf(bridge), ...stateOf(bridge), ...remote }
+  return {
+    name: uniqueName(stem),
+    type: 'mqtt-bridge',
+    topics,
+    client_id: clientId,
+    ...sessionOf(bridge),
+    ...stateOf(bridge, clientId),
+    ...remote,
+  }
 }
 
 function sessionOf(bridge: Scope): Table {
@@ -66,12 +74,16 @@ function sessionOf(bridge: Scope): Table {
   }
 }
 
-function stateOf(bridge: Scope): Table {
+function stateOf(bridge: Scope, clientId = ''): Table {
   const topic = bridge.one('notification_topic')?.value
   const isLocal = bridge.flag('notifications_local_only') === true
   if (bridge.flag('notifications') === false) return {}
-  if (topic === undefined || (isBridgeable(topic) && !isReference(topic))) return { state: isLocal ? 'local' : 'both', state_topic: topic }
-  bridge.warn('notification_topic', 'the topic is reserved in RobustMQ, so the state of the bridge is not published')
+  if (topic === undefined ? !/[/+#]/.test(clientId) : isBridgeable(topic) && !isReference(topic))
+    return { state: isLocal ? 'local' : 'both', state_topic: topic }
+  bridge.warn(
+    topic === undefined ? 'remote_clientid' : 'notification_topic',
+    'the state of the bridge is not published, because its topic is reserved in RobustMQ',
+  )
   return {}
 }
 

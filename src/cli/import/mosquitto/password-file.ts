@@ -39,6 +39,7 @@ function readUsers(path: string, listeners: readonly string[], source: SourceFil
   const users = new Map<string, User>()
   const ambiguous: string[] = []
   const lines = source.lines(path)
+  if (lines.length === 0) report.warn(path, 'the file has no users, so nobody can log in with a password')
   for (const [index, { at, text }] of lines.entries()) {
     report.progress(index + 1, `of ${lines.length} users read`)
     const [name = '', hash = ''] = text.split(':').map(trimBlanks)
