@@ -63,8 +63,12 @@ function confOf({ lines, version, option }: Bridge, name: string, index: number,
   const topics = lines.map(({ pattern, direction, qos, prefixes }) =>
     prefixes === null ? `@/${pattern} ${direction} ${qos}` : `${pattern} ${direction} ${qos} ${prefixes.join(' ')}`,
   )
+  // An `out` line would cancel an earlier subscription to its remote filter, which the import warns about.
+  const filters = lines.map(({ pattern, prefixes }) => (prefixes?.[1] ?? '@/') + pattern)
+  const isRepeated = new Set(filters).size < filters.length
   return [
     ...[`connection ${name}`, `address 127.0.0.1:${port}`, `remote_clientid ${name}`, `bridge_protocol_version ${version}`, option],
+    `bridge_attempt_unsubscribe ${!isRepeated}`,
     ...[...topics, 'sync@/# both 2'].map((line) => `topic ${line.replaceAll('@', `s${index}`)}`),
   ]
 }
@@ -179,7 +183,7 @@ test(`imported bridges deliver what Mosquitto's deliver, once (seed ${SEED})`, {
     (one) => one,
     async (conf) => {
       const { stdout: config, stderr } = await runImport(0, 'mosquitto', conf)
-      assert.doesNotMatch(stderr, /warning: (topic|connection)/)
+      assert.doesNotMatch(stderr, /warning: (topic|connection|nothing)/)
       await ServerProcess.start({ directory: temporaryDirectory(context), config, context })
     },
   )

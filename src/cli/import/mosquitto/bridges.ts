@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Translates each Mosquitto bridge into an `mqtt-bridge` connector, which takes the same topic lines.
-import { BRIDGE_TOPIC_SYNTAX, bridgeTopicProblem, isBridgeable, parseBridgeTopic } from '#base/bridge-topic'
+import { BRIDGE_TOPIC_SYNTAX, type BridgeTopic, bridgeTopicProblem, isBridgeable, parseBridgeTopic } from '#base/bridge-topic'
 import { hasMistypedReference, hasReference } from '#base/secret/reference'
 import type { Report } from '../report.ts'
 import type { Table } from '../toml.ts'
@@ -34,7 +34,7 @@ function translate(bridge: Scope, source: SourceFiles, uniqueName: (name: string
       .replace(/[^\w.-]/g, '-')
       .replace(/^[_.-]+/, '')
       .slice(0, 50) || 'bridge'
-  const topics = bridge.all('topic').flatMap((topic) => topicLineOf(topic, source.report) ?? [])
+  const topics = topicLinesOf(bridge, source.report)
   if (topics.length === 0) return bridge.discard('the bridge has no topic that can be imported')
   const clientId = bridge.one('remote_clientid')?.value
   if (clientId === undefined)
@@ -120,10 +120,32 @@ function remoteOf(bridge: Scope, source: SourceFiles): Table | undefined {
   }
 }
 
-function topicLineOf({ at, value }: Directive, report: Report): string | undefined {
-  const line = wordsOf(value).join(' ')
-  const topic = parseBridgeTopic(line)
+interface TopicLine extends BridgeTopic {
+  readonly at: string
+  readonly text: string
+}
+
+/** Mosquitto unsubscribes from the remote filter of each `out` line, which cancels an earlier line's subscription to the same filter. */
+function topicLinesOf(bridge: Scope, report: Report): readonly string[] {
+  const lines = bridge.all('topic').flatMap((topic) => topicLineOf(topic, report) ?? [])
+  const lastByFilter = new Map(lines.map((line) => [line.remotePrefix + line.pattern, line]))
+  const unsubscribes = bridge.flag('bridge_attempt_unsubscribe') !== false
+  return lines.flatMap(({ at, text, direction, pattern, remotePrefix }) => {
+    const last = lastByFilter.get(remotePrefix + pattern)
+    if (!unsubscribes || direction === 'out' || last?.direction !== 'out') return text
+    report.warn(
+      at,
+      `nothing is received for this line. In Mosquitto, ${last.at} cancels its subscription, so only retained messages arrive; to receive all, move it below that line`,
+    )
+    return direction === 'in' ? [] : text.replace(/^("[^"]*"|\S+) both/i, '$1 out')
+  })
+}
+
+function topicLineOf({ at, value }: Directive, report: Report): TopicLine | undefined {
+  const text = wordsOf(value).join(' ')
+  const topic = parseBridgeTopic(text)
   if (topic === undefined) return report.error(at, `expected "topic ${BRIDGE_TOPIC_SYNTAX}"`)
-  const problem = isReference(line) ? 'it would be read as a secret reference' : bridgeTopicProblem(topic)
-  return problem === undefined ? line : report.warn(at, `topic is not imported, so its messages are not bridged: ${problem}`)
+  const problem = isReference(text) ? 'it would be read as a secret reference' : bridgeTopicProblem(topic)
+  if (problem === undefined) return { ...topic, at, text }
+  return report.warn(at, `topic is not imported, so its messages are not bridged: ${problem}`)
 }
