@@ -116,7 +116,13 @@ connection a\naddress h\nremote_clientid id\nbridge_protocol_version mqttv50\nno
   it('receives nothing for a topic line whose subscription a later line cancels in Mosquitto', async () => {
     const conf = `${OPEN}connection a\naddress h\nremote_clientid id\ntopic a in\ntopic a both 1 l/\ntopic a out\ntopic b out\ntopic b in`
     const { config, warnings } = await mosquitto(conf)
-    assert.deepEqual([config.connector[0]?.settings['topics'], warnings], [['a out 1 l/', 'a out', 'b out', 'b in'], ['/m:6', '/m:7']])
+    assert.deepEqual(
+      [config.connector[0]?.settings['topics'], warnings],
+      [
+        ['a out 1 l/', 'a out', 'b out', 'b in'],
+        ['/m:6', '/m:7'],
+      ],
+    )
     assert.deepEqual((await mosquitto(`${conf}\nbridge_attempt_unsubscribe false`)).warnings, [])
   })
 
