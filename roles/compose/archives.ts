@@ -26,5 +26,6 @@ export const archiveOptions = ({ archives, cacheDisk, random }: ArchiveDeps, con
   close: () => archives.stop(),
   kv: meta.kv,
   clusterName: config.clusterName,
+  intakeEpochMs: config.engine.intakeEpoch,
   cacheBytes: () => config.engine.archiveCacheBytes,
 })

@@ -180,6 +180,12 @@ export const SCHEMA = section('', {
       auto: true,
       text: 'Size at which the oldest part of the write-ahead log is reclaimed. "auto": 1/16 of the disk, from 16MiB to 256MiB.',
     }),
+    intakeEpoch: duration({
+      default: '5m',
+      min: '100ms',
+      max: '1d',
+      text: 'Length of an epoch of external storage, whose intake objects are deleted together once they are packed. A message that takes longer than this from its upload to its log is refused as retriable.',
+    }),
     scrubRate: size({
       default: '1MiB',
       min: '0B',

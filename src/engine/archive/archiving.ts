@@ -11,8 +11,8 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { Random } from '#base/port/random'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { KvClient } from '#contract/client/kv-client'
 import type { Archives } from '#contract/client/pack-store'
+import type { EpochKv } from '../external/intake-epochs.ts'
 import type { Series } from '../log/archived/series.ts'
 import type { Unpacker } from '../log/read/unpacker.ts'
 import type { Stripe } from '../log/stripe.ts'
@@ -42,9 +42,11 @@ export interface ArchiveOptions {
   /** Aborts in-flight archive calls at shutdown. */
   readonly close: () => Promise<void>
   /** The meta service's key-value store. */
-  readonly kv: Pick<KvClient, 'get' | 'compareAndSet'>
+  readonly kv: EpochKv
   readonly clusterName: string
   readonly random: Random
+  /** The length of an epoch of intake objects. */
+  readonly intakeEpochMs: number
   /** Must fail when full instead of waiting for space. */
   readonly cacheDisk: Disk | undefined
   readonly cacheBytes: () => number

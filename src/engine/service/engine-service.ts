@@ -31,11 +31,13 @@ import type { RetentionHoldSource } from '#contract/client/retention-holds'
 import type { ShareClient, ShareConsumer, ShareProgress, ShareSink } from '#contract/client/share-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { ReplicaMode } from '#raft'
+import { ArchiveOwner } from '../archive/archive-owner.ts'
 import type { Archiving } from '../archive/archiving.ts'
 import { EngineCluster, type EngineClusterOptions } from '../cluster/engine-cluster.ts'
 import type { FeedListener } from '../cluster/feed/remote-log.ts'
 import { ExternalStores } from '../external/external-stores.ts'
 import { ExternalTopics } from '../external/external-topics.ts'
+import { IntakeEpochs } from '../external/intake-epochs.ts'
 import type { ShareLog } from '../interest/share-consumer.ts'
 import { TailFeed } from '../interest/tail-feed.ts'
 import type { Proposer } from '../log/append/append.ts'
@@ -94,6 +96,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
   readonly archives: Archiving | undefined
   readonly externalTopics = new ExternalTopics()
   readonly externalStores: ExternalStores
+  /** Undefined for an engine that was given no archives. */
+  readonly intakeEpochs: IntakeEpochs | undefined
   readonly #partitionRegistry: PartitionRegistry
   readonly #compactor: Compactor
   readonly #growth = new LogGrowth()
@@ -127,6 +131,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.#ports = ports
     this.#options = options
     this.externalStores = new ExternalStores(options.external?.archives)
+    const { external } = options
+    this.intakeEpochs = external && new IntakeEpochs(external.kv, new ArchiveOwner(external.kv, external.random, external.clusterName))
     this.#feed = new TailFeed(ports.clock)
     const logger = ports.logger.scope('engine')
     this.#partitionRegistry = new PartitionRegistry(ports.kv)

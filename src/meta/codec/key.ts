@@ -443,6 +443,8 @@ const retainedText = (tenant: string, topic: string): string => `${tenant}\0${to
 const CLUSTER_SPECIFIC_KEYS = [Buffer.from('connector-ids'), Buffer.from('archive-owner')]
 /** The nodes' votes on settings. Without them a restored node counts as new, so that a key it omits keeps its agreed value. */
 const NODE_SETTINGS = Buffer.from('table/node-settings/')
+/** The epochs and pins of intake objects, which belong to the old prefix. */
+const INTAKE = Buffer.from('intake/')
 
 /** Whether a restore must omit the key: the old cluster's node addresses and generated identifiers. */
 export function isClusterSpecificKey(key: Buffer): boolean {
@@ -450,7 +452,8 @@ export function isClusterSpecificKey(key: Buffer): boolean {
   const table = key[PREFIX_BYTES - 1]
   if (table !== TABLE.kvPair) return table === TABLE.member
   const name = key.subarray(PREFIX_BYTES)
-  return CLUSTER_SPECIFIC_KEYS.some((other) => name.equals(other)) || name.subarray(0, NODE_SETTINGS.length).equals(NODE_SETTINGS)
+  const hasPrefix = (prefix: Buffer): boolean => name.subarray(0, prefix.length).equals(prefix)
+  return CLUSTER_SPECIFIC_KEYS.some((other) => name.equals(other)) || hasPrefix(NODE_SETTINGS) || hasPrefix(INTAKE)
 }
 
 const WITH_POSITIONS = ['cursor', 'subscription', 'retainedHead', 'retainedBody', 'kvPair'] as const

@@ -118,6 +118,7 @@ export class ArchivingNode {
       kv,
       clusterName: 'plant',
       random: new SimRandom(1),
+      intakeEpochMs: 10 * SECOND,
       cacheDisk: undefined,
       cacheBytes: () => 0,
     }
