@@ -5,6 +5,10 @@ import { type Command, columns, command, operand, option } from '../command.ts'
 const USER = operand('USERNAME', 'path.username', 'Name of the user')
 const HASH = option('password-hash HASH', 'body.passwordHash', 'Use a hash from robustmq --hash-password instead of a password')
 const TAGS = option('tags TAG,...', 'body.tags', "RabbitMQ's tags: management, policymaker, monitoring, administrator; '' for none")
+const SIGNING_KEY = [
+  option('signing-key', 'body.signingKey', "Store a key for RocketMQ's signatures; the default if the cluster serves RocketMQ"),
+  option('no-signing-key', 'body.signingKey', 'Store no such key', 'no'),
+]
 const VHOST = option('vhost NAME', 'query.vhost', 'Virtual host (default /)')
 const EXCHANGE = operand('EXCHANGE', 'path.exchange', 'Name of the topic exchange')
 const PERMISSION_FILTERS = [
@@ -16,7 +20,14 @@ const KIND = ['client-id', 'username', 'address']
 export const ACCESS_COMMANDS: readonly Command[] = [
   command('users list', 'GET /users', 'List users', {
     options: [option('username TEXT', 'query.username', 'Only users whose name contains TEXT')],
-    columns: columns('USERNAME username', 'SUPERUSER superuser flag', 'SOURCE source', 'TAGS tags', 'RESTRICTED restricted flag'),
+    columns: columns(
+      'USERNAME username',
+      'SUPERUSER superuser flag',
+      'SOURCE source',
+      'TAGS tags',
+      'RESTRICTED restricted flag',
+      'SIGNING-KEY signingKey flag',
+    ),
   }),
   command('users create', 'POST /users', 'Create a user; prompts for the password', {
     operands: [{ ...USER, key: 'body.username' }],
@@ -24,6 +35,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
       option('superuser', 'body.superuser', 'Exempt the user from ACL rules'),
       HASH,
       TAGS,
+      ...SIGNING_KEY,
       option('allow-anonymous', 'body.allowAnonymous', 'With the first user: keep accepting anonymous clients'),
       option('refuse-anonymous', 'body.allowAnonymous', 'With the first user: refuse and disconnect anonymous clients', 'no'),
     ],
@@ -35,6 +47,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
       option('password', 'body.password', 'Prompt for a new password', 'secret'),
       HASH,
       TAGS,
+      ...SIGNING_KEY,
       option('superuser', 'body.superuser', 'Exempt the user from ACL rules'),
       option('no-superuser', 'body.superuser', 'Apply ACL rules to the user', 'no'),
     ],
