@@ -32,6 +32,13 @@ export function isPermitted(access: Access, permission: Permission, type: Resour
   return permission !== 'configure' || may('read', true) || may('write', true)
 }
 
+/** A passive declaration. RabbitMQ 4.2 asks for no permission, so a restricted user needs only its virtual host and no denial. */
+export function mayInspect(access: Access, type: ResourceType, vhost: string, name: string): boolean {
+  const isGranted = access.grants?.hasVhost(vhost) === true
+  const topic = aclName('read', type, vhost, name)
+  return access.mayPerform('subscribe', topic, IMPLIED_QOS, isGranted) || access.mayPerform('publish', topic, IMPLIED_QOS, isGranted)
+}
+
 /** Whether the client has any permission on the resource. */
 export const mayUse = (access: Access, type: ResourceType, vhost: string, name: string): boolean =>
   isPermitted(access, 'read', type, vhost, name) ||

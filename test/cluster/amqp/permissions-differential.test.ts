@@ -81,7 +81,8 @@ const EMPTY = Buffer.alloc(0)
 
 function amqpOperation(random: Seeded, user: string, vhost: string, mayGenerate: boolean): Operation<ConfirmChannel> {
   const [name, other, exchange, key] = [random.pick(NAMES), random.pick(NAMES), random.pick(EXCHANGES), random.pick(keysOf(user))]
-  const later = `${name}${random.pick(['.', '-', ''])}7`
+  // Users run at the same time, so each has its own new names.
+  const later = `${name}${random.pick(['.', '-', ''])}7${user.replace(/\D/g, '').padStart(3, '0')}`
   const publish =
     (to: string, options = {}) =>
     async (channel: ConfirmChannel) => {
@@ -91,15 +92,19 @@ function amqpOperation(random: Seeded, user: string, vhost: string, mayGenerate:
     }
   const operations: readonly (readonly [string, string, Operation<ConfirmChannel>['run']])[] = [
     [`declare queue ${later}`, 'configure', (channel) => channel.assertQueue(later)],
-    ['declare a server-named queue', 'configure', (channel) => channel.assertQueue(mayGenerate ? '' : name, { exclusive: mayGenerate })],
+    ['declare a server-named queue', 'configure', (channel) => channel.assertQueue(mayGenerate ? '' : later, { exclusive: mayGenerate })],
     [`declare exchange ${later}`, 'configure', (channel) => channel.assertExchange(later, 'fanout')],
     [`delete queue ${later}`, 'configure', (channel) => channel.deleteQueue(later)],
     [`delete exchange ${later}`, 'configure', (channel) => channel.deleteExchange(later)],
     [
-      `declare ${later}8 with dead letters to ${other}`,
+      `declare ${later}-${other} with dead letters to ${other}`,
       '\\w+',
-      (channel) => channel.assertQueue(`${later}8`, { deadLetterExchange: other }),
+      (channel) => channel.assertQueue(`${later}-${other}`, { deadLetterExchange: other }),
     ],
+    [`declare ${name} again`, '\\w+', (channel) => channel.assertQueue(name, { deadLetterExchange: 'a' })],
+    ['declare exchange orders again', '\\w+', (channel) => channel.assertExchange('orders', 'fanout', { alternateExchange: 'a' })],
+    [`inspect queue ${name}`, '\\w+', (channel) => channel.checkQueue(name)],
+    [`inspect exchange ${name}`, '\\w+', (channel) => channel.checkExchange(name)],
     [`get from ${name}`, 'read', (channel) => channel.get(name, { noAck: true })],
     [`purge ${name}`, 'read', (channel) => channel.purgeQueue(name)],
     [`publish to ${name}`, 'write', publish(name)],
@@ -116,8 +121,8 @@ function amqpOperation(random: Seeded, user: string, vhost: string, mayGenerate:
   return { text, run, excuse: new RegExp(isRelayed ? `${narrowed}|reaches amq.topic .* is refused` : narrowed) }
 }
 
-function mqttOperation(random: Seeded, user: string): Operation<MqttClient> {
-  const filter = random.pick(keysOf(user)).replaceAll('.', '/').replace('*', '+')
+function mqttOperation(random: Seeded, user: string, clientId: string): Operation<MqttClient> {
+  const filter = random.pick(keysOf(user, clientId)).replaceAll('.', '/').replace('*', '+')
   const excuses = [
     "in vhost '/' is narrowed: .* that (only .* matches|are not ASCII) is refused",
     ...(filter.startsWith('$') ? ["begin with '\\$' is refused"] : []),
@@ -160,22 +165,27 @@ async function runAmqp(port: number, user: string, vhost: string, operations: re
 }
 
 /** RabbitMQ closes the connection of a client that is refused. */
-async function runMqtt(port: number, username: string, { run }: Operation<MqttClient>): Promise<boolean> {
-  const options = { username, password: PASSWORD, clientId: 'device', protocolVersion: 5, reconnectPeriod: 0 } as const
+async function runMqtt(port: number, username: string, clientId: string, { run, text }: Operation<MqttClient>): Promise<boolean> {
+  const options = { username, password: PASSWORD, clientId, protocolVersion: 5, reconnectPeriod: 0 } as const
   const client = await connectAsync(`mqtt://127.0.0.1:${port}`, options).catch(
     (error: Error) => void assert.match(error.message, /Not authorized/),
   )
   if (client === undefined) return false
-  const closed = new Promise<boolean>((resolve) => client.on('error', () => {}).once('close', () => resolve(false)))
-  const isAllowed = await Promise.race([
+  const closed = new Promise<string>((resolve) => {
+    client.on('error', () => {})
+    client.once('disconnect', ({ reasonCode }) => resolve(reasonCode === 0x87 ? 'Not authorized' : `DISCONNECT ${reasonCode}`))
+    client.once('close', () => resolve('closed'))
+  })
+  const outcome = await Promise.race([
     closed,
     run(client).then(
-      () => true,
-      () => false,
+      () => 'done',
+      (error: Error) => error.message,
     ),
   ])
   await client.endAsync(true)
-  return isAllowed
+  assert.match(outcome, /^done$|^closed$|Not authorized/, `${username}: ${text}: ${outcome}`)
+  return outcome === 'done'
 }
 
 test('imported users may do what they may in RabbitMQ, except what the import warns of', { skip }, async (context) => {
@@ -199,25 +209,46 @@ test('imported users may do what they may in RabbitMQ, except what the import wa
 
   const counts = { allowed: 0, refused: 0, narrowed: 0 }
   const differences: string[] = []
-  for (const { name: user } of definitions.users) {
-    const own = warnings.filter((warning) => warning.includes(`'${user}'`) || /^users .* more:/.test(warning))
-    const compare = (where: string, { text, excuse }: Omit<Operation<never>, 'run'>, theirs?: boolean, ours?: boolean): void => {
-      if (theirs === ours) counts[ours ? 'allowed' : 'refused']++
-      else if (theirs && own.some((warning) => excuse.test(warning))) counts.narrowed++
-      else differences.push(`${user} in ${where} may ${ours ? '' : 'not '}${text}`)
-    }
-    for (const vhost of VHOSTS) {
-      const configure = definitions.permissions.find((one) => one.user === user && one.vhost === vhost)?.configure
-      const operations = Array.from({ length: OPERATIONS }, () =>
-        amqpOperation(random, user, vhost, COMMON_PATTERNS.includes(configure ?? '')),
-      )
-      const [theirs, ours] = await Promise.all([rabbitmq.port, node.amqpPort].map((port) => runAmqp(port, user, vhost, operations)))
-      assert.equal(ours?.[0], theirs?.[0], `${user} opens ${vhost}`)
-      if (ours?.[0]) for (const [at, operation] of operations.entries()) compare(vhost, operation, theirs?.[at + 1], ours[at + 1])
-    }
-    for (const operation of Array.from({ length: OPERATIONS / 3 }, () => mqttOperation(random, user)))
-      compare('MQTT', operation, ...(await Promise.all([runMqtt(mqttPort, user, operation), runMqtt(node.process.port, user, operation)])))
+  const compare = (
+    user: string,
+    where: string,
+    { text, excuse }: Omit<Operation<never>, 'run'>,
+    theirs?: boolean,
+    ours?: boolean,
+  ): void => {
+    const explains = (warning: string): boolean =>
+      (warning.includes(`'${user}'`) || /^users .* more:/.test(warning)) && excuse.test(warning)
+    if (theirs === ours) counts[ours ? 'allowed' : 'refused']++
+    else if (theirs && warnings.some(explains)) counts.narrowed++
+    else differences.push(`${user} in ${where} may ${ours ? '' : 'not '}${text}`)
   }
+  const users = definitions.users.map(({ name }, at) => ({ user: name, own: new Seeded(SEED * USERS + at) }))
+  const mqtt = users.flatMap(({ user, own }) =>
+    Array.from({ length: OPERATIONS / 3 }, (_, at) => ({ user, clientId: `${user}n${at}`, ...mqttOperation(own, user, `${user}n${at}`) })),
+  )
+  // MQTT's publishes come first. RabbitMQ fails one whose queues other users are deleting, which would look like a refusal.
+  for (const kind of ['publish', 'subscribe'])
+    await Promise.all(
+      users.map(async ({ user }) => {
+        for (const operation of mqtt.filter((one) => one.user === user && one.text.startsWith(kind))) {
+          const run = (port: number): Promise<boolean> => runMqtt(port, user, operation.clientId, operation)
+          compare(user, 'MQTT', operation, ...(await Promise.all([run(mqttPort), run(node.process.port)])))
+        }
+      }),
+    )
+  await Promise.all(
+    users.map(async ({ user, own }) => {
+      for (const vhost of VHOSTS) {
+        const configure = definitions.permissions.find((one) => one.user === user && one.vhost === vhost)?.configure
+        const operations = Array.from({ length: OPERATIONS }, () =>
+          amqpOperation(own, user, vhost, COMMON_PATTERNS.includes(configure ?? '')),
+        )
+        const [theirs, ours] = await Promise.all([rabbitmq.port, node.amqpPort].map((port) => runAmqp(port, user, vhost, operations)))
+        assert.equal(ours?.[0], theirs?.[0], `${user} opens ${vhost}`)
+        if (ours?.[0]) for (const [at, operation] of operations.entries()) compare(user, vhost, operation, theirs?.[at + 1], ours[at + 1])
+      }
+    }),
+  )
   context.diagnostic(JSON.stringify(counts))
   assert.deepEqual(differences, [])
   assert.ok(counts.allowed > 500 && counts.refused > 500 && counts.narrowed < counts.allowed / 5, JSON.stringify(counts))

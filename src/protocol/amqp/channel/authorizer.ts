@@ -3,7 +3,7 @@
 import type { Access, ClientScope, ResourceKind } from '#broker'
 import { AmqpError, describeResource } from '../codec/amqp-error.ts'
 import { type FieldTable, stringOf } from '../codec/field-table.ts'
-import { isPermitted, mayUse, type Permission, type ResourceType } from '../permissions.ts'
+import { isPermitted, mayInspect, type Permission, type ResourceType } from '../permissions.ts'
 import { TOPIC_EXCHANGE, TOPIC_VHOST } from '../topic/names.ts'
 import { authorizeTopicBinding, mayPublishKey } from '../topic/topic-permissions.ts'
 import type { Catalog } from '../topology/catalog.ts'
@@ -38,16 +38,22 @@ export class Authorizer {
     if (!this.may(permission, type, name)) throw this.#refusal(permission, type, name)
   }
 
-  /** A passive declaration takes any permission. */
+  /** For a passive declaration. */
   requireAny(type: ResourceType, name: string): void {
-    if (!mayUse(this.access, type, this.#vhost, name)) throw this.#refusal('read', type, name)
+    if (!mayInspect(this.access, type, this.#vhost, name)) throw this.#refusal('read', type, name)
   }
 
-  /** A dead-letter or alternate exchange passes messages on, so it takes the same permissions as a binding. */
-  requireDeclaration(type: ResourceType, name: string, table: FieldTable): void {
+  /**
+   * A dead-letter or alternate exchange passes messages on, so it takes the same permissions as a binding. As in RabbitMQ, a restricted
+   * user does not need them to repeat the route in the `existing` arguments.
+   */
+  requireDeclaration(type: ResourceType, name: string, table: FieldTable, existing?: FieldTable): void {
     this.require('configure', type, name)
-    const target = stringOf(table.get(type === 'queue' ? 'x-dead-letter-exchange' : 'alternate-exchange'))
-    if (target === undefined) return
+    const argument = type === 'queue' ? 'x-dead-letter-exchange' : 'alternate-exchange'
+    const target = stringOf(table.get(argument))
+    const isRepeated = (key: string): boolean => stringOf(table.get(key)) === stringOf(existing?.get(key))
+    if (target === undefined || (this.access.grants !== undefined && isRepeated(argument) && isRepeated('x-dead-letter-routing-key')))
+      return
     this.require('read', type, name)
     this.require('write', 'exchange', target)
   }

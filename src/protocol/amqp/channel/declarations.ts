@@ -36,7 +36,7 @@ export class Declarations {
       authorizer.requireAny('exchange', name)
       await deps.topology.inspectExchange(vhost, name)
     } else {
-      authorizer.requireDeclaration('exchange', name, method.arguments)
+      authorizer.requireDeclaration('exchange', name, method.arguments, deps.topology.catalog.exchange(vhost, name)?.arguments)
       await deps.topology.declareExchange({ vhost, name, type, isDurable, isAutoDelete, isInternal, arguments: method.arguments })
     }
     return { name: 'exchange.declare-ok' }
@@ -107,7 +107,7 @@ export class Declarations {
     const { durable: isDurable, exclusive: isExclusive, autoDelete: isAutoDelete } = method
     const given = normalize(method.queue)
     const name = given || deps.topology.generateQueueName()
-    authorizer.requireDeclaration('queue', name, method.arguments)
+    authorizer.requireDeclaration('queue', name, method.arguments, deps.topology.catalog.queue(vhost, name)?.arguments)
     const isDeadLetterKeyDenied = authorizer.isDeadLetterKeyDenied(method.arguments, deps.topology.catalog.queue(vhost, name) === undefined)
     const declaration = { vhost, name, isDurable, isExclusive, isAutoDelete, isDeadLetterKeyDenied, arguments: method.arguments }
     return deps.topology.declareQueue(declaration, id, given === '')

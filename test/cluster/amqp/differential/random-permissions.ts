@@ -33,10 +33,10 @@ export const randomPattern = (random: Seeded): string =>
   [0, ...random.list(3, () => 0)].map(() => random.pick(PIECES)).join('') +
   random.pick(['$', '.*', '', ''])
 
-/** Routing keys and binding keys. The MQTT client id is 'device'. */
-export const keysOf = (user: string): readonly string[] => [
+/** Routing keys and binding keys. */
+export const keysOf = (user: string, clientId = 'none'): readonly string[] => [
   ...words(
-    `a orders.eu dev.${user}.x dev.${user}.# dev.${user.replace(/\W/, 'X')}.x dev.other.x dev.*.x dev.device.x ${user} shop.a größe.a $a.b #`,
+    `a orders.eu dev.${user}.x dev.${user}.# dev.${user.replace(/\W/, 'X')}.x dev.other.x dev.*.x dev.${clientId}.x ${user} shop.a größe.a $a.b #`,
   ),
 ]
 
@@ -68,8 +68,17 @@ export function randomDefinitions(random: Seeded, userCount: number, patterns: r
         read: pick(KEY_PATTERNS),
       })),
     ),
-    queues: VHOSTS.flatMap((vhost) => NAMES.map((name) => ({ vhost, name, ...declared }))),
-    exchanges: VHOSTS.flatMap((vhost) => types.map(([name, type]) => ({ vhost, name, type, internal: false, ...declared }))),
+    queues: VHOSTS.flatMap((vhost) => NAMES.map((name) => ({ vhost, name, ...declared, arguments: { 'x-dead-letter-exchange': 'a' } }))),
+    exchanges: VHOSTS.flatMap((vhost) =>
+      types.map(([name, type]) => ({
+        vhost,
+        name,
+        type,
+        internal: false,
+        ...declared,
+        arguments: name === 'orders' ? { 'alternate-exchange': 'a' } : {},
+      })),
+    ),
     bindings: VHOSTS.map((vhost) => ({
       vhost,
       source: 'relay',
