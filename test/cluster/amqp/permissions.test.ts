@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { after, before, test } from 'node:test'
-import type { ChannelModel, ConfirmChannel } from 'amqplib'
+import { type ChannelModel, type ConfirmChannel, connect, credentials } from 'amqplib'
 import { connectAsync } from 'mqtt'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { launchChromium, logIn, openPage } from '../console-browser.ts'
@@ -77,6 +77,13 @@ test('patterns are stored as given, and a change reaches connected clients', asy
   await assert.rejects(connectAmqp({ url: `amqp://ann:secret@127.0.0.1:${node.amqpPort}` }))
   await ctl(api.port, 'permissions', 'lift', 'ann')
   assert.ok(await isAllowed(await connectAs('ann'), (one) => one.get('celery-x')))
+})
+
+test('blank credentials are anonymous', async () => {
+  await (await connectAsync(`mqtt://127.0.0.1:${node.process.port}`, { username: '', password: '', reconnectPeriod: 0 })).endAsync()
+  const blank = { hostname: '127.0.0.1', port: node.amqpPort }
+  await (await connect(blank, { credentials: credentials.plain('', '') })).close()
+  await assert.rejects(connect(blank, { credentials: credentials.plain('', 'secret') }), /403/)
 })
 
 test('an unsupported pattern is refused by the API, and narrowed with a warning by an import', async () => {

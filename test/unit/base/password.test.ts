@@ -75,3 +75,10 @@ test('RFC 5802 section 5.1: passwords that are prepared alike are the same for S
   const binary = Buffer.from([0xff, 0xfe, 0x00])
   assert.equal(await verifyPassword(hashing, binary, await hashForScram(hashing, 'sha256', binary, SALT, ITERATIONS_MIN)), true)
 })
+
+test('the line that --hash-password prints is accepted as a hash', () => {
+  const hash = 'scrypt$32768$8$1$AAAAAAAAAAAAAAAAAAAAAA==$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA='
+  for (const given of [`password_hash = "${hash}"`, `password_hash = "${hash}"\r\n`, `password_hash = ${hash}`, `"${hash}"`])
+    assert.deepEqual(parseStoredPassword(given), parseStoredPassword(hash) ?? assert.fail(), given)
+  assert.equal(parseStoredPassword(`password_hash = "${hash}`), undefined)
+})
