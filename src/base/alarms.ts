@@ -30,6 +30,7 @@ export const ALARM_KINDS = Object.freeze({
   connector: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
   connector_lag: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
   archive: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
+  external_store: { severity: 'critical', raiseMs: 0, clearMs: 0, isLoggedByPart: true },
   archive_lag: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
 } as const satisfies Readonly<Record<string, AlarmKind>>)
 

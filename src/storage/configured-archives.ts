@@ -3,7 +3,7 @@
 import type { Component } from '#base/component'
 import { type ArchiveRow, conflictsWithNode } from '#base/config/check/archive-check'
 import type { Config } from '#base/config/schema'
-import { ARCHIVE_DEFAULTS, type ArchiveType } from '#base/config/section/archive-schema'
+import { ARCHIVE_DEFAULTS, type ArchiveType, defaultFlushIntervalMs } from '#base/config/section/archive-schema'
 import type { TopicRow } from '#base/config/topic-table'
 import type { Archive, Archives } from '#contract/client/pack-store'
 import { describeLocation } from './archive-location.ts'
@@ -81,6 +81,8 @@ export class ConfiguredArchives implements Archives, Component {
 }
 
 function archiveOf(row: ArchiveRow, store: ArchiveStore): Entry['archive'] {
-  const { name, packBytes, packAge, maxAge, deleteAfter, snapshotInterval } = { ...ARCHIVE_DEFAULTS, ...row }
-  return { name, store, packBytes, packAgeMs: packAge, maxAgeMs: maxAge, deleteAfterMs: deleteAfter, snapshotIntervalMs: snapshotInterval }
+  const { name, packBytes, packAge, maxAge, deleteAfter, snapshotInterval, flushBytes } = { ...ARCHIVE_DEFAULTS, ...row }
+  const flushIntervalMs = row.flushInterval ?? defaultFlushIntervalMs(row.type)
+  const limits = { packBytes, packAgeMs: packAge, maxAgeMs: maxAge, deleteAfterMs: deleteAfter, snapshotIntervalMs: snapshotInterval }
+  return { name, store, ...limits, flushBytes, flushIntervalMs }
 }

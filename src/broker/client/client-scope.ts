@@ -195,7 +195,11 @@ export class ClientScope implements Expiring {
     const { publisher, spans } = this.#deps
     const shard = draft.deadLetterShard ?? target
     const isTraced = spans !== undefined && this.#entry.kind !== 'deferred'
-    return publisher.append(shard, draft, isTraced ? spans.trace(this.#entry.name, shard.topic, draft, owner) : owner, tag)
+    const log = publisher.append(shard, draft, isTraced ? spans.trace(this.#entry.name, shard.topic, draft, owner) : owner, tag)
+    // A scope without a client serves many topics, and its callers bound their own backlog.
+    const intake = this.#access && publisher.intakeOf(log)
+    if (intake !== undefined) this.#flow.noteExternal(intake)
+    return log
   }
 
   /** `admit` and `publish` in one step, off the hot path. A refusal becomes the outcome 'invalid'. */

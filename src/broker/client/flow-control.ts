@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decides whether one publisher must pause: for an alarm, a rate limit or backpressure.
 import type { Clock } from '#base/port/clock'
+import type { LogIntake } from '#contract/client/log-intake'
 import type { PublisherHold } from '../alarm/publisher-hold.ts'
 import type { ListenerTraffic } from '../listener/listener-traffic.ts'
 import type { OperationMetrics } from '../metric/operation-metrics.ts'
@@ -34,6 +35,8 @@ const NO_SESSION = -1
 export class FlowControl {
   /** The result of the last check. */
   pause: Pause = 'none'
+  /** An external store that the client has written to since it last had room. It pauses its own publishers only. */
+  #intake: LogIntake | undefined
   readonly #deps: FlowDeps
   readonly #client: FlowClient
   /** Created when a limit first applies. */
@@ -75,6 +78,10 @@ export class FlowControl {
     return isOver
   }
 
+  noteExternal(intake: LogIntake): void {
+    if (this.#intake?.isFull !== true) this.#intake = intake
+  }
+
   check(isPublishing: boolean, isStorageFull: boolean): Pause {
     this.#isPublishing = isPublishing || (this.#resumed !== undefined && this.#isPublishing)
     const pause = isStorageFull ? 'disk' : this.#reason()
@@ -108,7 +115,12 @@ export class FlowControl {
     if (this.#isPublishing && alarms.disk.raised) return 'disk'
     if (this.#isPublishing && alarms.memory.raised) return 'memory'
     if (this.throttleMs > 0) return 'rate'
-    return backpressure.holds(this.#client.publisher ?? NO_SESSION) || this.#client.relieved === false ? 'backlog' : 'none'
+    if (this.#intake?.isFull === false) this.#intake = undefined
+    return backpressure.holds(this.#client.publisher ?? NO_SESSION) || !this.#isRelieved() ? 'backlog' : 'none'
+  }
+
+  #isRelieved(): boolean {
+    return this.#client.relieved !== false && this.#intake?.isFull !== true
   }
 
   async #waitOut(): Promise<void> {
@@ -127,12 +139,12 @@ export class FlowControl {
   /** Calls `resumeReading` when the reason has ended. Returns a function that stops watching. */
   #watch(reason: Pause, resumeReading: () => void): () => void {
     const { clock, alarms, backpressure } = this.#deps
-    const client = this.#client
+    const isRelieved = (): boolean => this.#isRelieved()
     const waiter = {
       resumeReading,
-      publisher: client.publisher ?? NO_SESSION,
+      publisher: this.#client.publisher ?? NO_SESSION,
       get relieved() {
-        return client.relieved !== false
+        return isRelieved()
       },
     }
     if (reason === 'none' || reason === 'rate') {

@@ -35,6 +35,9 @@ export interface Archive {
   /** A pack is written when the unarchived records reach this size or `packAgeMs`. */
   readonly packBytes: number
   readonly packAgeMs: number
+  /** A broker uploads the payloads of external topics when they reach this size, or the oldest has waited `flushIntervalMs`. */
+  readonly flushBytes: number
+  readonly flushIntervalMs: number
   /** Default retention for topics without their own; Infinity for no limit. */
   readonly maxAgeMs: number
   /** Grace period for unreferenced objects, which other nodes may still be reading. */

@@ -4,17 +4,34 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Archive, Archives } from '#contract/client/pack-store'
 import { archiveIdOf } from '#contract/record/external-record'
+import { type IdentityDeps, verifyIdentity } from './store-identity.ts'
 
 export class ExternalStores {
   readonly #archives: Archives | undefined
+  readonly #identity: IdentityDeps | undefined
+  /** A reload replaces the archives, which are then verified again. */
+  readonly #verified = new WeakSet<Archive>()
 
-  constructor(archives: Archives | undefined) {
+  constructor(archives: Archives | undefined, identity?: IdentityDeps) {
     this.#archives = archives
+    this.#identity = identity
+  }
+
+  find(name: string): Archive | undefined {
+    return this.#archives?.get(name)
+  }
+
+  /** Like `named`, but first proves that this node sees the same store as the others. Also rejects as `PackStore` and the metadata do. */
+  async verified(name: string): Promise<Archive> {
+    const archive = this.named(name)
+    if (this.#identity !== undefined && !this.#verified.has(archive)) await verifyIdentity(this.#identity, archive)
+    this.#verified.add(archive)
+    return archive
   }
 
   /** Throws configInvalid. */
   named(name: string): Archive {
-    const archive = this.#archives?.get(name)
+    const archive = this.find(name)
     if (archive === undefined) throw new PlatformError(ERROR_CODES.configInvalid, `this node has no [[archive]] table named '${name}'`)
     return archive
   }

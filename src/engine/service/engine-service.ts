@@ -2,6 +2,7 @@
 // One node's engine, which implements the client interfaces that brokers use. Calls are in-process, and batches are passed without
 // copying.
 
+import { type Alarms, summarize } from '#base/alarms'
 import { must } from '#base/assert'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
@@ -26,9 +27,11 @@ import type {
   StorageType,
   TailSink,
 } from '#contract/client/engine-client'
+import type { LogIntake } from '#contract/client/log-intake'
 import type { PackedFormat } from '#contract/client/partition-client'
 import type { RetentionHoldSource } from '#contract/client/retention-holds'
 import type { ShareClient, ShareConsumer, ShareProgress, ShareSink } from '#contract/client/share-client'
+import { STAMP_BYTES } from '#contract/record/external-record'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { ReplicaMode } from '#raft'
 import { ArchiveOwner } from '../archive/archive-owner.ts'
@@ -37,6 +40,7 @@ import { EngineCluster, type EngineClusterOptions } from '../cluster/engine-clus
 import type { FeedListener } from '../cluster/feed/remote-log.ts'
 import { ExternalStores } from '../external/external-stores.ts'
 import { ExternalTopics } from '../external/external-topics.ts'
+import { Intake } from '../external/intake.ts'
 import { IntakeEpochs } from '../external/intake-epochs.ts'
 import type { ShareLog } from '../interest/share-consumer.ts'
 import { TailFeed } from '../interest/tail-feed.ts'
@@ -98,6 +102,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
   readonly externalStores: ExternalStores
   /** Undefined for an engine that was given no archives. */
   readonly intakeEpochs: IntakeEpochs | undefined
+  readonly #intake: Intake
   readonly #partitionRegistry: PartitionRegistry
   readonly #compactor: Compactor
   readonly #growth = new LogGrowth()
@@ -130,9 +135,10 @@ export class EngineService implements EngineClient, ShareClient, Component {
   ) {
     this.#ports = ports
     this.#options = options
-    this.externalStores = new ExternalStores(options.external?.archives)
     const { external } = options
-    this.intakeEpochs = external && new IntakeEpochs(external.kv, new ArchiveOwner(external.kv, external.random, external.clusterName))
+    const identity = external && { ...external, owner: new ArchiveOwner(external.kv, external.random, external.clusterName) }
+    this.externalStores = new ExternalStores(external?.archives, identity)
+    this.intakeEpochs = identity && new IntakeEpochs(identity.kv, identity.owner)
     this.#feed = new TailFeed(ports.clock)
     const logger = ports.logger.scope('engine')
     this.#partitionRegistry = new PartitionRegistry(ports.kv)
@@ -168,7 +174,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
     if (this.#cluster !== undefined && options.keepsRecords !== false)
       this.#replicas = new ReplicaReconciler({ ...ports, logger }, this.#table, this.#cluster.reads, options.relocateLog)
     this.queueLogs = this.#createQueueLogs()
-    this.#dynamicLogs = this.#createDynamicLogs(meta, groups, segments, create)
+    this.#dynamicLogs = this.#createDynamicLogs(meta, groups, segments, create, isUpgraded)
+    this.#intake = this.#createIntake(logger, isUpgraded)
     const deps = {
       table: this.#table,
       logs: this.#dynamicLogs,
@@ -216,7 +223,10 @@ export class EngineService implements EngineClient, ShareClient, Component {
   }
 
   async stop(): Promise<void> {
+    const draining = this.#intake.drain()
+    if (draining !== undefined) await draining
     this.#stopping = true
+    this.#intake.stop()
     this.#retentionTimer?.cancel()
     this.rangeQueues.stop()
     this.queues.stop()
@@ -264,6 +274,10 @@ export class EngineService implements EngineClient, ShareClient, Component {
       ...this.#dynamicLogs.waiting.map((log) => `log ${log} could not be created yet`),
       ...(this.#cluster?.warnings() ?? []),
     ]
+  }
+
+  reportAlarms(alarms: Alarms): void {
+    alarms.report('external_store', summarize(this.#intake.failures()))
   }
 
   /** What the other nodes must know about this node's disk. */
@@ -336,12 +350,22 @@ export class EngineService implements EngineClient, ShareClient, Component {
   }
 
   abandonAppends(): void {
+    this.#intake.abandon()
     this.#cluster?.abandonAppends()
     this.#gate.abandon()
     this.#dynamicLogs.abandonAppends?.()
   }
 
   append(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void {
+    this.#intake.append(log, batch, done)
+  }
+
+  intakeOf(log: LogId): LogIntake | undefined {
+    return this.#intake.of(log)
+  }
+
+  /** Appends a batch as it is stored: after its upload, if the log is external. */
+  readonly #appendToLog: EngineClient['append'] = (log, batch, done) => {
     const stripe = this.#table.serving(log)
     if (stripe === undefined) {
       const remote = this.#table.remote(log)
@@ -491,12 +515,18 @@ export class EngineService implements EngineClient, ShareClient, Component {
     })
   }
 
-  #createDynamicLogs(meta: EngineMeta, groups: LogGroups, segments: SegmentStore, create: LogLifecycle['create']): DynamicLogs {
+  #createDynamicLogs(
+    meta: EngineMeta,
+    groups: LogGroups,
+    segments: SegmentStore,
+    create: LogLifecycle['create'],
+    isUpgraded: () => boolean,
+  ): DynamicLogs {
     const { logger, metrics } = this.#ports
-    const append: EngineClient['append'] = (log, batch, done) => this.append(log, batch, done)
+    const countMax = this.#options.independentLogsMax
     return createDynamicLogs(
       { ...this.#ports, logger: logger.scope('engine'), refused: createRefusalCounter(metrics) },
-      { meta, groups, table: this.#table, cluster: this.#cluster, countMax: this.#options.independentLogsMax, append },
+      { meta, groups, table: this.#table, cluster: this.#cluster, countMax, isUpgraded, append: this.#appendToLog },
       {
         create,
         maintenance: this.#maintenance,
@@ -510,6 +540,24 @@ export class EngineService implements EngineClient, ShareClient, Component {
         diskSpace: this.#diskSpace,
         segments,
         metricsOf: this.#metricsOf,
+      },
+    )
+  }
+
+  #createIntake(logger: Logger, isUpgraded: () => boolean): Intake {
+    return new Intake(
+      { ...this.#ports, logger },
+      {
+        topics: this.externalTopics,
+        stores: this.externalStores,
+        isUpgraded,
+        newObject: async () => ({
+          ...(await must(this.intakeEpochs, 'an engine with an archive has epochs').current()),
+          stamp: must(this.#options.external, 'the archive came with these options').random.bytes(STAMP_BYTES).toString('hex'),
+        }),
+        remember: () => {},
+        describe: (log) => this.#table.describe(log) ?? this.#dynamicLogs.describePending?.(log),
+        append: this.#appendToLog,
       },
     )
   }
@@ -539,7 +587,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
   }
 
   #openGate(): void {
-    this.#gate.resume((log, batch, done) => this.append(log, batch, done))
+    this.#gate.resume(this.#appendToLog)
   }
 
   /** The logs that may hold a matching topic. Throws notReady if an unreplicated one has no leader yet. */

@@ -321,7 +321,7 @@ export class LogTable {
 }
 
 /** Derives a log's description from its catalogue name. */
-function describeNamed(id: LogId, storage: StorageType, name: string): LogDescription {
+export function describeNamed(id: LogId, storage: StorageType, name: string): LogDescription {
   if (isQueueLogName(name)) return { id, storage, model: 'shared', holdsQueues: true }
   const stripe = stripeNamed(name)
   if (stripe !== undefined) return { id, storage, model: 'shared', ...stripe }

@@ -26,6 +26,7 @@ import type {
   StorageType,
   TailSink,
 } from '#contract/client/engine-client'
+import type { LogIntakes } from '#contract/client/log-intake'
 import type { RecordBatch } from '#contract/record/record-batch'
 
 /** Per-publisher sequences, by which a backend deduplicates retransmitted messages. */
@@ -36,7 +37,7 @@ export interface ShardSequences {
 }
 
 /** EngineClient implements this port and documents the contract of each method. */
-export interface ShardStore extends ShardSequences {
+export interface ShardStore extends ShardSequences, LogIntakes {
   /** All current logs, sorted by id. */
   logs(): readonly LogDescription[]
   describe(log: LogId): LogDescription | undefined

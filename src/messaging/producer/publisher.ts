@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The publish path: the messages of one event-loop turn become one batch and one append per log. The next batch grows while appends
-// are in flight, so batch size adapts to disk latency.
+// are in flight, so batch size adapts to disk latency. The batch of an external log grows until the next upload.
 
 import type { Clock } from '#base/port/clock'
 import type { Memory } from '#base/port/memory'
 import { type AppendOutcome, type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
+import type { LogIntake } from '#contract/client/log-intake'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { AUTHOR_ATTRIBUTES, encodeAuthor } from '#contract/record/record-author'
 import { ATTRIBUTE } from '#contract/record/record-batch'
@@ -30,10 +31,14 @@ const APPENDS_MAX = 2
 /** The last log of a shard whose switch from memory to a stored log has failed. */
 const SWITCH_FAILED: LogId = -2
 
+type PublisherStore = Pick<ShardStore, 'append' | 'describe' | 'intakeOf'>
+
 class Lane {
   readonly log: LogId
   readonly isInMemory: boolean
   readonly builder = new RecordBatchBuilder()
+  /** Set if the log was external when the open batch was begun. */
+  intake: LogIntake | undefined
   owners = new BatchOwners()
   /** Records that are to be retained, and the bytes of their payloads. */
   retained = 0
@@ -60,7 +65,7 @@ class Lane {
 export class Publisher {
   readonly retainedWrites = new RetainedWrites()
   readonly traffic: TopicTraffic
-  readonly #store: Pick<ShardStore, 'append' | 'describe'>
+  readonly #store: PublisherStore
   readonly #clock: Clock
   readonly #quota: RetainedQuota | undefined
   /** Invalidates shard placements when a log turns out to be removed. */
@@ -78,7 +83,7 @@ export class Publisher {
   readonly #memory: Pick<Memory, 'noteBulk'> | undefined
 
   constructor(
-    store: Pick<ShardStore, 'append' | 'describe'>,
+    store: PublisherStore,
     clock: Clock,
     logRemoved: () => void,
     quota?: RetainedQuota,
@@ -96,9 +101,14 @@ export class Publisher {
     this.#memory = memory
   }
 
-  /** Bytes of in-flight appends, used for backpressure on publishers. */
+  /** Bytes of in-flight appends, used for backpressure on all publishers. External logs are left out: they have their own budget. */
   get pendingBytes(): number {
     return this.#pendingBytes
+  }
+
+  /** The intake of a log that `append` has just returned; undefined unless the log is external. */
+  intakeOf(log: LogId): LogIntake | undefined {
+    return this.#laneOf(log)?.intake
   }
 
   /** The distance of a shard's next message from its batch's base position. Like `append`, it follows an uncommitted predecessor. */
@@ -122,6 +132,7 @@ export class Publisher {
       this.#submit(lane)
       topic = lane.builder.topic(shard.topic)
     }
+    if (!lane.isInMemory && lane.builder.recordCount === 0) lane.intake = this.#store.intakeOf?.(log)
     const { messageExpiryMs } = shard
     const expires = messageExpiryMs !== undefined
     const epoch = (attributes & ATTRIBUTE.sequence) === 0 || willEpoch !== 0 ? willEpoch : (owner?.publishEpoch ?? 0)
@@ -132,7 +143,8 @@ export class Publisher {
     lane.builder.append(topic, stamped, publisher, endsMs, sequence, headers, bytes, start, end, undefined, key, epoch)
     shard.lastBatch = lane.batch
     if ((attributes & ATTRIBUTE.retain) !== 0) {
-      if (lane.retainedWrite === 0) lane.retainedWrite = this.retainedWrites.begin()
+      // Every SUBSCRIBE of the node waits for the retained writes, and must not depend on an external store.
+      if (lane.retainedWrite === 0 && lane.intake === undefined) lane.retainedWrite = this.retainedWrites.begin()
       lane.retained++
       lane.retainedBytes += end - start
       this.#quota?.started(end - start)
@@ -171,6 +183,13 @@ export class Publisher {
   #queue(lane: Lane): void {
     lane.queued = true
     if (lane.startedMs === 0) lane.startedMs = this.#clock.monotonic()
+    if (lane.intake !== undefined) {
+      lane.intake.beforeUpload(() => {
+        lane.queued = false
+        if (lane.builder.recordCount > 0) this.#submit(lane)
+      })
+      return
+    }
     this.#open.push(lane)
     if (this.#scheduled) return
     this.#scheduled = true
@@ -206,20 +225,19 @@ export class Publisher {
     const startedMs = lane.startedMs === 0 ? this.#clock.monotonic() : lane.startedMs
     lane.startedMs = 0
     lane.appends++
-    this.#pendingBytes += bytes
+    const pendingBytes = lane.intake === undefined ? bytes : 0
+    this.#pendingBytes += pendingBytes
     const settle = (outcome: AppendOutcome): void => {
       lane.appends--
-      this.#pendingBytes -= bytes
+      this.#pendingBytes -= pendingBytes
       const isRemoved = outcome.kind === 'rejected' && outcome.reason === 'removed'
       if (isRemoved) this.#logRemoved()
       // A log delivers in order, so a committed batch settles all earlier ones.
       if (lane.appends === 0) lane.settled = lane.batch - 1
       else if (outcome.kind === 'appended') lane.settled = Math.max(lane.settled, number)
       if (switched !== undefined && outcome.kind !== 'appended' && !isRemoved) for (const shard of switched) switchAgain(shard, lane.log)
-      if (retained > 0) {
-        this.#quota?.settled(retained, retainedBytes)
-        this.retainedWrites.settle(retainedWrite)
-      }
+      if (retained > 0) this.#quota?.settled(retained, retainedBytes)
+      if (retainedWrite !== 0) this.retainedWrites.settle(retainedWrite)
       if (owners.count > 0 && outcome.kind === 'appended') this.#ackLatency?.observe(this.#clock.monotonic() - startedMs, owners.count)
       owners.notify(outcome)
       // Flush what accumulated meanwhile, unless the lane is already queued. After a failed batch, refuse the next one too: the

@@ -127,7 +127,15 @@ export class ArchiveCluster {
   #archivesOf(incarnation: Incarnation): NodeArchives {
     const { packBytes, packAgeMs, deleteAfterMs } = this.configuration.sizes
     const never = Number.POSITIVE_INFINITY
-    const limits = { packBytes, packAgeMs, deleteAfterMs, maxAgeMs: never, snapshotIntervalMs: never }
+    const limits = {
+      packBytes,
+      packAgeMs,
+      deleteAfterMs,
+      maxAgeMs: never,
+      snapshotIntervalMs: never,
+      flushBytes: 8 << 20,
+      flushIntervalMs: 5,
+    }
     const all = [...this.backends].map(([name, backend]) => ({ name, store: backend.storeFor(incarnation), ...limits }) satisfies Archive)
     return {
       name: 'archives',

@@ -21,7 +21,7 @@ test('a reload adds, changes and removes archives', async (context) => {
   const archives = openArchives(context, { type: 'directory', path: first })
   const store = storeOf(archives)
   const defaults = { packBytes: 16 << 20, packAgeMs: 3_600_000, maxAgeMs: Infinity, deleteAfterMs: 900_000, snapshotIntervalMs: 3_600_000 }
-  assert.deepEqual(archives.all(), [{ name: 'cold', store, ...defaults }])
+  assert.deepEqual(archives.all(), [{ name: 'cold', store, ...defaults, flushBytes: 8 << 20, flushIntervalMs: 5 }])
   await store.put('a', [])
   archives.reload(
     configOf([

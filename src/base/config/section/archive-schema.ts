@@ -14,7 +14,7 @@ export const TOPIC_ARCHIVE = {
       example: 'cold',
       pattern: ARCHIVE_NAME,
       expected: 'the name of an [[archive]] table',
-      text: 'Archive that keeps the stored messages until max_age. Reads from the archive are transparent to consumers.',
+      text: 'Archive that keeps the stored messages until max_age. Reads from the archive are transparent to consumers. With storage = "external", the store of all payloads.',
     }),
   ),
   keepLocal: optional(
@@ -43,20 +43,25 @@ export function explainStorage(value: unknown): string | undefined {
   const written = canonicalName(String(value))
   const type = ARCHIVE_TYPES.find((known) => known === written) ?? new Map(Object.entries(TYPE_ALIASES)).get(written)
   if (type === undefined) return undefined
-  const way = `write an [[archive]] table with a name and type = "${type}", and archive = "NAME" in the [[topic]] tables of the topics`
-  return `"segment", "rocksdb" or "memory": messages are stored on the nodes first, and move on to an archive. For that, ${way} (docs/data/archive-types.md)`
+  const table = `write an [[archive]] table with a name and type = "${type}", and archive = "NAME" in the [[topic]] tables of the topics`
+  const ways = 'With storage = "external" there, payloads go straight to it; otherwise messages are stored on the nodes first'
+  return `a storage type of the nodes. For this store, ${table}. ${ways} (docs/data/storage.md)`
 }
 
 /** Sizes in bytes, durations in milliseconds. */
 export const ARCHIVE_DEFAULTS = Object.freeze({
   packBytes: 16 * 1024 * 1024,
   packAge: 3_600_000,
+  flushBytes: 8 * 1024 * 1024,
   maxAge: Number.POSITIVE_INFINITY,
   deleteAfter: 900_000,
   snapshotInterval: 3_600_000,
   timeout: 30_000,
   table: 'robustmq_archive',
 })
+
+/** S3 charges per request, so it gets fewer and larger objects. */
+export const defaultFlushIntervalMs = (type: ArchiveType): number => (type === 's3' ? 250 : 5)
 
 /** Resolved when the archive is first used: a missing secret must not keep the node from starting. */
 const credential = (example: string, meaning: string, { isPublicUrl = false } = {}): Column<string, 'optional'> =>
@@ -65,7 +70,7 @@ const credential = (example: string, meaning: string, { isPublicUrl = false } = 
   )
 
 export const ARCHIVES = tables(
-  'External storage for the older messages of topics that refer to it. All engine nodes need the same tables. Each description names the archive types that use the key.',
+  'External storage for the topics that refer to it: their older messages, or with storage = "external" all payloads. All engine nodes need the same tables, and for external topics all brokers too. Each description names the archive types that use the key.',
   {
     name: text({
       example: 'cold',
@@ -169,6 +174,22 @@ export const ARCHIVES = tables(
         min: '1s',
         max: '30d',
         text: 'A smaller pack is written once its oldest message reaches this age. Default: 1h.',
+      }),
+    ),
+    flushBytes: optional(
+      size({
+        example: '8MiB',
+        min: '4KiB',
+        max: '16MiB',
+        text: 'A broker uploads the payloads of external topics as one object when they reach this size. Default: 8MiB.',
+      }),
+    ),
+    flushInterval: optional(
+      duration({
+        example: '250ms',
+        min: '1ms',
+        max: '2s',
+        text: 'A smaller object is uploaded after this long. It delays the acknowledgements of external topics. Default: 250ms for s3, otherwise 5ms.',
       }),
     ),
     maxAge: optional(

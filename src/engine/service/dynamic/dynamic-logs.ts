@@ -29,6 +29,8 @@ export interface DynamicLogs {
   replicasOf(log: LogId): number | undefined
   /** Queues a batch for a provisional log id. False if the id is not pending. */
   wait(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): boolean
+  /** Describes the log that a provisional id is waiting for. */
+  describePending?(log: LogId): LogDescription | undefined
   /** Rejects the batches queued by `wait`. */
   abandonAppends?(): void
   /** Removes a log and its data by catalogue name, rejecting concurrent appends. False if there is no such log. */

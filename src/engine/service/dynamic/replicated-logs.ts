@@ -4,12 +4,20 @@
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { CataloguedLog, CatalogueListener, LogDirectory, LogReplication } from '#contract/client/cluster/log-catalogue'
-import { type AppendOutcome, type LogId, type PartitionName, PROVISIONAL_LOGS, type StorageType } from '#contract/client/engine-client'
+import {
+  type AppendOutcome,
+  type LogDescription,
+  type LogId,
+  type PartitionName,
+  PROVISIONAL_LOGS,
+  type StorageType,
+} from '#contract/client/engine-client'
 import { stripeSetKeyOf } from '#contract/client/stripe-set'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
+import { NOT_UPGRADED } from '../../external/upload.ts'
 import { WaitingAppends } from '../../log/append/waiting-appends.ts'
-import type { LogTable } from '../log-table.ts'
+import { describeNamed, type LogTable } from '../log-table.ts'
 import { nameOfPartition } from '../partition/partition-name.ts'
 import { DedicatedLogLimit } from './dedicated-log-limit.ts'
 import type { DynamicLogs } from './dynamic-logs.ts'
@@ -21,6 +29,8 @@ export interface ReplicatedLogsOptions {
   readonly directory: LogDirectory
   readonly cluster: Pick<EngineCluster, 'replicate' | 'replicasOf' | 'defaultReplicas'>
   readonly countMax: number
+  /** Whether every member knows the stripes of external topics. */
+  readonly isUpgraded: () => boolean
   /** Submits the batches that were queued during creation. */
   readonly append: (log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void) => void
 }
@@ -140,6 +150,11 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
     return true
   }
 
+  describePending(log: LogId): LogDescription | undefined {
+    const pending = this.#pendingById.get(log)
+    return pending && describeNamed(log, pending.storage, pending.name)
+  }
+
   abandonAppends(): void {
     for (const { appends } of this.#pending.values()) reject(appends, 'busy')
   }
@@ -201,7 +216,11 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
     const createdAtMs = this.#ports.clock.realtime()
     pending.isInFlight = true
     const entry = { firstId: this.#table.firstDynamicId, storage, topic: name, createdAtMs }
-    const enter = async (): Promise<unknown> => await directory.addLog({ ...entry, replication: cluster.replicate(replicas) })
+    const enter = async (): Promise<unknown> => {
+      if (stripeNamed(name)?.archive !== undefined && !this.#options.isUpgraded())
+        throw new PlatformError(ERROR_CODES.notReady, NOT_UPGRADED)
+      return await directory.addLog({ ...entry, replication: cluster.replicate(replicas) })
+    }
     const settle = (reason: string): void => {
       pending.isInFlight = false
       if (this.#pendingById.get(pending.id) !== pending) return

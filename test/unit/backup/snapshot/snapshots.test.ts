@@ -28,7 +28,7 @@ class Bucket {
   async node(owner: string) {
     const state = { isWriter: true, mark: 1 as number | undefined, values: ['first'] as (string | Buffer)[] }
     const limits = { packBytes: 1, packAgeMs: 1, maxAgeMs: 1, deleteAfterMs: 1, snapshotIntervalMs: HOUR_MS }
-    const archive = { name: 'cold', store: this.store, ...limits }
+    const archive = { name: 'cold', store: this.store, ...limits, flushBytes: 8 << 20, flushIntervalMs: 5 }
     const snapshots = new Snapshots(
       { clock: this.clock, random: this.#random, logger: SILENT, crash: assert.ifError },
       { get: () => archive, all: () => [archive] },

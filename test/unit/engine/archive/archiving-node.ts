@@ -106,7 +106,15 @@ export class ArchivingNode {
   }
 
   #options(): ArchiveOptions {
-    const settings = { packBytes: 2000, packAgeMs: 60 * SECOND, maxAgeMs: NEVER, deleteAfterMs: 5 * SECOND, snapshotIntervalMs: NEVER }
+    const settings = {
+      packBytes: 2000,
+      flushBytes: 8 << 20,
+      flushIntervalMs: 5,
+      packAgeMs: 60 * SECOND,
+      maxAgeMs: NEVER,
+      deleteAfterMs: 5 * SECOND,
+      snapshotIntervalMs: NEVER,
+    }
     const all: readonly Archive[] = [
       { name: 'cold', store: this.cold, ...settings },
       { name: 'warm', store: this.warm, ...settings },

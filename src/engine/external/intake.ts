@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: Apache-2.0
+// The stage before the append, on the broker that received the messages. A batch for an external log waits here until its payloads are
+// in the archive, and is then appended with pointers in their place (D-2001).
+//
+// Uploads overlap and may finish in any order, so each log's batches wait in a queue and leave it from the front. A batch that fails
+// takes all later ones of its log with it, because they must not be stored before the publisher's retry.
+import { waitAtMost } from '#base/async/deadline'
+import type { AppendOutcome, EngineClient, LogDescription, LogId } from '#contract/client/engine-client'
+import type { LogIntake } from '#contract/client/log-intake'
+import type { RecordBatch } from '#contract/record/record-batch'
+import { type AppendDone, deferCallback } from '../log/append/append.ts'
+import type { ExternalTopics } from './external-topics.ts'
+import { createIntakeMetrics, type IntakeMetrics } from './intake-metrics.ts'
+import { IntakeWriter, type WaitingBatch, type WriterDeps } from './intake-writer.ts'
+import type { IntakePorts } from './upload.ts'
+
+export interface IntakeDeps extends WriterDeps {
+  readonly topics: Pick<ExternalTopics, 'archiveOfLog'>
+  /** Also describes a log that has only a provisional id. */
+  readonly describe: (log: LogId) => Omit<LogDescription, 'id'> | undefined
+  /** The append that follows this stage. */
+  readonly append: EngineClient['append']
+}
+
+/** A partition's id, or a name that is the same for a log's provisional and final id. */
+type QueueKey = LogId | string
+
+interface Entry extends WaitingBatch {
+  readonly log: LogId
+  readonly done: AppendDone
+  /** When the producer stops waiting for the outcome. */
+  readonly deadlineMs: number
+  /** The batch to append, once its payloads are stored. */
+  ready: RecordBatch | undefined
+  isRejected: boolean
+}
+
+/** How long a stopping node waits for its last uploads. */
+const DRAIN_MS = 3_000
+const BUSY: AppendOutcome = { kind: 'rejected', reason: 'busy' }
+const STOPPING: AppendOutcome = { kind: 'rejected', reason: 'stopping' }
+
+export class Intake {
+  readonly #ports: IntakePorts
+  readonly #deps: IntakeDeps
+  readonly #metrics: IntakeMetrics
+  /** By archive. */
+  readonly #writers = new Map<string, IntakeWriter>()
+  /** No queue is empty. */
+  readonly #queues = new Map<QueueKey, Entry[]>()
+  #unanswered = 0
+  #onDrained: (() => void) | undefined
+  #isStopped = false
+
+  constructor(ports: IntakePorts, deps: IntakeDeps) {
+    this.#ports = ports
+    this.#deps = deps
+    this.#metrics = createIntakeMetrics(ports.metrics, () => [...this.#writers.values()].reduce((sum, { bytes }) => sum + bytes, 0))
+  }
+
+  /** Undefined for a log that keeps its payloads. */
+  of(log: LogId): LogIntake | undefined {
+    return this.#writerOf(this.#deps.describe(log))
+  }
+
+  /** Like `EngineClient.append`. Batches of other logs pass straight through. */
+  append(log: LogId, batch: RecordBatch, done: AppendDone): void {
+    const description = this.#deps.describe(log)
+    const writer = this.#writerOf(description)
+    if (description === undefined || (writer === undefined && !this.#hasQueue(log, description))) this.#deps.append(log, batch, done)
+    else if (this.#isStopped) deferCallback(done, STOPPING)
+    else if (writer?.isOverLimit === true) deferCallback(done, BUSY)
+    else this.#enqueue(keyOf(log, description), writer, log, batch, done)
+  }
+
+  /** Rejects every batch that has not been passed on, including those that publishers still hold open. */
+  abandon(outcome = BUSY): void {
+    for (const writer of this.#writers.values()) writer.collect()
+    for (const key of [...this.#queues.keys()]) this.#reject(key, 0, outcome)
+  }
+
+  /** Uploads what has accumulated, and waits briefly for the outcomes. Undefined if there is nothing to wait for. */
+  drain(): Promise<void> | undefined {
+    for (const writer of this.#writers.values()) writer.flush()
+    if (this.#unanswered === 0) return undefined
+    const drained = new Promise<void>((resolve) => {
+      this.#onDrained = resolve
+    })
+    return waitAtMost(this.#ports.clock, DRAIN_MS, drained)
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.abandon(STOPPING)
+    for (const writer of this.#writers.values()) writer.stop()
+  }
+
+  /** One sentence for each archive that does not accept uploads. */
+  failures(): readonly string[] {
+    return [...this.#writers.values()].flatMap(({ failure }) => failure ?? [])
+  }
+
+  #writerOf(description: Omit<LogDescription, 'id'> | undefined): IntakeWriter | undefined {
+    const archive = description === undefined || description.storage === 'memory' ? undefined : this.#deps.topics.archiveOfLog(description)
+    if (archive === undefined) return undefined
+    let writer = this.#writers.get(archive)
+    if (writer === undefined) {
+      writer = new IntakeWriter(this.#ports, this.#deps, this.#metrics, archive)
+      this.#writers.set(archive, writer)
+    }
+    writer.touch()
+    return writer
+  }
+
+  /** True for a topic that has just ceased to be external, while its earlier batches wait. */
+  #hasQueue(log: LogId, description: Omit<LogDescription, 'id'>): boolean {
+    return this.#queues.size > 0 && this.#queues.has(keyOf(log, description))
+  }
+
+  #enqueue(key: QueueKey, writer: IntakeWriter | undefined, log: LogId, batch: RecordBatch, done: AppendDone): void {
+    const { appendTimeoutMs, bytes: encoded } = batch
+    const bytes = encoded.length
+    const entry: Entry = {
+      log,
+      deadlineMs: appendTimeoutMs === 0 ? Number.POSITIVE_INFINITY : this.#ports.clock.monotonic() + appendTimeoutMs,
+      ready: undefined,
+      isRejected: false,
+      done: (outcome) => {
+        if (writer !== undefined) writer.bytes -= bytes
+        done(outcome)
+        if (--this.#unanswered === 0) this.#onDrained?.()
+      },
+      uploaded: (withPointers) => {
+        entry.ready = withPointers
+        this.#release(key)
+      },
+      failed: () => this.#reject(key, this.#queues.get(key)?.indexOf(entry) ?? -1, BUSY),
+    }
+    this.#unanswered++
+    const queue = this.#queues.get(key)
+    if (queue === undefined) this.#queues.set(key, [entry])
+    else queue.push(entry)
+    if (writer === undefined) entry.uploaded(batch)
+    else {
+      writer.bytes += bytes
+      writer.add(batch, entry)
+    }
+  }
+
+  /** Passes on the batches at the front of a queue that are ready. */
+  #release(key: QueueKey): void {
+    const nowMs = this.#ports.clock.monotonic()
+    for (let queue = this.#queues.get(key); queue?.[0]?.ready !== undefined; queue = this.#queues.get(key)) {
+      const { log, done, deadlineMs, ready } = queue[0]
+      // The producer was told of a timeout, and may have moved on to another transaction.
+      if (deadlineMs <= nowMs) {
+        this.#reject(key, 0, BUSY)
+        return
+      }
+      queue.shift()
+      if (queue.length === 0) this.#queues.delete(key)
+      if (Number.isFinite(deadlineMs)) ready.appendTimeoutMs = Math.ceil(deadlineMs - nowMs)
+      this.#deps.append(log, ready, (outcome) => {
+        if (outcome.kind === 'unknown' || (outcome.kind === 'rejected' && outcome.reason === 'busy')) this.#reject(key, 0, BUSY)
+        done(outcome)
+      })
+    }
+  }
+
+  /** Rejects a queue's batches from index `from` on. */
+  #reject(key: QueueKey, from: number, outcome: AppendOutcome): void {
+    const queue = this.#queues.get(key)
+    if (queue === undefined || from < 0) return
+    if (from === 0) this.#queues.delete(key)
+    for (const entry of queue.splice(from)) {
+      entry.isRejected = true
+      this.#metrics.rejectedBatches.add(1)
+      deferCallback(entry.done, outcome)
+    }
+  }
+}
+
+function keyOf(log: LogId, { storage, topic, partition, set, index }: Omit<LogDescription, 'id'>): QueueKey {
+  if (partition !== undefined) return log
+  if (topic !== undefined) return `topic ${storage} ${topic}`
+  return set === undefined ? log : `stripe ${storage} ${set} ${index}`
+}
