@@ -119,10 +119,22 @@ export interface ReadResult {
   readonly aborted?: readonly AbortedTransaction[]
 }
 
+export interface Extent {
+  /** The first position kept. */
+  readonly first: Position
+  /** For consumers, a partition ends at the first record of its oldest open transaction. */
+  readonly end: Position
+  /** Set while live delivery waits for external payloads. The sink has yet to get the records from here on, so no cursor may pass it. */
+  readonly liveEnd?: Position
+}
+
 /** A broker's side of the delivery path. Called synchronously, in order of position for each log. */
 export interface TailSink {
-  /** A committed batch of which at least one topic matches a registered filter. */
-  onCommitted(log: LogId, batch: RecordBatch): void
+  /**
+   * A committed batch of which at least one topic matches a registered filter. A late batch has waited for external payloads, so it may
+   * precede the start of a subscription.
+   */
+  onCommitted(log: LogId, batch: RecordBatch, isLate?: boolean): void
   /**
    * The records from `from` to the current end were not delivered, because the replica installed a snapshot or the feed fell behind.
    * The sink reads them from the log.
@@ -182,9 +194,8 @@ export interface EngineClient {
    * to 100 ms of earlier records may come first.
    */
   positionAt(log: LogId, timeMs: number): Promise<Position>
-  /** First position kept and end of a log. For consumers, a partition ends at the first record of its oldest open transaction. */
-  extent(log: LogId): { readonly first: Position; readonly end: Position }
-  /** The number of positions after that end, which open transactions hold back. Lag and backlog figures include them. */
+  extent(log: LogId): Extent
+  /** The number of positions after the end of the extent, which open transactions hold back. Lag and backlog figures include them. */
   heldBack(log: LogId): number
   /**
    * Makes `extent` and reads reflect everything acknowledged before the call. Only logs that other nodes host need this: their extents

@@ -15,6 +15,8 @@ export interface ShareLog {
   readonly isDedicated?: boolean
   /** Position after the last committed record. */
   readonly end: Position
+  /** As in `Extent`. */
+  readonly liveEnd?: Position | undefined
   readonly catchUp: {
     read(request: Omit<ReadRequest, 'log'>): Promise<ReadResult>
     fetch(positions: readonly Position[]): Promise<readonly RecordBatch[]>
@@ -152,7 +154,7 @@ export class SharedConsumer implements ShareConsumer {
   }
 
   #nextOf({ source, cursor }: LogState): Position {
-    return cursor.live ? Math.max(cursor.next, this.#feed.offeredUpTo(source.log) ?? source.end) : cursor.next
+    return cursor.live ? Math.max(cursor.next, this.#feed.offeredUpTo(source.log) ?? source.liveEnd ?? source.end) : cursor.next
   }
 
   /** False if no member has capacity. */

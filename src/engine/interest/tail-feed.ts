@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Delivers committed batches to the broker, if it subscribes to any of their topics, and to shared subscriptions. Packed records are
-// unpacked once, and only if their topic has a subscriber.
+// unpacked once, and only if their topic has a subscriber. The same goes for resolving pointers.
 
 import { assert } from '#base/assert'
 import type { Clock } from '#base/port/clock'
 import type { LogId, Position, TailSink } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
+import type { Payloads } from '../log/read/payloads.ts'
 import { Unpacker } from '../log/read/unpacker.ts'
 import type { CommitListener } from '../log/stripe-machine.ts'
 import { InterestTable } from './interest-table.ts'
 import { ShareTable } from './share-table.ts'
+import { WaitingBatches, type WaitingPorts } from './waiting-batches.ts'
 
 /** Time per event-loop turn for unpacking and delivering packed records. Subscribers read the rest from the log (D-995). */
 const PACKED_TURN_MS = 10
@@ -19,12 +21,19 @@ export class TailFeed implements CommitListener {
   readonly shares = new ShareTable()
   readonly unpacker: Unpacker
   readonly #clock: Clock
+  readonly #payloads: Payloads
+  readonly #waiting: WaitingBatches
   #sink: TailSink | undefined
   #deadlineMs: number | undefined
 
-  constructor(clock: Clock) {
-    this.#clock = clock
-    this.unpacker = new Unpacker(clock)
+  constructor(ports: WaitingPorts, payloads: Payloads) {
+    this.#clock = ports.clock
+    this.#payloads = payloads
+    this.unpacker = new Unpacker(ports.clock)
+    this.#waiting = new WaitingBatches(ports, payloads, {
+      deliver: (log, batch) => this.#deliverResolved(log, batch, true),
+      skip: (log, from) => this.onSkipped(log, from),
+    })
   }
 
   attach(sink: TailSink): void {
@@ -33,8 +42,13 @@ export class TailFeed implements CommitListener {
   }
 
   onCommitted(log: LogId, batch: RecordBatch): void {
-    if (!batch.hasPacked) this.#deliver(log, batch)
-    else if (this.#isWanted(batch.topics)) this.#deliverPacked(log, batch)
+    if (batch.hasPointers || this.#waiting.has(log)) this.#resolveInOrder(log, batch)
+    else this.#deliverResolved(log, batch, false)
+  }
+
+  /** See `Extent.liveEnd`. */
+  liveEnd(log: LogId): Position | undefined {
+    return this.#waiting.liveEnd(log)
   }
 
   /** The last stable offset has advanced from `from`. Subscribers read the records that were held back from the log (D-1201). */
@@ -46,14 +60,29 @@ export class TailFeed implements CommitListener {
     return this.interest.wantsAny(topics) || this.shares.wantsAny(topics)
   }
 
-  #deliverPacked(log: LogId, batch: RecordBatch): void {
+  #resolveInOrder(log: LogId, batch: RecordBatch): void {
+    if (!this.#isWanted(batch.topics)) return
+    const resolved = this.#waiting.has(log) ? undefined : this.#payloads.cached(batch)
+    if (resolved !== undefined) this.#deliverResolved(log, resolved, false)
+    // The reader of the deferred records continues to the end of the log, and may get there before a batch that waits.
+    else if (this.#sink?.hasDeferred?.(log)) this.#defer(log, batch.basePosition, batch.topics)
+    else this.#waiting.add(log, batch)
+  }
+
+  #deliverResolved(log: LogId, batch: RecordBatch, isLate: boolean): void {
+    if (!batch.hasPacked) this.#deliver(log, batch, isLate)
+    else if (this.#isWanted(batch.topics)) this.#deliverPacked(log, batch, isLate)
+  }
+
+  #deliverPacked(log: LogId, batch: RecordBatch, isLate: boolean): void {
     const stoppedAt = this.#sink?.hasDeferred?.(log)
       ? batch.basePosition
-      : this.unpacker.feed(log, batch, this.#hasTime, (messages) => this.#deliver(log, messages))
+      : this.unpacker.feed(log, batch, this.#hasTime, (messages) => this.#deliver(log, messages, isLate))
     if (stoppedAt !== undefined) this.#defer(log, stoppedAt, batch.topics)
   }
 
-  #defer(log: LogId, from: Position, topics: readonly string[]): void {
+  #defer(log: LogId, position: Position, topics: readonly string[]): void {
+    const from = this.#waiting.discard(log, position)
     this.#sink?.onDeferred?.(log, from, topics)
     this.shares.onSkipped(log, from)
   }
@@ -69,12 +98,13 @@ export class TailFeed implements CommitListener {
     return nowMs < this.#deadlineMs
   }
 
-  #deliver(log: LogId, batch: RecordBatch): void {
-    if (this.#sink !== undefined && this.interest.wantsAny(batch.topics)) this.#sink.onCommitted(log, batch)
+  #deliver(log: LogId, batch: RecordBatch, isLate: boolean): void {
+    if (this.#sink !== undefined && this.interest.wantsAny(batch.topics)) this.#sink.onCommitted(log, batch, isLate)
     this.shares.onCommitted(log, batch)
   }
 
-  onSkipped(log: LogId, from: Position): void {
+  onSkipped(log: LogId, position: Position): void {
+    const from = this.#waiting.discard(log, position)
     this.#sink?.onSkipped?.(log, from)
     this.shares.onSkipped(log, from)
   }

@@ -16,6 +16,7 @@ import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
 import type {
   AppendOutcome,
   EngineClient,
+  Extent,
   KeyReadRequest,
   LogDescription,
   LogId,
@@ -42,6 +43,7 @@ import { ExternalStores } from '../external/external-stores.ts'
 import { ExternalTopics } from '../external/external-topics.ts'
 import { Intake } from '../external/intake.ts'
 import { IntakeEpochs } from '../external/intake-epochs.ts'
+import { PayloadResolver } from '../external/payload-resolver.ts'
 import type { ShareLog } from '../interest/share-consumer.ts'
 import { TailFeed } from '../interest/tail-feed.ts'
 import type { Proposer } from '../log/append/append.ts'
@@ -54,7 +56,7 @@ import type { CommitListener } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import type { QueueService } from '../queue/queue-service.ts'
 import type { RangeQueueService } from '../queue/range-queue-service.ts'
-import { type ClientReads, ClusterLogReader, readsForPeers } from './cluster-log-reader.ts'
+import { ClusterLogReader, readsForPeers } from './cluster-log-reader.ts'
 import { createCommitListeners } from './commit-listeners.ts'
 import { createArchiving } from './create-archiving.ts'
 import { createQueues } from './create-queues.ts'
@@ -80,6 +82,7 @@ import { PartitionRegistry } from './partition/partition-registry.ts'
 import { Partitions } from './partition/partitions.ts'
 import { PublisherSequences } from './publisher-sequences.ts'
 import { QueueLogs } from './queue-logs.ts'
+import { ResolvingReader } from './resolving-reader.ts'
 import { type LogReport, reportLog } from './storage-report.ts'
 import { createStripeDeps } from './stripe-deps.ts'
 import { TopicList } from './topic-list.ts'
@@ -103,6 +106,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
   /** Undefined for an engine that was given no archives. */
   readonly intakeEpochs: IntakeEpochs | undefined
   readonly #intake: Intake
+  readonly payloads: PayloadResolver
   readonly #partitionRegistry: PartitionRegistry
   readonly #compactor: Compactor
   readonly #growth = new LogGrowth()
@@ -116,7 +120,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
   /** Undefined on a standalone node. */
   readonly #cluster: EngineCluster | undefined
   readonly #sequences: PublisherSequences
-  readonly #reader: ClientReads
+  readonly #reader: ResolvingReader
   /** Undefined on standalone and broker-only nodes, where replica modes never change. */
   readonly #replicas: ReplicaReconciler | undefined
   #holdSource: RetentionHoldSource = async () => {}
@@ -139,8 +143,9 @@ export class EngineService implements EngineClient, ShareClient, Component {
     const identity = external && { ...external, owner: new ArchiveOwner(external.kv, external.random, external.clusterName) }
     this.externalStores = new ExternalStores(external?.archives, identity)
     this.intakeEpochs = identity && new IntakeEpochs(identity.kv, identity.owner)
-    this.#feed = new TailFeed(ports.clock)
     const logger = ports.logger.scope('engine')
+    this.payloads = new PayloadResolver({ ...ports, logger }, this.externalStores)
+    this.#feed = new TailFeed(ports, this.payloads)
     this.#partitionRegistry = new PartitionRegistry(ports.kv)
     const listeners = createCommitListeners({
       subscribers: this.#feed,
@@ -170,7 +175,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     const searches = new LocalSearches(ports.clock, this.#table, this.#partitionRegistry, this.archives?.searches)
     this.#cluster = cluster && this.#joinCluster(cluster, searches, listeners.remote)
     const reader = new LogReader(this.#table, this.#maintenance, this.archives, () => this.#cluster, true)
-    this.#reader = this.#cluster === undefined ? reader : new ClusterLogReader(this.#table, this.#cluster, reader)
+    const reads = this.#cluster === undefined ? reader : new ClusterLogReader(this.#table, this.#cluster, reader)
     if (this.#cluster !== undefined && options.keepsRecords !== false)
       this.#replicas = new ReplicaReconciler({ ...ports, logger }, this.#table, this.#cluster.reads, options.relocateLog)
     this.queueLogs = this.#createQueueLogs()
@@ -184,8 +189,11 @@ export class EngineService implements EngineClient, ShareClient, Component {
       registry: this.#partitionRegistry,
     }
     const queries = new LogQueries(this.#table, this.#cluster?.calls, cluster?.server)
+    const catchUp = async (log: LogId): Promise<void> => await this.#cluster?.requireCaughtUp([log])
+    const resolving = { reads, payloads: this.payloads, unpacker: this.#feed.unpacker, table: this.#table, queries, catchUp }
+    this.#reader = new ResolvingReader({ ...ports, logger }, resolving)
     this.#removeFromLog = queries.define('removeTopic', [isString], (stripe, topic: string) => this.#removeFromReplica(stripe, topic))
-    this.topics = new TopicList(this.#table, queries, (storage, topic) => this.removeTopic(storage, topic))
+    this.topics = new TopicList(this.#table, queries, this)
     this.partitions = new Partitions({ ...deps, queries, clock: ports.clock, node: options.node, searches, unpacker: this.#feed.unpacker })
     const queueWiring = { ...deps, node: options.node, logs: this.queueLogs, peers: cluster }
     this.queues = createQueues(ports, queueWiring)
@@ -228,6 +236,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.#stopping = true
     this.#intake.stop()
     this.#retentionTimer?.cancel()
+    this.payloads.stop()
     this.rangeQueues.stop()
     this.queues.stop()
     this.#replicas?.stop()
@@ -270,6 +279,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
       ...this.#maintenance.warnings(),
       ...(this.#diskSpace?.warnings() ?? []),
       ...(this.archives?.warnings() ?? []),
+      ...this.payloads.warnings(),
+      ...this.#reader.warnings(),
       ...this.queueLogs.warnings(),
       ...this.#dynamicLogs.waiting.map((log) => `log ${log} could not be created yet`),
       ...(this.#cluster?.warnings() ?? []),
@@ -444,8 +455,10 @@ export class EngineService implements EngineClient, ShareClient, Component {
     return this.#reader.positionAt(log, timeMs)
   }
 
-  extent(log: LogId): { readonly first: Position; readonly end: Position } {
-    return this.#table.extent(log)
+  extent(log: LogId): Extent {
+    const extent = this.#table.extent(log)
+    const liveEnd = this.#feed.liveEnd(log)
+    return liveEnd === undefined ? extent : { ...extent, liveEnd }
   }
 
   heldBack(log: LogId): number {
@@ -470,11 +483,15 @@ export class EngineService implements EngineClient, ShareClient, Component {
 
   #shareLog(log: LogId): ShareLog {
     const table = this.#table
+    const feed = this.#feed
     return {
       log,
       isDedicated: log >= table.firstDynamicId && table.describe(log)?.storage !== 'memory',
       get end() {
         return table.extent(log).end
+      },
+      get liveEnd() {
+        return feed.liveEnd(log)
       },
       catchUp: { read: (request) => this.read({ ...request, log }), fetch: (positions) => this.fetch(log, positions) },
     }
@@ -555,7 +572,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
           ...(await must(this.intakeEpochs, 'an engine with an archive has epochs').current()),
           stamp: must(this.#options.external, 'the archive came with these options').random.bytes(STAMP_BYTES).toString('hex'),
         }),
-        remember: () => {},
+        remember: (object, bytes) => this.payloads.remember(object, bytes),
         describe: (log) => this.#table.describe(log) ?? this.#dynamicLogs.describePending?.(log),
         append: this.#appendToLog,
       },

@@ -7,6 +7,7 @@ import type { RecordBatch } from '#contract/record/record-batch'
 import type { Archiving } from '../archive/archiving.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { LogReads } from '../cluster/remote-reads.ts'
+import { packedPointersIn } from '../log/archived/packed-pointers.ts'
 import { FilterSetCache } from '../log/read/filter-set.ts'
 import { positionAt } from '../log/read/time-index.ts'
 import { readForCopy } from '../log/replica/backfill.ts'
@@ -59,7 +60,25 @@ export class LogReader implements LogReads {
 
   #readLocal(machine: StripeMachine, request: Omit<ReadRequest, 'log'>): Promise<ReadResult> {
     const filters = this.#filterSets.of(request.filters)
-    return this.#archived(machine)?.reads.read(machine, request, filters) ?? machine.catchUp.read(request, filters)
+    return (
+      this.#archived(machine)?.reads.read(machine, request, filters) ??
+      this.#unlessPacked(machine, machine.catchUp.read(request, filters), (reads) => reads.read({ ...request, log: machine.log }))
+    )
+  }
+
+  /** A replica that cannot read packs leaves the pointers that they cover to a host that can. */
+  #unlessPacked<Result extends ReadResult | readonly RecordBatch[]>(
+    { archive, log }: StripeMachine,
+    reading: Promise<Result>,
+    readRemotely: (reads: LogReads) => Promise<Result>,
+  ): Promise<Result> {
+    if (archive.series.length === 0) return reading
+    return reading.then((result) => {
+      if (packedPointersIn(archive, 'batches' in result ? result.batches : result) === undefined) return result
+      const reads = this.#readsRemotely ? this.#cluster?.reads : undefined
+      if (reads === undefined) throw new PlatformError(ERROR_CODES.notReady, `this node does not read the packs of log ${log}`)
+      return readRemotely(reads)
+    })
   }
 
   async readAll(log: LogId, from: Position, bytesMax: number): Promise<ReadResult> {
@@ -77,7 +96,7 @@ export class LogReader implements LogReads {
     const reading =
       remote?.readKey({ ...request, log: machine.log }) ??
       this.#archived(machine)?.reads.readKey(machine, request, isIndexed) ??
-      machine.keyReads.read(request, isIndexed)
+      this.#unlessPacked(machine, machine.keyReads.read(request, isIndexed), (reads) => reads.readKey({ ...request, log: machine.log }))
     this.#maintenance.watch({ log: request.log, from: request.from }, reading)
     return reading
   }
@@ -90,7 +109,10 @@ export class LogReader implements LogReads {
       await this.#cluster?.reach(machine.log, () => machine.stableEnd, positions.at(-1) ?? 0)
       const remote = this.#remote(machine, positions[0] ?? 0)
       if (remote !== undefined) return await remote.fetch(machine.log, positions)
-      return await (this.#archived(machine)?.reads.fetch(machine, positions) ?? machine.catchUp.fetch(positions))
+      return await (this.#archived(machine)?.reads.fetch(machine, positions) ??
+        this.#unlessPacked<readonly RecordBatch[]>(machine, machine.catchUp.fetch(positions), (reads) =>
+          reads.fetch(machine.log, positions),
+        ))
     } catch (error) {
       if (machine?.isAbandoned === true) return []
       if (isPlatformError(error, ERROR_CODES.dataDamaged)) this.#maintenance.scrubber.examine(log, positions[0] ?? 0)

@@ -5,7 +5,8 @@ import { ERROR_CODES } from '#base/error-code'
 import { matches } from '#base/topic-filter'
 import type { StoredTopic, TopicSize } from '#contract/client/directory/topic-directory'
 import { type LastMessage, lastMessageOf, type TopicChild } from '#contract/client/directory/topic-level'
-import { RecordCursor } from '#contract/record/record-batch'
+import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { FilterSet } from '../log/read/filter-set.ts'
 import { lastOfReads } from '../log/search/last-match.ts'
 import type { Stripe } from '../log/stripe.ts'
@@ -46,8 +47,15 @@ export async function listLevel({ machine }: Stripe, parent: string, from: strin
   return (await machine.readTopics((dictionary) => dictionary.level({ parent, from, count }, (row) => hasRecords(machine, row)))) ?? []
 }
 
-/** The last committed message of a topic; undefined if it is corrupt. Rejects with notReady if the replica lacks it. */
-export async function readLastMessage({ machine }: Stripe, name: string): Promise<LastMessage | undefined> {
+/**
+ * The last committed message of a topic; undefined if it is corrupt, or in an archive that fails. Rejects with notReady if the replica
+ * lacks it.
+ */
+export async function readLastMessage(
+  { machine }: Stripe,
+  name: string,
+  engine: Pick<EngineClient, 'read'>,
+): Promise<LastMessage | undefined> {
   const row = await machine.findTopic(name)
   if (row === undefined || !hasRecords(machine, row)) return undefined
   const filters = new FilterSet([name])
@@ -55,7 +63,9 @@ export async function readLastMessage({ machine }: Stripe, name: string): Promis
     machine.catchUp.readMatching(filters, from, bytesMax, recordsMax, false)
   try {
     const end = await lastOfReads(read, { from: machine.first, to: row.last + 1 })
-    const [batch] = end === undefined ? [] : (await read(end - 1, 1, 1)).batches
+    if (end === undefined) return undefined
+    const [stored] = (await read(end - 1, 1, 1)).batches
+    const batch = stored?.hasPointers ? await readExternal(engine, machine.log, name, end - 1) : stored
     if (batch === undefined) return undefined
     const record = new RecordCursor()
     record.reset(batch)
@@ -63,6 +73,20 @@ export async function readLastMessage({ machine }: Stripe, name: string): Promis
     return lastMessageOf(batch.appendTimeMs, record.qos, batch.bytes, record.payloadStart, record.end)
   } catch (error) {
     if (isPlatformError(error, ERROR_CODES.dataDamaged)) return undefined
+    throw error
+  }
+}
+
+async function readExternal(
+  engine: Pick<EngineClient, 'read'>,
+  log: LogId,
+  topic: string,
+  from: Position,
+): Promise<RecordBatch | undefined> {
+  try {
+    return (await engine.read({ log, from, filters: [topic], bytesMax: 1, recordsMax: 1 })).batches[0]
+  } catch (error) {
+    if (isPlatformError(error, ERROR_CODES.notReady)) return undefined
     throw error
   }
 }

@@ -8,7 +8,7 @@ import { isCount, isString } from '#base/text/json-shape'
 import { hasWildcard, isInternalTopic } from '#base/topic-filter'
 import type { StoredTopic, TopicDirectory, TopicPage, TopicSize } from '#contract/client/directory/topic-directory'
 import { childOf, type LevelRange, mergeChildren, type TopicChild } from '#contract/client/directory/topic-level'
-import type { LogDescription, LogId, StorageType } from '#contract/client/engine-client'
+import type { EngineClient, LogDescription, LogId, StorageType } from '#contract/client/engine-client'
 import type { LogQueries, LogQuery } from './log-queries.ts'
 import type { LogTable } from './log-table.ts'
 import { findTopic, listLevel, listTopics, locateTopic, measureTopic, readLastMessage } from './replica-topics.ts'
@@ -24,10 +24,14 @@ interface PageCursor {
   readonly topicId: number
 }
 
-const defineQueries = (queries: LogQueries) => ({
+interface ListedEngine extends Pick<EngineClient, 'read'> {
+  removeTopic(storage: StorageType, topic: string): Promise<boolean>
+}
+
+const defineQueries = (queries: LogQueries, engine: Pick<EngineClient, 'read'>) => ({
   list: queries.define('listTopics', [isString, isCount, isCount, isCount], listTopics),
   level: queries.define('listLevel', [isString, isString, isCount], listLevel),
-  last: queries.define('readLastMessage', [isString], readLastMessage),
+  last: queries.define('readLastMessage', [isString], (stripe, name: string) => readLastMessage(stripe, name, engine)),
   find: queries.define('findTopic', [isString], findTopic),
   measure: queries.define('measureTopic', [isString], measureTopic),
   locate: queries.define('locateTopic', [isString], locateTopic),
@@ -37,12 +41,12 @@ const defineQueries = (queries: LogQueries) => ({
 export class TopicList implements TopicDirectory {
   readonly #table: LogTable
   readonly #queries: ReturnType<typeof defineQueries>
-  readonly #remove: (storage: StorageType, topic: string) => Promise<boolean>
+  readonly #engine: ListedEngine
 
-  constructor(table: LogTable, queries: LogQueries, remove: (storage: StorageType, topic: string) => Promise<boolean>) {
+  constructor(table: LogTable, queries: LogQueries, engine: ListedEngine) {
     this.#table = table
-    this.#queries = defineQueries(queries)
-    this.#remove = remove
+    this.#queries = defineQueries(queries, engine)
+    this.#engine = engine
   }
 
   async topicPage(after: string | undefined, limit: number, filter: string): Promise<TopicPage> {
@@ -92,7 +96,7 @@ export class TopicList implements TopicDirectory {
         `'${name}' has its messages in partitions, which go only when the topic that has them is deleted`,
       )
     const storages = new Set(found.map(({ log }) => log.storage))
-    const removed = await Promise.all([...storages].map((storage) => this.#remove(storage, name)))
+    const removed = await Promise.all([...storages].map((storage) => this.#engine.removeTopic(storage, name)))
     // A removal that was retried finds nothing left.
     return removed.includes(true) || found.some(({ isStored }) => isStored)
   }

@@ -180,7 +180,12 @@ export class Consumer {
 
   /** The position that live delivery has reached in a log. */
   #liveUpTo(log: LogId): Position {
-    return this.#closedAt?.get(log) ?? this.#sink.queuedFrom?.(log) ?? this.#store.extent(log).end
+    return this.#closedAt?.get(log) ?? this.#sink.queuedFrom?.(log) ?? this.#liveEnd(log)
+  }
+
+  #liveEnd(log: LogId): Position {
+    const { end, liveEnd = end } = this.#store.extent(log)
+    return liveEnd
   }
 
   /** The position before which all deliverable QoS 0 records were sent. */
@@ -266,9 +271,7 @@ export class Consumer {
         if (!isAccepted) {
           readAhead.keep(log, filters, result, page.batchIndex)
           this.#sink.advanced?.(log)
-          // Move to the back, so that the other logs are read first on resume.
-          this.#behind.delete(progress)
-          this.#behind.add(progress)
+          this.#moveToBack(progress)
           return
         }
         // Reported only for a fully consumed page, because rereading would count the records twice.
@@ -276,6 +279,11 @@ export class Consumer {
         progress.next = result.next
         if (this.#isAtEnd(progress)) this.#goLive(progress)
         this.#sink.advanced?.(log)
+        // Logs whose archive is down must not occupy all reads.
+        if (result.next === from && this.#readsInFlight >= READS_MAX && !progress.live) {
+          this.#moveToBack(progress)
+          break
+        }
       }
     } catch (error) {
       this.#sink.failed(error)
@@ -285,6 +293,12 @@ export class Consumer {
       this.#readsInFlight--
     }
     if (!this.#closed) this.#readBehind()
+  }
+
+  /** Lets the other logs be read first. */
+  #moveToBack(progress: LogProgress): void {
+    this.#behind.delete(progress)
+    this.#behind.add(progress)
   }
 
   async #measure(limits: OfflineLimits): Promise<void> {

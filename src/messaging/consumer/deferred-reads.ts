@@ -2,6 +2,7 @@
 // Reads deferred packed records for QoS 0 subscribers, which have no cursor of their own. A backlog is a position in a log, so it holds no messages (D-995).
 
 import { sleep } from '#base/async/sleep'
+import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
 import { RateLimitedLog } from '#base/rate-limited-log'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -11,6 +12,8 @@ import { type FollowerDeps, LogFollower } from './log-follower.ts'
 /** Pages of one log before the next log is served. Switching more often would evict unpacked records before they are used. */
 const PAGES_EACH = 32
 const BACKPRESSURE_MS = 5
+/** How long a log that is temporarily unreadable leaves the others to be served. */
+const RETRY_MS = 1_000
 const WARNING_INTERVAL_MS = 10_000
 
 export class DeferredReads implements DeferredReader {
@@ -18,6 +21,8 @@ export class DeferredReads implements DeferredReader {
   readonly #missed: RateLimitedLog
   /** In round-robin order. Only the first is reading. */
   readonly #followers = new Map<LogId, LogFollower>()
+  /** The logs that wait for a retry. */
+  readonly #paused = new Set<LogId>()
 
   constructor(ports: Pick<Ports, 'clock' | 'logger'>, store: FollowerDeps['store']) {
     this.#deps = { clock: ports.clock, store }
@@ -25,7 +30,7 @@ export class DeferredReads implements DeferredReader {
   }
 
   has(log: LogId): boolean {
-    return this.#followers.has(log)
+    return this.#followers.has(log) || this.#paused.has(log)
   }
 
   /** Reads from `from` until it reaches the end of the log. Does nothing if the log is being read already. */
@@ -34,7 +39,7 @@ export class DeferredReads implements DeferredReader {
     const { clock } = this.#deps
     let pages = 0
     const follower: LogFollower = new LogFollower(this.#deps, log, from, {
-      hasCredit: () => pages < PAGES_EACH && sink.isWanted(),
+      hasCredit: () => pages < PAGES_EACH && !this.#paused.has(log) && sink.isWanted(),
       request: () => ({ filters: sink.topics }),
       take: async ({ batches, next }) => {
         pages++
@@ -44,18 +49,27 @@ export class DeferredReads implements DeferredReader {
         return next
       },
       lost: (count) => this.#missed.log({ log, count, reason: 'retention removed them' }),
-      // Retries would hold back the other logs, and the live messages of this one.
-      failed: ({ message }) => {
-        this.#missed.log({ log, reason: message })
-        follower.stop()
+      failed: ({ code, message }) => {
+        if (code === ERROR_CODES.notReady) this.#paused.add(log)
+        else {
+          // Retries would hold back the live messages of this log for good.
+          this.#missed.log({ log, reason: message })
+          follower.stop()
+        }
       },
       idle: () => {
         pages = 0
         this.#followers.delete(log)
-        if (follower.isBehind && sink.isWanted()) this.#followers.set(log, follower)
+        if (this.#paused.has(log)) clock.after(RETRY_MS, () => this.#enqueue(log, follower))
+        else if (follower.isBehind && sink.isWanted()) this.#followers.set(log, follower)
         this.#followers.values().next().value?.wake()
       },
     })
+    this.#enqueue(log, follower)
+  }
+
+  #enqueue(log: LogId, follower: LogFollower): void {
+    this.#paused.delete(log)
     this.#followers.set(log, follower)
     if (this.#followers.size === 1) follower.wake()
   }

@@ -40,6 +40,8 @@ export interface BacklogOwner {
 }
 
 const READ_BYTES = 256 * 1024
+/** After this many reads without progress, the rest of an unreadable log is not counted, so that the other logs can be delivered. */
+const STALLED_READS_MAX = 3
 
 /** Decides which backlog records are dropped. Call `reason` once per deliverable record, in log order. */
 export class BacklogTrimmer {
@@ -74,11 +76,13 @@ export async function measureBacklog(
 ): Promise<BacklogTrimmer> {
   const newest = new NewestRecords(limits.maxMessages)
   const counts = new Map<string, number>()
+  let stalledReads = 0
   for (const range of limits.isCounted ? ranges : []) {
     let { from } = range
     while (from < range.until && !owner.closed()) {
       const { batches, next } = await store.read({ log: range.log, from, filters: owner.filters(), bytesMax: READ_BYTES })
       count(new PageReader(batches), { ...range, from }, owner, limits, newest, counts)
+      if (next === from && ++stalledReads >= STALLED_READS_MAX) break
       from = next
     }
   }

@@ -6,7 +6,7 @@ import { sleep } from '#base/async/sleep'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import type { LogDescription, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
+import type { Extent, LogDescription, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { ShardStore } from '../directory/shard-store.ts'
 import type { ConsumedStore } from './consumer.ts'
@@ -35,7 +35,7 @@ export class RetryingReads implements ConsumedStore {
     return this.#store.fetch(log, positions).catch((error: unknown) => this.#pause(error, undefined))
   }
 
-  extent(log: LogId): { readonly first: Position; readonly end: Position } {
+  extent(log: LogId): Extent {
     return this.#store.extent(log)
   }
 

@@ -45,8 +45,8 @@ export class Delivery implements TailSink {
     this.#clock = clock
   }
 
-  onCommitted(log: LogId, batch: RecordBatch): void {
-    this.#route(log, batch, false)
+  onCommitted(log: LogId, batch: RecordBatch, isLate = false): void {
+    this.#route(log, batch, isLate ? 'late' : 'live')
   }
 
   /** Subscribers with a cursor catch up by themselves. The log is read once for all QoS 0 subscribers. */
@@ -56,7 +56,7 @@ export class Delivery implements TailSink {
       topics,
       isWanted: () => topics.some((topic) => this.#table.route(topic).some(isQos0)),
       isCongested: () => this.#fanOut.isPaused(PUBLISHER_NONE),
-      deliver: (batch) => this.#route(log, batch, true),
+      deliver: (batch) => this.#route(log, batch, 'deferred'),
     })
   }
 
@@ -64,7 +64,7 @@ export class Delivery implements TailSink {
     return this.#deferred?.has(log) === true
   }
 
-  #route(log: LogId, batch: RecordBatch, isDeferred: boolean): void {
+  #route(log: LogId, batch: RecordBatch, arrival: 'live' | 'late' | 'deferred'): void {
     const topics = batch.topics
     const routes = this.#routes
     const fanOut = this.#fanOut
@@ -73,7 +73,8 @@ export class Delivery implements TailSink {
     let isWide = false
     for (let at = 0; at < topics.length; at++) {
       const topic = topics[at] as string
-      const route = isDeferred ? this.#table.routeAt(topic, log, batch.basePosition).filter(isQos0) : this.#table.route(topic)
+      const matching = arrival === 'live' ? this.#table.route(topic) : this.#table.routeAt(topic, log, batch.basePosition)
+      const route = arrival === 'deferred' ? matching.filter(isQos0) : matching
       routes[at] = route
       if (route.length > widthMax) isWide = true
       else count += route.length

@@ -6,7 +6,7 @@
 //   - Order. A shard is in one log. Positions of a log are dense, from 0, given in the order of the appends, and never given twice.
 //   - Durability. An append is answered 'appended' once the batch can't be lost any more, as far as the storage type promises anything; 'rejected' only when it is
 //     certainly not stored; else 'unknown'. The answer comes once, and never before `append` has returned. What is in `extent` and `read` is committed.
-//   - The tail. Every committed batch with a topic that is registered is handed to the sink, in order, before its append is answered. Between two reads at the end and
+//   - The tail. Every committed batch with a topic that is registered is handed to the sink, in order, before its append is answered or while `liveEnd` has not passed it. Between two reads at the end and
 //     the sink nothing is lost: `atEnd` is true only as of the turn in which the read resolves.
 //   - Dynamic logs. A dedicated log is in `logs` and `describe` from the moment in which `logOf` has named it; it begins at 0, and whoever registered a matching filter
 //     before is handed all of it. A backend of several nodes may name it by a provisional number, which only publishers use, and show it when all agree on the real one. One that has been removed reads as if it were empty, rejects appends as 'removed', and its number is not used again.
@@ -15,6 +15,7 @@
 //   - Errors. Corruption rejects with dataDamaged, an unreachable store with one of the codes that may be retried. What retention has removed shows in `from`.
 import type {
   AppendOutcome,
+  Extent,
   KeyReadRequest,
   LogDescription,
   LogId,
@@ -53,7 +54,7 @@ export interface ShardStore extends ShardSequences, LogIntakes {
   fetch(log: LogId, positions: readonly Position[]): Promise<readonly RecordBatch[]>
   /** Finds the position for a timestamp. */
   positionAt(log: LogId, timeMs: number): Promise<Position>
-  extent(log: LogId): { readonly first: Position; readonly end: Position }
+  extent(log: LogId): Extent
   /** Absent in a backend without transactions. */
   heldBack?(log: LogId): number
   /** Absent in a backend whose extents never lag. */

@@ -2,6 +2,8 @@
 // Reads a log whose older records are archived. Before the local start, only packs are read. From there to `thinnedTo`, a record may
 // be local, archived or both, so the sources are merged. Everything later is local.
 //
+// A local pointer that a pack covers is replaced by the pack's record, wherever it lies.
+//
 // Local records are read first and packs afterwards: a record that leaves the disk in between is in a pack by then.
 
 import { must } from '#base/assert'
@@ -10,8 +12,10 @@ import type { KeyReadRequest, Position, ReadRequest, ReadResult } from '#contrac
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Pack } from '../../log/archived/pack.ts'
 import { PackList } from '../../log/archived/pack-list.ts'
+import { packedPointersIn } from '../../log/archived/packed-pointers.ts'
 import type { Series, SeriesProgress } from '../../log/archived/series.ts'
 import { FilterSet } from '../../log/read/filter-set.ts'
+import { hasPointers } from '../../log/read/payloads.ts'
 import { RecordSelection } from '../../log/read/record-selection.ts'
 import type { Unpacker } from '../../log/read/unpacker.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
@@ -52,10 +56,10 @@ export class ArchivedReads {
   }
 
   async read(machine: StripeMachine, request: Request, filters = new FilterSet(request.filters)): Promise<ReadResult> {
-    const { from, bytesMax, recordsMax, asStored = false } = request
+    const { from } = request
     if (!isArchived(machine, filters, from)) {
-      const result = await machine.catchUp.readMatching(filters, from, bytesMax, recordsMax, asStored)
-      if (!isArchived(machine, filters, from)) return withoutFalseLoss(machine, filters, from, result)
+      const result = await machine.catchUp.read(request, filters)
+      if (isComplete(machine, filters, from, result)) return withoutFalseLoss(machine, filters, from, result)
     }
     return withoutFalseLoss(machine, filters, from, await machine.replacement.read(() => this.#readMerged(machine, filters, request)))
   }
@@ -66,7 +70,7 @@ export class ArchivedReads {
     const filters = new FilterSet([topic])
     if (!isArchived(machine, filters, from)) {
       const result = await machine.keyReads.read(request, isIndexed)
-      if (!isArchived(machine, filters, from)) return result
+      if (isComplete(machine, filters, from, result)) return result
     }
     const result = await this.read(machine, { filters: [topic], from, bytesMax })
     const selection = new RecordSelection()
@@ -74,11 +78,12 @@ export class ArchivedReads {
   }
 
   async fetch(machine: StripeMachine, positions: readonly Position[]): Promise<readonly RecordBatch[]> {
-    const local = await machine.catchUp.fetch(positions)
-    const all = seriesFor(machine, EVERYTHING, positions[0] ?? ALL)
+    const stored = await machine.catchUp.fetch(positions)
+    const packed = packedPointersIn(machine.archive, stored)
+    const local = packed?.rest ?? stored
+    const { all, to } = neededSeries(machine, EVERYTHING, positions[0] ?? ALL, packed?.series)
     if (all.length === 0) return local
     const found = positionsIn(local)
-    const to = localFrom(machine, all)
     const missing = positions.filter((position) => position < to && !found.has(position))
     const lists = await machine.replacement.read(() => Promise.all(all.map((series) => this.#fetchPacked(machine, series, missing))))
     return mergeRecords([local, ...lists], ALL, this.#hiddenIn(machine)).batches
@@ -91,13 +96,16 @@ export class ArchivedReads {
     const { start } = machine
     const known = seriesFor(machine, filters, from)
     const first = Math.max(from, Math.min(start, ...known.map(({ progress }) => progress.start)))
-    const local =
+    const stored =
       first < start
         ? undefined
-        : await machine.catchUp.readMatching(filters, first, limits.bytesMax, limits.recordsMax, asStored || 'stable')
+        : await machine.catchUp.read({ ...request, ...limits, from: first, asStored: asStored || 'stable' }, filters)
+    const packed = packedPointersIn(machine.archive, stored?.batches ?? [])
+    const local = stored && packed ? { ...stored, batches: packed.rest } : stored
+    if (packed !== undefined) this.#context.probe.reached('engine.external.packed-pointers')
     const aborted = local?.aborted ?? []
-    const all = seriesFor(machine, filters, from)
-    const to = Math.max(first, Math.min(localFrom(machine, all), local?.next ?? start))
+    const { all, to: neededTo } = neededSeries(machine, filters, from, packed?.series)
+    const to = Math.max(first, Math.min(neededTo, local?.next ?? start))
     const wanted = { filters, from: first, to, ...limits }
     const pages = first === to ? [] : await Promise.all(all.map((series) => this.#readSeries(machine, series, wanted)))
     const end = Math.min(to, ...pages.map(({ next }) => next))
@@ -107,10 +115,13 @@ export class ArchivedReads {
     const lists = found.map(({ batches }) => batches)
     const merged = isPlain ? { batches: lists[0] ?? [], leftOut: 0 } : mergeRecords(lists, end, hidden)
     const isPacked = !asStored && merged.batches.some(({ hasPacked }) => hasPacked)
-    const { batches, next = end } = isPacked
-      ? await this.#unpacker.page(machine.log, withoutAborted(merged.batches, aborted, end), first, limits)
-      : { ...merged, next: end }
-    const removed = merged.leftOut + removedUnarchived(machine, filters, first, next)
+    const committed = isPacked ? withoutAborted(merged.batches, aborted, end) : merged.batches
+    const { batches, next = end } =
+      isPacked && !committed.some(hasPointers)
+        ? await this.#unpacker.page(machine.log, committed, first, limits)
+        : { batches: committed, next: end }
+    const expired = packed?.expired.filter((position) => position >= first && position < next).length ?? 0
+    const removed = merged.leftOut + expired + removedUnarchived(machine, filters, first, next)
     this.#context.probe.reached(local === undefined ? 'engine.archive.read' : 'engine.archive.read-merged')
     return {
       batches,
@@ -185,6 +196,22 @@ const EVERYTHING = new FilterSet('all')
 const isArchived = (machine: StripeMachine, filters: FilterSet, from: Position): boolean =>
   from < localFrom(machine, seriesFor(machine, filters, from))
 
+/** Whether the result of a local read needs nothing from packs. */
+const isComplete = (machine: StripeMachine, filters: FilterSet, from: Position, { batches }: ReadResult): boolean =>
+  !isArchived(machine, filters, from) && packedPointersIn(machine.archive, batches) === undefined
+
+/** The series to read from `from` on, and up to where: those with evicted records, and those that cover local pointers. */
+function neededSeries(
+  machine: StripeMachine,
+  filters: FilterSet,
+  from: Position,
+  covering: readonly Series[] = [],
+): { readonly all: readonly Series[]; readonly to: Position } {
+  const evicted = seriesFor(machine, filters, from)
+  const to = Math.max(localFrom(machine, evicted), ...covering.map(({ progress }) => progress.end))
+  return { all: [...new Set([...evicted, ...covering])], to }
+}
+
 /**
  * Clears a false loss report. A restarted replica does not know which topics were trimmed from its log and reports a loss to every
  * reader, but archived topics have lost nothing.
@@ -218,7 +245,7 @@ function positionsIn(batches: readonly RecordBatch[]): ReadonlySet<Position> {
   const cursor = new RecordCursor()
   for (const batch of batches) {
     cursor.reset(batch)
-    while (cursor.next()) positions.add(cursor.position)
+    while (cursor.next()) for (let at = 0; at < cursor.count; at++) positions.add(cursor.position + at)
   }
   return positions
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Filtered reads of one log, whose cost follows the matching records rather than the log's size. A read uses the per-topic index,
 // scans the chunks when too many topics match, and continues in the in-memory tail. Each call does bounded work and returns the
-// position to resume from.
+// position to resume from. Pointers are returned as they are, and so are the packed records of a page that has one.
 
 import { must } from '#base/assert'
 import type { Counter } from '#base/port/metrics'
@@ -17,6 +17,7 @@ import type { Topic } from '../topic/topic.ts'
 import type { TopicDictionary } from '../topic/topic-dictionary.ts'
 import { type AbortedIndex, withoutAborted } from '../transaction/aborted-index.ts'
 import { FilterSet } from './filter-set.ts'
+import { hasPointers, payloadBytesOf, positionAfter } from './payloads.ts'
 import { type RecordQuery, RecordSelection } from './record-selection.ts'
 import type { Unpacker } from './unpacker.ts'
 
@@ -37,6 +38,8 @@ const CHUNKS_FIRST_OF_PARTITION = 20
 const CHUNKS_FETCHED_MAX = 16
 /** The maximum number of tail batches that one read scans. */
 const TAIL_SCANNED_MAX = 2048
+/** A page of pointers is not cut below this many payload bytes, because each page may cost a request to the archive. */
+const POINTER_PAGE_BYTES_MIN = 256 * 1024
 
 /** The view of a log that reads need. */
 export interface ReadableLog {
@@ -72,11 +75,16 @@ export interface PlanCounters {
   readonly tail: Counter
 }
 
-/** The state of one read. */
-interface Progress {
-  readonly filters: FilterSet
+interface Limits {
   readonly bytesMax: number
   readonly recordsMax: number
+  /** Whether a pointer counts with the size of its payload. */
+  readonly countsPayloads: boolean
+}
+
+/** The state of one read. */
+interface Progress extends Limits {
+  readonly filters: FilterSet
   batches: RecordBatch[]
   bytes: number
   records: number
@@ -108,19 +116,27 @@ export class CatchUpReader {
     return this.#planCounts
   }
 
-  /** A `request.from` past the end, which implies that the log lost records, reads from the end. Rejects with dataDamaged. */
+  /**
+   * A read whose pointers will be resolved, so `bytesMax` counts their payloads. A `request.from` past the end, which implies that the
+   * log lost records, reads from the end. Rejects with dataDamaged.
+   */
   read(request: Omit<ReadRequest, 'log'>, filters = new FilterSet(request.filters)): Promise<ReadResult> {
-    const { from, bytesMax, recordsMax, asStored = false } = request
-    return this.readMatching(filters, from, bytesMax, recordsMax, asStored)
+    const { from, bytesMax, recordsMax = Number.POSITIVE_INFINITY, asStored = false } = request
+    return this.#read(filters, from, { bytesMax, recordsMax, countsPayloads: true }, asStored)
   }
 
-  async readMatching(
+  /** A read for copying or indexing: `bytesMax` counts stored bytes. */
+  readMatching(
     filters: FilterSet,
     from: Position,
     bytesMax: number,
     recordsMax = Number.POSITIVE_INFINITY,
     asStored: boolean | 'stable' = true,
   ): Promise<ReadResult> {
+    return this.#read(filters, from, { bytesMax, recordsMax, countsPayloads: false }, asStored)
+  }
+
+  async #read(filters: FilterSet, from: Position, limits: Limits, asStored: boolean | 'stable'): Promise<ReadResult> {
     for (;;) {
       const { replacement } = this.#log
       if (replacement.inProgress !== undefined) await replacement.inProgress
@@ -129,11 +145,12 @@ export class CatchUpReader {
       const first = this.#firstFrom(from)
       const { neededFrom } = this.#log
       const { removals } = this.#log.aborted
-      const progress = begin(filters, first, bytesMax, recordsMax)
+      const progress = begin(filters, first, limits)
       while (!progress.full && progress.at < this.#endFor(asStored) && !this.#log.isAbandoned && replacement.count === count) {
         if (progress.at >= this.#log.tail.first) this.#readTail(progress)
         else await this.#readStored(progress, asStored !== false).catch((error: unknown) => this.#rethrowUnlessStale(error, count))
       }
+      if (limits.countsPayloads) cutAtPayloadLimit(progress)
       if (asStored !== true) cutAt(progress, Math.max(first, this.#log.stableEnd))
       const aborted =
         asStored !== true && this.#log.aborted.mayOverlap(first) ? await this.#log.aborted.overlapping(first, progress.at) : NONE_ABORTED
@@ -203,12 +220,14 @@ export class CatchUpReader {
     const end = Math.min(to, this.#log.stableEnd)
     const [committed] = withoutAborted([batch], await this.#log.aborted.overlapping(from, end), end)
     // Retention may have pruned the index during the lookup.
-    return committed === undefined || to <= this.#log.start ? [] : await this.#unpacker.pick(this.#log.log, committed, positions)
+    if (committed === undefined || to <= this.#log.start) return []
+    return committed.hasPointers ? [committed] : await this.#unpacker.pick(this.#log.log, committed, positions)
   }
 
   /** Replaces packed records in the result by their committed messages from `first` on, within the read's limits. */
   async #unpack(progress: Progress, first: Position, aborted: readonly AbortedTransaction[]): Promise<void> {
     if (aborted.length > 0) progress.batches = withoutAborted(progress.batches, aborted, progress.at)
+    if (progress.batches.some(hasPointers)) return
     const { bytesMax, recordsMax } = progress
     const { batches, next } = await this.#unpacker.page(this.#log.log, progress.batches, first, { bytesMax, recordsMax })
     progress.batches = batches
@@ -378,7 +397,7 @@ export class CatchUpReader {
   #take(progress: Progress, batch: RecordBatch | undefined): void {
     if (batch === undefined) return
     progress.batches.push(batch)
-    progress.bytes += batch.bytes.length
+    progress.bytes += progress.countsPayloads ? payloadBytesOf(batch) : batch.bytes.length
     progress.records += batch.recordCount
     if (progress.bytes >= progress.bytesMax || progress.records >= progress.recordsMax) progress.full = true
   }
@@ -405,9 +424,17 @@ function cutAt(progress: Progress, end: Position): void {
   progress.at = end
 }
 
-function begin(filters: FilterSet, from: Position, bytesMax: number, recordsMax: number): Progress {
+/** A read stops only between chunks, and one chunk of pointers can stand for gigabytes. */
+function cutAtPayloadLimit(progress: Progress): void {
+  const bytesMax = Math.max(progress.bytesMax, POINTER_PAGE_BYTES_MIN)
+  if (progress.bytes > bytesMax && progress.batches.some(hasPointers))
+    cutAt(progress, positionAfter(progress.batches, bytesMax) ?? progress.at)
+}
+
+function begin(filters: FilterSet, from: Position, { bytesMax, recordsMax, countsPayloads }: Limits): Progress {
   return {
     filters,
+    countsPayloads,
     bytesMax: Math.max(bytesMax, 1),
     recordsMax: Math.max(recordsMax, 1),
     batches: [],

@@ -4,6 +4,7 @@ import type { KeyReadRequest, Position, ReadResult } from '#contract/client/engi
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { CatchUpReader, ReadableLog } from './catch-up-reader.ts'
 import { FilterSet } from './filter-set.ts'
+import { payloadBytesOf } from './payloads.ts'
 import { type RecordQuery, RecordSelection } from './record-selection.ts'
 
 /** Index entries fetched per read. */
@@ -41,7 +42,7 @@ export class KeyReads {
     if (isIndexed && !(await this.#readStored(progress, topic, bytesMax)))
       return { batches: progress.batches, next: progress.at, atEnd: false, from: first }
     const bytesLeft = Math.max(1, bytesMax - progress.bytes)
-    const rest = await this.#catchUp.readMatching(progress.filters, progress.at, bytesLeft, Number.POSITIVE_INFINITY, false)
+    const rest = await this.#catchUp.read({ from: progress.at, filters: [topic], bytesMax: bytesLeft }, progress.filters)
     for (const batch of rest.batches) this.#take(progress, [batch], Number.POSITIVE_INFINITY)
     return {
       batches: progress.batches,
@@ -81,6 +82,6 @@ export class KeyReads {
     const batch = this.#selection.select(sources, wanted, undefined)
     if (batch === undefined) return
     progress.batches.push(batch)
-    progress.bytes += batch.bytes.length
+    progress.bytes += payloadBytesOf(batch)
   }
 }

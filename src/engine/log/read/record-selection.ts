@@ -5,13 +5,13 @@ import { must } from '#base/assert'
 import { Heap } from '#base/collection/heap'
 import type { Position } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
-import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { ATTRIBUTE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { hasKey } from '#contract/record/record-fields'
 import type { FilterSet } from './filter-set.ts'
 
 /**
  * Selects the records in [from, to) whose topic matches, optionally restricted to `positions` and `key`. A packed record is selected
- * whole if any of its positions is.
+ * whole if any of its positions is, and for any key, because its keys are in its payload.
  */
 export interface RecordQuery {
   readonly filters: FilterSet
@@ -50,6 +50,7 @@ class MergeInput {
 
   #hasKey(key: Buffer): boolean {
     const { attributes, keyStart, keyEnd } = this.cursor
+    if (attributes & ATTRIBUTE.packed) return true
     return hasKey(attributes) && key.compare(this.batch.bytes, keyStart, keyEnd) === 0
   }
 }

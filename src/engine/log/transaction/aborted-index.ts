@@ -99,7 +99,8 @@ export function withoutAborted(batches: readonly RecordBatch[], aborted: readonl
   return batches.flatMap((batch) => filterBatch(batch, isKept) ?? [])
 }
 
-function filterBatch(batch: RecordBatch, isKept: RecordPredicate): RecordBatch | undefined {
+/** Undefined if no record is kept. */
+export function filterBatch(batch: RecordBatch, isKept: RecordPredicate): RecordBatch | undefined {
   const cursor = new RecordCursor()
   let isWhole = true
   for (cursor.reset(batch); isWhole && cursor.next(); ) isWhole = isKept(cursor)

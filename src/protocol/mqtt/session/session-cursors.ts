@@ -86,8 +86,9 @@ export class SessionCursors {
       const cursor = saved.get(log)
       const next = Math.max(cursor?.next ?? begin, begin)
       // In-flight messages must precede new ones. The cursor may also be ahead of this node's replica, and those records must not be
-      // delivered again.
-      const needsCursor = next !== store.extent(log).end || (cursor?.inFlight.length ?? 0) > 0
+      // delivered again, and neither must those that still wait for live delivery.
+      const { end, liveEnd } = store.extent(log)
+      const needsCursor = next !== end || liveEnd !== undefined || (cursor?.inFlight.length ?? 0) > 0
       if (needsCursor || store.describe(log)?.model === 'shared') consumer.restore(log, next, Math.max(cursor?.seen ?? next, next))
     }
     for (const { log, next, seen } of cursors)

@@ -102,7 +102,7 @@ test('a connector reads its other logs while one is unreadable', async () => {
   assert.deepEqual(offsets(), [3, 3])
 })
 
-test('deferred reads take turns, report losses, and skip an unreadable log', async () => {
+test('deferred reads take turns, report losses, and return to a log that was unreadable', async () => {
   const { deps, unreadable, reads, events, pass } = setUp(2, 35)
   const deferred = new DeferredReads(deps, deps.store)
   const sink = { topics: ['t'], isWanted: () => true, isCongested: () => false, deliver: () => {} }
@@ -110,13 +110,12 @@ test('deferred reads take turns, report losses, and skip an unreadable log', asy
   deferred.add(1, 0, sink)
   for (const log of [2, 3]) deferred.add(log, 34, sink)
   await pass(...Array.from({ length: 40 }, () => 1_000))
-  assert.deepEqual(reads.slice(31), ['1@33', '2@34', '3@34', '1@34'])
-  assert.deepEqual(events, [
-    [2, 'retention removed them'],
-    [undefined, 'down'],
-  ])
-  assert.deepEqual(
-    [1, 2, 3].filter((log) => deferred.has(log)),
-    [],
-  )
+  const pending = (): number[] => [1, 2, 3].filter((log) => deferred.has(log))
+  assert.deepEqual(reads.slice(31, 34), ['1@33', '2@34', '3@34'])
+  assert.ok(reads.includes('1@34'))
+  assert.deepEqual(pending(), [2])
+  unreadable.clear()
+  await pass(1_000, 1_000, 1_000)
+  assert.deepEqual(pending(), [])
+  assert.deepEqual(events, [[2, 'retention removed them']])
 })
