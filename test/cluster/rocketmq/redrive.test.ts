@@ -6,7 +6,7 @@ import { ctl } from '../amqp/admin-calls.ts'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { launchChromium, logIn, openPage } from '../console-browser.ts'
 import { eventually, until } from '../eventually.ts'
-import { type MessageView, startClient, startRocketmqNode, withoutClient } from './clients.ts'
+import { type MessageView, startClient, startRocketmqNode, untilDisconnected, withoutClient } from './clients.ts'
 import { ADMIN, assertFields, connectMqtt, HOUR_MS, startPush, startSimple, summaryOf, take, untilLag } from './consumers.ts'
 
 const VIEW = '[[rocketmq.topic]]\nname = "plant"\nfilter = "plant/#"\n'
@@ -54,14 +54,15 @@ test('dead letters are sent back', { skip: withoutClient }, async (context) => {
     await assert.rejects(groups('redrive absent'), /no RocketMQ group 'absent'/)
   })
 
-  await context.test('from a topic with a filter, past strangers, in the browser, and across a kill', async (scope) => {
+  let original: ReturnType<typeof identityOf> | undefined
+  await context.test('from a topic with a filter, past strangers, in the browser', async (scope) => {
     await groups('set meters --attempts-max 1')
     const mqtt = await connectMqtt(scope, node.process)
     const consumer = await startSimple(scope, { endpoints, topic: 'plant', group: 'meters' })
     await mqtt.publishAsync('%DLQ%meters', 'stranger', { qos: 1 })
     await mqtt.publishAsync('%DLQ%meters', 'forged', { qos: 1, properties: { userProperties: { 'rocketmq.dlq_topic': 'orders' } } })
     await mqtt.publishAsync('plant/1', 'reading', { qos: 1 })
-    const [first] = await take(consumer, 1, 100)
+    original = identityOf((await take(consumer, 1, 100))[0])
     await eventually(async () => {
       assert.deepEqual(await consumer.receive(1, HOUR_MS), [])
       assertFields(await api.ask('GET', '/rocketmq/groups/meters'), { deadLetters: 3 })
@@ -74,17 +75,20 @@ test('dead letters are sent back', { skip: withoutClient }, async (context) => {
     await page.getByRole('dialog').getByRole('button', { name: 'Send back' }).click()
     await page.getByText('Finished: 1 of 3 dead letters sent back, 2 skipped.').waitFor()
     await untilLag(api, 'meters', 1, 0)
-    await page.close()
+  })
 
+  await context.test('and survive a kill', async (scope) => {
+    await untilDisconnected(node.process)
     await node.process.kill()
     await node.restart()
     api = await ConnectorApi.login(httpPort)
     const successor = await startSimple(scope, { endpoints, topic: 'plant', group: 'meters' })
     const [again] = await take(successor)
-    assert.deepEqual(identityOf(again), identityOf(first))
+    assert.deepEqual(identityOf(again), original)
     await successor.changeInvisibleDuration(again, HOUR_MS)
     await successor.ack(again)
     await untilLag(api, 'meters', 0, 0)
     await assert.rejects(groups('redrive meters'), /2 skipped/)
   })
+  await untilDisconnected(node.process)
 })
