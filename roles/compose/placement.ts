@@ -184,12 +184,13 @@ export function composePlacement(
   }
 }
 
-function profileOf({ nodeId, nodeIp, metaAddrs, roles, cluster, engine, meta }: Config, alarms: Alarms) {
+function profileOf({ nodeId, nodeIp, zone, metaAddrs, roles, cluster, engine, meta }: Config, alarms: Alarms) {
   const address = metaAddrs.find(({ node }) => node === nodeId)?.address
   return {
     self: nodeId,
     roles,
     machine: address === undefined ? nodeIp : hostOf(address),
+    zone: zone || undefined,
     keepsAll: engine.keepAll,
     metaReplicas: meta.replicas,
     isFull: () => alarms.raised.some(({ name }) => name === 'disk'),

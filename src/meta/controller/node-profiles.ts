@@ -24,6 +24,7 @@ export interface NodeProfile extends Partial<DiskPressure> {
   readonly keepsAll?: boolean
   /** The host part of the node's address. */
   readonly machine?: string
+  readonly zone?: string
   /** The node's `meta.replicas`, if it sets a limit. */
   readonly metaReplicas?: number
 }
@@ -52,6 +53,7 @@ export interface NodeProfilesDeps {
   readonly diskPressure?: () => DiskPressure | undefined
   readonly keepsAll: boolean
   readonly machine: string
+  readonly zone?: string | undefined
   readonly metaReplicas: number
   /** The membership of the root metadata group. */
   readonly conf: () => ConfState
@@ -173,13 +175,18 @@ export class NodeProfiles implements Component {
       const { isFull = false, keepsAll = false } = this.#profiles.entries.get(String(id)) ?? {}
       const isDown = this.#deadSinceMs.has(id) || (voters.includes(id) && !this.#profiles.entries.has(String(id)))
       const state = { mayVote: this.#mayVote(id, voters), isDrained: this.#isDrained(id), isDown }
-      return { id, machine: this.machineOf(id), isFull, keepsAll: keepsAll && kind === 'log', ...state }
+      return { id, machine: this.machineOf(id), zone: this.zoneOf(id), isFull, keepsAll: keepsAll && kind === 'log', ...state }
     })
   }
 
   /** A node that has not reported its address counts as a machine of its own. */
   machineOf(node: NodeId): string {
     return this.#profiles.entries.get(String(node))?.machine ?? `node ${node}`
+  }
+
+  /** Undefined for a node without a zone, and for a broker-only node, which has no profile. */
+  zoneOf(node: NodeId): string | undefined {
+    return this.#profiles.entries.get(String(node))?.zone
   }
 
   /** The engines that have reported their roles. Empty until a quorum of the metadata has. */
@@ -224,7 +231,7 @@ export class NodeProfiles implements Component {
   }
 
   async #reportProfile(): Promise<void> {
-    const { self, roles, isFull, keepsAll, machine, metaReplicas } = this.#view
+    const { self, roles, isFull, keepsAll, machine, zone, metaReplicas } = this.#view
     if (isBrokerNode(self)) return
     const { isShort, blocksQueues } = this.#view.diskPressure?.() ?? {}
     const own = {
@@ -232,6 +239,7 @@ export class NodeProfiles implements Component {
       ...(isFull() && { isFull: true }),
       ...(keepsAll && { keepsAll }),
       machine,
+      ...(zone !== undefined && { zone }),
       ...(metaReplicas > 0 && { metaReplicas }),
       ...(isShort === true && { isShort }),
       ...(blocksQueues === true && { blocksQueues }),
@@ -266,7 +274,7 @@ export class NodeProfiles implements Component {
 const ALL_ROLES: readonly string[] = ['meta', 'broker', 'engine']
 
 function readProfile(value: unknown): NodeProfile | undefined {
-  const { roles, isFull, keepsAll, machine, metaReplicas, isShort, blocksQueues } = (value ?? {}) as Partial<
+  const { roles, isFull, keepsAll, machine, zone, metaReplicas, isShort, blocksQueues } = (value ?? {}) as Partial<
     Record<keyof NodeProfile, unknown>
   >
   if (!Array.isArray(roles) || !roles.every((role) => typeof role === 'string')) return undefined
@@ -275,6 +283,7 @@ function readProfile(value: unknown): NodeProfile | undefined {
     ...(isFull === true && { isFull }),
     ...(keepsAll === true && { keepsAll }),
     ...(typeof machine === 'string' && { machine }),
+    ...(typeof zone === 'string' && { zone }),
     ...(typeof metaReplicas === 'number' && { metaReplicas }),
     ...(isShort === true && { isShort }),
     ...(blocksQueues === true && { blocksQueues }),

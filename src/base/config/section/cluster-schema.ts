@@ -17,6 +17,12 @@ export const CLUSTER_NODE = {
     ...HOST,
     text: 'Address at which other nodes reach this one. A non-loopback address requires a secret or certificates in [cluster].',
   }),
+  zone: text({
+    default: '',
+    pattern: /^([A-Za-z0-9][\w.-]{0,62})?$/,
+    expected: 'up to 63 letters, digits, ".", "_" and "-", starting with a letter or digit; "" for none',
+    text: 'Availability zone or rack of this node. Replicas are spread over zones, reads prefer the local zone, and Kafka clients see it as the rack.',
+  }),
   grpcPort: integer({ default: 1228, min: 1, max: 65535, text: 'Port on node_ip for traffic between nodes; open when meta_addrs is set.' }),
   metaAddrs: nodeAddresses({
     default: {},

@@ -2,8 +2,9 @@
 // Decides which nodes replicate each group. The functions are pure, and take time proportional to groups × nodes.
 //
 // A repair restores a group's replica count after a node was drained, demoted or removed. Balancing then separates replicas that share
-// a machine, and evens out replicas and leaders within each pool. It moves a replica only to a node with at least two fewer, so it
-// terminates, and a new node receives its share without a reshuffle of the others (D-1001).
+// a zone or a machine, and evens out replicas and leaders within each pool. A move either separates replicas, or keeps them as far
+// apart and goes to a node with at least two fewer. So balancing terminates, and a new node receives its share without a reshuffle of
+// the others (D-1001, D-2030).
 import type { NodeId } from '#base/port/peer-transport'
 
 /** A node that can store a kind of group. */
@@ -11,6 +12,8 @@ export interface Host {
   readonly id: NodeId
   /** Nodes with the same value fail together. */
   readonly machine: string
+  /** A failure domain above the machine. A node without a zone shares it with no other. */
+  readonly zone?: string | undefined
   /** False for a node that awaits its promotion. */
   readonly mayVote: boolean
   readonly isDrained: boolean
@@ -36,6 +39,12 @@ export interface PlacedGroup extends ReplicaSet {
   readonly isPinned?: boolean
 }
 
+/** A group's next replica set. */
+export interface Change extends ReplicaSet {
+  /** Set if the group loses its pin. */
+  readonly isPinned?: false
+}
+
 /** Groups with fewer voters get learners up to this number of copies (D-464). */
 export const COPIES_MIN = 3
 /** Concurrent balancing moves in a pool: at least the minimum, and one per so many groups. */
@@ -43,6 +52,8 @@ const MOVES_MIN = 2
 const GROUPS_PER_MOVE = 32
 /** Nodes may differ by this fraction of the mean load, so that creating or deleting a few of many logs moves nothing. */
 const TOLERANCE = 0.05
+/** More than a group has replicas, so that one shared zone outweighs any number of shared machines. */
+const ZONE_WEIGHT = 1_024
 
 /** A count per node. */
 export class Load {
@@ -62,7 +73,7 @@ export class Load {
 }
 
 /** The next changes for a pool: groups of similar size that share `hosts`. Empty once the pool is balanced, or while it must wait. */
-export function planPool(groups: readonly PlacedGroup[], hosts: readonly Host[]): ReadonlyMap<number, ReplicaSet> {
+export function planPool(groups: readonly PlacedGroup[], hosts: readonly Host[]): ReadonlyMap<number, Change> {
   const repairs = repairPool(groups, hosts)
   const active = hosts.filter(isActive)
   // Moves would stall during an outage, and be reversed after it.
@@ -72,19 +83,26 @@ export function planPool(groups: readonly PlacedGroup[], hosts: readonly Host[])
   const movesMax = Math.max(MOVES_MIN, Math.ceil(groups.length / GROUPS_PER_MOVE)) - moving
   // The partitions of a topic have consecutive ids, and must not all move to the same node.
   const scattered = groups.toSorted((a, b) => scatter(a.id) - scatter(b.id))
-  let moves = moveReplicas(scattered, active, movesMax, 'aboveMean')
+  let moves = moveReplicas(scattered, active, movesMax, 'crowded')
+  if (moves.size === 0) moves = moveVotes(scattered, active, movesMax)
+  if (moves.size === 0) moves = moveReplicas(scattered, active, movesMax, 'aboveMean')
   if (moves.size === 0 && moving === 0) moves = moveReplicas(scattered, active, movesMax, 'any')
   if (moves.size === 0 && moving === 0) moves = moveLeaders(scattered, active, movesMax)
   return new Map([...moves].map(([{ id, replicas }, copies]) => [id, toReplicaSet(copies, replicas, hosts)]))
 }
 
-/** The new replica sets of the groups that need a repair. */
-export function repairPool(groups: readonly PlacedGroup[], hosts: readonly Host[]): ReadonlyMap<number, ReplicaSet> {
+/**
+ * The new replica sets of the groups that need a repair. A pinned group loses its pin if the repair puts more of its replicas into one
+ * zone, or it would stay that way after the zone's outage.
+ */
+export function repairPool(groups: readonly PlacedGroup[], hosts: readonly Host[]): ReadonlyMap<number, Change> {
   const load = loadOf(groups)
-  const repairs = new Map<number, ReplicaSet>()
+  const repairs = new Map<number, Change>()
   for (const group of groups) {
     const repaired = repair(group, hosts, load)
-    if (!isSame(repaired.voters, group.voters) || !isSame(repaired.learners, group.learners)) repairs.set(group.id, repaired)
+    if (isSame(repaired.voters, group.voters) && isSame(repaired.learners, group.learners)) continue
+    const unpins = group.isPinned === true && zonePairs(copiesOf({ ...group, ...repaired }), hosts) > zonePairs(copiesOf(group), hosts)
+    repairs.set(group.id, unpins ? { ...repaired, isPinned: false } : repaired)
   }
   return repairs
 }
@@ -119,32 +137,55 @@ export function repair(group: PlacedGroup, hosts: readonly Host[], load = new Lo
 /** The new copies of each group, in the order of `copiesOf`. */
 type Moves = Map<PlacedGroup, readonly NodeId[]>
 
-/** Donors above the mean come first, or a replica would be moved only to make up for an earlier move. */
-function moveReplicas(groups: readonly PlacedGroup[], active: readonly Host[], movesMax: number, donors: 'aboveMean' | 'any'): Moves {
+/**
+ * Which nodes give up replicas, in the order of urgency: those that share a zone or machine with another replica, then those above the
+ * mean load. Any other comes last, or a replica would be moved only to make up for an earlier move.
+ */
+type Donors = 'crowded' | 'aboveMean' | 'any'
+
+function moveReplicas(groups: readonly PlacedGroup[], active: readonly Host[], movesMax: number, donors: Donors): Moves {
   const load = loadOf(groups)
   const mean = load.meanOf(active)
   const moves: Moves = new Map()
-  const isBalanced = isEven(load, active)
-  if (isBalanced && (donors === 'any' || active.every(({ machine }) => machine === active[0]?.machine))) return moves
+  if (donors === 'crowded' ? isOneDomain(active) : isEven(load, active)) return moves
   for (const group of groups) {
     if (moves.size >= movesMax) break
     if (group.leaving.length > 0 || group.isPinned === true) continue
     const copies = copiesOf(group)
     const holders = hostsAmong(copies, active)
-    if (isBalanced && holders.every((host) => sharing(host, holders) === 1)) continue
+    const crowding = (host: Host): number => sharing(host, holders)
+    if (donors === 'crowded' && holders.every((host) => crowding(host) === 0)) continue
     const free = active.filter((host) => !host.isFull && !holders.includes(host))
-    for (const from of holders.toSorted((a, b) => load.of(b.id) - load.of(a.id))) {
+    for (const from of holders.toSorted((a, b) => crowding(b) - crowding(a) || load.of(b.id) - load.of(a.id))) {
       const others = holders.filter((host) => host !== from)
       const to = lowest(free, (host) => [sharing(host, others), load.of(host.id)])
       if (to === undefined) break
       const separation = sharing(from, others) - sharing(to, others)
-      const mayGive = donors === 'any' || (load.of(from.id) > mean && load.of(to.id) < mean)
+      const mayGive = donors === 'any' || (donors === 'aboveMean' && load.of(from.id) > mean && load.of(to.id) < mean)
       if (separation < 0 || (separation === 0 && !(mayGive && isUneven(load, from.id, to.id, mean)))) continue
       moves.set(group, copies.with(copies.indexOf(from.id), to.id))
       load.add([from.id], -1)
       load.add([to.id])
       break
     }
+  }
+  return moves
+}
+
+/** Where two voters share a zone and a learner is in another, the learner takes over the vote. No data moves. */
+function moveVotes(groups: readonly PlacedGroup[], active: readonly Host[], movesMax: number): Moves {
+  const moves: Moves = new Map()
+  for (const group of groups) {
+    if (moves.size >= movesMax) break
+    if (group.learners.length === 0 || group.leaving.length > 0 || group.isPinned === true) continue
+    const copies = copiesOf(group)
+    const last = group.voters.length - 1
+    const before = voterPairs(group, copies, active)
+    const better = hostsAmong(copies.slice(last + 1), active)
+      .filter(({ isFull }) => !isFull)
+      .map(({ id }) => swapped(copies, last, id))
+      .find((order) => voterPairs(group, order, active) < before)
+    if (better !== undefined) moves.set(group, better)
   }
   return moves
 }
@@ -160,10 +201,12 @@ function moveLeaders(groups: readonly PlacedGroup[], active: readonly Host[], mo
     if (group.isPinned === true) continue
     const copies = copiesOf(group)
     const [from] = copies
-    const able = hostsAmong(copies, active).filter(({ isFull }) => !isFull)
+    const keepsSpread = (id: NodeId): boolean =>
+      group.voters.includes(id) || voterPairs(group, swapped(copies, 0, id), active) <= voterPairs(group, copies, active)
+    const able = hostsAmong(copies, active).filter(({ id, isFull }) => !isFull && keepsSpread(id))
     const to = lowest(able, ({ id }) => [load.of(id)])?.id
     if (from === undefined || to === undefined || !isUneven(load, from, to, mean)) continue
-    moves.set(group, copies.with(copies.indexOf(to), from).with(0, to))
+    moves.set(group, swapped(copies, 0, to))
     load.add([from], -1)
     load.add([to])
   }
@@ -200,9 +243,28 @@ function isEven(load: Load, active: readonly Host[]): boolean {
   return least === undefined || !active.some(({ id }) => isUneven(load, id, least.id, mean))
 }
 
-/** How many of `others` are on the host's machine. */
-const sharing = (host: Host, others: readonly Host[]): number =>
-  others.reduce((sum, { machine }) => sum + Number(machine === host.machine), 0)
+const sharesZone = (a: Host, b: Host): boolean => a.zone !== undefined && a.zone === b.zone
+
+/** How closely the host's failure is tied to that of the other hosts: first by those in its zone, then by those on its machine. */
+const sharing = (host: Host, hosts: readonly Host[]): number =>
+  hosts.reduce(
+    (sum, other) => (other === host ? sum : sum + ZONE_WEIGHT * Number(sharesZone(host, other)) + Number(other.machine === host.machine)),
+    0,
+  )
+
+const isOneDomain = (hosts: readonly Host[]): boolean =>
+  hosts.every(({ zone, machine }) => zone === hosts[0]?.zone && machine === hosts[0]?.machine)
+
+/** The number of pairs of `nodes` that share a zone. */
+const zonePairs = (nodes: readonly NodeId[], hosts: readonly Host[]): number =>
+  hostsAmong(nodes, hosts).reduce((sum, host, at, all) => sum + all.slice(0, at).filter((other) => sharesZone(host, other)).length, 0)
+
+const voterPairs = ({ voters }: PlacedGroup, copies: readonly NodeId[], hosts: readonly Host[]): number =>
+  zonePairs(copies.slice(0, voters.length), hosts)
+
+/** Exchanges `node` with the copy at `index`. */
+const swapped = (copies: readonly NodeId[], index: number, node: NodeId): readonly NodeId[] =>
+  copies.with(copies.indexOf(node), copies[index] as NodeId).with(index, node)
 
 const isSame = (some: readonly NodeId[], others: readonly NodeId[]): boolean =>
   some.length === others.length && some.every((node, at) => node === others[at])

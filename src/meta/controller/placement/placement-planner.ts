@@ -123,8 +123,8 @@ export class PlacementPlanner implements Component {
     return this.#pools(() => undefined).flatMap(({ groups, hosts }) => {
       const changes = planPool(groups, hosts)
       return groups.flatMap((group) => {
-        const replicaSet = changes.get(group.id)
-        return replicaSet === undefined ? [] : reassigned(group, replicaSet)
+        const change = changes.get(group.id)
+        return change === undefined ? [] : { ...reassigned(group, change), ...change }
       })
     })
   }
