@@ -25,6 +25,9 @@ export interface NodeArchiveStatus extends Totals {
   /** Unarchived backlog of the logs that the node leads. */
   readonly waitingBytes: number
   readonly waitingSinceMs: number | undefined
+  /** Absent from older releases. */
+  readonly unpackedBytes?: number
+  readonly pinnedEpochs?: number
   /** Why calls fail. */
   readonly failures: readonly string[]
   /** Names of missing or corrupt packs. */
@@ -65,6 +68,8 @@ const ARCHIVE = z
     oldestAt: TIME.optional().describe('When its oldest message was stored.'),
     waitingBytes: COUNT.describe('Lower bound on the unarchived bytes: at most one pack is counted for each log.'),
     waitingSince: TIME.optional().describe('When the oldest unarchived message was stored.'),
+    unpackedBytes: COUNT.describe('Payloads of external topics that are in intake objects, and not in packs yet.'),
+    pinnedEpochs: COUNT.describe('Epochs whose intake objects some log still needs, in any archive.'),
     snapshotAt: TIME.optional().describe('Time of the last snapshot.'),
     snapshotBytes: COUNT.optional(),
   })
@@ -166,6 +171,8 @@ function toResponse(name: string, reports: readonly NodeReport[]): z.input<typeo
     ...(oldest.length > 0 && { oldestAt: formatRfc3339(Math.min(...oldest)) }),
     waitingBytes: reports.reduce((sum, { waitingBytes }) => sum + waitingBytes, 0),
     ...(waiting.length > 0 && { waitingSince: formatRfc3339(Math.min(...waiting)) }),
+    unpackedBytes: reports.reduce((sum, { unpackedBytes = 0 }) => sum + unpackedBytes, 0),
+    pinnedEpochs: Math.max(...reports.map(({ pinnedEpochs = 0 }) => pinnedEpochs)),
     ...(last !== undefined && { snapshotAt: formatRfc3339(last.createdAtMs), snapshotBytes: last.bytes }),
   }
 }

@@ -4,9 +4,10 @@
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'
+import { listOwners } from '#contract/client/pack-listing'
 import type { Archive } from '#contract/client/pack-store'
 import { type BackupHead, decodePairs, readBackup } from '../backup-format.ts'
-import { formatSnapshotName, listOwners, listSnapshots, type StoredSnapshot, snapshotChunks } from './stored-snapshots.ts'
+import { formatSnapshotName, listSnapshots, type StoredSnapshot, snapshotChunks } from './stored-snapshots.ts'
 
 type NamedStore = Pick<Archive, 'name' | 'store'>
 

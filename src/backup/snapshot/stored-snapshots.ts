@@ -55,22 +55,6 @@ export async function listSnapshots(store: PackStore, owner: string): Promise<re
   }))
 }
 
-/** The clusters that have written to an archive. Costs about one listing for each. */
-export async function listOwners(store: PackStore): Promise<readonly string[]> {
-  const owners = new Set<string>()
-  for (let page = await store.list(''); page.length > 0; ) {
-    let after = ''
-    for (const { name } of page) {
-      const [, owner] = /^([^/]+)\/(?:logs|snapshots)\//.exec(name) ?? []
-      if (owner !== undefined) owners.add(owner)
-      // Skips the cluster's remaining objects, which all sort before 'z'.
-      after = owner === undefined ? name : `${owner}/z`
-    }
-    page = await store.list('', after)
-  }
-  return [...owners]
-}
-
 /** A failure of `chunks` or the store may leave some parts behind. */
 export async function putSnapshot(store: PackStore, name: SnapshotName, chunks: AsyncIterable<Buffer>): Promise<StoredSnapshot> {
   const parts: StoredObject[] = []

@@ -44,8 +44,10 @@ export const archiveIdOf = (archiveName: string): number => crc32c(Buffer.from(a
 /** A listing is in the order of epochs. */
 export const intakePrefixOf = (owner: string): string => `intake/${owner}/`
 
+export const intakeEpochPrefixOf = (owner: string, epoch: number): string => `${intakePrefixOf(owner)}${String(epoch).padStart(10, '0')}/`
+
 export const intakeNameOf = ({ owner, epoch, stamp }: Omit<IntakeObject, 'archive'>): string =>
-  `${intakePrefixOf(owner)}${String(epoch).padStart(10, '0')}/${stamp}`
+  `${intakeEpochPrefixOf(owner, epoch)}${stamp}`
 
 /** Undefined for the name of anything else. */
 export function parseIntakeName(name: string): Omit<IntakeObject, 'archive'> | undefined {

@@ -3,6 +3,7 @@
 import type { Ports } from '#base/port/ports'
 import type { LogDescription, LogId } from '#contract/client/engine-client'
 import type { Archives } from '#contract/client/pack-store'
+import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
 import type { Stripe } from '../log/stripe.ts'
 import type { ArchiveAccess } from './archive-access.ts'
 import type { ArchivePlan } from './archive-plan.ts'
@@ -25,6 +26,8 @@ export interface ArchiveContext extends Pick<Ports, 'kv' | 'clock' | 'logger' | 
   readonly logs: ArchivedLogs
   /** Undefined while the settings of a partition's topic are not known. */
   readonly cleanupOf: (log: LogId) => CleanupPolicy | undefined
+  /** Undefined for a log that is no partition. */
+  readonly policyOf: (log: LogId) => PartitionRetentionPolicy | undefined
   /** The current plan. Its identity changes whenever the settings change. */
   readonly plan: () => ArchivePlan
   /** This cluster's object name prefix. Rejects while the meta service is unavailable. */
@@ -34,3 +37,21 @@ export interface ArchiveContext extends Pick<Ports, 'kv' | 'clock' | 'logger' | 
 
 /** Whether the age limits of `[[topic]]` and `[[archive]]` apply to a log's archived records. */
 export const expiresByAge = ({ cleanupOf }: ArchiveContext, log: LogId): boolean => (cleanupOf(log) ?? 'compact') !== 'compact'
+
+/** Whether a log has external records or may get some. Its packs are then the primary copy. */
+export function isExternal({ logs, plan }: Pick<ArchiveContext, 'logs' | 'plan'>, log: LogId): boolean {
+  const { archive, topic } = logs.describe(log) ?? {}
+  if (archive !== undefined || (logs.get(log)?.machine.tables.intake.end ?? 0) > 0) return true
+  return topic !== undefined && plan().tableOf(topic)?.storage === 'external'
+}
+
+/**
+ * The Kafka retention of an external partition, which applies to its packs. Undefined for any other log, including a partition that is
+ * local now and has an archive: its retention applies to the local copies alone.
+ */
+export function externalRetentionOf(context: ArchiveContext, log: LogId): PartitionRetentionPolicy | undefined {
+  const policy = context.policyOf(log)
+  if (policy === undefined || !isExternal(context, log)) return undefined
+  const table = context.plan().tableOf(context.logs.describe(log)?.topic ?? '')
+  return table?.archive === undefined || table.storage === 'external' ? policy : undefined
+}

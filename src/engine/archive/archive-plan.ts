@@ -4,6 +4,7 @@
 import { FilterList } from '#base/collection/filter-list'
 import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import type { Archives } from '#contract/client/pack-store'
+import { externalArchiveOf } from '#contract/client/stripe-set'
 import { Selection, type SelectionRule } from '../log/archived/selection.ts'
 import { FilterSet } from '../log/read/filter-set.ts'
 
@@ -15,6 +16,7 @@ const NO_SELECTIONS: ReadonlyMap<string, Selection> = new Map()
 /** Archive settings of a `[[topic]]` table. Durations are in milliseconds. */
 export interface TopicArchiving {
   readonly filter: string
+  readonly storage?: string | undefined
   readonly archive?: string | undefined
   readonly keepLocal?: number | undefined
   readonly maxAge?: number | undefined
@@ -61,6 +63,16 @@ export class ArchivePlan {
     return archive === undefined ? NO_SELECTIONS : new Map([[archive, new Selection([{ filter: topic, isTaken: true }])]])
   }
 
+  /** The first table that matches a topic. */
+  tableOf(topic: string): TopicArchiving | undefined {
+    return this.#tables.first(topic)
+  }
+
+  /** The filters of the topics whose payloads go to an archive. */
+  externalFilters(archive: string): readonly string[] {
+    return this.#tables.items.filter((table) => externalArchiveOf(table) === archive).map(({ filter }) => filter)
+  }
+
   /** Which local records of a topic are removed at `ageMs`, one of `localAgesMs`. */
   removedAt(topic: string, ageMs: number): 'all' | 'archived' | 'none' {
     const table = this.#tables.first(topic)
@@ -82,6 +94,7 @@ export class ArchivePlan {
   longestAgeMs(selection: Selection, archive: string): number {
     const { filters } = selection
     const archiveAgeMs = this.#archives.get(archive)?.maxAgeMs ?? NEVER
+    if (filters.length === 0) return archiveAgeMs
     const { items } = this.#tables
     const ageOf = (table: TopicArchiving): number => table.maxAge ?? (table.archive === undefined ? archiveAgeMs : this.#maxAgeOf(table))
     if (filters.length * items.length > PAIRS_MAX) {

@@ -2,10 +2,11 @@
 // One node's archive status and metrics.
 import type { Clock } from '#base/port/clock'
 import type { Metrics } from '#base/port/metrics'
+import { archiveIdOf } from '#contract/record/external-record'
 import { PackList } from '../log/archived/pack-list.ts'
 import type { Series } from '../log/archived/series.ts'
 import type { ArchiveFailure } from './archive-access.ts'
-import type { ArchiveContext } from './archive-context.ts'
+import type { ArchiveContext, ArchivedLogs } from './archive-context.ts'
 import type { PackScheduler } from './write/pack-scheduler.ts'
 
 export interface ArchiveReport {
@@ -20,6 +21,10 @@ export interface ArchiveReport {
   readonly waitingSinceMs: number | undefined
   /** Unarchived bytes in those logs, counting at most one pack per log. */
   readonly waitingBytes: number
+  /** The external payloads of those logs that are only in this archive's intake objects. */
+  readonly unpackedBytes: number
+  /** Epochs whose intake objects some log still needs, in any archive. */
+  readonly pinnedEpochs: number
   readonly failures: readonly ArchiveFailure[]
   /** Names of the packs that this node has found missing or corrupt. */
   readonly damaged: readonly string[]
@@ -28,6 +33,7 @@ export interface ArchiveReport {
 export function reportArchives(
   { archives, access, logs }: ArchiveContext,
   packing: Pick<PackScheduler, 'waitingSinceMs' | 'waitingBytes'>,
+  pinnedEpochs: number,
 ): readonly ArchiveReport[] {
   const byName = new Map<string, Series[]>(archives.all().map(({ name }) => [name, []]))
   for (const { machine } of logs.all)
@@ -43,10 +49,19 @@ export function reportArchives(
       ...totalsOf(all),
       waitingSinceMs: Number.isFinite(sinceMs) ? sinceMs : undefined,
       waitingBytes: all.reduce((bytes, series) => bytes + packing.waitingBytes(series), 0),
+      unpackedBytes: unpackedBytesIn(logs, name),
+      pinnedEpochs,
       failures: access.failures.filter(({ archive }) => archive === name),
       damaged: access.damaged.filter(({ series }) => series.archive === name).map(({ pack }) => pack.name),
     }
   })
+}
+
+function unpackedBytesIn(logs: ArchivedLogs, archive: string): number {
+  const id = archiveIdOf(archive)
+  let bytes = 0
+  for (const { machine, leading } of logs.all) if (leading) bytes += machine.tables.intake.bytesIn(0, machine.end, id)
+  return bytes
 }
 
 export interface LogTotals extends Pick<ArchiveReport, 'packs' | 'bytes' | 'records'> {
@@ -83,6 +98,7 @@ export async function oldestIn({ kv, logs }: ArchiveContext, name: string): Prom
 /** Totals since the node started. */
 export interface ArchiveCounts {
   readonly written: { readonly packs: number; readonly bytes: number }
+  readonly intake: { readonly pinnedEpochs: number; readonly deleted: number }
   readonly deleted: () => number
   readonly failures: () => number
 }
@@ -96,6 +112,13 @@ export function registerArchiveGauges(metrics: Metrics, clock: Clock, report: ()
   each('robustmq_archive_waiting_seconds', 'Age of the oldest unarchived message in a log led by this node.', ({ waitingSinceMs }) =>
     waitingSinceMs === undefined ? 0 : Math.max(0, clock.realtime() - waitingSinceMs) / 1000,
   )
+  each(
+    'robustmq_external_unpacked_bytes',
+    'External payloads that are not packed yet, of the logs led by this node.',
+    (one) => one.unpackedBytes,
+  )
+  metrics.gauge('robustmq_external_pinned_epochs', 'Epochs whose intake objects some log still needs.', () => counts.intake.pinnedEpochs)
+  metrics.gauge('robustmq_external_deleted_total', 'Intake objects that this node has deleted.', () => counts.intake.deleted)
   metrics.gauge('robustmq_archive_damaged_packs', 'Packs that this node has found missing or corrupt.', () =>
     report().reduce((sum, { damaged: corrupt }) => sum + corrupt.length, 0),
   )

@@ -12,19 +12,22 @@ import type { Ports } from '#base/port/ports'
 import type { Random } from '#base/port/random'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Archives } from '#contract/client/pack-store'
-import type { EpochKv } from '../external/intake-epochs.ts'
+import { type EpochKv, IntakeEpochs } from '../external/intake-epochs.ts'
 import type { Series } from '../log/archived/series.ts'
 import type { Unpacker } from '../log/read/unpacker.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import { ArchiveAccess } from './archive-access.ts'
-import type { ArchiveContext, ArchivedLogs } from './archive-context.ts'
+import { type ArchiveContext, type ArchivedLogs, isExternal } from './archive-context.ts'
 import { ArchiveOwner } from './archive-owner.ts'
 import { ArchivePlan, type TopicArchiving } from './archive-plan.ts'
 import { type ArchiveReport, type LogTotals, oldestIn, registerArchiveGauges, reportArchives, totalsByLog } from './archive-report.ts'
+import { IntakeLifecycle } from './intake/intake-lifecycle.ts'
+import { PackPayloads, type PayloadSource } from './intake/pack-payloads.ts'
 import { holdsBytes, LocalCopies } from './local-copies.ts'
 import { PackReader } from './pack/pack-reader.ts'
+import { parsePackName } from './pack-name.ts'
 import { ArchivedReads } from './read/archived-reads.ts'
 import { ArchivedSearches } from './read/archived-searches.ts'
 import { PackScheduler } from './write/pack-scheduler.ts'
@@ -58,7 +61,9 @@ export interface ArchivingDeps {
   readonly logs: ArchivedLogs
   readonly unpacker: Unpacker
   readonly metricsOf: (machine: StripeMachine) => StripeMetrics
+  readonly payloads: PayloadSource
   readonly cleanupOf: ArchiveContext['cleanupOf']
+  readonly policyOf: ArchiveContext['policyOf']
   /** Asks the catalogue which logs were removed. */
   readonly removedLogs: () => Promise<(log: LogId) => boolean>
   /** Resolves when this node has all that was committed to the catalogue and to the log. Rejects with notReady. */
@@ -80,6 +85,8 @@ export class Archiving {
   readonly #series: SeriesReconciler
   readonly #packing: PackScheduler
   readonly #copies: LocalCopies
+  readonly #payloads: PackPayloads
+  readonly #intake: IntakeLifecycle
   /** In-flight jobs by name. */
   readonly #jobs = new Map<string, Promise<void>>()
   readonly #retryAtMs = new Map<string, number>()
@@ -95,23 +102,38 @@ export class Archiving {
     this.#ports = ports
     this.#options = options
     this.#plan = new ArchivePlan([], archives)
-    this.#packs = new PackReader({ clock, logger, metrics, disk: options.cacheDisk }, options.cacheBytes)
+    const isMemoryOnly = (name: string): boolean => isExternal(this.#context, parsePackName(name)?.log ?? 0)
+    this.#packs = new PackReader({ clock, logger, metrics, disk: options.cacheDisk }, options.cacheBytes, isMemoryOnly)
     const latestSeries = async (log: LogId, id: number): Promise<Series | undefined> => {
       await deps.catchUp(log)
       return deps.logs.get(log)?.machine.archive.get(id)
     }
     const access = new ArchiveAccess(archives, clock, logger, () => this.#isStopping, latestSeries)
-    const state = { cleanupOf: deps.cleanupOf, plan: () => this.#plan, owner: () => owner.get(), isStopping: () => this.#isStopping }
+    const { cleanupOf, policyOf, removedLogs } = deps
+    const state = { cleanupOf, policyOf, plan: () => this.#plan, owner: () => owner.get(), isStopping: () => this.#isStopping }
     const context = { kv, clock, logger, random, probe, archives, access, packs: this.#packs, logs: deps.logs, ...state }
     this.#context = context
     this.reads = new ArchivedReads(context, deps.unpacker)
     this.searches = new ArchivedSearches(context, this.reads)
-    this.#sweeper = new Sweeper(context, deps.removedLogs)
+    this.#sweeper = new Sweeper(context, removedLogs)
     this.#series = new SeriesReconciler(context, this.#sweeper)
-    const packer = new Packer(context, this.#sweeper)
+    this.#payloads = new PackPayloads(context, deps.payloads)
+    const packer = new Packer(context, this.#sweeper, this.#payloads)
     this.#packing = new PackScheduler(context, packer, deps.onCorruption)
     this.#copies = new LocalCopies(context, deps.metricsOf)
-    const counts = { written: packer.written, deleted: () => this.#sweeper.deleted, failures: () => access.failureCount }
+    this.#intake = new IntakeLifecycle(context, {
+      epochs: new IntakeEpochs(options.kv, owner),
+      epochMs: options.intakeEpochMs,
+      removedLogs,
+      startJob: (name, work) => this.#startJob(name, work),
+      flush: (stripe, to) => this.#packing.flush(stripe, to),
+    })
+    const counts = {
+      intake: this.#intake,
+      written: packer.written,
+      deleted: () => this.#sweeper.deleted,
+      failures: () => access.failureCount,
+    }
     registerArchiveGauges(metrics, clock, () => this.report(), counts)
   }
 
@@ -149,7 +171,7 @@ export class Archiving {
   }
 
   report(): readonly ArchiveReport[] {
-    return reportArchives(this.#context, this.#packing)
+    return reportArchives(this.#context, this.#packing, this.#intake.pinnedEpochs)
   }
 
   totalsByLog(archive: string): readonly LogTotals[] {
@@ -172,7 +194,8 @@ export class Archiving {
 
   warnings(): readonly string[] {
     const { access, archives, logs } = this.#context
-    if (this.#plan.isEmpty) return access.warnings()
+    const failures = [...access.warnings(), ...this.#payloads.warnings()]
+    if (this.#plan.isEmpty) return failures
     const wanted = new Set(logs.all.flatMap(({ machine }) => [...machine.archive.wanted.keys()]))
     const unknown = [...wanted].filter((name) => archives.get(name) === undefined)
     return [
@@ -180,7 +203,7 @@ export class Archiving {
         (name) => `topics name the archive '${name}', of which this node has no [[archive]] table: their messages stay on the local disk`,
       ),
       ...(logs.all.some(({ leading, machine }) => leading && machine.archive.blocksAppends) ? [BACKPRESSURE_WARNING] : []),
-      ...access.warnings(),
+      ...failures,
     ]
   }
 
@@ -234,11 +257,12 @@ export class Archiving {
   async removeTopic(stripe: Stripe, topic: string): Promise<boolean> {
     const { machine } = stripe
     if (!machine.archive.includes(topic)) return false
+    const isNamed = machine.archive.series.some(({ selection }) => selection.names(topic))
     const hide = (): Promise<boolean> => stripe.changeArchive({ kind: 'hide', topic, before: machine.end })
     const { end } = machine
     const isHidden = await hide()
     // This replica may have lagged. Now it has all that was acknowledged before the call.
-    return (machine.end > end && (await hide())) || isHidden
+    return ((machine.end > end && (await hide())) || isHidden) && isNamed
   }
 
   /** Must be called before retention or the disk space manager sees the log. */
@@ -252,13 +276,14 @@ export class Archiving {
   }
 
   /**
-   * Drops, cluster-wide, the packs overlapping [from, to) that this node found missing or corrupt. Resolves with the number of records
-   * lost.
+   * Drops, cluster-wide, the packs overlapping [from, to) that this node found missing or corrupt. A leader also gives up the lost
+   * external payloads in that range. Resolves with the number of records lost.
    */
   async removeCorrupt(log: LogId, from: Position, to: Position): Promise<number> {
     const { access, logs } = this.#context
     const stripe = logs.get(log)
-    let lost = 0
+    let lost = stripe === undefined ? 0 : this.#payloads.discard(stripe.machine, from, to)
+    if (stripe !== undefined) this.#packing.flush(stripe, Math.min(to, stripe.machine.tables.intake.end))
     for (const { series, pack } of access.damaged.filter((one) => one.log === log && one.pack.from < to && one.pack.to > from)) {
       if (stripe !== undefined && (await this.#series.dropCorrupt(stripe, series.id, pack))) lost += pack.records
     }
@@ -281,6 +306,7 @@ export class Archiving {
     const archived = logs.all.filter(({ machine }) => this.isArchived(machine))
     for (const stripe of archived) if (stripe.leading) this.#startJob(`log ${stripe.machine.log}`, () => this.#series.reconcile(stripe))
     this.#packing.poll(this.#options.fullNodes?.() ?? [])
+    this.#intake.round()
     for (const archive of archives.all()) {
       this.#startJob(`confirm ${archive.name}`, () => this.#confirm(archive.name, archived))
       this.#startJob(`sweep ${archive.name}`, () => this.#sweeper.run(archive))

@@ -17,6 +17,8 @@ import type { ArchivePlan } from './archive-plan.ts'
 
 const CHUNKS_STEP = 64
 const PACKS_AT_ONCE = 4
+/** Stands for an age in the pass that evicts released pointers, which are of no use. */
+const RELEASED = -1
 
 /** Eviction progress of a log. Valid until the plan or the series change, or a snapshot replaces the records. */
 interface EvictionProgress {
@@ -59,7 +61,9 @@ export class LocalCopies {
   async evict(machine: StripeMachine, nowMs: number, stopped: () => boolean): Promise<void> {
     const plan = this.#context.plan()
     if (machine.stored === undefined || machine.isPartial || machine.archive.series.length === 0) return
-    if (this.#context.cleanupOf(machine.log) !== 'delete') return
+    const localAgesMs = this.#context.cleanupOf(machine.log) === 'delete' ? plan.localAgesMs : undefined
+    const agesMs = machine.start < machine.tables.intake.releasedTo ? [RELEASED, ...(localAgesMs ?? [])] : localAgesMs
+    if (agesMs === undefined) return
     await machine.replacement.runExclusive(async () => {
       const { series } = machine.archive
       const known = this.#evictions.get(machine)
@@ -68,7 +72,7 @@ export class LocalCopies {
       const eviction = isValid ? known : { plan, series, replacements, doneTo: new Map() }
       this.#evictions.set(machine, eviction)
       const removal = new RunRemoval(machine, this.#metricsOf(machine))
-      for (const ageMs of plan.localAgesMs) while (!stopped() && (await this.#step(machine, eviction, removal, ageMs, nowMs)));
+      for (const ageMs of agesMs) while (!stopped() && (await this.#step(machine, eviction, removal, ageMs, nowMs)));
       await removal.raiseStart()
     })
   }
@@ -83,9 +87,11 @@ export class LocalCopies {
   ): Promise<boolean> {
     const { log, dictionary } = must(machine.stored, 'a log with archives is stored')
     const { archive } = machine
-    const bound = Math.min(removal.bound, archive.unarchivedFrom)
+    const bound = Math.min(removal.bound, machine.unarchivedFrom)
     const chunks = await log.chunks(doneTo.get(ageMs) ?? machine.start, bound, CHUNKS_STEP)
-    const old = chunks.filter(({ appendTimeMs, end }) => appendTimeMs < nowMs - ageMs && end <= bound)
+    const isDue = ({ base, appendTimeMs }: Chunk): boolean =>
+      ageMs === RELEASED ? base < machine.tables.intake.releasedTo : appendTimeMs < nowMs - ageMs
+    const old = chunks.filter((chunk) => isDue(chunk) && chunk.end <= bound)
     const last = old.at(-1)
     if (last === undefined || machine.isPartial) return false
     const policies = new Map<number, ReturnType<ArchivePlan['removedAt']>>()
@@ -94,7 +100,7 @@ export class LocalCopies {
     const shouldRemove = (chunk: Chunk, id: number): boolean => {
       const name = names.get(id)
       if (name === undefined) return false
-      if (!policies.has(id)) policies.set(id, plan.removedAt(name, ageMs))
+      if (!policies.has(id)) policies.set(id, ageMs === RELEASED ? 'archived' : plan.removedAt(name, ageMs))
       // A series is removed when its last pack expires, but a lagging replica may still have copies of its records.
       if (policies.get(id) !== 'archived') return policies.get(id) === 'all'
       return archive.has(name, firstPositions.get(chunk)?.get(name) ?? chunk.base, chunk.end)
@@ -140,7 +146,7 @@ async function firstPositionsIn(
 export async function holdsBytes(machines: readonly StripeMachine[], bytes: number): Promise<boolean> {
   let left = bytes
   for (const machine of machines) {
-    let from = Math.max(machine.archive.unarchivedFrom, machine.start)
+    let from = Math.max(machine.unarchivedFrom, machine.start)
     while (machine.stored !== undefined && !machine.isPartial && from < machine.end && left > 0) {
       const chunks = await machine.stored.log.chunks(from, machine.end, CHUNKS_STEP)
       for (const chunk of chunks) left -= chunk.bytes

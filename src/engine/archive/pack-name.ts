@@ -23,8 +23,10 @@ const digits = (value: number, count: number): string => String(value).padStart(
 
 export const packPrefixOf = (owner: string): string => `${owner}/logs/`
 
+export const logPrefixOf = (owner: string, log: LogId): string => `${packPrefixOf(owner)}${digits(log, 10)}/`
+
 export const formatPackName = ({ owner, log, series, from, to, stamp }: PackName): string =>
-  `${packPrefixOf(owner)}${digits(log, 10)}/${digits(series, 6)}-${digits(from, 16)}-${digits(to, 16)}-${stamp}.pack`
+  `${logPrefixOf(owner, log)}${digits(series, 6)}-${digits(from, 16)}-${digits(to, 16)}-${stamp}.pack`
 
 /** Undefined for the name of anything else. */
 export function parsePackName(name: string): PackName | undefined {

@@ -184,6 +184,11 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     return Math.min(this.tail.storedEnd, this.stableEnd)
   }
 
+  /** Records from this position on must not be removed: they wait for their archives, or point to intake objects that are not packed. */
+  get unarchivedFrom(): Position {
+    return Math.min(this.archive.unarchivedFrom, this.tables.intake.unreleasedFrom)
+  }
+
   /** The last append time; a lower bound after a restart. */
   get lastAppendTimeMs(): number {
     return this.#lastAppendTimeMs

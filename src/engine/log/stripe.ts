@@ -22,12 +22,14 @@ import { type AppendNumber, type Fence, NOT_LEADER, numberedEntry } from './appe
 import { AppendsInFlight } from './append/appends-in-flight.ts'
 import { ControlProposals } from './append/control-proposals.ts'
 import { NumberedAppends, type NumberedCallback } from './append/numbered-appends.ts'
+import { type EpochPins, PinGate } from './append/pin-gate.ts'
 import { ProducerAppends } from './append/producer-appends.ts'
 import { WaitingAppends } from './append/waiting-appends.ts'
 import { encodeArchiveChange } from './archived/archive-table.ts'
 import type { ArchiveChange } from './archived/series.ts'
 import { RETAINED_MARK, RetainedMark } from './retained-mark.ts'
 import { encodePositionCommand } from './state/control-record.ts'
+import { encodeIntakeChange, type IntakeChange } from './state/intake-table.ts'
 import type { PartialReplica } from './state/replica-mode-table.ts'
 import type { SequenceTable } from './state/sequence-table.ts'
 import { encodeRemove } from './state/topic-deletion-table.ts'
@@ -69,6 +71,7 @@ export class Stripe implements Proposals, AppendOwner {
   #inFlightOfTerm = 0
   readonly #numbered: NumberedAppends
   readonly #producers: ProducerAppends
+  readonly #pins: PinGate
   /** Used only when the log is replicated. */
   readonly #mark: RetainedMark
   /** Called when the last append in flight has settled. */
@@ -77,7 +80,7 @@ export class Stripe implements Proposals, AppendOwner {
   readonly #control: ControlProposals
   #leadingWaiters: (() => void)[] = []
 
-  constructor(log: LogId, storage: StorageType, deps: StripeDeps) {
+  constructor(log: LogId, storage: StorageType, deps: StripeDeps, pins?: EpochPins) {
     this.#ports = deps.ports
     this.#metrics = deps.metrics
     this.#reserve = deps.reserve
@@ -97,6 +100,9 @@ export class Stripe implements Proposals, AppendOwner {
       submit,
       onDuplicates,
     })
+    const append = (batch: RecordBatch, done: AppendDone): void => this.append(batch, done)
+    const onRefused = (batch: RecordBatch): void => this.#producers.onRefused(batch)
+    this.#pins = new PinGate(deps.ports, { log, table: this.machine.tables.intake, append, onRefused }, pins)
     this.#mark = new RetainedMark(deps.ports.clock, this.machine, (mark, failed) =>
       this.#control.propose(encodePositionCommand(RETAINED_MARK, mark), () => {}, failed),
     )
@@ -195,7 +201,7 @@ export class Stripe implements Proposals, AppendOwner {
     const refusal = this.#refusal()
     if (refusal !== undefined) this.#reject(batch, done, refusal)
     else if (this.#waiting !== undefined) this.#wait(this.#waiting, batch, done)
-    else this.#appendNew(batch, done as NumberedCallback, undefined)
+    else if (!this.#pins.intercept(batch, done)) this.#appendNew(batch, done as NumberedCallback, undefined)
   }
 
   /**
@@ -208,8 +214,12 @@ export class Stripe implements Proposals, AppendOwner {
     else if (this.#refusal() !== undefined || this.isHeld) deferCallback(done, NOT_LEADER)
     else {
       const verdict = this.#numbered.classify(number)
-      if ((verdict === 'next' || verdict === 'outOfOrder') && !this.#hasDiskSpace(batch))
-        this.#ports.clock.after(DISK_FULL_DELAY_MS, () => done(NOT_LEADER))
+      const isNew = verdict === 'next' || verdict === 'outOfOrder'
+      const admission = isNew ? this.#pins.check(batch) : 'admitted'
+      // The writer resends a refused batch and its successors in order.
+      if (admission === 'unpinned') this.#pins.pin(batch, () => done(NOT_LEADER))
+      else if (admission === 'late' && verdict === 'next') this.#reject(batch, done, 'busy')
+      else if (isNew && !this.#hasDiskSpace(batch)) this.#ports.clock.after(DISK_FULL_DELAY_MS, () => done(NOT_LEADER))
       else if (verdict === 'next' && this.#mayBeReleased(number, batch)) deferCallback(done, NOT_LEADER)
       else if (verdict === 'next' && isLateForWill(batch, this.#cursor, this.machine.tables.sequences)) this.#reject(batch, done, 'busy')
       else if (verdict === 'next') this.#appendNew(batch, this.#numbered.start(number, done).settle, number)
@@ -324,6 +334,12 @@ export class Stripe implements Proposals, AppendOwner {
     return hasChanged
   }
 
+  /** Leader only. Resolves when applied locally. No batch of an epoch is proposed after the command that closes it. */
+  async changeIntake(change: IntakeChange): Promise<void> {
+    if (change.kind === 'close') this.#pins.refuseBefore(change.before)
+    await this.executeAsLeader(encodeIntakeChange(change))
+  }
+
   /** Makes a node's replica partial, or starts its backfill. Leader only; resolves when applied locally. */
   async setReplicaMode(node: NodeId, mode: 'partial' | 'backfilling'): Promise<void> {
     this.#requireOpen(true)
@@ -354,6 +370,7 @@ export class Stripe implements Proposals, AppendOwner {
     this.#inFlightOfTerm = 0
     this.#numbered.clear()
     this.#producers.startTerm(term)
+    this.#pins.startTerm()
     this.#assigned = this.machine.end
     // Append times must never decrease, even if the previous leader's clock was ahead.
     this.#lastAppendTimeMs = Math.max(this.#lastAppendTimeMs, this.machine.lastAppendTimeMs)

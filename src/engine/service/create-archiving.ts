@@ -3,6 +3,8 @@
 import type { StorageType } from '#contract/client/engine-client'
 import { type ArchiveOptions, Archiving, type ArchivingPorts } from '../archive/archiving.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
+import type { ExternalStores } from '../external/external-stores.ts'
+import type { Payloads } from '../log/read/payloads.ts'
 import type { Unpacker } from '../log/read/unpacker.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import type { EngineMeta } from './engine-options.ts'
@@ -15,6 +17,8 @@ export interface ArchivingWiring {
   readonly meta: EngineMeta
   readonly partitions: PartitionRegistry
   readonly unpacker: Unpacker
+  readonly payloads: Payloads
+  readonly stores: ExternalStores
   readonly metricsOf: (storage: StorageType) => StripeMetrics
 }
 
@@ -25,10 +29,12 @@ export function createArchiving(
   { scrubber }: Maintenance,
   cluster: () => EngineCluster | undefined,
 ): Archiving {
-  const { table, meta, partitions, unpacker, metricsOf } = deps
+  const { table, meta, partitions, unpacker, payloads, stores, metricsOf } = deps
   return new Archiving({ ...ports, logger: ports.logger.scope('archive') }, options, {
     logs: table,
     unpacker,
+    payloads: { resolve: (batches) => payloads.resolve(batches), verify: (archive) => stores.verified(archive) },
+    policyOf: (log) => partitions.policyOf(log),
     onCorruption: (log, from) => scrubber.examine(log, from),
     catchUp: async (log) => cluster()?.requireCaughtUp([log]),
     metricsOf: ({ storage }) => metricsOf(storage),

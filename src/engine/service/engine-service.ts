@@ -158,7 +158,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     const shares = createStripeDeps({ ...ports, logger }, options, meta, listenerOf, this.#feed.unpacker, cluster?.node)
     const metricsOf = (storage: StorageType): StripeMetrics => shares[storage].metrics
     this.#metricsOf = metricsOf
-    const create = (log: LogId, storage: StorageType): Stripe => new Stripe(log, storage, shares[storage])
+    const create = (log: LogId, storage: StorageType): Stripe => new Stripe(log, storage, shares[storage], this.intakeEpochs)
     this.#table = new LogTable(options.stripes, (log, storage) => (cluster && storage !== 'memory' ? undefined : create(log, storage)))
     const { maxAgeMs, maxBytes, topics = [], intervalMs } = options.retention
     this.#retentionIntervalMs = intervalMs
@@ -170,7 +170,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
     const isUpgraded = cluster?.supportsFormat9 ?? (() => true)
     this.#compactor = new Compactor({ ...ports, logger }, this.#partitionRegistry, this.#maintenance, this.#feed.unpacker, isUpgraded)
     const wiring = { table: this.#table, meta, partitions: this.#partitionRegistry, unpacker: this.#feed.unpacker, metricsOf }
-    this.archives = options.archives && createArchiving(ports, options.archives, wiring, this.#maintenance, () => this.#cluster)
+    const archiving = { ...wiring, payloads: this.payloads, stores: this.externalStores }
+    this.archives = options.archives && createArchiving(ports, options.archives, archiving, this.#maintenance, () => this.#cluster)
     this.#diskSpace = options.diskSpace && this.#createSpaceReclaimer(options.diskSpace, logger, segments)
     const searches = new LocalSearches(ports.clock, this.#table, this.#partitionRegistry, this.archives?.searches)
     this.#cluster = cluster && this.#joinCluster(cluster, searches, listeners.remote)

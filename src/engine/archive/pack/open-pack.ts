@@ -80,7 +80,7 @@ export class OpenPack {
   /** Prefetches the area's first window. False if the cache is full or there is more urgent work. */
   async prefetch(area: Area): Promise<boolean> {
     const window = this.prefixOf(area, WINDOW_BYTES)
-    if (window.bytes > this.#extents.prefetchBudget(UNREAD_PACKS_FRACTION)) return false
+    if (window.bytes > this.#extents.prefetchBudget(this.source, UNREAD_PACKS_FRACTION)) return false
     return await this.source.lane.tryPrefetch(window.bytes, () =>
       this.#extents.request(this.source, this.directory, this.#missingOf(window)),
     )
@@ -94,7 +94,7 @@ export class OpenPack {
   #request(needed: Area, rest: Area): void {
     if (this.#missingOf(this.prefixOf(rest, READ_AHEAD_BYTES)).length === 0) return
     const window = this.prefixOf(rest, WINDOW_BYTES)
-    const budgetBytes = this.#extents.prefetchBudget()
+    const budgetBytes = this.#extents.prefetchBudget(this.source)
     let missing = this.#missingOf(window)
     if (bytesOf(missing) > budgetBytes) missing = this.#missingOf({ ...rest, to: Math.max(needed.to, this.prefixOf(rest, budgetBytes).to) })
     void this.#extents.request(this.source, this.directory, missing)

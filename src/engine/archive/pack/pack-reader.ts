@@ -68,13 +68,15 @@ export class PackReader implements PackReads {
   readonly #keyBases = new Lru<string, number>(PACKS_MAX, () => 1)
   /** The time until which each prefetch hint is ignored. */
   readonly #hints = new Lru<string, number>(HINTS_MAX, () => 1)
+  readonly #isMemoryOnly: (name: string) => boolean
   #packCount = 0
   #state: 'new' | 'started' | 'stopped' = 'new'
   #idleTimer: Timer | undefined
   #usedMs = 0
 
-  /** `cacheBytes` returns the disk cache limit, and is called on each write. */
-  constructor({ clock, disk, metrics, logger }: PackReaderPorts, cacheBytes: () => number) {
+  /** `cacheBytes` returns the disk cache limit, and is called on each write. `isMemoryOnly` names the packs that must stay off the disk. */
+  constructor({ clock, disk, metrics, logger }: PackReaderPorts, cacheBytes: () => number, isMemoryOnly = (_name: string) => false) {
+    this.#isMemoryOnly = isMemoryOnly
     this.#clock = clock
     this.#share = new LoopShare(clock)
     this.#files = disk && new CacheFiles(clock, disk, logger, cacheBytes)
@@ -192,7 +194,7 @@ export class PackReader implements PackReads {
       keyBase = ++this.#packCount * PACK_KEYS
       this.#keyBases.set(identity, keyBase)
     }
-    return { name: pack.name, lane: this.#laneOf(store), keyBase }
+    return { name: pack.name, lane: this.#laneOf(store), keyBase, isMemoryOnly: this.#isMemoryOnly(pack.name) }
   }
 
   #laneOf(store: PackStore): StoreLane {

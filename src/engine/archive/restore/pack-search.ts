@@ -6,7 +6,7 @@ import type { LogId } from '#contract/client/engine-client'
 import { listAllObjects } from '#contract/client/pack-listing'
 import type { Archive, PackStore } from '#contract/client/pack-store'
 import type { Pack } from '../../log/archived/pack.ts'
-import type { SelectionRule } from '../../log/archived/selection.ts'
+import { Selection, type SelectionRule } from '../../log/archived/selection.ts'
 import { readPackHead } from '../pack/pack-head.ts'
 import { packPrefixOf, parsePackName } from '../pack-name.ts'
 import { emptySeries, type SnapshotLog, type SnapshotLogs } from './log-tables.ts'
@@ -154,6 +154,6 @@ async function extend(known: SnapshotLog, { name: archive, store }: NamedStore, 
 
 async function unknownLog({ name, store }: NamedStore, objects: readonly ListedPack[]): Promise<PackLoss> {
   const { head } = await followChain(objects.slice(-1), 0, (object) => readPackHead(store, object))
-  const filters = ((head?.selection ?? []) as readonly SelectionRule[]).filter(({ isTaken }) => isTaken).map(({ filter }) => filter)
+  const filters = new Selection((head?.selection ?? []) as readonly SelectionRule[]).filters
   return { kind: 'unknown-log', archive: name, log: (objects[0] as ListedPack).log, packs: objects.length, filters }
 }

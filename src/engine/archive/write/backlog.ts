@@ -17,7 +17,7 @@ const POSITIONS_MAX = 2 ** 30
 /** A topic's records before this position are already archived or deleted. Infinity if the series excludes the topic. */
 export function packedBefore({ archive, tables }: StripeMachine, series: Series, topic: string): Position {
   if (!series.selection.includes(topic)) return Number.POSITIVE_INFINITY
-  let before = tables.topicDeletions.pending.get(topic) ?? 0
+  let before = Math.max(tables.topicDeletions.pending.get(topic) ?? 0, tables.intake.releasedTo)
   for (const earlier of archive.series)
     if (earlier.id < series.id && earlier.from <= series.from && earlier.progress.end > before && earlier.selection.includes(topic))
       before = earlier.progress.end
@@ -31,7 +31,7 @@ export class Backlog {
   first: { readonly position: Position; readonly timeMs: number } | undefined
   /** End of the scanned range. */
   to: Position
-  /** Size of the records to archive. */
+  /** Size of the records to archive, with their external payloads. */
   bytes = 0
   scannedBytes = 0
   readonly #machine: StripeMachine
@@ -72,6 +72,7 @@ export class Backlog {
       const shares = ids.length === chunk.topicIds.length ? [chunk] : await sharesOf(log, chunk, ids)
       this.first ??= { position: Math.max(chunk.base, this.to), timeMs: chunk.appendTimeMs }
       for (const { bytes } of shares) this.bytes += bytes
+      this.bytes += this.#machine.tables.intake.bytesIn(Math.max(chunk.base, this.to), Math.min(chunk.end, end))
     }
     if (this.first !== undefined) this.#heldBytes += chunk.bytes
     this.scannedBytes += chunk.bytes

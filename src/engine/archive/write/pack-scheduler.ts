@@ -9,7 +9,7 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import type { Archive } from '#contract/client/pack-store'
 import type { Series } from '../../log/archived/series.ts'
 import type { Stripe } from '../../log/stripe.ts'
-import type { ArchiveContext } from '../archive-context.ts'
+import { type ArchiveContext, externalRetentionOf, isExternal } from '../archive-context.ts'
 import { Backlog } from './backlog.ts'
 import type { Packer } from './packer.ts'
 
@@ -17,6 +17,8 @@ import type { Packer } from './packer.ts'
 const PACKS_AT_ONCE = 2
 /** Lower bound on the pack age when a short `keep_local` or low disk space reduces it. */
 const AGE_MS_MIN = 5_000
+/** Upper bound on the pack age of external records, whose intake objects stay until they are packed. */
+const EXTERNAL_AGE_MS_MAX = 300_000
 /** While a replica is low on disk space, a backlog of this age blocks appends. */
 const OVERDUE_MS = 2 * AGE_MS_MIN
 /** How often a series advances over records that it excludes. Each advance costs a Raft entry. */
@@ -163,9 +165,17 @@ export class PackScheduler {
     }
   }
 
+  #packAgeMs({ stripe: { machine }, isDiskLow }: Work, archive: Archive): number {
+    const context = this.#context
+    let ageMs = isDiskLow ? 0 : context.plan().shortestLocalAgeMs(archive.name)
+    if (isExternal(context, machine.log))
+      ageMs = Math.min(ageMs, EXTERNAL_AGE_MS_MAX, externalRetentionOf(context, machine.log)?.maxAgeMs || ageMs)
+    return Math.min(archive.packAgeMs, Math.max(AGE_MS_MIN, ageMs))
+  }
+
   /** Whether the series has grown. */
   async #extend(work: Work, archive: Archive): Promise<boolean> {
-    const { clock, plan } = this.#context
+    const { clock } = this.#context
     const { stripe, series, backlog } = work
     const { from, first, to } = backlog
     const isUrgent = from < work.urgentTo
@@ -174,8 +184,7 @@ export class PackScheduler {
     const shouldAdvance = isUrgent || backlog.scannedBytes >= archive.packBytes || clock.monotonic() - work.extendedAtMs >= ADVANCE_MS
     if (clearTo > from && shouldAdvance) return await stripe.changeArchive({ kind: 'extend', series: series.id, from, to: clearTo })
     if (first === undefined) return false
-    const ageMsMax = Math.min(archive.packAgeMs, Math.max(AGE_MS_MIN, work.isDiskLow ? 0 : plan().shortestLocalAgeMs(archive.name)))
-    if (!isUrgent && !backlog.isFull(archive.packBytes) && clock.realtime() - first.timeMs < ageMsMax) return false
+    if (!isUrgent && !backlog.isFull(archive.packBytes) && clock.realtime() - first.timeMs < this.#packAgeMs(work, archive)) return false
     const slots = this.#slots.get(archive.name) ?? new Semaphore(PACKS_AT_ONCE)
     this.#slots.set(archive.name, slots)
     return await slots.run(async () =>

@@ -5,6 +5,7 @@ import { backoffMs } from '#base/async/backoff'
 import { sleep } from '#base/async/sleep'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { expiryTime } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { Pack } from '../../log/archived/pack.ts'
@@ -15,7 +16,8 @@ import type { Range } from '../../log/search/last-match.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import { withoutAborted } from '../../log/transaction/aborted-index.ts'
-import type { ArchiveContext } from '../archive-context.ts'
+import { type ArchiveContext, expiresByAge, externalRetentionOf } from '../archive-context.ts'
+import type { PackPayloads } from '../intake/pack-payloads.ts'
 import { type Exclusion, mergeRecords } from '../merge-records.ts'
 import { writePack } from '../pack/pack-writer.ts'
 import { formatPackName } from '../pack-name.ts'
@@ -23,6 +25,9 @@ import { packedBefore } from './backlog.ts'
 import type { Sweeper } from './sweeper.ts'
 
 const READ_BYTES = 256 * 1024
+/** The payloads of a page are fetched in parallel. */
+const EXTERNAL_READ_BYTES = 8 * 1024 * 1024
+const NEVER = Number.POSITIVE_INFINITY
 const STAMP_BYTES = 6
 const RETRY_BACKOFF = { initialMs: 500, maxMs: 15_000 }
 /** How often a retry delay checks for cancellation. */
@@ -31,12 +36,14 @@ const STEP_MS = 250
 export class Packer {
   readonly #context: ArchiveContext
   readonly #sweeper: Sweeper
+  readonly #payloads: PackPayloads
   /** Totals of accepted packs since the node started. */
   readonly written = { packs: 0, bytes: 0 }
 
-  constructor(context: ArchiveContext, sweeper: Sweeper) {
+  constructor(context: ArchiveContext, sweeper: Sweeper, payloads: PackPayloads) {
     this.#context = context
     this.#sweeper = sweeper
+    this.#payloads = payloads
   }
 
   /**
@@ -49,7 +56,7 @@ export class Packer {
     const { end: from, packedTo } = series.progress
     const isWanted = (): boolean =>
       stripe.leading && !machine.isAbandoned && !isStopping() && series.progress.isOpen && series.progress.end === from
-    const { batches, to } = await machine.replacement.read(() => gather(machine, series, range, bytesMax, isWanted))
+    const { batches, to } = await machine.replacement.read(() => this.#gather(machine, series, range, bytesMax, isWanted))
     if (!isWanted()) return false
     const extension = { kind: 'extend', series: series.id, from, to } as const
     if (batches[0] === undefined) return await stripe.changeArchive(extension)
@@ -83,33 +90,47 @@ export class Packer {
     }
     return false
   }
-}
 
-/** Reads the records for a pack. `to` is the end of the range covered. */
-async function gather(
-  machine: StripeMachine,
-  series: Series,
-  { from: begin, to: end }: Range,
-  bytesMax: number,
-  isWanted: () => boolean,
-): Promise<{ readonly batches: RecordBatch[]; readonly to: Position }> {
-  const filters = new FilterSet(series.selection.filters)
-  const leftOut: Exclusion = ({ topics, basePosition }) => {
-    const before = topics.map((topic) => packedBefore(machine, series, topic))
-    return before.some((position) => position > basePosition) ? before : undefined
+  /** Reads the records for a pack, with their payloads. `to` is the end of the range covered. */
+  async #gather(
+    machine: StripeMachine,
+    series: Series,
+    { from: begin, to: end }: Range,
+    bytesMax: number,
+    isWanted: () => boolean,
+  ): Promise<{ readonly batches: RecordBatch[]; readonly to: Position }> {
+    const filters = new FilterSet(series.selection.takesAll ? 'all' : series.selection.filters)
+    const leftOut = this.#exclusionOf(machine, series)
+    const resolve = await this.#payloads.resolverFor(machine, series.archive)
+    const pageBytes = begin < machine.tables.intake.end ? EXTERNAL_READ_BYTES : READ_BYTES
+    const batches: RecordBatch[] = []
+    let to = begin
+    for (let bytes = 0; to < end && bytes < bytesMax && isWanted(); ) {
+      const request = { from: to, filters: [], bytesMax: Math.min(pageBytes, bytesMax - bytes), asStored: 'stable' } as const
+      const page = await machine.catchUp.read(request, filters)
+      const next = Math.min(page.next, end)
+      // A pack has no aborted messages, so it can be read and restored without the log's index (D-1204).
+      const committed = page.aborted === undefined ? page.batches : withoutAborted(page.batches, page.aborted, next)
+      const needsFiltering = page.next > end || committed.some((batch) => leftOut(batch))
+      const taken = await resolve(needsFiltering ? mergeRecords([committed], next, leftOut).batches : committed)
+      for (const batch of taken) bytes += batch.bytes.length
+      batches.push(...taken)
+      to = next
+    }
+    return { batches, to }
   }
-  const batches: RecordBatch[] = []
-  let to = begin
-  for (let bytes = 0; to < end && bytes < bytesMax && isWanted(); ) {
-    const page = await machine.catchUp.readMatching(filters, to, Math.min(READ_BYTES, bytesMax - bytes), undefined, 'stable')
-    const next = Math.min(page.next, end)
-    const needsFiltering = page.next > end || page.batches.some((batch) => leftOut(batch))
-    // A pack has no aborted messages, so it can be read and restored without the log's index (D-1204).
-    const committed = page.aborted === undefined ? page.batches : withoutAborted(page.batches, page.aborted, next)
-    const taken = needsFiltering ? mergeRecords([committed], next, leftOut).batches : committed
-    for (const batch of taken) bytes += batch.bytes.length
-    batches.push(...taken)
-    to = next
+
+  /** Leaves out what is archived or deleted already, and expired external records, whose objects a restored cluster may not find. */
+  #exclusionOf(machine: StripeMachine, series: Series): Exclusion {
+    const context = this.#context
+    const plan = context.plan()
+    const nowMs = expiryTime(context.clock)
+    const expires = expiresByAge(context, machine.log)
+    const retentionMs = externalRetentionOf(context, machine.log)?.maxAgeMs || NEVER
+    return ({ topics, basePosition, hasPointers, appendTimeMs }) => {
+      const isExpired = (topic: string): boolean => appendTimeMs < nowMs - Math.min(retentionMs, plan.maxAgeMs(topic))
+      const before = topics.map((topic) => (hasPointers && expires && isExpired(topic) ? NEVER : packedBefore(machine, series, topic)))
+      return before.some((position) => position > basePosition) ? before : undefined
+    }
   }
-  return { batches, to }
 }

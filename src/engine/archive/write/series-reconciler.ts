@@ -3,18 +3,31 @@
 
 import { expiryTime } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
+import { archiveIdOf } from '#contract/record/external-record'
 import type { Pack } from '../../log/archived/pack.ts'
 import { PackList } from '../../log/archived/pack-list.ts'
-import type { Selection } from '../../log/archived/selection.ts'
+import { ALL_OTHERS, Selection } from '../../log/archived/selection.ts'
 import type { Series } from '../../log/archived/series.ts'
 import type { Stripe } from '../../log/stripe.ts'
-import { type ArchiveContext, expiresByAge } from '../archive-context.ts'
+import type { StripeMachine } from '../../log/stripe-machine.ts'
+import { type ArchiveContext, expiresByAge, externalRetentionOf } from '../archive-context.ts'
 import type { ArchivePlan } from '../archive-plan.ts'
 import type { Sweeper } from './sweeper.ts'
 
 /** Packs that one entry drops. */
 const DROPPED_MAX = 256
 const NO_SELECTIONS: ReadonlyMap<string, Selection> = new Map()
+/** The size limit of a partition that keeps no record. */
+const KEEPS_NOTHING = 1
+
+/** A log's selections under one plan. */
+interface Planned {
+  readonly plan: ArchivePlan
+  readonly selections: ReadonlyMap<string, Selection>
+  /** Replaces `selections` while there are unreleased pointers before `until`. */
+  readonly interim: ReadonlyMap<string, Selection> | undefined
+  readonly until: Position
+}
 
 /** Cached expiry state of a series, which avoids store lookups. */
 interface Expiry {
@@ -27,7 +40,7 @@ interface Expiry {
 export class SeriesReconciler {
   readonly #context: ArchiveContext
   readonly #sweeper: Sweeper
-  readonly #selections = new WeakMap<Stripe, { readonly plan: ArchivePlan; readonly selections: ReadonlyMap<string, Selection> }>()
+  readonly #selections = new WeakMap<Stripe, Planned>()
   readonly #expiries = new WeakMap<Series, Expiry>()
 
   constructor(context: ArchiveContext, sweeper: Sweeper) {
@@ -40,9 +53,9 @@ export class SeriesReconciler {
    * packs from before: they are immutable, so the tombstones that delete their values must follow them into the archive (D-1660).
    */
   hold(stripe: Stripe): ReadonlyMap<string, Selection> {
-    const { log, stored, archive } = stripe.machine
+    const { log, stored, archive, tables } = stripe.machine
     const cleanup = this.#context.cleanupOf(log)
-    const isArchived = cleanup === 'delete' || (cleanup !== undefined && archive.hasPacks)
+    const isArchived = cleanup === 'delete' || (cleanup !== undefined && (archive.hasPacks || tables.intake.spans.length > 0))
     const selections = stored !== undefined && isArchived ? this.#selectionsOf(stripe) : NO_SELECTIONS
     archive.wanted = selections
     return selections
@@ -82,14 +95,58 @@ export class SeriesReconciler {
   }
 
   #selectionsOf(stripe: Stripe): ReadonlyMap<string, Selection> {
+    const { machine } = stripe
+    const { intake } = machine.tables
     const plan = this.#context.plan()
-    let cached = this.#selections.get(stripe)
-    if (cached?.plan !== plan) {
-      const { topic, holdsQueues } = this.#context.logs.describe(stripe.machine.log) ?? {}
-      cached = { plan, selections: holdsQueues ? new Map() : plan.selections(topic) }
-      this.#selections.set(stripe, cached)
+    let planned = this.#selections.get(stripe)
+    if (planned?.plan !== plan) {
+      planned = this.#plan(machine, plan)
+      this.#selections.set(stripe, planned)
     }
-    return cached.selections
+    if (planned.interim !== undefined && intake.unreleasedFrom < planned.until) return planned.interim
+    return planned.selections.size === 0 && intake.spans.length > 0 ? this.#lastSelections(machine) : planned.selections
+  }
+
+  /**
+   * An external stripe packs all its records into its own archive, whatever the settings say now. The named rules only decide when packs
+   * expire, so a removed rule stays until the records that it routed here are packed (D-2021).
+   */
+  #plan(machine: StripeMachine, plan: ArchivePlan): Planned {
+    const { topic, holdsQueues, archive } = this.#context.logs.describe(machine.log) ?? {}
+    if (archive === undefined || topic !== undefined)
+      return { plan, selections: holdsQueues ? NO_SELECTIONS : plan.selections(topic), interim: undefined, until: 0 }
+    const selectionsOf = (filters: readonly string[]): ReadonlyMap<string, Selection> =>
+      new Map([[archive, new Selection([...[...new Set(filters)].sort().map((filter) => ({ filter, isTaken: true })), ALL_OTHERS])]])
+    const filters = plan.externalFilters(archive)
+    const earlier = machine.archive.openSeries(archive)?.selection.filters ?? []
+    return { plan, selections: selectionsOf(filters), interim: selectionsOf([...filters, ...earlier]), until: machine.end }
+  }
+
+  /** A topic that has lost its archive still packs its last pointers, next to their objects. */
+  #lastSelections({ log, tables }: StripeMachine): ReadonlyMap<string, Selection> {
+    const { archives, logs } = this.#context
+    const topic = logs.describe(log)?.topic
+    const archive = archives.all().find(({ name }) => archiveIdOf(name) === tables.intake.spans.at(-1)?.archive)
+    if (topic === undefined || archive === undefined) return NO_SELECTIONS
+    return new Map([[archive.name, new Selection([{ filter: topic, isTaken: true }])]])
+  }
+
+  /** The number of leading packs that exceed an external partition's retention. Only its oldest series loses packs. */
+  #excessOf(machine: StripeMachine, series: Series, packs: readonly Pack[]): number {
+    const policy = externalRetentionOf(this.#context, machine.log)
+    if (policy === undefined || machine.archive.series.find(({ progress }) => progress.packs > 0) !== series) return 0
+    const { maxAgeMs, maxBytes } = policy
+    const expiredBeforeMs = maxAgeMs > 0 ? expiryTime(this.#context.clock) - maxAgeMs : 0
+    const packedTo = machine.archive.series.reduce((end, { progress }) => Math.max(end, progress.end), 0)
+    const unpackedBytes = machine.tables.intake.bytesIn(packedTo, machine.end)
+    let leftBytes = machine.archive.series.reduce((sum, { progress }) => sum + progress.bytes, unpackedBytes)
+    let count = 0
+    for (const { newestMs, bytes } of packs) {
+      leftBytes -= bytes
+      if (newestMs >= expiredBeforeMs && maxBytes !== KEEPS_NOTHING && (maxBytes === 0 || leftBytes < maxBytes)) break
+      count++
+    }
+    return count
   }
 
   async #expire(stripe: Stripe, series: Series): Promise<void> {
@@ -101,11 +158,14 @@ export class SeriesReconciler {
     const ageMs = cached?.plan === plan ? cached.ageMs : plan.longestAgeMs(series.selection, series.archive)
     const isExpired = ({ to, newestMs }: Pack): boolean =>
       to <= machine.tables.trim.position || (expiresByAge(this.#context, machine.log) && newestMs < expiryTime(clock) - ageMs)
-    if (cached?.plan === plan && cached.revision === revision && !isExpired(cached.oldest)) return
+    const isKept = (pack: Pack): boolean => !isExpired(pack) && this.#excessOf(machine, series, [pack]) === 0
+    if (cached?.plan === plan && cached.revision === revision && isKept(cached.oldest)) return
     const list = new PackList(kv, machine)
     await list.upToDate()
     const packs = await list.after(series.id, start, DROPPED_MAX)
     if (packs[0] !== undefined) this.#expiries.set(series, { plan, revision, ageMs, oldest: packs[0] })
+    const excess = packs[this.#excessOf(machine, series, packs) - 1]
+    if (excess !== undefined && excess.to > machine.tables.trim.position) await stripe.trim(excess.to)
     const kept = packs.findIndex((pack) => !isExpired(pack))
     const expired = kept < 0 ? packs : packs.slice(0, kept)
     const last = expired.at(-1)

@@ -14,23 +14,35 @@ export interface SelectionRule {
   readonly isTaken: boolean
 }
 
+/** Takes the topics that no other rule takes, those that begin with '$' too. The other rules of its selection must all be including. */
+export const ALL_OTHERS: SelectionRule = { filter: '', isTaken: true }
+
 export class Selection {
   readonly rules: readonly SelectionRule[]
-  /** The filters of the including rules. */
+  /** The filters of the including rules, except `ALL_OTHERS`. */
   readonly filters: readonly string[]
+  /** The selection has `ALL_OTHERS`. */
+  readonly takesAll: boolean
   readonly #leveled: readonly { readonly levels: FilterLevels; readonly isTaken: boolean }[]
   readonly #list: FilterList<SelectionRule>
   readonly #text: string
 
   constructor(rules: readonly SelectionRule[]) {
     this.rules = rules
-    this.filters = rules.filter(({ isTaken }) => isTaken).map(({ filter }) => filter)
-    this.#leveled = rules.map(({ filter, isTaken }) => ({ levels: filterLevels(filter), isTaken }))
-    this.#list = new FilterList(rules)
+    const named = rules.filter(({ filter }) => filter !== ALL_OTHERS.filter)
+    this.takesAll = named.length < rules.length
+    this.filters = named.filter(({ isTaken }) => isTaken).map(({ filter }) => filter)
+    this.#leveled = named.map(({ filter, isTaken }) => ({ levels: filterLevels(filter), isTaken }))
+    this.#list = new FilterList(named)
     this.#text = rules.map(({ filter, isTaken }) => `${Number(isTaken)}${filter}`).join('\0')
   }
 
   includes(topic: string): boolean {
+    return this.takesAll || this.names(topic)
+  }
+
+  /** Whether a rule other than `ALL_OTHERS` includes the topic. */
+  names(topic: string): boolean {
     if (this.rules.length > LINEAR_SCAN_RULES_MAX) return this.#list.first(topic)?.isTaken === true
     for (const { filter, isTaken } of this.rules) if (matches(filter, topic)) return isTaken
     return false
@@ -38,7 +50,7 @@ export class Selection {
 
   /** False only if no included topic can match the filters. */
   mayMatch(filters: FilterSet): boolean {
-    if (filters.all) return true
+    if (filters.all || this.takesAll) return true
     for (const topic of filters.exact) if (this.includes(topic)) return true
     const mayBeTaken = (wanted: FilterLevels): boolean =>
       this.#leveled.find(({ levels, isTaken }) => (isTaken ? overlaps : covers)(levels, wanted))?.isTaken === true
@@ -47,6 +59,7 @@ export class Selection {
 
   /** True only if every topic that matches the filters is included. */
   includesAll({ all, exact, wildcards }: FilterSet): boolean {
+    if (this.takesAll) return true
     const isTaken = (wanted: FilterLevels): boolean =>
       this.#leveled.find((rule) => (rule.isTaken ? covers : overlaps)(rule.levels, wanted))?.isTaken === true
     return !all && [...exact].every((topic) => this.includes(topic)) && wildcards.map(filterLevels).every(isTaken)

@@ -113,7 +113,7 @@ export class LogPurger {
 
   /** Only records that have reached the store, the retained view and their archives may be removed. */
   get #bound(): Position {
-    return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.archive.unarchivedFrom)
+    return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.unarchivedFrom)
   }
 
   #isEligible({ end, extent }: Chunk, holds: RetentionHolds, { through, dropsHeld }: PurgeGoal): boolean {

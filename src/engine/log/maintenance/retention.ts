@@ -137,7 +137,7 @@ export class Retention {
   /** Only records that have reached the store, the retained view and their archives may be removed. */
   #bound(dropsAll: boolean): Position {
     if (dropsAll) return this.#machine.tail.storedEnd
-    return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.archive.unarchivedFrom)
+    return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.unarchivedFrom)
   }
 
   /** Lets Raft compact a segment log up to its first remaining record, once the new start is durable. */

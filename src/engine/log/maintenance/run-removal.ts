@@ -45,7 +45,7 @@ export class RunRemoval {
   /** Advances the log's start to the first chunk that remains after an eviction. */
   async raiseStart(): Promise<void> {
     const { start, archive } = this.#machine
-    const bound = Math.min(this.bound, archive.thinnedTo, archive.unarchivedFrom)
+    const bound = Math.min(this.bound, archive.thinnedTo, this.#machine.unarchivedFrom)
     const next = start >= bound ? start : ((await this.#store.log.chunks(start, bound, 1))[0]?.base ?? bound)
     if (next <= start || this.#machine.isPartial) return
     const isMissed = this.#store.removed.count(new FilterSet('all'), start, next) > 0

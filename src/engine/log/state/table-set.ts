@@ -12,6 +12,7 @@ import { isWithin, keysOfKind, kindOfKey, RESERVED_KEY_KINDS } from '../store/ke
 import type { StoredLog } from '../store/stored-log.ts'
 import { TransactionTable } from '../transaction/transaction-table.ts'
 import { type ControlRecord, corruptEntry } from './control-record.ts'
+import { IntakeTable } from './intake-table.ts'
 import { ProducerTable } from './producer-table.ts'
 import { QueueTable } from './queue-table.ts'
 import { ReplicaModeTable } from './replica-mode-table.ts'
@@ -32,6 +33,7 @@ export const TABLE_TYPES = {
   sequences: SequenceTable,
   topicDeletions: TopicDeletionTable,
   transactions: TransactionTable,
+  intake: IntakeTable,
 }
 
 export type TableTypes = typeof TABLE_TYPES & Readonly<Record<string, TableType>>

@@ -8,6 +8,7 @@ import type { TopicArchiving } from '../../../../src/engine/archive/archive-plan
 import { SimRandom } from '../../../sim/world/random.ts'
 import { EngineNode, type NodeOptions, type SeenRecord, settled } from '../engine-node.ts'
 import { MemoryStore } from './memory-store.ts'
+import { RootKv } from './root-kv.ts'
 
 export const SECOND = 1_000
 export const NEVER = Number.POSITIVE_INFINITY
@@ -19,6 +20,7 @@ const STEP_MS = 250
 export class ArchivingNode {
   readonly cold = new MemoryStore()
   readonly warm = new MemoryStore()
+  readonly root = new RootKv(OWNER)
   /** What was written, by log. */
   readonly written = new Map<LogId, SeenRecord[]>()
   node = undefined as unknown as EngineNode
@@ -119,11 +121,10 @@ export class ArchivingNode {
       { name: 'cold', store: this.cold, ...settings },
       { name: 'warm', store: this.warm, ...settings },
     ]
-    const kv = { get: async () => ({ item: { value: Buffer.from(OWNER) } }) } as unknown as ArchiveOptions['kv']
     return {
       archives: { all: () => all, get: (name) => all.find((archive) => archive.name === name) },
       close: async () => {},
-      kv,
+      kv: this.root,
       clusterName: 'plant',
       random: new SimRandom(1),
       intakeEpochMs: 10 * SECOND,

@@ -17,6 +17,8 @@ export interface PackSource {
   readonly lane: StoreLane
   /** The key of a piece in the caches is this plus its index. */
   readonly keyBase: number
+  /** The pack is never written to the disk cache. */
+  readonly isMemoryOnly: boolean
 }
 
 interface Extent extends ByteRange {
@@ -82,12 +84,12 @@ export class ExtentCache {
   }
 
   /** Bytes that can be prefetched without evicting data that other readers are about to need. `fraction` scales the total budget. */
-  prefetchBudget(fraction = 1): number {
+  prefetchBudget({ isMemoryOnly }: PackSource, fraction = 1): number {
     for (const extent of this.#pinned) {
       if (extent.pinnedUntilMs > this.#clock.monotonic()) break
       this.#setUnread(extent, 0)
     }
-    const diskBytes = this.#files === undefined || this.#files.isBehind ? 0 : this.#files.capacityBytes
+    const diskBytes = isMemoryOnly || this.#files === undefined || this.#files.isBehind ? 0 : this.#files.capacityBytes
     return Math.max(0, fraction * PREFETCH_FRACTION * Math.max(MEMORY_BYTES, diskBytes) - this.#unreadBytes)
   }
 
@@ -99,7 +101,7 @@ export class ExtentCache {
   async request(source: PackSource, directory: PackDirectory, pieces: readonly Piece[]): Promise<void> {
     const missing = pieces.filter(({ index }) => !this.has(source, index)).sort((a, b) => a.offset - b.offset)
     let runs = runsOf(missing, GAP_BYTES_MAX, REQUEST_BYTES_MAX)
-    if (bytesOf(runs.map(rangeOf)) > this.prefetchBudget()) runs = runsOf(missing, GAP_BYTES_MAX_WHEN_FULL, REQUEST_BYTES_MAX)
+    if (bytesOf(runs.map(rangeOf)) > this.prefetchBudget(source)) runs = runsOf(missing, GAP_BYTES_MAX_WHEN_FULL, REQUEST_BYTES_MAX)
     await Promise.all(runs.map((run) => this.#fetch(source, directory.piecesBetween(run[0] as Piece, run.at(-1) as Piece), bytesOf(run))))
   }
 
@@ -161,7 +163,7 @@ export class ExtentCache {
     extent.inFlight = undefined
     if (bytes === undefined) return this.#releaseIfEvicted(extent)
     extent.memory = bytes
-    if (this.#files !== undefined) void this.#write(this.#files, extent, bytes)
+    if (this.#files !== undefined && !source.isMemoryOnly) void this.#write(this.#files, extent, bytes)
     this.#inMemory.set(extent, extent)
   }
 

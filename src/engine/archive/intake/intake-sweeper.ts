@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+// Deletes the intake objects of retired epochs, whether a log ever referred to them or not. Retirement is permanent, so safety needs no
+// clock; `delete_after` only spares readers a detour. Every sweep lists from the first epoch on, and so finds an object that was put
+// late, or that an earlier listing omitted (D-2020).
+import type { Archive } from '#contract/client/pack-store'
+import { intakeEpochPrefixOf, intakePrefixOf, parseIntakeName } from '#contract/record/external-record'
+import { type IntakeEpochs, sealedBefore } from '../../external/intake-epochs.ts'
+import type { ArchiveContext } from '../archive-context.ts'
+
+const DELETED_AT_ONCE = 256
+
+/** The epochs before `sealedBefore` that are not pinned are retired. */
+interface Retirement {
+  readonly sealedBefore: number
+  readonly pinned: ReadonlySet<number>
+  /** Monotonic. */
+  readonly seenAtMs: number
+}
+
+export class IntakeSweeper {
+  readonly #context: ArchiveContext
+  readonly #epochs: IntakeEpochs
+  /** By archive: what the next sweep deletes. */
+  readonly #pending = new Map<string, Retirement>()
+  /** Objects deleted since the start. */
+  deleted = 0
+
+  constructor(context: ArchiveContext, epochs: IntakeEpochs) {
+    this.#context = context
+    this.#epochs = epochs
+  }
+
+  /** Sweeps once in each `delete_after`. Calls for one archive must not overlap. */
+  async run(archive: Archive): Promise<void> {
+    const pending = this.#pending.get(archive.name)
+    if (pending !== undefined) {
+      if (this.#context.clock.monotonic() - pending.seenAtMs < archive.deleteAfterMs) return
+      await this.#sweep(archive.name, pending)
+    }
+    this.#pending.set(archive.name, await this.#readRetirement())
+  }
+
+  /** Both reads are linearizable, and the counter comes first: no pin of a sealed epoch can be added after that. */
+  async #readRetirement(): Promise<Retirement> {
+    const counter = await this.#epochs.counter()
+    const pinned = new Set((await this.#epochs.pins()).map(({ epoch }) => epoch))
+    return { sealedBefore: counter === undefined ? 0 : sealedBefore(counter), pinned, seenAtMs: this.#context.clock.monotonic() }
+  }
+
+  async #sweep(archive: string, { sealedBefore, pinned }: Retirement): Promise<void> {
+    const { access, isStopping } = this.#context
+    const owner = await this.#epochs.owner()
+    for (let after: string | undefined; !isStopping(); ) {
+      const objects = await access.use(archive, 'deleting', ({ store }) => store.list(intakePrefixOf(owner), after))
+      const named = objects.map(({ name }) => ({ name, epoch: parseIntakeName(name)?.epoch }))
+      const retired = named.filter(({ epoch }) => epoch !== undefined && epoch < sealedBefore && !pinned.has(epoch))
+      await this.#remove(
+        archive,
+        retired.map(({ name }) => name),
+      )
+      const last = named.at(-1)
+      if (last === undefined || (last.epoch ?? 0) >= sealedBefore) return
+      after = last.epoch !== undefined && pinned.has(last.epoch) ? `${intakeEpochPrefixOf(owner, last.epoch)}z` : last.name
+    }
+  }
+
+  async #remove(archive: string, names: readonly string[]): Promise<void> {
+    const { access, probe } = this.#context
+    for (let at = 0; at < names.length; at += DELETED_AT_ONCE) {
+      const some = names.slice(at, at + DELETED_AT_ONCE)
+      await access.use(archive, 'deleting', ({ store }) => store.remove(some))
+      this.deleted += some.length
+      probe.reached('engine.intake.swept')
+    }
+  }
+}

@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+// The root key-value store in memory, as far as archiving uses it.
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { KvCompareAndSetReply, KvItem, KvRangeRequest, KvTransaction } from '#contract/client/kv-client'
+import type { EpochKv } from '../../../../src/engine/external/intake-epochs.ts'
+
+export class RootKv implements EpochKv {
+  readonly #items = new Map<string, KvItem>()
+  /** The number of writes. */
+  revision = 0
+  isDown = false
+  /** Each transaction waits for this first. */
+  delay: (() => Promise<void>) | undefined
+
+  constructor(owner: string) {
+    this.#set(Buffer.from('archive-owner'), Buffer.from(owner))
+  }
+
+  keys(prefix: string): readonly string[] {
+    return [...this.#items.keys()].filter((key) => key.startsWith(prefix)).sort()
+  }
+
+  async get(key: Buffer) {
+    this.#requireUp()
+    return { revision: this.revision, item: this.#items.get(key.toString()) }
+  }
+
+  async range({ gte, lt }: KvRangeRequest) {
+    this.#requireUp()
+    const all = this.keys('').flatMap((key) => this.#items.get(key) ?? [])
+    const items = all.filter(({ key }) => key.compare(gte) >= 0 && (lt === undefined || key.compare(lt) < 0))
+    // Short pages exercise the caller's paging.
+    return { revision: this.revision, items: items.slice(0, 2), more: items.length > 2 }
+  }
+
+  async compareAndSet(key: Buffer, expected: number, value: Buffer | undefined): Promise<KvCompareAndSetReply> {
+    this.#requireUp()
+    const item = this.#items.get(key.toString())
+    if ((item?.modRevision ?? 0) !== expected) return { kind: 'conflict', revision: this.revision, item }
+    this.#set(key, value)
+    return { kind: 'done', revision: this.revision }
+  }
+
+  async transaction({ compares, success }: KvTransaction) {
+    await this.delay?.()
+    this.#requireUp()
+    const succeeded = compares.every((one) => one.kind === 'revision' && this.#items.get(one.key.toString())?.modRevision === one.revision)
+    for (const action of succeeded ? success : []) {
+      if (action.kind === 'put') this.#set(action.key, action.value)
+      else if (action.kind === 'delete') this.#set(action.key, undefined)
+    }
+    return { succeeded, revision: this.revision, results: [] }
+  }
+
+  #set(key: Buffer, value: Buffer | undefined): void {
+    const modRevision = ++this.revision
+    if (value === undefined) this.#items.delete(key.toString())
+    else this.#items.set(key.toString(), { key, value, createRevision: modRevision, modRevision, version: 1 })
+  }
+
+  #requireUp(): void {
+    if (this.isDown) throw new PlatformError(ERROR_CODES.notReady, 'the root group has no leader')
+  }
+}
