@@ -5,18 +5,15 @@ import { groupBy } from '#base/collection/group-by'
 
 type Entries = readonly (readonly [name: string, value: string])[]
 
-/** The entries of the maps that have a repeated name, by name. */
-const REPEATED = new WeakMap<object, ReadonlyMap<string, Entries>>()
+/** Holds the entries by name, in a map that has a repeated one. Expressions cannot see a symbol. */
+const ENTRIES = Symbol('entries')
 
-export function propertyMapOf(entries: Entries): Readonly<Record<string, string>> {
+type PropertyMap = Readonly<Record<string, string>> & { readonly [ENTRIES]?: ReadonlyMap<string, Entries> }
+
+export function propertyMapOf(entries: Entries): PropertyMap {
   const map = Object.fromEntries(entries)
-  if (Object.keys(map).length < entries.length)
-    REPEATED.set(
-      map,
-      groupBy(entries, ([name]) => name),
-    )
-  return map
+  return Object.keys(map).length === entries.length ? map : Object.assign(map, { [ENTRIES]: groupBy(entries, ([name]) => name) })
 }
 
 /** Undefined unless `map` is from `propertyMapOf` and has a repeated name. */
-export const entriesOf = (map: unknown, name: unknown): Entries | undefined => REPEATED.get(map as object)?.get(String(name))
+export const entriesOf = (map: unknown, name: unknown): Entries | undefined => (map as PropertyMap | null)?.[ENTRIES]?.get(String(name))

@@ -48,7 +48,7 @@ function rangesOf(matches: (character: string) => boolean): string {
   return Array.from(flags.matchAll(/1+/g), ({ 0: run, index }) => `${hex(index)}-${hex(index + run.length - 1)}`).join('')
 }
 
-const SETS = new Map(
+const SETS: ReadonlyMap<string, ReturnType<typeof rangesOf>> = new Map(
   Object.entries({ d: /\d/, w: /[\w\p{L}]/u, s: /[ \t-\r]/, h: /[ \t\xa0]/, v: /[\n-\r\x85]/ }).flatMap(([letter, set]) => [
     [`\\${letter}`, rangesOf((character) => set.test(character))],
     [`\\${letter.toUpperCase()}`, rangesOf((character) => !set.test(character))],

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // RabbitMQ's permissions as the cluster stores them: one record per user, with the patterns as they were given.
-import { z } from 'zod'
+import { arrayOf, isBoolean, isString, objectOf } from '#base/text/json-shape'
 
 /** Regular expressions for the names of the queues and exchanges that a user may use in one virtual host. */
 export interface VhostPermission {
@@ -34,15 +34,16 @@ export const emptyRecord = (userName: string): PermissionRecord => ({
   isLoopbackOnly: false,
 })
 
-const PATTERNS = { vhost: z.string(), write: z.string(), read: z.string() }
-const RECORD = z.object({
-  userName: z.string(),
-  permissions: z.array(z.object({ ...PATTERNS, configure: z.string() })),
-  topicPermissions: z.array(z.object({ ...PATTERNS, exchange: z.string() })),
-  isLoopbackOnly: z.boolean(),
+const PATTERNS = { vhost: isString, write: isString, read: isString }
+const isRecord = objectOf({
+  userName: isString,
+  permissions: arrayOf(objectOf({ ...PATTERNS, configure: isString })),
+  topicPermissions: arrayOf(objectOf({ ...PATTERNS, exchange: isString })),
+  isLoopbackOnly: isBoolean,
 })
 
-export const readPermissionRecord = (value: unknown): PermissionRecord | undefined => RECORD.safeParse(value).data
+export const readPermissionRecord = (value: unknown): PermissionRecord | undefined =>
+  isRecord(value) ? (value as PermissionRecord) : undefined
 
 /** Earlier versions imported permissions as ACL rules with these names. */
 const IMPORTED_RULE = /^rabbitmq-.*-[\da-f]{12}-(?:(?:allow|deny)-(?:publish|subscribe)|deny-all)$/

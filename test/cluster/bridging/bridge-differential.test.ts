@@ -135,20 +135,21 @@ async function run(context: TestScope, adapt: (one: Bridge) => Bridge, start: (c
   await publishAll('retained', (topic) => topic, true)
   await flush()
 
-  const deliveries = (): Deliveries => {
-    const found: Deliveries = new Map()
-    for (const [side, { packets }] of peers.entries())
-      for (const { topic, payload, qos, retain, properties: { userProperties, contentType, messageExpiryInterval } = {} } of packets) {
-        const pair = /^(sync|\$SYS)/.test(topic) ? undefined : scenarios[Number.parseInt(String(payload), 10)]
-        if (pair === undefined) continue
-        // Without the bridge bit, a remote broker clears the retain flag.
-        const flag = pair.some(hasEchoes) && !String(payload).includes('before') ? '-' : retain
-        const key = `${BROKERS[side]} ${topic} ${flag} ${userProperties?.['k']},${contentType},${messageExpiryInterval !== undefined} ${payload}`
-        found.set(key, [...(found.get(key) ?? []), qos])
-      }
-    return found
-  }
-  return { deliveries, flush }
+  return { deliveries: () => deliveriesTo(peers), flush }
+}
+
+function deliveriesTo(peers: readonly Awaited<ReturnType<typeof connect>>[]): Deliveries {
+  const found: Deliveries = new Map()
+  for (const [side, { packets }] of peers.entries())
+    for (const { topic, payload, qos, retain, properties: { userProperties, contentType, messageExpiryInterval } = {} } of packets) {
+      const pair = /^(sync|\$SYS)/.test(topic) ? undefined : scenarios[Number.parseInt(String(payload), 10)]
+      if (pair === undefined) continue
+      // Without the bridge bit, a remote broker clears the retain flag.
+      const flag = pair.some(hasEchoes) && !String(payload).includes('before') ? '-' : retain
+      const key = `${BROKERS[side]} ${topic} ${flag} ${userProperties?.['k']},${contentType},${messageExpiryInterval !== undefined} ${payload}`
+      found.set(key, [...(found.get(key) ?? []), qos])
+    }
+  return found
 }
 
 function differences(original: Deliveries, imported: Deliveries): readonly string[] {

@@ -16,7 +16,7 @@ export async function frontOf(context: TestScope, target: number, kind: RemoteKi
   const listener = createServer({ noDelay: true }, (client) => {
     client.on('error', () => undefined)
     context.after(() => void client.destroy())
-    client.once('data', async (packet: Buffer) => {
+    const forward = async (packet: Buffer): Promise<void> => {
       client.pause()
       await opened
       const name = packet.indexOf('MQ')
@@ -29,7 +29,8 @@ export async function frontOf(context: TestScope, target: number, kind: RemoteKi
       server.write(packet)
       client.on('close', () => server.destroySoon())
       client.pipe(server).pipe(client)
-    })
+    }
+    client.once('data', (packet: Buffer) => void forward(packet))
   })
   await once(listener.listen(0, '127.0.0.1'), 'listening')
   context.after(() => void listener.close())

@@ -3,16 +3,12 @@
 // acknowledging cost nothing more, and a changed policy applies to the messages that are already out.
 import type { Timer } from '#base/port/clock'
 import { AmqpError } from '../codec/amqp-error.ts'
-import { type FieldTable, integerOf } from '../codec/field-table.ts'
 import type { AmqpContext } from '../context.ts'
-import { effectiveArguments } from '../topology/arguments.ts'
+import { consumerTimeoutOf, effectiveArguments } from '../topology/arguments.ts'
 import type { Queue } from '../topology/model.ts'
 import type { Unacked } from './unacked.ts'
 
 const SCAN_MS = 1_000
-
-/** A value that is no integer is ignored, as in RabbitMQ. */
-export const consumerTimeoutOf = (table: FieldTable): number | undefined => integerOf(table.get('x-consumer-timeout'))
 
 export class AckTimeout {
   readonly #deps: Pick<AmqpContext, 'ports' | 'config'>

@@ -2,8 +2,8 @@
 // One basic.consume: turns its prefetch limit into credit for its source of messages, unless a limit of the channel rations the credit.
 import type { ConsumerListener, QueueConsumer, QueueMessage, SharingConsumer } from '#contract/client/queue-client'
 import type { Method } from '../codec/methods.ts'
+import { consumerTimeoutOf } from '../topology/arguments.ts'
 import type { Queue } from '../topology/model.ts'
-import { consumerTimeoutOf } from './ack-timeout.ts'
 
 export interface CreditPool {
   offer(consumer: Consumer): void

@@ -9,7 +9,6 @@ import { decodeProperties, peekHeaders } from '../codec/properties.ts'
 import type { AmqpMessage } from '../message.ts'
 import { canonicalEntry } from '../topology/canonical-field.ts'
 import { type Binding, type Exchange, HASH_PROPERTIES, type Queue } from '../topology/model.ts'
-import type { BindingIndex } from './binding-index.ts'
 
 interface Member {
   readonly seed: number
@@ -18,7 +17,7 @@ interface Member {
   readonly weight: number
 }
 
-export class ConsistentHashIndex implements BindingIndex {
+export class ConsistentHashIndex {
   readonly #members = new Map<Queue | Exchange, Member>()
   readonly #keyOf: (message: AmqpMessage) => string
 

@@ -23,6 +23,9 @@ const QUORUM_HIGH_PRIORITY_MIN = 5
 export const effectiveArguments = ({ arguments: own, policy }: Pick<Declaration, 'arguments' | 'policy'>): FieldTable =>
   policy === undefined ? own : new Map([...own, ...policy])
 
+/** A value that is no integer is ignored, as in RabbitMQ. */
+export const consumerTimeoutOf = (table: FieldTable): number | undefined => integerOf(table.get('x-consumer-timeout'))
+
 export function queueTypeOf(table: FieldTable): QueueType {
   const name = stringOf(table.get('x-queue-type'))
   return QUEUE_TYPES.find((type) => type === name) ?? 'classic'

@@ -34,7 +34,7 @@ const NORMAL_CLOSE = { replyCode: 200, replyText: 'the connector was stopped', c
 const STOPPED: Obstacle = { kind: 'retry', reason: NORMAL_CLOSE.replyText }
 
 const YES: FieldValue = { type: 'boolean', value: true }
-const CAPABILITIES: FieldTable = new Map([
+const CAPABILITIES: Readonly<FieldTable> = new Map([
   ['authentication_failure_close', YES],
   ['consumer_cancel_notify', YES],
 ])
