@@ -65,6 +65,8 @@ export interface Protocol {
   readonly transactionBarrier?: TransactionBarrier
   /** Called with the topic settings at startup and after every change. */
   setTopics?(topics: readonly TopicRow[]): void
+  /** Says why run-time topic settings cannot apply to one of the protocol's topics. `earlier` take precedence over them. */
+  validateTopic?(table: TopicRow, earlier: readonly TopicRow[]): string | undefined
   /** Reports the records that consumers still need, so that retention keeps them. */
   reportRetentionHolds?(sink: RetentionHoldSink): Promise<void>
 }

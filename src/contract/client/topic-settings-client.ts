@@ -18,9 +18,12 @@ export interface TopicEntry {
 
 export const TOPIC_ENTRIES_MAX = 1000
 
+/** Returns an error, if any. `earlier` are the entries that take precedence over the table. */
+export type TopicValidator = (table: TopicRow, earlier: readonly TopicRow[]) => string | undefined
+
 export interface TopicSettingsClient {
   /** Makes `set` reject any table for which `validate` returns an error. */
-  validateWith(validate: (table: TopicRow) => string | undefined): void
+  validateWith(validate: TopicValidator): void
   /**
    * Adds or replaces an entry. Resolves once applied locally. Rejects with configInvalid listing all errors, with quotaExceeded, or
    * like MetaClient.

@@ -5,6 +5,7 @@ import { errorOf, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
+import { EXTERNAL_NEEDS_UPGRADE } from '#contract/client/log-intake'
 import { archiveIdOf, type IntakeObject, intakeNameOf } from '#contract/record/external-record'
 import type { ExternalStores } from './external-stores.ts'
 import type { IntakeMetrics } from './intake-metrics.ts'
@@ -22,7 +23,6 @@ export interface UploadDeps {
 export type UploadResult = { readonly kind: 'stored'; readonly object: IntakeObject } | { readonly kind: 'failed'; readonly reason: string }
 
 export const UPLOAD_DEADLINE_MS = 10_000
-export const NOT_UPGRADED = 'storage = "external" needs every node of the cluster to be upgraded first'
 const RETRY_MS = 500
 /** An attempt is slow after two seconds, plus one for each MiB. */
 const slowAfterMs = (bytes: number): number => 2_000 + Math.floor(bytes / 1024)
@@ -88,7 +88,7 @@ export class Upload {
 
   async #put(): Promise<IntakeObject | undefined> {
     const { stores, newObject, isUpgraded } = this.#deps
-    if (!isUpgraded()) throw new PlatformError(ERROR_CODES.configInvalid, NOT_UPGRADED)
+    if (!isUpgraded()) throw new PlatformError(ERROR_CODES.configInvalid, EXTERNAL_NEEDS_UPGRADE)
     const { store } = await stores.verified(this.#archive)
     const name = this.#object ?? (await newObject())
     if (this.#done === undefined) return undefined

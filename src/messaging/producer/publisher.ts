@@ -106,6 +106,11 @@ export class Publisher {
     return this.#pendingBytes
   }
 
+  /** Whether a message would go to an external store whose last upload has failed. */
+  isStoreFailing(shard: Shard, { retain, qos }: Draft): boolean {
+    return this.#store.intakeOf?.(retain ? shard.retained : shard.logFor(qos))?.failure !== undefined
+  }
+
   /** The intake of a log that `append` has just returned; undefined unless the log is external. */
   intakeOf(log: LogId): LogIntake | undefined {
     return this.#laneOf(log)?.intake

@@ -10,6 +10,7 @@ import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { CataloguedLog, LogCatalogue, LogCreation, LogDirectory } from '#contract/client/cluster/log-catalogue'
 import type { KvClient, KvShards } from '#contract/client/kv-client'
+import { EXTERNAL_NEEDS_UPGRADE } from '#contract/client/log-intake'
 import type {
   CloseSessionRequest,
   Displace,
@@ -119,6 +120,7 @@ export class MetaService implements MetaClient, Component {
     this.#groups = [metadata, ...offset, ...data]
     this.#kv = new KvService(metadata, groups.metadata.kv, ports.clock)
     this.topicSettings = new TopicSettingsService(this.#kv, ports.clock, this.#logger)
+    this.topicSettings.validateWith(({ storage }) => (storage === 'external' && !this.supportsFormat9 ? EXTERNAL_NEEDS_UPGRADE : undefined))
     this.kvShards = createKvShards(offset, ports.clock)
     this.tables = new KvTables(this.#kv, ports.clock, this.#logger)
     this.#nodes = new NodeService(metadata, gate, metadata.signal, groups, ports.crash)

@@ -13,7 +13,13 @@ import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { parseJson } from '#base/text/json'
 import type { KvClient, KvItem, KvRevision, KvSpan, KvWatch } from '#contract/client/kv-client'
-import { TOPIC_ENTRIES_MAX, type TopicEntry, type TopicSettingsClient, type TopicTable } from '#contract/client/topic-settings-client'
+import {
+  TOPIC_ENTRIES_MAX,
+  type TopicEntry,
+  type TopicSettingsClient,
+  type TopicTable,
+  type TopicValidator,
+} from '#contract/client/topic-settings-client'
 
 type Listener = (entries: readonly TopicEntry[]) => void
 
@@ -29,7 +35,7 @@ export class TopicSettingsService implements TopicSettingsClient {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #listeners: Listener[] = []
-  readonly #validators: ((table: TopicRow) => string | undefined)[] = []
+  readonly #validators: TopicValidator[] = []
   #watch: KvWatch | undefined
   #isWatching = false
   /** Serializes notifications, so that listeners never see an older state after a newer one. */
@@ -47,17 +53,21 @@ export class TopicSettingsService implements TopicSettingsClient {
     this.#watch?.close()
   }
 
-  validateWith(validate: (table: TopicRow) => string | undefined): void {
+  validateWith(validate: TopicValidator): void {
     this.#validators.push(validate)
   }
 
   async set(entry: TopicEntry): Promise<void> {
     const { name, order, table } = entry
     const row = readEntry(entry)
-    const problem = this.#validators.map((validate) => validate(row)).find((found) => found !== undefined)
+    const others = (await this.list()).filter((other) => other.name !== name)
+    const earlier = others
+      .filter((other) => inMatchOrder(other, entry) < 0)
+      .map((other) => readTopicTable(other.name, other.table))
+      .flatMap((reading) => (reading.kind === 'read' ? [reading.row] : []))
+    const problem = this.#validators.map((validate) => validate(row, earlier)).find((found) => found !== undefined)
     if (problem !== undefined) throw refused([`topic settings '${name}': ${problem}`])
     const { filter } = row
-    const others = (await this.list()).filter((other) => other.name !== name)
     const same = others.find((other) => other.table.filter === filter)
     if (same !== undefined)
       throw refused([`topic settings '${name}': filter = ${filter}: expected a filter that '${same.name}' does not have already`])
@@ -111,7 +121,7 @@ export class TopicSettingsService implements TopicSettingsClient {
       if (!more || last === undefined) break
       gte = Buffer.concat([last.key, Buffer.of(0)])
     }
-    return { revision: first, entries: entries.sort((a, b) => a.order - b.order || (a.name < b.name ? -1 : 1)) }
+    return { revision: first, entries: entries.sort(inMatchOrder) }
   }
 
   #decode({ key, value }: KvItem): TopicEntry | undefined {
@@ -146,6 +156,8 @@ interface StoredEntry {
   readonly order: number
   readonly table: TopicTable
 }
+
+const inMatchOrder = (a: TopicEntry, b: TopicEntry): number => a.order - b.order || (a.name < b.name ? -1 : 1)
 
 const keyOf = (name: string): Buffer => Buffer.from(PREFIX + name)
 

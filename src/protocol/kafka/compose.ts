@@ -94,6 +94,7 @@ export function kafkaProtocol({ ports, config, shared, managedSecurity, users, m
     recordFormat: new KafkaFormat(context.ports, engine),
     transactionBarrier: transactions.barrier,
     setTopics: (rows) => topics.setMqttTopics(rows),
+    validateTopic: (table, earlier) => topics.conflictWith(table, earlier),
   }
 }
 

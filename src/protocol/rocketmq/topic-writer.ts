@@ -36,7 +36,12 @@ export class TopicWriter {
 
   /** Resolves with the message's position once a quorum has it on disk. Messages of one topic are stored in call order. */
   append(message: NewMessage, scope: ClientScope = this.#shared.scopes.deferred): Promise<number> {
-    const index = this.#shared.messaging.publisher.nextIndexOf(this.#durableShard(message.topic), IMPLIED_QOS)
+    const { publisher, store } = this.#shared.messaging
+    const shard = this.#durableShard(message.topic)
+    const intake = store.intakeOf?.(shard.logFor(IMPLIED_QOS))
+    const problem = intake?.failure ?? (intake?.isFull === true ? 'too many bytes wait for their upload to the external store' : undefined)
+    if (problem !== undefined) return Promise.reject(new StatusError('HA_NOT_AVAILABLE', `the message was not stored: ${problem}`))
+    const index = publisher.nextIndexOf(shard, IMPLIED_QOS)
     return new Promise((resolve, reject) => {
       const published = (_tag: number, outcome: AppendOutcome): void => {
         if (outcome.kind === 'appended') resolve(outcome.basePosition + index)

@@ -64,12 +64,18 @@ export function checkArchives(config: Config): readonly Conflict[] {
 }
 
 /** Conflicts within one [[topic]] table. Paths are relative to the table. */
-export function conflictsInTopic({ archive, keepLocal, storage, maxBytes }: TopicRow): readonly Conflict[] {
+export function conflictsInTopic({ archive, keepLocal, storage, maxBytes, offline }: TopicRow): readonly Conflict[] {
   const conflicts: Conflict[] = []
   const refuse = (path: string, expected: string): void => void conflicts.push({ path, expected })
   if (archive === undefined) {
     if (storage === 'external') refuse('storage', 'archive = "NAME" together with "external": it names the store of the payloads')
     if (keepLocal !== undefined) refuse('keep_local', 'archive = "NAME" as well; without an archive, max_age says how long messages stay')
+    return conflicts
+  }
+  if (storage === 'external') {
+    if (keepLocal !== undefined) refuse('keep_local', 'no value with storage = "external": the nodes keep no payloads')
+    if (maxBytes !== undefined) refuse('max_bytes', 'no value with storage = "external": max_age limits what the store keeps')
+    if (offline === false) refuse('offline', 'true or no value with storage = "external": with false, messages are not stored at all')
     return conflicts
   }
   if (storage === 'memory') refuse('storage', '"segment" or "rocksdb" together with archive: only messages on disk move on to an archive')
@@ -78,18 +84,21 @@ export function conflictsInTopic({ archive, keepLocal, storage, maxBytes }: Topi
   return conflicts
 }
 
-/** Conflicts between a [[topic]] table and the rest of the configuration. Only engine nodes know the archives. */
+/** Conflicts between a [[topic]] table and the rest of the configuration. Brokers need an archive only for external topics. */
 export function conflictsWithNode(
   { archive, storage }: TopicRow,
   config: Pick<Config, 'roles' | 'archive' | 'engine'>,
 ): readonly Conflict[] {
-  if (archive === undefined || !config.roles.includes('engine')) return []
+  const isUsed = config.roles.includes('engine') || (storage === 'external' && config.roles.includes('broker'))
+  if (archive === undefined || !isUsed) return []
   const names = config.archive.map(({ name }) => name)
   if (!names.includes(archive)) {
     const lowered = names.map((name) => name.toLowerCase().replaceAll('-', '_'))
     const meant = names[lowered.indexOf(nearest(archive, lowered) ?? '')]
     const known = names.length === 0 ? 'this node has none' : `this node has ${names.map((name) => `"${name}"`).join(', ')}`
-    return [{ path: 'archive', expected: `the name of an [[archive]] table: ${meant === undefined ? known : `did you mean "${meant}"?`}` }]
+    const hint = meant === undefined ? known : `did you mean "${meant}"?`
+    const why = config.roles.includes('engine') ? '' : ', which brokers need too for storage = "external"'
+    return [{ path: 'archive', expected: `the name of an [[archive]] table${why}: ${hint}` }]
   }
   if (storage !== undefined || config.engine.defaultStorage !== 'memory') return []
   return [{ path: 'archive', expected: 'storage = "segment" or "rocksdb" as well, since engine.default_storage is "memory"' }]

@@ -38,14 +38,17 @@ const TYPE_ALIASES: Readonly<Record<string, ArchiveType>> = {
   valkey: 'redis',
 }
 
-/** Advice for storage types of the Rust RobustMQ ("S3", "MinIO", "Mysql") that are archive types here. */
+const LOCAL_TYPES = '"segment", "rocksdb" or "memory"'
+
+/** Advice for storage types of the Rust RobustMQ ("S3", "MinIO", "Mysql") that are archive types here, and for "external" as the default. */
 export function explainStorage(value: unknown): string | undefined {
   const written = canonicalName(String(value))
+  if (written === 'external') return `${LOCAL_TYPES}: "external" is chosen per topic, in a [[topic]] table that also names the archive`
   const type = ARCHIVE_TYPES.find((known) => known === written) ?? new Map(Object.entries(TYPE_ALIASES)).get(written)
   if (type === undefined) return undefined
   const table = `write an [[archive]] table with a name and type = "${type}", and archive = "NAME" in the [[topic]] tables of the topics`
   const ways = 'With storage = "external" there, payloads go straight to it; otherwise messages are stored on the nodes first'
-  return `a storage type of the nodes. For this store, ${table}. ${ways} (docs/data/storage.md)`
+  return `${LOCAL_TYPES}, or "external" in a [[topic]] table. For this store, ${table}. ${ways} (docs/data/storage.md)`
 }
 
 /** Sizes in bytes, durations in milliseconds. */

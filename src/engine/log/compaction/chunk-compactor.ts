@@ -11,7 +11,7 @@ import type { Position } from '#contract/client/engine-client'
 import type { KeepsMessage, MessageKey, PackedFormat, Remainder } from '#contract/client/partition-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { isMarker } from '#contract/record/packed-record'
-import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { ATTRIBUTE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { type Chunk, encodeChunk } from '../store/key-layout.ts'
 import { encodeInline } from '../store/reference.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
@@ -165,6 +165,8 @@ export class ChunkCompactor {
     yield
     const { payloadStart, end } = record
     if (isAborted(record)) return 'none'
+    // Written while the topic was external.
+    if ((record.attributes & ATTRIBUTE.external) !== 0) return 'all'
     return yield* this.#format.compact(batch.bytes.subarray(payloadStart, end), keeps)
   }
 }

@@ -12,10 +12,10 @@ import {
   PROVISIONAL_LOGS,
   type StorageType,
 } from '#contract/client/engine-client'
+import { EXTERNAL_NEEDS_UPGRADE } from '#contract/client/log-intake'
 import { stripeSetKeyOf } from '#contract/client/stripe-set'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
-import { NOT_UPGRADED } from '../../external/upload.ts'
 import { WaitingAppends } from '../../log/append/waiting-appends.ts'
 import { describeNamed, type LogTable } from '../log-table.ts'
 import { nameOfPartition } from '../partition/partition-name.ts'
@@ -218,7 +218,7 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
     const entry = { firstId: this.#table.firstDynamicId, storage, topic: name, createdAtMs }
     const enter = async (): Promise<unknown> => {
       if (stripeNamed(name)?.archive !== undefined && !this.#options.isUpgraded())
-        throw new PlatformError(ERROR_CODES.notReady, NOT_UPGRADED)
+        throw new PlatformError(ERROR_CODES.notReady, EXTERNAL_NEEDS_UPGRADE)
       return await directory.addLog({ ...entry, replication: cluster.replicate(replicas) })
     }
     const settle = (reason: string): void => {

@@ -2,7 +2,9 @@
 // Produce errors. The code decides whether a client retries, refreshes metadata or fails.
 import { isPlatformError, messageOf } from '#base/error'
 import type { AppendOutcome } from '#contract/client/engine-client'
+import type { LogIntake } from '#contract/client/log-intake'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
+import { EXTERNAL_NOT_COMPACTED, type ProduceRules } from '../topic/topic.ts'
 
 export class BatchRefusal {
   readonly error: KafkaError
@@ -52,8 +54,18 @@ export const OUT_OF_ORDER = new BatchRefusal(
   'its sequence does not follow the last one of the producer',
 )
 
+const COMPACTED_EXTERNAL = new BatchRefusal(KAFKA_ERROR.policyViolation, EXTERNAL_NOT_COMPACTED)
+const STORE_BEHIND = retriable('too many bytes wait for their upload to the external store')
+
+/** A request that waited for a store would hold up the responses behind it, and memory that the producers of other topics need. */
+export function refusalOfIntake({ failure, isFull }: LogIntake, { isCompacted }: ProduceRules): BatchRefusal | undefined {
+  if (isCompacted) return COMPACTED_EXTERNAL
+  if (failure !== undefined) return new BatchRefusal(KAFKA_ERROR.notEnoughReplicas, 'the external store accepts no uploads', [], failure)
+  return isFull ? STORE_BEHIND : undefined
+}
+
 const REJECTIONS: Readonly<Record<Extract<AppendOutcome, { kind: 'rejected' }>['reason'], BatchRefusal>> = {
-  busy: retriable('the log of the partition has no leader, or is busy'),
+  busy: retriable('the log of the partition has no leader or is busy, or its external store does not answer'),
   stopping: retriable('this node is stopping'),
   'too-large': new BatchRefusal(KAFKA_ERROR.messageTooLarge, 'the batch is too large for the log'),
   limit: new BatchRefusal(KAFKA_ERROR.policyViolation, 'the batch would exceed a limit of the log'),
@@ -88,6 +100,7 @@ export const PERMANENT: ReadonlySet<BatchRefusal> = new Set([
   TRANSACTION_NOT_ALLOWED,
   ...COORDINATOR_REFUSALS.values(),
   VIEW,
+  COMPACTED_EXTERNAL,
   OUT_OF_ORDER,
   REJECTIONS['producer-epoch'],
 ])

@@ -12,6 +12,7 @@ import type { Ports } from '#base/port/ports'
 import type { ClientScope } from '#broker'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { EngineClient, LogId } from '#contract/client/engine-client'
+import type { LogIntakes } from '#contract/client/log-intake'
 import { packedBatch } from '#contract/record/packed-batch'
 import type { PackedFields } from '#contract/record/packed-record'
 import type { TopicTraffic } from '#messaging'
@@ -33,6 +34,7 @@ import {
   PERMANENT,
   RESOURCE_ALARM,
   refusalOf,
+  refusalOfIntake,
   transientRefusal,
   UNKNOWN_PARTITION,
   VIEW,
@@ -49,7 +51,7 @@ type Result = Response['topics'][number]['partitions'][number]
 
 export interface ProduceDeps {
   readonly ports: Pick<Ports, 'clock' | 'compression' | 'memory' | 'metrics'>
-  readonly store: Pick<EngineClient, 'append' | 'extent'>
+  readonly store: Pick<EngineClient, 'append' | 'extent'> & LogIntakes
   readonly topics: Pick<KafkaTopics, 'byName' | 'upToDate' | 'logOf' | 'createLog'>
   readonly traffic: Pick<TopicTraffic, 'note'>
   readonly liveness: Pick<ClusterLiveness, 'hasMetadata'> | undefined
@@ -258,6 +260,9 @@ export class ProduceService {
     const topic = this.#topicOf(entry)
     const log = topic && topics.logOf(topic, index)
     if (topic === undefined || log === undefined) return NO_LOG
+    const intake = store.intakeOf?.(log)
+    const refusal = intake && refusalOfIntake(intake, topic.rules)
+    if (refusal !== undefined) return refusal
     const packed = packedBatch(topic.name, fields, batch, { from: BATCH_AT.attributes, crc: batch.readUInt32BE(BATCH_AT.crc) })
     entry.batch = packed.bytes.subarray(packed.recordsEnd - batch.length, packed.recordsEnd)
     packed.appendTimeoutMs = Math.ceil(entry.deadlineMs - ports.clock.monotonic())

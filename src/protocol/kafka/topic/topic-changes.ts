@@ -10,7 +10,8 @@ import { RateLimitedLog } from '#base/rate-limited-log'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import type { RequestQuota } from '../service.ts'
 import { excerpt, Refusal, unknownTopic, unknownTopicId } from './refusal.ts'
-import { changeSettings, type SettingChange } from './setting/topic-settings.ts'
+import { changeSettings, hasPolicy, type SettingChange, type TopicOverrides } from './setting/topic-settings.ts'
+import { EXTERNAL_NOT_COMPACTED } from './topic.ts'
 import type { Decision, TopicEntries, TopicEntry, TopicTable } from './topic-table.ts'
 
 export interface NewTopic {
@@ -35,6 +36,8 @@ export interface ChangeOptions {
 
 export interface ChangesHost {
   isView(name: string): boolean
+  /** Whether the topic's [[topic]] table has `storage = "external"`. */
+  isExternal(name: string): boolean
   /** A topic has been removed by this node. */
   removed(): void
 }
@@ -74,7 +77,7 @@ export class TopicChanges {
     return await this.#change(name, 'topic created', options, (entries) => {
       const taken = this.#checkTaken(name, entries)
       if (taken !== undefined) return taken
-      const settings = changeSettings({}, topic.settings ?? [], this.#config())
+      const settings = this.#changeSettings(name, {}, topic.settings ?? [])
       if (settings instanceof Refusal) return settings
       const refusal =
         topic.flaw ??
@@ -112,7 +115,7 @@ export class TopicChanges {
     return this.#change(name, 'settings of a topic changed', options, (entries) => {
       const entry = entries.get(name)
       if (entry === undefined) return this.#missing(name)
-      const settings = changeSettings(options.replacesAll === true ? {} : entry.settings, changes, this.#config())
+      const settings = this.#changeSettings(name, options.replacesAll === true ? {} : entry.settings, changes)
       return settings instanceof Refusal ? settings : { ...entry, settings }
     })
   }
@@ -149,6 +152,12 @@ export class TopicChanges {
       this.#logger.log('info', done, { topic: name, partitions: written.partitionCount })
     }
     return outcome
+  }
+
+  #changeSettings(name: string, before: TopicOverrides, changes: readonly SettingChange[]): TopicOverrides | Refusal {
+    const settings = changeSettings(before, changes, this.#config())
+    if (settings instanceof Refusal || !this.#host.isExternal(name) || !hasPolicy(settings, 'compact', this.#config())) return settings
+    return new Refusal(KAFKA_ERROR.invalidConfig, `Invalid cleanup.policy for '${name}': ${EXTERNAL_NOT_COMPACTED}.`)
   }
 
   #missing(name: string): Refusal {

@@ -2,6 +2,8 @@
 // The topic interface used by produce, fetch and the group coordinator.
 import type { LogId } from '#contract/client/engine-client'
 
+export const EXTERNAL_NOT_COMPACTED = 'a topic with storage = "external" cannot be compacted, because the nodes do not have its keys'
+
 /** The topic configs that apply to produced batches. */
 export interface ProduceRules {
   readonly batchBytesMax: number

@@ -2,7 +2,9 @@
 // This node's cache of stored topics and configured views. Also runs with Kafka disabled, since every replica applies its topic's
 // retention.
 
+import { summarize } from '#base/alarms'
 import { PeriodicTask } from '#base/async/periodic-task'
+import { FilterList } from '#base/collection/filter-list'
 import type { Component } from '#base/component'
 import type { TopicRow } from '#base/config/topic-table'
 import type { LogDescription, LogId, PartitionName } from '#contract/client/engine-client'
@@ -10,7 +12,7 @@ import type { KafkaContext } from '../context.ts'
 import { LeaderEpochs } from './leader-epochs.ts'
 import { OrphanLogs } from './orphan-logs.ts'
 import { produceRulesOf, retentionOf, type TopicOverrides } from './setting/topic-settings.ts'
-import type { KafkaTopic, KafkaTopics } from './topic.ts'
+import { EXTERNAL_NOT_COMPACTED, type KafkaTopic, type KafkaTopics } from './topic.ts'
 import { TopicChanges } from './topic-changes.ts'
 import { type TopicEntry, TopicTable } from './topic-table.ts'
 import { logsOf, type View, viewsOf } from './view.ts'
@@ -38,6 +40,7 @@ export class Topics implements KafkaTopics, Component {
   #sorted: readonly KnownTopic[] | undefined
   #views = new Map<string, View>()
   #mqttTopics: readonly TopicRow[]
+  #tables: FilterList<TopicRow>
   /** Each view's logs, cached until the engine's log list (`among`) changes. */
   #viewLogs = { among: [] as readonly LogDescription[], byView: new Map<string, readonly (LogId | undefined)[]>() }
   #warnings: readonly string[] = []
@@ -51,9 +54,11 @@ export class Topics implements KafkaTopics, Component {
     this.#sweeps = new PeriodicTask(ports.clock, SWEEP_PAUSE_MS, () => this.#orphans.sweep())
     this.changes = new TopicChanges(ports, config, this.#table, {
       isView: (name) => this.#views.has(name),
+      isExternal: (name) => this.#isExternal(name),
       removed: () => void this.#orphans.sweep(),
     })
     this.#mqttTopics = config().topic
+    this.#tables = new FilterList(this.#mqttTopics)
     // MQTT clients are served before this component starts.
     this.#storeViews()
   }
@@ -83,11 +88,24 @@ export class Topics implements KafkaTopics, Component {
 
   setMqttTopics(rows: readonly TopicRow[]): void {
     this.#mqttTopics = rows
+    this.#tables = new FilterList(rows)
     if (this.#sweeps.isRunning && this.#views.size > 0) this.reload()
   }
 
+  /** Refuses run-time settings that would make a compacted topic external. */
+  conflictWith(table: TopicRow, earlier: readonly TopicRow[]): string | undefined {
+    if (table.storage !== 'external') return undefined
+    const tables = new FilterList([...earlier, table])
+    const topic = this.all().find(({ name, rules }) => rules.isCompacted && tables.first(name) === table)
+    return topic && `the filter matches the compacted Kafka topic '${topic.name}', and ${EXTERNAL_NOT_COMPACTED}`
+  }
+
+  /** A configuration file can make a compacted topic external, because it is read without knowing the topics. */
   warnings(): readonly string[] {
-    return this.#warnings
+    if (!this.#mqttTopics.some(({ storage }) => storage === 'external')) return this.#warnings
+    const refusing = this.all().filter(({ name, rules }) => rules.isCompacted && this.#isExternal(name))
+    const problem = summarize(refusing.map(({ name }) => `the Kafka topic '${name}' accepts no messages`))
+    return problem === undefined ? this.#warnings : [...this.#warnings, `${problem}: ${EXTERNAL_NOT_COMPACTED}`]
   }
 
   byName(name: string): KnownTopic | undefined {
@@ -125,6 +143,10 @@ export class Topics implements KafkaTopics, Component {
   bytesOf(topic: KafkaTopic, partition: number): number {
     const log = topic.filter === undefined ? this.logOf(topic, partition) : undefined
     return log === undefined ? 0 : this.#context.partitions.bytesOf(log)
+  }
+
+  #isExternal(name: string): boolean {
+    return this.#tables.first(name)?.storage === 'external'
   }
 
   #logsOf({ id, stripes }: View): readonly (LogId | undefined)[] {

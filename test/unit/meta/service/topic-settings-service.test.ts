@@ -39,7 +39,7 @@ describe('topic settings', () => {
   it('that are invalid get the same error as in a configuration file, and are not stored', async () => {
     const { topicSettings } = (await createMetaNode()).service
     const storage = await refusal(topicSettings, { name: 'x', order: 0, table: { filter: 'a', storage: 'tape' } })
-    assert.equal(storage, `topic settings 'x': storage = "tape": expected one of "rocksdb", "segment", "memory"`)
+    assert.equal(storage, `topic settings 'x': storage = "tape": expected one of "rocksdb", "segment", "memory", "external"`)
     assert.match(await refusal(topicSettings, { name: 'x', order: 0, table: {} }), /filter is missing: expected a topic filter/)
     assert.match(await refusal(topicSettings, { ...entry('x', 'a'), order: 1.5 }), /order = 1.5: expected an integer/)
     assert.match(await refusal(topicSettings, entry('a name', 'a')), /expected a name of 1 to 128 letters/)

@@ -100,3 +100,17 @@ test('secrets are shown as references or not at all, wherever they were typed', 
   assert.match(renderEffective(outcome.settings), /url = "mysql:\/\/ann:\$\{env:PASSWORD\}@db:3306\/x".*\npassword = "\$\{file:db\}"/)
   assert.ok('problem' in findRuntimeKey('archive'))
 })
+
+test('an external topic needs its archive on brokers too, and takes no key that assumes local payloads', () => {
+  const external = (...lines: readonly string[]): string => topic('storage = "external"', 'archive = "cold"', ...lines)
+  const broker = 'roles = ["broker"]\nmeta_addrs = { 1 = "127.0.0.1:1228" }\ncluster.secret = "a_secret_of_this_test"\n'
+  assert.equal(problemsOf(COLD + external('max_age = "1d"', 'store_qos0 = true')), '')
+  assert.equal(problemsOf(broker + topic('archive = "cold"')), '')
+  assert.match(problemsOf(broker + external()), /which brokers need too for storage = "external": this node has none/)
+  assert.match(problemsOf(topic('storage = "external"')), /archive = "NAME" together with "external"/)
+  assert.match(problemsOf(COLD + external('keep_local = "1d"')), /keep_local = "1d": .*the nodes keep no payloads/)
+  assert.match(problemsOf(COLD + external('max_bytes = "1GiB"')), /max_age limits what the store keeps/)
+  assert.match(problemsOf(COLD + external('offline = false')), /not stored at all/)
+  assert.match(problemsOf('engine.default_storage = "external"'), /"external" is chosen per topic/)
+  assert.match(problemsOf(topic('storage = "MinIO"')), /type = "s3".*With storage = "external"/)
+})

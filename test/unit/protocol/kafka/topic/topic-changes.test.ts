@@ -18,6 +18,16 @@ describe('changes of topics', () => {
     assert.deepEqual([one.table.entries.get('orders'), other.table.entries.get('orders')], [created, created])
   })
 
+  it('never make an external topic compacted', async () => {
+    const { changes } = (await topicNodes()).one
+    const outcomes = [
+      await changes.create({ name: 'external', settings: set('cleanup.policy', 'compact') }),
+      await changes.create({ name: 'external' }),
+      await changes.alter('external', set('cleanup.policy', 'delete,compact')),
+    ]
+    assert.deepEqual(outcomes.map(errorOf), [KAFKA_ERROR.invalidConfig, KAFKA_ERROR.none, KAFKA_ERROR.invalidConfig])
+  })
+
   it('lose nothing when nodes alter and grow a topic at once', async () => {
     const { one, other } = await topicNodes()
     await one.changes.create({ name: 'orders' })

@@ -23,7 +23,11 @@ export async function topicNodes(config = configOf()) {
   const node = async () => {
     const table = new TopicTable(new KvTables(service.kv, clock, SILENT))
     await table.watch(() => {})
-    const host = { isView: (name: string) => name === 'a-view', removed: () => {} }
+    const host = {
+      isView: (name: string) => name === 'a-view',
+      isExternal: (name: string) => name.startsWith('external'),
+      removed: () => {},
+    }
     return { table, changes: new TopicChanges({ random: new CryptoRandom(), logger: SILENT, clock }, () => config, table, host) }
   }
   return { kv: service.kv, one: await node(), other: await node() }

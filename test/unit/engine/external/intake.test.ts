@@ -1,0 +1,277 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate as turn } from 'node:timers/promises'
+import { type AppendOutcome, type LogDescription, type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
+import type { Archive } from '#contract/client/pack-store'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { archiveIdOf, externalPayloadsOf, intakeNameOf, pointersIn } from '#contract/record/external-record'
+import type { RecordBatch } from '#contract/record/record-batch'
+import { ExternalStores } from '../../../../src/engine/external/external-stores.ts'
+import { ExternalTopics } from '../../../../src/engine/external/external-topics.ts'
+import { Intake } from '../../../../src/engine/external/intake.ts'
+import { Draft } from '../../../../src/messaging/producer/draft.ts'
+import { SimMetrics } from '../../../sim/port/metrics.ts'
+import { SimRandom } from '../../../sim/world/random.ts'
+import { scopeRig } from '../../broker/client/scope-rig.ts'
+import { HandClock } from '../../hand-clock.ts'
+import { FakeShardStore } from '../../messaging/shard-store-fake.ts'
+import { createMetaNode } from '../../meta/meta-node.ts'
+import { MemoryStore } from '../archive/memory-store.ts'
+
+const [LOCAL, STRIPE, DEDICATED, POND] = [0, 10, 11, 12]
+const FLUSH_MS = 250
+const MIB = 1024 * 1024
+const EMPTY = Buffer.alloc(0)
+const APPENDED: AppendOutcome = { kind: 'appended', basePosition: 0 }
+const LAKE_STRIPE = { storage: 'segment', model: 'shared', set: '3@lake', index: 0, archive: 'lake' } as const
+const LOGS = new Map<LogId, Omit<LogDescription, 'id'>>([
+  [LOCAL, { storage: 'segment', model: 'shared' }],
+  [STRIPE, LAKE_STRIPE],
+  [PROVISIONAL_LOGS, LAKE_STRIPE],
+  [DEDICATED, { storage: 'segment', model: 'independent', topic: 'own' }],
+  [POND, { storage: 'segment', model: 'shared', set: '3@pond', index: 0, archive: 'pond' }],
+])
+
+function archivesOf(stores: Readonly<Record<string, MemoryStore>>, flushBytes = 8 * MIB) {
+  const unused = { packBytes: 0, packAgeMs: 0, maxAgeMs: 0, deleteAfterMs: 0, snapshotIntervalMs: 0 }
+  const all = Object.entries(stores).map(([name, store]): Archive => ({ name, store, flushBytes, flushIntervalMs: FLUSH_MS, ...unused }))
+  return { all: () => all, get: (name: string) => all.find((archive) => archive.name === name) }
+}
+
+function rig(flushBytes?: number) {
+  const clock = new HandClock()
+  const stores = { lake: new MemoryStore(), pond: new MemoryStore() }
+  const topics = new ExternalTopics()
+  topics.setTopics([{ filter: 'own', storage: 'external', archive: 'lake' }])
+  const logger = { log: () => {}, scope: () => logger }
+  const cluster = { isUpgraded: true, stamps: 0, answers: true }
+  /** What reached the logs, with each pointer looked up in its store at that moment. */
+  const appended: string[] = []
+  const answers: ((outcome: AppendOutcome) => void)[] = []
+  const outcomes: string[] = []
+  const payloadsOf = (batch: RecordBatch): readonly unknown[] =>
+    batch.hasPointers
+      ? pointersIn(batch).map(({ object, offset, length }) => {
+          const store = object.archive === archiveIdOf('lake') ? stores.lake : stores.pond
+          return `->${store.objects.get(intakeNameOf(object))?.subarray(offset, offset + Math.min(length, 20))}`
+        })
+      : externalPayloadsOf(batch)
+  const crash = (error: Error): never => assert.fail(error)
+  const intake = new Intake(
+    { clock, logger, metrics: new SimMetrics(), crash, probe: { reached: () => {}, fault: () => false } },
+    {
+      topics,
+      stores: new ExternalStores(archivesOf(stores, flushBytes)),
+      isUpgraded: () => cluster.isUpgraded,
+      newObject: async () => ({ owner: 'a1b2c3d4e5f6', epoch: 1, stamp: String(++cluster.stamps).padStart(20, '0') }),
+      remember: () => {},
+      describe: (log) => LOGS.get(log),
+      append: (_log, batch, done) => {
+        appended.push(payloadsOf(batch).join(' '))
+        if (cluster.answers) queueMicrotask(() => done(APPENDED))
+        else answers.push(done)
+      },
+    },
+  )
+  const append = (log: LogId, text: string, appendTimeoutMs = 0): void => {
+    const builder = new RecordBatchBuilder()
+    builder.append(builder.topic('t'), 1, 1, 0, -1, EMPTY, Buffer.from(text), 0, text.length)
+    intake.append(log, Object.assign(builder.build(), { appendTimeoutMs }), (outcome) =>
+      outcomes.push(`${text} ${outcome.kind === 'rejected' ? outcome.reason : outcome.kind}`),
+    )
+  }
+  const pass = async (ms: number): Promise<void> => {
+    await turn()
+    for (let left = ms; left > 0; left -= FLUSH_MS) {
+      clock.pass(Math.min(left, FLUSH_MS))
+      await turn()
+    }
+  }
+  /** Holds each PUT to the lake until the test calls its function. */
+  const holdPuts = (): readonly (() => void)[] => {
+    const puts: (() => void)[] = []
+    stores.lake.delay = () => new Promise((resolve) => puts.push(resolve))
+    return puts
+  }
+  return { ...stores, clock, topics, cluster, intake, appended, answers, outcomes, append, pass, holdPuts }
+}
+
+test('the batches of all logs share one object per flush interval, and local logs do not wait', async () => {
+  const { lake, appended, outcomes, append, pass } = rig()
+  append(STRIPE, 'a')
+  append(LOCAL, 'local')
+  await pass(FLUSH_MS - 1)
+  append(DEDICATED, 'b')
+  assert.deepEqual([appended, lake.objects.size], [['local'], 0])
+  await pass(1)
+  assert.deepEqual([...lake.objects.values()].map(String), ['ab'])
+  assert.deepEqual(appended, ['local', '->a', '->b'])
+  assert.deepEqual(outcomes, ['local appended', 'a appended', 'b appended'])
+})
+
+test('uploads overlap, and a log keeps its order across its provisional id and a change of its storage', async () => {
+  const { topics, appended, append, pass, holdPuts } = rig(1)
+  const puts = holdPuts()
+  append(PROVISIONAL_LOGS, 'first')
+  append(DEDICATED, 'external')
+  append(STRIPE, 'second')
+  topics.setTopics([])
+  append(DEDICATED, 'inline')
+  await pass(0)
+  assert.equal(puts.length, 3)
+  puts[2]?.()
+  await pass(0)
+  assert.deepEqual(appended, [])
+  for (const finish of puts) finish()
+  await pass(0)
+  assert.deepEqual(appended, ['->first', '->second', '->external', 'inline'])
+})
+
+test('a lost reply and a hung request are retried under the same name', async () => {
+  const { lake, appended, append, pass, holdPuts } = rig(1)
+  lake.answersToLose = 2
+  append(STRIPE, 'a')
+  await pass(1_000)
+  const puts = holdPuts()
+  append(STRIPE, 'b')
+  await pass(2_000)
+  for (const finish of puts.toReversed()) finish()
+  await pass(0)
+  assert.deepEqual([puts.length, appended, [...lake.objects.values()].map(String)], [2, ['->a', '->b'], ['a', 'b']])
+})
+
+test('an outage rejects its own archive after the deadline, and ends without a publisher', async () => {
+  const { lake, clock, intake, appended, outcomes, append, pass } = rig(1)
+  lake.isDown = true
+  for (const text of 'abcdef') append(STRIPE, text)
+  append(POND, 'other')
+  await pass(9_999)
+  assert.deepEqual([outcomes, intake.failures()], [['other appended'], []])
+  await pass(1)
+  assert.deepEqual(
+    outcomes.slice(1),
+    [...'abcdef'].map((text) => `${text} busy`),
+  )
+  await pass(50_000)
+  assert.match(intake.failures().join(), /archive 'lake' accept no messages: the archive in memory is down/)
+  lake.isDown = false
+  await pass(2_000)
+  assert.deepEqual([intake.failures(), appended, clock.timerCount], [[], ['->other'], 0])
+})
+
+test('a batch that the log refuses takes the later ones with it', async () => {
+  const { cluster, appended, answers, outcomes, append, pass } = rig()
+  cluster.answers = false
+  append(STRIPE, 'a')
+  await pass(FLUSH_MS)
+  append(STRIPE, 'b')
+  answers[0]?.({ kind: 'unknown' })
+  await pass(FLUSH_MS)
+  assert.deepEqual([appended, outcomes], [['->a'], ['a unknown', 'b busy']])
+})
+
+test('abandoned and timed-out batches never reach the log', async () => {
+  const { intake, appended, outcomes, append, pass, holdPuts } = rig(1)
+  const puts = holdPuts()
+  append(STRIPE, 'uploading')
+  intake.of(STRIPE)?.beforeUpload(() => append(STRIPE, 'open'))
+  await pass(0)
+  intake.abandon()
+  append(DEDICATED, 'late', 1_000)
+  await pass(1_000)
+  for (const finish of puts) finish()
+  await pass(FLUSH_MS)
+  assert.deepEqual([appended, outcomes], [[], ['uploading busy', 'open busy', 'late busy']])
+})
+
+test('a stopping node uploads what it has', async () => {
+  const { clock, intake, outcomes, append, pass } = rig()
+  append(STRIPE, 'last')
+  await intake.drain()
+  intake.stop()
+  append(STRIPE, 'late')
+  await pass(0)
+  assert.deepEqual([outcomes, clock.timerCount], [['last appended', 'late stopping'], 0])
+})
+
+test('nothing is written until every node is upgraded', async () => {
+  const { lake, cluster, intake, appended, outcomes, append, pass } = rig()
+  cluster.isUpgraded = false
+  append(DEDICATED, 'early')
+  await pass(5_000)
+  assert.deepEqual([outcomes, appended, lake.objects.size], [['early busy'], [], 0])
+  assert.match(intake.failures().join(), /every node of the cluster to be upgraded/)
+  cluster.isUpgraded = true
+  append(DEDICATED, 'later')
+  await pass(FLUSH_MS)
+  assert.deepEqual([appended, intake.failures()], [['->later'], []])
+})
+
+function clientRig() {
+  const parts = rig()
+  const { clock, intake } = parts
+  const store = Object.assign(new FakeShardStore(), {
+    logOf: (storage: string, topic: string): LogId => (storage === 'memory' ? 1 : topic === 'external' ? STRIPE : LOCAL),
+    append: intake.append.bind(intake),
+    intakeOf: intake.of.bind(intake),
+  })
+  const { open, publisher } = scopeRig(clock, {}, store)
+  const messageOf = (topic: string, payload: Buffer) => ({
+    topic,
+    qos: 1,
+    retain: false,
+    publisher: 1,
+    expiryMs: 0,
+    sequence: -1,
+    headers: EMPTY,
+    payload,
+  })
+  const client = (topic: string) => {
+    const scope = open('mqtt')
+    const publish = (payload: Buffer): string => {
+      scope.publish(scope.target(topic), Draft.of(messageOf(topic, payload)), undefined, 0)
+      clock.endTurn()
+      return scope.charge(1, payload.length)
+    }
+    return { scope, publish }
+  }
+  return { ...parts, publisher, client, messageOf }
+}
+
+test('the messages of many turns become one batch, in the next upload', async () => {
+  const { appended, client, pass } = clientRig()
+  const { publish } = client('external')
+  for (const text of 'abcde') {
+    publish(Buffer.from(text))
+    await pass(FLUSH_MS / 5)
+  }
+  assert.deepEqual(appended, ['->a ->b ->c ->d ->e'])
+})
+
+test('a full budget pauses only the publishers of that archive', async () => {
+  const { lake, publisher, client, pass } = clientRig()
+  const [external, local] = [client('external'), client('local')]
+  const recover = lake.hang()
+  const payload = Buffer.alloc(MIB)
+  const pauses = Array.from({ length: 64 }, () => external.publish(payload))
+  assert.deepEqual([pauses.indexOf('backlog'), publisher.pendingBytes, local.publish(Buffer.from('x'))], [63, 0, 'none'])
+  const resumed = external.scope.resumed()
+  recover()
+  await pass(FLUSH_MS)
+  await resumed
+  assert.equal(external.scope.pause, 'none')
+})
+
+test('a node whose archive is another store is refused, even if it was the first to try', async () => {
+  const { service } = await createMetaNode()
+  const nodeWith = (lake: MemoryStore, seed: number): ExternalStores =>
+    new ExternalStores(archivesOf({ lake }), { kv: service.kv, owner: { get: async () => 'plant-1' }, random: new SimRandom(seed) })
+  const [shared, other] = [new MemoryStore(), new MemoryStore()]
+  const recover = other.hang()
+  const stray = nodeWith(other, 1).verified('lake')
+  await Promise.all([nodeWith(shared, 2).verified('lake'), nodeWith(shared, 3).verified('lake')])
+  recover()
+  await assert.rejects(stray, /archive 'lake' of this node is not the store that the cluster uses/)
+  assert.deepEqual([shared.objects.size, other.objects.size], [1, 0])
+})
