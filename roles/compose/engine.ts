@@ -46,6 +46,7 @@ const routesByLog = (routes: GroupRoutes): GroupRoutes => ({
     return routes.isPlaced
   },
   hostsOf: (log, founders) => routes.hostsOf(GROUP.log + log, founders),
+  hasOneCopy: (log) => routes.hasOneCopy(GROUP.log + log),
   replicaOf: (log, founders) => routes.replicaOf(GROUP.log + log, founders),
   watch: (changed) =>
     routes.watch((group) => {

@@ -43,7 +43,7 @@ import { composeBackups } from './backups.ts'
 import { composeEngine, type LogReplication } from './engine.ts'
 import { composeMessaging, type MessagingComponents, viewOf } from './messaging.ts'
 import { composeMemberMeta, dropLog, type MemberMetaOptions, membersOf, toAdministeredGroup, toLogGroup } from './meta.ts'
-import { composePlacement, composeRoutes, localReplicas, type PlacedGroups, type Placement } from './placement.ts'
+import { composePlacement, composeRoutes, type LogSettings, localReplicas, type PlacedGroups, type Placement } from './placement.ts'
 import { composeSettings, defaultReplicas } from './settings.ts'
 
 /** Deadline of a status or membership query to another node. */
@@ -120,7 +120,7 @@ export function composeMember(
       ? withoutLogs(ports, config, host)
       : composeMessaging(ports, config, service, engine, stores.archives, nodes, alarms, protocols, { clusterDeps, replicas })
   const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf: statusQuery(client), queries: nodes }
-  const placed = { ...all, ...logViewOf(engine, replicas, () => settings.isSettled), replicaModes: replicaModesOf(engine) }
+  const placed = { ...all, ...logViewOf(engine, replicas, service, () => settings.isSettled), replicaModes: replicaModesOf(engine) }
   const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, cluster)
   const time = composeTime(clock, ports, service, cluster, timeViewOf(nodeId, others, metadata.group, host, placement))
   const settings: ClusterSettings = composeSettings(ports, config, view, service.tables, placement.profiles, cluster.worker !== undefined)
@@ -131,7 +131,8 @@ export function composeMember(
   const backupLinks = { ...cluster, groupRoutes, others, barrier: messaging.transactionBarrier }
   const backups = composeBackups(ports, config, host, service, engine, stores.archives, nodes, backupLinks)
   const components = [...time, settings, ...messaging.components, ...backups.components]
-  const watched = { ...adminView, components, engineShortage: placement.engineShortage, isMoving: placement.isMoving }
+  const { engineShortage, isMoving } = placement
+  const watched = { ...adminView, components, engineShortage, isMoving, unavailableLogs: () => engine?.unavailableLogs() ?? [] }
   const health = composeHealth(basePorts, config, alarms, nodes, watched, host, cluster.relays)
   const routes = [...messaging.routes, ...service.routes(), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, adminView, nodes, service.tables, routes, messaging, { server, client, roster })
@@ -237,16 +238,23 @@ const brokerDepsOf = (
 })
 
 /** What placement asks the engine about its logs and its disk. */
-const logViewOf = (
+function logViewOf(
   engine: EngineService | undefined,
   replicas: ReplicaCounts,
+  meta: Pick<MetaService, 'supportsFormat9'>,
   isSettled: () => boolean,
-): Pick<PlacedGroups, 'votesMax' | 'mayShrink' | 'knowsLeader' | 'diskPressure'> => ({
-  diskPressure: () => engine?.diskPressure,
-  votesMax: (group) => engine?.partitions.replicasOf(group - GROUP.log) ?? replicas.ofLog(engine?.describe(group - GROUP.log) ?? {}),
-  mayShrink: (group) => isSettled() || engine?.partitions.replicasOf(group - GROUP.log) !== undefined,
-  knowsLeader: (group) => engine?.partitions.replicaSetOf(group - GROUP.log).leader !== undefined,
-})
+): LogSettings & Pick<PlacedGroups, 'knowsLeader' | 'diskPressure'> {
+  const chosenFor = (group: number): number | undefined => engine?.partitions.replicasOf(group - GROUP.log)
+  const redundancyOf = (group: number) => replicas.ofLog(engine?.describe(group - GROUP.log) ?? {}, chosenFor(group))
+  return {
+    diskPressure: () => engine?.diskPressure,
+    votesMax: (group) => redundancyOf(group).replicas,
+    mayShrink: (group) => isSettled() || chosenFor(group) !== undefined,
+    copiesOf: (group) => redundancyOf(group).copies,
+    mayDropCopies: () => isSettled() && meta.supportsFormat9,
+    knowsLeader: (group) => engine?.partitions.replicaSetOf(group - GROUP.log).leader !== undefined,
+  }
+}
 
 /** Gives the logs the brokers' incarnations, for fencing. */
 const incarnationsOf = (controller: Controller): BrokerIncarnations => ({

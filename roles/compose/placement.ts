@@ -54,16 +54,14 @@ export interface LocalReplicas {
   readonly logs: () => readonly RaftGroup[]
 }
 
-export interface PlacedGroups extends LocalReplicas, Pick<ManualPlacementOptions, 'queries'> {
+export type LogSettings = ConstructorParameters<typeof AssignedMembership>[3]
+
+export interface PlacedGroups extends LocalReplicas, LogSettings, Pick<ManualPlacementOptions, 'queries'> {
   readonly routes: PlacedRoutes
   /** Queries another node's view of its groups. */
   readonly statusOf: (node: number) => ReturnType<MetaAdminClient['status']>
-  /** A log's target number of voters. */
-  readonly votesMax: (group: number) => number
   /** Whether the engine knows a leader of a log, as a host or as a client. */
   readonly knowsLeader: (group: number) => boolean
-  /** Whether `votesMax` is certain enough to remove replicas by. */
-  readonly mayShrink: (group: number) => boolean
   readonly replicaModes: ReplicaModes
   readonly diskPressure: () => DiskPressure | undefined
 }
@@ -146,7 +144,7 @@ export function composePlacement(
   })
   const table = composeTable(config, service, links)
   const planner = new PlacementPlanner(ports, table, nodes, { self, leads })
-  const policy = new AssignedMembership(table, nodes, modes, votesMax, groups.mayShrink)
+  const policy = new AssignedMembership(table, nodes, modes, groups)
   const followed = (): readonly RaftGroup[] => (routes.isPlaced ? [root] : meta())
   const brokers = new BrokerNodes(ports, self, tables, members, incarnations, statusOf, followed, links.worker === undefined)
   const isMoving = (group: number): boolean => policy.isMoving(self, replicas.get(group))

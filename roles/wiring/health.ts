@@ -21,6 +21,7 @@ interface WatchedNode extends Pick<AdminView, 'descriptors' | 'connections'> {
   readonly components: readonly Component[]
   /** Absent on a single node. */
   readonly engineShortage?: () => string | undefined
+  readonly unavailableLogs?: () => readonly string[]
   /** Whether the local replica is joining or leaving its group, and so says nothing about the quorum. */
   readonly isMoving?: (group: number) => boolean
 }
@@ -30,7 +31,7 @@ export function composeHealth(
   config: Config,
   alarms: Alarms,
   nodes: ClusterQueries,
-  { descriptors, connections, components, engineShortage, isMoving }: WatchedNode,
+  { descriptors, connections, components, engineShortage, unavailableLogs, isMoving }: WatchedNode,
   host: RaftHost,
   relays: () => ReadonlyMap<number, number> = () => new Map(),
 ): HealthComponents {
@@ -44,7 +45,7 @@ export function composeHealth(
   const watch = new HealthMonitor(clock, alarms, [
     stallCheck(alarms),
     openFilesCheck(alarms, capacities),
-    replicationCheck(alarms, groups, engineShortage),
+    replicationCheck(alarms, groups, engineShortage, unavailableLogs),
     linkCheck(alarms, relays),
     clockSkewCheck(alarms, nodes, clock),
     () => {

@@ -204,7 +204,8 @@ export class ClusterChange {
       }),
     )
     const left = groupsWithVoteOf(node, status).filter(isLog).length
-    const staying = left === 0 ? '' : `. It keeps its vote in ${left} logs, since there is no other node to take it`
+    const why = isRunning(node, status) ? 'since there is no other node to take it' : 'which cannot move until it runs again'
+    const staying = left === 0 ? '' : `. It keeps its vote in ${left} logs, ${why}`
     return `node ${node} is drained, and leads nothing${staying}. To take it out of the cluster: robustmq ctl cluster remove ${node}; to use it again: robustmq ctl cluster drain ${node} --undo`
   }
 

@@ -197,6 +197,8 @@ export interface EngineClient {
   extent(log: LogId): Extent
   /** The number of positions after the end of the extent, which open transactions hold back. Lag and backlog figures include them. */
   heldBack(log: LogId): number
+  /** Whether the log's only copy is on a node that is down, so that waiting for it is pointless. */
+  isUnavailable(log: LogId): boolean
   /**
    * Makes `extent` and reads reflect everything acknowledged before the call. Only logs that other nodes host need this: their extents
    * lag unless this node writes or subscribes to the new records. Logs without a leader are skipped.

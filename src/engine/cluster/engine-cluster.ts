@@ -11,10 +11,11 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
 import type { Founders, GroupRoutes, ReplicaStart } from '#contract/client/cluster/group-routes'
-import type { LogDirectory, LogReplication, NewLog } from '#contract/client/cluster/log-catalogue'
+import type { LogDirectory, LogReplication, NewLog, Redundancy } from '#contract/client/cluster/log-catalogue'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { AppendOutcome, LogDescription, LogId, Position } from '#contract/client/engine-client'
 import type { LogReplicaSet } from '#contract/client/partition-client'
+import { ONE_COPY_NOT_UPGRADED } from '#contract/client/stripe-set'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
@@ -33,6 +34,7 @@ import { createLogService, encodeLogPosition, fenceLocally, type LedLogs, RETAIN
 import { type LogReads, type LogSearches, RemoteReads } from './remote-reads.ts'
 import { RemoteSequences, serveSequences } from './remote-sequences.ts'
 import { type ReplicaGroup, Replicas } from './replicas.ts'
+import { UnavailableLogs } from './unavailable-logs.ts'
 
 export interface EngineClusterOptions {
   readonly node: NodeId
@@ -55,8 +57,8 @@ export interface EngineClusterOptions {
   readonly routes: GroupRoutes
   /** The catalogue of logs other than the initial stripes. */
   readonly directory: LogDirectory
-  /** The replication factor of each topic. */
-  readonly replicas: { readonly defaultCount: number; ofTopic(topic: string): number }
+  /** The configured redundancy of each topic. */
+  readonly replicas: { readonly defaultCount: number; ofTopic(topic: string, chosen?: number): Redundancy }
   /** Whether every member's version supports data format 9. */
   readonly supportsFormat9: () => boolean
 }
@@ -87,7 +89,7 @@ const FENCE_MS_MAX = 2_000
 const REACH_MS_MAX = 5_000
 /** How long a linearizable read waits for leaders. */
 const CAUGHT_UP_MS_MAX = 3_000
-/** Polling interval for membership changes. */
+/** Polling interval for membership changes and unavailable logs. */
 const POLL_MS = 1_000
 
 /** Leaderless logs listed individually in warnings. */
@@ -111,6 +113,7 @@ export class EngineCluster {
   readonly feedServer: FeedServer
   readonly calls: LogCalls
   readonly sequences: RemoteSequences
+  readonly unavailable: UnavailableLogs
   /** Remote reads of records that the local replicas lack. */
   readonly reads: LogReads & LogSearches
   #timer: Timer | undefined
@@ -137,6 +140,13 @@ export class EngineCluster {
     })
     const leaderOf = (log: LogId): NodeId => this.#leaderOf(log)
     const hostsOf = (log: LogId): readonly NodeId[] => this.hostsOf(log)
+    this.unavailable = new UnavailableLogs({
+      logs: () => logs.table.descriptions,
+      hasLeader: (log) => leaderOf(log) !== NO_LEADER,
+      hasOneCopy: (log) => options.routes.hasOneCopy(log),
+      hostsOf: (log) => options.routes.hostsOf(log),
+    })
+    const isWanted = (log: LogId): boolean => !this.#isStopped && this.has(log) && !this.unavailable.has(log)
     this.#lanes = new AppendLanes(client, clock, {
       node,
       fences: this.#fences,
@@ -147,12 +157,13 @@ export class EngineCluster {
     })
     this.forwarding = new Forwarding({ clock, metrics }, client, logs.inMemory)
     this.feed = new FeedClient(client, clock, { node, filters: this.forwarding.filters, hostsOf })
-    this.calls = new LogCalls(client, clock, { node, leaderOf, hostsOf, isWanted: (log) => !this.#isStopped && this.has(log) })
+    this.calls = new LogCalls(client, clock, { node, leaderOf, hostsOf, isWanted })
     this.reads = new RemoteReads(this.calls, clock)
     this.sequences = new RemoteSequences(client, clock, {
       calls: this.calls,
       logs: () => logs.table.remoteSequenceLogs,
       sourceOf: (log) => this.feed.sourceOf(log),
+      isUnavailable: (log) => this.unavailable.has(log),
     })
     const catchUp = (hosted: readonly LogId[]): Promise<readonly LogId[]> => this.#replicas.catchUp(hosted)
     this.feedServer = new FeedServer(clock, catchUp)
@@ -177,7 +188,12 @@ export class EngineCluster {
   }
 
   replicasOf(topic: string): number {
-    return this.#options.replicas.ofTopic(topic)
+    return this.redundancyOf(topic).replicas
+  }
+
+  /** `chosen` overrides the configured replica count. */
+  redundancyOf(topic: string, chosen?: number): Redundancy {
+    return this.#options.replicas.ofTopic(topic, chosen)
   }
 
   /** The other nodes that may have a full replica of a log. */
@@ -241,12 +257,14 @@ export class EngineCluster {
 
   /**
    * Chooses the members of a new log, preferring reachable nodes as voters. The first voter campaigns first; it rotates, or with
-   * `isLedHere` is this node if possible. Throws notReady without engines.
+   * `isLedHere` is this node if possible. Throws notReady without engines, or if an older member would misread the log.
    */
-  replicate(replicas: number, isLedHere = false): LogReplication {
-    const { node, placeLog } = this.#options
+  replicate(wanted: Redundancy | number, isLedHere = false): LogReplication {
+    const { replicas, copies }: Redundancy = typeof wanted === 'number' ? { replicas: wanted } : wanted
+    const { node, placeLog, supportsFormat9 } = this.#options
+    if (copies === 1 && !supportsFormat9()) throw new PlatformError(ERROR_CODES.notReady, ONE_COPY_NOT_UPGRADED)
     const isReachable = (engine: number): boolean => engine === node || this.forwarding.isResponsive(engine)
-    return placeLog({ replicas, leader: isLedHere ? node : undefined, isReachable })
+    return placeLog({ replicas, ...(copies && { copies }), leader: isLedHere ? node : undefined, isReachable })
   }
 
   /** Whether the log is replicated, here or elsewhere. */
@@ -311,13 +329,14 @@ export class EngineCluster {
   }
 
   start(): void {
-    this.#pollMembers()
+    this.#poll()
   }
 
-  /** Resolves when the logs have caught up, or on timeout. */
+  /** Resolves when the available logs have caught up, or on timeout. */
   async caughtUp(logs: readonly LogId[]): Promise<void> {
     const deadlineMs = this.#clock.monotonic() + START_MS_MAX
-    for (let behind = logs; behind.length > 0 && this.#clock.monotonic() < deadlineMs; ) behind = await this.catchUp(behind)
+    for (let behind = logs; behind.length > 0 && this.#clock.monotonic() < deadlineMs; )
+      behind = await this.#catchUp(this.#available(behind))
   }
 
   stop(): void {
@@ -356,8 +375,17 @@ export class EngineCluster {
     })
   }
 
-  /** Waits until this node has everything committed to the logs before the call. Resolves with the logs that timed out. */
-  async catchUp(logs: readonly LogId[]): Promise<readonly LogId[]> {
+  /** Waits until this node has everything committed to the available logs before the call, or times out. */
+  async catchUp(logs: readonly LogId[]): Promise<void> {
+    await this.#catchUp(this.#available(logs))
+  }
+
+  #available(logs: readonly LogId[]): readonly LogId[] {
+    return logs.filter((log) => !this.unavailable.has(log))
+  }
+
+  /** Resolves with the logs that timed out. */
+  async #catchUp(logs: readonly LogId[]): Promise<readonly LogId[]> {
     const remote = logs.filter((log) => this.#isRemote(log))
     if (remote.length === 0) return await this.#replicas.catchUp(logs)
     const hosted = logs.filter((log) => !this.#isRemote(log))
@@ -384,7 +412,7 @@ export class EngineCluster {
     }
     await Promise.all([
       catchUpOrThrow(this.#catalogue, [CATALOGUE], () => 'the metadata'),
-      catchUpOrThrow(this, logs, (log) => `log ${log}`),
+      catchUpOrThrow({ catchUp: (behind) => this.#catchUp(behind) }, logs, (log) => `log ${log}`),
     ])
   }
 
@@ -429,7 +457,7 @@ export class EngineCluster {
    */
   async retainedUpTo(log: LogId, position: Position): Promise<boolean> {
     const deadlineMs = this.#clock.monotonic() + RETAINED_MS_MAX
-    while (this.has(log)) {
+    while (this.has(log) && !this.unavailable.has(log)) {
       const leader = this.#leaderOf(log)
       try {
         if (leader === this.#options.node) await this.#logs.retainedUpTo(log, position)
@@ -446,10 +474,11 @@ export class EngineCluster {
     return false
   }
 
-  readonly #pollMembers = (): void => {
+  readonly #poll = (): void => {
     const others = this.#options.others()
     this.forwarding.setNodes(others)
     this.feed.setNodes(others)
-    this.#timer = this.#clock.after(POLL_MS, this.#pollMembers)
+    this.unavailable.poll()
+    this.#timer = this.#clock.after(POLL_MS, this.#poll)
   }
 }

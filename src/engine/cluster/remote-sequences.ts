@@ -47,6 +47,8 @@ export interface RemoteSequencesOptions {
   readonly logs: () => readonly LogId[]
   /** A responsive host of a log. */
   readonly sourceOf: (log: LogId) => NodeId | undefined
+  /** Whether waiting for a log is pointless. */
+  readonly isUnavailable: (log: LogId) => boolean
 }
 
 export class RemoteSequences {
@@ -98,16 +100,18 @@ export class RemoteSequences {
     this.#publishers.clear()
     const deadlineMs = this.#clock.monotonic() + LOOKUP_RETRY_MS
     let found: readonly FoundSequences[] = []
-    let behind = this.#options.logs()
+    const { logs, isUnavailable } = this.#options
+    const unavailable = logs().filter(isUnavailable)
+    let behind: readonly LogId[] = logs().filter((log) => !isUnavailable(log))
     for (;;) {
       const bySource = [...groupBy(behind, this.#options.sourceOf)]
-      const answers = await Promise.all(bySource.map(([node, logs]) => this.#lookUpAt(node, logs, publishers)))
+      const answers = await Promise.all(bySource.map(([node, hosted]) => this.#lookUpAt(node, hosted, publishers)))
       found = found.concat(answers.flatMap((answer) => answer.found))
       behind = answers.flatMap((answer) => answer.behind)
       if (behind.length === 0 || this.#clock.monotonic() >= deadlineMs) break
       await sleep(this.#clock, RETRY_DELAY_MS)
     }
-    return { byPublisher: groupBy(found, ({ publisher }) => publisher), behind }
+    return { byPublisher: groupBy(found, ({ publisher }) => publisher), behind: [...behind, ...unavailable] }
   }
 
   async #lookUpAt(node: NodeId | undefined, logs: readonly LogId[], publishers: readonly number[]): Promise<SequenceLookup> {

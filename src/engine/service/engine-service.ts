@@ -288,6 +288,11 @@ export class EngineService implements EngineClient, ShareClient, Component {
     ]
   }
 
+  /** Describes the logs whose only copy is on a node that is down. */
+  unavailableLogs(): readonly string[] {
+    return this.#cluster?.unavailable.describe() ?? []
+  }
+
   reportAlarms(alarms: Alarms): void {
     alarms.report('external_store', summarize(this.#intake.failures()))
   }
@@ -465,6 +470,10 @@ export class EngineService implements EngineClient, ShareClient, Component {
   heldBack(log: LogId): number {
     const { stableEnd, end } = this.#table.offsetsOf(log)
     return end - stableEnd
+  }
+
+  isUnavailable(log: LogId): boolean {
+    return this.#cluster?.unavailable.has(log) === true
   }
 
   async refreshExtents(logs: readonly LogId[]): Promise<void> {

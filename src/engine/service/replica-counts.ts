@@ -1,21 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
-// The replication factor of each log, which is its number of voters. All other nodes are learners.
+// The configured redundancy of each log: its number of voters, and whether a sole voter is also the only copy.
 import { FilterList } from '#base/collection/filter-list'
+import { isInternalTopic } from '#base/topic-filter'
+import type { Redundancy } from '#contract/client/cluster/log-catalogue'
 import type { LogDescription } from '#contract/client/engine-client'
-import { STRIPE_REPLICAS } from '#contract/client/stripe-set'
+import { copiesFor, STRIPE_REPLICAS } from '#contract/client/stripe-set'
 
 /** Only the first entry that matches a topic applies. */
 export interface TopicReplicas {
   readonly filter: string
   readonly replicas?: number | undefined
+  readonly copies?: number | undefined
 }
 
 export class ReplicaCounts {
   defaultCount: number
+  defaultCopies: number
   #topics: FilterList<TopicReplicas>
 
-  constructor(defaultCount: number, topics: readonly TopicReplicas[]) {
+  constructor(defaultCount: number, topics: readonly TopicReplicas[], defaultCopies = STRIPE_REPLICAS) {
     this.defaultCount = defaultCount
+    this.defaultCopies = defaultCopies
     this.#topics = new FilterList(topics)
   }
 
@@ -23,13 +28,16 @@ export class ReplicaCounts {
     this.#topics = new FilterList(topics)
   }
 
-  ofTopic(topic: string): number {
-    return this.#topics.first(topic)?.replicas ?? this.defaultCount
+  /** `chosen` is the replica count that a partition was created with. Internal topics, such as AMQP streams, never have one copy. */
+  ofTopic(topic: string, chosen?: number): Redundancy {
+    const own = this.#topics.first(topic)
+    const replicas = chosen ?? own?.replicas ?? this.defaultCount
+    return { replicas, copies: isInternalTopic(topic) ? undefined : copiesFor(replicas, own?.copies ?? this.defaultCopies) }
   }
 
-  /** A dedicated log follows its topic's setting, and a queue log the default. A stripe's factor is fixed. */
-  ofLog({ topic, replicas, holdsQueues }: Pick<LogDescription, 'topic' | 'replicas' | 'holdsQueues'>): number {
-    if (holdsQueues) return this.defaultCount
-    return topic === undefined ? (replicas ?? STRIPE_REPLICAS) : this.ofTopic(topic)
+  /** A dedicated log follows its topic's settings, and a queue log the default replica count. A stripe's redundancy is fixed. */
+  ofLog(log: Pick<LogDescription, 'topic' | 'replicas' | 'copies' | 'holdsQueues'>, chosen?: number): Redundancy {
+    if (log.holdsQueues) return { replicas: this.defaultCount }
+    return log.topic === undefined ? { replicas: log.replicas ?? STRIPE_REPLICAS, copies: log.copies } : this.ofTopic(log.topic, chosen)
   }
 }

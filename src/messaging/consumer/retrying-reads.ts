@@ -13,7 +13,7 @@ import type { ConsumedStore } from './consumer.ts'
 
 const PAUSE_MS = 1_000
 
-type Store = ConsumedStore & Pick<ShardStore, 'fetch'>
+type Store = ConsumedStore & Pick<ShardStore, 'fetch' | 'isUnavailable'>
 
 /** Turns a temporary failure into an empty result after a pause, so that the reader retries with its current filters. */
 export class RetryingReads implements ConsumedStore {
@@ -33,6 +33,10 @@ export class RetryingReads implements ConsumedStore {
   /** Undefined when the records are temporarily unavailable. */
   fetch(log: LogId, positions: readonly Position[]): Promise<readonly RecordBatch[] | undefined> {
     return this.#store.fetch(log, positions).catch((error: unknown) => this.#pause(error, undefined))
+  }
+
+  isUnavailable(log: LogId): boolean {
+    return this.#store.isUnavailable?.(log) === true
   }
 
   extent(log: LogId): Extent {

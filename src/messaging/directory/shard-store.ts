@@ -57,6 +57,8 @@ export interface ShardStore extends ShardSequences, LogIntakes {
   extent(log: LogId): Extent
   /** Absent in a backend without transactions. */
   heldBack?(log: LogId): number
+  /** Whether the log's only copy is on a node that is down. */
+  isUnavailable?(log: LogId): boolean
   /** Absent in a backend whose extents never lag. */
   refreshExtents?(logs: readonly LogId[]): Promise<void>
   attach(sink: TailSink): void

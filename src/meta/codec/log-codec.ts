@@ -3,7 +3,7 @@
 //
 //   log         := 1-u8 id-u32 created-at-ms-u64                      on a standalone node
 //                | 2-u8 id-u32 created-at-ms-u64 replication          in a cluster
-//   replication := replicas-u8 voters learners
+//   replication := replicas-u8 voters learners                        since format 9, the top bit of replicas means one copy
 //   voters, learners := count-u8 node-u32*
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
@@ -15,6 +15,7 @@ import { FieldWriter } from './field-writer.ts'
 
 const STANDALONE = 1
 const REPLICATED = 2
+const ONE_COPY = 0x80
 
 /** Numbers are part of the format: append only. */
 const STORAGE_NUMBER: Readonly<Record<StorageType, number>> = { memory: 1, rocksdb: 2, segment: 3 }
@@ -57,8 +58,8 @@ export function decodeCatalogueLog(bytes: Buffer): StoredCatalogueLog {
   return log
 }
 
-export function writeReplication(writer: FieldWriter, { replicas, voters, learners }: LogReplication): FieldWriter {
-  writer.uint8(replicas)
+export function writeReplication(writer: FieldWriter, { replicas, copies, voters, learners }: LogReplication): FieldWriter {
+  writer.uint8(copies === 1 ? replicas | ONE_COPY : replicas)
   for (const nodes of [voters, learners]) {
     writer.uint8(nodes.length)
     for (const node of nodes) writer.uint32(node)
@@ -68,5 +69,6 @@ export function writeReplication(writer: FieldWriter, { replicas, voters, learne
 
 export function readReplication(reader: FieldReader): LogReplication {
   const nodes = (): readonly number[] => Array.from({ length: reader.uint8() }, () => reader.uint32())
-  return { replicas: reader.uint8(), voters: nodes(), learners: nodes() }
+  const counts = reader.uint8()
+  return { replicas: counts & ~ONE_COPY, ...((counts & ONE_COPY) !== 0 && { copies: 1 }), voters: nodes(), learners: nodes() }
 }

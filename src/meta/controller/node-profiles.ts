@@ -134,8 +134,7 @@ export class NodeProfiles implements Component {
   /** Engines that report a nearly full disk, excluding those drained for being offline. */
   fullEngines(): readonly NodeId[] {
     const { voters, learners } = this.#view.conf()
-    const isOffline = (node: NodeId): boolean => this.#drained.entries.get(String(node))?.by === 'away'
-    return [...voters, ...learners].filter((node) => this.isFull(node) && !isOffline(node) && this.#has(node, 'engine'))
+    return [...voters, ...learners].filter((node) => this.isFull(node) && !this.#isAway(node) && this.#has(node, 'engine'))
   }
 
   diskPressureOf(node: NodeId): DiskPressure {
@@ -174,7 +173,7 @@ export class NodeProfiles implements Component {
     return able.map((id) => {
       const { isFull = false, keepsAll = false } = this.#profiles.entries.get(String(id)) ?? {}
       const isDown = this.#deadSinceMs.has(id) || (voters.includes(id) && !this.#profiles.entries.has(String(id)))
-      const state = { mayVote: this.#mayVote(id, voters), isDrained: this.#isDrained(id), isDown }
+      const state = { mayVote: this.#mayVote(id, voters), isDrained: this.#isDrained(id), isDown, isAway: this.#isAway(id) }
       return { id, machine: this.machineOf(id), zone: this.zoneOf(id), isFull, keepsAll: keepsAll && kind === 'log', ...state }
     })
   }
@@ -208,6 +207,10 @@ export class NodeProfiles implements Component {
 
   #isDrained(node: NodeId): boolean {
     return this.#drained.entries.has(String(node))
+  }
+
+  #isAway(node: NodeId): boolean {
+    return this.#drained.entries.get(String(node))?.by === 'away'
   }
 
   #has(node: NodeId, role: string): boolean {

@@ -12,7 +12,7 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTable, ClusterTables, VersionedTable } from '#contract/client/cluster/cluster-table'
 import { KV_LIMITS } from '#contract/client/kv-client'
-import { AGREED_KEYS, isEngine, type LimitKey, type ListKey } from './agreed-keys.ts'
+import { AGREED_KEYS, isEngine, type LimitKey, type ListKey, TOPICS } from './agreed-keys.ts'
 import { decide, nextVote, type Poll, unanimousValue, type Vote } from './agreement.ts'
 import { ConfigFollowers } from './config-followers.ts'
 import { type EffectiveSettings, effectiveSettings, type KeyState } from './effective-settings.ts'
@@ -152,7 +152,7 @@ export class ClusterSettings implements Component {
     const hasAllEngines = this.#view.engines().length > 0 && this.#silentEngines().length === 0
     this.#states = [...this.#ownVotes].map(([key, configured]) => {
       const { value: agreed, rows } = this.#agreed.entries.get(key.path) ?? {}
-      const storedVote = (node: NodeId): Vote | undefined => this.#ballots.entries.get(String(node))?.[key.path]
+      const storedVote = (node: NodeId): Vote | undefined => voteIn(this.#ballots.entries.get(String(node)), key)
       const own = nextVote(storedVote(self), configured, agreed)
       const votesOf = (nodes: readonly NodeId[]): readonly Vote[] =>
         nodes.flatMap((node) => (node !== self ? storedVote(node) : this.#isVoter(key) ? own : undefined) ?? [])
@@ -238,6 +238,12 @@ export class ClusterSettings implements Component {
     const members = new Set(this.#view.members().map(String))
     for (const name of [...this.#ballots.entries.keys()]) if (!members.has(name)) await this.#ballots.remove(name)
   }
+}
+
+/** An engine whose version lacks a key acts on its default, and so votes for that. */
+function voteIn(ballot: Ballot | undefined, key: LimitKey | ListKey): Vote | undefined {
+  const isImplied = key.kind === 'limit' && key.isVoter === isEngine && ballot?.[TOPICS.path] !== undefined
+  return ballot?.[key.path] ?? (isImplied ? { value: String(key.default), origin: 'default' } : undefined)
 }
 
 const isObject = (value: unknown): value is Readonly<Record<string, unknown>> => typeof value === 'object' && value !== null

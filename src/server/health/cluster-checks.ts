@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Cluster health checks: lost quorum, under-replication, broken links and clock skew.
-import type { Alarms } from '#base/alarms'
+import { type Alarms, summarize } from '#base/alarms'
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
@@ -14,10 +14,14 @@ export interface ReplicatedGroup {
   readonly absent: readonly number[]
 }
 
+const REPLACE = 'start the nodes that are down, or replace them'
+const RESTART = 'start the node with its disk, or discard such logs with robustmq ctl cluster remove NODE --lose-messages'
+
 export function replicationCheck(
   alarms: Alarms,
   groups: () => readonly ReplicatedGroup[],
   engineShortage?: () => string | undefined,
+  unavailableLogs?: () => readonly string[],
 ): HealthCheck {
   return () => {
     const all = groups()
@@ -30,10 +34,10 @@ export function replicationCheck(
         ? [`node ${nodes.join(', ')} is unreachable or lagging, leaving ${describeGroups(underReplicated)} under-replicated`]
         : []),
     ]
-    alarms.report(
-      'replicas',
-      problems.length === 0 ? engineShortage?.() : `${problems.join('; ')}: start the nodes that are down, or replace them`,
-    )
+    const unavailable = summarize(unavailableLogs?.() ?? [])
+    const remedy = unavailable === undefined ? REPLACE : RESTART
+    if (unavailable !== undefined) problems.push(unavailable)
+    alarms.report('replicas', problems.length === 0 ? engineShortage?.() : `${problems.join('; ')}: ${remedy}`)
   }
 }
 

@@ -26,6 +26,8 @@ export interface GroupRoutes {
   readonly isPlaced: boolean
   /** The nodes that have or are getting a replica, the preferred leader first. */
   hostsOf(group: number, founders?: Founders): readonly NodeId[]
+  /** Whether the group is a log with `copies = 1`. */
+  hasOneCopy(group: number): boolean
   /** Defined while this node must run a replica. Undefined means that the group does not count on this node, which may delete its replica. */
   replicaOf(group: number, founders?: Founders): ReplicaStart | undefined
   /** Reports groups whose routes may have changed, or undefined for all groups. The listener must not throw. */

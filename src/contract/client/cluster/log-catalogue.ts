@@ -12,18 +12,22 @@ export interface CataloguedLog {
   readonly replication?: LogReplication
 }
 
-/** A log's initial membership. Its Raft group holds the current one. */
-export interface LogReplication {
+export interface Redundancy {
   /** Target number of voters, if enough nodes exist. */
   readonly replicas: number
+  /** Set if the only voter is also the only copy. Any other log has at least three. Needs format 9. */
+  readonly copies?: 1 | undefined
+}
+
+/** A log's initial membership. Its Raft group holds the current one. */
+export interface LogReplication extends Redundancy {
   /** The first voter campaigns immediately. */
   readonly voters: readonly number[]
   readonly learners: readonly number[]
 }
 
 /** What the founders of a new log are chosen from. */
-export interface NewLog {
-  readonly replicas: number
+export interface NewLog extends Redundancy {
   /** The node that should lead first, if it is a usable engine. */
   readonly leader: number | undefined
   readonly isReachable: (node: number) => boolean

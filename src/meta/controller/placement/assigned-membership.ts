@@ -26,29 +26,28 @@ import { type KnownGroup, type PlacementTable, ROWS_PER_COMMIT } from './placeme
 /** All leaders and the planner write the same table, so commits can collide. */
 const COMMIT_ATTEMPTS = 4
 
+/** What the settings ask for a log, by group id. Meta-only nodes do not know them. */
+export interface LogSettings {
+  /** The number of voters. */
+  readonly votesMax: (group: number) => number
+  /** Whether `votesMax` is certain enough to remove replicas by. */
+  readonly mayShrink: (group: number) => boolean
+  readonly copiesOf: (group: number) => 1 | undefined
+  /** Whether `copiesOf` is certain enough to delete copies by. */
+  readonly mayDropCopies: () => boolean
+}
+
 export class AssignedMembership implements MembershipPolicy, LeaderPolicy {
   readonly #table: PlacementTable
   readonly #nodes: NodeProfiles
   readonly #modes: ReplicaModes
-  readonly #votesMax: (log: number) => number
-  readonly #mayShrink: (log: number) => boolean
+  readonly #settings: LogSettings
 
-  /**
-   * `votesMax` is the configured replica count of a log's group, which meta-only nodes do not know. A lower count applies only
-   * while `mayShrink`.
-   */
-  constructor(
-    table: PlacementTable,
-    nodes: NodeProfiles,
-    modes: ReplicaModes,
-    votesMax: (log: number) => number,
-    mayShrink: (log: number) => boolean,
-  ) {
+  constructor(table: PlacementTable, nodes: NodeProfiles, modes: ReplicaModes, settings: LogSettings) {
     this.#table = table
     this.#nodes = nodes
     this.#modes = modes
-    this.#votesMax = votesMax
-    this.#mayShrink = mayShrink
+    this.#settings = settings
   }
 
   mayLead(node: NodeId): boolean {
@@ -75,7 +74,8 @@ export class AssignedMembership implements MembershipPolicy, LeaderPolicy {
 
   placementOf(group: number, conf: ConfState): GroupPlacement | undefined {
     if (!this.#table.isLoaded || !this.#nodes.isMembershipStable) return undefined
-    if (this.#table.state === undefined) return this.#isLog(group) ? rotatedPlacement(group, this.#votesMax(group), this.#nodes) : undefined
+    if (this.#table.state === undefined)
+      return this.#isLog(group) ? rotatedPlacement(group, this.#settings.votesMax(group), this.#nodes) : undefined
     const assignment = this.#table.assignmentOf(group)
     if (assignment === undefined || this.#isMiscounted(assignment)) return undefined
     const { voters, learners, leaving } = assignment
@@ -123,7 +123,7 @@ export class AssignedMembership implements MembershipPolicy, LeaderPolicy {
 
   async #update(group: RaftGroup, before: Assignment): Promise<Assignment | undefined> {
     if (this.#isMiscounted(before)) {
-      const recounted = { ...before, replicas: this.#votesMax(group.id) }
+      const recounted = { ...before, replicas: this.#settings.votesMax(group.id), copies: this.#copiesDue(before) }
       return reassigned(recounted, repair(recounted, this.#nodes.hostsFor('log')))
     }
     if (isReassignmentComplete(group, before)) return { ...before, original: undefined }
@@ -135,10 +135,16 @@ export class AssignedMembership implements MembershipPolicy, LeaderPolicy {
     return group.isLeader && group.term === term ? withoutHosts(before, removed, { term, index: group.status().commit }) : undefined
   }
 
-  #isMiscounted({ id, replicas }: Assignment): boolean {
+  #isMiscounted(assignment: Assignment): boolean {
+    const { id, replicas, copies } = assignment
     if (!this.#isLog(id)) return false
-    const wanted = this.#votesMax(id)
-    return wanted > replicas || (wanted < replicas && this.#mayShrink(id))
+    const wanted = this.#settings.votesMax(id)
+    return wanted > replicas || (wanted < replicas && this.#settings.mayShrink(id)) || this.#copiesDue(assignment) !== copies
+  }
+
+  /** Copies are added at once, and deleted only by the cluster's decision (D-2040). */
+  #copiesDue({ id, copies }: Assignment): 1 | undefined {
+    return copies === 1 || this.#settings.mayDropCopies() ? this.#settings.copiesOf(id) : undefined
   }
 
   #isLog(group: number): boolean {

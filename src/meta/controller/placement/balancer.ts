@@ -18,6 +18,8 @@ export interface Host {
   readonly mayVote: boolean
   readonly isDrained: boolean
   readonly isDown: boolean
+  /** The node is drained only because of a long outage. */
+  readonly isAway?: boolean
   readonly isFull: boolean
   /** The node keeps a replica of every group. */
   readonly keepsAll: boolean
@@ -33,6 +35,8 @@ export interface PlacedGroup extends ReplicaSet {
   readonly id: number
   /** The number of voters, if enough nodes exist. */
   readonly replicas: number
+  /** Set if the only voter is also the only copy. */
+  readonly copies?: 1 | undefined
   /** Nodes whose replica is being moved away. */
   readonly leaving: readonly NodeId[]
   /** An operator chose the voters. The group counts towards the load, but only a repair moves it. */
@@ -45,7 +49,7 @@ export interface Change extends ReplicaSet {
   readonly isPinned?: false
 }
 
-/** Groups with fewer voters get learners up to this number of copies (D-464). */
+/** Groups with fewer voters get learners up to this number of copies (D-464), unless they ask for one. */
 export const COPIES_MIN = 3
 /** Concurrent balancing moves in a pool: at least the minimum, and one per so many groups. */
 const MOVES_MIN = 2
@@ -111,8 +115,8 @@ export function repairPool(groups: readonly PlacedGroup[], hosts: readonly Host[
 export function repair(group: PlacedGroup, hosts: readonly Host[], load = new Load()): ReplicaSet {
   if (!hosts.some(({ mayVote }) => mayVote)) return { voters: group.voters, learners: group.learners }
   const current = copiesOf(group)
-  const chosen = hostsAmong(current, hosts).filter(isActive)
-  const count = Math.min(hosts.length, Math.max(group.replicas, COPIES_MIN))
+  const chosen = hostsAmong(current, hosts).filter((host) => isActive(host) || isIrreplaceable(host, group))
+  const count = Math.min(hosts.length, copyCountOf(group))
   while (chosen.length < count) {
     const rank = (host: Host, at: number): Rank => [
       !host.mayVote,
@@ -133,6 +137,10 @@ export function repair(group: PlacedGroup, hosts: readonly Host[], load = new Lo
   load.add(copies)
   return toReplicaSet(copies, group.replicas, hosts)
 }
+
+/** No other node can get a log from its only host while that is down, and an outage is no reason to move it afterwards (D-2041). */
+const isIrreplaceable = ({ isDown, isAway, mayVote }: Host, { copies, leaving }: PlacedGroup): boolean =>
+  copies === 1 && leaving.length === 0 && mayVote && (isDown || isAway === true)
 
 /** The new copies of each group, in the order of `copiesOf`. */
 type Moves = Map<PlacedGroup, readonly NodeId[]>
@@ -226,8 +234,9 @@ function loadOf(groups: readonly PlacedGroup[]): Load {
 }
 
 /** The replicas that count towards the balance: all but those that exist only because of `keepsAll`. */
-const copiesOf = ({ voters, learners, replicas }: PlacedGroup): readonly NodeId[] =>
-  [...voters, ...learners].slice(0, Math.max(replicas, COPIES_MIN))
+const copiesOf = (group: PlacedGroup): readonly NodeId[] => [...group.voters, ...group.learners].slice(0, copyCountOf(group))
+
+const copyCountOf = ({ replicas, copies }: PlacedGroup): number => Math.max(replicas, copies ?? COPIES_MIN)
 
 const hostsAmong = (nodes: readonly NodeId[], hosts: readonly Host[]): Host[] =>
   nodes.map((node) => hosts.find(({ id }) => id === node)).filter((host) => host !== undefined)

@@ -40,9 +40,10 @@ export function rotatedPlacement(group: number, votesMax: number, nodes: Nodes):
 export function adopt(group: KnownGroup, nodes: Nodes): Assignment {
   const { id, kind, founders } = group
   const replicas = kind === 'meta' ? nodes.metaReplicas() : (founders?.replicas ?? COPIES_MIN)
-  const { voters, learners } = repair({ id, replicas, voters: rotationOf(group, nodes), learners: [], leaving: [] }, nodes.hostsFor(kind))
+  const counts = { id, replicas, ...(founders?.copies && { copies: founders.copies }) }
+  const { voters, learners } = repair({ ...counts, voters: rotationOf(group, nodes), learners: [], leaving: [] }, nodes.hostsFor(kind))
   const leaving = followersOf(kind, nodes).filter((node) => !isBrokerNode(node) && !voters.includes(node) && !learners.includes(node))
-  return { ...firstAssignment({ id, replicas, voters, learners, leaving }), ...(group.isInitialStripe && { pool: group.pool }) }
+  return { ...firstAssignment({ ...counts, voters, learners, leaving }), ...(group.isInitialStripe && { pool: group.pool }) }
 }
 
 function rotate(hosts: readonly Host[], group: number): readonly NodeId[] {

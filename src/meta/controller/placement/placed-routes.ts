@@ -70,6 +70,10 @@ export class PlacedRoutes implements GroupRoutes {
     return assignment === undefined ? rotationOf(known, this.#source.nodes) : hostsIn(assignment)
   }
 
+  hasOneCopy(group: number): boolean {
+    return this.#source?.table.assignmentOf(group)?.copies === 1
+  }
+
   replicaOf(group: number, founders = this.#foundersOf(group)): ReplicaStart | undefined {
     const assignment = must(this.#source, 'the routes are loaded before replicas are opened').table.assignmentOf(group)
     if (assignment === undefined) return this.isPlaced && isBrokerNode(this.#self) ? undefined : founders

@@ -65,7 +65,7 @@ export class PlacementPlanner implements Component {
   }
 
   /** Chooses the founders of a new log. Throws notReady without engines. */
-  place({ replicas, leader, isReachable }: NewLog): LogReplication {
+  place({ replicas, copies, leader, isReachable }: NewLog): LogReplication {
     const hosts = this.#nodes.hostsOfNewLogs().map((host) => ({ ...host, isDown: host.isDown || !isReachable(host.id) }))
     if (!hosts.some(({ mayVote }) => mayVote))
       throw new PlatformError(ERROR_CODES.notReady, 'the cluster has no engine to store a new log yet')
@@ -74,9 +74,11 @@ export class PlacementPlanner implements Component {
     const turn = this.#options.self + this.#created.count++
     const first = able.filter((node, at) => (able.includes(leader ?? 0) ? node === leader : at === turn % able.length))
     this.#created.load.add(first)
-    const { voters, learners } = repair({ id: turn, replicas, voters: first, learners: [], leaving: [] }, hosts, this.#created.load)
+    const group = { id: turn, replicas, copies, voters: first, learners: [], leaving: [] }
+    const { voters, learners } = repair(group, hosts, this.#created.load)
     const followers = this.#table.state === undefined ? followersOf('log', this.#nodes) : []
-    return { replicas, voters, learners: [...new Set([...learners, ...followers])].filter((node) => !voters.includes(node)) }
+    const others = [...new Set([...learners, ...followers])].filter((node) => !voters.includes(node))
+    return { replicas, ...(copies && { copies }), voters, learners: others }
   }
 
   /** Every group's replica set, including the adoptions and repairs that are not committed yet. */

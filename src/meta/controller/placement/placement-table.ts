@@ -112,8 +112,9 @@ export class PlacementTable {
     if (row !== undefined && 'voters' in row) return row
     const founders = this.#groups.get(id)?.founders
     if (founders === undefined || !state.isAdopted || !this.#rows.isComplete) return undefined
-    const { replicas, voters, learners } = founders
-    return firstAssignment({ id, replicas, voters, learners: learners.filter((node) => !isBrokerNode(node)), leaving: [] })
+    const { replicas, copies, voters } = founders
+    const learners = founders.learners.filter((node) => !isBrokerNode(node))
+    return firstAssignment({ id, replicas, voters, learners, leaving: [], ...(copies && { copies }) })
   }
 
   /** Whether the group's row has not been written since `assignmentOf` returned this. */

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Acknowledges a client's publishes once their appends have an outcome.
+import { sleep } from '#base/async/sleep'
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { ClientScope } from '#broker'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import { DELAYED_LOG } from '#messaging'
@@ -9,10 +12,13 @@ import type { InboundReleases } from '../window/inbound-releases.ts'
 import type { InboundWindow } from '../window/inbound-window.ts'
 import type { Link } from './link.ts'
 
+const RELEASE_RETRY_MS = 1_000
+
 interface PublishingSession {
-  readonly context: Pick<MqttContext, 'store' | 'delayed'>
+  readonly context: Pick<MqttContext, 'store' | 'delayed' | 'clock'>
   readonly scope: ClientScope
   readonly link: Link
+  readonly closed: boolean
   readonly uid: number
   readonly publishEpoch: number
   readonly inbound: InboundWindow
@@ -63,16 +69,25 @@ export function drainInbound(session: PublishingSession): void {
 
 /**
  * Completes a PUBREL. PUBCOMP is sent only after the log has released the packet id, or the next message with that id would count as a
- * duplicate.
+ * duplicate. While a log that may hold the id is unavailable, only this PUBCOMP waits: a disconnect would stop the client's other topics.
  */
 export async function settleRelease(session: PublishingSession, packetId: number, log: LogId | undefined): Promise<void> {
-  const { context, uid } = session
-  try {
-    if (log === DELAYED_LOG) await context.delayed.release(uid, packetId)
-    else await context.store.release(uid, packetId, log, session.publishEpoch)
-    session.releases.end(packetId)
-    session.link.sendAck(PACKET.pubcomp, packetId, REASON.success)
-  } catch (error) {
-    session.failed(error)
+  const { context, uid, releases } = session
+  const release = releases.get(packetId)
+  if (release?.isRetrying) return
+  for (let isFirst = true; ; isFirst = false) {
+    try {
+      if (log === DELAYED_LOG) await context.delayed.release(uid, packetId)
+      else await context.store.release(uid, packetId, log, session.publishEpoch)
+      releases.end(packetId)
+      session.link.sendAck(PACKET.pubcomp, packetId, REASON.success)
+      return
+    } catch (error) {
+      if (release === undefined || log === DELAYED_LOG || !isPlatformError(error, ERROR_CODES.notReady)) return session.failed(error)
+    }
+    if (isFirst && release.isRetrying) return
+    release.isRetrying = true
+    await sleep(context.clock, RELEASE_RETRY_MS)
+    if (session.closed || releases.get(packetId) !== release) return
   }
 }

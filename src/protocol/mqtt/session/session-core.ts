@@ -175,7 +175,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
       this.#sendQos0(claim, batch, cursor)
       return true
     }
-    if (this.outbound.full || !this.link.isBelowHighWater || this.#resends?.pending === true) return false
+    if (this.outbound.full || !this.link.isBelowHighWater || this.#resends?.blocks(log) === true) return false
     const packetId = this.outbound.push(log, cursor.position, qos as 1 | 2, group)
     if (isDenied || !this.#send(claim, batch, cursor, qos, packetId, false)) this.finish(packetId)
     else if (claim.offsets !== true) this.sample.sent(packetId, qos, batch, cursor)
@@ -289,7 +289,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
       void this.#resends.run()
       return
     }
-    if (this.outbound.counted > this.outbound.limit >> 1) return
+    if (this.outbound.counted > (this.outbound.limit + (this.#resends?.postponed ?? 0)) >> 1) return
     this.feeds.resume()
     this.consumer.resume()
     this.shared.resume()

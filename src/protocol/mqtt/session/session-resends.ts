@@ -47,6 +47,14 @@ export class SessionResends implements ResendOutlet {
     return this.#resender.pending
   }
 
+  get postponed(): number {
+    return this.#resender.postponed
+  }
+
+  blocks(log: LogId): boolean {
+    return this.#resender.blocks(log)
+  }
+
   /** Loads the in-flight messages for `run`. */
   restore(cursors: readonly Cursor[]): void {
     const { outbound, shared, cursors: ours } = this.#session
@@ -75,6 +83,12 @@ export class SessionResends implements ResendOutlet {
   capacity(unsent: number): number {
     const { outbound } = this.#session
     return outbound.limit - (outbound.counted - unsent)
+  }
+
+  isInFlight({ packetId, log, position }: Unsent): boolean {
+    const { outbound } = this.#session
+    if (outbound.qos(packetId) === 0 || outbound.isReleased(packetId)) return false
+    return outbound.log(packetId) === log && outbound.position(packetId) === position
   }
 
   resendRelease(packetId: number): void {

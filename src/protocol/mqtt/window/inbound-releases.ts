@@ -13,6 +13,8 @@ export interface InboundRelease {
   stored: boolean
   /** PUBREL came before the message was stored: it is settled after it. */
   releasing: boolean
+  /** The release waits for an unavailable log, so a repeated PUBREL starts no second one. */
+  isRetrying?: true
   /** Inbound window tags of duplicates that arrived before the original was stored. Each gets a PUBREC. */
   readonly duplicateTags: number[]
 }

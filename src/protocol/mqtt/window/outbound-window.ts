@@ -103,6 +103,11 @@ export class OutboundWindow {
     return at === -1 ? 0 : this.#get(at, FIELD.group)
   }
 
+  /** The log of a message in flight. */
+  log(packetId: number): LogId {
+    return this.#get(this.#find(packetId), FIELD.log)
+  }
+
   /** Position in its log of a message in flight. */
   position(packetId: number): Position {
     return this.#get(this.#find(packetId), FIELD.position)

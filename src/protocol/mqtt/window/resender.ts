@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Resends an earlier connection's in-flight messages, with their packet ids, in order and before any new message [MQTT-4.4.0-1]
-// [MQTT-4.6.0-1].
+// [MQTT-4.6.0-1]. The messages of a log whose only host is down are postponed, and hold back only that log, which keeps the order of
+// each topic (D-2042).
 import type { LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { InFlight } from '#contract/record/session'
@@ -13,6 +14,8 @@ export type Unsent = InFlight & { readonly log: LogId }
 export interface ResendOutlet {
   /** Free window slots, given that `unsent` in-flight messages are not resent yet. PUBREL needs no slot. */
   capacity(unsent: number): number
+  /** False once the client has acknowledged the message. */
+  isInFlight(entry: Unsent): boolean
   resendRelease(packetId: number): void
   /** False when the client cannot take it. */
   resendRecord(entry: Unsent, batch: RecordBatch, cursor: RecordCursor): boolean
@@ -25,14 +28,18 @@ export interface ResendOutlet {
 /** Messages fetched from the logs at a time. */
 const GROUP_MAX = 64
 
+type Store = Pick<RetryingReads, 'fetch' | 'isUnavailable'>
+
 export class Resender {
-  readonly #store: Pick<RetryingReads, 'fetch'>
+  readonly #store: Store
   readonly #outlet: ResendOutlet
   #unsent: readonly Unsent[] = []
+  #postponed: readonly Unsent[] = []
+  readonly #awaitedLogs = new Set<LogId>()
   #running = false
   #closed = false
 
-  constructor(store: Pick<RetryingReads, 'fetch'>, outlet: ResendOutlet) {
+  constructor(store: Store, outlet: ResendOutlet) {
     this.#store = store
     this.#outlet = outlet
   }
@@ -40,6 +47,16 @@ export class Resender {
   /** While true, no new message may be sent. */
   get pending(): boolean {
     return this.#unsent.length > 0
+  }
+
+  /** The number of messages that wait for their log. They keep their slots in the window. */
+  get postponed(): number {
+    return this.#postponed.length
+  }
+
+  /** Whether a new message of the log must wait. */
+  blocks(log: LogId): boolean {
+    return this.pending || this.#awaitedLogs.has(log)
   }
 
   load(entries: readonly Unsent[]): void {
@@ -56,6 +73,8 @@ export class Resender {
     this.#running = true
     try {
       while (this.pending && !this.#closed) {
+        this.#postponeUnavailable()
+        if (!this.pending) break
         const group = this.#nextGroup()
         if (group.length === 0) return
         const fetched = await this.#fetch(group)
@@ -72,8 +91,32 @@ export class Resender {
     this.#outlet.resent()
   }
 
+  #postponeUnavailable(): void {
+    const waits = ({ log, released }: Unsent): boolean => !released && this.#store.isUnavailable(log)
+    const waiting = this.#unsent.filter(waits)
+    if (waiting.length === 0) return
+    this.#unsent = this.#unsent.filter((entry) => !waits(entry))
+    this.#postponed = [...this.#postponed, ...waiting]
+    for (const entry of waiting) if (!this.#awaitedLogs.has(entry.log)) void this.#resumeOnReturn(entry)
+  }
+
+  async #resumeOnReturn({ log, position }: Unsent): Promise<void> {
+    this.#awaitedLogs.add(log)
+    try {
+      // A fetch that fails includes a pause.
+      while (!this.#closed && (await this.#store.fetch(log, [position])) === undefined);
+    } catch (error) {
+      this.#outlet.failed(error)
+      return
+    }
+    this.#unsent = [...this.#unsent, ...this.#postponed.filter((entry) => entry.log === log && this.#outlet.isInFlight(entry))]
+    this.#postponed = this.#postponed.filter((entry) => entry.log !== log)
+    this.#awaitedLogs.delete(log)
+    await this.run()
+  }
+
   #nextGroup(): readonly Unsent[] {
-    let capacity = this.#outlet.capacity(this.#unsent.filter(({ released }) => !released).length)
+    let capacity = this.#outlet.capacity(this.postponed + this.#unsent.filter(({ released }) => !released).length)
     const group: Unsent[] = []
     for (const entry of this.#unsent) {
       if (group.length === GROUP_MAX || (!entry.released && capacity-- <= 0)) break

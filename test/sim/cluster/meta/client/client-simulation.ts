@@ -179,6 +179,7 @@ export class MetaClientSimulation {
     host.createGroup({ id: ROOT, machine: createMetaMachine('metadata', ROOT, 0, 1, ports.kv), store: 'durable', voters: [self] })
     const routes: GroupRoutes = {
       isPlaced: true,
+      hasOneCopy: () => false,
       hostsOf: () => (this.#assignment === undefined ? FOUNDERS : [...FOUNDERS, MOVER]),
       replicaOf: () => (FOUNDERS.includes(self) ? { voters: FOUNDERS, learners: [] } : self === MOVER ? this.#assignment : undefined),
       watch: () => undefined,

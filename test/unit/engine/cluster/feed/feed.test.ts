@@ -90,6 +90,7 @@ async function setUp(tailBytes = 1 << 20) {
     placeLog: () => assert.fail('the tests add logs to the catalogue themselves'),
     routes: {
       isPlaced: true,
+      hasOneCopy: () => false,
       hostsOf: () => [HOST],
       replicaOf: (log) => (node === HOST || (routes.isClientHost && log === LOG) ? members() : undefined),
       watch: (changed) => void Object.assign(routes, { changed }),

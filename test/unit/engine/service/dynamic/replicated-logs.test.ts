@@ -66,7 +66,13 @@ const startNode = (
         const nodes = [...new Set([leader, 1, 2, 3, 4])]
         return { replicas, voters: nodes.slice(0, replicas), learners: nodes.slice(replicas) }
       },
-      routes: { isPlaced: false, hostsOf: () => [], replicaOf: () => ({ voters: [1], learners: [] }), watch: () => undefined },
+      routes: {
+        isPlaced: false,
+        hasOneCopy: () => false,
+        hostsOf: () => [],
+        replicaOf: () => ({ voters: [1], learners: [] }),
+        watch: () => undefined,
+      },
       directory,
       replicas,
       supportsFormat9: () => true,

@@ -66,7 +66,7 @@ async function started({ voters = [1, 2, 3, 4], clusterId = 'one', placement = n
   const routes = new PlacedRoutes(1, () => FOUNDERS)
   const replica = { lastIndex: 1 }
   await routes.follow(table, nodes, ports.clock, () => String(replica.lastIndex)).start()
-  const settings = { replicas: 3, mayShrink: true }
+  const settings = { replicas: 3, copies: undefined as 1 | undefined, mayShrink: true }
   let isElected = false
   const planner = new PlacementPlanner(ports, table, nodes, { self: 1, leads: () => isElected })
   await planner.start()
@@ -79,8 +79,12 @@ async function started({ voters = [1, 2, 3, 4], clusterId = 'one', placement = n
     table,
     nodes,
     { of: () => 'full', set: async () => {} },
-    () => settings.replicas,
-    () => settings.mayShrink,
+    {
+      votesMax: () => settings.replicas,
+      mayShrink: () => settings.mayShrink,
+      copiesOf: () => settings.copies,
+      mayDropCopies: () => settings.mayShrink,
+    },
   )
   /** The log's leader reports these voters. */
   const report = (current: readonly number[], readIndex = async () => {}): Promise<void> => {
