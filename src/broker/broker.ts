@@ -140,7 +140,9 @@ export class Broker implements Component {
   }
 
   /** Returns an error message if the topic settings refer to an unknown schema. */
-  validateTopic({ schema }: TopicPolicy): string | undefined {
+  validateTopic({ schema, maxQos }: TopicPolicy): string | undefined {
+    // An older node would ignore the whole entry.
+    if (maxQos !== undefined && !this.#deps.meta.supportsFormat9) return 'max_qos needs every member of the cluster to be upgraded'
     return schema === undefined || this.schemas.subjects.has(schema) ? undefined : `there is no schema '${schema}'`
   }
 

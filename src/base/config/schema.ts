@@ -413,6 +413,14 @@ export const SCHEMA = section('', {
         }),
       ),
       storeQos0: optional(boolean({ example: false, text: 'Whether QoS 0 messages are stored too, for subscriptions with QoS 1 and 2.' })),
+      maxQos: optional(
+        integer({
+          example: 0,
+          min: 0,
+          max: 2,
+          text: 'Messages with a higher QoS are acknowledged as usual, but stored and delivered with this one. Those from Kafka, AMQP, RocketMQ and source connectors keep QoS 1.',
+        }),
+      ),
       messageExpiry: optional(
         duration({
           example: '1d',

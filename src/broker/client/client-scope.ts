@@ -190,10 +190,11 @@ export class ClientScope implements Expiring {
     return `the payload has more than ${payloadBytesMax} bytes (limits.payload_bytes_max)`
   }
 
-  /** Appends an admitted message, and returns its log. `owner` receives the outcome under `tag`. */
+  /** Appends an admitted message with at most its topic's `max_qos`, and returns its log. `owner` receives the outcome under `tag`. */
   publish(target: Shard, draft: Draft, owner: PublishOwner | undefined, tag: number): LogId {
     const { publisher, spans } = this.#deps
     const shard = draft.deadLetterShard ?? target
+    if (draft.qos > draft.qosFloor && shard === target) draft.qos = Math.max(Math.min(draft.qos, shard.maxQos), draft.qosFloor)
     const isTraced = spans !== undefined && this.#entry.kind !== 'deferred'
     const log = publisher.append(shard, draft, isTraced ? spans.trace(this.#entry.name, shard.topic, draft, owner) : owner, tag)
     // A scope without a client serves many topics, and its callers bound their own backlog.

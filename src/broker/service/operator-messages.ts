@@ -71,7 +71,7 @@ export class OperatorMessages implements MessageClient {
   #outgoing({ topic, qos, retain, payload, expirySeconds, properties }: NewMessage): OutgoingMessage {
     const expiryMs = expirySeconds === undefined ? 0 : this.#clock.realtime() + expirySeconds * 1000
     const headers = encodeMessageProperties(properties)
-    return { topic, qos, retain, publisher: SYSTEM_UID, expiryMs, sequence: -1, headers, payload, author: AUTHOR }
+    return { topic, qos, qosFloor: 0, retain, publisher: SYSTEM_UID, expiryMs, sequence: -1, headers, payload, author: AUTHOR }
   }
 
   #validateTopic(topic: string): string | undefined {

@@ -209,7 +209,9 @@ export class SourceRun implements Run {
       this.#waiting++
       const author = { clientId: undefined, address: `connector ${this.#definition.name}` }
       this.#scope.charge(1, payload.length)
-      return this.#scope.submit({ topic, qos, retain, publisher, expiryMs, sequence, headers, payload, author }, owner, tag)
+      // Other sources acknowledge the message to a system that then deletes it.
+      const qosFloor = this.ingest === undefined ? 1 : 0
+      return this.#scope.submit({ topic, qos, qosFloor, retain, publisher, expiryMs, sequence, headers, payload, author }, owner, tag)
     } catch (error) {
       if (!isPlatformError(error)) throw error
       if (receiver.refused !== undefined) receiver.refused(tag, error)

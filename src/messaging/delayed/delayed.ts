@@ -292,7 +292,7 @@ export class DelayedMessages {
     const author = { clientId, address: '', ...message.author }
     // The Message Expiry Interval starts now.
     const expiryMs = messageExpirySeconds === undefined ? 0 : this.#clock.realtime() + messageExpirySeconds * 1000
-    return this.#submit({ topic, qos, retain, publisher, expiryMs, sequence, headers, payload, author }, owner, tag)
+    return this.#submit({ topic, qos, qosFloor: 0, retain, publisher, expiryMs, sequence, headers, payload, author }, owner, tag)
   }
 }
 

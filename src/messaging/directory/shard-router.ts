@@ -2,7 +2,7 @@
 // Chooses the log for a message: durable or in memory, dedicated or shared. Topic settings override the cluster defaults.
 
 import { FilterList } from '#base/collection/filter-list'
-import { type FilterLevels, filterLevels, overlaps } from '#base/filter-relation'
+import { covers, type FilterLevels, filterLevels, overlaps } from '#base/filter-relation'
 import { isInternalTopic } from '#base/topic-filter'
 import type { LogId, StorageModel, StorageType } from '#contract/client/engine-client'
 import { type GuardOf, NO_LOG, type OnInvalid, type PayloadGuard, type Shard } from './shard.ts'
@@ -26,6 +26,7 @@ export interface TopicPolicy extends Partial<Omit<StoragePolicy, 'storage'>>, Pa
   readonly storage?: StorageType | 'external' | undefined
   /** Default and maximum Message Expiry Interval, in ms. */
   readonly messageExpiry?: number | undefined
+  readonly maxQos?: number | undefined
   /** The schema that payloads must conform to. */
   readonly schema?: string | undefined
   readonly onInvalid?: OnInvalid | undefined
@@ -34,6 +35,7 @@ export interface TopicPolicy extends Partial<Omit<StoragePolicy, 'storage'>>, Pa
 /** The effective settings of a topic. */
 export interface TopicRules extends StoragePolicy {
   readonly messageExpiryMs: number | undefined
+  readonly maxQos: number
   readonly guard: PayloadGuard | undefined
   readonly storesAuthor: boolean
 }
@@ -56,6 +58,8 @@ const SHARDS_MAX = 100_000
 /** Maximum filter pairs compared when a session resumes. */
 const COMPARED_MAX = 1000
 
+const QOS_MAX = 2
+
 export class ShardRouter {
   readonly #store: Pick<ShardStore, 'logOf'>
   readonly #cluster: StoragePolicy
@@ -68,6 +72,8 @@ export class ShardRouter {
   #limitsOffline = false
   /** Filters of the topic policies that limit the backlog count. */
   #countedFilters: readonly FilterLevels[] = []
+  /** The topic policies up to the last one that caps the QoS. */
+  #qosCaps: readonly { readonly levels: FilterLevels; readonly maxQos: number }[] = []
   /** Filters by their owner. */
   readonly #forcedByOwner = new Map<string, readonly string[]>()
   #forcedFilters = new FilterList<{ readonly filter: string }>([])
@@ -96,6 +102,9 @@ export class ShardRouter {
     this.#topics = new FilterList(topics)
     this.#limitsOffline = topics.some(({ maxAge, maxMessages }) => maxAge !== undefined || maxMessages !== undefined)
     this.#countedFilters = topics.filter(({ maxMessages }) => maxMessages !== undefined).map(({ filter }) => filterLevels(filter))
+    this.#qosCaps = topics
+      .slice(0, topics.findLastIndex(({ maxQos }) => maxQos !== undefined) + 1)
+      .map(({ filter, maxQos = QOS_MAX }) => ({ levels: filterLevels(filter), maxQos }))
     this.#version++
   }
 
@@ -161,6 +170,18 @@ export class ShardRouter {
     return { maxAge: own.maxAge ?? Number.POSITIVE_INFINITY, maxMessages: own.maxMessages ?? Number.POSITIVE_INFINITY }
   }
 
+  /** The highest cap among the topics that match the filter. It is below 2 only if a single policy covers the whole filter. */
+  maxQosOf(filter: string): number {
+    if (this.#qosCaps.length === 0) return QOS_MAX
+    const wanted = filterLevels(filter)
+    let highest = 0
+    for (const { levels, maxQos } of this.#qosCaps) {
+      if (overlaps(levels, wanted)) highest = Math.max(highest, maxQos)
+      if (highest === QOS_MAX || covers(levels, wanted)) return highest
+    }
+    return QOS_MAX
+  }
+
   policyOf(topic: string): TopicRules {
     const own = this.#topics.first(topic)
     const isForced =
@@ -179,6 +200,7 @@ export class ShardRouter {
       offline: isForced || (own?.offline ?? this.#cluster.offline),
       storeQos0: isForced || (own?.storeQos0 ?? this.#cluster.storeQos0),
       messageExpiryMs: own?.messageExpiry,
+      maxQos: own?.maxQos ?? QOS_MAX,
       guard,
       storesAuthor: false,
     }
@@ -231,6 +253,11 @@ class PlacedShard implements Shard {
   get messageExpiryMs(): number | undefined {
     this.#refresh()
     return this.#policy.messageExpiryMs
+  }
+
+  get maxQos(): number {
+    this.#refresh()
+    return this.#policy.maxQos
   }
 
   get guard(): PayloadGuard | undefined {

@@ -7,6 +7,8 @@ export interface Shard {
   readonly topic: string
   /** Maximum message lifetime in ms. Undefined for none, because V8 would box an Infinity for each message. */
   readonly messageExpiryMs: number | undefined
+  /** The highest QoS with which the topic's messages are stored and delivered. */
+  readonly maxQos: number
   /** Validates payloads before they are published. */
   readonly guard: PayloadGuard | undefined
   /** Whether records carry their publisher's client id and user name. */

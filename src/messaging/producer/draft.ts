@@ -9,6 +9,8 @@ import type { PublishOwner } from './batch-owners.ts'
 export interface OutgoingMessage {
   readonly topic: string
   readonly qos: number
+  /** See `Draft.qosFloor`. */
+  readonly qosFloor?: 0 | 1
   readonly retain: boolean
   readonly publisher: number
   /** Absolute, ms since 1970; 0 for none. */
@@ -30,6 +32,11 @@ const UNKNOWN_AUTHOR: MessageAuthor = Object.freeze({ clientId: undefined, addre
 /** The mutable form of an `OutgoingMessage`. No callee retains a draft, so a hot path can reuse one for all its messages. */
 export class Draft {
   qos = 0
+  /**
+   * A topic's `max_qos` does not lower the QoS below this. QoS 0 messages are usually not stored, so only a publisher that speaks in
+   * MQTT's QoS levels passes 0. The acknowledgements of other protocols promise storage (D-2053).
+   */
+  qosFloor: 0 | 1 = 1
   retain = false
   publisher = 0
   expiryMs = 0
@@ -47,9 +54,11 @@ export class Draft {
   /** Set by validation when it has turned the message into a dead letter for this shard. */
   deadLetterShard: Shard | undefined = undefined
 
-  static of({ qos, retain, publisher, expiryMs, sequence, headers, payload, author = UNKNOWN_AUTHOR }: OutgoingMessage): Draft {
+  static of(message: OutgoingMessage): Draft {
+    const { qos, qosFloor = 1, retain, publisher, expiryMs, sequence, headers, payload, author = UNKNOWN_AUTHOR } = message
     const draft = new Draft()
     draft.qos = qos
+    draft.qosFloor = qosFloor
     draft.retain = retain
     draft.publisher = publisher
     draft.expiryMs = expiryMs

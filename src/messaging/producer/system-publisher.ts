@@ -28,6 +28,7 @@ export class SystemPublisher {
       retained: log,
       transient: log,
       messageExpiryMs: undefined,
+      maxQos: 2,
       guard: undefined,
       ...UNPUBLISHED,
     }

@@ -111,13 +111,14 @@ function describeDifference(state: KeyState): string {
  * agreement is pending: an upgrade must not change what clients see.
  */
 function withoutLimits(config: Config, isDisputed: boolean): Config {
-  const lift = ({ keepLocal, messageExpiry, maxMessages, ...row }: TopicRow): TopicRow => ({
+  const lift = ({ keepLocal, messageExpiry, maxMessages, maxQos, ...row }: TopicRow): TopicRow => ({
     ...row,
     ...(row.maxAge !== undefined && { maxAge: AGE_MAX_MS }),
     ...(row.maxBytes !== undefined && { maxBytes: BYTES_MAX }),
     ...(keepLocal !== undefined && { keepLocal: AGE_MAX_MS }),
     ...(messageExpiry !== undefined && !isDisputed && { messageExpiry }),
     ...(maxMessages !== undefined && !isDisputed && { maxMessages }),
+    ...(maxQos !== undefined && !isDisputed && { maxQos }),
   })
   const values = new Map<string, unknown>([
     [TOPICS.path, config.topic.map(lift)],

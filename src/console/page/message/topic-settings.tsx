@@ -1,26 +1,34 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lists and edits runtime topic settings: retention, storage type and archive.
+// Lists and edits runtime topic settings: retention, storage type, QoS and archive.
 import { segmentOf } from '../../api/admin-api.ts'
 import type { ListResponse, TopicSettings } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { ConfirmedButton } from '../../component/confirmed-button.tsx'
-import { DialogForm, Field, textIn } from '../../component/dialog-form.tsx'
+import { DialogForm, Field, SelectField, textIn } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { type Column, Table } from '../../component/table.tsx'
 import { Outcome } from '../../component/title.tsx'
 import { useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
 
+const QOS_CAPS = [
+  ['', 'No limit'],
+  ['1', 'QoS 1'],
+  ['0', 'QoS 0'],
+] as const
+
 export function TopicSettingsList({ api, role }: PageProps) {
   const all = usePolled('topic-settings', 10_000, () => api.get<ListResponse<TopicSettings>>('/topic-settings'))
   const actions = useActionRunner(() => all.refresh())
   const isAllowed = hasRole(role, 'operator')
   const set = (fields: FormData): Promise<unknown> => {
+    const maxQos = textIn(fields, 'max_qos')
     const settings = {
       filter: textIn(fields, 'filter'),
       max_age: textIn(fields, 'max_age'),
       max_bytes: textIn(fields, 'max_bytes'),
       storage: textIn(fields, 'storage'),
+      max_qos: maxQos === undefined ? undefined : Number(maxQos),
       archive: textIn(fields, 'archive'),
       keep_local: textIn(fields, 'keep_local'),
     }
@@ -58,6 +66,7 @@ export function TopicSettingsList({ api, role }: PageProps) {
             <Field name="max_age" label="Retention time" placeholder="1h" note="Leave empty for the default" />
             <Field name="max_bytes" label="Retention size" placeholder="16MiB" />
             <Field name="storage" label="Storage" placeholder="segment, rocksdb or memory" />
+            <SelectField name="max_qos" label="Maximum QoS" options={QOS_CAPS} />
             <Field name="archive" label="Archive" note="Name of an [[archive]] table: older messages move there" />
             <Field name="keep_local" label="Local retention" placeholder="1d" note="With an archive only" />
             <Field name="order" label="Order" type="number" value="0" note="Lower numbers are evaluated first" />

@@ -67,7 +67,7 @@ export class WillPublisher {
   }
 
   #isDurable(shard: Shard, { qos, retain }: Will): boolean {
-    const log = retain ? shard.retained : shard.logFor(qos)
+    const log = retain ? shard.retained : shard.logFor(Math.min(qos, shard.maxQos))
     // A log that is still being created has no description yet, but is always durable.
     return log >= PROVISIONAL_LOGS || this.#durableLogs.has(log)
   }
@@ -84,7 +84,7 @@ export class WillPublisher {
       }
       const author = { clientId: session.clientId, address: '', ...will.author }
       const message = { topic, qos, retain, publisher: session.uid, expiryMs, sequence: sequenceOf(session), headers, payload, author }
-      const log = this.#scope.submit(message, { published }, 0)
+      const log = this.#scope.submit({ ...message, qosFloor: 0 }, { published }, 0)
     })
   }
 }

@@ -39,6 +39,7 @@ function draftOf(session: SessionCore, publish: PublishView, destination: Destin
   const { draft, clock } = session.context
   const { qos, messageExpirySeconds } = publish
   draft.qos = qos
+  draft.qosFloor = 0
   draft.retain = publish.retain
   draft.publisher = session.uid
   draft.expiryMs = messageExpirySeconds < 0 ? 0 : clock.realtime() + messageExpirySeconds * 1000

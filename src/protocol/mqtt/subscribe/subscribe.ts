@@ -135,8 +135,9 @@ export async function prepareSubscriptions(
   const grants: Promise<Granted | undefined>[] = []
   const names = new Set<string>()
   let count = session.subscriptions.size + session.shared.size + session.replays.size
-  for (const [at, named] of requests.entries()) {
+  for (const [at, requested] of requests.entries()) {
     if (at > 0 && at % TURN_FILTERS === 0) await context.changes.enter()
+    const named = withGrantedQos(session, requested)
     const { filter } = named.request
     const known = session.subscriptions.has(filter) || session.shared.has(filter) || session.replays.has(filter) || names.has(filter)
     const unable = replay !== undefined && isShared(filter) ? REASON.implementationSpecificError : REASON.success
@@ -161,12 +162,19 @@ export async function prepareSubscriptions(
     grants.push(grant)
     if (!known) count++
     names.add(filter)
-    reasonCodes.push(Math.min(named.request.qos, context.config.maxQos))
+    reasonCodes.push(named.request.qos)
   }
   const granted = (await Promise.all(grants)).filter((grant) => grant !== undefined)
   const subscriptions = granted.map(({ subscription }) => subscription)
   if (subscriptions.length > 0) await commit(session, subscriptions)
   return { granted, concerned, reasonCodes, rulesVersion }
+}
+
+/** Lowers the requested QoS to `mqtt.max_qos`, and to the `max_qos` of the filter's topics. */
+function withGrantedQos({ context }: SessionCore, named: ResolvedRequest): ResolvedRequest {
+  const { request } = named
+  const qos = Math.min(request.qos, context.config.maxQos, context.router.maxQosOf(parseShared(request.filter)?.filter ?? request.filter))
+  return qos === request.qos ? named : { ...named, request: { ...request, qos: qos as typeof request.qos } }
 }
 
 /** Stores the subscriptions of a persistent session. */
@@ -204,7 +212,7 @@ function refuse(session: SessionCore, { request, refusal, exclusive }: ResolvedR
     if (parseShared(request.filter) === undefined) return REASON.topicFilterInvalid
     if (!context.config.sharedAvailable) return REASON.sharedSubscriptionsNotSupported
   }
-  const qos = Math.min(request.qos, context.config.maxQos)
+  const { qos } = request
   if (!access.admitSubscription(request.filter, qos, exclusive, isReplay)) {
     context.security.metrics.denied.subscribe.add(1)
     logDeniedSubscription(session, request.filter, isReplay && !access.mayReplay(request.filter, qos))
@@ -221,20 +229,18 @@ async function register(
   { request, exclusive, identifier }: ResolvedRequest,
   replay: ReplayStart | undefined,
 ): Promise<Granted | undefined> {
-  const { filter, noLocal, retainAsPublished } = request
+  const { filter, qos, noLocal, retainAsPublished } = request
   const { context } = session
   const shared = parseShared(filter)
   if (shared !== undefined) {
     const grant = await session.shared.claim(shared)
     if (grant === undefined)
       context.refusals.refused(session.access.principal, 'a shared subscription is refused by mqtt.shared_groups_max')
-    const qos = Math.min(request.qos, context.config.maxQos)
     return grant && { request, subscription: { filter, qos, noLocal, retainAsPublished, identifier, since: [] }, shared: grant }
   }
   const began = await concerned.register(filter)
   const replaying = session.replays.get(filter)
   if (replay !== undefined || replaying !== undefined) {
-    const qos = Math.min(request.qos, context.config.maxQos)
     // Without a new start position the replay continues, since clients resubscribe on every connect.
     const begins = replay === undefined ? undefined : await replayStarts(context.store, context.durableLogs, replay, began)
     const since = begins ?? replaying?.since ?? began
@@ -249,7 +255,6 @@ async function register(
   // A replaced subscription keeps its backlog [MQTT-3.8.4-3]. At QoS 0 it has none.
   const replaced = session.subscriptions.get(filter)
   const since = replaced !== undefined && replaced.qos > 0 ? replaced.since : began
-  const qos = Math.min(request.qos, context.config.maxQos)
   const subscription = { filter, qos, noLocal, retainAsPublished, identifier, since }
   // A subscription stays exclusive until it is unsubscribed, even if it is repeated without the prefix.
   return { request, subscription: exclusive || replaced?.exclusive === true ? { ...subscription, exclusive: true } : subscription }

@@ -44,6 +44,20 @@ test('a reused draft goes to its own topic after it was a dead letter', () => {
   assert.deepEqual(store.appends[0]?.batch.topics, ['$dlq/schema/s', 'typed'])
 })
 
+test('max_qos = 0 leaves QoS 1 to a dead letter, and to a message whose acknowledgement promises storage', () => {
+  const topic = [{ filter: 'typed', max_qos: 0, schema: 's', on_invalid: 'dead-letter' }]
+  const scope = scopeRig(new HandClock(), { topic }).scopes.deferred
+  const target = scope.target('typed')
+  const published = (draft: Draft) => {
+    scope.admit(target, draft)
+    const log = scope.publish(target, draft, undefined, 0)
+    return draft.qos === 0 ? { qos: 0, isStored: log !== target.transient } : { qos: draft.qos }
+  }
+  assert.deepEqual(published(Draft.of({ ...message('typed', 'new'), qos: 2, qosFloor: 0 })), { qos: 0, isStored: false })
+  assert.deepEqual(published(Draft.of({ ...message('typed', 'new'), qos: 2 })), { qos: 1 })
+  assert.deepEqual(published(Draft.of({ ...message('typed', 'bad'), qosFloor: 0 })), { qos: 1 })
+})
+
 test('only operators and connectors are told that a schema dropped their message', async () => {
   const { open, scopes } = scopeRig(new HandClock(), { topic: [{ filter: 'typed', schema: 's', on_invalid: 'drop' }] })
   const all = [open('rocketmq'), scopes.deferred, scopes.http, scopes.connector]
