@@ -29,6 +29,7 @@ const CLIENT_WAIT_MS = { healthy: 5_000, failing: 250 } as const
 /** A failure expires, because nobody may read from the archive again. */
 const FAILURE_TTL_MS = 60_000
 
+type Stores = Pick<ExternalStores, 'withId' | 'verified'>
 type ResolverPorts = Pick<Ports, 'clock' | 'logger' | 'metrics' | 'probe'>
 
 /** Consecutive pointers into one object. */
@@ -47,7 +48,7 @@ interface Lane {
 
 export class PayloadResolver implements Payloads {
   readonly #ports: ResolverPorts
-  readonly #stores: Pick<ExternalStores, 'withId'>
+  readonly #stores: Stores
   /** By `keyOf` the object. */
   readonly #cache: Lru<string, Extents>
   /** By archive id. */
@@ -57,7 +58,7 @@ export class PayloadResolver implements Payloads {
   readonly #readBytes: Counter
   #isStopped = false
 
-  constructor(ports: ResolverPorts, stores: Pick<ExternalStores, 'withId'>, cacheBytesMax = CACHE_BYTES_MAX) {
+  constructor(ports: ResolverPorts, stores: Stores, cacheBytesMax = CACHE_BYTES_MAX) {
     const { metrics } = ports
     this.#ports = ports
     this.#stores = stores
@@ -178,9 +179,13 @@ export class PayloadResolver implements Payloads {
   }
 
   async #fetch(archive: number, name: string, ranges: readonly ByteRange[]): Promise<Extents> {
-    const { store } = this.#stores.withId(archive)
+    const { store, name: archiveName } = this.#stores.withId(archive)
     this.#requests.add(ranges.length)
-    const buffers = await store.read(name, ranges)
+    const buffers = await store.read(name, ranges).catch(async (error: unknown) => {
+      // A node that is configured with another store finds nothing there, which is not corruption.
+      if (isPlatformError(error, ERROR_CODES.notFound)) await this.#stores.verified(archiveName)
+      throw error
+    })
     this.#ports.probe.reached('engine.external.fetched')
     for (const { length } of ranges) this.#readBytes.add(length)
     return ranges.map(({ offset }, at) => ({ offset, bytes: buffers[at] as Buffer }))

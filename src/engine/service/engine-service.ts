@@ -175,8 +175,6 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.#diskSpace = options.diskSpace && this.#createSpaceReclaimer(options.diskSpace, logger, segments)
     const searches = new LocalSearches(ports.clock, this.#table, this.#partitionRegistry, this.archives?.searches)
     this.#cluster = cluster && this.#joinCluster(cluster, searches, listeners.remote)
-    const reader = new LogReader(this.#table, this.#maintenance, this.archives, () => this.#cluster, true)
-    const reads = this.#cluster === undefined ? reader : new ClusterLogReader(this.#table, this.#cluster, reader)
     if (this.#cluster !== undefined && options.keepsRecords !== false)
       this.#replicas = new ReplicaReconciler({ ...ports, logger }, this.#table, this.#cluster.reads, options.relocateLog)
     this.queueLogs = this.#createQueueLogs()
@@ -190,9 +188,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
       registry: this.#partitionRegistry,
     }
     const queries = new LogQueries(this.#table, this.#cluster?.calls, cluster?.server)
-    const catchUp = async (log: LogId): Promise<void> => await this.#cluster?.requireCaughtUp([log])
-    const resolving = { reads, payloads: this.payloads, unpacker: this.#feed.unpacker, table: this.#table, queries, catchUp }
-    this.#reader = new ResolvingReader({ ...ports, logger }, resolving)
+    this.#reader = this.#createReader(logger, queries)
     this.#removeFromLog = queries.define('removeTopic', [isString], (stripe, topic: string) => this.#removeFromReplica(stripe, topic))
     this.topics = new TopicList(this.#table, queries, this)
     this.partitions = new Partitions({ ...deps, queries, clock: ports.clock, node: options.node, searches, unpacker: this.#feed.unpacker })
@@ -585,6 +581,23 @@ export class EngineService implements EngineClient, ShareClient, Component {
         remember: (object, bytes) => this.payloads.remember(object, bytes),
         describe: (log) => this.#table.describe(log) ?? this.#dynamicLogs.describePending?.(log),
         append: this.#appendToLog,
+      },
+    )
+  }
+
+  #createReader(logger: Logger, queries: LogQueries): ResolvingReader {
+    const cluster = this.#cluster
+    const local = new LogReader(this.#table, this.#maintenance, this.archives, () => cluster, true)
+    return new ResolvingReader(
+      { ...this.#ports, logger },
+      {
+        reads: cluster === undefined ? local : new ClusterLogReader(this.#table, cluster, local),
+        payloads: this.payloads,
+        unpacker: this.#feed.unpacker,
+        epochs: this.intakeEpochs,
+        table: this.#table,
+        queries,
+        catchUp: async (log) => await cluster?.requireCaughtUp([log]),
       },
     )
   }

@@ -68,13 +68,13 @@ export class LogReader implements LogReads {
 
   /** A replica that cannot read packs leaves the pointers that they cover to a host that can. */
   #unlessPacked<Result extends ReadResult | readonly RecordBatch[]>(
-    { archive, log }: StripeMachine,
+    { tables, log }: StripeMachine,
     reading: Promise<Result>,
     readRemotely: (reads: LogReads) => Promise<Result>,
   ): Promise<Result> {
-    if (archive.series.length === 0) return reading
+    if (tables.intake.end === 0) return reading
     return reading.then((result) => {
-      if (packedPointersIn(archive, 'batches' in result ? result.batches : result) === undefined) return result
+      if (packedPointersIn(tables, 'batches' in result ? result.batches : result) === undefined) return result
       const reads = this.#readsRemotely ? this.#cluster?.reads : undefined
       if (reads === undefined) throw new PlatformError(ERROR_CODES.notReady, `this node does not read the packs of log ${log}`)
       return readRemotely(reads)
@@ -144,7 +144,9 @@ export class LogReader implements LogReads {
   }
 
   #archived(machine: StripeMachine): Archiving | undefined {
-    return this.#archiving?.isArchived(machine) === true ? this.#archiving : undefined
+    // Released pointers can outlive the series that packed them.
+    const hasReleased = machine.stored !== undefined && machine.tables.intake.releasedTo > 0
+    return hasReleased || this.#archiving?.isArchived(machine) === true ? this.#archiving : undefined
   }
 
   /** Undefined for a removed log. A peer gets notReady instead, because this node may just not know the log yet. */

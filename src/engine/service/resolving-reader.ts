@@ -8,9 +8,11 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
 import { isCount, isString } from '#base/text/json-shape'
 import type { KeyReadRequest, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
-import { ATTRIBUTE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { pointerAt } from '#contract/record/external-record'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import type { IntakeEpochs } from '../external/intake-epochs.ts'
 import type { PayloadResolver } from '../external/payload-resolver.ts'
-import { seriesWith } from '../log/archived/packed-pointers.ts'
+import { isPackedPointer } from '../log/archived/packed-pointers.ts'
 import { FilterSet } from '../log/read/filter-set.ts'
 import { hasPointers, positionAfter } from '../log/read/payloads.ts'
 import { RecordSelection } from '../log/read/record-selection.ts'
@@ -31,10 +33,17 @@ export interface ResolvingDeps {
   readonly reads: ClientReads
   readonly payloads: PayloadResolver
   readonly unpacker: Unpacker
+  readonly epochs: Pick<IntakeEpochs, 'owner'> | undefined
   readonly table: Pick<LogTable, 'extent' | 'offsetsOf'>
   readonly queries: Pick<LogQueries, 'define'>
   /** Resolves when the local replica has everything committed before the call. Rejects with notReady. */
   readonly catchUp: (log: LogId) => Promise<void>
+}
+
+interface LocatedPointer {
+  readonly topic: string
+  readonly position: Position
+  readonly owner: string
 }
 
 type PageRequest = Omit<ReadRequest, 'filters'>
@@ -112,11 +121,17 @@ export class ResolvingReader implements ClientReads {
       } catch (error) {
         if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
         this.#ports.probe.reached('engine.external.missing')
-        const { topic, position } = must(firstPointerOf(stored.batches), 'only pointers fail to resolve')
-        if ((await this.#isSuperseded(log, topic, position)) === false) throw this.#report(log, position, error)
+        await this.#requireSuperseded(log, must(firstPointerOf(stored.batches), 'only pointers fail to resolve'), error)
         if (isRetry) throw new PlatformError(ERROR_CODES.notReady, `the records of log ${log} have just been packed; try again`)
       }
     }
+  }
+
+  async #requireSuperseded(log: LogId, { topic, position, owner }: LocatedPointer, failure: PlatformError): Promise<void> {
+    if ((await this.#isSuperseded(log, topic, position)) !== false) return
+    if (owner === (await this.#deps.epochs?.owner())) throw this.#report(log, position, failure)
+    // The cluster that this one was restored from has packed the payloads since. The packer takes them from there.
+    throw new PlatformError(ERROR_CODES.notReady, `log ${log} has not recovered the external payloads of its backup yet; try again`)
   }
 
   async #unpack({ log, from, bytesMax, recordsMax = ALL }: PageRequest, page: ReadResult): Promise<ReadResult> {
@@ -133,7 +148,7 @@ export class ResolvingReader implements ClientReads {
 
   #report(log: LogId, position: Position, failure: PlatformError): PlatformError {
     const { clock, logger } = this.#ports
-    const message = `log ${log}: a payload at or after position ${position} can't be read (${failure.message}); all nodes must reach the same place: put the object there`
+    const message = `log ${log}: a payload at or after position ${position} can't be read (${failure.message}); all nodes must reach the same place: put the object there, or remove the range`
     if (this.#corrupt.get(log) === undefined)
       logger.log('error', 'an intake object is missing or corrupt', { log, position, reason: failure.message })
     this.#corrupt.set(log, { message, atMs: clock.monotonic() })
@@ -148,14 +163,16 @@ const needsUnpacking = ({ asStored }: PageRequest, { batches }: ReadResult): boo
 /** Whether reads no longer return the pointer, because its record was packed or deleted. */
 function isSuperseded({ machine }: Stripe, topic: string, position: Position): boolean {
   const deletedTo = Math.max(machine.first, machine.tables.topicDeletions.pending.get(topic) ?? 0)
-  return position < deletedTo || seriesWith(machine.archive, topic, position).length > 0
+  return position < deletedTo || isPackedPointer(machine.tables, topic, position)
 }
 
 /** Packs are written in log order, so no pointer is superseded unless the first one is. */
-function firstPointerOf(batches: readonly RecordBatch[]): { readonly topic: string; readonly position: Position } | undefined {
+function firstPointerOf(batches: readonly RecordBatch[]): LocatedPointer | undefined {
   const record = new RecordCursor()
   for (const batch of batches)
-    for (record.reset(batch); record.next(); )
-      if (record.attributes & ATTRIBUTE.external) return { topic: batch.topics[record.topic] as string, position: record.position }
+    for (record.reset(batch); record.next(); ) {
+      const owner = pointerAt(batch, record)?.object.owner
+      if (owner !== undefined) return { topic: batch.topics[record.topic] as string, position: record.position, owner }
+    }
   return undefined
 }

@@ -12,7 +12,7 @@ import type { KeyReadRequest, Position, ReadRequest, ReadResult } from '#contrac
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Pack } from '../../log/archived/pack.ts'
 import { PackList } from '../../log/archived/pack-list.ts'
-import { packedPointersIn } from '../../log/archived/packed-pointers.ts'
+import { type PackedPointers, packedPointersIn } from '../../log/archived/packed-pointers.ts'
 import type { Series, SeriesProgress } from '../../log/archived/series.ts'
 import { FilterSet } from '../../log/read/filter-set.ts'
 import { hasPointers } from '../../log/read/payloads.ts'
@@ -79,9 +79,9 @@ export class ArchivedReads {
 
   async fetch(machine: StripeMachine, positions: readonly Position[]): Promise<readonly RecordBatch[]> {
     const stored = await machine.catchUp.fetch(positions)
-    const packed = packedPointersIn(machine.archive, stored)
+    const packed = packedPointersIn(machine.tables, stored)
     const local = packed?.rest ?? stored
-    const { all, to } = neededSeries(machine, EVERYTHING, positions[0] ?? ALL, packed?.series)
+    const { all, to } = neededSeries(machine, EVERYTHING, positions[0] ?? ALL, packed)
     if (all.length === 0) return local
     const found = positionsIn(local)
     const missing = positions.filter((position) => position < to && !found.has(position))
@@ -100,11 +100,11 @@ export class ArchivedReads {
       first < start
         ? undefined
         : await machine.catchUp.read({ ...request, ...limits, from: first, asStored: asStored || 'stable' }, filters)
-    const packed = packedPointersIn(machine.archive, stored?.batches ?? [])
+    const packed = packedPointersIn(machine.tables, stored?.batches ?? [])
     const local = stored && packed ? { ...stored, batches: packed.rest } : stored
     if (packed !== undefined) this.#context.probe.reached('engine.external.packed-pointers')
     const aborted = local?.aborted ?? []
-    const { all, to: neededTo } = neededSeries(machine, filters, from, packed?.series)
+    const { all, to: neededTo } = neededSeries(machine, filters, from, packed)
     const to = Math.max(first, Math.min(neededTo, local?.next ?? start))
     const wanted = { filters, from: first, to, ...limits }
     const pages = first === to ? [] : await Promise.all(all.map((series) => this.#readSeries(machine, series, wanted)))
@@ -198,18 +198,18 @@ const isArchived = (machine: StripeMachine, filters: FilterSet, from: Position):
 
 /** Whether the result of a local read needs nothing from packs. */
 const isComplete = (machine: StripeMachine, filters: FilterSet, from: Position, { batches }: ReadResult): boolean =>
-  !isArchived(machine, filters, from) && packedPointersIn(machine.archive, batches) === undefined
+  !isArchived(machine, filters, from) && packedPointersIn(machine.tables, batches) === undefined
 
 /** The series to read from `from` on, and up to where: those with evicted records, and those that cover local pointers. */
 function neededSeries(
   machine: StripeMachine,
   filters: FilterSet,
   from: Position,
-  covering: readonly Series[] = [],
+  packed: PackedPointers | undefined,
 ): { readonly all: readonly Series[]; readonly to: Position } {
   const evicted = seriesFor(machine, filters, from)
-  const to = Math.max(localFrom(machine, evicted), ...covering.map(({ progress }) => progress.end))
-  return { all: [...new Set([...evicted, ...covering])], to }
+  const to = Math.max(localFrom(machine, evicted), packed?.to ?? 0)
+  return { all: [...new Set([...evicted, ...(packed?.series ?? [])])], to }
 }
 
 /**
