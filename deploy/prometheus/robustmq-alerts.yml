@@ -11,7 +11,7 @@ groups:
           summary: "{{ $labels.instance }} is not responding"
 
       - alert: RobustmqAlarm
-        expr: robustmq_alarm{alarm!~"connector.*|archive.*"} == 1
+        expr: robustmq_alarm{alarm!~"connector.*|archive.*|zone_quorum"} == 1
         for: 1m
         labels:
           severity: critical
@@ -35,6 +35,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} differs from its cluster in a setting that deletes data"
           description: "Retention may be suspended. `robustmq ctl config diff` shows the keys."
+
+      - alert: RobustmqZoneHoldsQuorum
+        expr: max by (job) (robustmq_alarm{alarm="zone_quorum"}) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "one zone holds a quorum of a replicated group"
+          description: "Losing that zone would stop the group and may lose messages. `robustmq ctl alarms` names the zone."
 
       - alert: RobustmqArchiveFails
         expr: robustmq_alarm{alarm="archive"} == 1

@@ -131,8 +131,8 @@ export function composeMember(
   const backupLinks = { ...cluster, groupRoutes, others, barrier: messaging.transactionBarrier }
   const backups = composeBackups(ports, config, host, service, engine, stores.archives, nodes, backupLinks)
   const components = [...time, settings, ...messaging.components, ...backups.components]
-  const { engineShortage, isMoving } = placement
-  const watched = { ...adminView, components, engineShortage, isMoving, unavailableLogs: () => engine?.unavailableLogs() ?? [] }
+  const { engineShortage, isMoving, zoneOf } = placement
+  const watched = { ...adminView, components, engineShortage, isMoving, zoneOf, unavailableLogs: () => engine?.unavailableLogs() ?? [] }
   const health = composeHealth(basePorts, config, alarms, nodes, watched, host, cluster.relays)
   const routes = [...messaging.routes, ...service.routes(), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, adminView, nodes, service.tables, routes, messaging, { server, client, roster })
@@ -187,6 +187,7 @@ function composeReplicatedEngine(
     client,
     directory: service.logDirectory,
     supportsFormat9: () => service.supportsFormat9,
+    isInZone: config.zone === '' ? undefined : (node: number) => placement().zoneOf(node) === config.zone,
   }
   const options = { ...own, incarnations: incarnationsOf(controller), others, members, placeLog, replicas, ...disks }
   const shared = { routes, options, copies: stores.copies, reserve: stores.reserve }
@@ -276,7 +277,7 @@ function serveMembership(
   view: NodeView,
   service: MetaService,
   { meta, logs, votesMax, replicaModes }: PlacedGroups,
-  { nodes }: Placement,
+  { nodes, profiles }: Placement,
 ): void {
   const kept = {
     groups: () =>
@@ -285,7 +286,7 @@ function serveMembership(
       ),
     drop: (group: number) => dropLog(service, group),
   }
-  const health = (): NodeHealth => ({ roles: config.roles, unready: view.unready() })
+  const health = (): NodeHealth => ({ roles: config.roles, unready: view.unready(), zones: profiles.zones() })
   const membership = new AdminService(() => meta().map(toAdministeredGroup), service.members, groupCountsOf(config), kept, nodes, health)
   server.register(KV_SERVICE, kvRpcService(service.kv))
   server.register(ADMIN_SERVICE, membership.rpcService())

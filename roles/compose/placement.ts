@@ -86,6 +86,7 @@ export interface Placement {
   /** A member that has not reported its roles counts as having all. */
   readonly rolesOf: (node: number) => readonly string[]
   readonly machineOf: (node: number) => string
+  readonly zoneOf: NodeProfiles['zoneOf']
   /** Why the logs have fewer copies than the size of the cluster suggests, if they do. */
   readonly engineShortage: () => string | undefined
   /** Whether the local replica of a group is not a member yet, or no longer. */
@@ -172,6 +173,7 @@ export function composePlacement(
     placeLog: (log) => planner.place(log),
     rolesOf: (node) => nodes.rolesOf(node),
     machineOf: (node) => nodes.machineOf(node),
+    zoneOf: (node) => nodes.zoneOf(node),
     engineShortage: () => nodes.engineShortage(),
     isMoving,
     fullNodes: () => nodes.fullEngines(),

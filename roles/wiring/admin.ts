@@ -173,7 +173,7 @@ const managementServers = (
 /** Status, history and runtime configuration, which need a real process. */
 function composeProcessAdmin(
   ports: Ports,
-  { nodeId, clusterName, roles }: Config,
+  { nodeId, clusterName, roles, zone }: Config,
   view: AdminView,
   nodes: ClusterQueries,
   tables: ClusterTables,
@@ -182,7 +182,7 @@ function composeProcessAdmin(
   if (process === undefined) return { routes: [], watchers: [] }
   const runtime = new RuntimeConfig(ports.clock, tables, process.config)
   const history = new NodeHistory({ ...ports, cpu: process.cpu, disk: process.historyDisk }, view.traffic)
-  const info = { ...view, ...process, nodeId, clusterName, roles, resources: () => history.resources() }
+  const info = { ...view, ...process, nodeId, clusterName, roles, zone, resources: () => history.resources() }
   const differences = differencesRoute(nodes, () => ({ roles, settings: process.settings() }), view.agreedLimits ?? (() => new Map()))
   return {
     routes: [

@@ -7,7 +7,17 @@ import type { Ports } from '#base/port/ports'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { ApiRoute } from '#contract/http/route'
 import type { RaftHost } from '#raft'
-import { AlarmWebhook, alarmRoute, clockSkewCheck, HealthMonitor, linkCheck, openFilesCheck, replicationCheck, stallCheck } from '#server'
+import {
+  AlarmWebhook,
+  alarmRoute,
+  clockSkewCheck,
+  HealthMonitor,
+  linkCheck,
+  openFilesCheck,
+  replicationCheck,
+  stallCheck,
+  zoneQuorumCheck,
+} from '#server'
 import type { AdminView } from './admin.ts'
 import { groupKind } from './group-ids.ts'
 
@@ -22,6 +32,7 @@ interface WatchedNode extends Pick<AdminView, 'descriptors' | 'connections'> {
   /** Absent on a single node. */
   readonly engineShortage?: () => string | undefined
   readonly unavailableLogs?: () => readonly string[]
+  readonly zoneOf?: (node: number) => string | undefined
   /** Whether the local replica is joining or leaving its group, and so says nothing about the quorum. */
   readonly isMoving?: (group: number) => boolean
 }
@@ -31,7 +42,7 @@ export function composeHealth(
   config: Config,
   alarms: Alarms,
   nodes: ClusterQueries,
-  { descriptors, connections, components, engineShortage, unavailableLogs, isMoving }: WatchedNode,
+  { descriptors, connections, components, engineShortage, unavailableLogs, zoneOf, isMoving }: WatchedNode,
   host: RaftHost,
   relays: () => ReadonlyMap<number, number> = () => new Map(),
 ): HealthComponents {
@@ -41,11 +52,13 @@ export function composeHealth(
       .groups()
       .filter(({ id, leader }) => leader !== 0 || isMoving?.(id) !== true)
       .map(({ id, leader, absent }) => ({ kind: groupKind(id), leader, absent }))
+  const led = () => host.groups().flatMap(({ id, role, conf }) => (role === 'leader' ? { kind: groupKind(id), voters: conf.voters } : []))
   const capacities = () => [...(descriptors === undefined ? [] : [descriptors()]), { used: connections(), max: network.channelsMax }]
   const watch = new HealthMonitor(clock, alarms, [
     stallCheck(alarms),
     openFilesCheck(alarms, capacities),
     replicationCheck(alarms, groups, engineShortage, unavailableLogs),
+    ...(zoneOf === undefined ? [] : [zoneQuorumCheck(alarms, led, zoneOf)]),
     linkCheck(alarms, relays),
     clockSkewCheck(alarms, nodes, clock),
     () => {

@@ -22,6 +22,8 @@ export const ALARM_KINDS = Object.freeze({
   open_files: { severity: 'warning', raiseMs: 0, clearMs: 10_000 },
   event_loop: { severity: 'warning', raiseMs: 0, clearMs: 10_000 },
   replicas: { severity: 'critical', raiseMs: 10_000, clearMs: 3_000 },
+  // The alarm moves with the leaders. It clears more slowly than it is raised, so that some node always has it.
+  zone_quorum: { severity: 'warning', raiseMs: 10_000, clearMs: 12_000 },
   divergence: { severity: 'critical', raiseMs: 0, clearMs: 0, isLoggedByPart: true },
   link: { severity: 'warning', raiseMs: 10_000, clearMs: 3_000 },
   clock: { severity: 'warning', raiseMs: 0, clearMs: 0 },

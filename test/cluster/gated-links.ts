@@ -24,6 +24,11 @@ export class GatedLinks {
     this.#gates.get(to)?.closeTo(from.pid)
   }
 
+  /** The traffic so far on the connections that `from` have open to node `to`. */
+  bytes(from: readonly ServerProcess[], to: number): number {
+    return this.#gates.get(to)?.bytesOf(from.map(({ pid }) => pid)) ?? 0
+  }
+
   cut(cluster: MetaCluster, a: number, b: number): void {
     this.block(cluster.process(a), b)
     this.block(cluster.process(b), a)

@@ -56,6 +56,13 @@ export class TcpGate {
     this.#update()
   }
 
+  /** The bytes in both directions on the open connections of these processes. */
+  bytesOf(pids: readonly number[]): number {
+    const ports = portsOf(pids)
+    const theirs = [...this.#connections].filter(({ client }) => ports.has(client.remotePort ?? 0))
+    return theirs.reduce((sum, { client, server }) => sum + client.bytesRead + server.bytesRead, 0)
+  }
+
   /** Drops the open connections abruptly. */
   cut(): void {
     for (const { client, server } of this.#connections) for (const socket of [client, server]) socket.destroy()

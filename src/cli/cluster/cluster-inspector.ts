@@ -28,8 +28,10 @@ export interface ClusterAccess {
 }
 
 /** `roles` and `unready` are absent when the node does not answer, or runs an earlier release. */
-export interface NodeSummary extends Partial<NodeHealth> {
+export interface NodeSummary extends Partial<Omit<NodeHealth, 'zones'>> {
   readonly node: NodeId
+  /** Absent if the node has none, or is a broker-only node that does not answer. */
+  readonly zone?: string
   /** '' when it is not known. */
   readonly address: string
   readonly programVersion: number
@@ -165,7 +167,7 @@ export class ClusterInspector {
         node,
         address: this.#addresses.get(node) ?? '',
         programVersion: members.find((member) => member.node === node)?.programVersion ?? 0,
-        ...reports.get(node)?.membership.health,
+        ...healthOf(node, reports),
         groups: reports.get(node)?.status.toSorted((a, b) => a.group - b.group) ?? [],
         problem: reports.has(node) ? undefined : (problems.get(node) ?? 'its address is not known'),
       }))
@@ -176,6 +178,14 @@ export class ClusterInspector {
     const each = [...problems].map(([node, problem]) => `node ${node} (${this.#addresses.get(node)}): ${problem}`)
     return new PlatformError(ERROR_CODES.unreachable, `no node of the cluster answers. ${each.join('; ')}`)
   }
+}
+
+/** The others remember the zone of a node that does not answer. */
+function healthOf(node: NodeId, reports: ReadonlyMap<NodeId, NodeReport>): Pick<NodeSummary, 'roles' | 'unready' | 'zone'> {
+  const own = reports.get(node)?.membership.health
+  const { zones = [], ...health } = own ?? { zones: [...reports.values()].flatMap(({ membership }) => membership.health?.zones ?? []) }
+  const zone = zones.find((known) => known.node === node)?.zone
+  return { ...health, ...(zone !== undefined && { zone }) }
 }
 
 /** Picks the best report of each group: highest term, then the leader's, then highest commit index. */

@@ -6,7 +6,8 @@ import { appliedBy, type ClusterStatus, type GroupSummary, isMember, type NodeSu
 
 export function clusterText({ clusterVersion, nodes, groups }: ClusterStatus): string {
   const heading = `${nodes.length} nodes, ${groups.length} groups, cluster version ${clusterVersion}`
-  const nodeRows = nodes.map((node) => nodeRow(node, groups))
+  const hasZones = nodes.some(({ zone }) => zone !== undefined)
+  const nodeRows = nodes.map((node) => [...nodeRow(node, groups), ...(hasZones ? [node.zone ?? '-'] : [])])
   const groupRows = groups.map(({ group, leader, term, commit, voters, learners, partial }) => {
     const fullReplicas = [...voters, ...learners].filter((node) => !partial.includes(node)).sort((a, b) => a - b)
     return [group, leader === 0 ? 'none' : leader, term, commit, listed(voters), listed(learners), listed(fullReplicas)].map(String)
@@ -14,7 +15,7 @@ export function clusterText({ clusterVersion, nodes, groups }: ClusterStatus): s
   const moving = groups.filter(isMoving).length
   const parts = [
     heading,
-    table([['NODE', 'ADDRESS', 'STATE', 'VERSION', 'VOTES', 'LEARNS', 'LEADS', 'BEHIND'], ...nodeRows]),
+    table([['NODE', 'ADDRESS', 'STATE', 'VERSION', 'VOTES', 'LEARNS', 'LEADS', 'BEHIND', ...(hasZones ? ['ZONE'] : [])], ...nodeRows]),
     table([['GROUP', 'LEADER', 'TERM', 'COMMIT', 'VOTERS', 'LEARNERS', 'WHOLE'], ...groupRows]),
     ...(moving === 0 ? [] : [`replicas of ${moving} groups are being moved`]),
     ...problemsOf(nodes, groups),

@@ -48,11 +48,18 @@ export interface MetaMember {
   readonly programVersion: number
 }
 
+export interface NodeZone {
+  readonly node: NodeId
+  readonly zone: string
+}
+
 /** What a node reports about itself. */
 export interface NodeHealth {
   readonly roles: readonly string[]
   /** The reasons that /health/ready gives; empty when the node is ready. */
   readonly unready: readonly string[]
+  /** Its own zone, and those of the members with storage, which may be down. */
+  readonly zones?: readonly NodeZone[]
 }
 
 export interface MetaMembers {

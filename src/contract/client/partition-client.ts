@@ -37,6 +37,8 @@ export interface LogReplicaSet {
   readonly leader: number | undefined
   /** Voters only. */
   readonly replicas: readonly number[]
+  /** Members that are down or behind. Known to the leader, and with a delay to nodes that have a zone. */
+  readonly lagging?: readonly number[]
 }
 
 /** An idempotent producer's last append to a log. */

@@ -33,6 +33,7 @@ import { LogCalls } from './log-calls.ts'
 import { createLogService, encodeLogPosition, fenceLocally, type LedLogs, RETAINED_CALL } from './log-service.ts'
 import { type LogReads, type LogSearches, RemoteReads } from './remote-reads.ts'
 import { RemoteSequences, serveSequences } from './remote-sequences.ts'
+import { LAG_CALL, ReplicaLag } from './replica-lag.ts'
 import { type ReplicaGroup, Replicas } from './replicas.ts'
 import { UnavailableLogs } from './unavailable-logs.ts'
 
@@ -51,6 +52,8 @@ export interface EngineClusterOptions {
   readonly isFull: (node: NodeId) => boolean
   /** As last reported. Undefined until every member's version reports it. */
   readonly diskPressureOf: (node: NodeId) => DiskPressure | undefined
+  /** Whether a node with storage is in this node's zone. Undefined if this node has no zone. */
+  readonly isInZone?: ((node: NodeId) => boolean) | undefined
   /** Chooses the founders of a new log. */
   readonly placeLog: (log: NewLog) => LogReplication
   /** The routes by log id, instead of Raft group id. */
@@ -107,6 +110,7 @@ export class EngineCluster {
   readonly #groups = new Map<LogId, ReplicaGroup>()
   readonly #fences: Fences
   readonly #lanes: AppendLanes
+  readonly #lag: ReplicaLag
   readonly #logs: LocalLogs
   readonly forwarding: Forwarding
   readonly feed: FeedClient
@@ -122,7 +126,7 @@ export class EngineCluster {
   #subscribing: { readonly logs: Set<LogId>; readonly done: Promise<void> } | undefined
 
   constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, options: EngineClusterOptions, logs: LocalLogs) {
-    const { node, incarnations, client, server } = options
+    const { node, incarnations, client, server, isInZone } = options
     this.#clock = clock
     this.#options = options
     this.#logs = logs
@@ -156,8 +160,12 @@ export class EngineCluster {
       whenForwarded: (topics, done) => this.forwarding.whenForwarded(topics, done),
     })
     this.forwarding = new Forwarding({ clock, metrics }, client, logs.inMemory)
-    this.feed = new FeedClient(client, clock, { node, filters: this.forwarding.filters, hostsOf })
-    this.calls = new LogCalls(client, clock, { node, leaderOf, hostsOf, isWanted })
+    const peers = (): readonly NodeId[] => (options.supportsFormat9() ? options.others().filter((peer) => !isBrokerNode(peer)) : [])
+    this.#lag = new ReplicaLag(client, clock, { node, groups: this.#groups, peers, onChange: () => this.feed.reviewSources() })
+    const zone = isInZone && { includes: isInZone, laggingOf: this.#lag.of.bind(this.#lag) }
+    this.feed = new FeedClient(client, clock, { node, filters: this.forwarding.filters, hostsOf, zone })
+    const nearHostOf = (log: LogId): NodeId | undefined => this.feed.nearSourceOf(log)
+    this.calls = new LogCalls(client, clock, { node, leaderOf, hostsOf, nearHostOf, isWanted })
     this.reads = new RemoteReads(this.calls, clock)
     this.sequences = new RemoteSequences(client, clock, {
       calls: this.calls,
@@ -168,7 +176,8 @@ export class EngineCluster {
     const catchUp = (hosted: readonly LogId[]): Promise<readonly LogId[]> => this.#replicas.catchUp(hosted)
     this.feedServer = new FeedServer(clock, catchUp)
     const duplex = Object.entries({ [FORWARDING_STREAM]: this.forwarding.serve, [FEED_STREAM]: this.feedServer.serve })
-    server.register(LOG_SERVICE, createLogService(logs, { unary: serveSequences(logs.replicaOf, catchUp), duplex }))
+    const unary = [...serveSequences(logs.replicaOf, catchUp), [LAG_CALL, this.#lag.serve] as const]
+    server.register(LOG_SERVICE, createLogService(logs, { unary, duplex }))
   }
 
   get node(): NodeId {
@@ -275,7 +284,8 @@ export class EngineCluster {
   placeOf(log: LogId): LogReplicaSet {
     const leader = this.#leaderOf(log)
     const replicas = this.#logs.table.remote(log)?.voters ?? this.#groupOf(log).status().conf.voters
-    return { leader: leader === NO_LEADER ? undefined : leader, replicas }
+    const lagging = this.#lag.of(log, leader) ?? []
+    return { leader: leader === NO_LEADER ? undefined : leader, replicas, ...(lagging.length > 0 && { lagging }) }
   }
 
   /** The voters of a local replica's group that block new queue messages. */
@@ -329,6 +339,7 @@ export class EngineCluster {
   }
 
   start(): void {
+    if (this.#options.isInZone !== undefined) this.#lag.start()
     this.#poll()
   }
 
@@ -342,6 +353,7 @@ export class EngineCluster {
   stop(): void {
     this.#timer?.cancel()
     this.#isStopped = true
+    this.#lag.stop()
     this.forwarding.stop()
     this.feedServer.stop()
     this.feed.stop()

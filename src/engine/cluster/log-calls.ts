@@ -30,11 +30,13 @@ export interface LogCallsOptions {
   readonly leaderOf: (log: LogId) => NodeId
   /** The other nodes that may have a full replica. */
   readonly hostsOf: (log: LogId) => readonly NodeId[]
+  /** A host in this node's zone that has every record known here. */
+  readonly nearHostOf?: (log: LogId) => NodeId | undefined
   /** False once retrying is pointless: the log was removed, or this node is stopping. */
   readonly isWanted: (log: LogId) => boolean
 }
 
-/** `call` is 'Service/method'. Both methods reject with notReady when no node has answered in time. */
+/** `call` is 'Service/method'. All methods reject with notReady when no node has answered in time. */
 export class LogCalls {
   readonly #client: Pick<RpcClient, 'unary'>
   readonly #clock: Clock
@@ -47,21 +49,28 @@ export class LogCalls {
   }
 
   toLeader(log: LogId, call: string, request: Buffer): Promise<Buffer> {
-    return this.#call(log, call, request, () => [])
+    return this.#call(log, call, request, () => [this.#options.leaderOf(log)])
   }
 
   /** The leader is tried first, because it has everything committed. */
   toHost(log: LogId, call: string, request: Buffer): Promise<Buffer> {
-    return this.#call(log, call, request, this.#options.hostsOf)
+    const { leaderOf, hostsOf } = this.#options
+    return this.#call(log, call, request, () => [leaderOf(log), ...hostsOf(log)])
   }
 
-  async #call(log: LogId, call: string, request: Buffer, fallbacks: LogCallsOptions['hostsOf']): Promise<Buffer> {
+  /** Like `toHost`, but tries this node's zone first. For reads of records, whose replies are large. */
+  toNearest(log: LogId, call: string, request: Buffer): Promise<Buffer> {
+    const { nearHostOf, leaderOf, hostsOf } = this.#options
+    return this.#call(log, call, request, () => [nearHostOf?.(log) ?? NO_LEADER, leaderOf(log), ...hostsOf(log)])
+  }
+
+  async #call(log: LogId, call: string, request: Buffer, candidates: () => readonly NodeId[]): Promise<Buffer> {
     const { node: self, leaderOf, isWanted } = this.#options
     const deadlineMs = this.#clock.monotonic() + TOTAL_TIMEOUT_MS
     const mayRetry = (): boolean => this.#clock.monotonic() < deadlineMs && isWanted(log)
     let reason = 'it has no leader'
     do {
-      for (const node of new Set([leaderOf(log), ...fallbacks(log)])) {
+      for (const node of new Set(candidates())) {
         if (node === NO_LEADER || node === self) continue
         try {
           return await this.#client.unary(node, call, request, CALL_TIMEOUT_MS)

@@ -37,12 +37,14 @@ export interface LogSearches extends Pick<PartitionClient, 'packedAt'> {
 }
 
 const RETRY_MS = 100
+/** The reads of consumers. Searches have small replies, and copies for a new replica must not miss what a follower has yet to apply. */
+const NEAR_CALLS: ReadonlySet<string> = new Set([READ_CALL.page, READ_CALL.key, READ_CALL.exactly])
 
 export class RemoteReads implements LogReads, LogSearches {
-  readonly #calls: Pick<LogCalls, 'toHost'>
+  readonly #calls: Pick<LogCalls, 'toHost' | 'toNearest'>
   readonly #clock: Clock
 
-  constructor(calls: Pick<LogCalls, 'toHost'>, clock: Clock) {
+  constructor(calls: Pick<LogCalls, 'toHost' | 'toNearest'>, clock: Clock) {
     this.#calls = calls
     this.#clock = clock
   }
@@ -82,7 +84,7 @@ export class RemoteReads implements LogReads, LogSearches {
   }
 
   #request(log: LogId, call: string, request: Buffer): Promise<Buffer> {
-    return this.#calls.toHost(log, `${LOG_SERVICE}/${call}`, request)
+    return this.#calls[NEAR_CALLS.has(call) ? 'toNearest' : 'toHost'](log, `${LOG_SERVICE}/${call}`, request)
   }
 }
 

@@ -10,6 +10,7 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
+import type { NodeZone } from '#contract/client/meta-admin-client'
 import type { ConfState } from '#raft'
 import type { NodeIncarnations } from './broker-nodes.ts'
 import { COPIES_MIN, type Host } from './placement/balancer.ts'
@@ -99,9 +100,15 @@ export class NodeProfiles implements Component {
   }
 
   warnings(): readonly string[] {
-    const { self, roles, conf } = this.#view
-    if (roles.includes('meta') || !conf().voters.includes(self)) return []
-    return ['this node votes in the metadata without the role "meta", because it is a founder or was promoted: add "meta" to its roles']
+    const { self, roles, conf, zone } = this.#view
+    const warnings: string[] = []
+    if (!roles.includes('meta') && conf().voters.includes(self))
+      warnings.push(
+        'this node votes in the metadata without the role "meta", because it is a founder or was promoted: add "meta" to its roles',
+      )
+    if (zone === undefined && !isBrokerNode(self) && this.zones().length > 0)
+      warnings.push('other nodes have a zone, but this one has none, so its replicas may share a zone with theirs: set "zone"')
+    return warnings
   }
 
   /** Describes a cluster that has the nodes for more copies of each message, but runs engines on too few of them. */
@@ -186,6 +193,15 @@ export class NodeProfiles implements Component {
   /** Undefined for a node without a zone, and for a broker-only node, which has no profile. */
   zoneOf(node: NodeId): string | undefined {
     return this.#profiles.entries.get(String(node))?.zone
+  }
+
+  /** The zones of the members with storage, and of this node. */
+  zones(): readonly NodeZone[] {
+    const { self, zone: own } = this.#view
+    return this.members().flatMap((node) => {
+      const zone = node === self ? own : this.zoneOf(node)
+      return zone === undefined ? [] : { node, zone }
+    })
   }
 
   /** The engines that have reported their roles. Empty until a quorum of the metadata has. */

@@ -43,8 +43,8 @@ export function decodeChangeMembers(message: Buffer): ChangeMembersRequest {
 export const encodeMembersReply = ({ health, ...reply }: MetaMembers): Buffer => proto.MembersReply.encode({ ...reply, ...health })
 
 export function decodeMembersReply(message: Buffer): MetaMembers {
-  const { roles, unready, ...reply } = proto.MembersReply.decode(message)
-  return roles.length === 0 ? reply : { ...reply, health: { roles, unready } }
+  const { roles, unready, zones, ...reply } = proto.MembersReply.decode(message)
+  return roles.length === 0 ? reply : { ...reply, health: { roles, unready, ...(zones.length > 0 && { zones }) } }
 }
 
 export const encodeNumbersReply = (numbers: ReadonlyMap<string, number>): Buffer =>

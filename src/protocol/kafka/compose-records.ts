@@ -43,7 +43,21 @@ export function composeRecords({ ports, shared, partitions, liveness }: KafkaCon
     if (removed.length > 0) waiters.wakeAll()
   })
   const losses = new BrokerLossNotifier(clock, brokers, waiters)
-  const fetches = new FetchService({ clock, memory, metrics, topics, epochs, ends, reader, share, lookup, waiters, losses })
+  const fetches = new FetchService({
+    clock,
+    memory,
+    metrics,
+    topics,
+    epochs,
+    ends,
+    reader,
+    share,
+    lookup,
+    waiters,
+    losses,
+    brokers,
+    partitions,
+  })
   const sessions = new FetchSessions(clock, metrics, fetches)
   const search = new TimeSearch({ compression, store, partitions, reader, share, slicer })
   const offsets = new OffsetService({ topics, epochs, lookup, ends, search, share })

@@ -45,6 +45,8 @@ export interface NodeInfo extends Omit<ProcessView, 'settings' | 'sourceOf' | 'c
   readonly nodeId: number
   readonly clusterName: string
   readonly roles: readonly string[]
+  /** '' for none. */
+  readonly zone?: string
   readonly unready: () => readonly string[]
   readonly warnings: () => readonly string[]
   readonly raftGroups: () => readonly RaftGroupReport[]
@@ -82,12 +84,15 @@ const RESOURCES = z
   })
   .meta({ id: 'NodeResources' })
 
+const ZONE = z.string().optional().describe('Availability zone; absent if the node has none.')
+
 const NODE = z
   .object({
     nodeId: z.number().int(),
     clusterName: z.string(),
     version: z.string(),
     roles: z.array(z.string()),
+    zone: ZONE,
     startedAt: TIME,
     ready: z.boolean(),
     reasons: z.array(z.string()).describe('Reasons why the node is not ready.'),
@@ -104,6 +109,7 @@ const MEMBER = z
     answers: z.boolean().describe('False if the node did not respond within a second; only its id is then known.'),
     version: z.string().optional(),
     roles: z.array(z.string()).optional(),
+    zone: ZONE,
     startedAt: TIME.optional(),
     ready: z.boolean().optional(),
     reasons: z.array(z.string()).optional().describe('Reasons why the node is not ready.'),
@@ -180,11 +186,12 @@ function membersRoute(nodes: ClusterQueries, info: NodeInfo): ApiRoute {
   )
 }
 
-function stateOf({ roles, startedMs, unready, warnings, addresses, resources }: NodeInfo) {
+function stateOf({ roles, zone, startedMs, unready, warnings, addresses, resources }: NodeInfo) {
   const reasons = [...unready()]
   return {
     version: VERSION,
     roles: [...roles],
+    ...(zone && { zone }),
     startedAt: formatRfc3339(startedMs),
     ready: reasons.length === 0,
     reasons,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Cluster health checks: lost quorum, under-replication, broken links and clock skew.
+// Cluster health checks: lost quorum, under-replication, quorums within a zone, broken links and clock skew.
 import { type Alarms, summarize } from '#base/alarms'
+import { groupBy } from '#base/collection/group-by'
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
@@ -41,7 +42,26 @@ export function replicationCheck(
   }
 }
 
-function describeGroups(groups: readonly ReplicatedGroup[]): string {
+/** `led` are the groups that this node leads. A group with one voter cannot survive the loss of its zone by any placement. */
+export function zoneQuorumCheck(
+  alarms: Alarms,
+  led: () => readonly { readonly kind: ReplicatedGroup['kind']; readonly voters: readonly number[] }[],
+  zoneOf: (node: number) => string | undefined,
+): HealthCheck {
+  const zoneWithQuorum = (voters: readonly number[]): string | undefined => {
+    const zones = voters.length > 1 ? voters.map(zoneOf) : []
+    return zones.find((zone) => zone !== undefined && 2 * zones.filter((other) => other === zone).length > voters.length)
+  }
+  return () => {
+    const byZone = groupBy(led(), ({ voters }) => zoneWithQuorum(voters))
+    const held = summarize(
+      [...byZone].flatMap(([zone, groups]) => (zone === undefined ? [] : `zone "${zone}" holds a quorum of ${describeGroups(groups)}`)),
+    )
+    alarms.report('zone_quorum', held && `${held}: spread the engines and the metadata voters over at least three zones`)
+  }
+}
+
+function describeGroups(groups: readonly Pick<ReplicatedGroup, 'kind'>[]): string {
   const logs = groups.filter(({ kind }) => kind === 'log').length
   const parts = [
     ...(logs > 0 ? [`${logs} ${logs === 1 ? 'log' : 'logs'}`] : []),

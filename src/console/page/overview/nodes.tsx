@@ -20,6 +20,7 @@ export const NodeCards = ({ nodes }: { readonly nodes: readonly ClusterMember[] 
         {node.answers && (
           <dl>
             {node.resources && <Resources {...node.resources} />}
+            {node.zone !== undefined && <Stat name="Zone" value={node.zone} />}
             <Stat name="Connections" value={formatCount(node.totalConnections ?? node.connections ?? 0)} />
             <Stat name="Groups led" value={`${formatCount(node.groupsLed ?? 0)} of ${formatCount(node.groups ?? 0)}`} />
             <Stat name="Uptime" value={node.startedAt === undefined ? '–' : formatSince(node.startedAt)} />

@@ -47,8 +47,10 @@ export interface TransferLeadershipRequest { readonly group: number; readonly to
 export const TransferLeadershipRequest = file.define<TransferLeadershipRequest>('TransferLeadershipRequest', { group: {"id":1,"type":"uint64"}, to: {"id":2,"type":"uint64"} })
 export interface Member { readonly node: number; readonly address: string; readonly programVersion: number }
 export const Member = file.define<Member>('Member', { node: {"id":1,"type":"uint64"}, address: {"id":2,"type":"string"}, programVersion: {"id":3,"type":"uint64"} })
-export interface MembersReply { readonly clusterVersion: number; readonly members: readonly Member[]; readonly roles: readonly string[]; readonly unready: readonly string[] }
-export const MembersReply = file.define<MembersReply>('MembersReply', { clusterVersion: {"id":1,"type":"uint64"}, members: {"id":2,"type":"Member","rule":"repeated"}, roles: {"id":3,"type":"string","rule":"repeated"}, unready: {"id":4,"type":"string","rule":"repeated"} })
+export interface NodeZone { readonly node: number; readonly zone: string }
+export const NodeZone = file.define<NodeZone>('NodeZone', { node: {"id":1,"type":"uint64"}, zone: {"id":2,"type":"string"} })
+export interface MembersReply { readonly clusterVersion: number; readonly members: readonly Member[]; readonly roles: readonly string[]; readonly unready: readonly string[]; readonly zones: readonly NodeZone[] }
+export const MembersReply = file.define<MembersReply>('MembersReply', { clusterVersion: {"id":1,"type":"uint64"}, members: {"id":2,"type":"Member","rule":"repeated"}, roles: {"id":3,"type":"string","rule":"repeated"}, unready: {"id":4,"type":"string","rule":"repeated"}, zones: {"id":5,"type":"NodeZone","rule":"repeated"} })
 export interface NumbersReply { readonly numbers: readonly SharedNumber[] }
 export const NumbersReply = file.define<NumbersReply>('NumbersReply', { numbers: {"id":1,"type":"SharedNumber","rule":"repeated"} })
 export interface SharedNumber { readonly key: string; readonly value: number }

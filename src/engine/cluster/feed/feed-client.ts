@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Follows the logs that this node does not host. Each log has one cursor at one full replica, preferably the leader, which learns of
-// commits first. To fail over, the client abandons the cursor and opens another at the position that it has reached. Frames of an
-// abandoned cursor are ignored, so there is neither a gap nor a duplicate (D-1030).
+// Follows the logs that this node does not host. Each log has one cursor at one full replica: preferably one in this node's zone, and
+// otherwise the leader, which learns of commits first. To fail over, the client abandons the cursor and opens another at the position
+// that it has reached. Frames of an abandoned cursor are ignored, so there is neither a gap nor a duplicate (D-1030).
 import { sleep } from '#base/async/sleep'
 import { groupBy } from '#base/collection/group-by'
 import type { Clock, Timer } from '#base/port/clock'
@@ -21,12 +21,24 @@ const RETRY_MS = 20
 const BACKOFF_TICKS_MAX = 10
 /** How long anything waits for a lagging feed. */
 const WAIT_TICKS = CATCH_UP_TIMEOUT_MS / FEED_TICK_MS
+/** How long a log avoids the followers in this zone after one refused it or lost its leader. */
+const AVOID_TICKS = 5_000 / FEED_TICK_MS
+/** Replicas move and nodes change their zones without notice to the feed, so all sources are reviewed at this interval. */
+const REVIEW_TICKS = 3_000 / FEED_TICK_MS
 
 export interface FeedClientOptions {
   readonly node: NodeId
   readonly filters: LocalFilters
   /** The other nodes that may have a full replica. */
   readonly hostsOf: (log: LogId) => readonly NodeId[]
+  /** Undefined if this node has no zone. */
+  readonly zone?: FeedZone | undefined
+}
+
+export interface FeedZone {
+  includes(node: NodeId): boolean
+  /** The members that are down or behind. Undefined while unknown. */
+  laggingOf(log: LogId, leader: NodeId): readonly NodeId[] | undefined
 }
 
 interface Followed {
@@ -35,7 +47,11 @@ interface Followed {
   cursor: number
   /** The source will report the next growth without delay. */
   isNotified: boolean
-  /** Hosts tried since the log was last taken from its leader, and the tick of the last attempt or loss. */
+  /** The source has a full replica that hears its leader. */
+  isLive: boolean
+  /** The tick until which no follower in this zone is preferred. */
+  avoidsUntil: number
+  /** Hosts tried since the log was last taken from its preferred source, and the tick of the last attempt or loss. */
   attempts: number
   changedAt: number
 }
@@ -53,7 +69,7 @@ export class FeedClient {
   readonly #connections = new Map<NodeId, FeedConnection>()
   readonly #logs = new Map<LogId, Followed>()
   readonly #byCursor = new Map<number, Followed>()
-  /** The logs that may not be taken from their leader. */
+  /** The logs that may not be taken from their preferred source. */
   readonly #unsettled = new Set<Followed>()
   /** In order of arrival. */
   readonly #waiters = new Map<LogId, Waiter[]>()
@@ -74,7 +90,16 @@ export class FeedClient {
   /** Starts to feed a log from its current end. */
   follow(remote: RemoteLog): void {
     if (this.#isStopped) return
-    const followed: Followed = { remote, source: undefined, cursor: 0, isNotified: false, attempts: 0, changedAt: this.#ticks }
+    const followed: Followed = {
+      remote,
+      source: undefined,
+      cursor: 0,
+      isNotified: false,
+      isLive: false,
+      avoidsUntil: 0,
+      attempts: 0,
+      changedAt: this.#ticks,
+    }
     this.#logs.set(remote.log, followed)
     this.#unsettled.add(followed)
     this.#chooseSource(followed)
@@ -108,6 +133,18 @@ export class FeedClient {
 
   sourceOf(log: LogId): NodeId | undefined {
     return this.#logs.get(log)?.source?.node
+  }
+
+  /** The log's source, if it is in this zone and hears its leader. It has every record that the feed has reported. */
+  nearSourceOf(log: LogId): NodeId | undefined {
+    const followed = this.#logs.get(log)
+    const node = followed?.isLive === true ? followed.source?.node : undefined
+    return node !== undefined && this.#options.zone?.includes(node) === true ? node : undefined
+  }
+
+  /** Checks with the next tick whether each log still has its preferred source. */
+  reviewSources(): void {
+    for (const followed of this.#logs.values()) this.#unsettled.add(followed)
   }
 
   /** Asks for a log's leader now, instead of with the next heartbeat. */
@@ -180,6 +217,9 @@ export class FeedClient {
         const followed = this.#byCursor.get(event.cursor)
         if (followed === undefined) return
         this.#unsettled.add(followed)
+        followed.isLive = event.kind === 'state' && event.state.leader !== NO_LEADER
+        if (!followed.isLive && followed.source !== undefined && this.#options.zone?.includes(followed.source.node) === true)
+          followed.avoidsUntil = this.#ticks + AVOID_TICKS
         if (event.kind === 'state') followed.remote.setState(event.state)
         else {
           if (followed.remote.leader === followed.source?.node) followed.remote.forgetLeader()
@@ -188,6 +228,7 @@ export class FeedClient {
       }
     },
     onUp: () => {
+      if (this.#options.zone !== undefined) this.reviewSources()
       for (const followed of this.#unsettled) if (followed.source === undefined) this.#chooseSource(followed)
     },
     onDown: (connection) => {
@@ -213,11 +254,12 @@ export class FeedClient {
     this.#ticks++
     for (const connection of this.#connections.values()) connection.tick()
     for (const log of this.#waiters.keys()) this.releaseWaiters(log, this.#logs.get(log)?.remote.end)
+    if (this.#options.zone !== undefined && this.#ticks % REVIEW_TICKS === 0) this.reviewSources()
     for (const followed of this.#unsettled) {
       const { remote, source, attempts, changedAt } = followed
       const waited = this.#ticks - changedAt
       if (source === undefined && waited > WAIT_TICKS) remote.forgetLeader()
-      if (source?.node === remote.leader) {
+      if (source?.node === (this.#nearFollower(followed)?.node ?? remote.leader)) {
         followed.attempts = 0
         this.#unsettled.delete(followed)
       } else if (waited >= Math.min(attempts, BACKOFF_TICKS_MAX)) this.#chooseSource(followed)
@@ -226,11 +268,25 @@ export class FeedClient {
     this.#timer = this.#logs.size === 0 ? undefined : this.#clock.after(FEED_TICK_MS, this.#tick)
   }
 
-  /** Moves a log to its leader if that is reachable. Otherwise it tries the hosts in turn, until one hears from a leader. */
+  /** A reachable follower in this zone that keeps up with a leader outside it. The present source wins a tie. */
+  #nearFollower({ remote: { log, leader }, source, avoidsUntil }: Followed): FeedConnection | undefined {
+    const { zone, hostsOf } = this.#options
+    if (zone === undefined || leader === NO_LEADER || zone.includes(leader) || this.#ticks < avoidsUntil) return undefined
+    const lagging = zone.laggingOf(log, leader)
+    if (lagging === undefined) return undefined
+    const near = hostsOf(log).flatMap((host) => (zone.includes(host) && !lagging.includes(host) ? (this.#connect(host) ?? []) : []))
+    return near.find((connection) => connection === source) ?? near[0]
+  }
+
+  /**
+   * Moves a log to a follower in this zone, or else to its leader, if reachable. Otherwise it tries the hosts in turn, until one hears
+   * from a leader.
+   */
   #chooseSource(followed: Followed): void {
     const { remote, source } = followed
     const { node, hostsOf } = this.#options
-    let next = remote.leader === NO_LEADER || remote.leader === node ? undefined : this.#connect(remote.leader)
+    let next = this.#nearFollower(followed)
+    if (next === undefined && remote.leader !== NO_LEADER && remote.leader !== node) next = this.#connect(remote.leader)
     if (next === undefined && (source === undefined || remote.leader === NO_LEADER)) {
       const reachable = hostsOf(remote.log).flatMap((host) => this.#connect(host) ?? [])
       if (reachable.length > 0) next = reachable[followed.attempts++ % reachable.length]
@@ -246,6 +302,7 @@ export class FeedClient {
   #detach(followed: Followed): void {
     followed.source?.send({ kind: 'unfollow', cursor: followed.cursor })
     followed.source = undefined
+    followed.isLive = false
     followed.changedAt = this.#ticks
     this.#byCursor.delete(followed.cursor)
   }

@@ -6,6 +6,7 @@ export interface BrokerAddress {
   readonly nodeId: number
   readonly host: string
   readonly port: number
+  readonly rack?: string | null
 }
 
 export interface Brokers {
@@ -20,6 +21,8 @@ export interface Brokers {
   check(nodes: readonly number[]): Promise<void>
   /** The live brokers' addresses as advertised to this client. */
   addressesFor(caller: Caller): readonly BrokerAddress[]
+  /** A live broker's zone, if it has one. */
+  rackOf(node: number): string | undefined
   /** The live broker that owns `key`. A membership change moves only the keys of the affected node. */
   pick(key: string): number
   /** `changed` is called after `live` has changed. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Failure detector for Kafka brokers. In each round a node sends a heartbeat to all others; both heartbeat and reply carry the
-// sender's endpoints (D-850).
+// sender's endpoints and zone (D-850).
 
 import { sleep } from '#base/async/sleep'
 import type { Component } from '#base/component'
@@ -20,15 +20,21 @@ interface Heartbeat {
   readonly node: number
   /** Absent while the node takes no Kafka clients. */
   readonly endpoints?: Endpoints | undefined
+  readonly rack?: string | undefined
 }
 
 const isEndpoint = optional(objectOf({ host: optional(isString), port: (port) => isCount(port) && (port as number) <= 0xffff }))
-const isHeartbeat = objectOf({ node: isCount, endpoints: optional(objectOf({ plain: isEndpoint, tls: isEndpoint })) })
+const isHeartbeat = objectOf({
+  node: isCount,
+  rack: optional(isString),
+  endpoints: optional(objectOf({ plain: isEndpoint, tls: isEndpoint })),
+})
 
 type HeartbeatRpc = { greet(heartbeat: Heartbeat): Promise<Heartbeat> }
 
 interface Peer {
   readonly endpoints: Endpoints | undefined
+  readonly rack: string | undefined
   /** The last round of this node in which the peer was heard. */
   readonly round: number
 }
@@ -54,6 +60,7 @@ export class LiveBrokers implements Brokers, Component {
   readonly #context: KafkaContext
   readonly #serves: boolean
   readonly #own: Endpoints
+  readonly #rack: string | undefined
   /** Undefined while Kafka is off. */
   readonly #others: ClusterQueryClient<HeartbeatRpc> | undefined
   readonly #peers = new Map<number, Peer>()
@@ -75,10 +82,11 @@ export class LiveBrokers implements Brokers, Component {
     this.#live = [this.self]
     this.#serves = servesKafka(context)
     this.#own = endpointsOf(context.config(), 'self')
+    this.#rack = context.config().zone || undefined
     const greet = async (heartbeat: Heartbeat): Promise<Heartbeat> => {
       if (!isHeartbeat(heartbeat)) return this.#heartbeat
-      const { node, endpoints } = heartbeat
-      if (node !== this.self) this.#peers.set(node, { endpoints, round: this.#round })
+      const { node, endpoints, rack } = heartbeat
+      if (node !== this.self) this.#peers.set(node, { endpoints, rack, round: this.#round })
       this.#update()
       return this.#heartbeat
     }
@@ -110,7 +118,14 @@ export class LiveBrokers implements Brokers, Component {
   }
 
   addressesFor(caller: Caller): readonly BrokerAddress[] {
-    return this.#live.map((node) => addressFor(caller, node, this.#peers.get(node)?.endpoints ?? this.#own))
+    return this.#live.map((node) => ({
+      ...addressFor(caller, node, this.#peers.get(node)?.endpoints ?? this.#own),
+      rack: this.rackOf(node) ?? null,
+    }))
+  }
+
+  rackOf(node: number): string | undefined {
+    return node === this.self ? this.#rack : this.#peers.get(node)?.rack
   }
 
   pick(key: string): number {
@@ -156,7 +171,9 @@ export class LiveBrokers implements Brokers, Component {
   get #heartbeat(): Heartbeat {
     const { config, liveness } = this.#context
     const takesClients = this.#isOpen && liveness?.hasMetadata !== false
-    return takesClients ? { node: this.self, endpoints: endpointsOf(config(), 'others') } : { node: this.self }
+    return takesClients
+      ? { node: this.self, endpoints: endpointsOf(config(), 'others'), ...(this.#rack && { rack: this.#rack }) }
+      : { node: this.self }
   }
 
   /** Rounds overlap: one that waits for a paused node does not delay the next. */
@@ -178,7 +195,8 @@ export class LiveBrokers implements Brokers, Component {
     for (const { node, value } of replies?.answers ?? []) {
       if (!isHeartbeat(value)) continue
       // A heartbeat received since the round started is newer than this reply.
-      if (node !== this.self && round > (this.#peers.get(node)?.round ?? 0)) this.#peers.set(node, { endpoints: value.endpoints, round })
+      if (node !== this.self && round > (this.#peers.get(node)?.round ?? 0))
+        this.#peers.set(node, { endpoints: value.endpoints, rack: value.rack, round })
     }
     if (replies?.missing.some((node) => this.#live.includes(node))) this.#missedAtMs = this.#context.ports.clock.monotonic()
     this.#update()

@@ -22,6 +22,9 @@ export const FETCH_BY_ID_FROM = 13
 /** The isolation level that hides open and aborted transactions. */
 export const READ_COMMITTED = 1
 
+/** The preferred read replica of a consumer that is to stay with this broker. */
+export const NO_REPLICA = -1
+
 const fetchedTopic = { name: string.until(FETCH_BY_ID_FROM - 1, ''), id: uuid.since(FETCH_BY_ID_FROM, NO_UUID) }
 
 export const FETCH = api(
@@ -61,7 +64,7 @@ export const FETCH = api(
         lastStableOffset: int64.or(-1),
         firstOffset: int64.since(5, -1),
         aborted: nullableList({ producer: int64, firstOffset: int64 }).or(null),
-        preferredReplica: int32.since(11, -1),
+        preferredReplica: int32.since(11, NO_REPLICA),
         records: nullableBytes,
       }),
     }),

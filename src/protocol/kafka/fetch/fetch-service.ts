@@ -5,6 +5,8 @@ import { SLICE_ITEMS } from '#base/async/slicer'
 import type { Clock } from '#base/port/clock'
 import type { Memory } from '#base/port/memory'
 import type { Counter, Metrics } from '#base/port/metrics'
+import type { PartitionClient } from '#contract/client/partition-client'
+import { fetchRouter, type RackedBrokers } from '../cluster/racks.ts'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { Call, Caller } from '../service.ts'
@@ -12,7 +14,7 @@ import type { LeaderEpochs } from '../topic/leader-epochs.ts'
 import type { KafkaTopics } from '../topic/topic.ts'
 import { type BrokerLossNotifier, KAFKAJS_VERSION } from './broker-loss-notifier.ts'
 import { awaitedLogOf, type DelayedFetches } from './delayed-fetches.ts'
-import { type FETCH, FETCH_BY_ID_FROM, READ_COMMITTED } from './fetch-api.ts'
+import { type FETCH, FETCH_BY_ID_FROM, NO_REPLICA, READ_COMMITTED } from './fetch-api.ts'
 import { PartitionFetch, type PartitionReadDeps, type ResponseBudget } from './partition-fetch.ts'
 import type { PartitionLookup } from './partition-lookup.ts'
 import { codeOfFailure } from './read-failure.ts'
@@ -26,6 +28,8 @@ export interface FetchDeps extends PartitionReadDeps {
   readonly metrics: Metrics
   readonly memory: Pick<Memory, 'noteBulk'>
   readonly topics: Pick<KafkaTopics, 'logOf' | 'byId'>
+  readonly brokers: RackedBrokers
+  readonly partitions: Pick<PartitionClient, 'replicaSetOf'>
   readonly lookup: PartitionLookup
   readonly epochs: Pick<LeaderEpochs, 'check'>
   readonly waiters: DelayedFetches
@@ -81,16 +85,17 @@ export class FetchService {
     )
     const all = byTopic.flat()
     const fetches = all.filter((one) => one instanceof PartitionFetch)
+    const isRedirected = this.#route(fetches, request, call)
     this.#reportBrokerLoss(fetches, call)
     const budget: ResponseBudget = { takenBytes: 0, bytesMax: 0 }
     try {
       await this.#catchUp(fetches, call.caller)
       const bytesMax = Math.min(request.bytesMax, call.quota?.fetchBytesMax ?? request.bytesMax)
-      // Errors are returned without waiting.
+      // Errors and redirections are returned without waiting.
       await this.#gather(
         fetches,
         budget,
-        { ...request, bytesMax, bytesMin: fetches.length < all.length ? 0 : request.bytesMin },
+        { ...request, bytesMax, bytesMin: fetches.length < all.length || isRedirected ? 0 : request.bytesMin },
         call,
         untilMs,
       )
@@ -116,6 +121,19 @@ export class FetchService {
     scope?.sent(messages, bytes)
     this.#messages.add(messages)
     this.#bytes.add(bytes)
+  }
+
+  /** Directs a consumer that names its zone to the right broker. Returns whether a partition is redirected. */
+  #route(fetches: readonly PartitionFetch[], { rack }: Request, { clientId }: Call): boolean {
+    const routeOf = fetchRouter(this.#deps.brokers, rack, clientId)
+    if (routeOf === undefined) return false
+    for (const fetch of fetches) {
+      const { log } = fetch
+      const route = log === undefined ? 'here' : routeOf(this.#deps.partitions.replicaSetOf(log), log)
+      if (route === 'lagging') fetch.error = KAFKA_ERROR.notLeaderOrFollower
+      else if (route !== 'here') fetch.preferredReplica = route.replica
+    }
+    return fetches.some(({ preferredReplica }) => preferredReplica !== undefined)
   }
 
   #reportBrokerLoss(fetches: readonly PartitionFetch[], call: Call): void {
@@ -228,6 +246,7 @@ export class FetchService {
       lastStableOffset: stableEnd,
       firstOffset: first,
       aborted: fetch.aborted(),
+      preferredReplica: fetch.preferredReplica ?? NO_REPLICA,
       records: fetch.pieces(),
     }
   }

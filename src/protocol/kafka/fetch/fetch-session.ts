@@ -2,7 +2,7 @@
 // One fetch session: the partitions that a consumer fetches, and the offsets last reported for each.
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
-import type { FETCH } from './fetch-api.ts'
+import { type FETCH, NO_REPLICA } from './fetch-api.ts'
 
 type Request = RequestOf<typeof FETCH>
 type TopicResult = ResponseOf<typeof FETCH>['topics'][number]
@@ -72,7 +72,7 @@ export class FetchSession {
     }
   }
 
-  /** Records the results of a full fetch, and returns those with records, an error or changed offsets. */
+  /** Records the results of a full fetch, and returns those with records, an error, a redirection or changed offsets. */
   report(results: readonly TopicResult[]): readonly TopicResult[] {
     return results.flatMap((topic) => {
       const cached = this.#topics.get(this.#keyOf(topic))?.partitions
@@ -89,7 +89,7 @@ export class FetchSession {
 /** Returns whether the consumer needs this result. */
 function recordChange(cached: CachedPartition | undefined, result: PartitionResult): boolean {
   if (cached === undefined) return false
-  const { error, records, highWatermark, lastStableOffset, firstOffset } = result
+  const { error, records, highWatermark, lastStableOffset, firstOffset, preferredReplica = NO_REPLICA } = result
   const { reported } = cached
   const isUnchanged =
     error === KAFKA_ERROR.none &&
@@ -97,7 +97,7 @@ function recordChange(cached: CachedPartition | undefined, result: PartitionResu
     reported.highWatermark === highWatermark &&
     reported.lastStableOffset === lastStableOffset &&
     reported.firstOffset === firstOffset
-  if (isUnchanged) return records !== null && records.length > 0
+  if (isUnchanged) return preferredReplica !== NO_REPLICA || (records !== null && records.length > 0)
   cached.reported = error === KAFKA_ERROR.none ? { highWatermark, lastStableOffset, firstOffset } : undefined
   return true
 }

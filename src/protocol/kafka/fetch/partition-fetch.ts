@@ -41,6 +41,8 @@ export class PartitionFetch {
   error: KafkaError = KAFKA_ERROR.none
   /** Set once a batch did not fit. */
   isFull = false
+  /** The broker that the consumer is sent to, instead of getting records. */
+  preferredReplica: number | undefined
   bytes = 0
   messages = 0
   readonly #deps: PartitionReadDeps
@@ -74,7 +76,11 @@ export class PartitionFetch {
 
   /** Whether unread records remain. */
   get isBehind(): boolean {
-    return !this.isFull && this.#next < (this.#options.isReadCommitted ? this.#extent.stableEnd : this.#extent.end)
+    return (
+      !this.isFull &&
+      this.preferredReplica === undefined &&
+      this.#next < (this.#options.isReadCommitted ? this.#extent.stableEnd : this.#extent.end)
+    )
   }
 
   /** What is left of the partition's own limit. */

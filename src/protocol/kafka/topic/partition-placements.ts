@@ -2,6 +2,7 @@
 // The leader, replicas and ISR advertised for a partition. Any broker can serve any partition, but its log leader saves a hop (D-823).
 import type { PartitionClient } from '#contract/client/partition-client'
 import type { Brokers } from '../cluster/brokers.ts'
+import { nearestOf } from '../cluster/racks.ts'
 import type { KafkaContext } from '../context.ts'
 import type { KafkaTopics } from './topic.ts'
 import type { KnownTopic } from './topics.ts'
@@ -34,11 +35,12 @@ export class PartitionPlacements {
     return Math.min(wanted ?? this.#context.config().engine.defaultReplicas, this.#liveEngines().length)
   }
 
-  of(topic: KnownTopic, partition: number): PartitionPlacement {
+  /** `near` are the brokers of the client's zone, one of which is named as the leader. */
+  of(topic: KnownTopic, partition: number, near: readonly number[] = []): PartitionPlacement {
     const { live } = this.#brokers
     const log = this.#topics.logOf(topic, partition)
     const place = log === undefined ? undefined : this.#context.partitions.replicaSetOf(log)
-    const logLeader = place?.leader
+    const logLeader = (near.length > 0 ? nearestOf(near, place, log ?? partition) : undefined) ?? place?.leader
     const leader = logLeader !== undefined && live.includes(logLeader) ? logLeader : this.#roundRobin(topic, partition)
     if (log === undefined || place === undefined || place.replicas.length === 0) {
       // An empty partition is in sync on every engine.

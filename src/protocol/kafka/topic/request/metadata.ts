@@ -4,6 +4,7 @@
 import { sleep } from '#base/async/sleep'
 import { inTurns, mapInTurns } from '#base/async/turns'
 import { withLiveBrokers } from '../../cluster/brokers.ts'
+import { brokersNamedBy } from '../../cluster/racks.ts'
 import { api, type RequestOf, type ResponseOf } from '../../codec/api.ts'
 import { array, bool, int16, int32, list, NO_UUID, nullableList, nullableString, string, uuid } from '../../codec/field.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
@@ -171,17 +172,25 @@ const operationsOfMissing = (call: Call, wanted: RequestedTopic, hidden: KnownTo
     ? 0
     : topicOperations(call.caller.permissions, { name: wanted.name ?? '' })
 
-const describe = ({ topics, places }: TopicDeps, { wantsTopicOperations }: Request, { caller }: Call, topic: KnownTopic): TopicResult => ({
-  error: KAFKA_ERROR.none,
-  name: topic.name,
-  id: topic.id,
-  partitions: Array.from({ length: topic.partitionCount }, (_, index) => ({
-    index,
-    leaderEpoch: topics.epochs.current,
-    ...places.of(topic, index),
-  })),
-  operations: wantsTopicOperations ? topicOperations(caller.permissions, topic) : OPERATIONS_OMITTED,
-})
+function describe(
+  { topics, places, brokers }: TopicDeps,
+  { wantsTopicOperations }: Request,
+  { caller, clientId }: Call,
+  topic: KnownTopic,
+): TopicResult {
+  const near = brokersNamedBy(brokers, clientId)
+  return {
+    error: KAFKA_ERROR.none,
+    name: topic.name,
+    id: topic.id,
+    partitions: Array.from({ length: topic.partitionCount }, (_, index) => ({
+      index,
+      leaderEpoch: topics.epochs.current,
+      ...places.of(topic, index, near),
+    })),
+    operations: wantsTopicOperations ? topicOperations(caller.permissions, topic) : OPERATIONS_OMITTED,
+  }
+}
 
 const respond = ({ brokers }: TopicDeps, request: Request, { caller }: Call, topics: readonly TopicResult[]): Response => ({
   brokers: brokers.addressesFor(caller),

@@ -73,6 +73,7 @@ export class SettingDescriber {
         : [
             shown('advertised.listeners', string, (config) => advertisedListeners(config, node.localHost)),
             shown('broker.id', int, () => node.id),
+            ...(this.#config().zone === '' ? [] : [shown('broker.rack', string, ({ zone }) => zone)]),
             shown('node.id', int, () => node.id),
           ]
     return [

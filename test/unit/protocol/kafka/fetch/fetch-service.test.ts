@@ -50,6 +50,8 @@ function rig(filter?: string) {
       new ViewScanner(clock, logs),
     ),
     reader: new PartitionReader(clock, logs, new ViewBatches(), epochs),
+    brokers: { self: 1, live: [1, 2], rackOf: (broker) => `zone-${broker}` },
+    partitions: { replicaSetOf: () => ({ leader: 1, replicas: [1, 2] }) },
     share: new LoopShare(clock),
     losses: new BrokerLossNotifier(clock, brokers, waiters),
     lookup: new PartitionLookup(topics, node, new Slicer(clock)),
@@ -65,11 +67,12 @@ function rig(filter?: string) {
       waitMsMax = WAIT_MS,
       sessionEpoch = -1,
       isolation = 0,
+      rack = '',
     } = {},
   ) => {
     const unset = { leaderEpoch: -1, lastFetchedEpoch: -1, firstOffset: -1 }
     const partitions = offsets.map((offset, index) => ({ index, offset, bytesMax: partitionBytesMax, ...unset }))
-    const plain = { replica: -1, isolation, session: 0, sessionEpoch, forgotten: [], rack: '' }
+    const plain = { replica: -1, isolation, session: 0, sessionEpoch, forgotten: [], rack }
     const request = {
       ...plain,
       waitMsMax,
@@ -108,6 +111,19 @@ test('a consumer gets whole batches with their offsets, and the bytes in the log
   const partitions = await begin([3])()
   assert.deepEqual(offsetsOf(partitions), [[2, 3, 4, 5, 6, 7, 8, 9]])
   assert.deepEqual([partitions?.[0]?.highWatermark, partitions?.[0]?.lastStableOffset, stored()], [10, 10, before])
+})
+
+test('a consumer in the rack of another replica is sent there at once, without records', async () => {
+  const { begin, produce } = rig()
+  produce(0, 'a')
+  const answerFor = async (rack: string, offset: number) =>
+    (await begin([offset], { rack })())?.map(({ preferredReplica, highWatermark, records }) => [
+      preferredReplica,
+      highWatermark,
+      messagesIn(records).length,
+    ])
+  for (const offset of [0, 1]) assert.deepEqual(await answerFor('zone-2', offset), [[2, 1, 0]])
+  for (const rack of ['zone-1', 'unknown', '']) assert.deepEqual(await answerFor(rack, 0), [[-1, 1, 1]])
 })
 
 test('after a broker is lost, a fetch in the kafkajs version gets one leader-change error', async () => {

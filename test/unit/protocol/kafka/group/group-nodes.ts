@@ -154,6 +154,7 @@ export class GroupNode {
       live: this.#live,
       missedAtMs: Number.NEGATIVE_INFINITY,
       check: async () => {},
+      rackOf: () => undefined,
       addressesFor: () => this.#live.map((nodeId) => ({ nodeId, host: 'h', port: 1 })),
       pick: () => this.#picked,
       watch: (changed) => void this.#followers.push(changed),
