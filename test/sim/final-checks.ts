@@ -10,10 +10,8 @@ import { SimFailure, type World } from './world/world.ts'
 /** The virtual time that a healed node and its clients may spend without progress. */
 const STANDSTILL_MS_MAX = 120_000
 const MISSING_SHOWN_MAX = 10
-/** How long to watch for duplicate or unexpected messages, after all deliveries and the last delayed message's due time. */
-const AFTERMATH_MS = 8_000
 /** Longer than any stall of the network. */
-const READING_QUIET_MS = 8_000
+const QUIET_MS = 8_000
 /** Allows for a long history on a high-latency link with a small window. */
 const READING_MS_MAX = 3_600_000
 const POLL_MS = 250
@@ -32,12 +30,15 @@ export class FinalChecks {
   readonly #network: SimNetwork
   readonly #oracle: DeliveryOracle
   readonly #clientPool: CheckedClients
+  readonly #quietMs: number
 
-  constructor(world: World, network: SimNetwork, oracle: DeliveryOracle, clientPool: CheckedClients) {
+  /** `quietMs`: how long to watch for duplicate or unexpected messages after the last expected one, and the silence that ends a read. */
+  constructor(world: World, network: SimNetwork, oracle: DeliveryOracle, clientPool: CheckedClients, quietMs = QUIET_MS) {
     this.#world = world
     this.#network = network
     this.#oracle = oracle
     this.#clientPool = clientPool
+    this.#quietMs = quietMs
   }
 
   /** Waits as long as the outstanding work shrinks. A slow client on a slow link may take an hour. */
@@ -47,7 +48,7 @@ export class FinalChecks {
     for (let least = Number.POSITIVE_INFINITY; !(await this.#world.reaches(STANDSTILL_MS_MAX, POLL_MS, settled)); least = left()) {
       if (left() >= least) throw new SimFailure(this.#unsettled())
     }
-    await this.#world.runFor(Math.max(0, this.#oracle.lastDueMs - this.#world.nowMs) + AFTERMATH_MS)
+    await this.#world.runFor(Math.max(0, this.#oracle.lastDueMs - this.#world.nowMs) + this.#quietMs)
   }
 
   /** Checks retained values and history concurrently, because each reader ends with a long wait for silence. */
@@ -56,7 +57,7 @@ export class FinalChecks {
     const retained = new RetainedReader(this.#world, this.#network, this.#world.random.stream('retained reader'), request)
     await this.checkHistory(historyPort)
     await this.#readAll(retained)
-    const readAtMs = must(retained.quietSinceMs(), 'a reader that is done has subscribed') + READING_QUIET_MS
+    const readAtMs = must(retained.quietSinceMs(), 'a reader that is done has subscribed') + this.#quietMs
     this.#oracle.retained.check(retained.values, retained.connectingSinceMs, readAtMs)
   }
 
@@ -78,7 +79,7 @@ export class FinalChecks {
   /** Reads until no message has arrived for the quiet period. */
   async #readAll(reader: RetainedReader | HistoryReader): Promise<void> {
     const quietMs = (): number => this.#world.nowMs - (reader.quietSinceMs() ?? Number.POSITIVE_INFINITY)
-    if (!(await this.#world.reaches(READING_MS_MAX, POLL_MS, () => quietMs() > READING_QUIET_MS)))
+    if (!(await this.#world.reaches(READING_MS_MAX, POLL_MS, () => quietMs() > this.#quietMs)))
       throw new SimFailure(`not within ${READING_MS_MAX} ms: all is read`)
     reader.close()
   }

@@ -10,6 +10,7 @@ import { runMetaClients } from './cluster/meta/client/client-simulation.ts'
 import { runMetaClusters } from './cluster/meta/meta-main.ts'
 import { composeProduction } from './composition.ts'
 import { runEngines } from './engine/engine-main.ts'
+import { ExternalSimulation } from './external/external-simulation.ts'
 import { explain, kindOf, messageOf } from './failure.ts'
 import { GroupSimulation } from './group/group-simulation.ts'
 import { KafkaSimulation } from './kafka/kafka-simulation.ts'
@@ -59,6 +60,7 @@ const FLAGS: readonly string[] = [
   '--queues',
   '--kafka',
   '--groups',
+  '--external',
 ]
 
 const runPartitions = seedRunner('partitions', PartitionSimulation)
@@ -68,6 +70,7 @@ const runReturns = seedRunner('returns', ReturnSimulation)
 const runQueues = seedRunner('queues', QueueSimulation)
 const runKafka = seedRunner('kafka', KafkaSimulation)
 const runGroups = seedRunner('groups', GroupSimulation)
+const runExternal = seedRunner('external', ExternalSimulation)
 
 interface Arguments {
   readonly from: number
@@ -108,6 +111,8 @@ interface Arguments {
   readonly kafka: boolean
   /** Only nodes with share groups and RocketMQ groups. */
   readonly groups: boolean
+  /** Only nodes with external topics. */
+  readonly external: boolean
   /** Only single nodes. */
   readonly single: boolean
   /** Prints only a failure's seed and checker, for the mutation runner. */
@@ -131,8 +136,8 @@ async function main(): Promise<number> {
   if (given === undefined) {
     process.stderr.write(
       [
-        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --history | --partitions | --stalls | --returns | --settings | --queues | --kafka | --groups | --topologies | --reference]',
-        '       main.js --seed SEED [--engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --partitions | --stalls | --returns | --settings | --queues | --kafka | --groups] [--fixed-roles] [--hash] [--minimize] [--tail LINES] [--reference]',
+        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --history | --partitions | --stalls | --returns | --settings | --queues | --kafka | --groups | --external | --topologies | --reference]',
+        '       main.js --seed SEED [--engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --partitions | --stalls | --returns | --settings | --queues | --kafka | --groups | --external] [--fixed-roles] [--hash] [--minimize] [--tail LINES] [--reference]',
         '       main.js --story PART-OF-A-NAME --seeds COUNT [--from SEED]',
         '       main.js --mutants [PART OF A NAME] | --mutant-sample ROUND\n',
       ].join('\n'),
@@ -156,6 +161,7 @@ async function main(): Promise<number> {
   if (given.queues) return runQueues(given)
   if (given.kafka) return runKafka(given)
   if (given.groups) return runGroups(given)
+  if (given.external) return runExternal(given)
   const exitCode = await runSingle(given)
   if (exitCode !== 0 || given.single) return exitCode
   return (
@@ -173,6 +179,7 @@ async function main(): Promise<number> {
     (await runQueues({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runKafka({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runGroups({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
+    (await runExternal({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     runBrokerClusters({ ...given, scales: true, count: Math.ceil(given.count / SCALING_SHARE) })
   )
 }
@@ -271,6 +278,7 @@ function readArguments(given: readonly string[]): Arguments | undefined {
     queues: flags.has('--queues'),
     kafka: flags.has('--kafka'),
     groups: flags.has('--groups'),
+    external: flags.has('--external'),
     single: flags.has('--single') || flags.has('--reference') || seed !== undefined,
     brief: flags.has('--brief'),
     tailLines: numbers.get('--tail') ?? TAIL_LINES_DEFAULT,

@@ -17,7 +17,7 @@ import { SimNetwork } from '../port/network.ts'
 import { SimProbe } from '../port/probe.ts'
 import type { Incarnation } from '../world/incarnation.ts'
 import { SimFailure, type World } from '../world/world.ts'
-import type { ArchiveConfiguration } from './archive-configuration.ts'
+import type { ArchiveConfiguration, ArchiveSetup } from './archive-configuration.ts'
 import { type BackendObserver, calmBackend, SimBackend } from './backend.ts'
 import { PackChecker } from './pack-checker.ts'
 import { ARCHIVE_NAMES } from './topics.ts'
@@ -26,6 +26,7 @@ const RETENTION_ROUND_MS = 500
 const MEASURE_MS = 500
 const POLL_MS = 500
 const WAIT_MS_MAX = 150_000
+const FLUSH = { flushBytes: 8 << 20, flushIntervalMs: 5 }
 
 /** Reports the archiving steps that have a probe, and logs that start to move. */
 class StepProbe extends SimProbe {
@@ -39,9 +40,9 @@ class StepProbe extends SimProbe {
   }
 }
 
-export class ArchiveCluster {
+export class ArchiveCluster<Configuration extends ArchiveSetup = ArchiveConfiguration> {
   readonly world: World
-  readonly configuration: ArchiveConfiguration
+  readonly configuration: Configuration
   readonly log: LogCollector
   readonly network: SimNetwork
   readonly probe: StepProbe
@@ -49,22 +50,26 @@ export class ArchiveCluster {
   readonly backends: ReadonlyMap<string, SimBackend>
   readonly packs: PackChecker
   onCall: BackendObserver['onCall'] = () => 0
+  onRemove: BackendObserver['onRemove'] = () => {}
   /** The peak disk usage of any node, the key-value store included. Measured only where the disk is small. */
   usedBytesMax = 0
   #diskBytes: number | undefined
 
-  constructor(world: World, configuration: ArchiveConfiguration) {
+  constructor(world: World, configuration: Configuration) {
     this.world = world
     this.configuration = configuration
     this.log = new LogCollector(world)
     this.network = new SimNetwork(world, world.random.stream('network'), configuration.cluster.network)
     this.probe = new StepProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
     const observer: BackendObserver = {
-      onCall: (call, incarnation) => {
+      onCall: (call, incarnation, name) => {
         if (call === 'put') this.packs.noteLogs()
-        return this.onCall(call, incarnation)
+        return this.onCall(call, incarnation, name)
       },
-      onRemove: (names) => this.packs.checkRemoval(names),
+      onRemove: (names) => {
+        this.packs.checkRemoval(names)
+        this.onRemove(names)
+      },
       reached: (name) => this.probe.reached(name),
     }
     const calm = calmBackend(configuration.backend)
@@ -125,17 +130,9 @@ export class ArchiveCluster {
   }
 
   #archivesOf(incarnation: Incarnation): NodeArchives {
-    const { packBytes, packAgeMs, deleteAfterMs } = this.configuration.sizes
+    const { packBytes, packAgeMs, deleteAfterMs, flush = FLUSH } = this.configuration.sizes
     const never = Number.POSITIVE_INFINITY
-    const limits = {
-      packBytes,
-      packAgeMs,
-      deleteAfterMs,
-      maxAgeMs: never,
-      snapshotIntervalMs: never,
-      flushBytes: 8 << 20,
-      flushIntervalMs: 5,
-    }
+    const limits = { packBytes, packAgeMs, deleteAfterMs, maxAgeMs: never, snapshotIntervalMs: never, ...flush }
     const all = [...this.backends].map(([name, backend]) => ({ name, store: backend.storeFor(incarnation), ...limits }) satisfies Archive)
     return {
       name: 'archives',

@@ -18,6 +18,8 @@ export interface NodeSizes {
   readonly packBytes: number
   readonly packAgeMs: number
   readonly deleteAfterMs: number
+  /** Only external topics use these. */
+  readonly flush?: { readonly flushBytes: number; readonly flushIntervalMs: number }
   readonly segmentBytes: number
   readonly walBytes: number
   readonly tailBytes: number
@@ -39,15 +41,19 @@ export interface ArchiveFaultRates {
   readonly isolationRatio: number
 }
 
-export interface ArchiveConfiguration {
+/** The nodes and their archives, without a workload. */
+export interface ArchiveSetup {
   readonly cluster: BrokerConfiguration
-  /** MQTT clients are the workload. Otherwise records are appended to the engines and read there. */
-  readonly hasSessions: boolean
   readonly sizes: NodeSizes
   readonly tables: readonly TopicTable[]
-  readonly topics: readonly PlacedTopic[]
   readonly backend: BackendConditions
   readonly faults: ArchiveFaultRates
+}
+
+export interface ArchiveConfiguration extends ArchiveSetup {
+  /** MQTT clients are the workload. Otherwise records are appended to the engines and read there. */
+  readonly hasSessions: boolean
+  readonly topics: readonly PlacedTopic[]
   /** Mean time between two operator commands; undefined for none. */
   readonly orderMs: number | undefined
   /** Mean time between two appends. */

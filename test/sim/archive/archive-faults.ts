@@ -3,6 +3,7 @@
 import type { Incarnation } from '../world/incarnation.ts'
 import type { SimRandom } from '../world/random.ts'
 import type { ArchiveCluster } from './archive-cluster.ts'
+import type { ArchiveSetup } from './archive-configuration.ts'
 import type { BackendCall } from './backend.ts'
 
 const OUTAGE_MS_MEAN = 3_000
@@ -10,12 +11,12 @@ const OUTAGE_MS_MEAN = 3_000
 const ISOLATION_MS = 4_000
 
 export class ArchiveFaults {
-  readonly #cluster: ArchiveCluster
+  readonly #cluster: ArchiveCluster<ArchiveSetup>
   readonly #random: SimRandom
   #isIsolating = false
   #isStopped = false
 
-  constructor(cluster: ArchiveCluster, random: SimRandom) {
+  constructor(cluster: ArchiveCluster<ArchiveSetup>, random: SimRandom) {
     this.#cluster = cluster
     this.#random = random
     cluster.onCall = (call, incarnation) => this.#onCall(call, incarnation)
@@ -52,7 +53,7 @@ export class ArchiveFaults {
     if (incarnation === undefined || this.#isStopped || !this.#random.chance(this.#cluster.configuration.faults.deathRatio)) return
     const ending = this.#random.pick(['crash', 'crash', 'kill', 'stop'] as const)
     this.#later(this.#random.delayMs(withinMs), () => {
-      const node = this.#cluster.nodes.nodes().find((one) => one.incarnation === incarnation)
+      const node = this.#cluster.nodes.nodeOf(incarnation)
       this.#cluster.probe.reached(`fault.step-${ending}`)
       node?.[ending]()
     })

@@ -23,13 +23,21 @@ export interface BackendConditions {
 }
 
 export interface BackendObserver {
-  /** Called when a process starts a call. Returns the extra latency. */
-  onCall(call: BackendCall, incarnation: Incarnation): number
+  /** Called when a process starts a call. `name` is an object, a listing's prefix, or empty. Returns the extra latency. */
+  onCall(call: BackendCall, incarnation: Incarnation, name: string): number
   /** Called when a process requests the deletion of objects. */
   onRemove(names: readonly string[]): void
   reached(name: string): void
 }
 
+/** A total outage, which other states and `heal` do not end. */
+export interface Outage {
+  readonly untilMs: number
+  /** Calls get no response until they time out, instead of failing at once. */
+  readonly hangs: boolean
+}
+
+const TIMEOUT_MS = 30_000
 const LATE_MS_MEAN = 4_000
 const LISTED_MAX = 20
 
@@ -41,6 +49,9 @@ export class SimBackend {
   readonly objects = new Map<string, Buffer>()
   conditions: BackendConditions
   state: 'up' | 'slow' | 'down' | 'read-only' = 'up'
+  outage: Outage = { untilMs: 0, hangs: false }
+  /** The objects that have been read successfully. */
+  readonly read = new Set<string>()
   /** The nodes that cannot reach the backend. */
   readonly cutOff = new Set<NodeId>()
   readonly #world: World
@@ -49,6 +60,7 @@ export class SimBackend {
   /** The objects that listings currently show. */
   readonly #listed = new Map<string, number>()
   #latePuts = 0
+  #putsInFlight = 0
 
   constructor(world: World, random: SimRandom, conditions: BackendConditions, observer: BackendObserver) {
     this.#world = world
@@ -62,6 +74,15 @@ export class SimBackend {
     return this.#latePuts === 0
   }
 
+  /** Whether no put at all can still take effect. */
+  get isIdle(): boolean {
+    return this.isSettled && this.#putsInFlight === 0
+  }
+
+  get isInOutage(): boolean {
+    return this.#world.nowMs < this.outage.untilMs
+  }
+
   heal(): void {
     this.conditions = calmBackend(this.conditions)
     this.state = 'up'
@@ -72,12 +93,12 @@ export class SimBackend {
   storeFor(incarnation: Incarnation): PackStore & { close(): void } {
     const waiting = new Set<(error: unknown) => void>()
     let isClosed = false
-    const call = <Result>(kind: BackendCall, work: () => Result): Promise<Result> => {
+    const call = <Result>(kind: BackendCall, name: string, work: () => Result): Promise<Result> => {
       if (!incarnation.alive) return never()
       if (isClosed) return Promise.reject(unreachable('is closed'))
       return new Promise<Result>((resolve, reject) => {
         waiting.add(reject)
-        this.#carry(kind, incarnation, work, (outcome) => {
+        this.#carry(kind, name, incarnation, work, (outcome) => {
           waiting.delete(reject)
           if ('result' in outcome) resolve(outcome.result)
           else reject(outcome.error)
@@ -87,13 +108,13 @@ export class SimBackend {
     return {
       put: (name, parts) => {
         const bytes = Buffer.concat(parts)
-        return call('put', () => this.#put(name, bytes))
+        return call('put', name, () => this.#put(name, bytes))
       },
-      read: (name, ranges) => call('read', () => this.#read(name, ranges)),
-      list: (prefix, after = '') => call('list', () => this.#list(prefix, after)),
+      read: (name, ranges) => call('read', name, () => this.#read(name, ranges)),
+      list: (prefix, after = '') => call('list', prefix, () => this.#list(prefix, after)),
       remove: (names) => {
         if (incarnation.alive) this.#observer.onRemove(names)
-        return call('remove', () => this.#remove(names))
+        return call('remove', '', () => this.#remove(names))
       },
       close: () => {
         isClosed = true
@@ -104,13 +125,17 @@ export class SimBackend {
 
   #carry<Result>(
     call: BackendCall,
+    name: string,
     incarnation: Incarnation,
     work: () => Result,
     answer: (outcome: { readonly result: Result } | { readonly error: PlatformError }) => void,
   ): void {
     const reply = (outcome: Parameters<typeof answer>[0]): void =>
       void this.#world.schedule('network', incarnation, this.#latencyMs(), () => answer(outcome))
-    this.#world.schedule('network', undefined, this.#latencyMs() + this.#observer.onCall(call, incarnation), () => {
+    const hangMs = this.isInOutage && this.outage.hangs ? TIMEOUT_MS : 0
+    if (call === 'put') this.#putsInFlight++
+    this.#world.schedule('network', undefined, this.#latencyMs() + hangMs + this.#observer.onCall(call, incarnation, name), () => {
+      if (call === 'put') this.#putsInFlight--
       try {
         this.#admit(call, incarnation.node)
         const result = work()
@@ -129,7 +154,7 @@ export class SimBackend {
   }
 
   #admit(call: BackendCall, node: NodeId): void {
-    if (this.state === 'down' || this.cutOff.has(node)) throw unreachable('is down')
+    if (this.state === 'down' || this.isInOutage || this.cutOff.has(node)) throw unreachable('is down')
     if (this.state === 'read-only' && (call === 'put' || call === 'remove'))
       throw new PlatformError(ERROR_CODES.configInvalid, 'the simulated archive is read-only')
   }
@@ -152,6 +177,7 @@ export class SimBackend {
   #read(name: string, ranges: readonly ByteRange[]): readonly Buffer[] {
     const bytes = this.objects.get(name)
     if (bytes === undefined) throw new PlatformError(ERROR_CODES.notFound, `the simulated archive has no object ${name}`)
+    this.read.add(name)
     return ranges.map(({ offset, length }) => {
       if (offset + length > bytes.length) throw new ArchiveViolation('objects', `${name} is read beyond its end`)
       return Buffer.from(bytes.subarray(offset, offset + length))

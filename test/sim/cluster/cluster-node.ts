@@ -48,7 +48,11 @@ export interface ClusterDependencies {
   readonly probe: SimProbe
   /** Whether the node is being or has been removed, and may therefore exit. */
   readonly isLeaving?: (node: number) => boolean
+  /** Observes what a node writes to a file or, without a path, to its key-value store. */
+  readonly onWrite?: WriteObserver
 }
+
+export type WriteObserver = (node: number, bytes: Buffer, path?: string) => void
 
 /** A point-in-time copy of a machine's data. */
 export interface DataCopy {
@@ -109,6 +113,7 @@ export class ClusterNode<P extends Program> {
       },
       syncDelayMs: conditions.kv.syncDelayMs,
       stallMs: (isSync: boolean) => this.#stallMs('store', isSync),
+      onWrite: (value: Buffer) => dependencies.onWrite?.(id, value),
     }
     this.#kv = new SimKvStore(dependencies.world, this.#random.stream('kv'), kv)
     this.#incarnation = new Incarnation(id, 0)
@@ -170,7 +175,8 @@ export class ClusterNode<P extends Program> {
     const incarnation = new Incarnation(this.id, this.#incarnation.number + 1)
     this.#incarnation = incarnation
     this.#serving = false
-    this.#disk = this.#disk.kill({ delay: this.#diskDelay(incarnation) })
+    const onWrite = (path: string, bytes: Buffer): void => this.#dependencies.onWrite?.(this.id, bytes, path)
+    this.#disk = this.#disk.kill({ delay: this.#diskDelay(incarnation), onWrite })
     this.note('start')
     const ports = this.#ports(incarnation)
     const process = new Node(ports.clock, ports.logger)

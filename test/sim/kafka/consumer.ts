@@ -26,7 +26,7 @@ const REJOIN_ERRORS = [...MEMBERSHIP_ERRORS, KAFKA_ERROR.rebalanceInProgress, KA
 
 /** Like Kafka's consumer, skips a producer's batches from the first offset of a listed transaction up to its abort marker. */
 export async function fetchCommitted(client: KafkaClient, partition: Partition, from: number): Promise<Page & { readonly end: number }> {
-  const { ledger, random } = client.context
+  const { ledger, random, configuration } = client.context
   const bytesMax = random.pick([300, 4_000, 1 << 20])
   const topics = [{ name: partition.topic, partitions: [{ index: partition.index, offset: from, bytesMax }] }]
   const body = { waitMsMax: FETCH_WAIT_MS, bytesMin: 1, bytesMax, isolation: READ_COMMITTED, topics }
@@ -36,7 +36,8 @@ export async function fetchCommitted(client: KafkaClient, partition: Partition, 
   const records: SentRecord[] = []
   for (const batch of batchesIn(fetched.records)) {
     const base = readInt64(batch, BATCH_AT.baseOffset)
-    if (base !== to || checksumOf(batch) !== batch.readUInt32BE(BATCH_AT.crc))
+    const isInPlace = configuration.readsPacks === true ? base >= to : base === to
+    if (!isInPlace || checksumOf(batch) !== batch.readUInt32BE(BATCH_AT.crc))
       throw new KafkaViolation('read', `${client.name} expected a valid batch at ${nameOf(partition)}@${to}, and got one at ${base}`)
     to = base + batch.readInt32BE(BATCH_AT.lastOffsetDelta) + 1
     const own = aborted.filter(({ producer, firstOffset }) => producer === readInt64(batch, BATCH_AT.producer) && firstOffset < to)

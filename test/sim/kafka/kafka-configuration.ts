@@ -24,6 +24,8 @@ export interface KafkaConfiguration {
   readonly duplicateRatio: number
   /** The probability that an application crashes or pauses before a step of a transaction. */
   readonly applicationFaultRatio: number
+  /** Packs leave out aborted batches, so offsets may have gaps. */
+  readonly readsPacks?: boolean
 }
 
 export function drawKafkaConfiguration(random: SimRandom): KafkaConfiguration {

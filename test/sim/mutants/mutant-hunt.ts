@@ -63,6 +63,7 @@ const FLAGS: Readonly<Record<Hunt, readonly string[]>> = {
   queues: ['--queues'],
   kafka: ['--kafka'],
   groups: ['--groups'],
+  external: ['--external'],
 }
 
 type Outcome =

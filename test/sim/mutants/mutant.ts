@@ -18,6 +18,7 @@ export type Hunt =
   | 'queues'
   | 'kafka'
   | 'groups'
+  | 'external'
 
 export interface Replacement {
   /** The path relative to the compiled program's directory. */

@@ -31,6 +31,8 @@ export interface SimDiskOptions {
    * the operation there, which is how a test loses power at a chosen point.
    */
   readonly delay?: (operation: DiskOperation) => Promise<void> | undefined
+  /** Observes every write. */
+  readonly onWrite?: (path: string, bytes: Buffer) => void
 }
 
 /** One atomic directory change. A rename removes the old name and adds the new one together. */
@@ -291,6 +293,10 @@ export class SimDisk implements Disk {
     if (this.#dead) return never()
   }
 
+  noteWrite(path: string, bytes: Buffer): void {
+    this.#options.onWrite?.(path, bytes)
+  }
+
   /** How many of `bytes` more bytes fit. */
   room(bytes: number): number {
     return this.#capacityBytes === Number.MAX_SAFE_INTEGER ? bytes : Math.min(bytes, this.#free())
@@ -355,6 +361,7 @@ class SimFile implements DiskFile {
   async write(offset: number, buffers: readonly Buffer[]): Promise<void> {
     await this.#enter('write')
     const bytes = Buffer.concat(buffers)
+    this.#disk.noteWrite(this.path, bytes)
     const growth = Math.max(0, offset + bytes.length - this.#inode.size)
     const missing = growth - this.#disk.room(growth)
     this.#inode.write(offset, bytes.subarray(0, bytes.length - missing))

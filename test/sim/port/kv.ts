@@ -19,6 +19,8 @@ export interface KvConditions {
   readonly syncDelayMs: number
   /** The time that a stalled disk adds to a write that begins now. */
   readonly stallMs?: (isSync: boolean) => number
+  /** Observes every value when its write begins. */
+  readonly onWrite?: (value: Buffer) => void
 }
 
 interface PendingWrite {
@@ -93,6 +95,7 @@ export class SimKvStore {
     if (!incarnation.alive) return never()
     const write: PendingWrite = { batch: batch.map(({ key, value }) => ({ key: Buffer.from(key), value: copyOf(value) })), sync }
     this.#pending.add(write)
+    for (const { value } of batch) if (value !== undefined) this.#conditions.onWrite?.(value)
     const delayMs = this.#random.delayMs(this.#conditions.delayMs) + (sync ? this.#random.delayMs(this.#conditions.syncDelayMs) : 0)
     return new Promise((resolve) => {
       this.#world.schedule('kv', incarnation, delayMs + (this.#conditions.stallMs?.(sync) ?? 0), () => {

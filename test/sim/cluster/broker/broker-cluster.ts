@@ -13,7 +13,7 @@ import { Incarnation } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
 import type { FaultTarget } from '../cluster-faults.ts'
-import { type ClusterDependencies, ClusterNode } from '../cluster-node.ts'
+import { type ClusterDependencies, ClusterNode, type WriteObserver } from '../cluster-node.ts'
 import { GroupStatuses } from '../meta/group-statuses.ts'
 import { calmRpc } from '../meta/meta-configuration.ts'
 import { addressOf, SimAddressBook } from '../meta/meta-program.ts'
@@ -52,6 +52,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
   readonly configuration: BrokerConfiguration
   readonly peers: PeerNetwork
   readonly rpc: RpcNetwork
+  readonly writeObservers: WriteObserver[] = []
   readonly #random: SimRandom
   readonly #nodes: BrokerNode[]
   readonly #createNode: (id: NodeId) => BrokerNode
@@ -78,7 +79,10 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     const realtimeOffsetMs = this.#random.range(-CLOCK_OFFSET_MS_MAX, CLOCK_OFFSET_MS_MAX)
     // A broker-only node that was unreachable for long may find that it has been removed.
     const isLeaving = (id: NodeId): boolean => isBrokerNode(id) || this.#removed.has(id)
-    const dependencies = { world, peers: this.peers, network, log, probe, isLeaving }
+    const onWrite: WriteObserver = (node, bytes, path) => {
+      for (const observer of this.writeObservers) observer(node, bytes, path)
+    }
+    const dependencies = { world, peers: this.peers, network, log, probe, isLeaving, onWrite }
     this.#createNode = (id) => this.#create(id, dependencies, realtimeOffsetMs)
     this.#nodes = Array.from({ length: configuration.layout?.length ?? configuration.voters }, (_, at) => this.#createNode(at + 1))
     this.#brokers = new BrokerOnlyNodes(world, world.random.stream('brokers'), {
@@ -129,6 +133,11 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
   /** The running nodes that accept clients. */
   servers(): readonly BrokerNode[] {
     return [...this.withRole('broker').filter(({ alive }) => alive), ...this.#brokers.running]
+  }
+
+  /** The machine that a live process runs on. */
+  nodeOf(incarnation: Incarnation): BrokerNode | undefined {
+    return (isBrokerNode(incarnation.node) ? this.#brokers.running : this.#nodes).find((node) => node.incarnation === incarnation)
   }
 
   /** The nodes with a role, excluding broker-only nodes. */

@@ -25,6 +25,14 @@ interface Workload {
   stop(): void
 }
 
+/** Faults in the cluster's surroundings, which begin with its fault phase. */
+export interface ExtraFaults {
+  start(): void
+  stop(): void
+  /** False while a fault outlasts `stop`. */
+  readonly isOver: boolean
+}
+
 /** One node, or three or four engines. */
 export function drawWorkloadCluster(random: SimRandom): BrokerConfiguration {
   const drawn = withQuorumPolicy(drawBrokerConfiguration(random), random.stream('quorum loss'))
@@ -43,13 +51,15 @@ export class WorkloadRun {
   readonly #cluster: BrokerCluster
   readonly #random: SimRandom
   readonly #describe: () => string
+  readonly #extraFaults: ExtraFaults | undefined
 
   /** `describe` supplies the details of a liveness failure. */
-  constructor(cluster: BrokerCluster, random: SimRandom, describe: () => string) {
+  constructor(cluster: BrokerCluster, random: SimRandom, describe: () => string, extraFaults?: ExtraFaults) {
     this.#world = cluster.world
     this.#cluster = cluster
     this.#random = random
     this.#describe = describe
+    this.#extraFaults = extraFaults
   }
 
   async start(): Promise<void> {
@@ -65,6 +75,7 @@ export class WorkloadRun {
     cluster.disturb()
     cluster.beginFaultPhase()
     const faults = new ClusterFaults(cluster, world.random.stream('faults'), cluster.configuration.faults)
+    this.#extraFaults?.start()
     for (const endMs = world.nowMs + durationMs; world.nowMs < endMs; ) {
       await world.runFor(2 * FAULT_MS * this.#random.fraction())
       cluster.thaw()
@@ -73,8 +84,10 @@ export class WorkloadRun {
     faults.stop()
     cluster.thaw()
     if (this.#random.chance(0.2)) await this.#isolateBroker()
+    this.#extraFaults?.stop()
     cluster.heal()
     clients.stop()
+    if (this.#extraFaults !== undefined) await this.until('all faults are over', () => this.#extraFaults?.isOver === true)
     await this.finish('all clients are answered', finished)
   }
 

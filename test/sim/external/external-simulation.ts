@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: Apache-2.0
+// One run of nodes with external topics. MQTT or Kafka clients work under faults, with the checkers that they have in any other run.
+// Then all intake objects and orphan packs must disappear, and the packs alone must hold the whole history.
+import { GROUP } from '../../../roles/wiring/group-ids.ts'
+import { ArchiveCluster } from '../archive/archive-cluster.ts'
+import { DeliveryOracle } from '../checker/delivery-oracle.ts'
+import type { TestMessage } from '../client/client-observer.ts'
+import { portOf } from '../cluster/broker/broker-program.ts'
+import { compareReplicas } from '../cluster/broker/replica-checker.ts'
+import { type ExtraFaults, WorkloadRun } from '../cluster/broker/workload-run.ts'
+import { FinalChecks } from '../final-checks.ts'
+import type { KafkaConfiguration } from '../kafka/kafka-configuration.ts'
+import { KafkaLedger, type Partition, type SentRecord } from '../kafka/kafka-ledger.ts'
+import { KafkaRun } from '../kafka/kafka-run.ts'
+import { KafkaWorkload } from '../kafka/kafka-workload.ts'
+import type { LogCollector } from '../port/logger.ts'
+import { ClientPool } from '../workload/client-pool.ts'
+import { World } from '../world/world.ts'
+import { createOfflineSubscriber, LOCAL_TOPIC, LocalClient } from './bystanders.ts'
+import { DiskChecker } from './disk-checker.ts'
+import { drawExternalConfiguration, type ExternalConfiguration } from './external-configuration.ts'
+import { ExternalFaults } from './external-faults.ts'
+import { IntakeChecker } from './intake-checker.ts'
+
+/** Longer than a stall of the network or a read from a healthy store. */
+const QUIET_MS = 2_500
+/** Lets the clients connect and subscribe before the faults begin. */
+const WARM_UP_MS = 1_500
+
+export class ExternalSimulation {
+  readonly world: World
+  readonly log: LogCollector
+  readonly configuration: ExternalConfiguration
+  readonly #cluster: ArchiveCluster<ExternalConfiguration>
+  readonly #faults: ExtraFaults
+  readonly #intake: IntakeChecker
+  readonly #disks: DiskChecker
+  readonly #run: WorkloadRun
+
+  constructor({ seed, recording = false }: { readonly seed: number; readonly recording?: boolean }) {
+    const world = new World({ seed, recording })
+    this.world = world
+    this.configuration = drawExternalConfiguration(world.random.stream('external configuration'))
+    const cluster = new ArchiveCluster(world, this.configuration)
+    this.#cluster = cluster
+    this.log = cluster.log
+    this.#faults = new ExternalFaults(cluster, world.random.stream('external faults'))
+    this.#intake = new IntakeChecker(cluster)
+    this.#disks = new DiskChecker(cluster)
+    this.#run = new WorkloadRun(cluster.nodes, world.random.stream('run'), () => cluster.nodes.describe(), this.#faults)
+  }
+
+  /** Resolves with the probes reached, and throws on a violation. */
+  async run(): Promise<ReadonlyMap<string, number>> {
+    const { kafka, cluster } = this.configuration
+    await (kafka === undefined ? this.#runMqtt() : this.#runKafka({ ...kafka, cluster }))
+    return new Map([...this.#cluster.probe.counts(), ['run.pointers', this.#intake.pointers]])
+  }
+
+  async #runMqtt(): Promise<void> {
+    const { world } = this
+    const cluster = this.#cluster
+    const { nodes, network, probe } = cluster
+    const { workload } = this.configuration.cluster
+    const random = world.random.stream('mqtt')
+    const oracle = new TaggingOracle(nodes, () => world.nowMs)
+    oracle.disks = this.#disks
+    const clientPool = new ClientPool({ world, workload, network, oracle, server: nodes, portOf: (client) => nodes.portFor(client) })
+    const end = new FinalChecks(world, network, oracle, clientPool, QUIET_MS)
+    probe.reached('run.mqtt')
+    await this.#run.start()
+    clientPool.createClients(world.random.stream('clients'))
+    clientPool.createWorkers(world.random.stream('workers'), false)
+    createOfflineSubscriber(cluster, oracle, world.nowMs + 2 * workload.durationMs * random.fraction())
+    const local = new LocalClient(cluster, oracle, random.pick([LOCAL_TOPIC, '#']))
+    const disturb = (): void => {
+      const logs = this.#logs()
+      if (logs.length > 0 && random.chance(0.3)) this.#run.disturbGroup(GROUP.log + random.pick(logs))
+    }
+    await world.runFor(WARM_UP_MS)
+    await this.#run.underFaults({ run: async () => {}, stop: () => clientPool.settle() }, workload.durationMs, disturb)
+    local.stop()
+    await cluster.allServe()
+    await cluster.until('the local topic is acknowledged', () => (local.backlog === 0 ? [] : [`${local.backlog} are not`]))
+    await end.awaitDeliveries()
+    await this.#awaitSweep()
+    await end.checkHistory(portOf(random.pick(cluster.serving()).id))
+    const replicas = cluster.serving().flatMap(({ id, program }) => (program ? [{ node: id, engine: program.engine }] : []))
+    await this.#run.finish('the replicas are compared', compareReplicas(replicas))
+  }
+
+  async #runKafka(configuration: KafkaConfiguration): Promise<void> {
+    const { world } = this
+    const cluster = this.#cluster
+    const { nodes, network, probe } = cluster
+    const ledger = new TaggingLedger()
+    ledger.disks = this.#disks
+    const context = { world, network, probe, cluster: nodes, configuration, random: world.random.stream('clients'), ledger }
+    const oracle = new DeliveryOracle(nodes, () => world.nowMs)
+    const local = new LocalClient(cluster, oracle, LOCAL_TOPIC)
+    probe.reached('run.kafka')
+    await new KafkaRun(context, this.#faults).run()
+    local.stop()
+    await cluster.until('the local topic is delivered', () => oracle.missing(10))
+    await this.#awaitSweep()
+    ledger.verify(await this.#run.finish('the packs are read', new KafkaWorkload(context).readAll()))
+  }
+
+  async #awaitSweep(): Promise<void> {
+    const cluster = this.#cluster
+    const { backends, packs } = cluster
+    await cluster.allServe()
+    await cluster.until('all intake objects and orphan packs are deleted', () => [
+      ...[...backends].flatMap(([name, { isIdle }]) => (isIdle ? [] : [`a put to ${name} is in flight`])),
+      ...this.#intake.objects(),
+      ...packs.orphans(this.#logs()),
+    ])
+    for (const log of this.#logs()) packs.checkListed(log)
+  }
+
+  #logs(): readonly number[] {
+    const engines = this.#cluster.nodes.withRole('engine').flatMap(({ program }) => program?.engine ?? [])
+    return [...new Set(engines.flatMap((engine) => engine.logs().flatMap(({ id, storage }) => (storage === 'memory' ? [] : [id]))))]
+  }
+}
+
+class TaggingOracle extends DeliveryOracle {
+  disks: DiskChecker | undefined
+
+  /** Retained and delayed messages are stored on the nodes, as wills are. */
+  override publishBegan(message: TestMessage): void {
+    if (!message.retain && message.delaySeconds === undefined) this.disks?.published(message.topic, message.payload)
+    super.publishBegan(message)
+  }
+}
+
+class TaggingLedger extends KafkaLedger {
+  disks: DiskChecker | undefined
+  #records = 0
+
+  override create(producer: string, partition: Partition, text: string, origin?: SentRecord['origin']): SentRecord {
+    const tag = `record-0:${this.#records++};`
+    this.disks?.published(partition.topic, tag)
+    return super.create(producer, partition, `${tag} ${text}`, origin)
+  }
+}

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+// Kafka clients on whole nodes under faults. Afterwards every input must be in the output exactly once, every reader must have seen
+// only committed records, and no transaction may stay open.
+import assert from 'node:assert/strict'
+import type { OpenTransaction } from '#contract/client/partition-client'
+import { GROUP } from '../../../roles/wiring/group-ids.ts'
+import { machinesOf } from '../archive/archive-cluster.ts'
+import type { BrokerProgram } from '../cluster/broker/broker-program.ts'
+import { type ExtraFaults, WorkloadRun } from '../cluster/broker/workload-run.ts'
+import type { SimRandom } from '../world/random.ts'
+import type { ClientContext } from './kafka-client.ts'
+import { KafkaWorkload } from './kafka-workload.ts'
+import { MqttSubscriber } from './mqtt-subscriber.ts'
+
+export class KafkaRun {
+  readonly #random: SimRandom
+  readonly #context: ClientContext
+  readonly #subscriber: MqttSubscriber
+  readonly #run: WorkloadRun
+
+  constructor(context: ClientContext, extraFaults?: ExtraFaults) {
+    const { world, cluster } = context
+    const describe = (): string => `open: ${JSON.stringify(this.#openTransactions())}\n  ${cluster.describe()}`
+    this.#random = world.random.stream('kafka faults')
+    this.#context = context
+    this.#subscriber = new MqttSubscriber(context)
+    this.#run = new WorkloadRun(cluster, this.#random, describe, extraFaults)
+  }
+
+  /** Resolves with the probes reached, and throws on a violation. */
+  async run(): Promise<ReadonlyMap<string, number>> {
+    const { cluster, ledger, probe } = this.#context
+    const run = this.#run
+    const subscriber = this.#subscriber
+    const workload = new KafkaWorkload(this.#context)
+    await run.start()
+    await run.finish('the topics are created', workload.createTopics())
+    subscriber.connect()
+    await run.until('the MQTT client is subscribed', () => subscriber.isSubscribed)
+    await run.underFaults(workload, this.#context.configuration.durationMs, () => this.#disturb())
+    // Afterwards nothing comes from memory.
+    if (this.#random.chance(0.3)) {
+      for (const node of new Set([...cluster.running(), ...cluster.servers()])) node.crash()
+      subscriber.connect()
+    }
+    const stored = await run.finish('the partitions are read to their ends', workload.readAll())
+    ledger.verify(stored)
+    await run.finish('the committed offsets are stable', workload.verifyOffsets())
+    await run.until('no transaction is open', () => this.#openTransactions().length === 0)
+    const outputs = stored.filter(({ origin }) => origin !== undefined)
+    await run.until('the MQTT client has all output', () => outputs.every((record) => subscriber.received.has(record)))
+    // Covers what the MQTT client has received meanwhile.
+    ledger.verify(stored)
+    return new Map([...probe.counts(), ['kafka.transformed', outputs.length]])
+  }
+
+  /** Runs `script` without faults. It resolves with the values that a read_committed consumer must then find. */
+  async runScript(script: (context: ClientContext) => Promise<readonly string[]>): Promise<ReadonlyMap<string, number>> {
+    const run = this.#run
+    const workload = new KafkaWorkload(this.#context)
+    await run.start()
+    await run.finish('the topics are created', workload.createTopics())
+    const expected = await run.finish('the script ends', script(this.#context))
+    await run.until('no transaction is open', () => this.#openTransactions().length === 0)
+    const stored = await run.finish('the partitions are read to their ends', workload.readAll())
+    assert.deepEqual(
+      stored.map(({ value }) => value),
+      expected,
+    )
+    return this.#context.probe.counts()
+  }
+
+  /** Crashes a broker, and with it some coordinators, or disturbs a partition. */
+  #disturb(): void {
+    const random = this.#random
+    const brokers = this.#context.cluster.servers()
+    const partitions = this.#engines().flatMap((one) => machinesOf(one).filter(({ log }) => one.engine.describe(log)?.partition))
+    if (random.chance(0.3)) this.#subscriber.connect()
+    if (brokers.length > 0 && random.chance(0.2)) random.pick(brokers).crash()
+    else if (partitions.length > 0) this.#run.disturbGroup(GROUP.log + random.pick(partitions).log)
+  }
+
+  #openTransactions(): readonly OpenTransaction[] {
+    return this.#engines().flatMap(({ engine }) => [...engine.partitions.openTransactions()])
+  }
+
+  #engines(): readonly BrokerProgram[] {
+    return this.#context.cluster.withRole('engine').flatMap(({ program }) => program ?? [])
+  }
+}
