@@ -347,3 +347,27 @@ test('D-518 a cached page is discarded when the filters change', async () => {
   assert.equal(store.reads.at(-1)?.from, 3)
   assert.deepEqual(receiver.received, ['0', '1', '2', '3'])
 })
+
+test('D-2012 a live cursor stops where delivery waits for external payloads', () => {
+  const store = new FakeShardStore()
+  const { consumer } = new Receiver(store, 't')
+  store.store(DURABLE, batchOf('t', ['a']))
+  store.extent = () => ({ first: 0, end: 3, liveEnd: 1 })
+  consumer.close()
+  assert.deepEqual(consumer.positions(), [{ log: DURABLE, next: 1 }])
+})
+
+test('logs that cannot be read take turns with the others', async () => {
+  const store = new FakeShardStore()
+  const stalled = Array.from({ length: 20 }, (_, at) => store.create(`stalled/${at}`))
+  for (const log of [...stalled, DURABLE]) store.store(log, batchOf('t', [`of ${log}`]))
+  const read = store.read.bind(store)
+  store.read = ({ from, ...request }) =>
+    request.log === DURABLE ? read({ ...request, from }) : settled().then(() => ({ batches: [], next: from, atEnd: false, from }))
+  const { consumer, received } = new Receiver(store, 't')
+  for (const log of [...stalled, DURABLE]) consumer.restore(log, 0, 0)
+  consumer.resume()
+  for (let turn = 0; turn < 5; turn++) await settled()
+  consumer.close()
+  assert.deepEqual(received, [`of ${DURABLE}`])
+})

@@ -32,6 +32,19 @@ describe('Q20 offline backlog limits', () => {
     assert.deepEqual(found, [...Array(6).fill('offline_count'), ...Array(4).fill(undefined)])
   })
 
+  it('a log that cannot be read is not counted, and does not hold up the others', async () => {
+    const store = new FakeShardStore()
+    const stalled = store.create('stalled')
+    store.store(DURABLE, batchOf('a', ['old', 'new']))
+    const read = store.read.bind(store)
+    store.read = async (request) => (request.log === stalled ? { batches: [], next: 0, atEnd: false, from: 0 } : await read(request))
+    const limits = { maxAge: NONE, maxMessages: 1, isCounted: true, nowMs: 0, ofTopic: () => undefined }
+    const ranges = [stalled, DURABLE].map((log) => ({ log, from: 0, until: 2 }))
+    const cut = await measureBacklog(store, OWNER, limits, ranges)
+    assert.deepEqual([cut.reason('a', DURABLE, 0, 0), cut.reason('a', DURABLE, 1, 0)], ['offline_count', undefined])
+    assert.equal(cut.reason('stalled', stalled, 0, 0), undefined)
+  })
+
   it('a backlog exactly at the limit is kept in full', async () => {
     assert.deepEqual(await outcomes({ maxMessages: 10 }, numbered(10, 'a')), Array(10).fill(undefined))
   })
