@@ -40,6 +40,7 @@ export interface ScopeDeps extends FlowDeps, Pick<Messaging, 'router' | 'publish
 }
 
 const DROPPED: AppendOutcome = Object.freeze({ kind: 'appended', basePosition: 0 })
+const BUSY: AppendOutcome = Object.freeze({ kind: 'rejected', reason: 'busy' })
 
 const REFUSALS: Readonly<Partial<Record<Pause, string>>> = Object.freeze({
   disk: 'the broker is low on disk space',
@@ -203,13 +204,19 @@ export class ClientScope implements Expiring {
     return log
   }
 
-  /** `admit` and `publish` in one step, off the hot path. A refusal becomes the outcome 'invalid'. */
+  /**
+   * `admit` and `publish` in one step, off the hot path. A refusal becomes the outcome 'invalid'. A message for a failing external store
+   * is 'busy' at once, because the caller may have work for other topics behind it.
+   */
   submit(message: OutgoingMessage, owner: PublishOwner | undefined, tag: number): LogId {
     const target = this.target(message.topic)
     const draft = Draft.of(message)
     const verdict = this.admit(target, draft)
-    if (verdict === 'accept' || verdict === 'dead-letter' || verdict === 'quota') return this.publish(target, draft, owner, tag)
-    const outcome: AppendOutcome = this.#reports(verdict) ? { kind: 'rejected', reason: 'invalid', problem: draft.problem } : DROPPED
+    const isAdmitted = verdict === 'accept' || verdict === 'dead-letter' || verdict === 'quota'
+    if (isAdmitted && !this.#deps.publisher.isStoreFailing(draft.deadLetterShard ?? target, draft))
+      return this.publish(target, draft, owner, tag)
+    const invalid: AppendOutcome = this.#reports(verdict) ? { kind: 'rejected', reason: 'invalid', problem: draft.problem } : DROPPED
+    const outcome = isAdmitted ? BUSY : invalid
     queueMicrotask(() => owner?.published(tag, outcome))
     return target.transient
   }

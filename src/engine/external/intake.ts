@@ -13,6 +13,7 @@ import type { ExternalTopics } from './external-topics.ts'
 import { createIntakeMetrics, type IntakeMetrics } from './intake-metrics.ts'
 import { IntakeWriter, type WaitingBatch, type WriterDeps } from './intake-writer.ts'
 import type { IntakePorts } from './upload.ts'
+import { WaitingSequences } from './waiting-sequences.ts'
 
 export interface IntakeDeps extends WriterDeps {
   readonly topics: Pick<ExternalTopics, 'archiveOfLog'>
@@ -48,6 +49,7 @@ export class Intake {
   readonly #writers = new Map<string, IntakeWriter>()
   /** No queue is empty. */
   readonly #queues = new Map<QueueKey, Entry[]>()
+  readonly #sequences = new WaitingSequences()
   #unanswered = 0
   #onDrained: (() => void) | undefined
   #isStopped = false
@@ -71,6 +73,14 @@ export class Intake {
     else if (this.#isStopped) deferCallback(done, STOPPING)
     else if (writer?.isOverLimit === true) deferCallback(done, BUSY)
     else this.#enqueue(keyOf(log, description), writer, log, batch, done)
+  }
+
+  /** Runs an operation on publisher sequences behind the waiting batches that have them. Without `sequence`, all of a publisher's count. */
+  afterSequences<Result>(publishers: readonly number[], sequence: number | undefined, operation: () => Promise<Result>): Promise<Result> {
+    if (this.#writers.size === 0) return operation()
+    for (const writer of this.#writers.values()) writer.collect()
+    const waits = publishers.flatMap((publisher) => this.#sequences.settled(publisher, sequence) ?? [])
+    return waits.length === 0 ? operation() : Promise.all(waits).then(operation)
   }
 
   /** Rejects every batch that has not been passed on, including those that publishers still hold open. */
@@ -120,6 +130,7 @@ export class Intake {
   #enqueue(key: QueueKey, writer: IntakeWriter | undefined, log: LogId, batch: RecordBatch, done: AppendDone): void {
     const { appendTimeoutMs, bytes: encoded } = batch
     const bytes = encoded.length
+    const settleSequences = batch.hasSequences ? this.#sequences.add(batch) : undefined
     const entry: Entry = {
       log,
       deadlineMs: appendTimeoutMs === 0 ? Number.POSITIVE_INFINITY : this.#ports.clock.monotonic() + appendTimeoutMs,
@@ -127,6 +138,7 @@ export class Intake {
       isRejected: false,
       done: (outcome) => {
         if (writer !== undefined) writer.bytes -= bytes
+        settleSequences?.()
         done(outcome)
         if (--this.#unanswered === 0) this.#onDrained?.()
       },

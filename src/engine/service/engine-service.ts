@@ -400,11 +400,11 @@ export class EngineService implements EngineClient, ShareClient, Component {
   }
 
   release(publisher: number, sequence: number, log: LogId | undefined, epoch?: number): Promise<boolean> {
-    return this.#sequences.release(publisher, sequence, log, epoch)
+    return this.#intake.afterSequences([publisher], sequence, () => this.#sequences.release(publisher, sequence, log, epoch))
   }
 
   forget(publishers: readonly number[]): Promise<void> {
-    return this.#sequences.forget(publishers)
+    return this.#intake.afterSequences(publishers, undefined, () => this.#sequences.forget(publishers))
   }
 
   unreleased(publisher: number): Promise<readonly { readonly sequence: number; readonly log: LogId }[]> {

@@ -217,26 +217,26 @@ function clientRig() {
     intakeOf: intake.of.bind(intake),
   })
   const { open, publisher } = scopeRig(clock, {}, store)
-  const messageOf = (topic: string, payload: Buffer) => ({
+  const messageOf = (topic: string, payload: Buffer, sequence: number) => ({
     topic,
     qos: 1,
     retain: false,
     publisher: 1,
     expiryMs: 0,
-    sequence: -1,
+    sequence,
     headers: EMPTY,
     payload,
   })
   const client = (topic: string) => {
     const scope = open('mqtt')
-    const publish = (payload: Buffer): string => {
-      scope.publish(scope.target(topic), Draft.of(messageOf(topic, payload)), undefined, 0)
+    const publish = (payload: Buffer, sequence = -1): string => {
+      scope.publish(scope.target(topic), Draft.of(messageOf(topic, payload, sequence)), undefined, 0)
       clock.endTurn()
       return scope.charge(1, payload.length)
     }
     return { scope, publish }
   }
-  return { ...parts, publisher, client, messageOf }
+  return { ...parts, publisher, client }
 }
 
 test('the messages of many turns become one batch, in the next upload', async () => {
@@ -247,6 +247,17 @@ test('the messages of many turns become one batch, in the next upload', async ()
     await pass(FLUSH_MS / 5)
   }
   assert.deepEqual(appended, ['->a ->b ->c ->d ->e'])
+})
+
+test('a release waits for a retransmission of its sequence, and for nothing else', async () => {
+  const { intake, appended, client, pass } = clientRig()
+  client('external').publish(Buffer.from('again'), 19)
+  const release = (name: string, publisher: number, sequence?: number): Promise<number> =>
+    intake.afterSequences([publisher], sequence, async () => appended.push(name))
+  const releases = [release('same', 1, 19), release('all', 1), release('other sequence', 1, 20), release('other publisher', 2, 19)]
+  await pass(FLUSH_MS)
+  await Promise.all(releases)
+  assert.deepEqual(appended, ['other sequence', 'other publisher', '->again', 'same', 'all'])
 })
 
 test('a full budget pauses only the publishers of that archive', async () => {
