@@ -166,7 +166,7 @@ export class EngineNode {
         scrubRate: options.scrubRate ?? 0,
         ...(options.scrubbed && { scrubbed: options.scrubbed }),
         ...(options.diskSpace && { diskSpace: options.diskSpace }),
-        ...(options.archives && { archives: options.archives }),
+        ...(options.archives && { archives: options.archives, external: options.archives }),
         independentLogsMax: options.independentLogsMax ?? 100,
       },
       this.meta,
@@ -211,13 +211,18 @@ export class EngineNode {
 
   /** Restarts from what a killed process leaves: the current store (or `kv`), and the committed entries of the durable logs. */
   restart(kv = this.kv.fork()): Promise<EngineNode> {
+    return this.backup(kv)()
+  }
+
+  /** Captures what `restart` starts from. The returned function starts that node. */
+  backup(kv = this.kv.fork()): () => Promise<EngineNode> {
     const logs = new Map<LogId, readonly Entry[]>()
     const disk = new Map(this.logGroups.disk)
-    for (const { id, storage, model } of this.engine.logs()) {
+    for (const { id, storage, model, set } of this.engine.logs()) {
       const group = this.groups.get(id)
-      if (storage !== 'memory' && group !== undefined) (model === 'shared' ? logs : disk).set(id, group.entries)
+      if (storage !== 'memory' && group !== undefined) (model === 'shared' && set === undefined ? logs : disk).set(id, [...group.entries])
     }
-    return EngineNode.start({ ...this.#options, kv, clock: this.clock, meta: this.meta, logs, disk })
+    return () => EngineNode.start({ ...this.#options, kv, clock: this.clock, meta: this.meta, logs, disk })
   }
 
   /** Appends; the outcome is filled in when it is known. */

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // The duties of a log's leader towards intake objects: it releases the pointers that are packed, closes sealed epochs, and unpins an
 // epoch once it is closed and all its pointers are released (D-2020).
+import type { Probe } from '#base/port/probe'
 import type { Position } from '#contract/client/engine-client'
 import type { IntakeEpochs, Pin } from '../../external/intake-epochs.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
-import type { ArchiveContext } from '../archive-context.ts'
 
 export class EpochCloser {
-  readonly #probe: ArchiveContext['probe']
+  readonly #probe: Probe
   readonly #epochs: IntakeEpochs
 
-  constructor({ probe }: ArchiveContext, epochs: IntakeEpochs) {
+  constructor(probe: Probe, epochs: IntakeEpochs) {
     this.#probe = probe
     this.#epochs = epochs
   }

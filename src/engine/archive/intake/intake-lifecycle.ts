@@ -40,7 +40,7 @@ export class IntakeLifecycle {
   constructor(context: ArchiveContext, deps: IntakeLifecycleDeps) {
     this.#context = context
     this.#deps = deps
-    this.#closer = new EpochCloser(context, deps.epochs)
+    this.#closer = new EpochCloser(context.probe, deps.epochs)
     this.#sweeper = new IntakeSweeper(context, deps.epochs)
   }
 

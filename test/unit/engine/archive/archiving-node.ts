@@ -11,8 +11,9 @@ import { MemoryStore } from './memory-store.ts'
 import { RootKv } from './root-kv.ts'
 
 export const SECOND = 1_000
+export const EPOCH_MS = 10 * SECOND
 export const NEVER = Number.POSITIVE_INFINITY
-export const OWNER = 'plant-1'
+export const OWNER = 'plant-a1b2c3d4e5f6'
 export const PLANT: TopicArchiving = { filter: 'plant/#', archive: 'cold', keepLocal: 10 * SECOND }
 
 const STEP_MS = 250
@@ -45,14 +46,13 @@ export class ArchivingNode {
   setTopics(tables: readonly TopicArchiving[]): void {
     this.#tables = tables
     this.archives.setTopics(tables)
+    this.engine.externalTopics.setTopics(tables)
   }
 
   /** Restarts as after a kill: no work of the previous process continues. */
-  async restart(): Promise<void> {
-    const before = this.node
-    const kv = before.kv.fork()
-    void before.engine.stop()
-    this.node = await before.restart(kv)
+  async restart(start = this.node.backup()): Promise<void> {
+    void this.engine.stop()
+    this.node = await start()
     this.setTopics(this.#tables)
   }
 
@@ -127,7 +127,7 @@ export class ArchivingNode {
       kv: this.root,
       clusterName: 'plant',
       random: new SimRandom(1),
-      intakeEpochMs: 10 * SECOND,
+      intakeEpochMs: EPOCH_MS,
       cacheDisk: undefined,
       cacheBytes: () => 0,
     }

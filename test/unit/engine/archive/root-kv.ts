@@ -17,6 +17,12 @@ export class RootKv implements EpochKv {
     this.#set(Buffer.from('archive-owner'), Buffer.from(owner))
   }
 
+  /** Forgets what a restore omits. */
+  restoreAs(owner: string): void {
+    for (const key of this.keys('intake/')) this.#items.delete(key)
+    this.#set(Buffer.from('archive-owner'), Buffer.from(owner))
+  }
+
   keys(prefix: string): readonly string[] {
     return [...this.#items.keys()].filter((key) => key.startsWith(prefix)).sort()
   }

@@ -2,6 +2,7 @@
 // One log without the service around it, on the fakes of an engine.
 
 import type { StorageType } from '#contract/client/engine-client'
+import type { EpochPins } from '../../../../src/engine/log/append/pin-gate.ts'
 import { Unpacker } from '../../../../src/engine/log/read/unpacker.ts'
 import { ChunkBuilder } from '../../../../src/engine/log/store/chunk-builder.ts'
 import { EntryCache } from '../../../../src/engine/log/store/entry-cache.ts'
@@ -28,6 +29,7 @@ export interface StandaloneStripeOptions {
   /** Set for a replica in a cluster. */
   readonly node?: number
   readonly tableTypes?: StripeDeps['tableTypes']
+  readonly pins?: EpochPins
 }
 
 const COUNTER = { add: () => {} }
@@ -55,7 +57,7 @@ export function standaloneStripe({ storage, ...options }: StandaloneStripeOption
     })
   const unpacker = new Unpacker(new HandClock())
   unpacker.format = new JsonFormat()
-  return new Stripe(0, storage, {
+  const deps: StripeDeps = {
     ports: {
       kv: options.kv ?? new ModelKv(),
       clock: options.clock ?? new ManualClock(),
@@ -76,5 +78,6 @@ export function standaloneStripe({ storage, ...options }: StandaloneStripeOption
     keepsRecords: true,
     node: options.node,
     tableTypes: options.tableTypes,
-  })
+  }
+  return new Stripe(0, storage, deps, options.pins)
 }

@@ -20,11 +20,11 @@ const original = putPack(origin, batches, { bandBytes: MIB / 4, bandRecords: REC
 /** Waits one turn, which finishes all work because the clock is frozen and the ports are in memory. */
 const settled = (): Promise<void> => new Promise(setImmediate)
 
-async function setUp({ cacheBytes = 64 * MIB, disk = new SimDisk() } = {}) {
+async function setUp({ cacheBytes = 64 * MIB, disk = new SimDisk(), isMemoryOnly = false } = {}) {
   const clock = new HandClock()
   const store = new MemoryStore()
   const placed = await original
-  const { reader, metrics, warnings } = newReader({ clock, disk, cacheBytes })
+  const { reader, metrics, warnings } = newReader({ clock, disk, cacheBytes, isMemoryOnly })
   await reader.start()
   const pass = async (ms: number): Promise<void> => {
     await settled()
@@ -45,6 +45,14 @@ async function setUp({ cacheBytes = 64 * MIB, disk = new SimDisk() } = {}) {
     },
   }
 }
+
+test('the pack of an external topic is cached in memory only', async () => {
+  const { newPack, requestsFor, emptyMemory, diskBytes } = await setUp({ isMemoryOnly: true })
+  const pack = newPack()
+  assert.deepEqual([await requestsFor(pack), await requestsFor(pack)], [2, 0])
+  await emptyMemory()
+  assert.deepEqual([await requestsFor(pack), diskBytes()], [2, 0])
+})
 
 test('data evicted from memory is read from disk without an archive request', async () => {
   const { reader, store, metrics, newPack, requestsFor, emptyMemory, diskBytes } = await setUp()

@@ -120,11 +120,26 @@ export function copyPack(store: MemoryStore, placed: LocatedPack, from = store):
   return { store, pack: { ...placed.pack, name } }
 }
 
-export function newReader({ disk, cacheBytes = 0, clock = new NodeClock() }: { disk?: Disk; cacheBytes?: number; clock?: Clock } = {}) {
+interface ReaderOptions {
+  readonly disk?: Disk
+  readonly cacheBytes?: number
+  readonly clock?: Clock
+  readonly isMemoryOnly?: boolean
+}
+
+export function newReader({ disk, cacheBytes = 0, clock = new NodeClock(), isMemoryOnly = false }: ReaderOptions = {}) {
   const warnings: string[] = []
   const logger: Logger = { log: (_level, message) => void warnings.push(message), scope: () => logger }
   const metrics = new SimMetrics()
-  return { reader: new PackReader({ clock, disk, metrics, logger }, () => cacheBytes), metrics, warnings }
+  return {
+    reader: new PackReader(
+      { clock, disk, metrics, logger },
+      () => cacheBytes,
+      () => isMemoryOnly,
+    ),
+    metrics,
+    warnings,
+  }
 }
 
 export interface Reading {
