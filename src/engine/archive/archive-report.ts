@@ -7,6 +7,7 @@ import { PackList } from '../log/archived/pack-list.ts'
 import type { Series } from '../log/archived/series.ts'
 import type { ArchiveFailure } from './archive-access.ts'
 import type { ArchiveContext, ArchivedLogs } from './archive-context.ts'
+import type { PackPayloads } from './intake/pack-payloads.ts'
 import type { PackScheduler } from './write/pack-scheduler.ts'
 
 export interface ArchiveReport {
@@ -26,13 +27,14 @@ export interface ArchiveReport {
   /** Epochs whose intake objects some log still needs, in any archive. */
   readonly pinnedEpochs: number
   readonly failures: readonly ArchiveFailure[]
-  /** Names of the packs that this node has found missing or corrupt. */
+  /** Names of the packs and intake objects that this node has found missing or corrupt. */
   readonly damaged: readonly string[]
 }
 
 export function reportArchives(
   { archives, access, logs }: ArchiveContext,
   packing: Pick<PackScheduler, 'waitingSinceMs' | 'waitingBytes'>,
+  payloads: Pick<PackPayloads, 'damagedIn'>,
   pinnedEpochs: number,
 ): readonly ArchiveReport[] {
   const byName = new Map<string, Series[]>(archives.all().map(({ name }) => [name, []]))
@@ -52,7 +54,10 @@ export function reportArchives(
       unpackedBytes: unpackedBytesIn(logs, name),
       pinnedEpochs,
       failures: access.failures.filter(({ archive }) => archive === name),
-      damaged: access.damaged.filter(({ series }) => series.archive === name).map(({ pack }) => pack.name),
+      damaged: [
+        ...access.damaged.filter(({ series }) => series.archive === name).map(({ pack }) => pack.name),
+        ...payloads.damagedIn(name),
+      ],
     }
   })
 }

@@ -171,7 +171,7 @@ export class Archiving {
   }
 
   report(): readonly ArchiveReport[] {
-    return reportArchives(this.#context, this.#packing, this.#intake.pinnedEpochs)
+    return reportArchives(this.#context, this.#packing, this.#payloads, this.#intake.pinnedEpochs)
   }
 
   totalsByLog(archive: string): readonly LogTotals[] {

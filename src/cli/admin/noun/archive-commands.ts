@@ -10,6 +10,7 @@ const ARCHIVE_COLUMNS = columns(
   'OLDEST oldestAt ago',
   'WAITING waitingBytes bytes',
   'WAITING_SINCE waitingSince ago',
+  'UNPACKED unpackedBytes bytes',
   'SNAPSHOT snapshotAt ago',
   'TYPE type',
   'PLACE place',

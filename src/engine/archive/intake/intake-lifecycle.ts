@@ -2,6 +2,7 @@
 // Schedules the work that retires intake objects. Each leader looks after its log's pins. The leader of log 0 also advances the epoch,
 // unpins removed logs and sweeps; two nodes that both believe to be that leader do no harm.
 import { Semaphore } from '#base/async/semaphore'
+import { groupBy } from '#base/collection/group-by'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { type EpochCounter, type IntakeEpochs, type Pin, STALE, sealedBefore } from '../../external/intake-epochs.ts'
 import type { Stripe } from '../../log/stripe.ts'
@@ -84,9 +85,9 @@ export class IntakeLifecycle {
     const pins = await epochs.pins(STALE)
     this.pinnedEpochs = new Set(pins.map(({ epoch }) => epoch)).size
     const sealed = pins.filter(({ epoch }) => epoch < sealedBefore(counter))
-    for (const pin of sealed) {
-      const stripe = logs.get(pin.log)
-      if (stripe?.leading) startJob(`unpin ${pin.log} ${pin.epoch}`, () => this.#unpins.run(() => this.#closer.unpin(stripe, pin)))
+    for (const [log, ofLog] of groupBy(sealed, (pin) => pin.log)) {
+      const stripe = logs.get(log)
+      if (stripe?.leading) startJob(`unpin ${log}`, () => this.#unpins.run(() => this.#unpin(stripe, ofLog)))
     }
     const elsewhere = sealed.filter(({ log }) => logs.get(log) === undefined)
     if (this.#isCoordinator && elsewhere.length > 0) startJob('unpin removed logs', () => this.#unpinRemoved(elsewhere))
@@ -95,6 +96,10 @@ export class IntakeLifecycle {
   async #advance(counter: EpochCounter): Promise<void> {
     if (await this.#deps.epochs.advance(counter)) this.#context.probe.reached('engine.intake.advanced')
     this.#pollAtMs = 0
+  }
+
+  async #unpin(stripe: Stripe, pins: readonly Pin[]): Promise<void> {
+    for (const pin of pins) await this.#closer.unpin(stripe, pin)
   }
 
   async #unpinRemoved(pins: readonly Pin[]): Promise<void> {

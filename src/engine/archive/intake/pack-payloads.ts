@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Resolves the pointers of the records that go into a pack. A payload that is lost stops its log's packing, and keeps its epoch pinned,
 // until the object is back or an operator discards the records.
+import { must } from '#base/assert'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId, Position } from '#contract/client/engine-client'
+import { archiveIdOf, type IntakeObject, intakeNameOf } from '#contract/record/external-record'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { intakeOwnerOf } from '../../external/intake-epochs.ts'
 import type { Payloads } from '../../log/read/payloads.ts'
@@ -23,6 +25,8 @@ export interface PayloadSource extends Pick<Payloads, 'resolve'> {
 }
 
 interface Loss extends Range {
+  /** The object of the first lost batch. */
+  readonly object: IntakeObject
   readonly records: number
   readonly reason: string
   /** Monotonic. */
@@ -69,6 +73,12 @@ export class PackPayloads {
     return loss.records
   }
 
+  /** The names of an archive's intake objects that were found missing or corrupt, at most one for each log. */
+  damagedIn(archive: string): readonly string[] {
+    const objects = [...this.#losses.keys()].flatMap((log) => this.#lossOf(log)?.object ?? [])
+    return objects.filter((object) => object.archive === archiveIdOf(archive)).map(intakeNameOf)
+  }
+
   warnings(): readonly string[] {
     return [...this.#losses.keys()].slice(0, LOSSES_SHOWN).flatMap((log) => {
       const loss = this.#lossOf(log)
@@ -107,7 +117,8 @@ export class PackPayloads {
       else if (this.#discarded.get(machine)?.some((other) => overlaps(other, range))) probe.reached('engine.intake.discarded')
       else {
         const records = (loss?.records ?? 0) + batch.recordCount
-        loss = { from: range.from, reason: result, ...loss, to: range.to, records, atMs: clock.monotonic() }
+        const object = must(intakeObjectOf(batch), 'only pointers fail to resolve')
+        loss = { from: range.from, object, reason: result, ...loss, to: range.to, records, atMs: clock.monotonic() }
       }
     }
     if (loss === undefined) return resolved

@@ -86,9 +86,7 @@ export class LogCompaction {
   async #extendDirtyRange(rules: Compaction, step: Step): Promise<boolean> {
     const { log } = this.#store
     const dirty = this.#dirty
-    const { start, tables, storedStableEnd, retainedUpTo, unarchivedFrom } = this.#machine
-    // The keys of an external record are in its payload, so compaction waits until the last pointer has left the disk.
-    const bound = start < tables.intake.end ? start : Math.min(storedStableEnd, retainedUpTo, unarchivedFrom)
+    const bound = Math.min(this.#machine.storedStableEnd, this.#machine.retainedUpTo, this.#machine.unarchivedFrom)
     const nowMs = expiryTime(this.#deps.clock)
     dirty.startAt(this.#machine.start)
     while (dirty.scannedTo < bound) {

@@ -184,6 +184,7 @@ test('a lost object blocks packing and is reported, until an operator removes it
   await log.node.pass(AT_REST_MS)
   assert.equal(log.objects.length, 2)
   assert.match(log.node.engine.warnings().join(), /positions 1 to 2 have lost their external payloads/)
+  assert.deepEqual(log.node.archives.report()[0]?.damaged, [lost])
   assert.equal(await log.node.during(log.node.engine.removeCorrupt(log.id, 1, 2)), 1)
   await log.settle()
   assert.deepEqual([await log.read(), log.node.archives.warnings()], [['first', 'last'], []])
