@@ -24,8 +24,6 @@ const CACHE_BYTES_MAX = 128 * MIB
 const EXTENT_OVERHEAD_BYTES = 256
 /** The calls that may wait for one archive, and their payloads. Further calls queue without taking memory. */
 const CALLS = { countMax: 1024, bytesMax: 64 * MIB } as const
-/** How long a client's read waits, and how long once the archive is known to fail: its client may also be reading local topics. */
-const CLIENT_WAIT_MS = { healthy: 5_000, failing: 250 } as const
 /** A failure expires, because nobody may read from the archive again. */
 const FAILURE_TTL_MS = 60_000
 
@@ -81,13 +79,13 @@ export class PayloadResolver implements Payloads {
     return resolved(batch, runs)
   }
 
-  resolve(batches: readonly RecordBatch[]): Promise<RecordBatch[]> {
-    return this.#resolve(batches, false)
-  }
-
-  /** Like `resolve`, but also rejects with notReady if the archive is slow. The requests continue, and serve the client's retry. */
-  resolveForClient(batches: readonly RecordBatch[]): Promise<RecordBatch[]> {
-    return this.#resolve(batches, true)
+  /** `signal` withdraws a call that is still queued. One that has started completes, and fills the cache. */
+  async resolve(batches: readonly RecordBatch[], signal?: AbortSignal): Promise<RecordBatch[]> {
+    const runs = batches.map((batch) => this.#runsOf(batch))
+    const missing = runs.flat().filter(({ payloads }) => payloads === undefined)
+    const byArchive = [...groupBy(missing, ({ archive }) => archive)]
+    await Promise.all(byArchive.map(([archive, ofArchive]) => this.#load(this.#laneOf(archive), ofArchive, signal)))
+    return batches.map((batch, at) => resolved(batch, runs[at] as Run[]))
   }
 
   warnings(): readonly string[] {
@@ -99,14 +97,6 @@ export class PayloadResolver implements Payloads {
   stop(): void {
     this.#isStopped = true
     for (const call of this.#calls) call.abort(stopping())
-  }
-
-  async #resolve(batches: readonly RecordBatch[], hasDeadline: boolean): Promise<RecordBatch[]> {
-    const runs = batches.map((batch) => this.#runsOf(batch))
-    const missing = runs.flat().filter(({ payloads }) => payloads === undefined)
-    const byArchive = [...groupBy(missing, ({ archive }) => archive)]
-    await Promise.all(byArchive.map(([archive, ofArchive]) => this.#load(this.#laneOf(archive), ofArchive, hasDeadline)))
-    return batches.map((batch, at) => resolved(batch, runs[at] as Run[]))
   }
 
   /** Has the payloads of the runs that are cached. */
@@ -133,20 +123,17 @@ export class PayloadResolver implements Payloads {
   }
 
   /** Sets the payloads of runs in one archive. */
-  async #load(lane: Lane, runs: readonly Run[], hasDeadline: boolean): Promise<void> {
+  async #load(lane: Lane, runs: readonly Run[], signal: AbortSignal | undefined): Promise<void> {
     if (this.#isStopped) throw stopping()
     const call = new AbortController()
-    const waitMs = CLIENT_WAIT_MS[this.#isFailing(lane) ? 'failing' : 'healthy']
-    const timer = hasDeadline ? this.#ports.clock.after(waitMs, () => call.abort(this.#onSlow(lane, waitMs))) : undefined
     const bytes = runs.reduce((sum, { pointers }) => pointers.reduce((ofRun, { length }) => ofRun + length, sum), 0)
     const loadAll = async (): Promise<void> => {
       await Promise.all(runs.map((run) => this.#loadRun(lane, run)))
     }
     this.#calls.add(call)
     try {
-      await untilAborted(call.signal, lane.calls.run(loadAll, { bytes, signal: call.signal }))
+      await untilAborted(call.signal, lane.calls.run(loadAll, { bytes, ...(signal && { signal }) }))
     } finally {
-      timer?.cancel()
       this.#calls.delete(call)
     }
   }
@@ -196,11 +183,6 @@ export class PayloadResolver implements Payloads {
     if (!isPlatformError(error) || error.code === ERROR_CODES.dataDamaged) return error
     if (error.code === ERROR_CODES.notFound) return new PlatformError(ERROR_CODES.dataDamaged, error.message, { cause: error })
     return this.#isStopped ? stopping() : this.#onFailed(lane, error.message)
-  }
-
-  #onSlow(lane: Lane, waitMs: number): PlatformError {
-    const known = this.#isFailing(lane) ? lane.failure?.reason : undefined
-    return this.#onFailed(lane, known ?? `the archive of an external topic has not answered within ${waitMs} ms`)
   }
 
   #onFailed(lane: Lane, reason: string): PlatformError {

@@ -595,6 +595,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
         payloads: this.payloads,
         unpacker: this.#feed.unpacker,
         epochs: this.intakeEpochs,
+        topics: this.externalTopics,
         table: this.#table,
         queries,
         catchUp: async (log) => await cluster?.requireCaughtUp([log]),

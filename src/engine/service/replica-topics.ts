@@ -8,6 +8,7 @@ import { type LastMessage, lastMessageOf, type TopicChild } from '#contract/clie
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { FilterSet } from '../log/read/filter-set.ts'
+import { payloadBytesOf } from '../log/read/payloads.ts'
 import { lastOfReads } from '../log/search/last-match.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
@@ -17,6 +18,8 @@ import { sizeOfTopic } from '../log/topic/topic-size.ts'
 
 /** Ids looked up together. */
 const IDS_STEP = 1000
+/** Limits the scan for the size of a topic's external payloads. */
+const POINTER_SCAN = { pageBytes: 1024 * 1024, pagesMax: 32 } as const
 
 export type TopicInLog = Omit<StoredTopic, 'log'>
 
@@ -102,7 +105,21 @@ export async function measureTopic({ machine }: Stripe, name: string): Promise<(
   const row = await machine.findTopic(name)
   if (stored === undefined || row === undefined || !hasRecords(machine, row)) return undefined
   machine.requireLocal(machine.start)
-  return { ...topicOf(row), size: await sizeOfTopic(machine, stored, row) }
+  return { ...topicOf(row), size: await withExternalPayloads(machine, name, await sizeOfTopic(machine, stored, row)) }
+}
+
+/** The index counts a pointer as it is stored. */
+async function withExternalPayloads(machine: StripeMachine, name: string, size: TopicSize): Promise<TopicSize> {
+  const filters = new FilterSet([name])
+  const to = Math.min(machine.tables.intake.end, machine.tail.storedEnd)
+  let { bytes } = size
+  let from = machine.start
+  for (let pages = 0; from < to && pages < POINTER_SCAN.pagesMax && !size.isMore; pages++) {
+    const { batches, next } = await machine.catchUp.readMatching(filters, from, POINTER_SCAN.pageBytes)
+    for (const batch of batches) if (batch.basePosition < to) bytes += payloadBytesOf(batch) - batch.bytes.length
+    from = next
+  }
+  return { ...size, bytes, isMore: size.isMore || from < to }
 }
 
 /** Undefined if the topic is neither in the dictionary nor covered by an archive. A fully archived topic has left the dictionary. */

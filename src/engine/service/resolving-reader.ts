@@ -10,8 +10,10 @@ import { isCount, isString } from '#base/text/json-shape'
 import type { KeyReadRequest, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import { pointerAt } from '#contract/record/external-record'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import type { ExternalTopics } from '../external/external-topics.ts'
 import type { IntakeEpochs } from '../external/intake-epochs.ts'
 import type { PayloadResolver } from '../external/payload-resolver.ts'
+import { ReadDeadlines } from '../external/read-deadlines.ts'
 import { isPackedPointer } from '../log/archived/packed-pointers.ts'
 import { FilterSet } from '../log/read/filter-set.ts'
 import { hasPointers, positionAfter } from '../log/read/payloads.ts'
@@ -34,7 +36,8 @@ export interface ResolvingDeps {
   readonly payloads: PayloadResolver
   readonly unpacker: Unpacker
   readonly epochs: Pick<IntakeEpochs, 'owner'> | undefined
-  readonly table: Pick<LogTable, 'extent' | 'offsetsOf'>
+  readonly topics: Pick<ExternalTopics, 'archiveOfLog'>
+  readonly table: Pick<LogTable, 'describe' | 'extent' | 'offsetsOf'>
   readonly queries: Pick<LogQueries, 'define'>
   /** Resolves when the local replica has everything committed before the call. Rejects with notReady. */
   readonly catchUp: (log: LogId) => Promise<void>
@@ -52,12 +55,14 @@ type ReaderPorts = Pick<Ports, 'clock' | 'logger' | 'probe'>
 export class ResolvingReader implements ClientReads {
   readonly #ports: ReaderPorts
   readonly #deps: ResolvingDeps
+  readonly #deadlines: ReadDeadlines
   readonly #isSuperseded: LogQuery<[topic: string, position: Position], boolean>
   readonly #corrupt = new BoundedMap<LogId, { readonly message: string; readonly atMs: number }>(CORRUPT_LOGS_MAX)
 
   constructor(ports: ReaderPorts, deps: ResolvingDeps) {
     this.#ports = ports
     this.#deps = deps
+    this.#deadlines = new ReadDeadlines(ports.clock)
     this.#isSuperseded = deps.queries.define('isPointerSuperseded', [isString, isCount], async (stripe, topic: string, at: Position) => {
       await deps.catchUp(stripe.machine.log)
       return isSuperseded(stripe, topic, at)
@@ -113,11 +118,15 @@ export class ResolvingReader implements ClientReads {
 
   /** A replica that lags returns pointers whose objects were deleted after packing. The read is then repeated, and finds the pack. */
   async #load<Stored extends Pick<ReadResult, 'batches'>>(log: LogId, read: () => Promise<Stored>): Promise<Stored> {
+    const { table, topics, payloads } = this.#deps
+    const description = table.describe(log)
+    const archive = description && topics.archiveOfLog(description)
     for (let isRetry = false; ; isRetry = true) {
-      const stored = await read()
+      // Most records of an external topic come from packs.
+      const stored = await (archive === undefined ? read() : this.#deadlines.run(archive, read))
       if (!stored.batches.some(hasPointers)) return stored
       try {
-        return { ...stored, batches: await this.#deps.payloads.resolveForClient(stored.batches) }
+        return { ...stored, batches: await this.#deadlines.run(archive ?? '', (signal) => payloads.resolve(stored.batches, signal)) }
       } catch (error) {
         if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
         this.#ports.probe.reached('engine.external.missing')

@@ -87,6 +87,8 @@ export class Consumer {
   #trimmer: BacklogTrimmer | undefined
   /** Drop counts not reported yet. */
   readonly #drops = new LazyMap<OfflineReason, number>()
+  /** Live delivery was waiting when a cursor was restored, so it may bring records from before that. */
+  #expectsLateRecords = false
   #closed = false
   /** Where live records had got to in each log when the consumer was closed. */
   #closedAt: ReadonlyMap<LogId, Position> | undefined
@@ -128,7 +130,8 @@ export class Consumer {
    * instead. Memory logs may discard QoS 0 batches, so those are always sent.
    */
   liveQos0(grantedQos: number, log: LogId, batch: RecordBatch, position: Position): boolean {
-    if (grantedQos === 0 && !this.#sink.storesQos0) return true
+    if (grantedQos === 0 && !this.#sink.storesQos0)
+      return !this.#expectsLateRecords || position >= (this.#progress.get(log)?.offlineUntil ?? 0)
     const progress = this.#progress.get(log)
     if (progress === undefined || (progress.live && position >= progress.next)) return true
     return batch.qosMax === 0 && this.#store.describe(log)?.storage === 'memory'
@@ -137,7 +140,8 @@ export class Consumer {
   /** Restores a saved cursor. The previous connection saw all live records before `seen`. Reading starts with `resume`. */
   restore(log: LogId, next: Position, seen: Position): void {
     const progress = this.#track(log)
-    const { end } = this.#store.extent(log)
+    const { end, liveEnd } = this.#store.extent(log)
+    this.#expectsLateRecords ||= liveEnd !== undefined
     progress.next = next
     progress.qos0From = this.#sink.storesQos0 ? seen : end
     progress.offlineUntil = end

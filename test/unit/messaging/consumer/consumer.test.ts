@@ -371,3 +371,12 @@ test('logs that cannot be read take turns with the others', async () => {
   consumer.close()
   assert.deepEqual(received, [`of ${DURABLE}`])
 })
+
+test('D-2012 a resumed session gets no QoS 0 message that waited since before it resumed, because another node may have sent it', () => {
+  const store = new FakeShardStore()
+  const { consumer } = new Receiver(store, 't')
+  store.extent = () => ({ first: 0, end: 3, liveEnd: 1 })
+  consumer.restore(DURABLE, 3, 3)
+  const batch = batchOf('t', ['x'])
+  assert.deepEqual([consumer.liveQos0(0, DURABLE, batch, 2), consumer.liveQos0(0, DURABLE, batch, 3)], [false, true])
+})
