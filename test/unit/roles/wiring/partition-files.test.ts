@@ -118,7 +118,7 @@ test('retention and deletion remove records from both locations', async () => {
   const process = await start(machine)
   await produceToBoth(process)
   assert.deepEqual(await machine.disk.list('logs'), [String(FIRST + 1)])
-  process.engine.partitions.setRetentionLookup(() => ({ maxAgeMs: 0, maxBytes: 200 }))
+  process.engine.partitions.setRetentionLookup(() => ({ maxAgeMs: 0, maxBytes: 'last'.length }))
   await process.pass(ROUND_MS)
   assert.deepEqual(await contents(process, 'quiet', 'busy'), [['last'], ['last']])
 
