@@ -268,14 +268,17 @@ export class FeedClient {
     this.#timer = this.#logs.size === 0 ? undefined : this.#clock.after(FEED_TICK_MS, this.#tick)
   }
 
-  /** A reachable follower in this zone that keeps up with a leader outside it. The present source wins a tie. */
-  #nearFollower({ remote: { log, leader }, source, avoidsUntil }: Followed): FeedConnection | undefined {
+  /**
+   * A reachable follower in this zone that keeps up with a leader outside it. The present source comes first, then a voter, because a
+   * learner may still be backfilling.
+   */
+  #nearFollower({ remote: { log, leader, voters }, source, avoidsUntil }: Followed): FeedConnection | undefined {
     const { zone, hostsOf } = this.#options
     if (zone === undefined || leader === NO_LEADER || zone.includes(leader) || this.#ticks < avoidsUntil) return undefined
     const lagging = zone.laggingOf(log, leader)
     if (lagging === undefined) return undefined
     const near = hostsOf(log).flatMap((host) => (zone.includes(host) && !lagging.includes(host) ? (this.#connect(host) ?? []) : []))
-    return near.find((connection) => connection === source) ?? near[0]
+    return near.find((connection) => connection === source) ?? near.find(({ node }) => voters.includes(node)) ?? near[0]
   }
 
   /**
