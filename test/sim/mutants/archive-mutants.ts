@@ -19,7 +19,7 @@ const INJECTED: readonly ArchiveMutant[] = [
   {
     name: 'archive-is-not-awaited-by-retention',
     file: 'src/engine/log/maintenance/retention.js',
-    from: ', this.#machine.archive.unarchivedFrom)',
+    from: ', this.#machine.unarchivedFrom)',
     to: ')',
     expected: ['lost', 'report', 'time'],
     seedFirst: 55,
@@ -27,7 +27,7 @@ const INJECTED: readonly ArchiveMutant[] = [
   {
     name: 'archive-is-not-awaited-by-the-keeper-of-room',
     file: 'src/engine/log/maintenance/log-purger.js',
-    from: ', this.#machine.archive.unarchivedFrom)',
+    from: ', this.#machine.unarchivedFrom)',
     to: ')',
     expected: ['lost', 'report', 'time'],
     seedFirst: 20,

@@ -59,8 +59,8 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     name: 'what-a-client-got-elsewhere-comes-again',
     rule: 'Q6',
     file: 'src/protocol/mqtt/session/session-cursors.js',
-    from: 'next !== store.extent(log).end',
-    to: 'next < store.extent(log).end',
+    from: 'next !== end || liveEnd',
+    to: 'next < end || liveEnd',
   },
   {
     ...told,

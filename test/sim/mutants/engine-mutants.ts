@@ -31,8 +31,8 @@ const INJECTED: readonly EngineMutant[] = [
     name: 'retention-passes-the-retained-watermark',
     rule: 'L28',
     file: 'src/engine/log/maintenance/retention.js',
-    from: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.archive.unarchivedFrom);',
-    to: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.archive.unarchivedFrom);',
+    from: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.unarchivedFrom);',
+    to: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.unarchivedFrom);',
     seedFirst: 80,
   },
   {
