@@ -23,6 +23,7 @@ import {
   KV_SERVICE,
   kvRpcService,
   LineageService,
+  type LogSettings,
   MemberDirectory,
   type MetaService,
   RemovalWatch,
@@ -43,7 +44,7 @@ import { composeBackups } from './backups.ts'
 import { composeEngine, type LogReplication } from './engine.ts'
 import { composeMessaging, type MessagingComponents, viewOf } from './messaging.ts'
 import { composeMemberMeta, dropLog, type MemberMetaOptions, membersOf, toAdministeredGroup, toLogGroup } from './meta.ts'
-import { composePlacement, composeRoutes, type LogSettings, localReplicas, type PlacedGroups, type Placement } from './placement.ts'
+import { composePlacement, composeRoutes, localReplicas, type PlacedGroups, type Placement } from './placement.ts'
 import { composeSettings, defaultReplicas } from './settings.ts'
 
 /** Deadline of a status or membership query to another node. */
@@ -111,7 +112,7 @@ export function composeMember(
   const roster = new Roster(clock, service.tables, { self: nodeId, liveness: controller, members, rolesOf, leads })
   const messagingPeers = (): readonly number[] => others().filter((node) => hasLogs(rolesOf(node)))
   const clusterDeps = brokerDepsOf(controller, roster, cluster, messagingPeers, () => placement.admin)
-  const replicas = new ReplicaCounts(config.engine.defaultReplicas, config.topic)
+  const replicas = new ReplicaCounts(config.engine.defaultReplicas, config.topic, config.engine.defaultCopies)
   const nodes = new AllNodes(nodeId, ports.clock, { server, client, others })
   const engineDeps = { service, controller, root: metadata.group, others, replicas, routes: groupRoutes, placement: () => placement }
   const engine = hasLogs(roles) ? composeReplicatedEngine(ports, config, host, stores, cluster, engineDeps) : undefined

@@ -4,11 +4,14 @@
 import type { Alarms } from '#base/alarms'
 import { Slicer } from '#base/async/slicer'
 import type { Component } from '#base/component'
+import { COPIES_EXPECTED, hasTooFewCopies } from '#base/config/check/copies-check'
 import type { Config } from '#base/config/schema'
+import type { TopicRow } from '#base/config/topic-table'
 import type { Ports } from '#base/port/ports'
 import { Broker, type ClusterDeps, type ProtocolFactory, registryRoutes } from '#broker'
 import { ConnectorService, Connectors, connectorRoutes, connectorTypeRoutes } from '#connector'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
+import { COPIES_NOT_UPGRADED } from '#contract/client/stripe-set'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
 import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
@@ -73,7 +76,9 @@ export function composeMessaging(
     (topics) => cluster?.replicas.setTopics(topics),
     (topics) => broker.setTopics(topics),
   ])
-  meta.topicSettings.validateWith((table) => broker.validateTopic(table) ?? archives.conflictOf(table))
+  meta.topicSettings.validateWith(
+    (row) => broker.validateTopic(row) ?? archives.conflictOf(row) ?? copiesProblem(row, config, meta, cluster?.replicas),
+  )
   const properties = { encode: encodeMessageProperties, decode: decodeMessageProperties }
   const slicer = new Slicer(ports.clock)
   const connectors = new Connectors(ports, config, {
@@ -104,6 +109,13 @@ export function composeMessaging(
     ingest: connectors.ingest,
     registry: registryRoutes(broker.schemas, broker.guards),
   }
+}
+
+/** Why run-time settings cannot have their `copies`. The cluster's default replica count replaces this node's. */
+function copiesProblem(row: TopicRow, { engine }: Config, meta: MetaService, replicas?: ReplicaCounts): string | undefined {
+  if (hasTooFewCopies(row, replicas?.defaultCount ?? engine.defaultReplicas)) return `copies = 1: expected ${COPIES_EXPECTED}`
+  // An older member would ignore the whole table.
+  return row.copies === undefined || meta.supportsFormat9 ? undefined : COPIES_NOT_UPGRADED
 }
 
 /** Adds the Raft groups and the broker's counters to the admin server's view of the node. */

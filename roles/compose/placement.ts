@@ -19,6 +19,7 @@ import {
   BrokerNodes,
   type KnownGroup,
   LogReadiness,
+  type LogSettings,
   ManualPlacement,
   type ManualPlacementOptions,
   type MetaService,
@@ -53,8 +54,6 @@ export interface LocalReplicas {
   readonly stripes: () => readonly RaftGroup[]
   readonly logs: () => readonly RaftGroup[]
 }
-
-export type LogSettings = ConstructorParameters<typeof AssignedMembership>[3]
 
 export interface PlacedGroups extends LocalReplicas, LogSettings, Pick<ManualPlacementOptions, 'queries'> {
   readonly routes: PlacedRoutes

@@ -35,5 +35,6 @@ export const defaultReplicas = (replicas: ReplicaCounts): Component => ({
   stop: async () => {},
   reload: ({ engine }) => {
     replicas.defaultCount = engine.defaultReplicas
+    replicas.defaultCopies = engine.defaultCopies
   },
 })

@@ -118,6 +118,13 @@ export const SCHEMA = section('', {
       isOdd: true,
       text: 'Replication factor in a cluster. A message is acknowledged once a quorum of replicas has it on disk, so 3 tolerates one failure and 5 tolerates two. Other nodes follow without voting.',
     }),
+    defaultCopies: integer({
+      default: 3,
+      min: 1,
+      max: 3,
+      isOdd: true,
+      text: 'Engines that store a topic with one replica: 3, or 1 to store it once, so that it is lost with that disk. 1 needs default_replicas = 1, and never applies to AMQP queues or streams.',
+    }),
     keepAll: boolean({
       default: false,
       text: 'Keep a full replica of every log even when the cluster has more engines than replicas.',
@@ -404,6 +411,15 @@ export const SCHEMA = section('', {
           max: 5,
           isOdd: true,
           text: 'Overrides engine.default_replicas.',
+        }),
+      ),
+      copies: optional(
+        integer({
+          example: 1,
+          min: 1,
+          max: 3,
+          isOdd: true,
+          text: 'Overrides engine.default_copies. 1 needs replicas = 1.',
         }),
       ),
       offline: optional(

@@ -15,7 +15,7 @@ import type { LogDirectory, LogReplication, NewLog, Redundancy } from '#contract
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { AppendOutcome, LogDescription, LogId, Position } from '#contract/client/engine-client'
 import type { LogReplicaSet } from '#contract/client/partition-client'
-import { ONE_COPY_NOT_UPGRADED } from '#contract/client/stripe-set'
+import { COPIES_NOT_UPGRADED } from '#contract/client/stripe-set'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
@@ -196,10 +196,6 @@ export class EngineCluster {
     return this.#options.replicas.defaultCount
   }
 
-  replicasOf(topic: string): number {
-    return this.redundancyOf(topic).replicas
-  }
-
   /** `chosen` overrides the configured replica count. */
   redundancyOf(topic: string, chosen?: number): Redundancy {
     return this.#options.replicas.ofTopic(topic, chosen)
@@ -268,10 +264,9 @@ export class EngineCluster {
    * Chooses the members of a new log, preferring reachable nodes as voters. The first voter campaigns first; it rotates, or with
    * `isLedHere` is this node if possible. Throws notReady without engines, or if an older member would misread the log.
    */
-  replicate(wanted: Redundancy | number, isLedHere = false): LogReplication {
-    const { replicas, copies }: Redundancy = typeof wanted === 'number' ? { replicas: wanted } : wanted
+  replicate({ replicas, copies }: Redundancy, isLedHere = false): LogReplication {
     const { node, placeLog, supportsFormat9 } = this.#options
-    if (copies === 1 && !supportsFormat9()) throw new PlatformError(ERROR_CODES.notReady, ONE_COPY_NOT_UPGRADED)
+    if (copies === 1 && !supportsFormat9()) throw new PlatformError(ERROR_CODES.notReady, COPIES_NOT_UPGRADED)
     const isReachable = (engine: number): boolean => engine === node || this.forwarding.isResponsive(engine)
     return placeLog({ replicas, ...(copies && { copies }), leader: isLedHere ? node : undefined, isReachable })
   }

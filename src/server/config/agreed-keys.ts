@@ -75,6 +75,7 @@ export const AGREED_KEYS: readonly (LimitKey | ListKey)[] = [
   limit('engine.retention.max_age', isEngine),
   limit('engine.retention.max_bytes', isEngine),
   limit('engine.default_replicas', isEngine),
+  limit('engine.default_copies', isEngine),
   TOPICS,
   ARCHIVES,
   limit('mqtt.session_expiry_max', isBroker),

@@ -3,7 +3,9 @@
 import { isSame } from '#base/config/reload'
 import { buildConfig, type Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
+import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import { hasDurableLogs, hasLogs } from '#base/node-kind'
+import { copiesFor, STRIPE_REPLICAS } from '#contract/client/stripe-set'
 import { ARCHIVES, archiveTerms, isEngine, type LimitKey, type ListKey, TOPICS, valueAt } from './agreed-keys.ts'
 import { highest, isEndorsed, objections, type Poll, type Vote } from './agreement.ts'
 
@@ -33,9 +35,9 @@ export function effectiveSettings(own: Config, states: readonly KeyState[]): Eff
   const values = new Map<string, unknown>()
   for (const state of states) if (state.key.kind === 'limit') values.set(state.key.path, state.key.toSetting(limitInEffect(state)))
   const lists = states.filter(({ key }) => key === TOPICS || (key === ARCHIVES && isEngine(own)))
-  const replicas = Number(values.get('engine.default_replicas'))
+  const defaults = { replicas: Number(values.get('engine.default_replicas')), copies: Number(values.get('engine.default_copies')) }
   for (const state of lists)
-    values.set(state.key.path, state.key === TOPICS ? topicsInEffect(own, state, replicas) : usableArchives(own, state))
+    values.set(state.key.path, state.key === TOPICS ? topicsInEffect(own, state, defaults) : usableArchives(own, state))
   const isDisputed = lists.some(isListDisputed)
   const isPending = states.some(({ key, poll }) => key.isVoter === isEngine && poll.agreed === undefined)
   const isSuspended = isDisputed || (isPending && hasDurableLogs(own.roles))
@@ -61,16 +63,45 @@ function limitInEffect({ own, poll }: KeyState): number {
 const inherits = ({ key, own, poll, rows }: KeyState): boolean =>
   key === TOPICS && own.origin === 'default' && own.replaces !== poll.agreed && rows !== undefined && isEndorsed(poll)
 
-/** Tables that differ from the agreed ones apply, but with no fewer replicas than the cluster gives their topics. */
-function topicsInEffect(own: Config, state: KeyState, defaultReplicas: number): readonly TopicRow[] {
+interface Redundancy {
+  readonly replicas: number
+  readonly copies: number
+}
+
+/** Tables that differ from the agreed ones apply, but with no fewer replicas or copies than the cluster gives their topics. */
+function topicsInEffect(own: Config, state: KeyState, defaults: Redundancy): readonly TopicRow[] {
   const agreed = (state.rows ?? []) as readonly TopicRow[]
   if (inherits(state)) return agreed
   if (state.own.value === state.poll.agreed || !isListDisputed(state)) return own.topic
   const byFilter = new Map(agreed.toReversed().map((row) => [row.filter, row]))
-  return own.topic.map((row) => {
-    const replicas = byFilter.get(row.filter)?.replicas ?? defaultReplicas
-    return (row.replicas ?? defaultReplicas) < replicas ? { ...row, replicas } : row
+  const rows = own.topic.map((row) => {
+    const replicas = byFilter.get(row.filter)?.replicas ?? defaults.replicas
+    return (row.replicas ?? defaults.replicas) < replicas ? { ...row, replicas } : row
   })
+  return withAgreedCopies(rows, agreed, defaults)
+}
+
+/** A row keeps one copy only if the agreed tables give that to every topic that it decides on. The same goes for the default. */
+function withAgreedCopies(rows: readonly TopicRow[], agreed: readonly TopicRow[], defaults: Redundancy): readonly TopicRow[] {
+  const hasOneCopy = ({ replicas = defaults.replicas, copies = defaults.copies }: Partial<TopicRow>): boolean =>
+    copiesFor(replicas, copies) === 1
+  const earlier = new Set<string>()
+  const isAgreed = ({ filter }: TopicRow): boolean => {
+    const levels = filterLevels(filter)
+    for (const row of agreed) {
+      const theirs = filterLevels(row.filter)
+      if (earlier.has(row.filter) || !overlaps(theirs, levels)) continue
+      if (!hasOneCopy(row) || covers(theirs, levels)) return hasOneCopy(row)
+    }
+    return hasOneCopy({})
+  }
+  const checked = rows.map((row) => {
+    const isRefused = hasOneCopy(row) && !isAgreed(row)
+    earlier.add(row.filter)
+    return isRefused ? { ...row, copies: STRIPE_REPLICAS } : row
+  })
+  const omitted = hasOneCopy({}) ? agreed.filter((row) => !earlier.has(row.filter) && !hasOneCopy(row)) : []
+  return [...checked, ...omitted]
 }
 
 /** Leaves out an archive that the cluster knows at another location, so that no pack is written where other nodes cannot find it. */

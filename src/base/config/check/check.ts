@@ -9,6 +9,7 @@ import { type Config, rowPath } from '../schema.ts'
 import { formatSize } from '../text/size.ts'
 import { checkArchives } from './archive-check.ts'
 import { checkCluster } from './cluster-check.ts'
+import { checkCopies } from './copies-check.ts'
 import { findDuplicates } from './duplicates.ts'
 import { checkListeners } from './listener-check.ts'
 import { checkPorts } from './port-check.ts'
@@ -25,6 +26,7 @@ export function checkRelations(config: Config, isSet: (path: string) => boolean)
     ...checkCluster(config, isSet),
     ...checkSizes(config, isSet),
     ...checkArchives(config),
+    ...checkCopies(config),
   ]
 }
 

@@ -47,7 +47,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
         operand(
           'KEY=VALUE...',
           'body.settings',
-          'Keys of a [[topic]] table, such as archive, keep_local or max_qos; filter selects the topics',
+          'Keys of a [[topic]] table, such as archive, copies or max_qos; filter selects the topics',
           'table',
         ),
       ],

@@ -17,18 +17,27 @@ const QOS_CAPS = [
   ['0', 'QoS 0'],
 ] as const
 
+const COPIES = [
+  ['', 'Default'],
+  ['3', 'At least three'],
+  ['1', 'One: lost with its disk'],
+] as const
+
 export function TopicSettingsList({ api, role }: PageProps) {
   const all = usePolled('topic-settings', 10_000, () => api.get<ListResponse<TopicSettings>>('/topic-settings'))
   const actions = useActionRunner(() => all.refresh())
   const isAllowed = hasRole(role, 'operator')
   const set = (fields: FormData): Promise<unknown> => {
     const maxQos = textIn(fields, 'max_qos')
+    const copies = textIn(fields, 'copies')
     const settings = {
       filter: textIn(fields, 'filter'),
       max_age: textIn(fields, 'max_age'),
       max_bytes: textIn(fields, 'max_bytes'),
       storage: textIn(fields, 'storage'),
       max_qos: maxQos === undefined ? undefined : Number(maxQos),
+      copies: copies === undefined ? undefined : Number(copies),
+      replicas: copies === '1' ? 1 : undefined,
       archive: textIn(fields, 'archive'),
       keep_local: textIn(fields, 'keep_local'),
     }
@@ -67,6 +76,7 @@ export function TopicSettingsList({ api, role }: PageProps) {
             <Field name="max_bytes" label="Retention size" placeholder="16MiB" />
             <Field name="storage" label="Storage" placeholder="segment, rocksdb or memory" />
             <SelectField name="max_qos" label="Maximum QoS" options={QOS_CAPS} />
+            <SelectField name="copies" label="Copies in a cluster" options={COPIES} />
             <Field name="archive" label="Archive" note="Name of an [[archive]] table: older messages move there" />
             <Field name="keep_local" label="Local retention" placeholder="1d" note="With an archive only" />
             <Field name="order" label="Order" type="number" value="0" note="Lower numbers are evaluated first" />

@@ -27,7 +27,7 @@ import type { DynamicLogsPorts } from './standalone-logs.ts'
 
 export interface ReplicatedLogsOptions {
   readonly directory: LogDirectory
-  readonly cluster: Pick<EngineCluster, 'replicate' | 'replicasOf' | 'defaultReplicas'>
+  readonly cluster: Pick<EngineCluster, 'replicate' | 'redundancyOf' | 'defaultReplicas'>
   readonly countMax: number
   /** Whether every member knows the stripes of external topics. */
   readonly isUpgraded: () => boolean
@@ -101,7 +101,7 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
   }
 
   share(storage: StorageType, topic: string, archive?: string): LogId {
-    const set = stripeSetKeyOf({ replicas: this.#options.cluster.replicasOf(topic), archive })
+    const set = stripeSetKeyOf({ ...this.#options.cluster.redundancyOf(topic), archive })
     if (storage === 'memory' || set === undefined) return this.#table.sharedOf(storage, topic)
     const name = this.#table.dynamicStripeOf(topic, set)
     return this.#knownAs(storage, name) ?? this.#request(storage, name)
@@ -111,13 +111,13 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
     const { cluster } = this.#options
     const { topic, index } = partition
     return this.#createNamed(nameOfPartition(partition), `partition ${index} of ${topic}`, () =>
-      cluster.replicate(replicas ?? cluster.replicasOf(topic), true),
+      cluster.replicate(cluster.redundancyOf(topic, replicas), true),
     )
   }
 
   createQueueLog(name: string): Promise<LogId> {
     const { cluster } = this.#options
-    return this.#createNamed(name, 'the queue', () => cluster.replicate(cluster.defaultReplicas))
+    return this.#createNamed(name, 'the queue', () => cluster.replicate({ replicas: cluster.defaultReplicas }))
   }
 
   /** `subject` is what needs the log, for error messages. */
@@ -212,14 +212,14 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
   #register(pending: PendingLog): void {
     const { storage, name, appends } = pending
     const { directory, cluster } = this.#options
-    const replicas = stripeNamed(name)?.replicas ?? cluster.replicasOf(name)
+    const redundancy = stripeNamed(name) ?? cluster.redundancyOf(name)
     const createdAtMs = this.#ports.clock.realtime()
     pending.isInFlight = true
     const entry = { firstId: this.#table.firstDynamicId, storage, topic: name, createdAtMs }
     const enter = async (): Promise<unknown> => {
       if (stripeNamed(name)?.archive !== undefined && !this.#options.isUpgraded())
         throw new PlatformError(ERROR_CODES.notReady, EXTERNAL_NEEDS_UPGRADE)
-      return await directory.addLog({ ...entry, replication: cluster.replicate(replicas) })
+      return await directory.addLog({ ...entry, replication: cluster.replicate(redundancy) })
     }
     const settle = (reason: string): void => {
       pending.isInFlight = false

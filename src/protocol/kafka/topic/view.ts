@@ -5,7 +5,7 @@ import type { TopicRow } from '#base/config/topic-table'
 import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import type { Hashing } from '#base/port/hashing'
 import type { LogDescription, LogId, StorageType } from '#contract/client/engine-client'
-import { externalArchiveOf, STRIPE_REPLICAS, stripeSetKeyOf } from '#contract/client/stripe-set'
+import { copiesFor, externalArchiveOf, STRIPE_REPLICAS, stripeSetKeyOf } from '#contract/client/stripe-set'
 
 /** One set of stripes. */
 export interface Stripes {
@@ -28,14 +28,14 @@ export interface View {
 
 /** `rows`: the settings of MQTT topics, of which the first that matches a topic decides. */
 export function viewsOf(hashing: Pick<Hashing, 'hash'>, config: Config, rows: readonly TopicRow[], isCluster: boolean): readonly View[] {
-  const { defaultStorage, defaultModel, defaultReplicas } = config.engine
+  const { defaultStorage, defaultModel, defaultReplicas, defaultCopies } = config.engine
   const stripesOf = (row: TopicRow | undefined): Stripes => {
     const storage = row?.storage ?? defaultStorage
     const replicas = isCluster ? (row?.replicas ?? defaultReplicas) : STRIPE_REPLICAS
     // What a view shows is stored durably, whatever is set.
     return {
       storage: storage === 'memory' || storage === 'external' ? 'segment' : storage,
-      set: stripeSetKeyOf({ replicas, archive: externalArchiveOf(row) }),
+      set: stripeSetKeyOf({ replicas, copies: copiesFor(replicas, row?.copies ?? defaultCopies), archive: externalArchiveOf(row) }),
       replicas: replicas === STRIPE_REPLICAS ? undefined : replicas,
     }
   }

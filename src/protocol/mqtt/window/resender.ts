@@ -2,6 +2,7 @@
 // Resends an earlier connection's in-flight messages, with their packet ids, in order and before any new message [MQTT-4.4.0-1]
 // [MQTT-4.6.0-1]. The messages of a log whose only host is down are postponed, and hold back only that log, which keeps the order of
 // each topic (D-2042).
+import { LazyMap } from '#base/collection/lazy-map'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { InFlight } from '#contract/record/session'
@@ -35,7 +36,7 @@ export class Resender {
   readonly #outlet: ResendOutlet
   #unsent: readonly Unsent[] = []
   #postponed: readonly Unsent[] = []
-  readonly #awaitedLogs = new Set<LogId>()
+  readonly #awaitedLogs = new LazyMap<LogId, true>()
   #running = false
   #closed = false
 
@@ -101,7 +102,7 @@ export class Resender {
   }
 
   async #resumeOnReturn({ log, position }: Unsent): Promise<void> {
-    this.#awaitedLogs.add(log)
+    this.#awaitedLogs.set(log, true)
     try {
       // A fetch that fails includes a pause.
       while (!this.#closed && (await this.#store.fetch(log, [position])) === undefined);

@@ -110,6 +110,12 @@ class Cluster {
     await this.pass(1000)
   }
 
+  /** Leaves the tables as a version without the key would have written them. */
+  forget(path: string): void {
+    this.#tables['agreed-settings'].entries.delete(path)
+    for (const ballot of this.#tables['node-settings'].entries.values()) Reflect.deleteProperty(ballot as object, path)
+  }
+
   async pass(ms: number): Promise<void> {
     await setImmediate()
     this.clock.pass(ms)
@@ -282,4 +288,58 @@ test('a new broker that omits mqtt.shared_persistent keeps the positions of shar
   await cluster.start(102, [], 'broker')
   assert.equal(cluster.config(102).mqtt.sharedPersistent, true)
   assert.match(cluster.alarm(102) ?? '', /mqtt.shared_persistent is false on this node and true in the cluster, so true applies/)
+})
+
+const ONE_REPLICA = 'engine.default_replicas=1'
+const ONE_COPY = [ONE_REPLICA, 'engine.default_copies=1']
+
+test('one copy becomes the default only when the last engine asks for it', async () => {
+  const cluster = await Cluster.of([ONE_REPLICA])
+  const copies = () => [1, 2, 3].map((id) => cluster.config(id).engine.defaultCopies)
+  for (const id of [1, 2]) await cluster.start(id, ONE_COPY)
+  assert.deepEqual(copies(), [3, 3, 3])
+  await cluster.start(3, ONE_COPY)
+  assert.deepEqual(copies(), [1, 1, 1])
+})
+
+test('an engine whose version lacks default_copies votes for three', async () => {
+  const cluster = await Cluster.of([ONE_REPLICA])
+  for (const id of [1, 2, 3]) await cluster.stop(id)
+  cluster.forget('engine.default_copies')
+  await cluster.start(1, ONE_COPY)
+  assert.equal(cluster.config(1).engine.defaultCopies, 3)
+  for (const id of [2, 3]) await cluster.start(id, ONE_COPY)
+  assert.equal(cluster.config(1).engine.defaultCopies, 1)
+})
+
+test('the tables of one node give no topic a single copy', async () => {
+  const tables = (...rows: readonly object[]): string => `topic=${JSON.stringify(rows)}`
+  const [kept, once] = [
+    { filter: 'a/kept', copies: 3 },
+    { filter: 'a/#', copies: 1 },
+  ]
+  const copiesOn = (cluster: Cluster) => cluster.config(1).topic.map(({ filter, copies }) => `${filter} ${copies}`)
+  const cluster = await Cluster.of([ONE_REPLICA, tables(kept, once)])
+  await cluster.reload(1, [ONE_REPLICA, tables(kept, once, { filter: 'b', copies: 1 })])
+  assert.deepEqual(copiesOn(cluster), ['a/kept 3', 'a/# 1', 'b 3'])
+  await cluster.reload(1, [ONE_REPLICA, tables(once)])
+  assert.deepEqual([copiesOn(cluster), cluster.member(1).settings.isSettled], [['a/# 3'], false])
+
+  const byDefault = await Cluster.of([...ONE_COPY, tables(kept)])
+  await byDefault.reload(1, [...ONE_COPY, tables({ filter: 'b', copies: 1 })])
+  assert.deepEqual(copiesOn(byDefault), ['b 1', 'a/kept 3'])
+})
+
+test('one copy is refused together with more than one replica', () => {
+  const pathsOf = (...settings: string[]) => {
+    const outcome = loadConfig({ settings })
+    return outcome.kind === 'loaded'
+      ? []
+      : JSON.stringify(outcome)
+          .match(/[\w.[\]]*copies(?=")/)
+          ?.slice(0, 1)
+  }
+  assert.deepEqual(pathsOf('engine.default_copies=1'), ['engine.default_copies'])
+  assert.deepEqual(pathsOf(TOPIC({ copies: 1 })), ['topic[0].copies'])
+  assert.deepEqual(pathsOf(...ONE_COPY, TOPIC({ replicas: 3 })), [])
 })

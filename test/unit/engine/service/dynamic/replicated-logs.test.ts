@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { INTERNAL_TOPIC_PREFIX } from '#base/topic-filter'
 import type { CataloguedLog, CatalogueListener, LogCatalogue, LogDirectory, LogEntry } from '#contract/client/cluster/log-catalogue'
 import type { RpcClient } from '#contract/client/cluster/rpc'
 import { type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
@@ -49,6 +50,7 @@ const startNode = (
   directory: FakeDirectory,
   options: Partial<Parameters<typeof EngineNode.start>[0]> = {},
   replicas = new ReplicaCounts(3, []),
+  isUpgraded = true,
 ): Promise<EngineNode> =>
   EngineNode.start({
     ...options,
@@ -62,9 +64,9 @@ const startNode = (
       members: () => ({ voters: [1, 2, 3], learners: [4] }),
       isFull: () => false,
       diskPressureOf: () => undefined,
-      placeLog: ({ replicas, leader = 2 }) => {
+      placeLog: ({ replicas, copies, leader = 2 }) => {
         const nodes = [...new Set([leader, 1, 2, 3, 4])]
-        return { replicas, voters: nodes.slice(0, replicas), learners: nodes.slice(replicas) }
+        return { replicas, ...(copies && { copies }), voters: nodes.slice(0, replicas), learners: nodes.slice(replicas) }
       },
       routes: {
         isPlaced: false,
@@ -75,7 +77,7 @@ const startNode = (
       },
       directory,
       replicas,
-      supportsFormat9: () => true,
+      supportsFormat9: () => isUpgraded,
     },
   })
 
@@ -283,4 +285,28 @@ test('a removed log that this node led leaves neither its state nor its tail in 
   await completeCreation(node)
 
   assert.deepEqual(await survivorsOf(watched), [])
+})
+
+test('one copy applies to stripes, dedicated logs and partitions with one replica, but never to queues or streams', async () => {
+  const directory = new FakeDirectory()
+  const node = await startNode(directory, {}, new ReplicaCounts(1, [{ filter: 'kept', copies: 3 }], 1))
+  node.engine.logOf('segment', 'a')
+  node.engine.logOf('segment', 'kept')
+  node.engine.logOf('segment', 'own', 'independent')
+  await completeCreation(node)
+  await node.engine.partitions.create(partitionOf('orders', 0), undefined)
+  await node.engine.partitions.create(partitionOf('orders', 1), 3)
+  await node.engine.partitions.create(partitionOf(`${INTERNAL_TOPIC_PREFIX}amqp-stream/s`, 0), 1)
+  await Promise.all([node.engine.queueLogs.place(1), completeCreation(node)])
+  assert.deepEqual(
+    directory.logs.map(({ replication }) => `${replication?.replicas}/${replication?.copies ?? 3}`),
+    ['1/1', '1/3', '1/1', '1/1', '3/3', '1/3', '1/3'],
+  )
+})
+
+test('a log with one copy is refused until every member is upgraded', async () => {
+  const directory = new FakeDirectory()
+  const { engine } = await startNode(directory, {}, new ReplicaCounts(1, [], 1), false)
+  await assert.rejects(engine.partitions.create(partitionOf('orders', 0), undefined), /copies needs every node .* upgraded/)
+  assert.deepEqual(directory.logs, [])
 })

@@ -157,3 +157,28 @@ test('pinned groups are not balanced, but leave a drained node', () => {
   const drained = engines(6, (id) => ({ isDrained: id === 1 }))
   assert.equal(countOn(settle(balanced, drained).groups, 1), 0)
 })
+
+const soleOn = (node: number, id = 0): PlacedGroup => ({ id, replicas: 1, copies: 1, voters: [node], learners: [], leaving: [] })
+
+test('logs with one copy are spread evenly and get no learner, except on a node that keeps all', () => {
+  const start = Array.from({ length: 9 }, (_, id) => soleOn(1, id))
+  const { groups } = settle(start, engines(3))
+  assert.deepEqual([countOn(groups, 1), countOn(groups, 2), countOn(groups, 3)], [3, 3, 3])
+  const kept = settle(
+    groups,
+    engines(3, (id) => ({ keepsAll: id === 3 })),
+  ).groups
+  assert.deepEqual([countOn(kept, 1), countOn(kept, 2), countOn(kept, 3)], [3, 3, 9])
+})
+
+test('the only host of a log is replaced by a drain, but not while it is down or has just returned', () => {
+  const hostAfter = (state: Partial<Host>, group = soleOn(1)) =>
+    settle(
+      [group],
+      engines(2, (id) => (id === 1 ? state : {})),
+    ).groups[0]?.voters
+  assert.deepEqual(hostAfter({ isDrained: true }), [2])
+  assert.deepEqual(hostAfter({ isDrained: true, isDown: true }), [1])
+  assert.deepEqual(hostAfter({ isDrained: true, isAway: true }), [1])
+  assert.deepEqual(hostAfter({ isDrained: true, isDown: true }, { ...soleOn(1), leaving: [2] }), [2], 'a move to a lost node is undone')
+})

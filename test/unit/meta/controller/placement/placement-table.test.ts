@@ -200,3 +200,22 @@ test('new logs are spread evenly and need no rows, and a deleted log loses its r
   assert.deepEqual([...placement.entries.keys()], ['.state', String(DATA)])
   assert.deepEqual(planner.place({ replicas: 3, leader: 5, isReachable: (node) => node > 3 }).voters.toSorted(), [4, 5, 6])
 })
+
+test('copies are dropped only by the settings of the cluster, stay listed until released, and are added at once', async () => {
+  const { table, settings, plan, report } = await started()
+  const hosts = () => [table.assignmentOf(LOG)?.voters, table.assignmentOf(LOG)?.learners, table.assignmentOf(LOG)?.leaving]
+  await plan()
+  settings.replicas = 1
+  await report([2, 3, 4])
+  await report([2, 3, 4])
+  Object.assign(settings, { copies: 1, mayShrink: false })
+  await report([2, 3, 4])
+  assert.deepEqual(hosts(), [[2], [3, 4], []])
+  settings.mayShrink = true
+  await report([2, 3, 4])
+  await plan()
+  assert.deepEqual(hosts(), [[2], [], [3, 4]])
+  Object.assign(settings, { copies: undefined, mayShrink: false })
+  await report([2, 3, 4])
+  assert.deepEqual(hosts(), [[2], [3, 4], []])
+})
