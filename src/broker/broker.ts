@@ -9,15 +9,7 @@ import type { TopicRow } from '#base/config/topic-table'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { ApiRoute } from '#contract/http/route'
 import type { BrokerIdentity } from '#contract/record/session'
-import {
-  DeferredReads,
-  DeferredReleases,
-  Delivery,
-  SEQUENCE_SERVICE,
-  SequenceTransfer,
-  sequenceTransferService,
-  type TopicPolicy,
-} from '#messaging'
+import { DeferredReads, DeferredReleases, Delivery, SEQUENCE_SERVICE, SequenceTransfer, sequenceTransferService } from '#messaging'
 import { type BrokerDeps, composeShared, type SchemaServices, type SessionCounts, type SharedServices } from './compose.ts'
 import { Membership } from './membership.ts'
 import type { BrokerServices, Protocol, ProtocolFactory } from './protocol.ts'
@@ -139,11 +131,13 @@ export class Broker implements Component {
     this.#warnOfMissedRules()
   }
 
-  /** Returns an error message if the topic settings refer to an unknown schema. */
-  validateTopic({ schema, maxQos }: TopicPolicy): string | undefined {
+  /** Returns an error message if the topic settings refer to an unknown schema, or do not suit a protocol's topic. */
+  validateTopic(table: TopicRow, earlier: readonly TopicRow[] = []): string | undefined {
+    const { schema, maxQos } = table
     // An older node would ignore the whole entry.
     if (maxQos !== undefined && !this.#deps.meta.supportsFormat9) return 'max_qos needs every member of the cluster to be upgraded'
-    return schema === undefined || this.schemas.subjects.has(schema) ? undefined : `there is no schema '${schema}'`
+    if (schema !== undefined && !this.schemas.subjects.has(schema)) return `there is no schema '${schema}'`
+    return this.protocols.map((protocol) => protocol.validateTopic?.(table, earlier)).find((problem) => problem !== undefined)
   }
 
   /** Reports the records that shared subscriptions and the consumers of each protocol still need. */
