@@ -61,7 +61,8 @@ export async function launch(
   return { port, directory, process: child, restart: () => gone.then(() => launch(context, directory, port, command, owner)) }
 }
 
-export async function startPostgresql(context: TestContext): Promise<UserServer | undefined> {
+/** `further` has extra command-line arguments. */
+export async function startPostgresql(context: TestContext, further: readonly string[] = []): Promise<UserServer | undefined> {
   const versions = [18, 17, 16, 15, 14, 13].map((version) => `/usr/lib/postgresql/${version}/bin`)
   const programs = find(context, 'postgresql', ...versions)
   if (programs === undefined) return undefined
@@ -84,7 +85,7 @@ export async function startPostgresql(context: TestContext): Promise<UserServer 
   ]
   assertDone(spawnSync(join(programs, 'initdb'), initialize, { cwd: directory, stdio: [...QUIET], ...owner }).status, 'initdb')
   const port = await freePort()
-  const options = ['-D', join(directory, 'data'), '-p', String(port), '-h', '127.0.0.1', '-k', directory, '-F']
+  const options = ['-D', join(directory, 'data'), '-p', String(port), '-h', '127.0.0.1', '-k', directory, '-F', ...further]
   const server = await launch(context, directory, port, [join(programs, 'postgres'), ...options], owner)
   // The server accepts connections before it accepts logins.
   const isReady = (): boolean => spawnSync(join(programs, 'pg_isready'), ['-q', '-h', '127.0.0.1', '-p', String(port)]).status === 0
