@@ -163,6 +163,8 @@ export class ArchivedReads {
   async #fetchPacked(machine: StripeMachine, series: Series, positions: readonly Position[]): Promise<readonly RecordBatch[]> {
     const { kv, access, packs } = this.#context
     const list = new PackList(kv, machine)
+    // A pointer is dropped as soon as its pack is applied, which is before the store lists the pack.
+    await list.upToDate()
     const batches: RecordBatch[] = []
     for (let left = positions.filter((position) => position >= series.progress.start); left[0] !== undefined; ) {
       const [pack] = await list.after(series.id, left[0], 1)

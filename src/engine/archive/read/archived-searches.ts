@@ -90,6 +90,7 @@ export class ArchivedSearches {
   /** Yields the packs that hold evicted records from `first` on. Only for a dedicated log, whose series are consecutive. */
   async *#evictedPacks(machine: StripeMachine, first: Position): AsyncGenerator<{ readonly series: Series; readonly pack: Pack }, void> {
     const list = new PackList(this.#context.kv, machine)
+    await list.upToDate()
     for (const series of seriesFor(machine, EVERYTHING, first))
       for await (const pack of list.each(series.id, Math.max(first, series.progress.start))) {
         if (pack.from >= localFrom(machine, [series])) break
