@@ -18,6 +18,8 @@ export interface ExternalFaultRates {
   readonly partitionRatio: number
   /** The probability that a node pauses during an upload, and returns with pointers of an old epoch. */
   readonly zombieRatio: number
+  /** The probability that a new pack cannot be read for several epochs, which delays its confirmation. */
+  readonly slowPackRatio: number
   /** How the stores fail for a minute; undefined if they do not. */
   readonly longOutage: 'refuses' | 'hangs' | undefined
 }
@@ -36,7 +38,7 @@ const MESSAGES_PER_CLIENT = 60
 const RETENTION_ROUND_MS = 2_000
 const KAFKA_RATIO = 0.35
 const LONG_OUTAGE_RATIO = 0.2
-const DURATION_MS = { standalone: 15_000, cluster: 10_000 } as const
+const DURATION_MS = { standalone: 20_000, cluster: 12_000 } as const
 
 export function drawExternalConfiguration(random: SimRandom): ExternalConfiguration {
   const kafka = random.stream('clients').chance(KAFKA_RATIO) ? drawKafkaConfiguration(random.stream('kafka')) : undefined
@@ -67,6 +69,7 @@ export function drawExternalConfiguration(random: SimRandom): ExternalConfigurat
       partitionRatio: ratio(0.1, 0.3),
       zombieRatio: ratio(0.02, 0.1),
       longOutage: own.chance(LONG_OUTAGE_RATIO) ? own.pick(['refuses', 'hangs'] as const) : undefined,
+      slowPackRatio: ratio(0, 0.3),
     },
   }
 }

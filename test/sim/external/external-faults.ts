@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The faults of external storage, on top of those of any archive: nodes that die or are partitioned at its steps, zombies that return
-// from an upload with an old epoch, and stores that are down for a minute.
+// from an upload with an old epoch, packs that are slow to confirm, and stores that are down for a minute.
 import { parseIntakeName } from '#contract/record/external-record'
 import type { ArchiveCluster } from '../archive/archive-cluster.ts'
 import { ArchiveFaults } from '../archive/archive-faults.ts'
@@ -13,7 +13,7 @@ import type { ExternalConfiguration } from './external-configuration.ts'
 const STEP = /^engine\.(intake|external|archive)\./
 const LONG_OUTAGE_MS = 60_000
 /** Leaves the cluster time to make progress between two faults at steps. */
-const FAULTS_APART_MS = 2_000
+const FAULTS_APART_MS = 3_000
 const PARTITION_MS_MEAN = 3_000
 
 export class ExternalFaults implements ExtraFaults {
@@ -23,6 +23,8 @@ export class ExternalFaults implements ExtraFaults {
   #ofArchives: ArchiveFaults | undefined
   /** How often each step has been reached. */
   readonly #steps = new Map<string, number>()
+  /** By pack. */
+  readonly #readableAtMs = new Map<string, number>()
   #nextFaultMs = 0
 
   constructor(cluster: ArchiveCluster<ExternalConfiguration>, random: SimRandom) {
@@ -45,7 +47,9 @@ export class ExternalFaults implements ExtraFaults {
     const { onCall } = cluster
     cluster.onCall = (call, incarnation, name) => {
       if (call === 'put' && parseIntakeName(name) !== undefined) this.#onUpload(incarnation)
-      return onCall(call, incarnation, name)
+      else if (call === 'put') this.#onPack(name)
+      const waitMs = call === 'read' ? (this.#readableAtMs.get(name) ?? 0) - world.nowMs : 0
+      return Math.max(waitMs, 0) + onCall(call, incarnation, name)
     }
     const { longOutage } = configuration.externalFaults
     if (longOutage === undefined) return
@@ -69,6 +73,13 @@ export class ExternalFaults implements ExtraFaults {
     probe.reached('fault.zombie')
     // After two epochs, that of the object is sealed; after a few more, it is closed and swept.
     nodes.nodeOf(incarnation)?.pause(configuration.epochMs * (1 + 4 * this.#random.fraction()))
+  }
+
+  #onPack(name: string): void {
+    const { world, probe, configuration } = this.#cluster
+    if (this.#ofArchives === undefined || !this.#random.chance(configuration.externalFaults.slowPackRatio)) return
+    probe.reached('fault.slow-pack')
+    this.#readableAtMs.set(name, world.nowMs + 5 * configuration.epochMs)
   }
 
   /** The probability falls each time that a step is reached, or the frequent steps would get all faults. */

@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { ARCHIVE_MUTANTS } from './archive-mutants.ts'
 import { BROKER_MUTANTS } from './broker-mutants.ts'
 import { ENGINE_MUTANTS } from './engine-mutants.ts'
+import { EXTERNAL_MUTANTS } from './external-mutants.ts'
 import { FEED_MUTANTS } from './feed-mutants.ts'
 import { GROUP_MUTANTS } from './group-mutants.ts'
 import { KAFKA_MUTANTS } from './kafka-mutants.ts'
@@ -36,6 +37,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...QUEUE_MUTANTS,
   ...KAFKA_MUTANTS,
   ...GROUP_MUTANTS,
+  ...EXTERNAL_MUTANTS,
 ]
 
 /** The compiled program's directory, and the directory for its copies. */

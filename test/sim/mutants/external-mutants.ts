@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+// Injected bugs in external storage, which its simulation must detect.
+import type { Mutant } from './mutant.ts'
+
+/** The number of seeds within which each mutant must be detected. */
+const SEEDS_MAX = 300
+
+const SWEEPER = 'src/engine/archive/intake/intake-sweeper.js'
+const CLOSER = 'src/engine/archive/intake/epoch-closer.js'
+const PIN_GATE = 'src/engine/log/append/pin-gate.js'
+const INTAKE = 'src/engine/external/intake.js'
+
+type ExternalMutant = Omit<Mutant, 'rule' | 'hunt' | 'seedsMax'>
+
+const INJECTED: readonly ExternalMutant[] = [
+  {
+    name: 'external-pinned-epoch-is-retired',
+    file: SWEEPER,
+    from: ' && !pinned.has(epoch)',
+    to: '',
+    expected: ['deletion'],
+    seedFirst: 1,
+  },
+  {
+    name: 'external-epoch-is-retired-before-it-is-sealed',
+    file: SWEEPER,
+    from: 'epoch < sealedBefore &&',
+    to: 'epoch <= sealedBefore &&',
+    expected: ['pointer', 'deletion'],
+    seedFirst: 1,
+  },
+  {
+    name: 'external-epoch-is-unpinned-before-its-packs',
+    file: 'src/engine/log/state/intake-table.js',
+    from: 'needs(owner, epoch) {',
+    to: 'needs(owner, epoch) { return false;',
+    expected: ['deletion'],
+    seedFirst: 1,
+  },
+  {
+    name: 'external-epoch-is-unpinned-before-packs-are-confirmed',
+    file: CLOSER,
+    from: 'const to = releasableTo(stripe.machine);',
+    to: 'const to = Math.max(0, ...stripe.machine.archive.series.map(({ progress }) => progress.end));',
+    expected: ['deletion'],
+    seedFirst: 1,
+  },
+  {
+    name: 'external-epoch-is-unpinned-without-closing',
+    file: CLOSER,
+    from: 'intake.closedBefore(owner) <= pin.epoch',
+    to: 'false',
+    expected: ['pointer', 'deletion'],
+    seedFirst: 1,
+  },
+  {
+    name: 'external-pointer-of-an-unpinned-epoch-is-accepted',
+    file: PIN_GATE,
+    from: "this.#pinned.includes(epoch) ? 'admitted' : 'unpinned'",
+    to: "'admitted'",
+    expected: ['pointer', 'deletion'],
+    seedFirst: 1,
+  },
+  {
+    name: 'external-pointer-of-a-closed-epoch-is-accepted',
+    file: PIN_GATE,
+    from: "return 'late';",
+    to: "return 'admitted';",
+    expected: ['pointer', 'deletion'],
+    seedFirst: 1,
+  },
+  {
+    name: 'external-sealed-epoch-is-pinned',
+    file: 'src/engine/external/intake-epochs.js',
+    from: ' || pin.epoch < sealedBefore(counter)',
+    to: '',
+    expected: ['pointer', 'deletion'],
+    seedFirst: 1,
+  },
+  {
+    name: 'external-late-put-is-never-swept',
+    file: SWEEPER,
+    from: 'await this.#sweep(archive.name, pending);',
+    to: 'await this.#sweep(archive.name, pending); for (let epoch = 0; epoch < pending.sealedBefore; epoch++) if (!pending.pinned.has(epoch)) (this[archive.name] ??= new Set()).add(epoch);',
+    also: { file: SWEEPER, from: '!pinned.has(epoch)', to: '!pinned.has(epoch) && !this[archive]?.has(epoch)' },
+    expected: ['liveness'],
+    seedFirst: 1,
+  },
+  {
+    name: 'external-pointer-is-appended-although-its-put-has-failed',
+    file: 'src/engine/external/upload.js',
+    from: '[this.#bytes]);',
+    to: '[this.#bytes]).catch(() => {});',
+    expected: ['pointer'],
+    seedFirst: 9,
+  },
+  {
+    name: 'external-batches-are-appended-in-the-order-of-uploads',
+    file: INTAKE,
+    from: 'entry.ready = withPointers;',
+    to: 'entry.ready = withPointers; const own = this.#queues.get(key); if (own?.includes(entry)) own.unshift(...own.splice(own.indexOf(entry), 1));',
+    expected: ['got', 'is stored after', 'order', 'protocol'],
+    seedFirst: 1,
+  },
+  {
+    name: 'external-extent-is-not-held',
+    file: 'src/messaging/consumer/consumer.js',
+    from: 'return liveEnd;',
+    to: 'return end;',
+    expected: ['without progress', 'liveness', 'got'],
+    seedFirst: 1,
+  },
+  {
+    name: 'external-release-overtakes-an-upload',
+    file: INTAKE,
+    from: 'waits.length === 0 ? operation()',
+    to: 'true ? operation()',
+    expected: ['got', 'copy'],
+    seedFirst: 1,
+  },
+  {
+    name: 'external-small-payload-stays-in-the-log',
+    file: 'src/contract/record/external-record.js',
+    from: 'record.end > record.payloadStart &&',
+    to: 'record.end > record.payloadStart + POINTER_BYTES &&',
+    expected: ['disk'],
+    seedFirst: 1,
+  },
+  {
+    name: 'external-outage-refuses-local-topics',
+    file: INTAKE,
+    from: 'const writer = this.#writerOf(description);',
+    to: 'const writer = this.#writerOf(description); if (this.failures().length > 0) return deferCallback(done, BUSY);',
+    expected: ['isolation'],
+    seedFirst: 1,
+  },
+]
+
+export const EXTERNAL_MUTANTS: readonly Mutant[] = INJECTED.map((injected) => ({
+  ...injected,
+  rule: 'external',
+  hunt: 'external',
+  seedsMax: SEEDS_MAX,
+}))
