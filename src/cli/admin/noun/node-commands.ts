@@ -105,6 +105,7 @@ export const NODE_COMMANDS: readonly Command[] = [
       'REASONS reasons',
       'WARNINGS warnings',
       'ALL_CONNECTIONS totalConnections number',
+      'ZONE zone',
     ),
   }),
   command('nodes resources', 'GET /nodes', 'List the CPU, memory and disk usage of all nodes', {
