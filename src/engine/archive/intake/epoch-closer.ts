@@ -39,9 +39,12 @@ export class EpochCloser {
   }
 }
 
-/** The end of the records that were trimmed, or are in packs which this replica has confirmed. Each series of the log takes all topics. */
-function releasableTo({ archive, tables: { intake, trim }, start, end }: StripeMachine): Position {
-  let packedTo = Math.max(intake.unreleasedFrom, trim.position, start)
+/**
+ * How far the log's series have come, counting only packs that this replica has confirmed. Each series takes all topics of the log. The
+ * trim position is no substitute, because it can be inside a record.
+ */
+function releasableTo({ archive, tables, start }: StripeMachine): Position {
+  let packedTo = Math.max(tables.intake.unreleasedFrom, start)
   for (const { from, safeTo } of archive.series) if (from <= packedTo) packedTo = Math.max(packedTo, safeTo)
-  return Math.min(end, Math.max(trim.position, Math.min(packedTo, archive.unarchivedFrom)))
+  return Math.min(packedTo, archive.unarchivedFrom)
 }

@@ -102,9 +102,11 @@ export class Packer {
     const filters = new FilterSet(series.selection.takesAll ? 'all' : series.selection.filters)
     const leftOut = this.#exclusionOf(machine, series)
     const resolve = await this.#payloads.resolverFor(machine, series.archive)
-    const pageBytes = begin < machine.tables.intake.end ? EXTERNAL_READ_BYTES : READ_BYTES
+    const { intake, trim } = machine.tables
+    const pageBytes = begin < intake.end ? EXTERNAL_READ_BYTES : READ_BYTES
     const batches: RecordBatch[] = []
-    let to = begin
+    // Trimmed records need no payloads. A read from inside a packed record returns it whole.
+    let to = begin < intake.end ? Math.min(end, Math.max(begin, trim.position)) : begin
     for (let bytes = 0; to < end && bytes < bytesMax && isWanted(); ) {
       const request = { from: to, filters: [], bytesMax: Math.min(pageBytes, bytesMax - bytes), asStored: 'stable' } as const
       const page = await machine.catchUp.read(request, filters)

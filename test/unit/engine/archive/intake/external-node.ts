@@ -80,6 +80,7 @@ export class ExternalLog {
       const read = await this.node.during(this.node.engine.read({ log: this.id, from: page.next, filters: [topic], bytesMax: 1000 }))
       for (const batch of read.batches)
         for (record.reset(batch); record.next(); ) texts.push(batch.bytes.toString('utf8', record.payloadStart, record.end))
+      assert.ok(read.atEnd || read.next > page.next, `a read at ${page.next} makes progress`)
       page = read
     }
     return texts

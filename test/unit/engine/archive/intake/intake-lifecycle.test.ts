@@ -172,6 +172,17 @@ test("a partition's retention time, retention size and trim remove its packs", a
   assert.deepEqual([await trimmed.read(), packsOf(trimmed)], [textsOf(27, 30), 1])
 })
 
+test('a trim inside an unpacked batch keeps the rest of that batch', async () => {
+  const log = await ExternalLog.partition()
+  await log.send(['a'])
+  await log.append(packedBatch('orders', ['k=b', 'k=c', 'k=d']))
+  await log.node.during(log.node.engine.partitions.trim(log.id, 2))
+  await log.node.pass(2 * SECOND)
+  assert.deepEqual(await log.read(), ['c', 'd'])
+  await log.settle()
+  assert.deepEqual(await log.read(), ['c', 'd'])
+})
+
 test('a lost object blocks packing and is reported, until an operator removes its range', async () => {
   const log = await ExternalLog.stripe()
   await log.send(['first'])
