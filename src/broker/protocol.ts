@@ -7,6 +7,7 @@ import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
 import type { Channel, ChannelHandler } from '#base/port/network'
 import type { AmqpGateway } from '#contract/client/amqp-gateway'
+import type { MetaClient } from '#contract/client/meta-client'
 import type { PackedFormat } from '#contract/client/partition-client'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
@@ -75,6 +76,8 @@ export interface Protocol {
 export interface SessionAdmin {
   readonly sessions: SampledSessions
   readonly expiry: SessionExpiry
+  /** Reads sessions like the meta service, but includes the state of memory sessions. */
+  readonly reader: Pick<MetaClient, 'findSession' | 'subscribers'>
   /** Lists the open connections for packet tracing. */
   readonly traced: () => readonly TracedConnection[]
 }

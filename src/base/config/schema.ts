@@ -32,6 +32,7 @@ import { BROKER, LIMITS, MQTT_OPERATION } from './section/operation-schema.ts'
 import { PAYLOAD_SCHEMA } from './section/payload-schema.ts'
 import { ROCKETMQ } from './section/rocketmq-schema.ts'
 import { SECURITY } from './section/security-schema.ts'
+import { SESSION_RULES, SESSION_STORAGE } from './section/session-schema.ts'
 import { SHARED } from './section/shared-schema.ts'
 import { DIRECTORY, HOST } from './text/path-and-host.ts'
 
@@ -253,6 +254,7 @@ export const SCHEMA = section('', {
       reload: true,
       text: 'Maximum Session Expiry Interval. Clients that request more are assigned this value.',
     }),
+    ...SESSION_STORAGE,
     serverReference: text({
       default: '',
       pattern: /^[^\s\p{C}]{0,1024}$/u,
@@ -353,6 +355,7 @@ export const SCHEMA = section('', {
     ...MQTT_OPERATION,
     rewrite: REWRITE,
     autoSubscribe: AUTO_SUBSCRIBE,
+    session: SESSION_RULES,
   }),
   limits: LIMITS,
   tls: TLS,

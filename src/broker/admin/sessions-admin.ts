@@ -25,6 +25,7 @@ const SESSION = z
     expiry: z.number().int().nullable().describe('Seconds for which the session outlives a connection; null for no end.'),
     expiresAt: TIME.optional().describe('When an offline session expires.'),
     hasWill: z.boolean(),
+    holder: z.number().int().optional().describe('For a memory session, the node that has its subscriptions and cursors.'),
   })
   .meta({ id: 'Session' })
 
@@ -152,7 +153,7 @@ const queuedRoute = (sessions: SessionDirectory, share: LoopShare): ApiRoute =>
 
 const noSession = (clientId: string): PlatformError => new PlatformError(ERROR_CODES.notFound, `'${clientId}' has no session`)
 
-function shownOf({ clientId, owner, disconnectedAtMs, expirySeconds, will }: Session) {
+function shownOf({ clientId, owner, disconnectedAtMs, expirySeconds, will, holder }: Session) {
   const isAway = owner === undefined
   return {
     clientId,
@@ -162,6 +163,7 @@ function shownOf({ clientId, owner, disconnectedAtMs, expirySeconds, will }: Ses
     expiry: expirySeconds === EXPIRY_NEVER ? null : expirySeconds,
     ...(isAway && expirySeconds !== EXPIRY_NEVER && { expiresAt: formatRfc3339(disconnectedAtMs + expirySeconds * 1000) }),
     hasWill: will !== undefined,
+    ...(holder !== undefined && { holder: holder.node }),
   }
 }
 

@@ -25,6 +25,7 @@ export interface BrokerMetrics extends OperationMetrics {
   readonly droppedExpired: Tally
   readonly droppedOfflineAge: Tally
   readonly droppedOfflineCount: Tally
+  readonly droppedSessionMoved: Tally
   /** Messages that were not retained, by the limit exceeded. */
   readonly unretained: { readonly payload: Counter; readonly messages: Counter; readonly bytes: Counter }
   readonly malformedPackets: Counter
@@ -79,6 +80,7 @@ export function createBrokerMetrics(clock: Clock, metrics: Metrics, gauges: Brok
     droppedExpired: dropped('expired'),
     droppedOfflineAge: dropped('offline_age'),
     droppedOfflineCount: dropped('offline_count'),
+    droppedSessionMoved: dropped('session_moved'),
     unretained: { payload: unretained('payload'), messages: unretained('messages'), bytes: unretained('bytes') },
     malformedPackets: metrics.counter(
       'robustmq_malformed_packets_total',

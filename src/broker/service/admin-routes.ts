@@ -91,7 +91,7 @@ function sessionAdminRoutes(services: BrokerServices, deps: SessionAdmin, all: A
   const { clients, allClients } = shared.network
   const { security } = shared.scopes
   const { events, allTraffic: traffic } = shared.observers
-  const sessions = new StoredSessions(TENANT, nodes, meta, new SessionBacklogs(store, clock), clients, deps.expiry)
+  const sessions = new StoredSessions(TENANT, nodes, meta, deps.reader, new SessionBacklogs(store, clock), clients, deps.expiry)
   const check = new DeliveryCheck(nodes, {
     clock,
     clients,
@@ -109,7 +109,7 @@ function sessionAdminRoutes(services: BrokerServices, deps: SessionAdmin, all: A
     ...clientRoutes(allClients, new LoopShare(clock)),
     ...sessionRoutes(sessions, clock),
     diagnosisRoute(new ClientDiagnosis({ ...all, clock, sessionCheck: check, hasSession }), all.names),
-    subscriptionRoute(new SubscriptionList(TENANT, nodes, meta, clients)),
+    subscriptionRoute(new SubscriptionList(TENANT, nodes, deps.reader, clients)),
     slowSubscriptionRoute(new AllSlowDeliveries(nodes, new SlowDeliveries(clock, shared.observers.slowSubscriptions, deps.sessions))),
     traceRoute(nodes, shared.observers.traces, deps.traced, clock, all.names),
   ]

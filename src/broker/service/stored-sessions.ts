@@ -41,6 +41,7 @@ const END_MS = 10_000
 export class StoredSessions implements SessionDirectory {
   readonly #tenant: string
   readonly #meta: Pick<MetaClient, 'sessions' | 'findSession' | 'duties'>
+  readonly #reader: Pick<MetaClient, 'findSession'>
   readonly #backlogs: SessionBacklogs
   readonly #nodes: ClusterQueryClient<ReturnType<typeof queriesOf>>
   readonly #self: number
@@ -49,6 +50,7 @@ export class StoredSessions implements SessionDirectory {
     tenant: string,
     nodes: ClusterQueries,
     meta: Pick<MetaClient, 'sessions' | 'findSession' | 'duties'>,
+    reader: Pick<MetaClient, 'findSession'>,
     backlogs: SessionBacklogs,
     clients: Clients,
     away: SessionExpiry,
@@ -56,6 +58,7 @@ export class StoredSessions implements SessionDirectory {
     this.#tenant = tenant
     this.#self = nodes.self
     this.#meta = meta
+    this.#reader = reader
     this.#backlogs = backlogs
     this.#nodes = nodes.share('sessions', queriesOf(tenant, clients, away))
   }
@@ -79,19 +82,19 @@ export class StoredSessions implements SessionDirectory {
   }
 
   async find(clientId: string): Promise<SessionDetail | undefined> {
-    const stored = await this.#meta.findSession({ tenant: this.#tenant, clientId })
+    const stored = await this.#reader.findSession({ tenant: this.#tenant, clientId })
     if (stored === undefined) return undefined
     const subscriptions = (await this.#liveSubscriptions(stored)) ?? stored.subscriptions
     return { ...stored, session: this.#inWallTime(stored.session), subscriptions, backlog: await this.#backlogs.count(stored) }
   }
 
   async backlogSummary(clientId: string): Promise<readonly LogBacklog[]> {
-    const stored = await this.#meta.findSession({ tenant: this.#tenant, clientId })
+    const stored = await this.#reader.findSession({ tenant: this.#tenant, clientId })
     return stored === undefined ? [] : await this.#backlogs.summarize(stored)
   }
 
   async queued(clientId: string, after: string | undefined, limit: number, payloadBytesMax: number): Promise<QueuedPage | undefined> {
-    const stored = await this.#meta.findSession({ tenant: this.#tenant, clientId })
+    const stored = await this.#reader.findSession({ tenant: this.#tenant, clientId })
     return stored && (await this.#backlogs.page(stored, after, limit, payloadBytesMax))
   }
 

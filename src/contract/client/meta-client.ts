@@ -16,6 +16,16 @@ export interface OpenSessionRequest extends SessionKey {
   readonly will: Will | undefined
   /** The caller's time, which decides whether the existing session has expired. */
   readonly nowMs: number
+  /** Needs data format 9, and `openOwnSession`. */
+  readonly memory?: MemoryOpen
+}
+
+/** The part of an open that concerns memory sessions. */
+export interface MemoryOpen {
+  /** Makes the owner the session's holder. A session on disk that has shared subscriptions stays there. */
+  readonly holds: boolean
+  /** The epoch of the memory session whose state the caller has fetched or found lost; 0 for none. */
+  readonly previousEpoch: number
 }
 
 /** The user on whose behalf a session is opened. */
@@ -136,7 +146,7 @@ export interface MetaClient {
   registerNode(node: number, nowMs: number): Promise<BrokerIdentity>
   /** Opens or takes over a session in one compare-and-set. Calls `displace` if another node owned it. */
   openSession(request: OpenSessionRequest, displace?: Displace): Promise<OpenedSession>
-  /** Like `openSession`, but leaves another user's session untouched. */
+  /** Like `openSession`, but leaves another user's session untouched. Rejects with conflict if a memory session has changed since. */
   openOwnSession(request: OpenSessionRequest, claim: SessionClaim, displace?: Displace): Promise<OpenedSession | ForeignSession>
   closeSession(request: CloseSessionRequest): Promise<SessionWrite>
   /**

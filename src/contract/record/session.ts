@@ -87,6 +87,8 @@ export interface Session extends SessionKey {
   readonly pendingWill?: PendingWill | undefined
   /** The owning user. If absent, the next user to resume the session becomes the owner. */
   readonly user?: SessionUser
+  /** Set for a memory session: its last broker, which alone has its subscriptions and cursors. */
+  readonly holder?: BrokerIdentity
 }
 
 export interface Subscription {

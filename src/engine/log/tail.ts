@@ -142,12 +142,14 @@ export class Tail {
   /** Batches that end at or before this position may be evicted. */
   #storedEnd: Position
   #sizeBytes = 0
+  #evictedEnd: Position
 
   /** A tail that begins empty at `position`. `volatile`: any batch may be evicted. */
   constructor(budget: TailBudget, position: Position, volatile: boolean) {
     this.#budget = budget
     this.#first = position
     this.#end = position
+    this.#evictedEnd = position
     this.#storedEnd = volatile ? Number.POSITIVE_INFINITY : position
   }
 
@@ -158,6 +160,11 @@ export class Tail {
 
   get end(): Position {
     return this.#end
+  }
+
+  /** The end of the last evicted batch. From there to `first`, records were only skipped. */
+  get evictedEnd(): Position {
+    return this.#evictedEnd
   }
 
   /** All records before this position are in the store. Infinity for a volatile tail. */
@@ -179,7 +186,7 @@ export class Tail {
     this.#budget.release(this.#sizeBytes)
     this.#entries.clear()
     this.#sizeBytes = 0
-    this.#first = this.#end = this.#storedEnd = position
+    this.#first = this.#end = this.#storedEnd = this.#evictedEnd = position
   }
 
   append(batch: RecordBatch, base: Position, end: Position, writer?: NodeId): void {
@@ -227,6 +234,7 @@ export class Tail {
     const oldest = this.#entries.shift()
     assert(oldest !== undefined, 'only a batch that is there is evicted')
     this.#sizeBytes -= oldest.sizeBytes
+    this.#evictedEnd = oldest.end
     this.#first = this.count === 0 ? this.#end : oldest.end
     return oldest.sizeBytes
   }
@@ -242,7 +250,7 @@ export class Tail {
     this.#budget.release(this.#sizeBytes)
     this.#entries.clear()
     this.#sizeBytes = 0
-    this.#first = this.#end
+    this.#first = this.#evictedEnd = this.#end
     this.#budget.forgetAbandoned()
   }
 

@@ -20,6 +20,8 @@ const SESSION_VERSION = 1
 const SESSION_USER_VERSION = 2
 /** Adds an optional user and a previous connection's pending will message. */
 const SESSION_PENDING_WILL_VERSION = 3
+/** Makes the pending will message optional too, and adds the holder of a memory session. */
+const SESSION_HOLDER_VERSION = 4
 /** Version 1 has no author. */
 const WILL_VERSION = 2
 const SUBSCRIPTION_VERSION = 1
@@ -46,6 +48,7 @@ export interface StoredSession {
   readonly will: Buffer | undefined
   readonly user?: SessionUser | undefined
   readonly pendingWill?: StoredPendingWill | undefined
+  readonly holder?: BrokerIdentity | undefined
 }
 
 /** A previous connection's will message that has yet to be published. */
@@ -56,15 +59,23 @@ export interface StoredPendingWill {
 }
 
 export function encodeSession(session: StoredSession): Buffer {
-  const { user, pendingWill } = session
-  const version = pendingWill !== undefined ? SESSION_PENDING_WILL_VERSION : user !== undefined ? SESSION_USER_VERSION : SESSION_VERSION
+  const { user, pendingWill, holder } = session
+  const version = versionFor(session)
   const writer = new FieldWriter(version).uint64(session.uid).uint64(session.epoch)
   writeOwner(writer, session.owner)
   writer.uint32(session.expirySeconds).uint64(session.disconnectedAtMs).flag(session.subscribed).optionalBlob(session.will)
-  if (pendingWill !== undefined) writer.flag(user !== undefined)
+  if (version >= SESSION_PENDING_WILL_VERSION) writer.flag(user !== undefined)
   if (user !== undefined) writeUser(writer, user)
+  if (holder !== undefined) writer.flag(pendingWill !== undefined)
   if (pendingWill !== undefined) writer.uint64(pendingWill.uid).uint64(pendingWill.epoch).blob(pendingWill.will)
+  if (holder !== undefined) writeOwner(writer, holder)
   return writer.take()
+}
+
+function versionFor({ user, pendingWill, holder }: StoredSession): number {
+  if (holder !== undefined) return SESSION_HOLDER_VERSION
+  if (pendingWill !== undefined) return SESSION_PENDING_WILL_VERSION
+  return user !== undefined ? SESSION_USER_VERSION : SESSION_VERSION
 }
 
 export function decodeSession(bytes: Buffer): StoredSession {
@@ -77,25 +88,25 @@ export function decodeSession(bytes: Buffer): StoredSession {
   const disconnectedAtMs = reader.uint64()
   const subscribed = reader.flag()
   const will = reader.optionalBlob()
-  const hasUser = version === SESSION_PENDING_WILL_VERSION ? reader.flag() : version === SESSION_USER_VERSION
+  const hasUser = version >= SESSION_PENDING_WILL_VERSION ? reader.flag() : version === SESSION_USER_VERSION
   const own = hasUser ? { user: readUser(reader) } : undefined
-  const pending =
-    version === SESSION_PENDING_WILL_VERSION
-      ? { pendingWill: { uid: reader.uint64(), epoch: reader.uint64(), will: reader.blob() } }
-      : undefined
+  const hasPendingWill = version === SESSION_HOLDER_VERSION ? reader.flag() : version === SESSION_PENDING_WILL_VERSION
+  const pending = hasPendingWill ? { pendingWill: { uid: reader.uint64(), epoch: reader.uint64(), will: reader.blob() } } : undefined
+  const held = version === SESSION_HOLDER_VERSION ? { holder: readOwner(reader) } : undefined
   reader.end()
-  return { uid, epoch, owner, expirySeconds, disconnectedAtMs, subscribed, will, ...own, ...pending }
+  return { uid, epoch, owner, expirySeconds, disconnectedAtMs, subscribed, will, ...own, ...pending, ...held }
 }
 
-const versionOf = ([version]: Buffer): number =>
-  version === SESSION_PENDING_WILL_VERSION || version === SESSION_USER_VERSION ? version : SESSION_VERSION
+const versionOf = ([version = 0]: Buffer): number =>
+  version >= SESSION_USER_VERSION && version <= SESSION_HOLDER_VERSION ? version : SESSION_VERSION
 
 export function sessionOf(key: SessionKey, stored: StoredSession): Session {
-  const { uid, epoch, owner, expirySeconds, disconnectedAtMs, user, pendingWill } = stored
+  const { uid, epoch, owner, expirySeconds, disconnectedAtMs, user, pendingWill, holder } = stored
   const will = stored.will === undefined ? undefined : decodeWill(stored.will)
   const session = { tenant: key.tenant, clientId: key.clientId, uid, epoch, owner, expirySeconds, disconnectedAtMs, will }
-  if (user === undefined && pendingWill === undefined) return session
-  return { ...session, ...(user && { user }), ...(pendingWill && { pendingWill: { ...pendingWill, will: decodeWill(pendingWill.will) } }) }
+  if (user === undefined && pendingWill === undefined && holder === undefined) return session
+  const pending = pendingWill && { pendingWill: { ...pendingWill, will: decodeWill(pendingWill.will) } }
+  return { ...session, ...(user && { user }), ...pending, ...(holder && { holder }) }
 }
 
 export const writeUser = (writer: FieldWriter, { userName, source }: SessionUser): FieldWriter =>

@@ -4,7 +4,7 @@
 import { assert } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { CloseSessionRequest, ForeignSession, OpenSessionRequest, SessionClaim } from '#contract/client/meta-client'
+import type { CloseSessionRequest, ForeignSession, MemoryOpen, OpenSessionRequest, SessionClaim } from '#contract/client/meta-client'
 import type { BrokerIdentity, ExpirySeconds, SessionKey, Subscription } from '#contract/record/session'
 import { FieldReader } from '../codec/field-reader.ts'
 import { FieldWriter } from '../codec/field-writer.ts'
@@ -25,6 +25,7 @@ export interface OpenCommand {
   readonly will: Buffer | undefined
   /** Undefined skips the check of the session's user: for shared subscriptions and for commands from earlier releases. */
   readonly claim: SessionClaim | undefined
+  readonly memory?: MemoryOpen
 }
 
 export interface CloseCommand {
@@ -78,6 +79,11 @@ export interface OpenReply {
   readonly subscriptions: readonly Buffer[]
 }
 
+/** The session is in memory, and not in the epoch that the command expects. Nothing was changed. */
+export interface OutdatedOpen {
+  readonly outdated: true
+}
+
 /** `ended` is the session's last state if the command ended it. */
 export type CloseReply = { readonly kind: 'done'; readonly ended: StoredSession | undefined } | { readonly kind: 'fenced' }
 export type WriteReply = { readonly kind: 'done' } | { readonly kind: 'fenced' }
@@ -87,11 +93,16 @@ export const openSession = (request: OpenSessionRequest): Command<OpenReply> => 
   body: writeOpen(request).take(),
 })
 
-export function openOwnSession(request: OpenSessionRequest, { user, insteadOf }: SessionClaim): Command<OpenReply | ForeignSession> {
+export function openOwnSession(
+  request: OpenSessionRequest,
+  { user, insteadOf }: SessionClaim,
+): Command<OpenReply | ForeignSession | OutdatedOpen> {
   const writer = writeOpen(request).flag(user !== undefined)
   if (user !== undefined) writeUser(writer, user)
   writer.flag(insteadOf !== undefined)
   if (insteadOf !== undefined) writer.text(insteadOf)
+  // Optional, so that other opens stay readable for earlier releases.
+  if (request.memory !== undefined) writer.flag(request.memory.holds).uint64(request.memory.previousEpoch)
   return { type: COMMAND.openOwnSession, body: writer.take() }
 }
 
@@ -153,7 +164,10 @@ function decodeFields(type: number, key: SessionKey, reader: FieldReader): Sessi
     case COMMAND.openOwnSession: {
       const open = decodeOpen(key, reader)
       const user = reader.flag() ? readUser(reader) : undefined
-      return { ...open, claim: { user, insteadOf: reader.flag() ? reader.text() : undefined } }
+      const claim = { user, insteadOf: reader.flag() ? reader.text() : undefined }
+      return reader.remaining === 0
+        ? { ...open, claim }
+        : { ...open, claim, memory: { holds: reader.flag(), previousEpoch: reader.uint64() } }
     }
     case COMMAND.closeSession: {
       const [epoch, nowMs] = [reader.uint64(), reader.uint64()]

@@ -27,6 +27,7 @@ import {
   type EndCommand,
   type OpenCommand,
   type OpenReply,
+  type OutdatedOpen,
   type ParkCommand,
   type SessionCommand,
   type SubscribeCommand,
@@ -39,6 +40,7 @@ import type { Machine, ReadSet, StateView } from './state-machine.ts'
 const DONE = Object.freeze({ kind: 'done' })
 const DONE_NONE_ENDED = Object.freeze({ kind: 'done', ended: undefined })
 const FENCED = Object.freeze({ kind: 'fenced' })
+const OUTDATED: OutdatedOpen = Object.freeze({ outdated: true })
 
 export class SessionMachine implements Machine<SessionCommand> {
   readonly commandTypes = [
@@ -108,14 +110,21 @@ export class SessionMachine implements Machine<SessionCommand> {
     }
   }
 
-  #open(command: OpenCommand, recordKey: Buffer, previous: StoredSession | undefined, view: StateView): OpenReply | ForeignSession {
+  #open(
+    command: OpenCommand,
+    recordKey: Buffer,
+    previous: StoredSession | undefined,
+    view: StateView,
+  ): OpenReply | ForeignSession | OutdatedOpen {
     const foreign = foreignUser(command, previous)
     if (foreign !== undefined) return { foreign }
+    if (previous !== undefined && isOutdated(command, previous)) return OUTDATED
     const epoch = decodeCount(view.get(this.#keys.sessionCounter)) + 1
     view.put(this.#keys.sessionCounter, encodeCount(epoch))
     const subscriptions = this.#keys.subscriptions(command.key)
     const present = !command.cleanStart && previous !== undefined && isResumable(previous, command.nowMs)
     if (!present) view.deleteItems(subscriptions)
+    const resumed = present ? view.items(subscriptions) : []
     const session: StoredSession = {
       uid: present ? previous.uid : uidOfFirstEpoch(epoch, this.#ordinal, this.#groupCount),
       epoch: epoch,
@@ -126,9 +135,9 @@ export class SessionMachine implements Machine<SessionCommand> {
       will: command.will,
       user: command.claim?.user,
       pendingWill: pendingWillAfter(command, previous, present),
+      ...(isHeld(command, previous, resumed) && { holder: command.owner }),
     }
     view.put(recordKey, encodeSession(session))
-    const resumed = present ? view.items(subscriptions) : []
     for (const value of resumed)
       if (isParked(value)) view.putItem(subscriptions, Buffer.from(decodeSubscription(value).filter), withParked(value, false))
     return { session, present, previous, subscriptions: resumed }
@@ -204,6 +213,17 @@ function filtersOf(command: SessionCommand): readonly Buffer[] {
   if (command.kind === 'subscribe') return command.subscriptions.map(({ filter }) => filter)
   return 'filters' in command ? command.filters : NONE
 }
+
+/** Whether the broker has planned the open for another state of a memory session. A client's own clean start needs no state. */
+function isOutdated({ memory, cleanStart }: OpenCommand, { holder, epoch }: StoredSession): boolean {
+  const expected = memory?.previousEpoch ?? 0
+  return expected === 0 ? holder !== undefined && !cleanStart : expected !== epoch
+}
+
+/** The groups of a session on disk keep a backlog for it, which they would not keep for a memory session. */
+const isHeld = ({ memory }: OpenCommand, previous: StoredSession | undefined, resumed: readonly Buffer[]): boolean =>
+  memory?.holds === true &&
+  (previous?.holder !== undefined || !resumed.some((value) => isSharedFilter(Buffer.from(decodeSubscription(value).filter))))
 
 /** Avoids a scan for new sessions and for sessions whose subscriptions exist only in their broker. */
 const subscriptionItems = (record: Buffer | undefined): readonly Buffer[] | 'scan' =>

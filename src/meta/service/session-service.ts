@@ -3,7 +3,7 @@
 import { must } from '#base/assert'
 import type { LoopShare } from '#base/async/loop-share'
 import { crc32c } from '#base/binary/crc32c'
-import { isPlatformError } from '#base/error'
+import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
@@ -78,11 +78,12 @@ export class SessionService {
 
   async openOwn(request: OpenSessionRequest, claim: SessionClaim, displace?: Displace): Promise<OpenedSession | ForeignSession> {
     const reply = await this.#submitOpen(request, command.openOwnSession(request, claim))
+    if ('outdated' in reply) throw new PlatformError(ERROR_CODES.conflict, 'another connection has opened it meanwhile')
     return 'foreign' in reply ? reply : this.#opened(request, reply, displace)
   }
 
   /** Submits an open. If the outcome is unknown, checks whether it was applied and retries if not. */
-  async #submitOpen<Reply extends command.OpenReply | ForeignSession>(
+  async #submitOpen<Reply extends command.OpenReply | ForeignSession | command.OutdatedOpen>(
     request: OpenSessionRequest,
     opening: Command<Reply>,
   ): Promise<Reply | OpenResult> {
@@ -163,6 +164,7 @@ export class SessionService {
     const { owner } = reply.previous ?? {}
     if (previous !== undefined && owner !== undefined && owner.node !== request.owner.node) await displace?.(previous, session)
     if (previous !== undefined && !present) this.#forgetCursors(previous, request)
+    const staysInMemory = session.holder !== undefined && (request.memory?.previousEpoch ?? 0) > 0
     const subscriptions: Subscription[] = []
     await this.#share.each(reply.subscriptions, (bytes) => subscriptions.push(decodeSubscription(bytes, subscriptions.at(-1))))
     return {
@@ -171,7 +173,7 @@ export class SessionService {
       previous,
       ...(reply.isRecovered && { isRecovered: true }),
       subscriptions,
-      cursors: present ? await this.#claim(session.uid, session.epoch) : [],
+      cursors: present && !staysInMemory ? await this.#claim(session.uid, session.epoch) : [],
     }
   }
 

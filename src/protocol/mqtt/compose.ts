@@ -19,11 +19,15 @@ import { Draft, SESSION_SERVICE, SessionTakeovers, takeoverService } from '#mess
 import { LargePayloads, OutgoingPublish, PACKET_SIZE_MAX, PropertyCursor, prepareReplies, READER_LIMITS } from './codec/index.ts'
 import { Connection } from './connection/connection.ts'
 import { type MqttContext, type MqttSettings, PROTOCOL_NAME } from './context.ts'
+import { MemorySessions } from './memory/memory-sessions.ts'
+import { SessionReader } from './memory/session-reader.ts'
+import { usesMemorySessions } from './memory/storage-rules.ts'
 import { missedTakeovers } from './presence/missed-takeovers.ts'
 import { OfflineSessions } from './presence/offline-sessions.ts'
 import { SessionRegistry } from './presence/session-registry.ts'
 import { WillPublisher } from './presence/will.ts'
 import { FeedScheduler } from './retained/feed-scheduler.ts'
+import { reportLeftBehind } from './session/dropped-messages.ts'
 import { reportSessionHolds } from './session/retention-holds.ts'
 import { AutoSubscriber } from './topic/auto-subscribe.ts'
 import { TopicRewriter } from './topic/rewrite.ts'
@@ -36,7 +40,7 @@ export function mqttProtocol(services: BrokerServices): Protocol {
   const { ports, cluster } = services
   const yields = cluster && new SessionTakeovers(cluster.client, ports.clock, cluster.liveness)
   const context = createContext(services, yields)
-  const { sessions, offlineSessions, rewriter, autoSubscriber, connections } = context
+  const { sessions, offlineSessions, memorySessions, rewriter, autoSubscriber, connections } = context
   cluster?.server.register(
     SESSION_SERVICE,
     takeoverService(({ clientId }, epoch) => sessions.displace(clientId, epoch)),
@@ -45,10 +49,11 @@ export function mqttProtocol(services: BrokerServices): Protocol {
 
   const lifecycle: Component = {
     name: PROTOCOL_NAME,
-    start: () => {
+    start: async () => {
       const { meta, identity } = context
       if (cluster !== undefined) meta.duties.follow('takeover', identity().node, missedTakeovers(sessions, meta))
-      return offlineSessions.start(identity())
+      await offlineSessions.start(identity())
+      memorySessions.start(usesMemorySessions(context.config))
     },
     reload: (config) => {
       context.config = settingsOf(config)
@@ -58,6 +63,7 @@ export function mqttProtocol(services: BrokerServices): Protocol {
     stop: async () => {
       // An expiring session waits for its delayed messages, which are retried until this call.
       await context.delayed.stop()
+      memorySessions.stop()
       await offlineSessions.stop()
       yields?.stop()
     },
@@ -67,7 +73,7 @@ export function mqttProtocol(services: BrokerServices): Protocol {
     name: PROTOCOL_NAME,
     components: [lifecycle],
     routes: [],
-    sessionAdmin: { sessions, expiry: offlineSessions, traced },
+    sessionAdmin: { sessions, expiry: offlineSessions, reader: context.sessionReader, traced },
     // A node without the broker role still publishes will messages and expires sessions.
     frontend: services.config().roles.includes('broker') ? createFrontend(services, context) : undefined,
     sessions: { connected: () => sessions.connected, offline: () => offlineSessions.size },
@@ -75,11 +81,12 @@ export function mqttProtocol(services: BrokerServices): Protocol {
   }
 }
 
-function createContext({ ports, meta, shared, cluster, config }: BrokerServices, yields: SessionTakeovers | undefined): OwnedContext {
+function createContext(services: BrokerServices, yields: SessionTakeovers | undefined): OwnedContext {
+  const { ports, meta, shared, cluster, config, nodes } = services
   const { clock } = ports
   const logger = ports.logger.scope('broker')
   const { scopes } = shared
-  const { producerSequences, durableLogs, delayed, shares } = shared.messaging
+  const { producerSequences, durableLogs, delayed, shares, store } = shared.messaging
   const { events } = shared.observers
   const { security } = shared.scopes
   const settings = settingsOf(config())
@@ -94,6 +101,8 @@ function createContext({ ports, meta, shared, cluster, config }: BrokerServices,
     shared.observers.metrics.sessionsExpired.add(1)
     events.emit(...event)
   }
+  const offlineSessions = new OfflineSessions(meta, sequences, wills, shares, { emit: emitExpired }, clock, logger, cluster?.liveness)
+  const memorySessions = createMemorySessions(services, sessions, offlineSessions)
   return {
     ...shared.messaging,
     ...shared.network,
@@ -109,7 +118,11 @@ function createContext({ ports, meta, shared, cluster, config }: BrokerServices,
     sessions,
     sequences,
     displace: yields?.displace,
-    offlineSessions: new OfflineSessions(meta, sequences, wills, shares, { emit: emitExpired }, clock, logger, cluster?.liveness),
+    offlineSessions,
+    memorySessions,
+    sessionReader: new SessionReader(meta, memorySessions.holders, nodes, store),
+    allLogs: { has: (log) => store.describe(log) !== undefined },
+    supportsFormat9: () => meta.supportsFormat9,
     wills,
     rewriter: new TopicRewriter(topicLevelsMax, settings.rewrite),
     autoSubscriber: new AutoSubscriber(settings.autoSubscribe),
@@ -120,6 +133,26 @@ function createContext({ ports, meta, shared, cluster, config }: BrokerServices,
     bufferPool: new BufferPool(),
     largePayloads: new LargePayloads(),
   }
+}
+
+function createMemorySessions(services: BrokerServices, sessions: SessionRegistry, offlineSessions: OfflineSessions): MemorySessions {
+  const { ports, meta, nodes, shared, config } = services
+  const logger = ports.logger.scope('broker')
+  const memorySessions = new MemorySessions({
+    meta,
+    nodes,
+    sessions,
+    offlineSessions,
+    logger,
+    store: shared.messaging.store,
+    changes: shared.network.changes,
+    clock: ports.clock,
+    metrics: ports.metrics,
+    bytesMax: () => config().mqtt.memorySessionsBytes,
+    leftBehind: (clientId, count) => reportLeftBehind({ context: { ...shared.observers, logger }, clientId }, count),
+  })
+  offlineSessions.onMemorySessionEnded = (session) => memorySessions.release(session)
+  return memorySessions
 }
 
 function createFrontend({ ports, config }: BrokerServices, context: MqttContext): Frontend {

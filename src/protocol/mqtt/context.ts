@@ -9,8 +9,10 @@ import type { Random } from '#base/port/random'
 import type { ClientScopes, MessagingServices, NetworkServices, Observers, Security } from '#broker'
 import type { Displace, MetaClient } from '#contract/client/meta-client'
 import type { ExpirySeconds } from '#contract/record/session'
-import type { Draft, OfflineLimit, ShardSequences } from '#messaging'
+import type { Draft, LogSet, OfflineLimit, ShardSequences } from '#messaging'
 import type { LargePayloads, OutgoingPublish, PropertyCursor, ReaderLimits } from './codec/index.ts'
+import type { MemorySessions } from './memory/memory-sessions.ts'
+import type { SessionReader } from './memory/session-reader.ts'
 import type { OfflineSessions } from './presence/offline-sessions.ts'
 import type { SessionRegistry } from './presence/session-registry.ts'
 import type { WillPublisher } from './presence/will.ts'
@@ -48,6 +50,11 @@ export interface MqttContext
   /** Asks another broker to release a session that is being taken over. Undefined on a single node. */
   readonly displace: Displace | undefined
   readonly offlineSessions: OfflineSessions
+  readonly memorySessions: MemorySessions
+  readonly sessionReader: SessionReader
+  /** Every log that exists, durable or not. */
+  readonly allLogs: LogSet
+  readonly supportsFormat9: () => boolean
   readonly wills: WillPublisher
   readonly rewriter: TopicRewriter
   readonly autoSubscriber: AutoSubscriber

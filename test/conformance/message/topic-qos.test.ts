@@ -2,13 +2,14 @@
 // `max_qos` of a [[topic]] table, against a real node.
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { ADMIN_PASSWORD_SETTING, adminCall } from '../../cluster/admin-call.ts'
 import { Broker } from '../harness/broker.ts'
 import type { Publish } from '../harness/decode.ts'
 import { encodePublish } from '../harness/wire.ts'
 
 const broker = new Broker(
   5,
-  [],
+  [ADMIN_PASSWORD_SETTING],
   `[[topic]]
 filter = "+/zero/exempt"
 max_age = "1h"
@@ -76,6 +77,15 @@ suite('max_qos of a topic', { concurrency: true }, () => {
         ['once', 'next'],
       )
     })
+
+  test('a cap that is set through the admin API applies to a message published through it', async () => {
+    const base = broker.name()
+    const subscriber = await watch(base)
+    const settings = { filter: `${base}/capped`, max_qos: 0 }
+    assert.equal((await adminCall(broker.server, 'PUT', `/topic-settings/${base}`, { settings })).status, 200)
+    await adminCall(broker.server, 'POST', '/publish', { topic: settings.filter, payload: 'http', qos: 2 })
+    assert.deepEqual(factsOf([await subscriber.receive()]), ['http 0'])
+  })
 
   test('will, delayed and retained messages are capped', async () => {
     const base = broker.name()

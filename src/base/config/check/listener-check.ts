@@ -29,6 +29,7 @@ export function checkListeners(config: Config, isSet: (path: string) => boolean)
     ...checkTrustedProxies(config, all),
     ...config.listener.flatMap((row, index) => checkRow(row, further[index] as ListenerSettings, rowPath('listener', index))),
     ...checkNames(config),
+    ...checkSessionRules(config),
   ]
 }
 
@@ -108,6 +109,16 @@ function checkRow(row: Config['listener'][number], settings: ListenerSettings, p
   const { tls } = settings
   if (tls === undefined) return fail('cert and key, both here or both in [tls]')
   return tls.verifyClient !== 'none' && tls.ca === undefined ? fail(`ca, because verify_client is "${tls.verifyClient}"`) : []
+}
+
+/** A misspelt listener would silently leave its sessions with the other storage. */
+function checkSessionRules({ mqtt, listener }: Config): readonly Conflict[] {
+  const names = ['tcp', 'tls', 'ws', 'wss', 'quic', ...listener.map(({ name }) => name)]
+  return mqtt.session.flatMap(({ listeners = [] }, index) =>
+    listeners.every((name) => names.includes(name))
+      ? []
+      : [{ path: `${rowPath('mqtt.session', index)}.listeners`, expected: `names of listeners: ${names.join(', ')}` }],
+  )
 }
 
 function checkNames({ listener }: Config): readonly Conflict[] {

@@ -14,6 +14,7 @@ export const QUERY_SERVICES = Object.freeze([
   'clients',
   'connections',
   'sessions',
+  'memorySessions',
   'subscriptions',
   'sharedGroups',
   'slowDeliveries',

@@ -246,7 +246,8 @@ export class CatchUpReader {
 
   /** Reports records removed from the start of the log as lost, but only where a consumer may have needed them. */
   lossBefore(filters: FilterSet, from: Position, first: Position): Pick<ReadResult, 'from' | 'lost'> {
-    if (this.#log.stored === undefined || first <= from) return { from: first }
+    if (first <= from) return { from: first }
+    if (this.#log.stored === undefined) return { from: Math.min(first, Math.max(from, this.#log.tail.evictedEnd)) }
     const to = Math.min(first, Math.max(from, this.#log.missedBefore))
     const lost = this.#log.stored.removed.lossBefore(filters, from, to)
     return lost.records === 0 ? { from } : { from: to, lost }

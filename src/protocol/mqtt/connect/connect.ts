@@ -11,6 +11,7 @@ import type { Link } from '../session/link.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import { resumeSession } from './resume-session.ts'
 import { mayTakeOver, openOwnSession } from './session-ownership.ts'
+import { moveToMemory, planResume, planWithoutState, wantsMemory } from './session-storage.ts'
 
 /** The result of an accepted CONNECT. */
 export interface Accepted {
@@ -113,35 +114,47 @@ export async function openSession(
   link: Link,
   packet: ConnectPacket,
   scope: ClientScope,
+  listener: string,
 ): Promise<Accepted | undefined> {
   const { access } = scope
-  const { config } = context
-  const { clientId } = access.principal
+  const { config, memorySessions } = context
+  const { clientId, userName, address } = access.principal
   const key: SessionKey = { tenant: TENANT, clientId }
   const expirySeconds = Math.min(packet.sessionExpirySeconds, config.sessionExpiryMaxSeconds)
   const stored = await context.meta.sessionRecord(key)
   if (stored?.user !== undefined && !mayTakeOver(context, access, stored.user)) return undefined
-  const nowMs = await context.offlineSessions.prepareOpen(stored, packet.cleanStart)
-  if (packet.cleanStart) await context.shares.ending(clientId)
+  const inMemory = expirySeconds > 0 && wantsMemory(context, { clientId, userName, listener }, address)
+  const plan =
+    stored?.holder === undefined || packet.cleanStart
+      ? planWithoutState(packet.cleanStart, inMemory)
+      : await planResume(context, stored, inMemory, expirySeconds > 0 && !inMemory)
+  const { cleanStart, memory } = plan
+  const nowMs = await context.offlineSessions.prepareOpen(stored, cleanStart)
+  if (cleanStart) await context.shares.ending(clientId)
   const request = {
     tenant: TENANT,
     clientId,
     owner: context.identity(),
-    cleanStart: packet.cleanStart,
+    cleanStart,
+    ...(memory && { memory }),
     expirySeconds,
     will: willToStore(context, packet, access),
     nowMs,
   }
   let opened = await openOwnSession(context, request, access, stored?.user)
   if (opened === undefined) return undefined
+  if (cleanStart && !packet.cleanStart && stored !== undefined && stored.expirySeconds > 0) memorySessions.reportLost(stored)
   try {
+    const state = opened.present && opened.session.holder !== undefined ? await moveToMemory(context, opened, plan) : undefined
     opened = await settlePrevious(context, opened)
-    const session = await resumeSession(context, link, opened, scope, Math.min(packet.receiveMaximum, config.inflightMax))
+    const session = await resumeSession(context, link, opened, scope, Math.min(packet.receiveMaximum, config.inflightMax), state)
     return { session, present: opened.present, expirySeconds }
   } catch (error) {
     // The meta service already records the client as connected.
     await context.offlineSessions.leave(opened.session, true)
     throw error
+  } finally {
+    if (stored !== undefined) memorySessions.release(stored)
   }
 }
 

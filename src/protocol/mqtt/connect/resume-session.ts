@@ -6,10 +6,12 @@
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Access, ClientScope } from '#broker'
+import type { LogPosition } from '#contract/client/engine-client'
 import type { OpenedSession } from '#contract/client/meta-client'
-import type { Subscription } from '#contract/record/session'
+import type { Cursor, Subscription } from '#contract/record/session'
 import { DELAYED_LOG, isShared, MatchingLogs } from '#messaging'
 import type { MqttContext } from '../context.ts'
+import { isMemoryLog, type MemoryState } from '../memory/memory-state.ts'
 import { withoutFeed } from '../retained/retained-feed.ts'
 import type { Link } from '../session/link.ts'
 import { SessionCore } from '../session/session-core.ts'
@@ -19,22 +21,26 @@ import { releaseExclusive } from '../subscribe/unsubscribe.ts'
 
 const PACKET_ID_MAX = 0xffff
 
+/** `state` is that of a memory session, and replaces what the meta service has returned. */
 export async function resumeSession(
   context: MqttContext,
   link: Link,
   opened: OpenedSession,
   scope: ClientScope,
   windowLimit: number,
+  state?: MemoryState,
 ): Promise<SessionCore> {
   const { present, previous } = opened
-  const allowed = await keepAllowed(context, opened, scope.access)
+  const { subscriptions, cursors } = state ?? opened
+  const allowed = await keepAllowed(context, opened, subscriptions, scope.access)
   const own = allowed.filter(({ filter }) => !isShared(filter))
   const session = new SessionCore(context, link, opened.session, scope, windowLimit)
   const concerned = new MatchingLogs(context.store)
   try {
     if (present) {
-      await restoreSubscriptions(session, own, opened, concerned)
+      await restoreSubscriptions(session, own, cursors, concerned, state?.isPortable === true)
       await restoreReleases(session)
+      for (const { packetId, log } of state?.unreleased ?? []) session.releases.restore(packetId, log)
     } else if (previous !== undefined) {
       context.shares.ended([previous.uid])
       await context.sequences.forget([previous.uid])
@@ -44,7 +50,7 @@ export async function resumeSession(
     // No await from here to CONNACK, so live delivery starts exactly where the cursors are restored.
     session.goLive()
     if (present) {
-      session.restore(opened.cursors, concerned)
+      session.restore(cursors, concerned)
       session.shared.rejoin(memberships)
       const unfinished = own.filter(({ retainedAfter }) => retainedAfter !== undefined)
       const feeds = unfinished.map((subscription) => feedFor(session, subscription, concerned))
@@ -52,6 +58,7 @@ export async function resumeSession(
       session.feeds.queue(feeds)
     }
     if (automatic !== undefined) session.feeds.queue(activateSubscriptions(session, automatic))
+    if (session.memory !== undefined) context.memorySessions.held.attach(session.memory)
     return session
   } catch (error) {
     await session.endSubscriptions()
@@ -63,19 +70,22 @@ export async function resumeSession(
 async function restoreSubscriptions(
   session: SessionCore,
   stored: readonly Subscription[],
-  { cursors }: OpenedSession,
+  cursors: readonly Cursor[],
   concerned: MatchingLogs,
+  entersMemoryLogs: boolean,
 ): Promise<void> {
   const { table, changes } = session.context
   const failures: unknown[] = []
+  const enter = entersMemoryLogs ? memoryLogStarter(session.context) : undefined
   const restore = async (one: Subscription): Promise<void> => {
+    let ends: readonly LogPosition[]
     try {
-      await concerned.register(one.filter)
+      ends = await concerned.register(one.filter)
     } catch (error) {
       failures.push(error)
       return
     }
-    const subscription = withoutFeed(one)
+    const subscription = withoutFeed(enter?.(one, ends) ?? one)
     if (subscription.replay === true) session.replays.restore(subscription, cursors, concerned.of(subscription.filter))
     else {
       session.subscriptions.set(subscription.filter, subscription)
@@ -87,6 +97,17 @@ async function restoreSubscriptions(
   await changes.each(stored, (one) => restoring.push(restore(one)))
   await Promise.all(restoring)
   if (failures.length > 0) throw failures[0]
+}
+
+/** Returns a function that starts a subscription at the `ends` of this process's memory logs. Equal results share their positions. */
+function memoryLogStarter({ store }: MqttContext): (subscription: Subscription, ends: readonly LogPosition[]) => Subscription {
+  let last: Record<'stored' | 'ends' | 'since', readonly LogPosition[]> | undefined
+  return (subscription, ends) => {
+    const stored = subscription.since
+    if (last?.stored !== stored || last.ends !== ends)
+      last = { stored, ends, since: [...stored, ...ends.filter(({ log }) => isMemoryLog(store, log))].sort((a, b) => a.log - b.log) }
+    return { ...subscription, since: last.since }
+  }
 }
 
 /** Restores the QoS 2 packet ids that still await PUBREL. */
@@ -102,11 +123,16 @@ async function restoreReleases({ context, uid, releases }: SessionCore): Promise
 }
 
 /** Returns the stored subscriptions that the ACL still allows, and deletes the others. */
-async function keepAllowed(context: MqttContext, opened: OpenedSession, access: Access): Promise<readonly Subscription[]> {
+async function keepAllowed(
+  context: MqttContext,
+  opened: OpenedSession,
+  stored: readonly Subscription[],
+  access: Access,
+): Promise<readonly Subscription[]> {
   const { meta, security, refusals, changes } = context
   const allowed: Subscription[] = []
   const denied: Subscription[] = []
-  await changes.each(opened.subscriptions, (one) =>
+  await changes.each(stored, (one) =>
     (access.admitSubscription(one.filter, one.qos, one.exclusive, one.replay) ? allowed : denied).push(one),
   )
   if (denied.length === 0) return allowed
@@ -118,7 +144,7 @@ async function keepAllowed(context: MqttContext, opened: OpenedSession, access: 
     count: denied.length,
     first: filters[0],
   })
-  await meta.unsubscribe(opened.session, opened.session.epoch, filters)
+  if (opened.session.holder === undefined) await meta.unsubscribe(opened.session, opened.session.epoch, filters)
   await releaseExclusive(context, opened.session, denied)
   return allowed
 }

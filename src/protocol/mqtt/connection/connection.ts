@@ -424,7 +424,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
       const open = async (): Promise<SessionCore | undefined> => {
         this.#waitsFor = undefined
         if (this.#ended) return undefined
-        const accepted = await openSession(context, this.#out, packet, scope)
+        const accepted = await openSession(context, this.#out, packet, scope, this.#listener.name)
         if (accepted === undefined) this.#refuseConnect(REASON.clientIdentifierNotValid)
         else this.#accept(accepted, packet, clientId, admission.proof)
         return accepted?.session

@@ -47,6 +47,8 @@ export class OfflineSessions {
   readonly #duties: SessionDuties
   /** Will messages being published, by `nameOf`, so that concurrent callers share one attempt. */
   readonly #publishing = new Map<string, Promise<void>>()
+  /** Called with each memory session that this node has ended. */
+  onMemorySessionEnded: (session: Session) => void = () => {}
   #identity: BrokerIdentity | undefined
   #stopped = false
 
@@ -172,12 +174,17 @@ export class OfflineSessions {
     if (pendingWill !== undefined) await this.#publishWill({ ...session, uid: pendingWill.uid, epoch: pendingWill.epoch }, pendingWill.will)
   }
 
-  /** Expires an offline session now. Returns false if there is none. */
-  async expire(key: SessionKey): Promise<boolean> {
+  /** Expires an offline session now. Returns false if there is none, or if it is no longer in the given epoch. */
+  async expire(key: SessionKey, epoch?: number): Promise<boolean> {
     const session = await this.#meta.sessionRecord(key)
-    if (session === undefined || !this.#isOffline(session)) return false
+    if (session === undefined || !this.#isOffline(session) || (epoch !== undefined && epoch !== session.epoch)) return false
     await this.#runDue(session, Number.POSITIVE_INFINITY)
     return true
+  }
+
+  /** Whether this is a memory session whose holder has died. */
+  isLost({ holder }: Session): boolean {
+    return holder !== undefined && this.#isDead(holder)
   }
 
   #isOffline({ owner }: Session): boolean {
@@ -194,8 +201,9 @@ export class OfflineSessions {
     const session = await this.#meta.sessionRecord(indexed)
     if (session?.epoch !== indexed.epoch) return
     const nowMs = this.#meta.duties.clock.now()
-    if (session.owner !== undefined && this.#isDead(session.owner)) await this.#close({ session, keepWill: true, nowMs })
-    else await this.#runDue(session, nowMs)
+    if (session.owner === undefined || !this.#isDead(session.owner)) return this.#runDue(session, nowMs)
+    // A memory session ends with its broker.
+    await this.#close({ session: this.isLost(session) ? { ...session, expirySeconds: 0 } : session, keepWill: true, nowMs })
   }
 
   async #runDue(session: Session, nowMs: number): Promise<void> {
@@ -226,6 +234,7 @@ export class OfflineSessions {
     const ended = isPersistent ? await this.#meta.endSession(session, session.uid, session.epoch) : DONE
     if (ended.kind === 'fenced') return
     if (isPersistent) this.#events.emit('sessionExpired', session.clientId, {})
+    if (session.holder !== undefined) this.onMemorySessionEnded(session)
     this.#shares.ended([session.uid])
     await this.#store.forget([session.uid])
   }

@@ -107,6 +107,13 @@ export class SessionRegistry {
     if (slot.session !== undefined && slot.session.epoch < epoch) await slot.session.yieldToPeer()
   }
 
+  /** Another node is about to open the session. Resolves when no connection up to this epoch has it or is opening it. */
+  async vacate(clientId: string, epoch: number): Promise<void> {
+    await this.displace(clientId, epoch + 1)
+    const open = async (): Promise<undefined> => undefined
+    await this.enter(clientId, open, open, (holder) => holder === undefined || holder.epoch <= epoch)
+  }
+
   /** The epoch of the client's connection; 0 if it has none. */
   epochOf(clientId: string): number {
     return this.#slots.get(clientId)?.session?.epoch ?? 0

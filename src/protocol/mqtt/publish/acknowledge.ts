@@ -34,7 +34,7 @@ function release(session: SessionCore, packetId: number): void {
 function finish(session: SessionCore, packetId: number): void {
   session.sample.acknowledged(packetId)
   session.finish(packetId)
-  if (session.persistent) session.context.saver.mark(session)
+  if (session.isOnDisk) session.context.saver.mark(session)
   session.resume()
 }
 

@@ -32,6 +32,12 @@ export function reportRemoved({ context, clientId }: AffectedSession, { records,
   context.events.emit('messageDropped', clientId, { reason: 'retention', count: records, at_most: !isExact || undefined })
 }
 
+/** Messages of memory logs stayed in this process when their session moved to another, or to disk. */
+export function reportLeftBehind({ context, clientId }: AffectedSession, count: number): void {
+  context.metrics.droppedSessionMoved.add(count)
+  context.events.emit('messageDropped', clientId, { reason: 'session_moved', count, at_most: true })
+}
+
 /** Like `reportRemoved`, with a warning: the session was offline beyond the retention period. */
 export function reportMissed(
   session: AffectedSession,

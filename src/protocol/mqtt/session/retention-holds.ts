@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reports the log positions that sessions still need, for retention. Connected sessions report their live state, and offline ones
-// their stored cursors.
+// their stored cursors. Memory sessions are reported by their holders.
 
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { StoredSession } from '#contract/client/meta-client'
@@ -16,9 +16,10 @@ const PAGE = 100
 const SHARED = '$share/'
 
 /** A session that is being opened or closed counts as offline. That is safe, because stored cursors are never ahead. */
-export async function reportSessionHolds({ sessions, meta, config }: MqttContext, sink: RetentionHoldSink): Promise<void> {
+export async function reportSessionHolds({ sessions, meta, config, sessionReader }: MqttContext, sink: RetentionHoldSink): Promise<void> {
   const connected = new Set<string>()
   for (const [clientId, session] of sessions.entries()) if (session.reportRetentionHolds(sink)) connected.add(clientId)
+  for await (const state of sessionReader.memoryStates()) reportOfflineHolds(state, config.storeQos0, sink)
   let after: SessionKey | undefined
   for (;;) {
     const page = await meta.subscribers(after, PAGE)
@@ -45,7 +46,11 @@ export function reportConnectedHolds(session: ConnectedSession, sink: RetentionH
   for (const { id } of context.store.logs()) for (const { filter, next } of replays.positionsIn(id)) sink.behind(filter, id, next)
 }
 
-function reportOfflineHolds({ subscriptions, cursors }: StoredSession, storesQos0: boolean, sink: RetentionHoldSink): void {
+function reportOfflineHolds(
+  { subscriptions, cursors }: Omit<StoredSession, 'session'>,
+  storesQos0: boolean,
+  sink: RetentionHoldSink,
+): void {
   for (const subscription of subscriptions) {
     const { filter, qos, replay = false } = subscription
     if (!filter.startsWith(SHARED) && (qos > 0 || storesQos0 || replay)) sink.offline(filter, reachedBy(subscription, cursors))

@@ -19,6 +19,7 @@ import {
   type CursorSource,
   type DeliveryGrant,
   type LagTracker,
+  type LogSet,
   type MatchingLogs,
   type OfflineLimits,
   type OfflineReason,
@@ -28,6 +29,7 @@ import {
   type UnsavedCursors,
 } from '#messaging'
 import type { MqttContext } from '../context.ts'
+import { staysRegistered } from '../memory/memory-state.ts'
 import type { RegisteredSession } from '../presence/session-registry.ts'
 import type { RetainedFeed, RetainedOutlet } from '../retained/retained-feed.ts'
 import { HeldPackets } from '../window/held-packets.ts'
@@ -42,6 +44,7 @@ import { acknowledgePublish } from './publish-acks.ts'
 import { reportConnectedHolds } from './retention-holds.ts'
 import { SessionCursors } from './session-cursors.ts'
 import { SessionFeeds } from './session-feeds.ts'
+import { SessionMemory } from './session-memory.ts'
 import { SessionReplays } from './session-replays.ts'
 import { SessionResends } from './session-resends.ts'
 import { SessionSubscriptions } from './session-subscriptions.ts'
@@ -76,6 +79,8 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   readonly sample: DeliverySample
   #record: Session
   readonly feeds: SessionFeeds
+  /** Set for a memory session. */
+  readonly memory: SessionMemory | undefined
   /** Set for a resumed session. */
   #resends: SessionResends | undefined
   readonly held: HeldPackets
@@ -98,6 +103,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     this.sample = new DeliverySample(context.slowSubscriptions, record.clientId, context.clock.realtime())
     this.feeds = new SessionFeeds(context, this)
     this.held = new HeldPackets(context.clock, this)
+    this.memory = record.holder === undefined ? undefined : new SessionMemory(this)
   }
 
   /** A save that waits for the metadata ends no connection: the controller decides when clients must leave (D-514). */
@@ -122,9 +128,19 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     return this.#record
   }
 
-  /** A persistent session outlives its connection, so its in-flight messages are stored. */
+  /** A persistent session outlives its connection. */
   get persistent(): boolean {
     return this.#record.expirySeconds > 0
+  }
+
+  /** Whether the subscriptions and cursors are written to the meta service. */
+  get isOnDisk(): boolean {
+    return this.#record.expirySeconds > 0 && this.memory === undefined
+  }
+
+  /** The logs in which the session keeps its position while it is offline. */
+  get resumableLogs(): LogSet {
+    return this.memory === undefined ? this.context.durableLogs : this.context.allLogs
   }
 
   get publishEpoch(): number {
@@ -216,7 +232,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   /** False when it is too large for the client. */
   #sendRetained(value: RetainedValue, qos: number, packetId: number, identifiers: readonly number[]): boolean {
     if (!this.#mustWait(qos)) {
-      if (qos === 1 && this.persistent) this.context.saver.mark(this)
+      if (qos === 1 && this.isOnDisk) this.context.saver.mark(this)
       return this.link.sendRetained(value, qos, packetId, identifiers)
     }
     const bytes = this.link.encodeRetained(value, qos, packetId, identifiers)
@@ -238,7 +254,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     const offset = claim.offsets === true ? cursor.position : NO_OFFSET
     if (this.context.spans !== undefined) traceDelivery(this.context.spans, this.clientId, qos, batch, cursor)
     if (!this.#mustWait(qos)) {
-      if (qos > 0 && this.persistent) this.context.saver.mark(this)
+      if (qos > 0 && this.isOnDisk) this.context.saver.mark(this)
       return this.link.sendRecord(batch, cursor, qos, packetId, duplicate, retain, claim.identifiers, offset)
     }
     const bytes = this.link.encodeRecord(batch, cursor, qos, packetId, duplicate, retain, claim.identifiers, offset)
@@ -256,14 +272,14 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   }
 
   #hold(bytes: Buffer, qos: number, packetId: number): void {
-    if (qos === 1 && this.persistent) this.context.saver.mark(this)
+    if (qos === 1 && this.isOnDisk) this.context.saver.mark(this)
     if (qos === 2) this.held.add(bytes, packetId)
     else this.held.addBehind(bytes, packetId)
   }
 
   /** Whether the session, or one of its shared subscriptions, has stored state. */
   #hasStoredState(): boolean {
-    return this.persistent || this.shared.anyRecorded
+    return this.isOnDisk || this.shared.anyRecorded
   }
 
   /** Sends a packet once the current state is committed, or at once if nothing is stored. */
@@ -327,7 +343,8 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
 
   targetFor(topic: string, log: LogId, position: Position): Target | undefined {
     const target = this.subscriptions.claim(topic, log, position)
-    return target !== undefined && this.access.mayReceive(topic, target.qos) ? target : undefined
+    if (target === undefined || this.memory?.isUnwanted(topic, log, position) === true) return undefined
+    return this.access.mayReceive(topic, target.qos) ? target : undefined
   }
 
   queuedFrom(log: LogId, subscriber: Subscriber = this): Position | undefined {
@@ -369,7 +386,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   advanced(log: LogId): void {
     if (!this.persistent || !this.#isLive) return
     this.cursors.mark(log)
-    this.context.saver.mark(this)
+    if (this.isOnDisk) this.context.saver.mark(this)
   }
 
   failed(error: unknown): void {
@@ -399,6 +416,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     this.#resends = new SessionResends(this)
     this.#resends.restore(cursors)
     this.cursors.restore(cursors, this.subscriptions.values(), concerned)
+    this.memory?.restore(cursors, this.consumer.behind())
   }
 
   // ---- messages from the client
@@ -414,7 +432,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   }
 
   get stored(): boolean {
-    return this.persistent && !this.shared.isOutdated
+    return this.isOnDisk && !this.shared.isOutdated
   }
 
   unsaved(): UnsavedCursors {
@@ -467,6 +485,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     if (this.persistent && !this.changes.isEmpty) await this.changes.settled()
     this.#isClosed = true
     this.#isLive = false
+    this.memory?.close()
     const feedsSaved = this.feeds.close()
     this.cursors.close()
     this.consumer.close()
@@ -474,7 +493,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     this.#resends?.close()
     this.held.drop()
     this.changes.close()
-    const ended = this.endSubscriptions()
+    const ended = this.memory === undefined ? this.endSubscriptions() : this.#keepInMemory(this.memory)
     try {
       try {
         if (this.#hasStoredState()) await context.saver.saveNow(this)
@@ -493,15 +512,25 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
       this.shared.endWatches()
       context.saver.forget(this)
       context.sessions.remove(this.clientId, this)
+      if (this.memory !== undefined) context.memorySessions.trim(this.clientId)
     }
   }
 
+  /** Like `endSubscriptions`, but hands the state and its registrations to the holder, unless the session ends. */
+  #keepInMemory(memory: SessionMemory): Promise<void> {
+    const { memorySessions } = this.context
+    const ended = this.endSubscriptions(this.persistent)
+    if (this.persistent) memorySessions.keep(memory, memory.state())
+    memorySessions.held.detach(this.clientId)
+    return ended
+  }
+
   /** Unregisters the subscriptions of a session that is not live, in time slices. The stored ones remain. */
-  endSubscriptions(): Promise<void> {
+  endSubscriptions(staysInMemory = false): Promise<void> {
     const { table, store, changes } = this.context
-    const ended = changes.each(this.subscriptions.keys(), (filter) => {
-      table.remove(this, filter)
-      store.deregister(filter)
+    const ended = changes.each(this.subscriptions.values(), (subscription) => {
+      table.remove(this, subscription.filter)
+      if (!staysInMemory || !staysRegistered(subscription)) store.deregister(subscription.filter)
     })
     this.shared.close()
     this.replays.close()

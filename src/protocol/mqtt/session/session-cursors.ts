@@ -3,7 +3,7 @@
 // logs is saved as a whole. A log without a saved cursor starts where the subscriptions did.
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Cursor, InFlight, Subscription } from '#contract/record/session'
-import { type Consumer, DirtyLogs, type MatchingLogs, startPositionIn, type UnsavedCursors } from '#messaging'
+import { type Consumer, DirtyLogs, type LogSet, type MatchingLogs, startPositionIn, type UnsavedCursors } from '#messaging'
 import type { MqttContext } from '../context.ts'
 import type { OutboundWindow } from '../window/outbound-window.ts'
 import type { SessionReplays } from './session-replays.ts'
@@ -11,7 +11,8 @@ import type { SharedSubscriptions } from './shared-subscriptions.ts'
 
 /** The session, as far as its cursors need it. */
 interface CursorOwner {
-  readonly context: Pick<MqttContext, 'store' | 'durableLogs'>
+  readonly context: Pick<MqttContext, 'store'>
+  readonly resumableLogs: LogSet
   readonly persistent: boolean
   readonly consumer: Pick<Consumer, 'positions' | 'position' | 'seen' | 'restore' | 'track' | 'isTracking'>
   readonly outbound: Pick<OutboundWindow, 'entries'>
@@ -51,8 +52,8 @@ export class SessionCursors {
   }
 
   unsaved(): UnsavedCursors {
-    const { context, consumer, outbound, shared, replays } = this.#owner
-    const { store, durableLogs } = context
+    const { context, consumer, outbound, shared, replays, resumableLogs } = this.#owner
+    const { store } = context
     const logs = new Set(this.#moved.logs())
     const inFlight = new Map<LogId, InFlight[]>()
     for (const { log, group, ...entry } of outbound.entries()) {
@@ -64,7 +65,7 @@ export class SessionCursors {
     }
     const cursors: Cursor[] = []
     for (const log of logs) {
-      if (!durableLogs.has(log) && !isGone(store, log)) continue
+      if (!resumableLogs.has(log) && !isGone(store, log)) continue
       if (this.#isClosed && !consumer.isTracking(log)) continue
       const positions = replays.positionsIn(log)
       const cursor = { log, next: consumer.position(log), seen: consumer.seen(log), inFlight: inFlight.get(log) ?? [] }
@@ -78,11 +79,11 @@ export class SessionCursors {
    * its start. A single-topic log with no backlog needs no cursor. A deleted log is read once more, so that the loss is reported.
    */
   restore(cursors: readonly Cursor[], subscriptions: Iterable<Subscription>, concerned: MatchingLogs): void {
-    const { context, consumer } = this.#owner
-    const { store, durableLogs } = context
+    const { context, consumer, resumableLogs } = this.#owner
+    const { store } = context
     const saved = new Map(cursors.map((cursor) => [cursor.log, cursor]))
     for (const [log, begin] of startPositions(subscriptions, concerned)) {
-      if (!durableLogs.has(log)) continue
+      if (!resumableLogs.has(log)) continue
       const cursor = saved.get(log)
       const next = Math.max(cursor?.next ?? begin, begin)
       // In-flight messages must precede new ones. The cursor may also be ahead of this node's replica, and those records must not be

@@ -12,7 +12,7 @@ import { COMMIT_FILTERS_MAX, storedForm } from './stored-subscription.ts'
 
 /** The session that the feeds belong to. */
 interface FeedOwner {
-  readonly persistent: boolean
+  readonly isOnDisk: boolean
   readonly epoch: number
   readonly record: { readonly tenant: string; readonly clientId: string }
   failed(error: unknown): void
@@ -75,17 +75,23 @@ export class SessionFeeds {
   done(feed: RetainedFeed): void {
     this.#remove(feed)
     this.#queue?.proceed()
-    if (feed.continued && this.#owner.persistent) void this.#save([feed.subscription])
+    if (feed.continued && this.#owner.isOnDisk) void this.#save([feed.subscription])
   }
 
-  /** Stops all feeds, and saves their progress if the session is persistent. */
+  /** The subscription with the progress of its feed, if that is unfinished. */
+  unfinished(subscription: Subscription): Subscription {
+    const retainedAfter = this.#feeds.get(subscription.filter)?.unfinished.retainedAfter
+    return retainedAfter === undefined ? subscription : { ...subscription, retainedAfter }
+  }
+
+  /** Stops all feeds, and saves their progress if the session is on disk. */
   async close(): Promise<void> {
     const feeds = [...this.#feeds.values()]
     this.#feeds.clear()
     this.#queue = undefined
     this.#touched = undefined
     for (const feed of feeds) feed.close()
-    if (!this.#owner.persistent) return
+    if (!this.#owner.isOnDisk) return
     for (const slice of slicesOf(feeds, COMMIT_FILTERS_MAX)) if (!(await this.#save(slice.map((feed) => feed.unfinished)))) return
   }
 

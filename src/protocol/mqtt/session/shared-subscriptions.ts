@@ -6,6 +6,8 @@
 // a persistent session goes offline                           waits mqtt.shared_redelivery_after, then to another  stays with the session [MQTT-4.8.2-4]
 // UNSUBSCRIBE                                                completed with this client [MQTT-3.10.4-3]           the same, or dropped with its session
 // the client answers with an error                           discarded [MQTT-4.8.2-6]                             discarded
+//
+// To its groups, a memory session is not persistent: it leaves them on disconnect, and joins again when it resumes (D-2052).
 import { LazySet } from '#base/collection/lazy-map'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
@@ -44,7 +46,8 @@ export interface SharingSession extends Subscriber {
   readonly context: MqttContext
   readonly clientId: string
   readonly epoch: number
-  readonly persistent: boolean
+  readonly isOnDisk: boolean
+  readonly memory: object | undefined
   readonly closed: boolean
   readonly outbound: OutboundWindow
   readonly cursors: { mark(log: LogId): void }
@@ -129,7 +132,7 @@ export class SharedSubscriptions implements SessionMember {
 
   /** Undefined when there are too many groups. */
   async claim(shared: SharedFilter): Promise<SharedGrant | undefined> {
-    const { context, persistent } = this.#session
+    const { context, isOnDisk: persistent } = this.#session
     const group = await context.shares.pin(shared, persistent)
     if (group === undefined) return undefined
     const grant = { group, persistent }
@@ -201,7 +204,7 @@ export class SharedSubscriptions implements SessionMember {
   }
 
   get persistent(): boolean {
-    return this.#session.persistent
+    return this.#session.isOnDisk
   }
 
   get windowMax(): number {
@@ -235,7 +238,7 @@ export class SharedSubscriptions implements SessionMember {
    * later connection would send them (D-527). Returns false if the cursors may list an already withdrawn message.
    */
   beginWrite(cursors: readonly Cursor[]): boolean {
-    const { held, outbound, persistent } = this.#session
+    const { held, outbound, isOnDisk: persistent } = this.#session
     const isOutdated = this.#hasWithdrawn
     this.#hasWithdrawn = false
     if (!persistent) return true
@@ -336,7 +339,7 @@ export class SharedSubscriptions implements SessionMember {
   close(): void {
     for (const grant of this.#grants) this.abandon(grant)
     if (this.#groups === undefined) return
-    const { context, clientId, persistent, outbound } = this.#session
+    const { context, clientId, isOnDisk: persistent, memory } = this.#session
     const { shares } = context
     const left = new Set<JoinedGroup>()
     for (const group of this.#groups) {
@@ -344,14 +347,12 @@ export class SharedSubscriptions implements SessionMember {
       const watch =
         persistent && records.some(({ qos }) => qos === 2) ? group.watchDispatcher?.({ uid: this.uid, epoch: this.epoch }) : undefined
       if (watch !== undefined) this.#watches = [...(this.#watches ?? []), watch]
-      if (!persistent) group.abandon(records)
-      else if (context.config.sharedRedeliveryAfter > 0) group.hold(this.uid, records)
+      if (!persistent) {
+        if (memory !== undefined) this.#forgetQos1(group)
+        group.abandon(records)
+      } else if (context.config.sharedRedeliveryAfter > 0) group.hold(this.uid, records)
       else {
-        for (const { packetId, log, group: number, qos } of outbound.entries()) {
-          if (number !== group.number || qos !== 1) continue
-          outbound.finish(packetId)
-          this.#session.cursors.mark(log)
-        }
+        this.#forgetQos1(group)
         group.abandon(records.filter(({ qos }) => qos === 1))
         group.hold(
           this.uid,
@@ -369,5 +370,15 @@ export class SharedSubscriptions implements SessionMember {
       }
     }
     shares.left(this.uid, clientId, left)
+  }
+
+  /** Removes the group's QoS 1 messages from the window, because other members get them. */
+  #forgetQos1(group: JoinedGroup): void {
+    const { outbound, cursors } = this.#session
+    for (const { packetId, log, group: number, qos } of outbound.entries()) {
+      if (number !== group.number || qos !== 1) continue
+      outbound.finish(packetId)
+      cursors.mark(log)
+    }
   }
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Handles SUBSCRIBE (MQTT 5 section 3.8). SUBACK is sent once every later publish will be delivered and, for a persistent session, the
+// Handles SUBSCRIBE (MQTT 5 section 3.8). SUBACK is sent once every later publish will be delivered and, for a session on disk, the
 // subscriptions are committed.
 
 import { must } from '#base/assert'
@@ -116,7 +116,7 @@ async function begin(
   if (startedLater.length > 0) await commit(session, startedLater)
   // Overwrite the stored positions of an earlier replay of the same filter.
   const replays = granted.some(({ subscription }) => subscription.replay === true)
-  if (session.persistent && replays) await session.context.saver.saveNow(session)
+  if (session.isOnDisk && replays) await session.context.saver.saveNow(session)
   if (session.closed) return undefined
   emitSubscribed(session, granted)
   return { reasonCodes, feeds }
@@ -177,9 +177,9 @@ function withGrantedQos({ context }: SessionCore, named: ResolvedRequest): Resol
   return qos === request.qos ? named : { ...named, request: { ...request, qos: qos as typeof request.qos } }
 }
 
-/** Stores the subscriptions of a persistent session. */
-async function commit({ context, record, epoch, persistent, link }: SessionCore, subscriptions: readonly Subscription[]): Promise<void> {
-  if (!persistent) return
+/** Stores the subscriptions of a session on disk. */
+async function commit({ context, record, epoch, isOnDisk, link }: SessionCore, subscriptions: readonly Subscription[]): Promise<void> {
+  if (!isOnDisk) return
   const { tenant, clientId } = record
   const stored = subscriptions.map((subscription) => storedForm(context.durableLogs, subscription))
   const written = await context.meta.subscribe({ tenant, clientId }, epoch, stored)
@@ -298,15 +298,15 @@ function activate(session: SessionCore, granted: Granted, concerned: MatchingLog
  * be saved past them before anything later is sent, or a resumed session would deliver them out of order.
  */
 function skipCommitGap(
-  { context, persistent, storesQos0, cursors, held }: SessionCore,
+  { context, persistent, isOnDisk, resumableLogs, storesQos0, cursors, held }: SessionCore,
   { qos, since }: Subscription,
   logs: readonly LogId[],
 ): void {
   if (!persistent || (qos === 0 && !storesQos0)) return
   for (const log of logs) {
-    if (!context.durableLogs.has(log) || context.store.extent(log).end <= startPositionIn(since, log)) continue
+    if (!resumableLogs.has(log) || context.store.extent(log).end <= startPositionIn(since, log)) continue
     cursors.mark(log)
-    held.requireCommit()
+    if (isOnDisk) held.requireCommit()
   }
 }
 
@@ -328,14 +328,16 @@ async function claimExclusive(session: SessionCore, filter: string): Promise<num
   return claim === 'granted' ? REASON.success : REASON.quotaExceeded
 }
 
-/** Ends the exclusive subscription of a deleted user's session. Returns false if the user exists or the session has changed. */
+/** Ends the exclusive subscription of a deleted user's session, or of a lost one. Returns false if it is neither, or has changed. */
 async function takeFromRemoved({ context, record }: SessionCore, filter: string): Promise<boolean> {
-  const { meta, security } = context
+  const { meta, security, offlineSessions } = context
   const holder = await meta.exclusive.holder(record.tenant, filter)
   const found = holder && (await meta.findSession(holder))
   if (holder === undefined || found === undefined || found.session.uid !== holder.uid) return false
   const { session } = found
-  if (session.user === undefined || security.isUser(session.user)) return false
+  if (!offlineSessions.isLost(session) && (session.user === undefined || security.isUser(session.user))) return false
+  // The subscriptions of a memory session cannot be changed from here.
+  if (session.holder !== undefined) return offlineSessions.expire(session, session.epoch)
   const ended = await meta.unsubscribe(session, session.epoch, [filter])
   if (ended.kind === 'fenced') return false
   await meta.exclusive.release([filter], session)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Handles UNSUBSCRIBE (MQTT 5 section 3.10). For a persistent session, UNSUBACK is sent once the removal is committed.
+// Handles UNSUBSCRIBE (MQTT 5 section 3.10). For a session on disk, UNSUBACK is sent once the removal is committed.
 
 import { slicesOf } from '#base/collection/slices'
 import type { Session, Subscription } from '#contract/record/session'
@@ -54,7 +54,7 @@ async function end(session: SessionCore, names: readonly string[]): Promise<read
       : (session.subscriptions.get(filter) ?? session.shared.subscription(filter) ?? session.replays.get(filter) ?? []),
   )
   for (const { filter } of ending) await session.shared.leaving(filter)
-  if (session.persistent && ending.length > 0) {
+  if (session.isOnDisk && ending.length > 0) {
     const { tenant, clientId } = session.record
     const stored = ending.map(({ filter }) => filter)
     const written = await context.meta.unsubscribe({ tenant, clientId }, session.epoch, stored)

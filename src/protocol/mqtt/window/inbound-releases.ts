@@ -34,6 +34,10 @@ export class InboundReleases {
     return this.#releases.get(packetId)
   }
 
+  entries(): Iterable<readonly [number, InboundRelease]> {
+    return this.#releases
+  }
+
   /**
    * Whether a refused duplicate may have a stored original. A negative PUBREC would then let the client reuse the packet id, and the
    * new message would be dropped as a duplicate.

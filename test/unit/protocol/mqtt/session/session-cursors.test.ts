@@ -16,7 +16,8 @@ function setUp() {
   const followed = [DURABLE, IN_MEMORY]
   const outbound = new OutboundWindow(10)
   const cursors = new SessionCursors({
-    context: { store, durableLogs: durableLogsOf(store) },
+    context: { store },
+    resumableLogs: durableLogsOf(store),
     persistent: true,
     consumer: {
       positions: () => followed.map((log) => ({ log, next: store.extent(log).end })),
@@ -90,7 +91,7 @@ test('a disconnect saves the position in every shared durable log', () => {
 test('a delayed final save uses the positions at disconnect, so later messages stay in the backlog', () => {
   const store = new FakeShardStore()
   const consumer = new Consumer(store, {} as ConsumerSink)
-  const owner = { context: { store, durableLogs: durableLogsOf(store) }, persistent: true, consumer, outbound: new OutboundWindow(10) }
+  const owner = { context: { store }, resumableLogs: durableLogsOf(store), persistent: true, consumer, outbound: new OutboundWindow(10) }
   const cursors = new SessionCursors({ ...owner, shared: { stored: (entry) => entry }, replays: { positionsIn: () => [] } })
   consumer.track(DURABLE)
   const before = store.createStripe()
