@@ -38,7 +38,7 @@ const show = async (server: ServerProcess, clientId: string) => {
 }
 
 test('in a cluster', async (context) => {
-  const cluster = await MetaCluster.start(context, { nodes: 3, config, settings: [ADMIN_PASSWORD_SETTING] })
+  const cluster = await MetaCluster.start(context, { nodes: 3, config, settings: [ADMIN_PASSWORD_SETTING, 'roles=meta,broker,engine'] })
   const [one, two, three] = [cluster.process(1), cluster.process(2), cluster.process(3)]
   const { client: publisher } = await connect(context, three)
   const publish = async (topic: string, payload: string) => assert.equal(await publisher.publish(topic, payload, { qos: 2 }), 0)

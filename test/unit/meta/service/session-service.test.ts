@@ -12,6 +12,44 @@ import { A, B, client, createMetaNode, cursor, NOW_MS, opening, subscription, wi
 const FENCED = { kind: 'fenced' }
 const DONE = { kind: 'done' }
 
+describe('opening a memory session', () => {
+  const ANONYMOUS = { user: undefined, insteadOf: undefined }
+  const CONFLICT = { code: ERROR_CODES.conflict }
+
+  async function heldByA() {
+    const { service } = await createMetaNode()
+    const open = async (fields: Parameters<typeof opening>[1]) => {
+      const opened = await service.openOwnSession(opening('c', fields), ANONYMOUS)
+      assert.ok('session' in opened)
+      return opened
+    }
+    const { session } = await open({ will: will('w', 0), memory: { holds: true, previousEpoch: 0 } })
+    return { service, open, epoch: session.epoch }
+  }
+
+  it('stores the new holder together with a pending will message', async () => {
+    const { service, open, epoch } = await heldByA()
+    await open({ owner: B, memory: { holds: true, previousEpoch: epoch } })
+    const stored = await service.sessionRecord(client('c'))
+    assert.deepEqual([stored?.holder, stored?.pendingWill?.will], [B, will('w', 0)])
+  })
+
+  it('changes nothing for a broker that has no state, or an outdated one', async () => {
+    const { service, open, epoch } = await heldByA()
+    const { session } = await open({ memory: { holds: true, previousEpoch: epoch } })
+    await assert.rejects(open({ owner: B }), CONFLICT)
+    for (const cleanStart of [false, true])
+      await assert.rejects(open({ owner: B, cleanStart, memory: { holds: true, previousEpoch: epoch } }), CONFLICT)
+    assert.deepEqual(await service.sessionRecord(client('c')), session)
+  })
+
+  it('needs no state for a clean start', async () => {
+    const { open } = await heldByA()
+    const { present, session } = await open({ owner: B, cleanStart: true })
+    assert.deepEqual([present, session.holder], [false, undefined])
+  })
+})
+
 describe('opening a session', () => {
   it('creates a session if none exists', async () => {
     const { service } = await createMetaNode()
