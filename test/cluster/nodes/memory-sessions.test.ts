@@ -70,9 +70,9 @@ test('in a cluster', async (context) => {
     const { client: moved, sessionPresent } = await connect(context, two, { clientId: 'roamer' })
     assert.equal(sessionPresent, true)
     assert.deepEqual(await payloadsUntil(moved, 'offline'), ['in flight', 'offline'])
+    await untilMetric(one, 'robustmq_messages_dropped_total{reason="session_moved"}', (count) => count === 1)
     await publish('memory/a', 'live')
     assert.deepEqual(await payloadsUntil(moved, 'live'), ['live'])
-    await untilMetric(one, 'robustmq_messages_dropped_total{reason="session_moved"}', (count) => count === 1)
     await untilMetric(one, 'robustmq_memory_sessions_offline', (count) => count === 0)
   })
 
