@@ -47,6 +47,7 @@ export const AREAS = {
 export const CORE = [
   'cluster/released/released-versions',
   'cluster/released/version-floor',
+  'cluster/released/upgrade-gates',
   'cluster/nodes/rolling-upgrade',
   'cluster/nodes/all-protocols-failover',
   'cluster/disk/durability',
