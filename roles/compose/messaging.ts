@@ -77,7 +77,7 @@ export function composeMessaging(
     (topics) => broker.setTopics(topics),
   ])
   meta.topicSettings.validateWith(
-    (row) => broker.validateTopic(row) ?? archives.conflictOf(row) ?? copiesProblem(row, config, meta, cluster?.replicas),
+    (row, earlier) => broker.validateTopic(row, earlier) ?? archives.conflictOf(row) ?? copiesProblem(row, config, meta, cluster?.replicas),
   )
   const properties = { encode: encodeMessageProperties, decode: decodeMessageProperties }
   const slicer = new Slicer(ports.clock)

@@ -132,7 +132,7 @@ export class Broker implements Component {
   }
 
   /** Returns an error message if the topic settings refer to an unknown schema, or do not suit a protocol's topic. */
-  validateTopic(table: TopicRow, earlier: readonly TopicRow[] = []): string | undefined {
+  validateTopic(table: TopicRow, earlier: readonly TopicRow[]): string | undefined {
     const { schema, maxQos } = table
     // An older node would ignore the whole entry.
     if (maxQos !== undefined && !this.#deps.meta.supportsFormat9) return 'max_qos needs every member of the cluster to be upgraded'

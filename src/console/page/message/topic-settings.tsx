@@ -74,11 +74,15 @@ export function TopicSettingsList({ api, role }: PageProps) {
             <Field name="filter" label="Topic filter" placeholder="plant/#" isRequired />
             <Field name="max_age" label="Retention time" placeholder="1h" note="Leave empty for the default" />
             <Field name="max_bytes" label="Retention size" placeholder="16MiB" />
-            <Field name="storage" label="Storage" placeholder="segment, rocksdb or memory" />
+            <Field name="storage" label="Storage" placeholder="segment, rocksdb, memory or external" />
             <SelectField name="max_qos" label="Maximum QoS" options={QOS_CAPS} />
             <SelectField name="copies" label="Copies in a cluster" options={COPIES} />
-            <Field name="archive" label="Archive" note="Name of an [[archive]] table: older messages move there" />
-            <Field name="keep_local" label="Local retention" placeholder="1d" note="With an archive only" />
+            <Field
+              name="archive"
+              label="Archive"
+              note="Name of an [[archive]] table: older messages move there, or with external storage all payloads"
+            />
+            <Field name="keep_local" label="Local retention" placeholder="1d" note="With an archive only, and not with external storage" />
             <Field name="order" label="Order" type="number" value="0" note="Lower numbers are evaluated first" />
           </DialogForm>
         )}
