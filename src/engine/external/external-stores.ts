@@ -4,13 +4,15 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Archive, Archives } from '#contract/client/pack-store'
 import { archiveIdOf } from '#contract/record/external-record'
-import { type IdentityDeps, verifyIdentity } from './store-identity.ts'
+import { type IdentityDeps, newMarkerName, verifyIdentity } from './store-identity.ts'
 
 export class ExternalStores {
   readonly #archives: Archives | undefined
   readonly #identity: IdentityDeps | undefined
   /** A reload replaces the archives, which are then verified again. */
   readonly #verified = new WeakSet<Archive>()
+  /** Every attempt proposes the same marker, so that failed attempts leave at most one object. */
+  readonly #markers = new WeakMap<Archive, string>()
 
   constructor(archives: Archives | undefined, identity?: IdentityDeps) {
     this.#archives = archives
@@ -24,7 +26,10 @@ export class ExternalStores {
   /** Like `named`, but first proves that this node sees the same store as the others. Also rejects as `PackStore` and the metadata do. */
   async verified(name: string): Promise<Archive> {
     const archive = this.named(name)
-    if (this.#identity !== undefined && !this.#verified.has(archive)) await verifyIdentity(this.#identity, archive)
+    if (this.#identity === undefined || this.#verified.has(archive)) return archive
+    const marker = this.#markers.get(archive) ?? newMarkerName(this.#identity.random)
+    this.#markers.set(archive, marker)
+    await verifyIdentity(this.#identity, archive, marker)
     this.#verified.add(archive)
     return archive
   }

@@ -13,6 +13,8 @@ import type { ArchiveOwner } from '../archive/archive-owner.ts'
 
 const NAME_BYTES = 10
 
+export const newMarkerName = (random: Random): string => `identity/${random.bytes(NAME_BYTES).toString('hex')}`
+
 export interface IdentityDeps {
   readonly kv: Pick<KvClient, 'get' | 'compareAndSet'>
   /** A restored cluster has a new owner, and may use a copy of the store. */
@@ -20,14 +22,13 @@ export interface IdentityDeps {
   readonly random: Random
 }
 
-/** Rejects with configInvalid if the store is not the one that the cluster uses under this name. */
-export async function verifyIdentity({ kv, owner, random }: IdentityDeps, { name: archive, store }: Archive): Promise<void> {
+/** Rejects with configInvalid if the store is not the one that the cluster uses under this name. `own` is this node's candidate marker. */
+export async function verifyIdentity({ kv, owner }: IdentityDeps, { name: archive, store }: Archive, own: string): Promise<void> {
   const cluster = await owner.get()
   const key = Buffer.from(`external-store/${cluster}/${archive}`)
   // The value never changes, so only its absence needs a quorum.
   let item = (await kv.get(key, { consistency: 'stale' })).item ?? (await kv.get(key)).item
   if (item === undefined) {
-    const own = `identity/${random.bytes(NAME_BYTES).toString('hex')}`
     await store.put(own, [Buffer.from(`The cluster ${cluster} keeps external topics here. Do not delete this object.\n`)])
     const reply = await kv.compareAndSet(key, 0, Buffer.from(own))
     item = reply.kind === 'conflict' ? reply.item : undefined
