@@ -11,6 +11,7 @@ import { ServerProcess, type TestScope, temporaryDirectory } from '../cluster/se
 import { Client } from '../conformance/harness/client.ts'
 
 const CONNECTING_MAX = 500
+const REPORTS = 5
 const MIB = 1024 * 1024
 
 const { values } = parseArgs({
@@ -38,6 +39,10 @@ async function subscribed(server: ServerProcess, clientId: string): Promise<Clie
   if (reasonCode !== 0) throw new Error(`CONNECT was refused with ${reasonCode}`)
   await client.subscribe(`devices/${clientId}/commands`, 1)
   return client
+}
+
+async function subscribeAndLeave(server: ServerProcess, clientId: string): Promise<void> {
+  await (await subscribed(server, clientId)).disconnect()
 }
 
 /** Counts the server's fsync and fdatasync calls during `work`. */
@@ -78,14 +83,16 @@ async function measureSyncs(server: ServerProcess, count: number, rounds: number
 async function measureMemory(server: ServerProcess, garbage: GarbageCollection, count: number): Promise<void> {
   await untilMetric(server, 'robustmq_sessions_connected', (connected) => connected === 0)
   const before = await garbage.collect(server)
-  await forEach(count, async (at) => void (await (await subscribed(server, `offline-${at}`)).disconnect()))
-  await untilMetric(server, 'robustmq_sessions_connected', (connected) => connected === 0)
-  const after = await garbage.collect(server)
-  const grown = (kind: keyof NodeJS.MemoryUsage): string => ((after[kind] - before[kind]) / MIB).toFixed(1)
-  const held = await metric(server, 'robustmq_memory_sessions_offline')
-  const charged = ((await metric(server, 'robustmq_memory_sessions_bytes')) / MIB).toFixed(1)
-  console.log(`${held} offline sessions: heap +${grown('heapUsed')} MiB, buffers +${grown('external')} MiB, RSS +${grown('rss')} MiB`)
-  console.log(`charged to mqtt.memory_sessions_bytes: ${charged} MiB`)
+  const step = Math.ceil(count / REPORTS)
+  for (let first = 0; first < count; first += step) {
+    await forEach(Math.min(step, count - first), (at) => subscribeAndLeave(server, `offline-${first + at}`))
+    await untilMetric(server, 'robustmq_sessions_connected', (connected) => connected === 0)
+    const after = await garbage.collect(server)
+    const grown = (kind: keyof NodeJS.MemoryUsage): string => `+${((after[kind] - before[kind]) / MIB).toFixed(1)}`
+    const held = await metric(server, 'robustmq_memory_sessions_offline')
+    const charged = ((await metric(server, 'robustmq_memory_sessions_bytes')) / MIB).toFixed(1)
+    console.log(`${held} offline, in MiB: heap ${grown('heapUsed')}, buffers ${grown('external')}, RSS ${grown('rss')}, charged ${charged}`)
+  }
 }
 
 const cleanups: (() => Promise<void> | void)[] = []

@@ -120,7 +120,7 @@ function createContext(services: BrokerServices, yields: SessionTakeovers | unde
     displace: yields?.displace,
     offlineSessions,
     memorySessions,
-    sessionReader: new SessionReader(meta, memorySessions.holders, nodes, store),
+    sessionReader: new SessionReader(meta, memorySessions.holders, { self: nodes.self, store, clock }),
     allLogs: { has: (log) => store.describe(log) !== undefined },
     supportsFormat9: () => meta.supportsFormat9,
     wills,

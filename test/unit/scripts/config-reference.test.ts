@@ -64,8 +64,16 @@ describe('the reference of configuration keys', () => {
     const rows = sections.find(({ header }) => header === '[[topic]]')?.rows ?? []
     // The archive keys conflict with memory storage and with max_bytes.
     const lines = rows.filter(({ name }) => name !== 'archive' && name !== 'keep_local').map(({ line }) => line)
-    const placement = { filter: 'sensors/+/raw', storage: 'memory', model: 'independent', replicas: 1, offline: false, storeQos0: false }
-    const limits = { messageExpiry: 86_400_000, maxAge: 3_600_000, maxBytes: 16 * 1024 * 1024, maxMessages: 100 }
+    const placement = {
+      filter: 'sensors/+/raw',
+      storage: 'memory',
+      model: 'independent',
+      replicas: 1,
+      copies: 1,
+      offline: false,
+      storeQos0: false,
+    }
+    const limits = { messageExpiry: 86_400_000, maxAge: 3_600_000, maxBytes: 16 * 1024 * 1024, maxMessages: 100, maxQos: 0 }
     const { topic } = load(['[[topic]]', ...lines].join('\n')).config
     assert.deepEqual(topic, [{ ...placement, ...limits, schema: 'reading', onInvalid: 'dead-letter' }])
   })

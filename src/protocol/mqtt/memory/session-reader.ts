@@ -2,7 +2,8 @@
 // Reads sessions wherever they are kept: the meta service has those on disk, and the holders have the state of memory sessions.
 // A holder that does not respond contributes nothing.
 import { isPlatformError } from '#base/error'
-import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
+import type { Clock } from '#base/port/clock'
+import type { ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { MetaClient, StoredSession } from '#contract/client/meta-client'
 import { type SessionKey, TENANT } from '#contract/record/session'
 import type { ShardStore } from '#messaging'
@@ -11,21 +12,29 @@ import type { HolderQueries } from './memory-sessions.ts'
 import { decodeState, type MemoryState, portableState } from './memory-state.ts'
 
 const SCAN_PAGE = 500
-const SCAN_MS = 10_000
+const SCAN_MS = 3_000
+/** How long the later pages of a listing rely on the answer that no holder has more sessions. */
+const EXHAUSTED_MS = 2_000
 
 type Meta = Pick<MetaClient, 'findSession' | 'subscribers' | 'sessionRecord'> & { readonly supportsFormat9: boolean }
+
+interface LocalNode {
+  readonly self: number
+  readonly store: Pick<ShardStore, 'describe'>
+  readonly clock: Pick<Clock, 'monotonic'>
+}
 
 export class SessionReader {
   readonly #meta: Meta
   readonly #holders: ClusterQueryClient<HolderQueries>
-  readonly #self: number
-  readonly #store: Pick<ShardStore, 'describe'>
+  readonly #local: LocalNode
+  /** Saves a cluster without memory sessions a query per page, each of which would wait for any silent node. */
+  #exhausted = { after: '', untilMs: 0 }
 
-  constructor(meta: Meta, holders: ClusterQueryClient<HolderQueries>, { self }: ClusterQueries, store: Pick<ShardStore, 'describe'>) {
+  constructor(meta: Meta, holders: ClusterQueryClient<HolderQueries>, local: LocalNode) {
     this.#meta = meta
     this.#holders = holders
-    this.#self = self
-    this.#store = store
+    this.#local = local
   }
 
   async findSession(key: SessionKey): Promise<StoredSession | undefined> {
@@ -36,16 +45,23 @@ export class SessionReader {
     const held = await unlessSilent(this.#holders.at(holder.node, 'find', [key.clientId]))
     if (held?.uid !== session.uid) return { session, subscriptions: [], cursors: [] }
     const state = decodeState(held.state)
-    const { subscriptions, cursors } = holder.node === this.#self ? state : portableState(state, this.#store)
+    const { subscriptions, cursors } = holder.node === this.#local.self ? state : portableState(state, this.#local.store)
     return { session, subscriptions, cursors }
   }
 
   /** `MetaClient.subscribers`, merged with the offline memory sessions. */
   async subscribers(after: SessionKey | undefined, count: number): Promise<readonly StoredSession[]> {
     const onDisk = await this.#meta.subscribers(after, count)
-    if (!this.#meta.supportsFormat9) return onDisk
+    const { clock } = this.#local
+    const from = after?.clientId ?? ''
+    const isExhausted = from > this.#exhausted.after && clock.monotonic() < this.#exhausted.untilMs
+    if (isExhausted || !this.#meta.supportsFormat9) return onDisk
     const { answers } = await this.#holders.all('page', [after?.clientId, count, false])
     const pages = answers.map(({ value }) => value)
+    if (pages.every(({ sessions }) => sessions.length === 0)) {
+      this.#exhausted = { after: from, untilMs: clock.monotonic() + EXHAUSTED_MS }
+      return onDisk
+    }
     // Beyond the end of an incomplete page, sessions would be missing.
     const ends = pages.flatMap(({ sessions, isLast }) => (isLast ? [] : (sessions.at(-1)?.clientId ?? [])))
     const [end] = ends.sort()

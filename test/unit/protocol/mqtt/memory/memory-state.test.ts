@@ -85,7 +85,7 @@ test('retention holds include the connected and offline memory sessions of every
     at: async (node: number, _: string, request: PageRequest) => holders[node]?.held.page(...request),
   }
   const meta = { supportsFormat9: true, subscribers: async () => [] }
-  const sessionReader = new SessionReader(...([meta, queries, { self: 0 }, {}] as unknown as ConstructorParameters<typeof SessionReader>))
+  const sessionReader = new SessionReader(...([meta, queries, { self: 0 }] as unknown as ConstructorParameters<typeof SessionReader>))
   const context = { meta, sessionReader, sessions: new Map(), config: { storeQos0: false } } as unknown as MqttContext
 
   const holds: string[] = []
