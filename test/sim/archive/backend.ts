@@ -52,6 +52,8 @@ export class SimBackend {
   outage: Outage = { untilMs: 0, hangs: false }
   /** The objects that have been read successfully. */
   readonly read = new Set<string>()
+  /** By object name: the time until which responses are held up, although the calls take effect. */
+  readonly heldResponses = new Map<string, number>()
   /** The nodes that cannot reach the backend. */
   readonly cutOff = new Set<NodeId>()
   readonly #world: World
@@ -130,8 +132,10 @@ export class SimBackend {
     work: () => Result,
     answer: (outcome: { readonly result: Result } | { readonly error: PlatformError }) => void,
   ): void {
-    const reply = (outcome: Parameters<typeof answer>[0]): void =>
-      void this.#world.schedule('network', incarnation, this.#latencyMs(), () => answer(outcome))
+    const reply = (outcome: Parameters<typeof answer>[0]): void => {
+      const heldMs = Math.max(0, (this.heldResponses.get(name) ?? 0) - this.#world.nowMs)
+      this.#world.schedule('network', incarnation, this.#latencyMs() + heldMs, () => answer(outcome))
+    }
     const hangMs = this.isInOutage && this.outage.hangs ? TIMEOUT_MS : 0
     if (call === 'put') this.#putsInFlight++
     this.#world.schedule('network', undefined, this.#latencyMs() + hangMs + this.#observer.onCall(call, incarnation, name), () => {

@@ -18,8 +18,8 @@ export interface ExternalFaultRates {
   readonly partitionRatio: number
   /** The probability that a node pauses during an upload, and returns with pointers of an old epoch. */
   readonly zombieRatio: number
-  /** The probability that a new pack cannot be read for several epochs, which delays its confirmation. */
-  readonly slowPackRatio: number
+  /** The probability that a new object cannot be read for several epochs, which delays a pack's confirmation or live delivery. */
+  readonly slowReadRatio: number
   /** How the stores fail for a minute; undefined if they do not. */
   readonly longOutage: 'refuses' | 'hangs' | undefined
 }
@@ -69,7 +69,7 @@ export function drawExternalConfiguration(random: SimRandom): ExternalConfigurat
       partitionRatio: ratio(0.1, 0.3),
       zombieRatio: ratio(0.02, 0.1),
       longOutage: own.chance(LONG_OUTAGE_RATIO) ? own.pick(['refuses', 'hangs'] as const) : undefined,
-      slowPackRatio: ratio(0, 0.3),
+      slowReadRatio: ratio(0, 0.3),
     },
   }
 }
@@ -93,9 +93,9 @@ function drawNodes(drawn: BrokerConfiguration, random: SimRandom): BrokerConfigu
 function drawRoles({ layout: _, ...drawn }: BrokerConfiguration, random: SimRandom): BrokerConfiguration {
   const three = { ...drawn, voters: 3, brokers: 0, moves: false, votersServe: true }
   const point = random.fraction()
-  if (point < 0.45) return { ...three, voters: 1 }
-  if (point < 0.7) return { ...three, brokers: random.pick([0, 1]) }
-  return point < 0.95 ? withRoleLayout(three, random) : { ...three, voters: 4, moves: true }
+  if (point < 0.55) return { ...three, voters: 1 }
+  if (point < 0.75) return { ...three, brokers: random.pick([0, 1]) }
+  return point < 0.97 ? withRoleLayout(three, random) : { ...three, voters: 4, moves: true }
 }
 
 const withFewerRounds = (config: Config): Config => ({

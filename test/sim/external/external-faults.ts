@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The faults of external storage, on top of those of any archive: nodes that die or are partitioned at its steps, zombies that return
-// from an upload with an old epoch, packs that are slow to confirm, and stores that are down for a minute.
+// from an upload with an old epoch, objects that are slow to read, and stores that are down for a minute.
 import { parseIntakeName } from '#contract/record/external-record'
 import type { ArchiveCluster } from '../archive/archive-cluster.ts'
 import { ArchiveFaults } from '../archive/archive-faults.ts'
@@ -14,6 +14,8 @@ const STEP = /^engine\.(intake|external|archive)\./
 const LONG_OUTAGE_MS = 60_000
 /** Leaves the cluster time to make progress between two faults at steps. */
 const FAULTS_APART_MS = 3_000
+/** From about when the object's epoch is sealed until after it is swept, but within the deadline of an upload. */
+const ZOMBIE_MS = { min: 1_500, max: 9_000 }
 const PARTITION_MS_MEAN = 3_000
 
 export class ExternalFaults implements ExtraFaults {
@@ -23,7 +25,7 @@ export class ExternalFaults implements ExtraFaults {
   #ofArchives: ArchiveFaults | undefined
   /** How often each step has been reached. */
   readonly #steps = new Map<string, number>()
-  /** By pack. */
+  /** By object name. */
   readonly #readableAtMs = new Map<string, number>()
   #nextFaultMs = 0
 
@@ -46,8 +48,10 @@ export class ExternalFaults implements ExtraFaults {
     this.#ofArchives = new ArchiveFaults(cluster, this.#random.stream('archives'))
     const { onCall } = cluster
     cluster.onCall = (call, incarnation, name) => {
-      if (call === 'put' && parseIntakeName(name) !== undefined) this.#onUpload(incarnation)
-      else if (call === 'put') this.#onPack(name)
+      const isIntake = parseIntakeName(name) !== undefined
+      if (call === 'put' && isIntake) this.#onUpload(incarnation, name)
+      // A standalone node delivers its own uploads from memory.
+      if (call === 'put' && (!isIntake || configuration.cluster.voters > 1)) this.#maySlowReads(name)
       const waitMs = call === 'read' ? (this.#readableAtMs.get(name) ?? 0) - world.nowMs : 0
       return Math.max(waitMs, 0) + onCall(call, incarnation, name)
     }
@@ -66,19 +70,22 @@ export class ExternalFaults implements ExtraFaults {
     this.#cluster.heal()
   }
 
-  #onUpload(incarnation: Incarnation): void {
-    const { nodes, probe, configuration } = this.#cluster
+  /** Epochs do not advance while a standalone node pauses, so there the store's response is held up instead. */
+  #onUpload(incarnation: Incarnation, name: string): void {
+    const { world, nodes, backends, probe, configuration } = this.#cluster
     this.#onStep('upload', incarnation)
     if (!this.#isFaultDue(configuration.externalFaults.zombieRatio)) return
-    probe.reached('fault.zombie')
-    // After two epochs, that of the object is sealed; after a few more, it is closed and swept.
-    nodes.nodeOf(incarnation)?.pause(configuration.epochMs * (1 + 4 * this.#random.fraction()))
+    const delayMs = this.#random.range(ZOMBIE_MS.min, ZOMBIE_MS.max)
+    const pauses = configuration.cluster.voters > 1 && this.#random.chance(0.7)
+    probe.reached(pauses ? 'fault.zombie' : 'fault.slow-upload')
+    if (pauses) nodes.nodeOf(incarnation)?.pause(delayMs)
+    else for (const { heldResponses } of backends.values()) heldResponses.set(name, world.nowMs + delayMs)
   }
 
-  #onPack(name: string): void {
+  #maySlowReads(name: string): void {
     const { world, probe, configuration } = this.#cluster
-    if (this.#ofArchives === undefined || !this.#random.chance(configuration.externalFaults.slowPackRatio)) return
-    probe.reached('fault.slow-pack')
+    if (this.#ofArchives === undefined || !this.#random.chance(configuration.externalFaults.slowReadRatio)) return
+    probe.reached('fault.slow-read')
     this.#readableAtMs.set(name, world.nowMs + 5 * configuration.epochMs)
   }
 

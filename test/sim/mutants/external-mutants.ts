@@ -27,7 +27,7 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'epoch < sealedBefore &&',
     to: 'epoch <= sealedBefore &&',
     expected: ['pointer', 'deletion'],
-    seedFirst: 1,
+    seedFirst: 139,
   },
   {
     name: 'external-epoch-is-unpinned-before-its-packs',
@@ -51,7 +51,7 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'intake.closedBefore(owner) <= pin.epoch',
     to: 'false',
     expected: ['pointer', 'deletion'],
-    seedFirst: 1,
+    seedFirst: 19,
   },
   {
     name: 'external-pointer-of-an-unpinned-epoch-is-accepted',
@@ -67,7 +67,7 @@ const INJECTED: readonly ExternalMutant[] = [
     from: "return 'late';",
     to: "return 'admitted';",
     expected: ['pointer', 'deletion'],
-    seedFirst: 1,
+    seedFirst: 22,
   },
   {
     name: 'external-sealed-epoch-is-pinned',
@@ -84,7 +84,7 @@ const INJECTED: readonly ExternalMutant[] = [
     to: 'await this.#sweep(archive.name, pending); for (let epoch = 0; epoch < pending.sealedBefore; epoch++) if (!pending.pinned.has(epoch)) (this[archive.name] ??= new Set()).add(epoch);',
     also: { file: SWEEPER, from: '!pinned.has(epoch)', to: '!pinned.has(epoch) && !this[archive]?.has(epoch)' },
     expected: ['liveness'],
-    seedFirst: 1,
+    seedFirst: 7,
   },
   {
     name: 'external-pointer-is-appended-although-its-put-has-failed',
@@ -100,7 +100,7 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'entry.ready = withPointers;',
     to: 'entry.ready = withPointers; const own = this.#queues.get(key); if (own?.includes(entry)) own.unshift(...own.splice(own.indexOf(entry), 1));',
     expected: ['got', 'is stored after', 'order', 'protocol'],
-    seedFirst: 1,
+    seedFirst: 7,
   },
   {
     name: 'external-extent-is-not-held',
@@ -132,7 +132,7 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'const writer = this.#writerOf(description);',
     to: 'const writer = this.#writerOf(description); if (this.failures().length > 0) return deferCallback(done, BUSY);',
     expected: ['isolation'],
-    seedFirst: 1,
+    seedFirst: 27,
   },
 ]
 

@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+// Some fixed seeds of nodes with external topics.
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { addReached, type Reached } from '../reached.ts'
+import { ExternalSimulation } from './external-simulation.ts'
+
+const SEEDS = [1]
+const PATHS = ['pinned', 'late-pointer', 'released', 'closed', 'unpinned', 'swept'].map((path) => `engine.intake.${path}`)
+
+it('external topics lose nothing under faults, delete only what is packed, and leave no object behind', async () => {
+  const reached: Reached = new Map()
+  for (const seed of SEEDS) addReached(reached, await new ExternalSimulation({ seed }).run())
+  const missed = [...PATHS, 'engine.external.live-held', 'local.delivered-in-outage'].filter((path) => !reached.has(path))
+  assert.deepEqual(missed, [])
+})
+
+it('a run with external topics has the same trace when it is run again', async () => {
+  const hashes = []
+  for (let time = 0; time < 2; time++) {
+    const simulation = new ExternalSimulation({ seed: 1 })
+    await simulation.run()
+    hashes.push(simulation.world.trace.hash())
+  }
+  assert.equal(hashes[0], hashes[1])
+})
