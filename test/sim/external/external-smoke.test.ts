@@ -5,7 +5,16 @@ import { it } from 'node:test'
 import { addReached, type Reached } from '../reached.ts'
 import { ExternalSimulation } from './external-simulation.ts'
 
-const SEEDS = [1]
+const SEEDS = [
+  // One node, whose uploads return after their epoch is closed.
+  22,
+  // One node with Kafka transactions.
+  26,
+  // Three nodes, and live delivery that waits for the store.
+  25,
+  // The stores are down for a minute.
+  27,
+]
 const PATHS = ['pinned', 'late-pointer', 'released', 'closed', 'unpinned', 'swept'].map((path) => `engine.intake.${path}`)
 
 it('external topics lose nothing under faults, delete only what is packed, and leave no object behind', async () => {

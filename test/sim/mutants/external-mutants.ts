@@ -75,7 +75,7 @@ const INJECTED: readonly ExternalMutant[] = [
     from: ' || pin.epoch < sealedBefore(counter)',
     to: '',
     expected: ['pointer', 'deletion'],
-    seedFirst: 1,
+    seedFirst: 22,
   },
   {
     name: 'external-late-put-is-never-swept',
@@ -108,7 +108,7 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'return liveEnd;',
     to: 'return end;',
     expected: ['without progress', 'liveness', 'got'],
-    seedFirst: 1,
+    seedFirst: 25,
   },
   {
     name: 'external-release-overtakes-an-upload',
@@ -116,6 +116,14 @@ const INJECTED: readonly ExternalMutant[] = [
     from: 'waits.length === 0 ? operation()',
     to: 'true ? operation()',
     expected: ['got', 'copy'],
+    seedFirst: 1,
+  },
+  {
+    name: 'external-fetch-misses-a-pack-that-was-just-applied',
+    file: 'src/engine/archive/read/archived-reads.js',
+    from: 'await list.upToDate();\n        const batches',
+    to: 'const batches',
+    expected: ['server to', 'without progress'],
     seedFirst: 1,
   },
   {
