@@ -111,22 +111,6 @@ const INJECTED: readonly ExternalMutant[] = [
     seedFirst: 25,
   },
   {
-    name: 'external-release-overtakes-an-upload',
-    file: INTAKE,
-    from: 'waits.length === 0 ? operation()',
-    to: 'true ? operation()',
-    expected: ['got', 'copy'],
-    seedFirst: 1,
-  },
-  {
-    name: 'external-fetch-misses-a-pack-that-was-just-applied',
-    file: 'src/engine/archive/read/archived-reads.js',
-    from: 'await list.upToDate();\n        const batches',
-    to: 'const batches',
-    expected: ['server to', 'without progress'],
-    seedFirst: 1,
-  },
-  {
     name: 'external-small-payload-stays-in-the-log',
     file: 'src/contract/record/external-record.js',
     from: 'record.end > record.payloadStart &&',

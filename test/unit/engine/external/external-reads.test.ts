@@ -83,6 +83,16 @@ test('a pack serves the pointers that it covers while they are still on the disk
   assert.equal(intakeReads(log), 2)
 })
 
+test('a fetch finds a record whose pack is applied, but not yet listed in the store', async () => {
+  const log = await ExternalLog.stripe()
+  const { node } = log
+  await log.send(['first'])
+  const machine = node.node.group(log.id).machine as StripeMachine
+  while (!machine.archive.hasPacks) await node.pass(10)
+  assert.ok(machine.stored !== undefined && machine.stored.writer.writtenIndex < machine.archive.index)
+  assert.deepEqual(textsIn(await node.during(node.engine.fetch(log.id, [0]))), ['first'])
+})
+
 test('a reader that gets a deleted pointer from a lagging replica finds the pack', async (context) => {
   const log = await ExternalLog.stripe()
   const { engine } = log.node
