@@ -123,7 +123,9 @@ test('a topic with one copy is stored once, survives a drain with a kill, and wa
   await done(cluster.ctl('wait'))
   await cluster.process(host).kill()
   assert.match(await done(cluster.ctl('remove', String(host), '--lose-messages', '--timeout', '120s')), /no longer a member/)
-  await publish(portOf(survivor), 'load/mixed', 'anew')
+  // A broker learns of the removal when the log refuses a batch, which the client then resends.
+  const publishAnew = (): Promise<void> => publish(portOf(survivor), 'load/mixed', 'anew')
+  await publishAnew().catch(publishAnew)
   const { client: after } = await RawClient.connectPatiently(portOf(survivor), 'mixed', { clean: false })
   while ((await take(after)) !== 'anew');
   after.destroy()
