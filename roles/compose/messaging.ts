@@ -58,16 +58,6 @@ export function composeMessaging(
     protocols,
   )
   for (const { recordFormat } of broker.protocols) if (recordFormat !== undefined) engine.useFormat(recordFormat)
-  // Retention holds are collected only after the broker has started, because it must first load the shared subscriptions.
-  const claims: Component = {
-    name: 'claims',
-    start: async () =>
-      engine.setHoldSource(async (sink) => {
-        await broker.reportRetentionHolds(sink)
-        await connectors.reportRetentionHolds(sink)
-      }),
-    stop: async () => {},
-  }
   const topics = new TopicSettings(meta.topicSettings, ports.logger, config.topic, [
     (topics) => engine.setTopicLimits(topicLimits(topics)),
     (topics) => engine.archives?.setTopics(topics),
@@ -97,7 +87,15 @@ export function composeMessaging(
   const connecting = [...connectorRoutes(new ConnectorService(connectors, ports.clock, nodes, meta)), ...connectorTypeRoutes()]
   const routes = [...broker.routes, ...engineRoutes(nodes, stored, engine), ...connecting]
   return {
-    components: [topics, connectors.definitions, engine, ...broker.components, claims, connectors, searches],
+    components: [
+      topics,
+      connectors.definitions,
+      engine,
+      ...broker.components,
+      retentionHolds(engine, broker, connectors),
+      connectors,
+      searches,
+    ],
     routes,
     connections: () => broker.shared.network.connections.count('mqtt'),
     traffic: {
@@ -110,6 +108,17 @@ export function composeMessaging(
     registry: registryRoutes(broker.schemas, broker.guards),
   }
 }
+
+/** Starts after the broker, which must first load the shared subscriptions. */
+const retentionHolds = (engine: EngineService, broker: Broker, connectors: Connectors): Component => ({
+  name: 'claims',
+  start: async () =>
+    engine.setHoldSource(async (sink) => {
+      await broker.reportRetentionHolds(sink)
+      await connectors.reportRetentionHolds(sink)
+    }),
+  stop: async () => {},
+})
 
 /** Why run-time settings cannot have their `copies`. The cluster's default replica count replaces this node's. */
 function copiesProblem(row: TopicRow, { engine }: Config, meta: MetaService, replicas?: ReplicaCounts): string | undefined {
