@@ -222,7 +222,7 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
     { part: 'kafka/connection/', mayImport: ['kafka/quota/', 'kafka/security/', 'kafka/cluster/', ...KAFKA_GROUND] },
     { part: 'kafka/group/', mayImport: ['kafka/fetch/', 'kafka/topic/', 'kafka/cluster/', ...KAFKA_GROUND] },
     { part: 'kafka/produce/', mayImport: ['kafka/topic/', 'kafka/record/', ...KAFKA_GROUND] },
-    { part: 'kafka/fetch/', mayImport: ['kafka/topic/', 'kafka/record/', ...KAFKA_GROUND] },
+    { part: 'kafka/fetch/', mayImport: ['kafka/topic/', 'kafka/cluster/', 'kafka/record/', ...KAFKA_GROUND] },
     { part: 'kafka/quota/', mayImport: ['kafka/security/', 'kafka/topic/', ...KAFKA_GROUND] },
     { part: 'kafka/security/', mayImport: ['kafka/topic/', ...KAFKA_GROUND] },
     { part: 'kafka/topic/', mayImport: ['kafka/cluster/', ...KAFKA_GROUND] },

@@ -173,9 +173,11 @@ async function assertGroups(context: TestContext, broker: Broker, all: readonly 
 async function assertOperatorReads(context: TestContext, broker: Broker, connector: string): Promise<void> {
   const api = await ConnectorApi.login(broker.process.httpPort)
   const posted: string[] = []
-  const sink = createServer(async (request, response) => {
-    posted.push(...valuesIn(await text(request)))
-    response.writeHead(204).end()
+  const sink = createServer((request, response) => {
+    void text(request).then((body) => {
+      posted.push(...valuesIn(body))
+      response.writeHead(204).end()
+    })
   })
   context.after(() => void sink.close())
   await once(sink.listen(0, '127.0.0.1'), 'listening')

@@ -15,7 +15,7 @@ export const RETRY_MS = 1_000
 const WITHHELD_MS_MAX = 10_000
 const WITHHELD = 'the remote queue has messages but delivers none: it is a stream, or another consumer takes precedence'
 
-const NOTHING_REFUSED: Readonly<StoreResult['refused']> = new Map()
+const NOTHING_REFUSED: ReadonlyMap<RemoteMessage, string> = new Map()
 
 export class Drain implements RemoteListener {
   readonly #clock: Clock

@@ -28,19 +28,7 @@ export function TopicSettingsList({ api, role }: PageProps) {
   const actions = useActionRunner(() => all.refresh())
   const isAllowed = hasRole(role, 'operator')
   const set = (fields: FormData): Promise<unknown> => {
-    const maxQos = textIn(fields, 'max_qos')
-    const copies = textIn(fields, 'copies')
-    const settings = {
-      filter: textIn(fields, 'filter'),
-      max_age: textIn(fields, 'max_age'),
-      max_bytes: textIn(fields, 'max_bytes'),
-      storage: textIn(fields, 'storage'),
-      max_qos: maxQos === undefined ? undefined : Number(maxQos),
-      copies: copies === undefined ? undefined : Number(copies),
-      replicas: copies === '1' ? 1 : undefined,
-      archive: textIn(fields, 'archive'),
-      keep_local: textIn(fields, 'keep_local'),
-    }
+    const settings = settingsIn(fields)
     const name = segmentOf(textIn(fields, 'name') ?? '')
     const order = Number(textIn(fields, 'order') ?? 0)
     return actions.send(api.send('PUT', `/topic-settings/${name}`, { order, settings }), 'The settings were saved.')
@@ -96,6 +84,22 @@ export function TopicSettingsList({ api, role }: PageProps) {
       {all.value?.data.length === 0 && <p class="empty">There are no runtime topic settings.</p>}
     </>
   )
+}
+
+function settingsIn(fields: FormData): object {
+  const maxQos = textIn(fields, 'max_qos')
+  const copies = textIn(fields, 'copies')
+  return {
+    filter: textIn(fields, 'filter'),
+    max_age: textIn(fields, 'max_age'),
+    max_bytes: textIn(fields, 'max_bytes'),
+    storage: textIn(fields, 'storage'),
+    max_qos: maxQos === undefined ? undefined : Number(maxQos),
+    copies: copies === undefined ? undefined : Number(copies),
+    replicas: copies === '1' ? 1 : undefined,
+    archive: textIn(fields, 'archive'),
+    keep_local: textIn(fields, 'keep_local'),
+  }
 }
 
 /** Formats settings in the style of the configuration file. */

@@ -6,7 +6,7 @@ import type { Timer } from '#base/port/clock'
 import type { OutgoingSocket, SocketHandler } from '#base/port/source-client'
 import type { Obstacle, RemoteConsumer, RemoteListener, RemoteMessage, RemoteQueue } from '#contract/client/amqp-gateway'
 import { AmqpError, REPLY_CODES } from '../codec/amqp-error.ts'
-import { EMPTY_TABLE, type FieldTable, type FieldValue, stringField } from '../codec/field-table.ts'
+import { EMPTY_TABLE, type FieldValue, stringField } from '../codec/field-table.ts'
 import { FRAME_BODY, FRAME_BYTES_MAX, FRAME_CONTENT_HEADER, FRAME_METHOD, PROTOCOL_HEADER } from '../codec/frame.ts'
 import { FrameDecoder, type FrameHandler } from '../codec/frame-decoder.ts'
 import { type FrameSink, FrameWriter } from '../codec/frame-writer.ts'
@@ -34,7 +34,7 @@ const NORMAL_CLOSE = { replyCode: 200, replyText: 'the connector was stopped', c
 const STOPPED: Obstacle = { kind: 'retry', reason: NORMAL_CLOSE.replyText }
 
 const YES: FieldValue = { type: 'boolean', value: true }
-const CAPABILITIES: Readonly<FieldTable> = new Map([
+const CAPABILITIES: ReadonlyMap<string, FieldValue> = new Map([
   ['authentication_failure_close', YES],
   ['consumer_cancel_notify', YES],
 ])

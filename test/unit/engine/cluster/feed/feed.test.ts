@@ -70,6 +70,7 @@ function connectTo(service: () => RpcService, feed: Pipe): RpcClient {
 }
 
 const LARGE_DISKS = { isFull: () => false, diskPressureOf: () => undefined }
+const UNCHANGING_DIRECTORY = { addLog: async () => {}, removeLog: async () => {}, upToDate: async () => {} }
 
 async function setUp(tailBytes = 1 << 20) {
   const clock = new ManualClock()
@@ -96,9 +97,7 @@ async function setUp(tailBytes = 1 << 20) {
       watch: (changed) => void Object.assign(routes, { changed }),
     },
     directory: {
-      addLog: async () => {},
-      removeLog: async () => {},
-      upToDate: async () => {},
+      ...UNCHANGING_DIRECTORY,
       watch: async (listener) => {
         catalogues.set(node, listener)
         return { logs: [], nextId: 0 }
