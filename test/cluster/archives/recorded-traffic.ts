@@ -32,8 +32,8 @@ interface Driver {
   /** The code for "not stored, try again". */
   readonly retriable: number
   connect(scope: TestScope, port: number, topic: string): Promise<Send>
-  /** Reads the topic from its start, at least up to `last`. */
-  read(scope: TestScope, port: number, topic: string, last: string): Promise<readonly string[]>
+  /** Reads the topic from its start, at least until the acknowledged values have come. */
+  read(scope: TestScope, port: number, topic: string, acknowledged: readonly string[]): Promise<readonly string[]>
 }
 
 const QUOTA_EXCEEDED = 0x97
@@ -50,8 +50,8 @@ const DRIVERS: Readonly<Record<Protocol, Driver>> = {
         return (await client.next('puback')).reasonCode || undefined
       }
     },
-    async read(_scope, port, topic, last) {
-      const received = await readAll(port, `reader-${topic}`, (packets) => String(packets.at(-1)?.payload) === last)
+    async read(_scope, port, topic, acknowledged) {
+      const received = await readAll(port, `reader-${topic}`, (packets) => String(packets.at(-1)?.payload) === acknowledged.at(-1))
       return received.map(({ payload }) => String(payload))
     },
   },
@@ -76,14 +76,16 @@ const DRIVERS: Readonly<Record<Protocol, Driver>> = {
         return code === CODE.OK ? undefined : code
       }
     },
-    async read(scope, port, topic, last) {
+    async read(scope, port, topic, acknowledged) {
       const wire = new RocketmqWireClient(scope, `127.0.0.1:${port}`)
-      const values: string[] = []
+      // A poll that times out may have leased messages, which then come later. The offsets give their order in the log.
+      const offsets = new Map<string, number>()
       await until(async () => {
-        for (const { body } of await wire.receive({ group: topic, topic, waitMs: 1_000 }, 32, 3_600_000)) values.push(String(body))
-        return values.at(-1) === last
+        for (const { body, systemProperties } of await wire.receive({ group: topic, topic, waitMs: 1_000 }, 32, 30_000))
+          offsets.set(String(body), Number(systemProperties.queueOffset))
+        return acknowledged.every((value) => offsets.has(value))
       })
-      return values
+      return [...offsets].sort(([, a], [, b]) => a - b).map(([value]) => value)
     },
   },
 }
@@ -140,8 +142,8 @@ export class RecordedTraffic {
 
   /** Asserts that the topic has every acknowledged value, nothing that was refused as retriable or never sent, and the order of sending. */
   async verify(): Promise<void> {
-    const last = this.acknowledged.at(-1) ?? assert.fail('nothing was acknowledged')
-    const read = await DRIVERS[this.protocol].read(this.#scope, this.#port, this.topic, last)
+    assert.notEqual(this.acknowledged.length, 0)
+    const read = await DRIVERS[this.protocol].read(this.#scope, this.#port, this.topic, this.acknowledged)
     const required = new Set([...read, ...this.acknowledged])
     const expected = this.#sent.filter((value) => required.has(value) && this.refusals.get(value) !== this.retriableCode)
     assert.deepEqual(read, expected, `the values of ${this.topic}`)
