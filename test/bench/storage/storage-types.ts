@@ -7,6 +7,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { cpus } from 'node:os'
 import { type TestContext, test } from 'node:test'
+import { setTimeout as pause } from 'node:timers/promises'
 import { type RealStore, startStores, tomlTable } from '../../cluster/archives/real-stores.ts'
 import { ConnectorApi, PASSWORD } from '../../cluster/connector-api.ts'
 import { startKafkaCluster, startKafkaNode } from '../../cluster/kafka/kafka-nodes.ts'
@@ -16,6 +17,7 @@ import { PARTITIONS, PAYLOAD_BYTES, produceKafka, publishMqtt } from './storage-
 
 const PHASE_MS = { warmUp: 400, latency: 2_500, throughput: 2_500 }
 const MQTT = { clients: 8, window: 4_000 }
+const QUIET_BYTES = 50_000
 const SETTINGS = [`admin.password=${PASSWORD}`]
 const PUTS = ['robustmq_external_puts_total']
 const REQUESTS = [...PUTS, 'robustmq_external_reads_total', 'robustmq_archive_written_packs_total']
@@ -57,6 +59,15 @@ function peerBytes({ peerPorts }: Target): number {
   return [...sockets.matchAll(/bytes_(?:acked|received):(\d+)/g)].reduce((sum, [, bytes]) => sum + Number(bytes), 0)
 }
 
+/** Waits up to five seconds for replicas that still catch up with an earlier phase, whose traffic would count for the next. */
+async function untilQuiet(target: Target): Promise<void> {
+  for (let left = target.peerPorts.length === 0 ? 0 : 25; left > 0; left--) {
+    const before = peerBytes(target)
+    await pause(200)
+    if (peerBytes(target) - before < QUIET_BYTES) return
+  }
+}
+
 /** The sum of all series with these names, on all nodes. */
 async function total({ nodes }: Target, names: readonly string[]): Promise<number> {
   const lines = (await Promise.all(nodes.map((node) => fetchText(node, '/metrics')))).flatMap(({ text }) => text.split('\n'))
@@ -66,6 +77,7 @@ async function total({ nodes }: Target, names: readonly string[]): Promise<numbe
 async function throughput(target: Target, load: (endMs: number) => Promise<number>): Promise<Throughput> {
   await load(performance.now() + PHASE_MS.warmUp)
   const counters = async () => ({ peer: peerBytes(target), puts: await total(target, PUTS), requests: await total(target, REQUESTS) })
+  await untilQuiet(target)
   const before = await counters()
   const startMs = performance.now()
   const bytes = PAYLOAD_BYTES * (await load(startMs + PHASE_MS.throughput))
