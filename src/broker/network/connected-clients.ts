@@ -67,6 +67,8 @@ export class ConnectedClients implements ClientDirectory {
     if (this.#connections.size > 0) return
     this.#timer?.cancel()
     this.#timer = undefined
+    // A paused iterator retains every table that the map has outgrown since, and with them the closed connections.
+    this.#unsampled = [].values()
   }
 
   /** Scans all clients. */
