@@ -85,17 +85,10 @@ export function composeMessaging(
     amqp: broker.protocols.find(({ amqpGateway }) => amqpGateway)?.amqpGateway,
   })
   const connecting = [...connectorRoutes(new ConnectorService(connectors, ports.clock, nodes, meta)), ...connectorTypeRoutes()]
+  const holds = retentionHolds(engine, broker, connectors)
   const routes = [...broker.routes, ...engineRoutes(nodes, stored, engine), ...connecting]
   return {
-    components: [
-      topics,
-      connectors.definitions,
-      engine,
-      ...broker.components,
-      retentionHolds(engine, broker, connectors),
-      connectors,
-      searches,
-    ],
+    components: [topics, connectors.definitions, engine, ...broker.components, holds, connectors, searches],
     routes,
     connections: () => broker.shared.network.connections.count('mqtt'),
     traffic: {
