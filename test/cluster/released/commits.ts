@@ -109,6 +109,16 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
   {
     commit: 'd8669682d628849bf8d80edd296ce1e9302d8bf5',
     reason: 'Format 9: agreed settings, clock checkpoints, lanes of dead letters and parked FIFO backlogs.',
+    isIntermediate: true,
+    hasKafka: true,
+    hasArchives: true,
+    hasAmqp: true,
+    hasTransactions: true,
+    hasRocketmq: true,
+  },
+  {
+    commit: '54edf37f9a244ae8e42a9ed52d02cb951ce6cd19',
+    reason: 'Format 9: policies, permissions, leader epochs, stripe sets, external records and memory sessions.',
     hasKafka: true,
     hasArchives: true,
     hasAmqp: true,
