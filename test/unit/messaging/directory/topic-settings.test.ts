@@ -60,11 +60,11 @@ describe('topic settings', () => {
   })
 
   it('an entry that this version cannot parse is ignored and logged', async () => {
-    const kept = [entry('new', { filter: 'a', copies: 7 }), entry('x', { filter: 'b' })]
+    const kept = [entry('new', { filter: 'a', compression: 7 }), entry('x', { filter: 'b' })]
     const { settings, inForce, logged, change } = setUp(configOf(), kept)
     await settings.start()
     assert.deepEqual(inForce[0], ['b default'])
-    assert.deepEqual(settings.warnings(), [`topic settings 'new': copies: there is no such key`])
+    assert.deepEqual(settings.warnings(), [`topic settings 'new': compression: there is no such key`])
     change(kept)
     assert.equal(logged.length, 1, 'told once')
     change([])
