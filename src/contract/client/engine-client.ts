@@ -199,6 +199,8 @@ export interface EngineClient {
   heldBack(log: LogId): number
   /** Whether the log's only copy is on a node that is down, so that waiting for it is pointless. */
   isUnavailable(log: LogId): boolean
+  /** Whether the log's payloads are in an external store, which can fail while the cluster is healthy. */
+  isExternal(log: LogId): boolean
   /**
    * Makes `extent` and reads reflect everything acknowledged before the call. Only logs that other nodes host need this: their extents
    * lag unless this node writes or subscribes to the new records. Logs without a leader are skipped.

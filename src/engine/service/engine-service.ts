@@ -468,6 +468,10 @@ export class EngineService implements EngineClient, ShareClient, Component {
     return end - stableEnd
   }
 
+  isExternal(log: LogId): boolean {
+    return this.externalTopics.archiveOfLog(this.#table.describe(log) ?? {}) !== undefined
+  }
+
   isUnavailable(log: LogId): boolean {
     return this.#cluster?.unavailable.has(log) === true
   }

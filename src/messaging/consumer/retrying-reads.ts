@@ -13,7 +13,7 @@ import type { ConsumedStore } from './consumer.ts'
 
 const PAUSE_MS = 1_000
 
-type Store = ConsumedStore & Pick<ShardStore, 'fetch' | 'isUnavailable'>
+type Store = ConsumedStore & Pick<ShardStore, 'fetch' | 'isUnavailable' | 'isExternal'>
 
 /** Turns a temporary failure into an empty result after a pause, so that the reader retries with its current filters. */
 export class RetryingReads implements ConsumedStore {
@@ -37,6 +37,10 @@ export class RetryingReads implements ConsumedStore {
 
   isUnavailable(log: LogId): boolean {
     return this.#store.isUnavailable?.(log) === true
+  }
+
+  isExternal(log: LogId): boolean {
+    return this.#store.isExternal?.(log) === true
   }
 
   extent(log: LogId): Extent {

@@ -59,6 +59,8 @@ export interface ShardStore extends ShardSequences, LogIntakes {
   heldBack?(log: LogId): number
   /** Whether the log's only copy is on a node that is down. */
   isUnavailable?(log: LogId): boolean
+  /** Whether the log's payloads are in an external store. */
+  isExternal?(log: LogId): boolean
   /** Absent in a backend whose extents never lag. */
   refreshExtents?(logs: readonly LogId[]): Promise<void>
   attach(sink: TailSink): void

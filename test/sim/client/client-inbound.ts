@@ -11,6 +11,8 @@ type Phase = 'received' | 'recorded'
 interface Unfinished {
   readonly id: number
   readonly payload: string
+  /** Retransmissions are ordered within a lane. */
+  readonly lane: string
   readonly qos: 1 | 2
   readonly retain: boolean
   phase: Phase
@@ -31,13 +33,16 @@ export class ClientInbound {
   #present = false
   /** The server crashed since the last connection, so it may have lost its QoS 1 state. */
   #serverDied = false
-  /** Set once a new message has arrived on this connection, after which no retransmission may follow. */
-  #freshSeen = false
+  readonly #isExternal: (topic: string) => boolean
+  /** The lanes in which a new message has arrived on this connection, after which no retransmission may follow. */
+  readonly #freshSeen = new Set<string>()
   /** The retransmissions that must precede any new message on this connection, in order. */
   #expected: Unfinished[] = []
   readonly #releasedHere = new Set<number>()
 
-  constructor(client: string, receiveMaximum: number) {
+  /** An external topic is a lane of its own, because its retransmissions wait for its store. All other topics share one. */
+  constructor(client: string, receiveMaximum: number, isExternal: (topic: string) => boolean = () => false) {
+    this.#isExternal = isExternal
     this.#client = client
     this.#receiveMaximum = receiveMaximum
   }
@@ -48,7 +53,7 @@ export class ClientInbound {
     this.#connection++
     this.#present = present
     this.#serverDied = serverDied
-    this.#freshSeen = false
+    this.#freshSeen.clear()
     this.#releasedHere.clear()
     this.#acks.length = this.#records.length = this.#completions.length = 0
     if (!present) this.#unfinished.clear()
@@ -58,12 +63,14 @@ export class ClientInbound {
   }
 
   /** Handles a QoS 1 or 2 PUBLISH. Returns whether to deliver it to the application. */
-  accept(packet: IPublishPacket, payload: string): boolean {
+  accept(packet: IPublishPacket, payload: string, topic = packet.topic): boolean {
+    const lane = this.#isExternal(topic) ? topic : ''
     const id = packet.messageId ?? 0
     const qos = packet.qos === 2 ? 2 : 1
     if (id === 0) this.#violated('a PUBLISH of QoS 1 or 2 has a packet id', id)
     if (packet.dup && !this.#present) this.#violated('a new session repeats nothing [MQTT-3.3.1-1]', id)
-    if (packet.dup && this.#freshSeen) this.#violated('nothing is repeated but after a reconnect, old before new [MQTT-4.4.0-1]', id)
+    if (packet.dup && this.#freshSeen.has(lane))
+      this.#violated('nothing is repeated but after a reconnect, old before new [MQTT-4.4.0-1]', id)
     const known = this.#unfinished.get(id)
     if (known?.connection === this.#connection)
       this.#violated('a packet id has one use at a time (Q6), and there is no resend on a timer (Q7)', id)
@@ -74,8 +81,8 @@ export class ClientInbound {
     if (repeats && known.qos !== qos) this.#violated(`a message sent with QoS ${known.qos} is not repeated with QoS ${qos}`, id)
     if (repeats && known.retain !== packet.retain)
       this.#violated(`a message sent with RETAIN ${known.retain} is repeated with the same`, id)
-    this.#checkOrder(packet, known)
-    const entry: Unfinished = known ?? { id, payload, qos, retain: packet.retain, phase: 'received', connection: this.#connection }
+    this.#checkOrder(packet, known, lane)
+    const entry: Unfinished = known ?? { id, payload, lane, qos, retain: packet.retain, phase: 'received', connection: this.#connection }
     entry.connection = this.#connection
     this.#unfinished.delete(id)
     this.#unfinished.set(id, entry)
@@ -130,15 +137,16 @@ export class ClientInbound {
     return { cmd: 'pubcomp', messageId: id }
   }
 
-  #checkOrder(packet: IPublishPacket, known: Unfinished | undefined): void {
+  #checkOrder(packet: IPublishPacket, known: Unfinished | undefined, lane: string): void {
     const id = packet.messageId ?? 0
+    const next = (): Unfinished | undefined => this.#expected.find((entry) => entry.lane === lane)
     if (known?.phase === 'received') {
-      if (this.#expected[0] !== known) this.#violated('repeated messages come in their original order [MQTT-4.6.0-1]', id)
-      this.#expected.shift()
+      if (next() !== known) this.#violated('repeated messages come in their original order [MQTT-4.6.0-1]', id)
+      this.#expected.splice(this.#expected.indexOf(known), 1)
     }
     if (packet.dup) return
-    this.#freshSeen = true
-    const missing = this.#expected[0]
+    this.#freshSeen.add(lane)
+    const missing = next()
     if (missing !== undefined) this.#violated(`${missing.payload} (id ${missing.id}) must be repeated before anything new`, id)
   }
 

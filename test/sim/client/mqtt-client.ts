@@ -17,6 +17,7 @@ export const EXPIRY_NEVER_SECONDS = 0xffffffff
 export interface MqttClientOptions extends OutboundOptions {
   readonly id: string
   readonly version: 4 | 5
+  readonly isExternal?: ((topic: string) => boolean) | undefined
   /** Called for each connection to choose the port. */
   readonly port: () => number
   /** 0 ends the session with its connection. In MQTT 3.1.1, any other value means that it never expires. */
@@ -107,7 +108,7 @@ export class MqttClient {
     this.#observer = observer
     this.#server = server
     this.#outbound = new ClientOutbound(options.id, options)
-    this.#inbound = new ClientInbound(options.id, this.#receiveMaximum)
+    this.#inbound = new ClientInbound(options.id, this.#receiveMaximum, options.isExternal)
     this.#aliases = this.#newAliases()
   }
 
@@ -337,7 +338,7 @@ export class MqttClient {
     const payload = packet.payload.toString()
     const topic = this.#aliases.incoming(packet)
     if (packet.qos === 0 && packet.dup) this.#violated('DUP is 0 with QoS 0 [MQTT-3.3.1-2]')
-    const accepted = packet.qos === 0 || this.#inbound.accept(packet, payload)
+    const accepted = packet.qos === 0 || this.#inbound.accept(packet, payload, topic)
     if (packet.qos > 0) this.#acknowledgeLater()
     if (!accepted) return
     const { qos, dup: duplicate, retain } = packet

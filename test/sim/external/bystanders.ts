@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Two MQTT clients that random ones would rarely imitate: one that uses a local topic throughout an outage of the stores, and one that
 // is offline while its messages move from intake objects to packs.
+import { matches } from '#base/topic-filter'
 import type { ArchiveCluster } from '../archive/archive-cluster.ts'
 import type { ArchiveSetup } from '../archive/archive-configuration.ts'
 import type { DeliveryOracle } from '../checker/delivery-oracle.ts'
@@ -11,9 +12,16 @@ const POLL_MS = 250
 const PUBLISH_MS = 1_000
 /** Well below the deadline of an upload. */
 const ROUND_TRIP_MS_MAX = 4_000
+/** The client takes longer than other effects of a crash to give up a connection that the crash has left half-open. */
+const HALF_OPEN_US = 12_000_000
 export const LOCAL_TOPIC = 'local/beat'
 
 type Cluster = ArchiveCluster<ArchiveSetup>
+
+export const externalTopicsOf =
+  ({ configuration }: Cluster) =>
+  (topic: string): boolean =>
+    configuration.tables.find(({ filter }) => matches(String(filter), topic))?.['storage'] === 'external'
 
 /** Keeps a persistent session connected and subscribed, except while `isOffline`. */
 function subscribe(cluster: Cluster, oracle: DeliveryOracle, id: string, filter: string, isOffline = () => false): MqttClient {
@@ -24,6 +32,7 @@ function subscribe(cluster: Cluster, oracle: DeliveryOracle, id: string, filter:
     port: () => nodes.portFor(id),
     sessionExpirySeconds: EXPIRY_NEVER_SECONDS,
     keepAliveSeconds: 5,
+    isExternal: externalTopicsOf(cluster),
   } as const
   const flow = { receiveMaximum: 20, acknowledgeDelayMs: 0, window: 10, reuseIds: false, topicAliasMaximum: 0, assignsAliases: false }
   const client = new MqttClient(world, network, world.random.stream(id), { ...session, ...flow }, oracle, nodes)
@@ -71,7 +80,7 @@ export class LocalClient {
   /** Whether the stores are down, and the effects of all other faults have passed. */
   get #isOnlyStoreDown(): boolean {
     const { world, nodes, backends } = this.#cluster
-    return nodes.deaths < world.nowUs && nodes.isServing && [...backends.values()].every(({ isInOutage }) => isInOutage)
+    return nodes.deaths + HALF_OPEN_US < world.nowUs && nodes.isServing && [...backends.values()].every(({ isInOutage }) => isInOutage)
   }
 
   #publishLater(): void {

@@ -16,7 +16,7 @@ import { KafkaWorkload } from '../kafka/kafka-workload.ts'
 import type { LogCollector } from '../port/logger.ts'
 import { ClientPool } from '../workload/client-pool.ts'
 import { World } from '../world/world.ts'
-import { createOfflineSubscriber, LOCAL_TOPIC, LocalClient } from './bystanders.ts'
+import { createOfflineSubscriber, externalTopicsOf, LOCAL_TOPIC, LocalClient } from './bystanders.ts'
 import { DiskChecker } from './disk-checker.ts'
 import { drawExternalConfiguration, type ExternalConfiguration } from './external-configuration.ts'
 import { ExternalFaults } from './external-faults.ts'
@@ -65,7 +65,16 @@ export class ExternalSimulation {
     const random = world.random.stream('mqtt')
     const oracle = new TaggingOracle(nodes, () => world.nowMs)
     oracle.disks = this.#disks
-    const clientPool = new ClientPool({ world, workload, network, oracle, server: nodes, portOf: (client) => nodes.portFor(client) })
+    const portFor = (client: string): number => nodes.portFor(client)
+    const clientPool = new ClientPool({
+      world,
+      workload,
+      network,
+      oracle,
+      server: nodes,
+      portOf: portFor,
+      isExternal: externalTopicsOf(cluster),
+    })
     const end = new FinalChecks(world, network, oracle, clientPool, QUIET_MS)
     probe.reached('run.mqtt')
     await this.#run.start()

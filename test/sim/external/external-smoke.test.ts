@@ -14,6 +14,8 @@ const SEEDS = [
   25,
   // The stores are down for a minute.
   27,
+  // A subscriber of '#' resumes during the outage with external messages in flight, which must not hold back local ones.
+  12326391,
 ]
 const PATHS = ['pinned', 'late-pointer', 'released', 'closed', 'unpinned', 'swept'].map((path) => `engine.intake.${path}`)
 

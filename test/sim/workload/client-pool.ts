@@ -21,6 +21,7 @@ export interface ClientPoolDependencies {
   readonly server: ServerHistory
   /** Chooses the port for each connection of a client. */
   readonly portOf: (client: string) => number
+  readonly isExternal?: (topic: string) => boolean
 }
 
 export class ClientPool {
@@ -110,6 +111,7 @@ export class ClientPool {
   #drawClient(id: string, random: SimRandom, sessionExpirySeconds: number): MqttClientOptions {
     return {
       id,
+      isExternal: this.#dependencies.isExternal,
       version: random.pick([4, 5]),
       port: () => this.#dependencies.portOf(id),
       sessionExpirySeconds,

@@ -305,7 +305,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
       void this.#resends.run()
       return
     }
-    if (this.outbound.counted > (this.outbound.limit + (this.#resends?.postponed ?? 0)) >> 1) return
+    if (this.outbound.counted > this.outbound.limit >> 1) return
     this.feeds.resume()
     this.consumer.resume()
     this.shared.resume()

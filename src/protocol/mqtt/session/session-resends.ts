@@ -47,10 +47,6 @@ export class SessionResends implements ResendOutlet {
     return this.#resender.pending
   }
 
-  get postponed(): number {
-    return this.#resender.postponed
-  }
-
   blocks(log: LogId): boolean {
     return this.#resender.blocks(log)
   }
@@ -89,6 +85,10 @@ export class SessionResends implements ResendOutlet {
     const { outbound } = this.#session
     if (outbound.qos(packetId) === 0 || outbound.isReleased(packetId)) return false
     return outbound.log(packetId) === log && outbound.position(packetId) === position
+  }
+
+  setPostponed({ packetId }: Unsent, isPostponed: boolean): void {
+    this.#session.outbound.setPostponed(packetId, isPostponed)
   }
 
   resendRelease(packetId: number): void {

@@ -48,10 +48,10 @@ export class OutboundWindow {
   }
 
   get full(): boolean {
-    return this.counted >= this.#limit
+    return this.counted >= this.#limit || this.#size === PACKET_ID_MAX
   }
 
-  /** Messages that count against the limit: not the releases that an earlier connection left (MQTT 5 section 4.9). */
+  /** Messages that count against the limit: not the releases that an earlier connection left (MQTT 5 section 4.9), nor postponed ones. */
   get counted(): number {
     return this.#size - this.#exempt
   }
@@ -79,9 +79,17 @@ export class OutboundWindow {
     if (at === -1) return -1
     this.#set(at, FIELD.packetId, FREE)
     this.#size--
-    if (this.#phase(at) === RELEASED_BEFORE) this.#exempt--
+    if (this.#phase(at) === RELEASED_BEFORE || this.#get(at, FIELD.state) & POSTPONED) this.#exempt--
     while (this.#head < this.#tail && this.#get(this.#head, FIELD.packetId) === FREE) this.#head++
     return this.#get(at, FIELD.log)
+  }
+
+  /** A postponed message has not been sent on this connection, so it keeps its packet id but leaves its slot to others. */
+  setPostponed(packetId: number, isPostponed: boolean): void {
+    const at = this.#find(packetId)
+    if (at === -1 || ((this.#get(at, FIELD.state) & POSTPONED) !== 0) === isPostponed) return
+    this.#set(at, FIELD.state, this.#get(at, FIELD.state) ^ POSTPONED)
+    this.#exempt += isPostponed ? 1 : -1
   }
 
   /** QoS of a message in flight; 0 when the id is not in use. */
@@ -117,7 +125,7 @@ export class OutboundWindow {
   markReleased(packetId: number): void {
     const at = this.#find(packetId)
     if (at === -1 || this.#phase(at) >= RELEASED) return
-    this.#set(at, FIELD.state, RELEASED | (this.#get(at, FIELD.state) & RETAINED))
+    this.#set(at, FIELD.state, RELEASED | (this.#get(at, FIELD.state) & FLAGS))
   }
 
   /** What is in flight, in order of sending, with its log. */
@@ -154,7 +162,7 @@ export class OutboundWindow {
   }
 
   #phase(at: number): number {
-    return this.#get(at, FIELD.state) & ~RETAINED
+    return this.#get(at, FIELD.state) & ~FLAGS
   }
 
   #put(packetId: number, state: number, log: LogId, position: Position, group: number): void {
@@ -210,4 +218,6 @@ const RELEASED = 3
 const RELEASED_BEFORE = 4
 /** A flag on any state: the message was sent as retained. */
 const RETAINED = 16
+const POSTPONED = 32
+const FLAGS = RETAINED | POSTPONED
 const RETAINED_ENTRY = Object.freeze({ retained: true })

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Resends an earlier connection's in-flight messages, with their packet ids, in order and before any new message [MQTT-4.4.0-1]
-// [MQTT-4.6.0-1]. The messages of a log whose only host is down are postponed, and hold back only that log, which keeps the order of
-// each topic (D-2042).
+// [MQTT-4.6.0-1]. The messages of a log whose only host or external store is down are postponed, and hold back only that log, which
+// keeps the order of each topic (D-2042).
 import { LazyMap } from '#base/collection/lazy-map'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
@@ -17,6 +17,8 @@ export interface ResendOutlet {
   capacity(unsent: number): number
   /** False once the client has acknowledged the message. */
   isInFlight(entry: Unsent): boolean
+  /** A postponed message takes no slot of the window. */
+  setPostponed(entry: Unsent, isPostponed: boolean): void
   resendRelease(packetId: number): void
   /** False when the client cannot take it. */
   resendRecord(entry: Unsent, batch: RecordBatch, cursor: RecordCursor): boolean
@@ -29,7 +31,7 @@ export interface ResendOutlet {
 /** Messages fetched from the logs at a time. */
 const GROUP_MAX = 64
 
-type Store = Pick<RetryingReads, 'fetch' | 'isUnavailable'>
+type Store = Pick<RetryingReads, 'fetch' | 'isUnavailable' | 'isExternal'>
 
 export class Resender {
   readonly #store: Store
@@ -48,11 +50,6 @@ export class Resender {
   /** While true, no new message may be sent. */
   get pending(): boolean {
     return this.#unsent.length > 0
-  }
-
-  /** The number of messages that wait for their log. They keep their slots in the window. */
-  get postponed(): number {
-    return this.#postponed.length
   }
 
   /** Whether a new message of the log must wait. */
@@ -74,13 +71,17 @@ export class Resender {
     this.#running = true
     try {
       while (this.pending && !this.#closed) {
-        this.#postponeUnavailable()
+        this.#postpone((log) => this.#store.isUnavailable(log))
         if (!this.pending) break
         const group = this.#nextGroup()
         if (group.length === 0) return
         const fetched = await this.#fetch(group)
         if (this.#closed) return
-        if (fetched === undefined) continue
+        const failed = new Set(group.flatMap(({ log, released }) => (released || fetched.has(log) ? [] : log)))
+        if (failed.size > 0) {
+          this.#postpone((log) => failed.has(log) && this.#store.isExternal(log))
+          continue
+        }
         this.#unsent = this.#unsent.slice(group.length)
         for (const entry of group) this.#resend(entry, fetched.get(entry.log) ?? [])
       }
@@ -92,13 +93,16 @@ export class Resender {
     this.#outlet.resent()
   }
 
-  #postponeUnavailable(): void {
-    const waits = ({ log, released }: Unsent): boolean => !released && this.#store.isUnavailable(log)
+  #postpone(isDown: (log: LogId) => boolean): void {
+    const waits = ({ log, released }: Unsent): boolean => !released && isDown(log)
     const waiting = this.#unsent.filter(waits)
     if (waiting.length === 0) return
     this.#unsent = this.#unsent.filter((entry) => !waits(entry))
     this.#postponed = [...this.#postponed, ...waiting]
-    for (const entry of waiting) if (!this.#awaitedLogs.has(entry.log)) void this.#resumeOnReturn(entry)
+    for (const entry of waiting) {
+      if (this.#outlet.isInFlight(entry)) this.#outlet.setPostponed(entry, true)
+      if (!this.#awaitedLogs.has(entry.log)) void this.#resumeOnReturn(entry)
+    }
   }
 
   async #resumeOnReturn({ log, position }: Unsent): Promise<void> {
@@ -110,14 +114,16 @@ export class Resender {
       this.#outlet.failed(error)
       return
     }
-    this.#unsent = [...this.#unsent, ...this.#postponed.filter((entry) => entry.log === log && this.#outlet.isInFlight(entry))]
+    const resumed = this.#postponed.filter((entry) => entry.log === log && this.#outlet.isInFlight(entry))
+    for (const entry of resumed) this.#outlet.setPostponed(entry, false)
+    this.#unsent = [...this.#unsent, ...resumed]
     this.#postponed = this.#postponed.filter((entry) => entry.log !== log)
     this.#awaitedLogs.delete(log)
     await this.run()
   }
 
   #nextGroup(): readonly Unsent[] {
-    let capacity = this.#outlet.capacity(this.postponed + this.#unsent.filter(({ released }) => !released).length)
+    let capacity = this.#outlet.capacity(this.#unsent.filter(({ released }) => !released).length)
     const group: Unsent[] = []
     for (const entry of this.#unsent) {
       if (group.length === GROUP_MAX || (!entry.released && capacity-- <= 0)) break
@@ -126,8 +132,8 @@ export class Resender {
     return group
   }
 
-  /** Fetches the records of unreleased messages, by log. Undefined if some are temporarily unavailable. */
-  async #fetch(group: readonly Unsent[]): Promise<ReadonlyMap<LogId, readonly RecordBatch[]> | undefined> {
+  /** Fetches the records of unreleased messages, by log. Omits the logs that are temporarily unreadable. */
+  async #fetch(group: readonly Unsent[]): Promise<ReadonlyMap<LogId, readonly RecordBatch[]>> {
     const positions = new Map<LogId, Position[]>()
     for (const { log, position, released } of group) {
       if (released) continue
@@ -144,7 +150,7 @@ export class Resender {
       if (batches !== undefined) fetched.set(log, batches)
     }
     await Promise.all([...positions].map(fetch))
-    return fetched.size === positions.size ? fetched : undefined
+    return fetched
   }
 
   #resend(entry: Unsent, batches: readonly RecordBatch[]): void {
