@@ -51,6 +51,10 @@ export class TopicWriter {
     })
   }
 
+  isExternal(topic: string): boolean {
+    return this.#shared.messaging.store.intakeOf?.(this.#durableShard(topic).logFor(IMPLIED_QOS)) !== undefined
+  }
+
   #durableShard(topic: string): Shard {
     const { router } = this.#shared.messaging
     const shard = router.shard(topic)

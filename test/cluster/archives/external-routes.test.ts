@@ -5,6 +5,8 @@ import { test } from 'node:test'
 import { connect } from 'amqplib'
 import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
 import { PRODUCE } from '../../../src/protocol/kafka/produce/produce-api.ts'
+import { CODE } from '../../../src/protocol/rocketmq/status.ts'
+import { MESSAGE_TYPE } from '../../../src/protocol/rocketmq/wire.ts'
 import { sentBatch } from '../../unit/protocol/kafka/record/sent-batch.ts'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { startKafkaNode } from '../kafka/kafka-nodes.ts'
@@ -15,6 +17,8 @@ import { MetaCluster } from '../meta-cluster.ts'
 import { fetchText, untilMetric } from '../process-figures.ts'
 import { subscribeAndLeave } from '../publisher.ts'
 import { RawClient } from '../raw-client.ts'
+import { startRocketmqNode } from '../rocketmq/clients.ts'
+import { messageOf, RocketmqWireClient } from '../rocketmq/wire-client.ts'
 import { freePort, temporaryDirectory } from '../server-process.ts'
 import { tomlTable } from './real-stores.ts'
 import { filesWith } from './recorded-traffic.ts'
@@ -38,6 +42,15 @@ async function readUpTo(port: number, last: string): Promise<readonly string[]> 
   client.destroy()
   return payloads
 }
+
+test("RocketMQ's transactional messages are refused, because they would wait on disk", async (context) => {
+  const config = lakeAt(temporaryDirectory(context)) + tomlTable('topic', { filter: 'orders', ...EXTERNAL })
+  const client = new RocketmqWireClient(context, (await startRocketmqNode(context, { config })).endpoints)
+  const send = async (topic: string, messageType: number) => (await client.send([messageOf(topic, 'x', { messageType })])).status
+  assert.match((await send('orders', MESSAGE_TYPE.transaction)).message, /external topic takes no transactional messages/)
+  assert.equal((await send('orders', MESSAGE_TYPE.normal)).code, CODE.OK)
+  assert.equal((await send('local', MESSAGE_TYPE.transaction)).code, CODE.OK)
+})
 
 test('every route into an external topic uploads first', async (context) => {
   const amqpPort = await freePort()

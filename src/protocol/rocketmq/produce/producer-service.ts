@@ -122,6 +122,8 @@ export class ProducerService {
     const problem = caller.scope.precheck(outgoingOf(stored))
     if (problem !== undefined) throw failureOf({ kind: 'rejected', reason: 'invalid', problem })
     if (delayMs > 0) return { recallHandle: await schedule(this.#context, stored, messageId, delayMs, caller) }
+    if (this.#writer.isExternal(stored.topic))
+      throw new StatusError('UNSUPPORTED', "an external topic takes no transactional messages, which would wait on the nodes' disks")
     return { transactionId: await this.#transactions.begin(topic, stored, firstCheck && msOf(firstCheck), caller) }
   }
 }
