@@ -25,7 +25,7 @@ export class HistoryChecker {
   /** `entries`: all of the history, as read between two moments. */
   checkWhole(entries: readonly HistoryEntry[], fromMs: number, toMs: number): void {
     this.#checkOffsets(entries)
-    const copies = this.#countCopies(entries, fromMs)
+    const copies = this.#countCopies(entries, fromMs, toMs)
     for (const publish of this.#publishes.values()) {
       const { message, outcome } = publish
       const owed = outcome === 'acknowledged' && message.qos > 0 && message.delaySeconds === undefined
@@ -57,7 +57,7 @@ export class HistoryChecker {
     }
   }
 
-  #countCopies(entries: readonly HistoryEntry[], fromMs: number): ReadonlyMap<string, number> {
+  #countCopies(entries: readonly HistoryEntry[], fromMs: number, toMs: number): ReadonlyMap<string, number> {
     const copies = new Map<string, number>()
     const order = new FlowOrder()
     for (const { topic, payload } of entries) {
@@ -72,7 +72,9 @@ export class HistoryChecker {
       const countMax = message.qos === 1 ? 1 + repeats : 1
       if (count > countMax)
         throw new SimFailure(`copy ${count} of ${payload} (QoS ${message.qos}) is stored, but it was sent ${countMax} times`)
-      if (count === 1 && message.delaySeconds === undefined) checkOrder(publish, order)
+      // A resent copy outlives the first one, and is then the only one in the history.
+      const mayBeResent = countMax > 1 && this.#lifetimes.mayBeOver(message, toMs)
+      if (count === 1 && message.delaySeconds === undefined && !mayBeResent) checkOrder(publish, order)
     }
     return copies
   }
