@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a server must keep to verify HMAC-SHA1 signatures without keeping the secret: SHA-1's state after the inner and after the outer
-// padded key (RFC 2104, section 4). The secret cannot be computed from it, but whoever has it can sign. Node.js cannot export or resume
-// a hash's state, so the compression function is here (FIPS 180-4, section 6.1.2).
+// padded key (RFC 2104, section 4). The secret cannot be derived from this signing key, but the key alone is enough to sign.
+// Node.js cannot export or resume a hash's state, so the compression function is here (FIPS 180-4, section 6.1.2).
 import type { Hashing } from '../port/hashing.ts'
 
 const BLOCK_BYTES = 64

@@ -112,8 +112,8 @@ export class Grants {
   }
 
   /**
-   * For MQTT, Kafka and RocketMQ. A Kafka topic has one level, and whoever may both write and read it may also delete it, which takes the
-   * permission to configure everything.
+   * Authorizes an MQTT, Kafka or RocketMQ publish. Write and read access to a one-level topic also lets a Kafka client delete the topic,
+   * so that combination requires an unrestricted configure permission.
    */
   allowsPublish(topic: string): boolean {
     let isAllowed = this.#publishable.get(topic)

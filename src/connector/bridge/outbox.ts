@@ -17,7 +17,7 @@ const FLIGHTS_MAX = 10_000
 const QUOTA_EXCEEDED = 0x97
 
 export interface OutgoingMessage {
-  /** The same when the message is written again; undefined if it never is. */
+  /** Deduplication key, stable across retries. Undefined for a message that is never retried. */
   readonly id: string | undefined
   readonly packet: Omit<IPublishPacket, 'cmd' | 'dup' | 'messageId'>
 }

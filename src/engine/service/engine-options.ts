@@ -40,7 +40,7 @@ export interface EngineOptions {
   readonly reserve?: AppendReserve | undefined
   /** Absent on a node without data. */
   readonly archives?: ArchiveOptions
-  /** The same archives, on every node: brokers write and read the payloads of external topics themselves. */
+  /** Archive access for external topics. Set on every node, because brokers write and read these payloads directly. */
   readonly external?: ArchiveOptions
   /** Absent on a standalone node. */
   readonly relocateLog?: RelocateLog

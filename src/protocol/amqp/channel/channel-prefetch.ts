@@ -11,11 +11,11 @@ export class ChannelPrefetch {
   /** The consumers that hold unused credit, by the time at which they got it, and its total. */
   readonly #holders = new Map<Consumer, number>()
   #credit = 0
-  /** Their queues have messages for them. In the order of their demands. */
+  /** Consumers that need credit because their queues have messages, in request order. */
   readonly #waiting = new Set<Consumer>()
-  /** Those of the waiting that have not been declined. */
+  /** Waiting consumers whose credit request has not been declined. */
   readonly #unanswered = new Set<Consumer>()
-  /** They have started, settled or been drained since the last distribution. */
+  /** Consumers that have started, settled a delivery or been drained since credit was last distributed. */
   readonly #recent = new Set<Consumer>()
   #drains = 0
   #isDue = false

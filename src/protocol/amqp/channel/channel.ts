@@ -302,7 +302,7 @@ export class AmqpChannel {
     this.#publisher.close()
   }
 
-  /** Of the requests that arrive meanwhile, only a further close is answered, because another thread of the client may wait for that. */
+  /** Discards requests received while closing, but answers a repeated channel.close: another client thread may await its close-ok. */
   async #close(): Promise<void> {
     await this.#release()
     const ids = this.#backlog.slice(0, this.#backlog.size).map((request) => (Buffer.isBuffer(request) ? getUint32(request, 0) : PUBLISH_ID))
