@@ -181,17 +181,26 @@ export class MemorySessions {
     }
   }
 
-  /** Ends the offline sessions of dead holders, whose records might otherwise never expire. */
+  /**
+   * Ends the offline sessions of dead holders, whose records might otherwise never expire. A session whose will message cannot be stored
+   * is left for the next pass.
+   */
   async #sweep(): Promise<void> {
     const { meta, offlineSessions } = this.#deps
+    const end = async (session: Session): Promise<void> => {
+      if (await offlineSessions.expire(session, session.epoch)) this.reportLost(session)
+    }
+    let failure: PromiseRejectedResult | undefined
     for (let after = keyOf(''); !this.#isStopped; ) {
       const page = await meta.sessions(after, SWEEP_PAGE)
       const lost = page.filter((session) => session.owner === undefined && session.expirySeconds > 0 && offlineSessions.isLost(session))
-      await Promise.all(lost.map(async (session) => (await offlineSessions.expire(session, session.epoch)) && this.reportLost(session)))
+      const results = await Promise.allSettled(lost.map(end))
+      failure ??= results.find((result) => result.status === 'rejected')
       const last = page.at(-1)
       if (last === undefined) break
       after = last
     }
+    if (failure !== undefined) throw failure.reason
     this.#needsSweep = false
   }
 
