@@ -35,7 +35,7 @@ const NO_SESSION = -1
 export class FlowControl {
   /** The result of the last check. */
   pause: Pause = 'none'
-  /** An external store that the client has written to since it last had room. It pauses its own publishers only. */
+  /** An external store that the client has written to since the store last had capacity. Backpressure is per store. */
   #intake: LogIntake | undefined
   readonly #deps: FlowDeps
   readonly #client: FlowClient

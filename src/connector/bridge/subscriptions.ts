@@ -8,7 +8,7 @@ import { REFUSED_FROM, type RemoteConnection } from '../source/mqtt/remote-conne
 import { PACKET_IDS } from './outbox.ts'
 import type { TopicRoutes } from './topic-routes.ts'
 
-/** Leaves room for an identifier per topic line below the maximum of 2^28 - 1. */
+/** Reserves one identifier per topic line below the maximum of 2^28 - 1. */
 const IDENTIFIER_BASES = 2 ** 27
 
 export class Subscriptions {

@@ -58,7 +58,7 @@ export interface NodeHealth {
   readonly roles: readonly string[]
   /** The reasons that /health/ready gives; empty when the node is ready. */
   readonly unready: readonly string[]
-  /** Its own zone, and those of the members with storage, which may be down. */
+  /** The zones of this node and of all storage members, including members that are down. */
   readonly zones?: readonly NodeZone[]
 }
 

@@ -8,7 +8,7 @@ import type { Clock } from '#base/port/clock'
 import type { LocalTarget, Obstacle, RemoteConsumer, RemoteListener, RemoteMessage, StoreResult } from '#contract/client/amqp-gateway'
 import type { DrainServices } from '../source.ts'
 
-/** A consumer frees room in a full queue all the time, so the first retries are quick, and are not reported. */
+/** Consumers free capacity in a full queue continuously, so the first retries are quick, and are not reported. */
 const QUICK_RETRY = { intervalMs: 50, forMs: 1_000 }
 export const RETRY_MS = 1_000
 /** How long the remote queue may have messages without delivering any, before that is reported. */

@@ -108,14 +108,14 @@ export class ChannelPrefetch {
   /** Grants an equal share of the free credit. A consumer at its own limit, or draining, is offered again when that ends. */
   #serve(consumer: Consumer): void {
     const share = Math.ceil(this.#free / (this.#waiting.size + this.#recent.size))
-    const credit = Math.min(share, consumer.room)
+    const credit = Math.min(share, consumer.capacity)
     this.#waiting.delete(consumer)
     this.#recent.delete(consumer)
     if (credit > 0) {
       consumer.grant(credit)
       this.#record(consumer, consumer.credit)
     }
-    if (consumer.room > 0) consumer.watch()
+    if (consumer.capacity > 0) consumer.watch()
     if (this.#unanswered.delete(consumer)) consumer.decline()
   }
 

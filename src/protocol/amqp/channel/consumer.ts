@@ -66,7 +66,7 @@ export class Consumer implements ConsumerListener {
   }
 
   /** The further credit that the consumer can take now. */
-  get room(): number {
+  get capacity(): number {
     if (!this.canDrain || this.#credit === Number.POSITIVE_INFINITY) return 0
     return this.#prefetch === 0 ? Number.POSITIVE_INFINITY : this.#prefetch - this.#unacked - this.#credit
   }
@@ -101,7 +101,7 @@ export class Consumer implements ConsumerListener {
   refill(): void {
     const { pool } = this.#owner
     if (pool !== undefined && this.isLimitable) pool.offer(this)
-    else if (this.room > 0) this.grant(this.room)
+    else if (this.capacity > 0) this.grant(this.capacity)
   }
 
   grant(credit: number): void {

@@ -78,7 +78,7 @@ export interface Exchange extends ExchangeDeclaration, Governed {
 export interface DeadLetterSettings {
   readonly exchange: string
   readonly routingKey: string | undefined
-  /** Whoever chose `routingKey` may not publish to its topic. */
+  /** The user who set `routingKey` lacks permission to publish to that key's topic. */
   readonly isKeyDenied: boolean
   /** A policy chose the key, but the queue's client the exchange. The policy's author has therefore not opened a way to a topic. */
   readonly isKeyBorrowed: boolean

@@ -45,7 +45,7 @@ interface Sequenced extends Pick<Routed, 'key' | 'targets'> {
   readonly sequence: number
 }
 
-interface Room {
+interface Capacity {
   messages: number
   bytes: number
 }
@@ -88,21 +88,21 @@ export class OrderedWriter {
     const refusal = this.#scope.refusal(this.#deps.engine.queues.isBlocked)
     if (refusal !== undefined) return { count: 0, stop: unavailable(refusal) }
     if (this.#unanswered > 0) return { count: 0, stop: NO_ANSWER }
-    const rooms = new Map<Target, Room | undefined>()
+    const capacities = new Map<Target, Capacity | undefined>()
     for (const [count, { message, targets }] of batch.entries())
       for (const target of targets) {
         if (target.kind !== 'queue') continue
         try {
-          if (!rooms.has(target)) rooms.set(target, await this.#roomIn(target))
+          if (!capacities.has(target)) capacities.set(target, await this.#capacityOf(target))
         } catch (error) {
           if (!(isPlatformError(error) || error instanceof AmqpError)) throw error
           return { count, stop: unavailable(error.message) }
         }
-        const room = rooms.get(target)
-        if (room === undefined) continue
-        room.messages--
-        room.bytes -= message.body.length
-        if (room.messages < 0 || room.bytes < 0) return { count, stop: stopAt([target], 'full') }
+        const capacity = capacities.get(target)
+        if (capacity === undefined) continue
+        capacity.messages--
+        capacity.bytes -= message.body.length
+        if (capacity.messages < 0 || capacity.bytes < 0) return { count, stop: stopAt([target], 'full') }
       }
     return { count: batch.length, stop: undefined }
   }
@@ -150,7 +150,7 @@ export class OrderedWriter {
   }
 
   /** Undefined if the queue has no limit. */
-  async #roomIn(queue: Queue): Promise<Room | undefined> {
+  async #capacityOf(queue: Queue): Promise<Capacity | undefined> {
     const { topology, engine } = this.#deps
     const limits = limitsOf(queue)
     if (limits === undefined) return undefined
@@ -166,7 +166,7 @@ const isRepeat = ({ key, targets }: Routed, earlier: Sequenced | undefined): boo
   targets.every((target, at) => target === earlier.targets[at])
 
 /** Undefined without limits. Those of a stream are its retention. */
-function limitsOf(queue: Queue): Room | undefined {
+function limitsOf(queue: Queue): Capacity | undefined {
   if (queue.type === 'stream') return undefined
   const { lengthMax, bytesMax } = queueSettingsOf(queue)
   if (lengthMax === undefined && bytesMax === undefined) return undefined

@@ -15,7 +15,7 @@ export const retrySubscriptionOf = ({ group, topic: { name } }: Subscription): S
   topic: { name, filter: `${PREFIX}${group}/${name}` },
 })
 
-/** Its queues remember which dead letters were sent back. No client can name its group. */
+/** The internal subscription that records which dead letters were redriven. No client can name its group. */
 export function redriveSubscriptionOf(group: string): Subscription {
   const name = ROCKETMQ_DLQ_PREFIX + group
   return { group: '$redrive', topic: { name, filter: name } }
