@@ -52,8 +52,8 @@ import {
 
 /** Bounds the size of a command that saves or deletes cursors. */
 const COMMAND_SESSIONS_MAX = 256
-/** Attempts to open a session while the outcome remains unknown. */
-const OPEN_ATTEMPTS_MAX = 5
+/** Attempts of a command while its outcome remains unknown. */
+const ATTEMPTS_MAX = 5
 /** `isRecovered`: see `OpenedSession`. */
 type OpenResult = command.OpenReply & { readonly isRecovered?: true }
 
@@ -124,7 +124,7 @@ export class SessionService {
         if ('session' in reply) this.#noteEpoch(target, reply.session.epoch)
         return reply
       } catch (error) {
-        if (!isPlatformError(error, ERROR_CODES.outcomeUnknown) || attempt === OPEN_ATTEMPTS_MAX) throw error
+        if (!isPlatformError(error, ERROR_CODES.outcomeUnknown) || attempt === ATTEMPTS_MAX) throw error
         await this.#writeBarrier(request)
         const found = await this.#recoverOpen(request, epochsBefore, target)
         // Another broker has opened the session, possibly after this attempt, or has ended it and published its will message. A retry
@@ -147,14 +147,7 @@ export class SessionService {
 
   /** Commits a no-op. Commands reach the log in order, so no earlier one is in flight afterwards; a read barrier would not ensure that. */
   async #writeBarrier(key: SessionKey): Promise<void> {
-    for (let attempt = 1; ; attempt++) {
-      try {
-        await this.#submit(key, command.takeWill(key, command.UID_NONE, 0))
-        return
-      } catch (error) {
-        if (!isPlatformError(error, ERROR_CODES.outcomeUnknown) || attempt === OPEN_ATTEMPTS_MAX) throw error
-      }
-    }
+    await repeatWhileUnknown(() => this.#submit(key, command.takeWill(key, command.UID_NONE, 0)))
   }
 
   /** Whether the session is still in the epoch that created it. */
@@ -229,12 +222,12 @@ export class SessionService {
 
   async subscribe(key: SessionKey, epoch: number, subscriptions: readonly Subscription[]): Promise<SessionWrite> {
     for (const { filter } of subscriptions) checkName(filter, 'topic filter')
-    return this.#submit(key, command.subscribe(key, epoch, subscriptions))
+    return repeatWhileUnknown(() => this.#submit(key, command.subscribe(key, epoch, subscriptions)))
   }
 
   async unsubscribe(key: SessionKey, epoch: number, filters: readonly string[]): Promise<SessionWrite> {
     for (const filter of filters) checkName(filter, 'topic filter')
-    return this.#submit(key, command.unsubscribe(key, epoch, filters))
+    return repeatWhileUnknown(() => this.#submit(key, command.unsubscribe(key, epoch, filters)))
   }
 
   async saveCursors(saves: readonly CursorSave[]): Promise<readonly number[]> {
@@ -298,7 +291,7 @@ export class SessionService {
   }
 
   async #claim(uid: number, epoch: number): Promise<readonly Cursor[]> {
-    return (await this.#offset.submit(BY_UID, { uid }, claimCursors(uid, epoch))).map(decodeCursor)
+    return (await repeatWhileUnknown(() => this.#offset.submit(BY_UID, { uid }, claimCursors(uid, epoch)))).map(decodeCursor)
   }
 
   #ended(reply: command.CloseReply): SessionWrite {
@@ -321,6 +314,20 @@ export class SessionService {
   #submit<Reply>(key: SessionKey, sessionCommand: Command<Reply>): Promise<Reply> {
     checkKey(key)
     return this.#data.submit(BY_SESSION, key, sessionCommand)
+  }
+}
+
+/**
+ * Repeats an idempotent command whose leader has failed, so that a failover disconnects no client. A node's commands enter the log in
+ * order or not at all, so no earlier attempt can overwrite what the caller writes next.
+ */
+async function repeatWhileUnknown<Reply>(submit: () => Promise<Reply>): Promise<Reply> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await submit()
+    } catch (error) {
+      if (!isPlatformError(error, ERROR_CODES.outcomeUnknown) || attempt === ATTEMPTS_MAX) throw error
+    }
   }
 }
 

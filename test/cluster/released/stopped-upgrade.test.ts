@@ -12,7 +12,9 @@ import { testStandaloneUpgrade } from './standalone-upgrade.ts'
 import { topicTables } from './stored-states.ts'
 
 async function upgradeAllAtOnce(cluster: MetaCluster): Promise<void> {
-  await Promise.all(cluster.nodes.map((node) => cluster.process(node).stop()))
+  // Node 1 has the clients. Without a quorum it could not close their sessions, and would exit without saving its chart history.
+  assert.equal(await cluster.process(1).stop(), 0)
+  await Promise.all(cluster.nodes.slice(1).map((node) => cluster.process(node).stop()))
   await Promise.all(cluster.nodes.map(async (node) => (await cluster.spawn(node)).untilReady()))
   await eventually(async () => assert.equal((await cluster.admin(1).members()).clusterVersion, PROGRAM_VERSION))
 }

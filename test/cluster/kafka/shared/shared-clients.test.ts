@@ -21,7 +21,7 @@ test('consumer groups on shared partitions with split roles', { timeout: 900_000
       clients.changeGroup('join')
       await cluster.process(engine).kill()
       await clients.untilProgress()
-      await (await cluster.spawn(engine)).untilReady()
+      await (await cluster.spawnJoiner(engine, 1)).untilReady()
       await clients.until(({ kind, partition, offset }) => kind === 'consumed' && partition === PARTITIONS.at(-1) && offset > SEEK_OFFSET)
       await clients.finish()
       for (const partition of PARTITIONS) {

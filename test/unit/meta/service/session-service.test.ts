@@ -118,6 +118,25 @@ describe('opening a session', () => {
     assert.deepEqual([again.present, again.session.uid, again.previous?.owner], [true, session.uid, A])
   })
 
+  it('survives a failover during its cursor claim, a subscribe and an unsubscribe', async () => {
+    const { service, data, offset } = await createMetaNode()
+    const loseNextCommand = ([group]: FakeGroup[]): void => {
+      const propose = group.propose.bind(group)
+      group.propose = (_, waiter) => {
+        group.propose = propose
+        waiter.failed(new PlatformError(ERROR_CODES.outcomeUnknown, 'the leader has failed'))
+      }
+    }
+    await service.openSession(opening('c'))
+    loseNextCommand(offset)
+    const { session } = await service.openSession(opening('c'))
+    loseNextCommand(data)
+    assert.deepEqual(await service.subscribe(client('c'), session.epoch, [subscription('a'), subscription('b')]), DONE)
+    loseNextCommand(data)
+    assert.deepEqual(await service.unsubscribe(client('c'), session.epoch, ['a']), DONE)
+    assert.deepEqual((await service.findSession(client('c')))?.subscriptions, [subscription('b')])
+  })
+
   for (const wasDone of [true, false])
     it(`with a will, and no session to be found, is ${wasDone ? 'not tried again when it may have been done and ended' : 'tried again when nothing was opened since'}`, async () => {
       const { service, data } = await createMetaNode()
