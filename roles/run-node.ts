@@ -7,6 +7,7 @@ import type { RuntimeValues } from '#base/config/runtime-keys'
 import type { Config } from '#base/config/schema'
 import { listEffective } from '#base/config/text/render'
 import { fitToDisk } from '#base/disk-limits'
+import { nodeDataPathOf } from '#base/config/worker-config'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isBrokerOnly } from '#base/node-kind'
@@ -138,7 +139,8 @@ export async function runNode(
     const link = config.metaAddrs.length === 0 ? undefined : await openClusterGrpc({ ...ports, disk }, config, isStandalone)
     const cluster = link && { ...link, ...(workers && { workers }), ...(worker && { worker }) }
     const { sizeBytes } = await ports.disk.space()
-    const parts = composeNode(ports, fitToDisk(config, sizeBytes), view, cluster)
+    const dataDirectory = { disk: worker ? await NodeDisk.open(nodeDataPathOf(dataPath)) : historyDisk, isWorker: worker !== undefined }
+    const parts = composeNode({ ...ports, dataDirectory }, fitToDisk(config, sizeBytes), view, cluster)
     const outcome = await node.start([logComponent(early), coalescingComponent(early, config), storeComponent(ports), ...parts])
     if (outcome === 'stopped') return
     reloader.open()

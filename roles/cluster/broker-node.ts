@@ -11,6 +11,8 @@ import { ADMISSION_MS, requestAdmission, type StartupPorts } from './member-quer
 
 /** A separate subdirectory of data_path, so that emptying it cannot destroy the data of a node whose roles were changed. */
 const DIRECTORY = 'broker'
+/** Earlier releases wrote the files of connectors into that subdirectory. */
+const EARLIER_EXPORTS = 'export'
 
 /**
  * Returns the configuration with the assigned id, waiting indefinitely for the cluster. Rejects with configInvalid if data_path holds
@@ -27,6 +29,6 @@ export async function joinAsBroker(ports: StartupPorts, config: Config): Promise
     return { nodeId, nodeIp }
   })
   const dataPath = `${config.dataPath}/${DIRECTORY}`
-  await emptyDirectory(dataPath)
+  await emptyDirectory(dataPath, EARLIER_EXPORTS)
   return { ...config, ...entry, dataPath, join: true }
 }

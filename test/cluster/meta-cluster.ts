@@ -161,7 +161,7 @@ export class MetaCluster {
     return found
   }
 
-  directoryOf(node: number): string {
+  directoryOf(node: number | string): string {
     return `${this.#directory}/${node}`
   }
 

@@ -34,6 +34,8 @@ export const workerConfig = (node: LoadedConfig, worker: number): LoadedConfig =
     ['listener', node.config.listener.map((row) => shareOf(row, node.config.broker.workers))],
   ])
 
+export const nodeDataPathOf = (workerDataPath: string): string => workerDataPath.replace(/\/workers\/\d+$/, '')
+
 /** A worker's seed nodes: its parent first, unless the parent is broker-only. */
 function membersFor({ nodeId, nodeIp, grpcPort, metaAddrs, roles }: Config): readonly NodeAddress[] {
   if (isBrokerOnly(roles)) return metaAddrs

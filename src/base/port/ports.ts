@@ -26,6 +26,8 @@ export interface Ports {
   readonly compression: Compression
   readonly memory: Memory
   readonly disk: Disk
+  /** The node's data_path, with the users' secrets and exports. It differs from `disk` on a broker-only node and in a worker. */
+  readonly dataDirectory?: { readonly disk: Disk; readonly isWorker: boolean }
   readonly files: FileReader
   readonly kv: Kv
   readonly network: Network

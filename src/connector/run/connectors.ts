@@ -22,6 +22,7 @@ import type { BrokerIdentity } from '#contract/record/session'
 import { type IdHistory, inheritedPrefix, loadIdHistory, loadIdPrefix, type ShardStore } from '#messaging'
 import { type ConnectorTable, type Definition, filtersOf, needsAuthor } from '../definition/definition.ts'
 import type { SecretStores } from '../definition/secrets.ts'
+import { sinkTypeOf } from '../sink/sink-types.ts'
 import type { SourceServices } from '../source/source.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import type { RetainedStore } from './bridge-run.ts'
@@ -102,7 +103,7 @@ export class Connectors implements Component {
   #isStopped = false
 
   constructor(ports: Ports, config: Config, host: ConnectorHost) {
-    this.#ports = ports
+    this.#ports = { ...ports, disk: ports.dataDirectory?.disk ?? ports.disk }
     this.#host = host
     this.#file = config.connector
     this.#logger = ports.logger.scope('connector')
@@ -124,7 +125,7 @@ export class Connectors implements Component {
     metrics.gauge('robustmq_connector_lag_seconds', 'Age of the oldest message that a connector on this node has yet to forward.', () =>
       this.#lagSeconds(),
     )
-    this.secrets = { disk: ports.disk, environment: ports.environment ?? {} }
+    this.secrets = { disk: this.#ports.disk, environment: ports.environment ?? {} }
   }
 
   /** Starts before clients are served: from then on messages of QoS 0 have to be stored for connectors. */
@@ -226,9 +227,14 @@ export class Connectors implements Component {
       if (!this.#supervisors.has(name)) this.#supervisors.set(name, new ConnectorSupervisor(name, this.#supervisorDeps()))
     for (const [name, supervisor] of this.#supervisors) {
       const entry = known.get(name)
-      supervisor.set(entry === undefined || entry.isPaused ? undefined : entry.table)
+      supervisor.set(entry === undefined || entry.isPaused || !this.#mayRun(entry.table) ? undefined : entry.table)
     }
     if (this.#supervisors.size > 0) this.#scheduleReconcile(0)
+  }
+
+  /** Only one process of a node writes its exports, because two connectors may append to the same file. */
+  #mayRun({ type }: ConnectorTable): boolean {
+    return this.#ports.dataDirectory?.isWorker !== true || sinkTypeOf(String(type))?.writesFiles !== true
   }
 
   /** Preserves the identity of an unchanged table, because a new object restarts the connector. */

@@ -135,6 +135,8 @@ export interface SinkType<Settings = unknown> {
   readonly secrets: readonly string[]
   /** Why settings that the schema accepts can never work; each entry begins with its key. */
   defects?(settings: Settings): string[]
+  /** The destination is the node's data directory. */
+  readonly writesFiles?: boolean
   batch(settings: Settings): BatchSize
   /** Connects to nothing: `reach` and the first write do. */
   open(settings: Settings, services: SinkServices): Sink

@@ -2,7 +2,7 @@
 // Runs operations that need a log's replica: locally if this node hosts the log, otherwise on one of its hosts (D-1042).
 // Parameters and results travel as JSON. A remote operation is retried after a timeout, so it must be idempotent.
 import { assert, must } from '#base/assert'
-import { PlatformError } from '#base/error'
+import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type Shape, tupleOf } from '#base/text/json-shape'
 import type { RpcServer } from '#contract/client/cluster/rpc'
@@ -54,7 +54,12 @@ export class LogQueries {
       this.#table.acrossSwitches(log, async (remote) => {
         const stripe = this.#table.get(log)
         const isLedElsewhere = route === 'toLeader' && this.#calls !== undefined && stripe?.leading === false
-        if (remote !== undefined || isLedElsewhere) return (await this.#call(route, { log, name, parameters })) as Result
+        try {
+          if (remote !== undefined || isLedElsewhere) return (await this.#call(route, { log, name, parameters })) as Result
+        } catch (error) {
+          // The search for the leader also ends when this replica is elected.
+          if (remote !== undefined || stripe?.leading !== true || !isPlatformError(error, ERROR_CODES.notReady)) throw error
+        }
         return stripe && (await handler(stripe, ...parameters))
       })
   }

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Prepares a scratch directory.
-import { mkdir, rm } from 'node:fs/promises'
+import { mkdir, readdir, rm } from 'node:fs/promises'
 import { fileError } from './file-error.ts'
 
-/** Creates the directory or deletes its contents. Rejects like `Disk`. */
-export async function emptyDirectory(path: string): Promise<void> {
+/** Creates the directory, or deletes all of its entries but `kept`. Rejects like `Disk`. */
+export async function emptyDirectory(path: string, kept?: string): Promise<void> {
   try {
-    await rm(path, { recursive: true, force: true })
     await mkdir(path, { recursive: true })
+    for (const name of await readdir(path)) if (name !== kept) await rm(`${path}/${name}`, { recursive: true, force: true })
   } catch (error) {
     throw fileError('empty', path, error as NodeJS.ErrnoException)
   }

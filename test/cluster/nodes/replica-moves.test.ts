@@ -157,7 +157,8 @@ test('an operator finds topics, watches and limits moves, and drains and removes
     assert.deepEqual(new Set(stalled.map(({ phase }) => phase)), new Set(['waiting']))
     await cluster.spawnJoiner(4, 1)
     await ctlAt(api, 'config set engine.move_rate=64MiB')
-    await until(async () => (await listAt(api, '/groups?host=3')).length === 1, { what: 'node 3 has only the root group', ...SLOW })
+    const groupsOfDrained = async () => (await listAt<GroupReplicas>(api, '/groups?host=3')).map(({ group }) => group)
+    await eventually(async () => assert.deepEqual(await groupsOfDrained(), [1, 256, 512]), SLOW)
   })
 
   await context.test('the drained node is removed, with audit lines, and no message is lost', async () => {

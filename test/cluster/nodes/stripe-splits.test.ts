@@ -153,7 +153,7 @@ test('a standalone node goes from 4 to 8 stripes, which new queues and a new str
 })
 
 test('three nodes go from 2 to 4 stripes, and the node that drives the split is killed halfway', OPTIONS, async (context) => {
-  const kinds = ['rocksdb', 'segment', 'archived'] as const
+  const kinds = ['rocksdb', 'segment', 'external', 'archived'] as const
   const amqpPorts = [await freePort(), await freePort(), await freePort()]
   const cluster = await MetaCluster.start(context, {
     settings: ['roles=meta,broker,engine', 'engine.stripes=2', ...SETTINGS],
@@ -184,6 +184,6 @@ test('split roles go from 4 to 8 stripes in every set, at the request of a meta 
     await cluster.spawnBroker('second', { settings: SETTINGS, config }),
   ] as const
   await Promise.all(brokers.map((broker) => broker.untilReady()))
-  const directories = cluster.nodes.map((node) => cluster.directoryOf(node))
+  const directories = ['first', 'second'].map((name) => cluster.directoryOf(name))
   await verifySplit(context, { kinds: KINDS, brokers, amqpPort, directories, split: () => splitTo(cluster.process(1), 8) })
 })

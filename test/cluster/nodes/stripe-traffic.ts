@@ -25,7 +25,7 @@ const TABLES = {
 export type Kind = keyof typeof TABLES
 export const KINDS = Object.keys(TABLES) as readonly Kind[]
 
-export const SETTINGS = [`admin.password=${PASSWORD}`]
+export const SETTINGS = [`admin.password=${PASSWORD}`, 'engine.retention.check_interval=2s']
 
 export const configOf = (bucket: string, kinds: readonly Kind[]): string =>
   [

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Connectors on a real node: settings that cannot work, and record ids across restores.
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
+import { MetaCluster } from '../meta-cluster.ts'
 import { fetchText } from '../process-figures.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
@@ -26,6 +27,33 @@ test('a setting that cannot work is refused by the API, and raises an alarm in t
   await eventually(async () => assert.match((await fetchText(node, '/health/ready')).text, /alarms: connector 'old' has a setting.*\$SYS/))
   await api.ask('POST', '/publish', { topic: 'a', payload: 'x', qos: 1 })
   await api.until('old', ({ written }) => written === 1)
+})
+
+test("a broker-only node reads secrets from its data directory, and keeps its connectors' files across a restart", async (context) => {
+  const cluster = await MetaCluster.startLayout(context, { founders: ['meta'], joiners: ['engine'] }, { settings })
+  const directory = cluster.directoryOf('broker')
+  for (const [folder, name] of [
+    ['secrets', 'name'],
+    ['broker/export', 'earlier'],
+  ]) {
+    mkdirSync(`${directory}/${folder}`, { recursive: true })
+    writeFileSync(`${directory}/${folder}/${name}`, 'copy')
+  }
+  for (const [at, payload] of ['first', 'second'].entries()) {
+    const broker = await cluster.spawnBroker('broker', { settings })
+    await broker.untilReady()
+    const api = await ConnectorApi.login(broker.httpPort)
+    await api.set('copy', { type: 'file', file: '${file:name}', filter: 'a', batch_time: '10ms' })
+    await api.ask('POST', '/publish', { topic: 'a', payload, qos: 1 })
+    await api.until('copy', ({ written }) => written === at + 1)
+    await broker.stop()
+  }
+  const lines = readFileSync(`${directory}/export/copy`, 'utf8').trim().split('\n')
+  assert.deepEqual(
+    lines.map((line) => JSON.parse(line).payload),
+    ['first', 'second'],
+  )
+  assert.equal(readFileSync(`${directory}/broker/export/earlier`, 'utf8'), 'copy')
 })
 
 test('records keep their ids through two restores, and new records never get the ids of lost ones', async (context) => {

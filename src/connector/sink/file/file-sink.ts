@@ -77,6 +77,7 @@ export const FILE_SINK = sinkType({
   summary: 'Appends messages to a file in the data directory, each as a line of JSON.',
   schema: SCHEMA,
   secrets: [],
+  writesFiles: true,
   batch: () => ({ records: 1000, waitMs: 1000 }),
   open: (settings, services) => new FileSink(settings, services),
   preview: (_settings, record) => recordJson(record),

@@ -60,6 +60,7 @@ export const DIRECTORY_SINK = sinkType({
   summary: 'Writes messages into files in a directory of the node, as JSON Lines or Parquet.',
   schema: SCHEMA,
   secrets: [],
+  writesFiles: true,
   batch: () => FILE_BATCH,
   open: ({ directory, format }, { disk, name }) => new DirectorySink(directory ?? name, format, disk),
   preview: ({ format }, record) => ({ name: fileName([record], format), record: recordJson(record) }),
