@@ -7,7 +7,7 @@ import { freePort } from '../../server-process.ts'
 import { CONFLUENT_PROGRAM, KAFKA_PYTHON_PROGRAM, type Line, PARTITIONS, SEEK_OFFSET, SteadyClients } from '../steady-clients.ts'
 
 test('consumer groups on shared partitions with split roles', { timeout: 900_000 }, async (parent) => {
-  const settings = ['engine.stripes=2', 'kafka.default_model=shared']
+  const settings = ['engine.stripes=2', 'kafka.default_model=shared', `kafka.default_partitions=${PARTITIONS.length}`]
   const cluster = await MetaCluster.startLayout(parent, { founders: ['meta'], joiners: ['engine', 'engine', 'engine'] }, { settings })
   const port = await freePort()
   await (await cluster.spawnBroker('broker', { settings: [...settings, `kafka.port=${port}`] })).untilReady()

@@ -120,7 +120,8 @@ describe('opening a session', () => {
 
   it('survives a failover during its cursor claim, a subscribe and an unsubscribe', async () => {
     const { service, data, offset } = await createMetaNode()
-    const loseNextCommand = ([group]: FakeGroup[]): void => {
+    const loseNextCommand = (groups: readonly FakeGroup[]): void => {
+      const [group] = groups as [FakeGroup]
       const propose = group.propose.bind(group)
       group.propose = (_, waiter) => {
         group.propose = propose
