@@ -58,6 +58,8 @@ function store(session: SessionCore, publish: PublishView, destination: Destinat
   const isWindowFull =
     qos > 0 && session.link.hasReceiveMaximum && inbound.pubacks + releases.counted >= session.context.config.receiveMaximum
   if (isWindowFull && releases.get(packetId) === undefined) return REASON.receiveMaximumExceeded
+  // A client that reconnects before it learns of a refusal resends that message, so later ones must not be stored first.
+  if (qos > 0 && inbound.holdsRetriable && !(qos === 2 && publish.dup)) return refusePublish(session, publish, REASON.quotaExceeded)
   const tag = qos === 0 ? -1 : inbound.push(packetId, qos === 1 ? PACKET.puback : PACKET.pubrec)
   const log =
     destination.delaySeconds > 0 && draft.deadLetterShard === undefined

@@ -36,6 +36,7 @@ export function acknowledgePublish(session: PublishingSession, tag: number, outc
   // An MQTT 3.x client is disconnected after the earlier acknowledgements, and then resends the message. Later messages must not be
   // stored before it.
   if (outcome.kind === 'rejected' && !link.hasReasonCodes) link.pauseReading()
+  if (outcome.kind === 'rejected' && outcome.reason === 'busy') inbound.noteRetriable(tag)
   inbound.settle(tag, outcome.kind === 'appended' ? REASON.success : REASON.quotaExceeded)
   drainInbound(session)
 }

@@ -19,6 +19,7 @@ export class InboundWindow {
   #head = 0
   #tail = 0
   #pubacks = 0
+  #lastRetriable = -1
   #whenEmpty: (() => void) | undefined
 
   get size(): number {
@@ -44,6 +45,16 @@ export class InboundWindow {
 
   settle(tag: number, reasonCode: number): void {
     this.#entries[tag & this.#mask] = (reasonCode << REASON_SHIFT) | (this.#entry(tag) & ((1 << REASON_SHIFT) - 1))
+  }
+
+  /** Marks a message as refused for a transient reason. */
+  noteRetriable(tag: number): void {
+    this.#lastRetriable = Math.max(this.#lastRetriable, tag)
+  }
+
+  /** Whether such a refusal still waits behind earlier messages. */
+  get holdsRetriable(): boolean {
+    return this.#lastRetriable >= this.#head
   }
 
   /** Whether the oldest message can be acknowledged. */

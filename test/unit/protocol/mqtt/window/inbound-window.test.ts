@@ -43,3 +43,14 @@ test('the window grows with pending messages, and preserves settled entries', ()
   )
   assert.equal(window.pubacks, 0)
 })
+
+test('a retriable refusal is held until it has been sent', () => {
+  const window = new InboundWindow()
+  const tags = [window.push(1, PUBACK), window.push(2, PUBREC)] as const
+  assert.equal(window.holdsRetriable, false)
+  window.noteRetriable(tags[1])
+  window.settle(tags[1], 0x97)
+  assert.deepEqual([answered(window), window.holdsRetriable], [[], true])
+  window.settle(tags[0], 0)
+  assert.deepEqual([answered(window).length, window.holdsRetriable], [2, false])
+})
