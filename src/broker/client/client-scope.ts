@@ -221,6 +221,23 @@ export class ClientScope implements Expiring {
     return target.transient
   }
 
+  /** `submit` for messages that each log must store all or none of. Resolves with their outcomes. */
+  submitAll(messages: readonly OutgoingMessage[]): Promise<readonly AppendOutcome[]> {
+    return new Promise((resolve) => {
+      const outcomes = new Array<AppendOutcome>(messages.length)
+      let left = messages.length
+      const published: PublishOwner['published'] = (tag, outcome) => {
+        outcomes[tag] = outcome
+        if (--left === 0) resolve(outcomes)
+      }
+      const owner = { published }
+      if (left === 0) resolve(outcomes)
+      this.#deps.publisher.together(() => {
+        for (const [tag, message] of messages.entries()) this.submit(message, owner, tag)
+      })
+    })
+  }
+
   /** What `submit` would report about the payload, for a publisher that must be answered before its message is submitted. */
   precheck(message: OutgoingMessage): string | undefined {
     const target = this.target(message.topic)

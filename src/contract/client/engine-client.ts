@@ -192,7 +192,8 @@ export interface EngineClient {
   logOf(storage: StorageType, topic: string, model?: StorageModel): LogId
   /**
    * `done` is called exactly once, never before `append` returns. A record that repeats a publisher's unreleased sequence is
-   * deduplicated and counts as appended once the original is (D14). So does a record from a stale epoch.
+   * deduplicated and counts as appended once the original is (D14). So does a record from a stale epoch, and one whose origin
+   * mark the log has.
    */
   append(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void
   /** Drops the appends that wait for a leader. Their publishers have failed over, and these records must not follow their newer ones. */
@@ -206,6 +207,10 @@ export interface EngineClient {
   forget(publishers: readonly number[]): Promise<void>
   /** Sequences that the logs remember for a publisher, not yet released. Rejects with notReady if a remote log has no leader. */
   unreleased(publisher: number): Promise<readonly { readonly sequence: number; readonly log: LogId }[]>
+  /** Drops the origin marks of a deleted rule or link. */
+  forgetOrigins(publisher: number): Promise<void>
+  /** Calls `listener` once, when any stored log next grows. It runs while an entry is applied, so it should only set a timer. */
+  onceGrown(listener: () => void): void
   /** Attaches the sink for live records, once per client. */
   attach(sink: TailSink): void
   /**

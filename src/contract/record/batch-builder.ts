@@ -5,6 +5,7 @@ import { assert } from '#base/assert'
 import { BY_VIEW_MAX, CachedView, copyBytes, copyByViews, viewOf } from '#base/binary/byte-copier'
 import { setUint16, writeUint64 } from '#base/binary/bytes'
 import { BATCH_HEADER_BYTES, writeBatchHeader } from './batch-header.ts'
+import { MARK_BYTES, type OriginMark, writeMark } from './origin-mark.ts'
 import { PACKED_FIELDS_BYTES, type PackedFields, writePackedFields } from './packed-record.ts'
 import {
   BATCH_TOPICS_MAX,
@@ -76,7 +77,7 @@ export class RecordBatchBuilder {
 
   /**
    * Appends a record with payload `source[start, end)` and returns its index. Pass `delta` only when copying with gaps. `key` (at most
-   * KEY_BYTES_MAX) and `epoch` are written only if their attribute is set.
+   * KEY_BYTES_MAX) and `epoch` are written only if their attribute is set. `mark` must come with its attribute.
    */
   append(
     topic: number,
@@ -91,10 +92,12 @@ export class RecordBatchBuilder {
     delta = this.#recordCount,
     key = EMPTY,
     epoch = 0,
+    mark?: OriginMark,
   ): number {
     const payload = end - start
     const optional = attributes & ~(ATTRIBUTE.qosMask | ATTRIBUTE.retain)
-    const length = RECORD_HEADER_BYTES + payload + (optional === 0 ? 0 : optionalBytes(optional, headers, key))
+    const fields = optional === 0 ? 0 : optionalBytes(optional, headers, key) + (mark === undefined ? 0 : MARK_BYTES)
+    const length = RECORD_HEADER_BYTES + payload + fields
     const bytes = this.#reserve(length)
     const view = this.#view
     let at = this.#at
@@ -105,6 +108,7 @@ export class RecordBatchBuilder {
     view.setUint32(at + 16, publisher)
     at += RECORD_HEADER_BYTES
     if (optional !== 0) at = writeOptional(bytes, at, optional, expiryMs, sequence, epoch, headers, key)
+    if (mark !== undefined) at = writeMark(bytes, at, mark)
     const sourceView = payload > BY_VIEW_MAX ? undefined : this.#source.of(source)
     this.#at = sourceView === undefined ? copyBytes(bytes, at, source, start, end) : copyByViews(view, at, sourceView, start, end)
     this.#note(attributes)

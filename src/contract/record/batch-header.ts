@@ -15,8 +15,8 @@ export interface BatchContent {
 export const BATCH_MAGIC = 0x524d5142 // 'RMQB'
 export const BATCH_VERSION = 1
 /** Added to the version of a batch that may have such records, so that programs that would misread it refuse it. */
-export const VERSION_STEP = { packed: 1, external: 2 } as const
-export const BATCH_VERSION_MAX = BATCH_VERSION + VERSION_STEP.packed + VERSION_STEP.external
+export const VERSION_STEP = { packed: 1, external: 2, mark: 4 } as const
+export const BATCH_VERSION_MAX = BATCH_VERSION + VERSION_STEP.packed + VERSION_STEP.external + VERSION_STEP.mark
 export const BATCH_HEADER_BYTES = 48
 
 /** Field offsets. The CRC covers everything from `checked` on. */
@@ -48,7 +48,10 @@ export const BATCH_FLAG = {
 
 /** `attributes` is the union of the records' attributes. */
 export const versionOf = (attributes: number): number =>
-  BATCH_VERSION + (attributes & ATTRIBUTE.packed ? VERSION_STEP.packed : 0) + (attributes & ATTRIBUTE.external ? VERSION_STEP.external : 0)
+  BATCH_VERSION +
+  (attributes & ATTRIBUTE.packed ? VERSION_STEP.packed : 0) +
+  (attributes & ATTRIBUTE.external ? VERSION_STEP.external : 0) +
+  (attributes & ATTRIBUTE.mark ? VERSION_STEP.mark : 0)
 
 /** Writes the header into the complete batch `bytes`, zeroing the CRC and the leader's fields. */
 export function writeBatchHeader(bytes: Buffer, content: BatchContent, recordsEnd: number, followsForwarded = false): void {

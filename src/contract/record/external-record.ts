@@ -148,7 +148,8 @@ function replacePayloads(
   source.copy(bytes, at, batch.recordsEnd)
   bytes.writeUInt32BE(length, AT.length)
   bytes.writeUInt32BE(at - BATCH_HEADER_BYTES, AT.recordsLength)
-  bytes[AT.version] = versionOf((batch.hasPacked ? ATTRIBUTE.packed : 0) | (arePointers ? ATTRIBUTE.external : 0))
+  const kept = (batch.hasPacked ? ATTRIBUTE.packed : 0) | (batch.hasMarks ? ATTRIBUTE.mark : 0)
+  bytes[AT.version] = versionOf(kept | (arePointers ? ATTRIBUTE.external : 0))
   const result = new RecordBatch(bytes, batch.topics, ENTRY_SPARE_BYTES, false).seal()
   result.appendTimeoutMs = batch.appendTimeoutMs
   return result

@@ -5,7 +5,7 @@
 //   header  := magic u32 | length u32 | crc32c u32 | base position u64 | append time u64 | term u64          set by the leader: the last three
 //              version u8 | flags u8 | topic count u16 | record count u32 | records length u32               48 bytes
 //   record  := length u32 | topic u16 | attributes u16 | position delta u32 | publisher u64                  20 bytes
-//              (packed [headers length u32, headers] | [expiry u64] [sequence u32] [epoch u64] [headers length u32, headers] [key length u16, key]) payload
+//              (packed [headers length u32, headers] | [expiry u64] [sequence u32] [epoch u64] [headers length u32, headers] [key length u16, key] [mark]) payload
 //   packed  := count u32 | newest time u64 | producer u64 | first sequence u32 | producer epoch u16 | transaction u16
 //   topics  := (length u16, UTF-8)*
 //
@@ -14,7 +14,7 @@
 //
 // The CRC covers everything from `version` on: what the ingress broker wrote. All integers are big-endian; `length` counts
 // from the start of its own structure. `topic` is an index into the batch's own topics. `record count` counts positions: a packed record has many.
-// The version is 1, plus 1 with a packed record, plus 2 with an external one.
+// The version is 1, plus 1 with a packed record, plus 2 with an external one, plus 4 with a marked one (`origin-mark`).
 
 import { viewOf } from '#base/binary/byte-copier'
 import { getUint16, getUint32, readUint64, setUint32, writeUint64 } from '#base/binary/bytes'
@@ -23,6 +23,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { AT, BATCH_FLAG, BATCH_HEADER_BYTES, BATCH_MAGIC, BATCH_VERSION, BATCH_VERSION_MAX, VERSION_STEP } from './batch-header.ts'
 import { isCopyTopic } from './copy-origin.ts'
+import { MARK_BYTES, markOf } from './origin-mark.ts'
 import { hasTransactionAt, PACKED_FIELDS_BYTES, type PackedFields, readPackedFields } from './packed-record.ts'
 import { ATTRIBUTE } from './record-fields.ts'
 
@@ -123,6 +124,10 @@ export class RecordBatch {
     return (((this.bytes[AT.version] as number) - BATCH_VERSION) & VERSION_STEP.external) !== 0
   }
 
+  get hasMarks(): boolean {
+    return (((this.bytes[AT.version] as number) - BATCH_VERSION) & VERSION_STEP.mark) !== 0
+  }
+
   /** Whether an appended batch is part of a transaction. Such a batch has one packed record. */
   get isTransactional(): boolean {
     if (!this.hasPacked || (getUint16(this.bytes, BATCH_HEADER_BYTES + 6) & ATTRIBUTE.packed) === 0) return false
@@ -215,6 +220,8 @@ function checkRecords(batch: RecordBatch): void {
     if (cursor.count === 0 || delta !== count) throw corrupt('the positions of the records are not consecutive')
     if (!hasPacked && cursor.attributes & ATTRIBUTE.packed) throw corrupt('a packed record is in a batch of version 1')
     if (!hasPointers && cursor.attributes & ATTRIBUTE.external) throw corrupt('an external record is in a batch of version 1 or 2')
+    const mark = markOf(batch.bytes, cursor)
+    if (mark !== undefined && !(batch.hasMarks && mark.floor >= 0 && mark.origin >= 0)) throw corrupt('a record has an invalid origin mark')
   }
   if (count === 0 || count !== batch.recordCount) throw corrupt('the record count does not match the records')
 }
@@ -359,7 +366,7 @@ export class RecordCursor {
       at += 2 + bytes.readUInt16BE(at)
     }
     this.keyEnd = at
-    return at
+    return attributes & ATTRIBUTE.mark ? at + MARK_BYTES : at
   }
 }
 

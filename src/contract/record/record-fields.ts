@@ -25,6 +25,8 @@ export const ATTRIBUTE = {
   author: 0x0800,
   /** The payload field holds a pointer to the payload (`external-record`). */
   external: 0x1000,
+  /** Carries an origin mark (`origin-mark`), by which the log drops a repeated output of a rule or link. */
+  mark: 0x2000,
 } as const
 
 /** Whether the key field holds a lookup key. No producer mixes keys and authors in one batch. */

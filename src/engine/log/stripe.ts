@@ -6,7 +6,6 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import type { AppendOutcome, LogId, Position, StorageType } from '#contract/client/engine-client'
-import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { ATTRIBUTE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { willSequenceOf } from '#contract/record/session'
 import {
@@ -21,6 +20,7 @@ import {
 import { type AppendNumber, type Fence, NOT_LEADER, numberedEntry } from './append/append-number.ts'
 import { AppendsInFlight } from './append/appends-in-flight.ts'
 import { ControlProposals } from './append/control-proposals.ts'
+import { findDuplicates, withoutDuplicates } from './append/duplicates.ts'
 import { MOVED, MovedTopics } from './append/moved-topics.ts'
 import { NumberedAppends, type NumberedCallback } from './append/numbered-appends.ts'
 import { type EpochPins, PinGate } from './append/pin-gate.ts'
@@ -258,7 +258,7 @@ export class Stripe implements Proposals, AppendOwner {
 
   /** `number` is undefined on a standalone node, where a batch can be rejected but never refused. */
   #appendNew(batch: RecordBatch, done: NumberedCallback, number: AppendNumber | undefined): void {
-    if (batch.hasSequences) this.#appendDeduplicated(batch, done, number)
+    if (batch.hasSequences || batch.hasMarks) this.#appendDeduplicated(batch, done, number)
     else if (!this.#producers.intercept(batch, done, number)) this.#propose(batch, done, number)
   }
 
@@ -474,45 +474,23 @@ export class Stripe implements Proposals, AppendOwner {
     }
   }
 
-  /** Appends a batch without the records whose sequence is known. */
+  /** Appends a batch without the records whose sequence or origin mark is known. */
   #appendDeduplicated(batch: RecordBatch, done: NumberedCallback, number: AppendNumber | undefined): void {
-    const originals = this.#reserveSequences(batch)
+    const { tables, end: committedEnd } = this.machine
+    const duplicates = findDuplicates(batch, { tables, committedEnd, assigned: this.#assigned, inFlight: this.#currentAppends })
+    const { originals } = duplicates
     if (originals.length === 0) {
       this.#propose(batch, done, number)
       return
     }
     this.#ports.probe.reached('engine.append.duplicate')
     this.#metrics.duplicates.add(originals.length)
-    const base = this.#assigned
-    const rest = withoutDuplicates(batch, base, this.machine.tables.sequences)
-    this.#proposeRemainder(rest, originals, base, done, number)
+    this.#proposeRemainder(withoutDuplicates(batch, duplicates), originals, this.#assigned, done, number)
   }
 
-  /**
-   * Reserves the batch's new sequences at their future positions, and returns the positions of the originals of its duplicates. A
-   * record from a superseded connection has been resent since, and counts as a duplicate of position 0, as does one whose
-   * original is in an ancestor.
-   */
-  #reserveSequences(batch: RecordBatch): Position[] {
-    const { sequences } = this.machine.tables
-    const cursor = this.#cursor
-    const originals: Position[] = []
-    let next = this.#assigned
-    cursor.reset(batch)
-    while (cursor.next()) {
-      const { publisher, sequence, epoch } = cursor
-      const known =
-        sequence < 0 ? undefined : (sequences.position(publisher, sequence) ?? (sequences.isStaleEpoch(publisher, epoch) ? 0 : undefined))
-      if (known !== undefined) originals.push(Math.max(0, known))
-      else {
-        if (sequence >= 0) sequences.set(publisher, sequence, next)
-        next++
-      }
-    }
-    return originals
-  }
+  readonly #currentAppends = (): readonly Append[] => this.#inFlight.all.filter(({ term }) => term === this.#term)
 
-  /** Proposes `pause`; answers once it and the originals of all duplicates are settled. */
+  /** Proposes `rest`; answers once it and the originals of all duplicates are settled. */
   #proposeRemainder(
     rest: RecordBatch | undefined,
     originals: readonly Position[],
@@ -579,19 +557,4 @@ function isLateForWill(batch: RecordBatch, cursor: RecordCursor, sequences: Sequ
     if (sequences.position(cursor.publisher, willSequenceOf(cursor.epoch)) !== undefined) return true
   }
   return false
-}
-
-/** Copies a batch without its duplicates; undefined if nothing remains. The new sequences must be reserved from `base` on. */
-function withoutDuplicates(batch: RecordBatch, base: Position, sequences: SequenceTable): RecordBatch | undefined {
-  const cursor = new RecordCursor()
-  const builder = new RecordBatchBuilder()
-  builder.followsForwarded = batch.followsForwarded
-  cursor.reset(batch)
-  while (cursor.next()) {
-    const index = builder.recordCount
-    if (cursor.sequence >= 0 && sequences.position(cursor.publisher, cursor.sequence) !== base + index) continue
-    const topic = builder.topic(must(batch.topics[cursor.topic], 'a record has a topic of its batch'))
-    builder.copy(batch, cursor, topic, cursor.position - index)
-  }
-  return builder.recordCount === 0 ? undefined : builder.build()
 }

@@ -4,6 +4,7 @@
 
 import { type Alarms, summarize } from '#base/alarms'
 import { must } from '#base/assert'
+import { slicesOf } from '#base/collection/slices'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
@@ -11,7 +12,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { expiryTime, type Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
-import { isString } from '#base/text/json-shape'
+import { isCount, isString } from '#base/text/json-shape'
 import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
 import type { LogLocation } from '#contract/client/cluster/replica-directory'
 import type {
@@ -52,6 +53,7 @@ import type { Proposer } from '../log/append/append.ts'
 import type { ScrubTargets } from '../log/maintenance/scrubber.ts'
 import type { SegmentStore } from '../log/maintenance/segment-retention.ts'
 import type { TopicLimits } from '../log/maintenance/topic-retention.ts'
+import { encodeForgetOrigins } from '../log/state/origin-table.ts'
 import type { EntryReader } from '../log/store/entry-batches.ts'
 import { Stripe } from '../log/stripe.ts'
 import type { CommitListener } from '../log/stripe-machine.ts'
@@ -100,6 +102,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
   readonly #table: LogTable
   readonly topics: TopicList
   readonly #removeFromLog: LogQuery<[topic: string], boolean>
+  readonly #forgetOrigins: LogQuery<[publisher: number], boolean>
   readonly partitions: Partitions
   readonly #sharedPartitions: SharedPartitions
   readonly queueLogs: QueueLogs
@@ -192,6 +195,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.#reader = this.#createReader(logger, queries)
     this.splits = this.#createSplits(logger, queries)
     this.#removeFromLog = queries.define('removeTopic', [isString], (stripe, topic: string) => this.#removeFromReplica(stripe, topic))
+    this.#forgetOrigins = queries.define('forgetOrigins', [isCount], forgetOriginsAt, 'toLeader')
     this.topics = new TopicList(this.#table, queries, this)
     this.#sharedPartitions = this.#createSharedPartitions(logger, queries, cluster)
     const partitionWiring = { ...deps, queries, searches, unpacker: this.#feed.unpacker, shared: this.#sharedPartitions }
@@ -441,6 +445,15 @@ export class EngineService implements EngineClient, ShareClient, Component {
 
   unreleased(publisher: number): Promise<readonly { readonly sequence: number; readonly log: LogId }[]> {
     return this.#sequences.unreleased(publisher)
+  }
+
+  async forgetOrigins(publisher: number): Promise<void> {
+    const logs = this.logs().filter(({ id, storage }) => storage !== 'memory' && this.#table.holdsSequences(id))
+    for (const slice of slicesOf(logs, CONCURRENT_QUERIES)) await Promise.all(slice.map(({ id }) => this.#forgetOrigins(id, publisher)))
+  }
+
+  onceGrown(listener: () => void): void {
+    this.#growth.once(listener)
   }
 
   attach(sink: TailSink): void {
@@ -726,6 +739,14 @@ export class EngineService implements EngineClient, ShareClient, Component {
       this.#compactor.start()
     })
   }
+}
+
+const CONCURRENT_QUERIES = 32
+
+async function forgetOriginsAt(stripe: Stripe, publisher: number): Promise<boolean> {
+  const isKnown = stripe.machine.tables.origins.marks.byPublisher.has(publisher)
+  if (isKnown) await stripe.executeAsLeader(encodeForgetOrigins(publisher))
+  return isKnown
 }
 
 const NO_SCRUB_TARGETS: ScrubTargets = { files: async () => ({ damaged: [], verified: new Map() }), ranges: [] }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A message on its way into a log.
 import type { LogId } from '#contract/client/engine-client'
+import type { OriginMark } from '#contract/record/origin-mark'
 import { ATTRIBUTE } from '#contract/record/record-batch'
 import type { MessageAuthor, Shard } from '../directory/shard.ts'
 import type { PublishOwner } from './batch-owners.ts'
@@ -21,6 +22,8 @@ export interface OutgoingMessage {
   readonly payload: Buffer
   /** Reported if the payload fails schema validation, and stored if a connector needs it. */
   readonly author?: MessageAuthor | undefined
+  /** See `Draft.mark`. */
+  readonly mark?: OriginMark | undefined
 }
 
 /** Validates and publishes a message, and returns its log. `owner` receives the outcome under `tag`. */
@@ -43,6 +46,8 @@ export class Draft {
   sequence = -1
   /** If not 0, the log drops the message once it has the will message of the connection with this epoch. */
   willEpoch = 0
+  /** A marked message is stored whatever its QoS, and only once. A log in memory ignores the mark. */
+  mark: OriginMark | undefined = undefined
   headers = EMPTY
   /** The payload is `bytes[start, end)`. */
   bytes = EMPTY
@@ -67,7 +72,13 @@ export class Draft {
     draft.bytes = payload
     draft.end = payload.length
     draft.author = author
+    draft.mark = message.mark
     return draft
+  }
+
+  /** The log that stores the message, unless it has to follow an earlier one elsewhere. */
+  logIn(shard: Shard): LogId {
+    return this.retain ? shard.retained : shard.logFor(this.mark === undefined ? this.qos : 1)
   }
 
   /** The record attributes that follow from the fields. */

@@ -81,6 +81,8 @@ export class Publisher {
   readonly #provisional = new Map<LogId, Lane>()
   readonly #encodedAuthors = new WeakMap<MessageAuthor, Buffer<ArrayBuffer>>()
   #open: Lane[] = []
+  /** Set during `together`: the lanes to submit afterwards. */
+  #fullLanes: Set<Lane> | undefined
   #scheduled = false
   #pendingBytes = 0
   readonly #lagTracker: LagTracker
@@ -113,8 +115,8 @@ export class Publisher {
   }
 
   /** Whether a message would go to an external store whose last upload has failed. */
-  isStoreFailing(shard: Shard, { retain, qos }: Draft): boolean {
-    return this.#store.intakeOf?.(retain ? shard.retained : shard.logFor(qos))?.failure !== undefined
+  isStoreFailing(shard: Shard, draft: Draft): boolean {
+    return this.#store.intakeOf?.(draft.logIn(shard))?.failure !== undefined
   }
 
   /** The intake of a log that `append` has just returned; undefined unless the log is external. */
@@ -135,7 +137,7 @@ export class Publisher {
    */
   append(shard: Shard, draft: Draft, owner: PublishOwner | undefined, tag: number): LogId {
     const { attributes, publisher, expiryMs, sequence, willEpoch, headers, bytes, start, end } = draft
-    let log = (attributes & ATTRIBUTE.retain) !== 0 ? shard.retained : shard.logFor(attributes & ATTRIBUTE.qosMask)
+    let log = draft.logIn(shard)
     if (log !== shard.lastLog || this.#lagTracker.any) log = this.#logInOrder(shard, log)
     const lane = this.#laneOf(log) ?? this.#newLane(log)
     let topic = lane.builder.topic(shard.topic)
@@ -149,9 +151,11 @@ export class Publisher {
     const epoch = (attributes & ATTRIBUTE.sequence) === 0 || willEpoch !== 0 ? willEpoch : (owner?.publishEpoch ?? 0)
     const epochFlags = (epoch === 0 ? 0 : ATTRIBUTE.epoch) | (willEpoch === 0 ? 0 : ATTRIBUTE.beforeWill)
     const key = shard.storesAuthor === true ? this.#encodeAuthor(draft.author) : undefined
-    const stamped = attributes | (expires ? ATTRIBUTE.expiry : 0) | epochFlags | (key === undefined ? 0 : AUTHOR_ATTRIBUTES)
+    const mark = lane.isInMemory ? undefined : draft.mark
+    const added = (expires ? ATTRIBUTE.expiry : 0) | (key === undefined ? 0 : AUTHOR_ATTRIBUTES) | (mark === undefined ? 0 : ATTRIBUTE.mark)
+    const stamped = attributes | epochFlags | added
     const endsMs = expires ? this.#cappedExpiry(messageExpiryMs, attributes, expiryMs) : expiryMs
-    lane.builder.append(topic, stamped, publisher, endsMs, sequence, headers, bytes, start, end, undefined, key, epoch)
+    lane.builder.append(topic, stamped, publisher, endsMs, sequence, headers, bytes, start, end, undefined, key, epoch, mark)
     shard.lastBatch = lane.batch
     if ((attributes & ATTRIBUTE.retain) !== 0) {
       // Every SUBSCRIBE of the node waits for the retained writes, and must not depend on an external store.
@@ -161,9 +165,23 @@ export class Publisher {
       this.#quota?.started(end - start)
     }
     if (owner !== undefined) lane.owners.add(owner, tag)
-    if (lane.builder.size >= BATCH_BYTES_MAX) this.#submit(lane)
-    else if (!lane.queued) this.#queue(lane)
+    if (lane.builder.size < BATCH_BYTES_MAX) {
+      if (!lane.queued) this.#queue(lane)
+    } else if (this.#fullLanes === undefined) this.#submit(lane)
+    else this.#fullLanes.add(lane)
     return log
+  }
+
+  /** The messages that `work` appends to one log are in one batch, so the log stores all of them or none. The caller bounds their size. */
+  together(work: () => void): void {
+    const full = new Set<Lane>()
+    this.#fullLanes = full
+    try {
+      work()
+    } finally {
+      this.#fullLanes = undefined
+      for (const lane of full) if (lane.builder.recordCount > 0) this.#submit(lane)
+    }
   }
 
   #encodeAuthor(author: MessageAuthor): Buffer<ArrayBuffer> {

@@ -14,6 +14,7 @@ import type { StoredLog } from '../store/stored-log.ts'
 import { TransactionTable } from '../transaction/transaction-table.ts'
 import { type ControlRecord, corruptEntry } from './control-record.ts'
 import { IntakeTable } from './intake-table.ts'
+import { OriginTable } from './origin-table.ts'
 import { ProducerTable } from './producer-table.ts'
 import { QueueTable } from './queue-table.ts'
 import { ReplicaModeTable } from './replica-mode-table.ts'
@@ -38,6 +39,7 @@ export const TABLE_TYPES = {
   transactions: TransactionTable,
   intake: IntakeTable,
   sharedPartitions: SharedPartitionTable,
+  origins: OriginTable,
 }
 
 export type TableTypes = typeof TABLE_TYPES & Readonly<Record<string, TableType>>

@@ -8,6 +8,7 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import type { Fence } from '../../log/append/append-number.ts'
 import { RETAINED_MARK } from '../../log/retained-mark.ts'
 import { decodeControl, encodePositionCommand } from '../../log/state/control-record.ts'
+import { decodePage, encodeInheritOrigins, type OriginKey } from '../../log/state/origin-table.ts'
 import { type ChildRoute, encodeActivation, type Seal } from '../../log/state/split-table.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import type { LogQueries } from '../log-queries.ts'
@@ -28,6 +29,8 @@ const defineQueries = (queries: LogQueries) => ({
   seal: queries.define('sealStripe', [isCount, isCount], seal, 'toLeader'),
   sequences: queries.define('exportSequences', [isCount, isCount, isCount], exportSequences, 'toLeader'),
   inherit: queries.define('inheritSequences', [isString], inherit, 'toLeader'),
+  origins: queries.define('exportOrigins', [isCount, isCount, isCount], exportOrigins, 'toLeader'),
+  inheritOrigins: queries.define('inheritOrigins', [isString], inheritOrigins, 'toLeader'),
   fence: queries.define('inheritFence', [isCount, isCount], fence, 'toLeader'),
   activate: queries.define('activateStripe', [isCount], activate, 'toLeader'),
 })
@@ -59,7 +62,14 @@ export class Handover {
         answered(child, await queries.inherit(child, command))
       }
     }
+    const copyOrigins = async (after: OriginKey): Promise<void> => {
+      const { page } = answered(parent, await queries.origins(parent, position, ...after))
+      if (page === undefined) return
+      answered(child, await queries.inheritOrigins(child, page.rows))
+      await copyOrigins(page.last)
+    }
     await Promise.all([
+      copyOrigins([0, 0]),
       ...fences.map(async ({ node, boot }) => answered(child, await queries.fence(child, node, boot))),
       ...Array.from({ length: CONCURRENT_PAGES }, copyPages),
     ])
@@ -93,10 +103,29 @@ async function seal(stripe: Stripe, child: number, modulus: number): Promise<Sea
   return { position, timeMs, fences, pages: Math.ceil(sequences.publisherCount / PAGE_PUBLISHERS) }
 }
 
+function requireSealed(stripe: Stripe, position: Position): void {
+  requireLeading(stripe)
+  if (stripe.machine.end < position) throw new PlatformError(ERROR_CODES.notLeader, `this replica of log ${stripe.machine.log} is behind`)
+}
+
+/** The rows may have grown since the seal. They then cover more outputs, all of which are stored. */
+async function exportOrigins(stripe: Stripe, sealedAt: Position, ...after: OriginKey) {
+  requireSealed(stripe, sealedAt)
+  const page = stripe.machine.tables.origins.pageAfter(after)
+  return { page: page && { rows: page.bytes.toString('base64'), last: page.last } }
+}
+
+async function inheritOrigins(stripe: Stripe, encoded: string): Promise<true> {
+  const page = Buffer.from(encoded, 'base64')
+  // A malformed command would stop every replica.
+  decodePage(page)
+  await stripe.executeAsLeader(encodeInheritOrigins(page))
+  return true
+}
+
 /** Returns the child's command, in Base64. */
 async function exportSequences(stripe: Stripe, before: Position, page: number, pages: number): Promise<string> {
-  requireLeading(stripe)
-  if (stripe.machine.end < before) throw new PlatformError(ERROR_CODES.notLeader, `this replica of log ${stripe.machine.log} is behind`)
+  requireSealed(stripe, before)
   return stripe.machine.tables.sequences.encodeInheritance(before, page, pages).toString('base64')
 }
 
