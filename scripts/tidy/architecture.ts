@@ -18,11 +18,12 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   engine: { rank: 3, mayImport: ['base', 'contract', 'raft'] },
   backup: { rank: 3, mayImport: ['base', 'contract', 'raft'] },
   storage: { rank: 3, mayImport: ['base', 'contract'] },
+  schema: { rank: 3, mayImport: ['base'] },
   messaging: { rank: 4, mayImport: ['base', 'contract'] },
-  search: { rank: 4, mayImport: ['base', 'contract'] },
-  broker: { rank: 5, mayImport: ['base', 'contract', 'messaging'] },
+  search: { rank: 4, mayImport: ['base', 'contract', 'schema'] },
+  broker: { rank: 5, mayImport: ['base', 'contract', 'schema', 'messaging'] },
   protocol: { rank: 6, mayImport: ['base', 'contract', 'messaging', 'broker'] },
-  connector: { rank: 6, mayImport: ['base', 'contract', 'storage', 'messaging', 'search'] },
+  connector: { rank: 6, mayImport: ['base', 'contract', 'storage', 'schema', 'messaging', 'search'] },
   cli: { rank: 6, mayImport: ['base', 'contract'] },
   // Runs in a browser, and knows the node by its admin API only.
   console: { rank: 6, mayImport: [] },
@@ -38,6 +39,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
       'engine',
       'backup',
       'storage',
+      'schema',
       'messaging',
       'search',
       'broker',
@@ -260,7 +262,7 @@ export const FOLDERS_OF_ALTERNATIVES: readonly string[] = [
   'src/storage',
   'src/protocol',
   'src/broker/security',
-  'src/broker/schema',
+  'src/schema',
   'src/connector/sink',
   'src/connector/source',
 ]
@@ -296,7 +298,7 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   'lossless-json': ['src/base/value/', 'src/console/'],
   jose: ['src/broker/security/source/', 'src/runtime/source/'],
   re2js: ['src/base/text/'],
-  protobufjs: ['src/contract/proto/', 'src/broker/schema/protobuf/'],
+  protobufjs: ['src/contract/proto/', 'src/schema/protobuf/'],
   preact: ['src/console/'],
 }
 

@@ -20,10 +20,10 @@ export function parseRfc3339(text: string): number | undefined {
   return daysSince1970(year, month, day) * DAY_MS + ((hour * 60 + minute) * 60 + second) * 1000 + fractionMs - zoneMs
 }
 
-/** In UTC, with milliseconds: '2026-01-31T09:30:00.000Z'. For times from 1970 to 9999. */
+/** In UTC, with milliseconds: '2026-01-31T09:30:00.000Z'. For times in the years 1 to 9999. */
 export function formatRfc3339(ms: number): string {
   const days = Math.floor(ms / DAY_MS)
-  let year = 1970 + Math.floor(days / 366)
+  let year = 1970 + Math.floor(days / (days < 0 ? 365 : 366))
   while (daysSince1970(year + 1, 1, 1) <= days) year++
   let month = 1
   while (month < 12 && daysSince1970(year, month + 1, 1) <= days) month++

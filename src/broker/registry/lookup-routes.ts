@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes of the registry that list and show subjects, versions and schemas.
 import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusal } from '#contract/http/registry-route'
-import { SCHEMA_TYPES } from '../schema/schema-languages.ts'
+import { SCHEMA_TYPES } from '#schema'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
 import type { SchemaVersion } from '../schema/schema-versions.ts'
 import {

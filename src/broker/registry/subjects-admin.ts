@@ -5,7 +5,7 @@ import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusa
 import { REFERENCES_MAX } from '../schema/compiled-schemas.ts'
 import type { SchemaGuards } from '../schema/schema-guards.ts'
 import { demandReadable, type SchemaSource, SUBJECT_NAME } from '../schema/schema-identity.ts'
-import { SCHEMA_TYPES } from '../schema/schema-languages.ts'
+import { SCHEMA_TYPES } from '#schema'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
 import type { GivenNumbers, SchemaVersion } from '../schema/schema-versions.ts'
 import {

@@ -6,8 +6,8 @@ import { Semaphore } from '#base/async/semaphore'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { demandReadable, type SchemaSource } from './schema-identity.ts'
-import type { Compilation, CompiledSchema, SchemaCompiler, UsedSchema } from './schema-language.ts'
-import { SCHEMA_LANGUAGES, type SchemaType } from './schema-languages.ts'
+import type { Compilation, CompiledSchema, SchemaCompiler, UsedSchema } from '#schema'
+import { SCHEMA_LANGUAGES, type SchemaType } from '#schema'
 import type { SchemaVersion, SchemaVersions } from './schema-versions.ts'
 
 /** The limit on a schema's direct and transitive references. */
@@ -84,6 +84,20 @@ export class CompiledSchemas {
   problemOf({ id, type }: SchemaVersion): string | undefined {
     const result = this.#cache.get(id)?.result ?? (this.#overdue.has(id) ? NOT_READY : this.#compilers.get(type))
     return typeof result === 'string' ? result : undefined
+  }
+
+  cached({ id }: SchemaVersion): CompiledSchema | undefined {
+    const result = this.#cache.get(id)?.result
+    return typeof result === 'string' ? undefined : result
+  }
+
+  /** The schemas that one refers to, in dependency order. Throws if one is missing or they are too large. */
+  usedBy(source: SchemaSource): readonly UsedSchema[] {
+    const used: UsedSchema[] = []
+    this.#collect(source, new Set(), used)
+    if (used.reduce((sum, { text }) => sum + text.length, 0) > REFERRED_BYTES_MAX)
+      throw new Error(`the schemas that it refers to have more than ${REFERRED_BYTES_MAX} bytes`)
+    return used
   }
 
   /** For callers that cannot wait: compiles what `allowance` covers, and the rest in the background. A string says why there is no schema. */
@@ -168,11 +182,7 @@ export class CompiledSchemas {
   }
 
   *#stepsOf(source: SchemaSource, compile: SchemaCompiler): Compilation<CompiledSchema> {
-    const used: UsedSchema[] = []
-    this.#collect(source, new Set(), used)
-    if (used.reduce((sum, { text }) => sum + text.length, 0) > REFERRED_BYTES_MAX)
-      throw new Error(`the schemas that it refers to have more than ${REFERRED_BYTES_MAX} bytes`)
-    return yield* compile(source.schema, used)
+    return yield* compile(source.schema, this.usedBy(source))
   }
 
   /** Adds each schema behind those that it uses. Of two references with one name, the first counts. */

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // The schemas that the cluster keeps, as numbered versions of subjects: which versions may be added and deleted, and whether a payload fits.
-//
-//   payload := value  |  0x00, id u32, value          The second is what serializers for Kafka write.
 
 import { CoalescedCall } from '#base/async/coalesced-call'
 import { LoopShare } from '#base/async/loop-share'
@@ -10,12 +8,12 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import { CompiledSchemas, INLINE_WEIGHT_MAX } from './compiled-schemas.ts'
-import { Payload, type PayloadError, payloadError } from './payload.ts'
+import { FRAME_BYTES, frameIdOf, Payload, type PayloadError, payloadError } from '#schema'
 import { identityOf, type SchemaSource } from './schema-identity.ts'
-import { type CompiledSchema, PAYLOAD_BYTES_MAX } from './schema-language.ts'
+import { type CompiledSchema, PAYLOAD_BYTES_MAX } from '#schema'
 import { ALL_SUBJECTS, COMPATIBILITIES, type Compatibility, MODES, type Mode, SchemaSetting } from './schema-setting.ts'
 import { type GivenNumbers, type SchemaVersion, SchemaVersions } from './schema-versions.ts'
-import { LimitExceeded, WorkBudget } from './work-budget.ts'
+import { LimitExceeded, WorkBudget } from '#schema'
 
 export interface Subject {
   readonly name: string
@@ -30,15 +28,14 @@ export interface AddOptions extends GivenNumbers {
 }
 
 /** A payload without a schema id is tried against this many versions, newest first. */
-const VERSIONS_CHECKED = 16
-const FRAME_BYTES = 5
+export const VERSIONS_CHECKED = 16
 
 export class SchemaRegistry {
   readonly versions: SchemaVersions
   readonly compatibility: SchemaSetting<Compatibility>
   readonly mode: SchemaSetting<Mode>
+  readonly compiled: CompiledSchemas
   readonly #share: LoopShare
-  readonly #compiled: CompiledSchemas
   readonly #subjects = new Map<string, Subject>()
   #inUse: ReadonlySet<string> = new Set()
   /** Compiles the subjects in use before their payloads arrive. */
@@ -52,7 +49,7 @@ export class SchemaRegistry {
     this.compatibility = new SchemaSetting<Compatibility>(tables, 'compatibility', COMPATIBILITIES)
     this.mode = new SchemaSetting<Mode>(tables, 'mode', MODES)
     this.#share = new LoopShare(clock)
-    this.#compiled = new CompiledSchemas(this.versions, this.#share, (subject) => this.#inUse.has(subject))
+    this.compiled = new CompiledSchemas(this.versions, this.#share, (subject) => this.#inUse.has(subject))
   }
 
   /** Resolves when payloads can be checked. */
@@ -63,10 +60,10 @@ export class SchemaRegistry {
     ])
     await this.versions.follow((names) => {
       this.#arrange(names)
-      void this.#compiled.update()
+      void this.compiled.update()
       if ([...names].some((name) => this.#inUse.has(name))) void this.#warmUp.join()
     })
-    await Promise.all([this.#compiled.update(), this.#warmUp.join()])
+    await Promise.all([this.compiled.update(), this.#warmUp.join()])
     this.#isStarted = true
   }
 
@@ -78,13 +75,13 @@ export class SchemaRegistry {
 
   /** Resolves when the versions that payloads of the subject are checked against have been compiled. */
   async prepare(subject: string): Promise<void> {
-    for (const version of this.#subjects.get(subject)?.versions.slice(0, VERSIONS_CHECKED) ?? []) await this.#compiled.of(version)
+    for (const version of this.#subjects.get(subject)?.versions.slice(0, VERSIONS_CHECKED) ?? []) await this.compiled.of(version)
   }
 
   /** A Protobuf schema as a file descriptor in base64; any other as its text. Rejects with configInvalid. */
   async serialize(version: SchemaVersion): Promise<string> {
     if (version.type !== 'protobuf') return version.schema
-    const compiled = await this.#compiled.of(version)
+    const compiled = await this.compiled.of(version)
     if (typeof compiled === 'string') throw new PlatformError(ERROR_CODES.configInvalid, compiled)
     await this.#share.enter()
     return compiled.serialize?.() ?? version.schema
@@ -105,18 +102,19 @@ export class SchemaRegistry {
     let first: PayloadError | undefined
     const versions = this.#subjects.get(subject)?.versions ?? []
     if (versions.length > 0 && end - start > PAYLOAD_BYTES_MAX) return payloadError('limit', `it has more than ${PAYLOAD_BYTES_MAX} bytes`)
-    const named = end - start >= FRAME_BYTES && bytes[start] === 0 ? withId(versions, bytes.readUInt32BE(start + 1)) : undefined
+    const id = frameIdOf(bytes, start, end)
+    const named = id === undefined ? undefined : withId(versions, id)
     const payload = new Payload(bytes, start, end)
     const allowance = { weight: INLINE_WEIGHT_MAX }
     if (named !== undefined) {
-      const compiled = this.#compiled.now(named, allowance)
+      const compiled = this.compiled.now(named, allowance)
       if (typeof compiled === 'string') return undefined
       first = payload.from(start + FRAME_BYTES).checkAgainst(compiled.framed ?? compiled)
       // Otherwise it may be a plain value of Avro that begins with these bytes.
       if (first === undefined) return undefined
     }
     for (let at = 0; at < versions.length && at < VERSIONS_CHECKED; at++) {
-      const compiled = this.#compiled.now(versions[at] as SchemaVersion, allowance)
+      const compiled = this.compiled.now(versions[at] as SchemaVersion, allowance)
       if (typeof compiled === 'string') return undefined
       const found = payload.checkAgainst(compiled)
       if (found === undefined) return undefined
@@ -132,7 +130,7 @@ export class SchemaRegistry {
     if (versions === undefined) return `there is no schema '${subject}'`
     return versions
       .slice(0, VERSIONS_CHECKED)
-      .map((version) => this.#compiled.problemOf(version))
+      .map((version) => this.compiled.problemOf(version))
       .find((problem) => problem !== undefined)
   }
 
@@ -142,7 +140,7 @@ export class SchemaRegistry {
    */
   async add(name: string, source: SchemaSource, options: AddOptions = {}): Promise<SchemaVersion> {
     await this.versions.catchUp()
-    const compiled = await this.#compiled.compile(source)
+    const compiled = await this.compiled.compile(source)
     for (;;) {
       const serial = this.versions.nextSerial
       const versions = this.#subjects.get(name)?.versions ?? []
@@ -155,7 +153,7 @@ export class SchemaRegistry {
       const added = await this.versions.add(serial, name, source, options)
       if (added === undefined) continue
       // A topic may be given this schema next.
-      await this.#compiled.of(added)
+      await this.compiled.of(added)
       return added
     }
   }
@@ -165,7 +163,7 @@ export class SchemaRegistry {
    * selects. Rejects if the schema is invalid.
    */
   async obstacleFor(name: string, source: SchemaSource, before?: SchemaVersion): Promise<string | undefined> {
-    return await this.#obstacleAmong(name, source, await this.#compiled.compile(source), before)
+    return await this.#obstacleAmong(name, source, await this.compiled.compile(source), before)
   }
 
   /** Deletes versions of a subject. Those that are not erased can still be found by their ids. Rejects with conflict while another version refers to one, and notPermitted. */
@@ -209,7 +207,7 @@ export class SchemaRegistry {
     if (compatibility === 'none') return undefined
     const versions = only === undefined ? (this.#subjects.get(name)?.versions ?? []) : [only]
     for (const before of compatibility.endsWith('-transitive') ? versions : versions.slice(0, 1)) {
-      const earlier = before.type === type ? await this.#compiled.of(before) : `it is in ${type}, and the version before in ${before.type}`
+      const earlier = before.type === type ? await this.compiled.of(before) : `it is in ${type}, and the version before in ${before.type}`
       const obstacle = typeof earlier === 'string' ? earlier : await this.#obstacleBetween(earlier, added, compatibility)
       if (obstacle !== undefined) return `${obstacle} (compatibility of '${name}' with version ${before.version}: ${compatibility})`
     }

@@ -10,7 +10,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { type Clock, expiryTime } from '#base/port/clock'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import { identityOf, type SchemaReference, type SchemaSource } from './schema-identity.ts'
-import { SCHEMA_TYPES, type SchemaType } from './schema-languages.ts'
+import { SCHEMA_TYPES, type SchemaType } from '#schema'
 
 interface StoredVersion extends Omit<SchemaSource, 'references'> {
   readonly subject: string

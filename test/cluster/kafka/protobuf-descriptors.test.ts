@@ -6,8 +6,8 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import descriptors from 'protobufjs/ext/descriptor/index.js'
-import { PROTOBUF } from '../../../src/broker/schema/protobuf/protobuf-schema.ts'
-import { compilerOf } from '../../unit/broker/schema/languages.ts'
+import { PROTOBUF } from '../../../src/schema/protobuf/protobuf-schema.ts'
+import { compilerOf } from '../../unit/schema/languages.ts'
 import { temporaryDirectory } from '../server-process.ts'
 
 const UNITS = { name: 'units.proto', text: 'syntax = "proto3"; package plant.units; enum Unit { NONE = 0; BELOW = -1; } message Tag {}' }

@@ -2,7 +2,7 @@
 // Schemas and payloads at the size limits, shaped to make compilation, comparison and validation expensive.
 import { RawClient } from '../../../cluster/raw-client.ts'
 import { encodePublish } from '../../../conformance/harness/wire.ts'
-import { times } from '../../../unit/broker/schema/languages.ts'
+import { times } from '../../../unit/schema/languages.ts'
 import type { ProbedNode, Scenario } from '../scenario.ts'
 
 type Language = 'JSON' | 'AVRO' | 'PROTOBUF'

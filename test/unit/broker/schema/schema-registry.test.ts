@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Clock } from '#base/port/clock'
 import { SchemaRegistry } from '../../../../src/broker/schema/schema-registry.ts'
-import { times } from './languages.ts'
+import { times } from '../../schema/languages.ts'
 import { tablesWith } from './memory-tables.ts'
 
 /** Starts on stored versions of the subject 's'. Every clock read advances time, so each slice of work ends a turn. */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Drives a schema language synchronously.
-import { Payload, type PayloadError } from '../../../../src/broker/schema/payload.ts'
-import type { CompiledSchema, SchemaLanguage, UsedSchema } from '../../../../src/broker/schema/schema-language.ts'
-import { WorkBudget } from '../../../../src/broker/schema/work-budget.ts'
+import { Payload, type PayloadError } from '../../../src/schema/payload.ts'
+import type { CompiledSchema, SchemaLanguage, UsedSchema } from '../../../src/schema/schema-language.ts'
+import { WorkBudget } from '../../../src/schema/work-budget.ts'
 
 export interface TestedSchema {
   readonly compiled: CompiledSchema

@@ -5,12 +5,18 @@ import type { Value } from '#base/value/value'
 import type { Payload, PayloadError } from './payload.ts'
 import type { WorkBudget } from './work-budget.ts'
 
-/** A schema that is ready to be used. */
-export interface CompiledSchema {
-  /** Returns undefined if the payload is valid. Throws LimitExceeded. */
+/** Both methods throw LimitExceeded. */
+export interface PayloadSchema {
+  /** Returns undefined if the payload is valid. */
   check(payload: Payload): PayloadError | undefined
-  /** Checks what follows the id in a payload that begins with one, where that is more than the value. */
-  readonly framed?: Pick<CompiledSchema, 'check'>
+  /** Only for a payload that `check` has accepted. */
+  decode(payload: Payload): Value
+}
+
+/** A schema that is ready to be used. */
+export interface CompiledSchema extends PayloadSchema {
+  /** Reads what follows the id in a payload that begins with one, where that is more than the value. */
+  readonly framed?: PayloadSchema
   /** Why `later` can't read all that was written by this schema; undefined when it can. `later` is of the same language. Throws LimitExceeded. */
   obstacleFor(later: CompiledSchema, budget: WorkBudget): string | undefined
   /** The binary form in base64, if the language has one. */

@@ -11,6 +11,7 @@ interface Scope {
   readonly parent: Scope | undefined
   readonly children: Map<string, Scope>
   readonly shape: MessageShape | undefined
+  enumNames?: ReadonlyMap<number, string>
 }
 
 /** A serialized descriptor repeats the full name in every field of the type. */
@@ -33,9 +34,10 @@ export class Linker {
     for (const { body, scope, nested } of pending) {
       if (new Set(body.field.map(({ name }) => name)).size < body.field.length) throw new Error(`duplicate field name in ${scope.fullName}`)
       for (const field of [...body.field, ...body.extension]) this.#fields.push({ field, scope, file })
-      for (const { name } of body.enumType) this.#declare(scope, name, 'enum')
+      for (const { name, value } of body.enumType)
+        this.#declare(scope, name, 'enum').enumNames = new Map(value.toReversed().map(({ number, name }) => [number, name]))
       for (const message of body.nestedType) {
-        const shape: MessageShape = { name: message.name, fields: new Map(), required: [], nested: [] }
+        const shape: MessageShape = { name: message.name, fullName: `${scope.fullName}.${message.name}`, fields: new Map(), required: [], nested: [] }
         const kind = message.options?.mapEntry ? 'map' : 'message'
         pending.push({ body: message, scope: this.#declare(scope, message.name, kind, shape), nested: shape.nested })
         if (kind === 'message' || isSerialized(file)) nested.push(shape)
@@ -103,6 +105,9 @@ function addField({ shape, fullName, kind }: Scope, field: FieldDescriptor, targ
   if (wire === undefined || (declared in TYPE && target === undefined)) throw new Error(`${fullName}.${name} has no valid type`)
   const isRequired = label === LABEL.required || fieldPresence === 'LEGACY_REQUIRED' || fieldPresence === 3
   const type = target?.kind ?? declared
+  // A decoded descriptor inherits 0 for an absent index.
+  const oneof = Object.hasOwn(field, 'oneofIndex') ? field.oneofIndex : undefined
+  const isImplicit = file.syntax === 'proto3' || fieldPresence === 'IMPLICIT' || fieldPresence === 2
   const added = {
     id,
     name,
@@ -111,6 +116,9 @@ function addField({ shape, fullName, kind }: Scope, field: FieldDescriptor, targ
     isText: type === 'string',
     isRepeated: label === LABEL.repeated,
     isRequired,
+    hasPresence: !isImplicit || target?.shape !== undefined || oneof !== undefined || Boolean(field.extendee),
+    oneof,
+    enumNames: target?.enumNames,
     message: target?.shape,
   }
   shape.fields.set(id, added)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Payloads in JSON, described by JSON Schema.
 import { stringifyValue } from '#base/value/json'
-import { isValueObject, type ValueObject } from '#base/value/value'
+import { isValueObject, type Value, type ValueObject } from '#base/value/value'
 import { type Payload, type PayloadError, payloadError } from '../payload.ts'
 import { type Compilation, type CompiledSchema, parseSchemaJson, type SchemaLanguage, type UsedSchema } from '../schema-language.ts'
 import type { WorkBudget } from '../work-budget.ts'
@@ -32,6 +32,10 @@ class JsonSchema implements CompiledSchema {
     if ('problem' in parsed) return parsed
     const violation = new Evaluation(payload.budget).apply(this.#compiled, parsed.value)
     return violation === undefined ? undefined : payloadError('mismatch', describeViolation(violation))
+  }
+
+  decode(payload: Payload): Value {
+    return (payload.json() as { readonly value: Value }).value
   }
 
   obstacleFor(later: CompiledSchema, budget: WorkBudget): string | undefined {

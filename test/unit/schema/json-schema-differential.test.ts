@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Ajv2019 } from 'ajv/dist/2019.js'
 import fc from 'fast-check'
-import { JSON_SCHEMA } from '../../../../src/broker/schema/json/json-schema.ts'
+import { JSON_SCHEMA } from '../../../src/schema/json/json-schema.ts'
 import { compilerOf } from './languages.ts'
 
 const compile = await compilerOf(JSON_SCHEMA)

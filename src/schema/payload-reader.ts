@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The base of the binary payload validators: the read position, varints, and the first error.
+// The base of the binary validators and decoders: the read position, varints, and the first error.
 import { type Payload, type PayloadError, payloadError } from './payload.ts'
 import { DEPTH_MAX } from './schema-language.ts'
 import type { WorkBudget } from './work-budget.ts'
@@ -56,6 +56,23 @@ export class PayloadReader {
     if (count < 0 || count > end - this.at) return this.fail('it ends too early')
     this.at += count
     return true
+  }
+
+  /** Advances over validated bytes, and returns where they begin. */
+  take(count: number): number {
+    this.at += count
+    return this.at - count
+  }
+
+  /** Reads a validated varint without rounding. */
+  exactVarint(): bigint {
+    this.budget.spend(20)
+    let value = 0n
+    for (let shift = 0n, byte = 0x80; byte >= 0x80; shift += 7n) {
+      byte = this.bytes[this.at++] as number
+      value |= BigInt(byte & 0x7f) << shift
+    }
+    return value
   }
 
   /** The lowest group comes first. NaN unless it fits 64 bits. The range check is exact; the result is rounded beyond 2^53. */

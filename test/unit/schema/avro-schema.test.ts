@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import avsc from 'avsc'
-import { AVRO } from '../../../../src/broker/schema/avro/avro-schema.ts'
+import { AVRO } from '../../../src/schema/avro/avro-schema.ts'
 import { compilerOf, times } from './languages.ts'
 
 const compile = await compilerOf(AVRO)

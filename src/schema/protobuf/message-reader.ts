@@ -105,4 +105,4 @@ export class MessageReader extends PayloadReader {
   }
 }
 
-const UNKNOWN: MessageShape = Object.freeze({ name: '', fields: new Map(), required: [], nested: [] })
+const UNKNOWN: MessageShape = Object.freeze({ name: '', fullName: '', fields: new Map(), required: [], nested: [] })

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { JSON_SCHEMA } from '../../../../src/broker/schema/json/json-schema.ts'
+import { JSON_SCHEMA } from '../../../src/schema/json/json-schema.ts'
 import { compilerOf, type TestedSchema, times } from './languages.ts'
 
 const compile = await compilerOf(JSON_SCHEMA)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The parts of a message definition that validation needs.
+// The parts of a message definition that validation and decoding need.
 
 /** The Protobuf wire types. */
 export const WIRE = Object.freeze({ varint: 0, fixed64: 1, length: 2, groupStart: 3, groupEnd: 4, fixed32: 5 } as const)
@@ -23,12 +23,20 @@ export interface FieldShape {
   readonly isText: boolean
   readonly isRepeated: boolean
   readonly isRequired: boolean
+  /** False if an absent value means the type's default, as for plain proto3 fields. */
+  readonly hasPresence: boolean
+  /** The index of the field's oneof. */
+  readonly oneof: number | undefined
+  /** Set for an enum field: the first name of each number. */
+  readonly enumNames: ReadonlyMap<number, string> | undefined
   /** Set for message and map fields. */
   readonly message: MessageShape | undefined
 }
 
 export interface MessageShape {
   readonly name: string
+  /** With a leading dot. */
+  readonly fullName: string
   readonly fields: Map<number, FieldShape>
   readonly required: FieldShape[]
   /** The messages declared inside of it, in order. */

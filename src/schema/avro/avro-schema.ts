@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Validates Avro payloads: a single binary-encoded value, without a container file.
+// Avro payloads: a single binary-encoded value, without a container file.
+import type { Value } from '#base/value/value'
 import type { Payload, PayloadError } from '../payload.ts'
 import { type Compilation, type CompiledSchema, parseSchemaJson, type SchemaLanguage, type UsedSchema, WEIGHT } from '../schema-language.ts'
 import type { WorkBudget } from '../work-budget.ts'
+import { AvroDecoder } from './avro-decoder.ts'
 import { AvroReader } from './avro-reader.ts'
 import { Resolution } from './avro-resolution.ts'
 import { AvroParser, type AvroType } from './avro-types.ts'
@@ -19,6 +21,10 @@ class AvroSchema implements CompiledSchema {
     const reader = new AvroReader(payload)
     if (reader.value(this.#type) && (reader.at === end || reader.fail(`${end - reader.at} bytes follow the value`))) return undefined
     return reader.misfit
+  }
+
+  decode(payload: Payload): Value {
+    return new AvroDecoder(payload).value(this.#type)
   }
 
   obstacleFor(later: CompiledSchema, budget: WorkBudget): string | undefined {

@@ -1,17 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
-// Validates Protobuf payloads, by default against the first message of a .proto file.
+// Protobuf payloads: by default the first message of a .proto file.
+import type { Value } from '#base/value/value'
 import { type Payload, type PayloadError, payloadError } from '../payload.ts'
 import { PayloadReader } from '../payload-reader.ts'
-import { type Compilation, type CompiledSchema, DEPTH_MAX, type SchemaLanguage, type UsedSchema } from '../schema-language.ts'
+import { type Compilation, type CompiledSchema, DEPTH_MAX, type PayloadSchema, type SchemaLanguage, type UsedSchema } from '../schema-language.ts'
 import { demandComparableDepth, type WorkBudget } from '../work-budget.ts'
 import { Linker } from './linker.ts'
+import { MessageDecoder } from './message-decoder.ts'
 import { MessageReader } from './message-reader.ts'
 import type { MessageShape } from './message-shape.ts'
 import { ProtoFiles } from './proto-files.ts'
 
 class ProtobufSchema implements CompiledSchema {
   readonly #messages: readonly MessageShape[]
-  readonly framed = { check: (payload: Payload): PayloadError | undefined => this.#checkChosen(payload) }
+  readonly framed: PayloadSchema = {
+    check: (payload) => this.#choose(payload).error,
+    decode: (payload) => {
+      const { shape, body } = this.#choose(payload)
+      return new MessageDecoder(body).message(shape as MessageShape)
+    },
+  }
   readonly serialize: () => string
 
   constructor(messages: readonly MessageShape[], serialize: () => string) {
@@ -23,6 +31,10 @@ class ProtobufSchema implements CompiledSchema {
     return checkMessage(this.#messages[0], payload)
   }
 
+  decode(payload: Payload): Value {
+    return new MessageDecoder(payload).message(this.#messages[0] as MessageShape)
+  }
+
   obstacleFor(later: CompiledSchema, budget: WorkBudget): string | undefined {
     const [[before], [now]] = [this.#messages, (later as ProtobufSchema).#messages]
     if (before === undefined) return undefined
@@ -30,17 +42,26 @@ class ProtobufSchema implements CompiledSchema {
   }
 
   /** payload := count, index*, message. The numbers are zigzag varints, and lead to a message of the file; none stand for the first. */
-  #checkChosen(payload: Payload): PayloadError | undefined {
+  #choose(payload: Payload): Attempt {
     const reader = new PayloadReader(payload)
     const count = reader.varint(payload.end) / 2
     // One JavaScript client writes no numbers at all.
-    if (!(count <= DEPTH_MAX)) return this.check(payload)
+    if (!(count <= DEPTH_MAX)) return attempt(this.#messages[0], payload)
     let chosen = this.#messages[0]
     for (let level = 0; level < count; level++) chosen = (level === 0 ? this.#messages : chosen?.nested)?.[reader.varint(payload.end) / 2]
-    const found = checkMessage(chosen, payload.from(reader.at))
-    return found === undefined || count === 0 ? found : this.check(payload)
+    const found = attempt(chosen, payload.from(reader.at))
+    return found.error === undefined || count === 0 ? found : attempt(this.#messages[0], payload)
   }
 }
+
+/** One reading of a framed payload. */
+interface Attempt {
+  readonly shape: MessageShape | undefined
+  readonly body: Payload
+  readonly error: PayloadError | undefined
+}
+
+const attempt = (shape: MessageShape | undefined, body: Payload): Attempt => ({ shape, body, error: checkMessage(shape, body) })
 
 function checkMessage(shape: MessageShape | undefined, payload: Payload): PayloadError | undefined {
   if (shape === undefined) return payloadError('mismatch', 'the schema has no such message')

@@ -13,6 +13,12 @@ interface Named {
   readonly aliases: ReadonlySet<string>
 }
 
+interface Symbols {
+  readonly names: readonly Value[]
+  readonly symbols: ReadonlySet<Value>
+  readonly hasDefault: boolean
+}
+
 export interface AvroField {
   readonly name: string
   readonly aliases: readonly string[]
@@ -27,12 +33,18 @@ export interface AvroRecord extends Named {
   fieldsWithoutDefault: number
 }
 
+/** An annotation that changes how a value is decoded. `scale` is the number of decimals. */
+export interface LogicalType {
+  readonly kind: 'decimal' | 'date' | 'timestamp' | 'local-timestamp'
+  readonly scale: number
+}
+
 export type AvroType =
-  | { readonly kind: (typeof PRIMITIVE_NAMES)[number] }
+  | { readonly kind: (typeof PRIMITIVE_NAMES)[number]; readonly logical?: LogicalType | undefined }
   | { readonly kind: 'array' | 'map'; readonly items: AvroType }
   | { readonly kind: 'union'; readonly branches: readonly AvroType[] }
-  | (Named & { readonly kind: 'fixed'; readonly size: number })
-  | (Named & { readonly kind: 'enum'; readonly symbols: ReadonlySet<Value>; readonly hasDefault: boolean })
+  | (Named & { readonly kind: 'fixed'; readonly size: number; readonly logical: LogicalType | undefined })
+  | (Named & Symbols & { readonly kind: 'enum' })
   | AvroRecord
 
 const PRIMITIVES: ReadonlyMap<string, AvroType> = new Map(PRIMITIVE_NAMES.map((kind) => [kind, { kind }]))
@@ -75,9 +87,10 @@ export class AvroParser {
     if (kind === 'array' || kind === 'map') return { kind, items: this.#type(schema[kind === 'map' ? 'values' : 'items'], namespace) }
     if (kind === 'record' || kind === 'error') return this.#record(schema, namespace)
     if (kind === 'enum') return this.#define({ kind, ...this.#names(schema, namespace), ...symbolsOf(schema) })
-    if (kind === 'fixed') return this.#define({ kind, ...this.#names(schema, namespace), size: sizeOf(schema) })
+    if (kind === 'fixed') return this.#define({ kind, ...this.#names(schema, namespace), size: sizeOf(schema), logical: logicalOf(kind, schema) })
     if (typeof kind !== 'string') throw invalid('type', kind)
-    return this.#type(kind, namespace)
+    const logical = logicalOf(kind, schema)
+    return logical === undefined ? this.#type(kind, namespace) : { kind: kind as 'int' | 'long' | 'bytes', logical }
   }
 
   #union(schemas: readonly Value[], namespace: string): AvroType {
@@ -148,14 +161,21 @@ function namespaceOf({ namespace }: ValueObject, outer: string): string {
   return namespace ?? ''
 }
 
-function symbolsOf({ symbols: list, default: fallback }: ValueObject): {
-  readonly symbols: ReadonlySet<Value>
-  readonly hasDefault: boolean
-} {
+function symbolsOf({ symbols: list, default: fallback }: ValueObject): Symbols {
   const symbols = new Set<Value>(stringsIn(list).filter((symbol) => NAME.test(symbol)))
   if (!Array.isArray(list) || list.length === 0 || symbols.size < list.length) throw invalid('or duplicate enum symbols', list)
   if (fallback !== undefined && !symbols.has(fallback)) throw invalid('enum default', fallback)
-  return { symbols, hasDefault: fallback !== undefined }
+  return { names: list, symbols, hasDefault: fallback !== undefined }
+}
+
+/** An annotation that is unknown, or does not fit the type, is ignored, as the specification requires. */
+function logicalOf(kind: string, { logicalType, scale = 0 }: ValueObject): LogicalType | undefined {
+  if (logicalType === 'date') return kind === 'int' ? { kind: 'date', scale: 0 } : undefined
+  const isDecimal = logicalType === 'decimal' && (kind === 'bytes' || kind === 'fixed')
+  if (isDecimal) return Number.isInteger(scale) && (scale as number) >= 0 ? { kind: 'decimal', scale: scale as number } : undefined
+  const [, local, unit = ''] = /^(local-)?timestamp-(\w+)$/.exec(kind === 'long' ? String(logicalType) : '') ?? []
+  const decimals = 3 * (1 + ['millis', 'micros', 'nanos'].indexOf(unit))
+  return decimals === 0 ? undefined : { kind: local === undefined ? 'timestamp' : 'local-timestamp', scale: decimals }
 }
 
 function sizeOf({ size }: ValueObject): number {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import protobuf from 'protobufjs'
-import { PROTOBUF } from '../../../../src/broker/schema/protobuf/protobuf-schema.ts'
+import { PROTOBUF } from '../../../src/schema/protobuf/protobuf-schema.ts'
 import { compilerOf, times } from './languages.ts'
 
 const compile = await compilerOf(PROTOBUF)

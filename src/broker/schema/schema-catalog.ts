@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+// Chooses the stored schemas with which connectors and searches decode a payload.
+import type { Candidates, CompiledSchema, SchemaCatalog, SchemaRef, SchemaText } from '#schema'
+import { type SchemaRegistry, VERSIONS_CHECKED } from './schema-registry.ts'
+import type { SchemaVersion } from './schema-versions.ts'
+
+const AUTO = 'auto'
+
+interface Choice {
+  readonly subject: string
+  readonly plain: readonly SchemaVersion[]
+}
+
+export class StoredSchemaCatalog implements SchemaCatalog {
+  readonly #registry: SchemaRegistry
+  readonly #subjectOf: (topic: string) => string | undefined
+
+  /** `subjectOf` returns the schema in a topic's settings. */
+  constructor(registry: SchemaRegistry, subjectOf: (topic: string) => string | undefined) {
+    this.#registry = registry
+    this.#subjectOf = subjectOf
+  }
+
+  problemWith(choice: string): string | undefined {
+    const resolved = choice === AUTO ? undefined : this.#resolve(choice)
+    return typeof resolved === 'string' ? resolved : undefined
+  }
+
+  /** An id also finds a deleted version, because stored messages outlive their schemas. */
+  select(choice: string, topic: string, frameId: number | undefined): Candidates<SchemaRef> | string {
+    if (!this.#registry.isStarted) return 'the schemas are not loaded yet'
+    const name = choice === AUTO ? this.#subjectOf(topic) : choice
+    const resolved = name === undefined ? undefined : this.#resolve(name)
+    const withId = (frameId === undefined ? undefined : this.#registry.versions.byId.get(frameId)) ?? []
+    if (typeof resolved === 'string') return choice === AUTO && withId.length > 0 ? { framed: withId[0], plain: [] } : resolved
+    return { framed: withId.find(({ subject }) => choice === AUTO || subject === resolved?.subject), plain: resolved?.plain ?? [] }
+  }
+
+  compiled(version: SchemaRef): CompiledSchema | undefined {
+    return this.#registry.compiled.cached(version as SchemaVersion)
+  }
+
+  compile(version: SchemaRef): Promise<CompiledSchema | string> {
+    return this.#registry.compiled.of(version as SchemaVersion)
+  }
+
+  textOf(ref: SchemaRef): SchemaText {
+    const version = ref as SchemaVersion
+    return { serial: version.serial, type: version.type, text: version.schema, used: this.#registry.compiled.usedBy(version) }
+  }
+
+  /** A subject's name may itself end in a colon and digits. */
+  #resolve(choice: string): Choice | string {
+    const { subjects } = this.#registry
+    const versions = subjects.get(choice)?.versions
+    if (versions !== undefined) return { subject: choice, plain: versions.slice(0, VERSIONS_CHECKED) }
+    const [, subject = choice, number] = /^(.+):(\d{1,9})$/.exec(choice) ?? []
+    if (!subjects.has(subject)) return `there is no schema '${subject}'`
+    const pinned = subjects.get(subject)?.versions.find(({ version }) => version === Number(number))
+    return pinned === undefined ? `the schema '${subject}' has no version ${number}` : { subject, plain: [pinned] }
+  }
+}

@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: Apache-2.0
+export { canonicalJson } from './canonical-json.ts'
+export {
+  type Candidates,
+  type Decoded,
+  decodePayload,
+  FRAME_BYTES,
+  frameIdOf,
+  type SchemaCatalog,
+  type SchemaRef,
+  type SchemaText,
+} from './decode.ts'
+export { Payload, type PayloadError, type PayloadErrorReason, payloadError } from './payload.ts'
+export {
+  type Compilation,
+  type CompiledSchema,
+  DEPTH_MAX,
+  PAYLOAD_BYTES_MAX,
+  type SchemaCompiler,
+  type UsedSchema,
+} from './schema-language.ts'
+export { SCHEMA_LANGUAGES, SCHEMA_TYPES, type SchemaType } from './schema-languages.ts'
+export { LimitExceeded, WorkBudget } from './work-budget.ts'
