@@ -51,7 +51,7 @@ export function composeMessaging(
   const otherEngines = (): readonly number[] =>
     (cluster?.clusterDeps.roster.members('engine') ?? []).filter((node) => node !== config.nodeId)
   const stored = clusterTopicDirectory(nodes, engine, otherEngines)
-  const searches = new Searches(ports, engine, decodeMessageProperties)
+  const searches: Searches = new Searches(ports, engine, { properties: decodeMessageProperties, schemas: () => broker.catalog })
   const broker = new Broker(
     { ports, meta, engine, topics: stored, searches, nodes, alarms, cluster: cluster?.clusterDeps },
     config,
@@ -71,6 +71,7 @@ export function composeMessaging(
   )
   const properties = { encode: encodeMessageProperties, decode: decodeMessageProperties }
   const slicer = new Slicer(ports.clock)
+  const abilities = { schemas: broker.catalog, supportsFormat9: () => meta.supportsFormat9 }
   const connectors = new Connectors(ports, config, {
     store: engine,
     retained: { reader: (filter) => meta.retainedReader(filter), upTo: (log, position) => engine.retainedUpTo(log, position) },
@@ -82,9 +83,11 @@ export function composeMessaging(
     storeWhole: (filters) => broker.shared.messaging.router.forceDurable('connectors', filters),
     storeAuthors: (filters) => broker.shared.messaging.router.storeAuthors(filters),
     scopes: broker.shared.scopes,
+    ...abilities,
     amqp: broker.protocols.find(({ amqpGateway }) => amqpGateway)?.amqpGateway,
   })
-  const connecting = [...connectorRoutes(new ConnectorService(connectors, ports.clock, nodes, meta)), ...connectorTypeRoutes()]
+  const service = new ConnectorService(connectors, ports.clock, nodes, { ...abilities, searches })
+  const connecting = [...connectorRoutes(service), ...connectorTypeRoutes()]
   const holds = retentionHolds(engine, broker, connectors)
   const routes = [...broker.routes, ...engineRoutes(nodes, stored, engine), ...connecting]
   return {

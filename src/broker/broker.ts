@@ -10,10 +10,12 @@ import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { ApiRoute } from '#contract/http/route'
 import type { BrokerIdentity } from '#contract/record/session'
 import { DeferredReads, DeferredReleases, Delivery, SEQUENCE_SERVICE, SequenceTransfer, sequenceTransferService } from '#messaging'
+import type { SchemaCatalog } from '#schema'
 import { type BrokerDeps, composeShared, type SchemaServices, type SessionCounts, type SharedServices } from './compose.ts'
 import { Membership } from './membership.ts'
 import type { BrokerServices, Protocol, ProtocolFactory } from './protocol.ts'
 import { ProtocolListeners } from './protocol-listeners.ts'
+import { StoredSchemaCatalog } from './schema/schema-catalog.ts'
 import { BanList } from './security/ban-list.ts'
 import { ManagedSecurity } from './security/managed-security.ts'
 import { PermissionService } from './security/permission-service.ts'
@@ -27,6 +29,7 @@ export class Broker implements Component {
   readonly shared: SharedServices
   readonly schemas: SchemaServices['schemas']
   readonly guards: SchemaServices['guards']
+  readonly catalog: SchemaCatalog
   readonly protocols: readonly Protocol[]
   /** In start order: the configuration, the broker itself, then the components and listeners of each protocol. */
   readonly components: readonly Component[]
@@ -66,6 +69,7 @@ export class Broker implements Component {
     this.shared = shared
     this.schemas = schemas
     this.guards = guards
+    this.catalog = new StoredSchemaCatalog(schemas, (topic) => shared.messaging.router.schemaOf(topic))
     this.#operation = operation
     engine.attach(new Delivery(shared.messaging.table, shared.messaging.fanOut, ports.clock, new DeferredReads(ports, engine)))
 

@@ -21,6 +21,8 @@ export interface ExpressionInput {
   readonly payload: Buffer
   /** The parsed payload; undefined when it is not JSON. */
   readonly json: unknown
+  /** The element of a connector's `each`. */
+  readonly item?: unknown
   readonly properties: MessageProperties
   readonly timeMs: number
   readonly qos: number
@@ -53,6 +55,8 @@ export interface Expression {
 export interface ExpressionOptions {
   /** Rejects expressions that can build values far larger than the message. Set for searches, which viewers may run (D-942). */
   readonly isMemoryBounded?: boolean
+  /** Declares the variable `item`. */
+  readonly hasItem?: boolean
 }
 
 const LIMITS = { maxAstNodes: 500, maxDepth: 32 }
@@ -60,6 +64,7 @@ const VARIABLES: readonly (readonly [name: string, type: string, read: (message:
   ['id', 'string', ({ id }) => id],
   ['topic', 'string', ({ topic }) => topic],
   ['payload', 'dyn', (message) => message.json ?? payloadOf(message)],
+  ['item', 'dyn', ({ item }) => item],
   ['properties', 'map', ({ properties }) => propertyMapOf(properties.userProperties ?? [])],
   ['timestamp', 'double', ({ timeMs }) => timeMs],
   ['qos', 'int', ({ qos }) => BigInt(qos)],
@@ -81,9 +86,11 @@ const PATTERNS_MAX = 100
 const PATTERN_COMPILE_STEPS = 200_000
 
 /** Rejects with configInvalid for an invalid expression, and with platformUnsupported without the CEL package. */
-export async function compileExpression(text: string, { isMemoryBounded = false }: ExpressionOptions = {}): Promise<Expression> {
+export async function compileExpression(text: string, options: ExpressionOptions = {}): Promise<Expression> {
+  const declared = VARIABLES.filter(([name]) => name !== 'item' || options.hasItem === true)
   const { Environment, parse } = await loadOptional('@marcbachmann/cel-js', () => import('@marcbachmann/cel-js'))
   const environment = prepare(new Environment({ homogeneousAggregateLiterals: false, limits: LIMITS }), parse)
+  for (const [name, type] of declared) environment.registerVariable(name, type)
   const patterns = new Map<string, LinearRegex>()
   environment.registerFunction('string.like(string): bool', (value: string, pattern: string) =>
     like(value, pattern, patterns, program.budget),
@@ -97,9 +104,9 @@ export async function compileExpression(text: string, { isMemoryBounded = false 
     throw refusal(text, summaryOf(error))
   }
   refuseCostly(compiled.ast, text, false)
-  if (isMemoryBounded) copiesIn(compiled.ast, text)
+  if (options.isMemoryBounded === true) copiesIn(compiled.ast, text)
   const variables = new Set(namesIn(compiled.ast))
-  const needed = VARIABLES.filter(([name]) => variables.has(name))
+  const needed = declared.filter(([name]) => variables.has(name))
   const defects = literalDefects(compiled.ast, environment, patterns)
   const program: CelProgram = new CelProgram(compiled)
   const evaluate = (message: ExpressionInput, budget = new WorkBudget()): unknown => {
@@ -114,10 +121,9 @@ export async function compileExpression(text: string, { isMemoryBounded = false 
   return Object.assign(evaluate, { variables, defects, type: compiled.check().type ?? 'dyn' })
 }
 
-/** Declares the variables, and the overloads that payload numbers need: they are doubles, and people write payload.temp * 2. */
+/** Declares the overloads that payload numbers need: they are doubles, and people write payload.temp * 2. */
 function prepare(environment: Environment, parse: (text: string) => Compiled): Environment {
   const afterEpoch = parse('timestamp(0) + duration(elapsed)')
-  for (const [name, type] of VARIABLES) environment.registerVariable(name, type)
   for (const [sign, calculate] of Object.entries(ARITHMETIC)) {
     environment.registerOperator(`double ${sign} int`, calculate).registerOperator(`int ${sign} double`, calculate)
     if (sign === '%') environment.registerOperator('double % double', calculate)

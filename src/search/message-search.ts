@@ -50,11 +50,12 @@ export class MessageSearch {
 
   async run(): Promise<FoundMessages> {
     const scan = this.#scan
+    const shown = { count: this.#query.limit + 1, isFromEnd: this.#sign < 0, payloadBytesMax: this.#query.payloadBytesMax }
     const lanes = scan.walks.map((walk): Lane => ({ walk, rank: Number.NEGATIVE_INFINITY, tally: { scanned: 0, skipped: 0 } }))
     for (let lane = this.#lagging(lanes); lane !== undefined; lane = this.#lagging(lanes)) {
       const slice = await scan.read(lane.walk)
       if (slice === undefined) break
-      if (slice.batches.length > 0) this.#take(lane, slice, await scan.match(lane.walk, slice))
+      if (slice.batches.length > 0) this.#take(lane, slice, await scan.match(lane.walk, slice, shown))
     }
     return {
       messages: this.#page.map(({ message }) => message),
@@ -115,14 +116,15 @@ export class MessageSearch {
         if (record.position !== positions[at]) continue
         // Copies, which do not keep the slice in memory.
         const stored = storedMessageOf(lane.walk.log, batch, record, this.#decode)
-        const payload = Buffer.from(stored.payload.subarray(0, this.#query.payloadBytesMax))
+        const decoded = matches.decoded.get(record.position)
+        const payload = Buffer.from(decoded?.json ?? stored.payload.subarray(0, this.#query.payloadBytesMax))
         found.push({
           lane,
           rank: this.#sign * batch.appendTimeMs,
           position: record.position,
           before: this.#tallyBefore(lane, matches, at++),
           sizeBytes: stored.topic.length + record.headersEnd - record.headersStart + payload.length,
-          message: { ...stored, payload, payloadBytes: stored.payload.length },
+          message: { ...stored, payload, payloadBytes: decoded?.bytes ?? stored.payload.length },
         })
       }
     }

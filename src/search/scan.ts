@@ -8,9 +8,11 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import type { EngineClient } from '#contract/client/engine-client'
-import type { InvalidQuery, SearchQuery, SearchRange } from '#contract/client/search-client'
+import type { InvalidQuery, SearchQuery, SearchRange, SeriesQuery } from '#contract/client/search-client'
+import type { SchemaCatalog } from '#schema'
+import { planDecoding } from './job-decoder.ts'
 import { bytesOf, type LogSource, LogWalk, type Slice } from './log-walk.ts'
-import type { Criteria, Grouping, JobRecords, Matches, SearchJob, SearchJobResults, Sums } from './search-job.ts'
+import type { Criteria, Grouping, JobRecords, Matches, SearchJob, SearchJobResults, Shown, Sums } from './search-job.ts'
 import { type Bookmark, writeToken } from './search-token.ts'
 import type { SearchWorker } from './search-worker.ts'
 
@@ -18,6 +20,7 @@ export interface ScanDeps {
   readonly clock: Clock
   readonly store: LogSource & Pick<EngineClient, 'logs' | 'refreshExtents'>
   readonly thread: Pick<SearchWorker, 'run'>
+  readonly schemas: () => SchemaCatalog
 }
 
 /** A request ends with the slice that exhausts either limit. */
@@ -49,8 +52,8 @@ export class Scan {
   /** A request is never cut short before it makes progress, or its caller would repeat it forever. */
   #hasAdvanced = false
 
-  constructor(deps: ScanDeps, query: SearchQuery & { readonly value?: string | undefined }, from: Bookmark | undefined, budget: Budget) {
-    const { filter, where, value } = query
+  constructor(deps: ScanDeps, query: SearchQuery & Partial<Pick<SeriesQuery, 'value' | 'by'>>, from: Bookmark | undefined, budget: Budget) {
+    const { filter, where, value, by = [] } = query
     const range = from?.range ?? query.range
     this.range = range
     this.walks = deps.store
@@ -59,7 +62,7 @@ export class Scan {
       .map((log) => new LogWalk(deps.store, log, filter, range, from?.offsets.get(log.id)))
     this.#deps = deps
     this.#query = query
-    this.#criteria = { where, value, fromMs: range.fromMs, toMs: range.toMs }
+    this.#criteria = { where, value, by, fromMs: range.fromMs, toMs: range.toMs }
     this.#budget = budget
   }
 
@@ -73,7 +76,10 @@ export class Scan {
 
   async check(): Promise<InvalidQuery | undefined> {
     const criteria = this.#criteria
-    if (criteria.where === undefined && criteria.value === undefined) return undefined
+    const { decode } = this.#query
+    const message = decode === undefined ? undefined : this.#deps.schemas().problemWith(decode)
+    if (message !== undefined) return { mistakeIn: 'decode', message }
+    if (criteria.where === undefined && criteria.value === undefined && criteria.by.length === 0) return undefined
     return await this.#run({ kind: 'check', criteria })
   }
 
@@ -113,12 +119,26 @@ export class Scan {
     }
   }
 
-  match(walk: LogWalk, slice: Slice): Promise<Matches> {
-    return this.#run({ kind: 'match', criteria: this.#criteria, records: recordsOf(walk, slice) })
+  match(walk: LogWalk, slice: Slice, shown: Shown): Promise<Matches> {
+    return this.#run({ kind: 'match', criteria: this.#criteria, records: this.#recordsOf(walk, slice), shown })
   }
 
   sum(walk: LogWalk, slice: Slice, grouping: Grouping): Promise<Sums> {
-    return this.#run({ kind: 'sum', criteria: this.#criteria, records: recordsOf(walk, slice), grouping })
+    return this.#run({ kind: 'sum', criteria: this.#criteria, records: this.#recordsOf(walk, slice), grouping })
+  }
+
+  /** Copies a slice into its own buffer, which can be transferred to the worker. */
+  #recordsOf({ log }: LogWalk, { batches, end }: Slice): JobRecords {
+    const { decode } = this.#query
+    const copy = Buffer.allocUnsafeSlow(bytesOf(batches))
+    let at = 0
+    for (const { bytes } of batches) at += bytes.copy(copy, at)
+    return {
+      log: log.id,
+      batches: copy,
+      end,
+      decoding: decode === undefined ? undefined : planDecoding(this.#deps.schemas(), decode, batches),
+    }
   }
 
   async #run<J extends SearchJob>(job: J): Promise<SearchJobResults[J['kind']]> {
@@ -134,11 +154,3 @@ export class Scan {
 }
 
 const slowRead = (): PlatformError => new PlatformError(ERROR_CODES.notReady, 'a read of a log or of its archive takes too long')
-
-/** Copies a slice into its own buffer, which can be transferred to the worker. */
-function recordsOf({ log }: LogWalk, { batches, end }: Slice): JobRecords {
-  const copy = Buffer.allocUnsafeSlow(bytesOf(batches))
-  let at = 0
-  for (const { bytes } of batches) at += bytes.copy(copy, at)
-  return { log: log.id, batches: copy, end }
-}

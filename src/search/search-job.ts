@@ -3,11 +3,13 @@
 import type { Operand } from '#base/value/operand'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { InvalidQuery } from '#contract/client/search-client'
+import type { DecodePlan } from './job-decoder.ts'
 
 /** The same for all jobs of a request. */
 export interface Criteria {
   readonly where: string | undefined
   readonly value: string | undefined
+  readonly by: readonly string[]
   readonly fromMs: number
   readonly toMs: number
 }
@@ -19,16 +21,25 @@ export interface JobRecords {
   readonly batches: Uint8Array
   /** Records from this position on are left out. */
   readonly end: Position
+  readonly decoding: DecodePlan | undefined
+}
+
+/** The matches whose decoded payloads are wanted: the first `count`, or the last. */
+export interface Shown {
+  readonly count: number
+  readonly isFromEnd: boolean
+  readonly payloadBytesMax: number
 }
 
 export interface Grouping {
-  readonly everyMs: number
+  /** Undefined for one interval. */
+  readonly everyMs: number | undefined
   readonly isByTopic: boolean
 }
 
 export type SearchJob =
   | { readonly kind: 'check'; readonly criteria: Criteria }
-  | { readonly kind: 'match'; readonly criteria: Criteria; readonly records: JobRecords }
+  | { readonly kind: 'match'; readonly criteria: Criteria; readonly records: JobRecords; readonly shown: Shown }
   | { readonly kind: 'sum'; readonly criteria: Criteria; readonly records: JobRecords; readonly grouping: Grouping }
 
 export interface Tally {
@@ -43,13 +54,17 @@ export interface Matches extends Tally {
   /** For each match, the records of the job that were scanned before it, and those that were skipped. */
   readonly scannedBefore: number[]
   readonly skippedBefore: number[]
+  /** Truncated JSON and its whole size, by position. */
+  readonly decoded: Map<Position, { readonly json: Uint8Array; readonly bytes: number }>
 }
 
-/** The values of one topic, or of all, in one interval. */
+/** The values of one group, or of all messages, in one interval. */
 export interface Cell {
   readonly timeMs: number
-  /** '' for all topics. */
-  readonly topic: string
+  /** The topic, or a text that is equal for equal values of `by`; '' without groups. */
+  readonly key: string
+  /** The values of `by`, as a JSON array. */
+  readonly group: string | undefined
   count: number
   sum: Operand
   min: Operand

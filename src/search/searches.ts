@@ -49,12 +49,12 @@ export class Searches implements SearchClient, Component {
   constructor(
     { clock, threads }: Pick<Ports, 'clock' | 'threads'>,
     store: ScanDeps['store'],
-    decode: (headers: Buffer) => MessageProperties,
+    { properties, schemas }: Pick<ScanDeps, 'schemas'> & { readonly properties: (headers: Buffer) => MessageProperties },
     budgets = BUDGETS,
   ) {
     this.#thread = new SearchWorker(clock, threads)
-    this.#deps = { clock, store, thread: this.#thread }
-    this.#decode = decode
+    this.#deps = { clock, store, thread: this.#thread, schemas }
+    this.#decode = properties
     this.#budgets = budgets
   }
 

@@ -27,7 +27,19 @@ import {
 } from '#contract/http/route'
 import { BULK_QUERY, BULK_REPORT, BulkOperation } from './bulk-admin.ts'
 import { PAYLOAD, PAYLOAD_FORM, type PayloadForm, payloadIn, SHOWN_BYTES_MAX } from './payload-admin.ts'
-import { AFTER, accepted, COVERAGE, coverageOf, FILTER, problemIn, SEARCH_FAILURES, TIME_FORMS, timeIn, WHERE } from './search-admin.ts'
+import {
+  AFTER,
+  accepted,
+  COVERAGE,
+  coverageOf,
+  DECODE,
+  FILTER,
+  problemIn,
+  SEARCH_FAILURES,
+  TIME_FORMS,
+  timeIn,
+  WHERE,
+} from './search-admin.ts'
 
 /** Allows for base64 encoding of the largest payloads. */
 const PUBLISH_BYTES_MAX = 24 * 1024 * 1024
@@ -65,6 +77,7 @@ export const MESSAGE = z
   .object({
     topic: z.string(),
     partition: z.number().int().optional().describe('In a Kafka topic, where each partition has offsets of its own.'),
+    id: z.string().optional().describe("'LOG-OFFSET', for the message's delivery status."),
     offset: z.number().int().describe('Rises within a topic, with gaps. `replay-from` takes it.'),
     storedAt: TIME,
     expiresAt: TIME.optional(),
@@ -101,6 +114,7 @@ const NEW_MESSAGE = z
     storedAt: TIME_PARAM.optional().describe(IGNORED),
     partition: z.number().int().optional().describe(IGNORED),
     offset: z.number().int().optional().describe(IGNORED),
+    id: z.string().optional().describe(IGNORED),
   })
   .meta({ examples: [{ topic: 'plant/line1', payload: 'hello', qos: 1 }] })
 
@@ -225,13 +239,14 @@ const READ_QUERY = z.object({
     .describe(`"newest": the last ones; "earliest", an offset, or a time: ${TIME_FORMS}. A number is a time only together with \`to\`.`),
   to: z.string().optional().describe('End of the time range, exclusive.'),
   where: WHERE,
+  decode: DECODE,
   order: z.enum(['oldest', 'newest']).optional().describe('Which come first. By default the newest, unless `from` says where to begin.'),
   after: AFTER.describe('`meta.next` of an earlier page: goes on behind it, outside a search also with what has been published since.'),
   payload: PAYLOAD_FORM,
 })
 type ReadQuery = z.output<typeof READ_QUERY>
 
-/** With `to`, `where` or `order`, the request is a bounded search. Without them it pages through the logs and has no last page (D-940). */
+/** With `to`, `where`, `decode` or `order`, the request is a bounded search. Without them it pages through the logs and has no last page (D-940). */
 function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock): ApiRoute {
   const share = new LoopShare(clock)
   return route(
@@ -246,17 +261,17 @@ function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock
       failures: SEARCH_FAILURES,
     },
     async ({ query, isAbandoned }) => {
-      const { topic, limit, to, where, order, after, payload } = query
+      const { topic, limit, to, where, decode, order, after, payload } = query
       const nowMs = clock.realtime()
       const start = startOf(query, nowMs)
-      if (to === undefined && where === undefined && order === undefined) {
+      if (to === undefined && where === undefined && decode === undefined && order === undefined) {
         const place: ReadStart = after === undefined ? start : { kind: 'after', cursor: after }
         const page = await withField('query.after', () => messages.read(topic, place, limit, SHOWN_BYTES_MAX))
         return { data: await showAll(page.messages, payload, share), meta: { next: page.next } }
       }
       const range = rangeOf(start, query, nowMs)
       const found = accepted(
-        await searches.find({ filter: topic, range, where, after, limit, payloadBytesMax: SHOWN_BYTES_MAX, isAbandoned }),
+        await searches.find({ filter: topic, range, where, decode, after, limit, payloadBytesMax: SHOWN_BYTES_MAX, isAbandoned }),
       )
       return { data: await showAll(found.messages, payload, share), meta: coverageOf(found) }
     },
@@ -297,6 +312,7 @@ function shownOf(message: MessageExcerpt, form: PayloadForm) {
   return {
     topic,
     ...(partition !== undefined && { partition }),
+    id: `${message.log}-${offset}`,
     offset,
     storedAt: formatRfc3339(storedMs),
     ...(expiryMs !== 0 && { expiresAt: formatRfc3339(expiryMs) }),

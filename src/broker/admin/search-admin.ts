@@ -7,9 +7,11 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 import { parseSpan, parseTime } from '#base/text/time-text'
 import { isValidFilter } from '#base/topic-filter'
 import { AGGREGATES, type Coverage, type InvalidQuery, type SearchClient, type SeriesPoint } from '#contract/client/search-client'
-import { type ApiRoute, FLAG_PARAM, RequestProblem, route, TIME } from '#contract/http/route'
+import { type ApiRoute, FLAG_PARAM, JSON_VALUE, RequestProblem, route, TIME } from '#contract/http/route'
 
 const HOUR_MS = 3_600_000
+const BY_MAX = 3
+const TOP_MAX = 10_000
 
 export const FILTER = z
   .string()
@@ -24,6 +26,12 @@ const EXPRESSION = z
   .optional()
 
 export const WHERE = EXPRESSION.describe('Only messages for which this expression (CEL) is true: `payload.temp > 30`.')
+export const DECODE = z
+  .string()
+  .max(600)
+  .transform((text) => text.trim() || undefined)
+  .optional()
+  .describe('Decode Avro or Protobuf with this schema: "reading", its version "reading:3", or "auto".')
 export const AFTER = z.string().max(16_384).optional()
 export const TIME_FORMS = 'RFC 3339, a date, seconds or milliseconds since 1970, "now" or "now-1h"'
 export const SEARCH_FAILURES = [ERROR_CODES.tooLarge, ERROR_CODES.quotaExceeded, ERROR_CODES.notReady]
@@ -63,6 +71,7 @@ export const problemIn = (parameter: string, message: string): RequestProblem =>
 
 const EVERY = z.string().transform((text, check) => {
   if (text === 'auto') return undefined
+  if (text === 'all') return text
   const everyMs = /^\d{1,15}$/.test(text) ? Number(text) : parseSpan(text)
   if (everyMs === undefined || everyMs === 0) check.addIssue('expected a duration such as 500ms, 30s, 1m or 1d')
   return everyMs
@@ -72,11 +81,19 @@ const SERIES_QUERY = z.object({
   topic: FILTER,
   from: z.string().optional().describe(`${TIME_FORMS}. An hour before \`to\` by default.`),
   to: z.string().default('now').describe('End of the time range, exclusive.'),
-  every: EVERY.optional().describe('Length of the intervals: "30s", "1d", or milliseconds. By default one that gives up to about 240.'),
+  every: EVERY.optional().describe(
+    'Length of the intervals: "30s", "1d", milliseconds, or "all" for one. By default one that gives up to about 240.',
+  ),
   where: WHERE,
   value: EXPRESSION.describe('An expression (CEL) that gives a number: `payload.temp`.'),
   fn: z.enum(AGGREGATES).optional().describe('"avg" by default, and "count" without `value`.'),
-  by: z.enum(['topic']).optional().describe('A series for each topic.'),
+  by: z
+    .array(z.string().trim().max(4096))
+    .max(BY_MAX, `expected at most ${BY_MAX} expressions`)
+    .optional()
+    .describe('A series for each `topic`, or for each value of an expression such as `payload.site`. May be repeated.'),
+  top: z.coerce.number().int().min(1).max(TOP_MAX).optional().describe('Only the groups with the highest values over the whole range.'),
+  decode: DECODE,
   partial: FLAG_PARAM.optional().describe(
     'A series that is too much for one request comes in parts, which the caller adds up. Else it is refused.',
   ),
@@ -86,7 +103,8 @@ const SERIES_QUERY = z.object({
 const ROW = z
   .object({
     time: TIME.describe('Where the interval begins.'),
-    topic: z.string().optional().describe('With `by`.'),
+    topic: z.string().optional().describe('With `by=topic` alone.'),
+    group: z.array(JSON_VALUE).optional().describe('With any other `by`: its values. A missing one is null.'),
     value: z.number(),
     count: z.number().int().describe('Messages that the value is made of.'),
   })
@@ -102,21 +120,20 @@ export function seriesRoute(searches: SearchClient, clock: Clock): ApiRoute {
       summary: 'Count or aggregate stored messages by interval',
       role: 'viewer',
       query: SERIES_QUERY,
+      listParams: ['by'],
       reply: z.object({ data: z.array(ROW), meta }),
       failures: SEARCH_FAILURES,
     },
-    async ({ query: { topic, from, to, every, where, value, fn, by, partial = false, after }, isAbandoned }) => {
+    async ({ query, isAbandoned }) => {
+      const { topic, from, to, every, where, decode, value, fn, after } = query
       const nowMs = clock.realtime()
       const toMs = timeIn('to', to, nowMs)
       const fromMs = from === undefined ? Math.max(0, toMs - HOUR_MS) : timeIn('from', from, nowMs)
       if (fromMs > toMs) throw problemIn('from', 'expected a time before `to`')
       const aggregate = fn ?? (value === undefined ? 'count' : 'avg')
       if (value === undefined && aggregate !== 'count') throw problemIn('fn', `${aggregate} needs a \`value\`, such as payload.temp`)
-      const question = { filter: topic, range: { fromMs, toMs, fromOffset: 0, isNewestFirst: false }, where, after, isAbandoned }
-      const takesParts = partial || after !== undefined
-      const series = accepted(
-        await searches.series({ ...question, value, aggregate, everyMs: every, isByTopic: by === 'topic', takesParts }),
-      )
+      const question = { filter: topic, range: { fromMs, toMs, fromOffset: 0, isNewestFirst: false }, where, decode, after, isAbandoned }
+      const series = accepted(await searches.series({ ...question, ...groupingOf(query), value, aggregate, everyMs: every }))
       const { points, range, everyMs } = series
       return {
         data: rowsOf(points),
@@ -126,11 +143,20 @@ export function seriesRoute(searches: SearchClient, clock: Clock): ApiRoute {
   )
 }
 
+function groupingOf({ by: given = [], top, partial = false, after }: z.output<typeof SERIES_QUERY>) {
+  const by = given.filter((text) => text !== '')
+  const takesParts = partial || after !== undefined
+  if (top !== undefined && by.length === 0) throw problemIn('top', 'needs `by`')
+  if (top !== undefined && takesParts) throw problemIn('top', 'a ranking cannot be added up from parts: leave `partial` out')
+  const isByTopic = by.join() === 'topic'
+  return { isByTopic, by: isByTopic ? [] : by, top, takesParts }
+}
+
 function rowsOf(points: readonly SeriesPoint[]): z.input<typeof ROW>[] {
   let time = ''
-  return points.map(({ timeMs, topic, value, count }, at) => {
+  return points.map(({ timeMs, topic, group, value, count }, at) => {
     if (timeMs !== points[at - 1]?.timeMs) time = formatRfc3339(timeMs)
     // Replies write a bigint as a JSON number.
-    return { time, topic, value: value as number, count }
+    return { time, topic, group: group as z.input<typeof ROW>['group'], value: value as number, count }
   })
 }

@@ -50,7 +50,9 @@ interface Problem {
 
 /** `command` maps the fields of validation errors to their command-line names. */
 export async function callAdmin(shell: Pick<Shell, 'send'>, target: Target, command: Command, call: Call): Promise<ApiResult> {
-  const query = Object.entries(call.query).map(([name, value]) => `${encodeURIComponent(name)}=${encodeURIComponent(String(value))}`)
+  const query = Object.entries(call.query).flatMap(([name, value]) =>
+    [value].flat().map((one) => `${encodeURIComponent(name)}=${encodeURIComponent(String(one))}`),
+  )
   let isStreaming = false
   const readEvents = call.onEvent && eventReader(call.onEvent)
   const outcome = await shell.send({

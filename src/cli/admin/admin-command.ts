@@ -205,20 +205,25 @@ interface SeriesPart {
 async function showSeries(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {
   const call = callOf(command, values)
   const parts = new SeriesMerger()
+  /** A ranking comes in one part, and keeps its order. */
+  let ranked: readonly SeriesRow[] | undefined
   let after: string | undefined
   let skipped = 0
   do {
-    const query = { ...call.query, partial: true, ...(after !== undefined && { after }) }
+    const query = { ...call.query, partial: !values.has('query.top'), ...(after !== undefined && { after }) }
     const result = await callAdmin(shell, target, command, { ...call, query })
     if (result.kind === 'failed') return fail(shell, result)
     const { data, meta } = result.reply as SeriesPart
-    parts.add(data, meta.fn)
+    if (values.has('query.top')) ranked = data
+    else parts.add(data, meta.fn)
     skipped += meta.skipped
     after = meta.next
   } while (after !== undefined)
-  const columns = command.columns.filter(({ path }) => path !== 'topic' || values.has('query.by'))
+  const by = [values.get('query.by') ?? []].flat().join()
+  const shown = { topic: by === 'topic', group: by !== 'topic' && by !== '' }
+  const columns = command.columns.filter(({ path }) => shown[path as keyof typeof shown] !== false)
   const output = new ListOutput(shell, { ...command, columns }, common.isJson)
-  output.add(parts.rows)
+  output.add(ranked ?? parts.rows)
   output.end()
   warnSkipped(shell, skipped)
   return 0

@@ -5,21 +5,18 @@ import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import { matches } from '#base/topic-filter'
-import { valueOrUndefined } from '#base/value/json'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import { roundRate } from '#contract/http/route'
-import { MQTT_BRIDGE } from '../bridge/bridge-type.ts'
-import { type ConnectorTable, type Definition, readDefinition } from '../definition/definition.ts'
+import { type ConnectorTable, type Definition, needsFormat9, readDefinition } from '../definition/definition.ts'
 import { keepSecrets, withoutSecrets, withReferences } from '../definition/secrets.ts'
 import type { LastError } from '../run/connector-status.ts'
 import type { ConnectorStats } from '../run/connector-supervisor.ts'
 import type { Connectors, KnownConnector } from '../run/connectors.ts'
 import type { DeadLetter } from '../run/dead-letter-reader.ts'
 import type { Totals } from '../run/progress-store.ts'
-import type { SinkRecord } from '../sink/sink.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import { secretsOf } from './connector-types.ts'
+import { type PreviewDeps, type PreviewedMessage, previewSample, previewStored } from './preview.ts'
 
 export interface ConnectorState extends Totals {
   readonly name: string
@@ -34,9 +31,8 @@ export interface ConnectorState extends Totals {
   readonly settings: ConnectorTable
 }
 
-export interface Preview {
-  readonly isCarried: boolean
-  readonly result?: unknown
+export interface ConnectorServiceDeps extends Omit<PreviewDeps, 'share'> {
+  readonly supportsFormat9: () => boolean
 }
 
 /** The connector status that one node reports. */
@@ -60,10 +56,10 @@ const REPLAY_MS = 30_000
 export class ConnectorService {
   readonly #connectors: Connectors
   readonly #clock: Clock
-  readonly #cluster: { readonly supportsFormat9: boolean }
+  readonly #cluster: ConnectorServiceDeps
   readonly #nodes: ClusterQueryClient<ConnectorRequests>
 
-  constructor(connectors: Connectors, clock: Clock, nodes: ClusterQueries, cluster: { readonly supportsFormat9: boolean }) {
+  constructor(connectors: Connectors, clock: Clock, nodes: ClusterQueries, cluster: ConnectorServiceDeps) {
     this.#cluster = cluster
     this.#connectors = connectors
     this.#clock = clock
@@ -108,12 +104,12 @@ export class ConnectorService {
       throw new PlatformError(ERROR_CODES.quotaExceeded, `there are ${CONNECTORS_MAX} connectors already`)
     const nested = nest(given)
     const type = String(nested['type'])
-    if ((type === MQTT_BRIDGE.type || sourceTypeOf(type)?.needsFormat9 === true) && !this.#cluster.supportsFormat9)
+    if (needsFormat9(nested) && !this.#cluster.supportsFormat9())
       throw new PlatformError(ERROR_CODES.notReady, `${type} needs every member of the cluster to be upgraded`)
     const table = keepSecrets(nested, before?.table ?? {}, secretsOf(type))
     const definition = await readDefinition(name, table, secrets, new LoopShare(this.#clock))
     // Tools that apply an existing definition again keep working.
-    if (JSON.stringify(table) !== JSON.stringify(before?.table)) refuseDefects(definition)
+    if (JSON.stringify(table) !== JSON.stringify(before?.table)) this.#refuseDefects(definition)
     if (before === undefined) await this.#connectors.begin(definition)
     await entries.put(name, { table, isPaused: before?.isPaused ?? false })
   }
@@ -152,25 +148,35 @@ export class ConnectorService {
   }
 
   async remove(name: string): Promise<boolean> {
-    const { entries, known, progress } = this.#connectors
+    const { entries, known } = this.#connectors
     rejectIfFileDefined(name, known.get(name))
     const isRemoved = await entries.remove(name)
-    if (isRemoved) await progress.remove(name)
+    if (isRemoved) await this.#connectors.forget(name, this.#cluster.supportsFormat9())
     return isRemoved
   }
 
-  /** Secrets are left out of the result. */
-  async preview(given: ConnectorTable, topic: string, payload: Buffer): Promise<Preview> {
+  /** What the sink would be sent for each output of a message. Secrets are left out, as they are by `previewStored`. */
+  preview(given: ConnectorTable, topic: string, payload: Buffer): Promise<readonly unknown[]> {
+    return this.#dryRun(given, (definition, deps) => previewSample(definition, { topic, payload, timeMs: this.#clock.realtime() }, deps))
+  }
+
+  previewStored(given: ConnectorTable, count: number): Promise<readonly PreviewedMessage[]> {
+    return this.#dryRun(given, (definition, deps) => previewStored(definition, count, deps))
+  }
+
+  async #dryRun<Result>(given: ConnectorTable, run: (definition: Definition, deps: PreviewDeps) => Promise<Result>): Promise<Result> {
     const table = nest(given)
     const { secrets } = this.#connectors
-    const definition = await readDefinition('preview', table, secrets, new LoopShare(this.#clock))
-    refuseDefects(definition)
-    const { filters, accepts, compute } = definition
-    if (filters.length > 0 && !filters.some((filter) => matches(filter, topic))) return { isCarried: false }
-    const sample = sampleOf(topic, payload, this.#clock.realtime())
-    if (!accepts(sample)) return { isCarried: false }
-    const record = { ...sample, fields: compute?.(sample) ?? {} }
-    return { isCarried: true, result: await withReferences(resultOf(definition, record), table, secrets) }
+    const share = new LoopShare(this.#clock)
+    const definition = await readDefinition('preview', table, secrets, share)
+    this.#refuseDefects(definition)
+    return (await withReferences(await run(definition, { ...this.#cluster, share }), table, secrets)) as Result
+  }
+
+  #refuseDefects({ defects, decode }: Definition): void {
+    const missing = decode === undefined ? undefined : this.#cluster.schemas.problemWith(decode)
+    const problems = missing === undefined ? defects : [...defects, `decode: ${missing}`]
+    if (problems.length > 0) throw new PlatformError(ERROR_CODES.configInvalid, problems.join('; '))
   }
 
   #localState(): NodeConnectors {
@@ -183,10 +189,6 @@ export class ConnectorService {
 }
 
 const pairOf = <T>(name: string, value: T | undefined): readonly (readonly [string, T])[] => (value === undefined ? [] : [[name, value]])
-
-function refuseDefects({ defects }: Definition): void {
-  if (defects.length > 0) throw new PlatformError(ERROR_CODES.configInvalid, defects.join('; '))
-}
 
 function rejectIfFileDefined(name: string, connector: KnownConnector | undefined): void {
   if (connector?.isFileDefined === true)
@@ -214,26 +216,4 @@ function nest(table: ConnectorTable): ConnectorTable {
     else nested[first] = { ...(nested[first] as object | undefined), [rest.join('.')]: value }
   }
   return nested
-}
-
-function sampleOf(topic: string, payload: Buffer, timeMs: number): SinkRecord {
-  return {
-    id: 'cluster-0-0',
-    topic,
-    payload,
-    properties: {},
-    timeMs,
-    qos: 0,
-    retain: false,
-    json: valueOrUndefined(payload),
-    fields: {},
-    author: { clientId: 'sample-client', userName: 'sample-user' },
-  }
-}
-
-/** What the target would be sent, or what would be published here. */
-function resultOf(definition: Definition, record: SinkRecord): unknown {
-  if (definition.source === undefined) return (definition.sink ?? MQTT_BRIDGE).preview(definition.settings, record)
-  const { topic, payload, qos, retain } = definition.source.publishedAs(definition.settings, record, '')
-  return { topic, payload: payload.toString(), qos, retain }
 }

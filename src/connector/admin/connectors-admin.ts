@@ -8,6 +8,7 @@ import { type ApiRoute, JSON_VALUE, MISSING_NODES, missingIn, route, TIME, withF
 import { NAME } from './connector-name.ts'
 import type { ConnectorService, ConnectorState } from './connector-service.ts'
 import { deadLetterRoutes } from './dead-letters-admin.ts'
+import type { PreviewedMessage } from './preview.ts'
 
 const SETTINGS = z
   .record(z.string(), JSON_VALUE)
@@ -44,6 +45,17 @@ const PREVIEW = z.strictObject({
   settings: SETTINGS,
   topic: z.string().min(1).default('test').describe('Topic of the message.'),
   payload: z.string().max(65_536).default('').describe('Payload of the message.'),
+  last: z.number().int().min(1).max(1000).optional().describe('Run on this many of the newest stored messages instead.'),
+})
+
+const PREVIEWED_MESSAGE = z.object({
+  topic: z.string(),
+  storedAt: TIME,
+  input: z.string().describe('The beginning of the payload, after `decode`.'),
+  outcome: z.enum(['matched', 'filtered', 'failed']),
+  outputCount: z.number().int(),
+  outputs: z.array(JSON_VALUE).describe('The first outputs, as the sink would be sent them.'),
+  reason: z.string().optional().describe('Why the message would become a dead letter.'),
 })
 
 export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] {
@@ -116,19 +128,35 @@ const previewRoute = (service: ConnectorService): ApiRoute =>
       method: 'post',
       path: '/connector-preview',
       tag: 'Connectors',
-      summary: 'Preview the output for a message without sending it',
+      summary: 'Preview the output for a sample or for stored messages, without sending it',
       role: 'admin',
       body: PREVIEW,
       reply: z.object({
         isCarried: z.boolean().describe('Whether the connector would forward the message.'),
-        result: JSON_VALUE.optional().describe('What the sink would be sent.'),
+        result: JSON_VALUE.optional().describe('What the sink would be sent; with `each`, for the first output.'),
+        outputs: z.array(JSON_VALUE).optional().describe('With `each`: the first outputs.'),
+        messages: z.array(PREVIEWED_MESSAGE).optional().describe('With `last`: the newest first.'),
+        counts: z.object({ matched: z.number().int(), filtered: z.number().int(), failed: z.number().int() }).optional(),
       }),
     },
-    async ({ body: { settings, topic, payload } }) => {
-      const { isCarried, result } = await withField('body.settings', () => service.preview(settings, topic, Buffer.from(payload)))
-      return { isCarried, ...(result !== undefined && { result }) }
+    async ({ body: { settings, topic, payload, last } }) => {
+      if (last !== undefined) return storedPreviewOf(await withField('body.settings', () => service.previewStored(settings, last)))
+      const results = await withField('body.settings', () => service.preview(settings, topic, Buffer.from(payload)))
+      const outputs = results.filter((result) => result !== undefined) as z.input<typeof JSON_VALUE>[]
+      return { isCarried: results.length > 0, ...(outputs.length > 0 && { result: outputs[0] }), ...('each' in settings && { outputs }) }
     },
   )
+
+function storedPreviewOf(previewed: readonly PreviewedMessage[]) {
+  const counts = { matched: 0, filtered: 0, failed: 0 }
+  for (const { outcome } of previewed) counts[outcome]++
+  const messages = previewed.map(({ timeMs, outputs, ...message }) => ({
+    ...message,
+    storedAt: formatRfc3339(timeMs),
+    outputs: outputs as z.input<typeof JSON_VALUE>[],
+  }))
+  return { isCarried: counts.matched > 0, counts, messages }
+}
 
 const unknown = (name: string): PlatformError => new PlatformError(ERROR_CODES.notFound, `there is no connector '${name}'`)
 

@@ -33,13 +33,13 @@ export async function checkTable(table: ConnectorTable, environment: SecretStore
   return [...mistakes, ...known, ...(await checkExpressions(table))]
 }
 
-async function checkExpressions({ where, set }: ConnectorTable): Promise<readonly SettingError[]> {
+async function checkExpressions({ each, where, set }: ConnectorTable): Promise<readonly SettingError[]> {
   const computed = typeof set === 'object' && set !== null ? Object.entries(set) : []
   const mistakes: SettingError[] = []
-  for (const [key, text] of [['where', where] as const, ...computed.map(([name, one]) => [`set.${name}`, one] as const)]) {
+  for (const [key, text] of [...Object.entries({ each, where }), ...computed.map(([name, one]) => [`set.${name}`, one] as const)]) {
     if (typeof text !== 'string') continue
     try {
-      await compileExpression(text)
+      await compileExpression(text, { hasItem: each !== undefined && key !== 'each' })
     } catch (error) {
       if (isPlatformError(error, ERROR_CODES.configInvalid)) mistakes.push({ key, problem: `: ${messageOf(error)}` })
       // Without the CEL package, expressions cannot be checked. The connector reports the missing package when it starts.

@@ -51,6 +51,17 @@ const UNFILTERED_SCHEMA = COMMON_SCHEMA.omit({ filter: true })
 
 const SINK_SCHEMA = z.strictObject({
   ...COMMON_SCHEMA.shape,
+  decode: z
+    .string()
+    .min(1)
+    .max(600)
+    .optional()
+    .describe(
+      'Decode Avro or Protobuf with this schema: "reading", its version "reading:3", or "auto" for the id in the payload or the topic\'s schema.',
+    ),
+  each: EXPRESSION.optional().describe(
+    'One output for each element of this list, which `where`, `set` and templates see as item: payload.samples.',
+  ),
   key: TEMPLATE.optional().describe('Messages with the same key are forwarded in order. Defaults to the topic.'),
   start: z
     .enum(['latest', 'earliest'])
@@ -71,6 +82,8 @@ interface CommonDefinition extends Expressions {
   readonly defects: readonly string[]
   /** Local topic filters for a sink, remote ones for a source. */
   readonly filters: readonly string[]
+  /** Which schema decodes the payloads. */
+  readonly decode: string | undefined
   /** Set for a bridge, whose `filters` are the local ones. */
   readonly remoteFilters?: readonly string[]
 }
@@ -123,13 +136,13 @@ export async function readDefinition(name: string, table: ConnectorTable, places
     throw new PlatformError(ERROR_CODES.configInvalid, redact(settingErrorsIn(error, schema, resolved).map(formatSettingError).join('; ')))
   const own = kind.schema.shape
   const settings = Object.fromEntries(Object.entries(data).filter(([key]) => Object.hasOwn(own, key)))
-  const { filter = [], where, set = {} } = data as Partial<z.output<typeof COMMON_SCHEMA>>
-  const compiled = await compileExpressions(where, set, share).catch((cause: unknown) => {
+  const { filter = [], decode, each, where, set = {} } = data as Partial<z.output<typeof SINK_SCHEMA>>
+  const compiled = await compileExpressions({ each, where, set }, share).catch((cause: unknown) => {
     throw isPlatformError(cause) ? new PlatformError(cause.code, redact(cause.message)) : cause
   })
-  const defects = [...compiled.defects, ...templateDefects(data, Object.keys(set))]
+  const defects = [...compiled.defects, ...templateDefects(data, { fieldNames: Object.keys(set), hasItem: each !== undefined })]
   if (source !== undefined && needsAuthor(table)) defects.push('${clientid} and ${username} are only available in sinks')
-  const common = { ...compiled, name, filters: [filter].flat(), settings, redact, defects }
+  const common = { ...compiled, name, filters: [filter].flat(), decode, settings, redact, defects }
   const definition =
     sink !== undefined
       ? sinkDefinition(common, sink, data as z.output<typeof SINK_SCHEMA>)
@@ -138,7 +151,7 @@ export async function readDefinition(name: string, table: ConnectorTable, places
         : bridgeDefinition(common, table)
   return {
     ...definition,
-    defects: [...definition.defects, ...(kind.defects?.(settings) ?? [])].map((defect) => redact(defect)),
+    defects: [...definition.defects, ...(kind.defects?.(settings, definition.filters) ?? [])].map((defect) => redact(defect)),
   }
 }
 
@@ -199,6 +212,12 @@ function filterDefects(filters: readonly string[]): readonly string[] {
 export function filtersOf({ type, filter, topics }: ConnectorTable): readonly string[] {
   if (type === MQTT_BRIDGE.type) return TopicRoutes.of(topics).localFilters
   return sourceTypeOf(String(type)) === undefined ? ([filter].flat() as readonly string[]) : []
+}
+
+/** Whether nodes of an earlier release would misread the definition, or what the connector writes. */
+export function needsFormat9({ type }: ConnectorTable): boolean {
+  const known = sourceTypeOf(String(type)) ?? sinkTypeOf(String(type))
+  return type === MQTT_BRIDGE.type || known?.needsFormat9 === true
 }
 
 /** Reads the unparsed table, because every broker must know the answer, even one that lacks the connector's secrets. */

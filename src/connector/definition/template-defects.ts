@@ -7,25 +7,33 @@ import { NAMES, type Placeholder, placeholderName, type Template } from '../sink
 const EXPRESSION = /\s[-+*/%]\s+\d+$|[*+]\d+$|\s(?:[*+|?<>]|[=!<>]=)\s|\|\||\?\?|:-|\(\)|\[(?:\*|-\d+|["'])|^\*$/
 const UNCLOSED = new RegExp(`\\$\\{\\s*(?:${Object.keys(NAMES).join('|')})\\b`)
 
-/** Checks every template within parsed settings. `fieldNames` are the keys of `set`. */
-export function templateDefects(settings: unknown, fieldNames: readonly string[], path: readonly string[] = []): string[] {
+interface Defined {
+  /** The keys of `set`. */
+  readonly fieldNames: readonly string[]
+  readonly hasItem: boolean
+}
+
+/** Checks every template within parsed settings. */
+export function templateDefects(settings: unknown, defined: Defined, path: readonly string[] = []): string[] {
   if (!Array.isArray(settings) && !isValueObject(settings)) return []
   const { places, texts = [] } = settings as Partial<Template>
-  if (!Array.isArray(places)) return Object.entries(settings).flatMap(([key, inner]) => templateDefects(inner, fieldNames, [...path, key]))
+  if (!Array.isArray(places)) return Object.entries(settings).flatMap(([key, inner]) => templateDefects(inner, defined, [...path, key]))
   const defects = places.flatMap((place: Placeholder) => {
-    const defect = defectOf(place, fieldNames)
+    const defect = defectOf(place, defined)
     return defect === undefined ? [] : [`${placeholderName(place)} ${defect}`]
   })
   if (texts.some((text) => UNCLOSED.test(text))) defects.push('a placeholder lacks its closing brace')
   return defects.map((defect) => `${path.join('.')}: ${defect}`)
 }
 
-function defectOf([name, ...keys]: Placeholder, fieldNames: readonly string[]): string | undefined {
+function defectOf([name, ...keys]: Placeholder, { fieldNames, hasItem }: Defined): string | undefined {
   const [first] = keys
   if (keys.some((key) => EXPRESSION.test(key))) return 'is an expression: compute it in `set` and use ${fields.NAME}'
   switch (name) {
     case 'payload':
       return undefined
+    case 'item':
+      return hasItem ? undefined : 'needs `each`'
     case 'fields':
       return first === undefined || fieldNames.includes(first) ? undefined : 'is not defined in `set`'
     case 'topic':

@@ -3,7 +3,7 @@
 // supervisor per connector; the first to write itself into the progress record becomes the owner.
 
 import { LoopShare } from '#base/async/loop-share'
-import { isPlatformError, messageOf } from '#base/error'
+import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { KvRevision } from '#contract/client/kv-client'
@@ -11,9 +11,10 @@ import type { Ingest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
 import { type ConnectorTable, type Definition, readDefinition } from '../definition/definition.ts'
 import type { SecretStores } from '../definition/secrets.ts'
+import { sinkTypeOf } from '../sink/sink-types.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import { BridgeRun, type RetainedStore } from './bridge-run.ts'
-import { isSameIncarnation, NO_TOTALS, type Progress, type ProgressStore, type Totals } from './progress-store.ts'
+import { isSameIncarnation, NO_TOTALS, type Progress, type ProgressStore, publisherOf, type Totals } from './progress-store.ts'
 import type { Run, RunStats } from './run.ts'
 import { type RunServices, SinkRun } from './sink-run.ts'
 import { type SourceIdentity, SourceRun } from './source-run.ts'
@@ -23,8 +24,6 @@ import { type StartStore, startOffsets } from './start-offsets.ts'
 const LEASE_MS = 5_000
 /** An idle connector still saves its offsets at this interval. Otherwise retention of unrelated records would count as loss. */
 const IDLE_SAVE_MS = 60_000
-/** A source's publisher id is this base plus the metadata revision that created it. Sessions have lower ids. */
-const PUBLISHERS_FIRST = 2 ** 52
 
 export interface SupervisorDeps {
   readonly progress: ProgressStore
@@ -37,7 +36,8 @@ export interface SupervisorDeps {
   readonly isDead: (owner: BrokerIdentity) => boolean
   /** How many reconciliations to leave an unowned connector to other nodes. */
   readonly acquireDelay: () => number
-  readonly services: Omit<RunServices, 'mayWrite'>
+  readonly services: Omit<RunServices, 'mayWrite' | 'publisher'>
+  readonly supportsFormat9: () => boolean
 }
 
 interface Ownership {
@@ -158,6 +158,8 @@ export class ConnectorSupervisor {
     if (!isFree) this.#problem = undefined
     this.#freeCount = isFree ? this.#freeCount + 1 : 0
     if (this.#freeCount <= (isFree ? this.#deps.acquireDelay() : 0)) return
+    if (sinkTypeOf(String(table['type']))?.needsFormat9 === true && !this.#deps.supportsFormat9())
+      throw new PlatformError(ERROR_CODES.platformUnsupported, `${table['type']} needs every member of the cluster to be upgraded`)
     const definition = await readDefinition(this.#name, table, this.#deps.secrets, new LoopShare(this.#deps.services.ports.clock))
     this.#problem = undefined
     const found = await progress.read(key)
@@ -173,7 +175,7 @@ export class ConnectorSupervisor {
     const revision = await progress.save(key, found?.revision ?? 0, next, incarnation)
     if (revision === undefined) return
     const filtersBefore = remoteFilters === undefined ? before.filters : (before.remoteFilters ?? [])
-    const identity = { publisher: PUBLISHERS_FIRST + (found?.created ?? revision), epoch: revision, filtersBefore }
+    const identity = { publisher: publisherOf(found?.created ?? revision), epoch: revision, filtersBefore }
     this.#start(definition, identity, table, incarnation, next, revision, askedAtMs)
   }
 
@@ -197,7 +199,7 @@ export class ConnectorSupervisor {
     confirmedAtMs: number,
   ): void {
     const mayWrite = (): boolean => this.#nowMs() - owned.confirmedAtMs < LEASE_MS
-    const services = { ...this.#deps.services, mayWrite }
+    const services = { ...this.#deps.services, mayWrite, publisher: identity.publisher }
     const run = this.#runOf(definition, identity, saved, services)
     const owned: Ownership = {
       definition,

@@ -5,7 +5,7 @@ import { type Alarms, summarize } from '#base/alarms'
 import { Semaphore } from '#base/async/semaphore'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
-import { isPlatformError, PlatformError } from '#base/error'
+import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
@@ -29,7 +29,7 @@ import type { RetainedStore } from './bridge-run.ts'
 import { configurationProblems, deliveryProblems, lagProblems } from './connector-health.ts'
 import { ConnectorSupervisor, type SupervisorDeps } from './connector-supervisor.ts'
 import { DeadLetterReader } from './dead-letter-reader.ts'
-import { NO_TOTALS, ProgressStore } from './progress-store.ts'
+import { NO_TOTALS, ProgressStore, publisherOf } from './progress-store.ts'
 import type { RunCounters, RunServices } from './sink-run.ts'
 import { startOffsets } from './start-offsets.ts'
 
@@ -65,12 +65,15 @@ export interface ConnectorHost {
   /** Messages that match one of these filters are stored with their publisher's client id and user name. */
   storeAuthors(filters: readonly string[]): void
   readonly scopes: RunServices['scopes']
+  readonly schemas: RunServices['schemas']
+  readonly supportsFormat9: () => boolean
   readonly decompress: SourceServices['decompress']
   /** Undefined on a node that runs without AMQP. */
   readonly amqp: AmqpGateway | undefined
 }
 
 const RECONCILE_MS = 1_000
+const FORGET_DELAY_MS = 10_000
 /** Record buffer limits, per node and per connector. */
 const BUFFERS_BYTES = 64 * 1024 * 1024
 const BUFFER_BYTES_MAX = 8 * 1024 * 1024
@@ -203,6 +206,17 @@ export class Connectors implements Component {
     await this.progress.save(name, 0, progress, this.#ownIncarnation)
   }
 
+  /** Deletes a connector's progress, and its origin marks. Marks that a log without a leader keeps are harmless. */
+  async forget(name: string, hasMarks: boolean): Promise<void> {
+    const saved = hasMarks ? await this.progress.read(name) : undefined
+    await this.progress.remove(name)
+    if (saved === undefined) return
+    // The owner may still write until its lease ends.
+    this.#ports.clock.after(FORGET_DELAY_MS, () => {
+      if (!this.#isStopped) this.#host.store.forgetOrigins?.(publisherOf(saved.created)).catch(ignoreFailure)
+    })
+  }
+
   deadLetterReader(name: string): DeadLetterReader {
     const { store, properties } = this.#host
     return new DeadLetterReader(store, (headers) => properties.decode(headers), name)
@@ -282,6 +296,7 @@ export class Connectors implements Component {
       secrets: this.secrets,
       store,
       retained,
+      supportsFormat9: this.#host.supportsFormat9,
       incarnation: () => liveness?.incarnation ?? this.#ownIncarnation,
       isDead: (owner) => liveness?.isFenced(owner) ?? true,
       acquireDelay: () => (liveness === undefined ? 0 : Math.min(ACQUIRE_DELAY_MAX, this.#runningCount)),
@@ -295,6 +310,7 @@ export class Connectors implements Component {
         counters: this.#counters,
         frame,
         scopes,
+        schemas: this.#host.schemas,
         decompress: this.#host.decompress,
         amqp: this.#host.amqp,
         messageBytesMax: this.#messageBytesMax,

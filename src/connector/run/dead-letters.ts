@@ -61,8 +61,9 @@ export class DeadLetters {
   }
 
   /** Resolves with true when the record is stored, with false when it has to be tried again. */
-  async add(record: SinkRecord, reason: string, destination?: string): Promise<boolean> {
-    const { properties, payload, id, topic, timeMs, qos, retain } = record
+  async add(record: SinkRecord & { readonly original?: SinkRecord | undefined }, reason: string, destination?: string): Promise<boolean> {
+    const { id, topic, timeMs, qos, retain } = record
+    const { properties, payload } = record.original ?? record
     const isStored = await this.#append(payload, record.author, {
       ...properties,
       userProperties: [

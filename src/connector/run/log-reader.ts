@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads the logs for a sink connector, with backpressure from its buffer. The reader polls instead of subscribing, so connectors add
-// no cost to publishing.
+// Reads the logs for a sink connector, with backpressure from its buffer. The reader does not subscribe, so connectors add no cost
+// to publishing. It reads when any log has grown, and less often while it finds nothing.
 
 import { CoalescedCall } from '#base/async/coalesced-call'
 import { LoopShare } from '#base/async/loop-share'
@@ -17,20 +17,25 @@ import { LogFollower, type ShardStore } from '#messaging'
 import { LogProgress } from './log-progress.ts'
 import { type RecordContext, StoredRecord } from './stored-record.ts'
 
-export type ReadStore = Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'heldBack' | 'read' | 'lineage'>
+export type ReadStore = Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'heldBack' | 'read' | 'lineage' | 'onceGrown'>
 
 export interface ReaderOwner {
   /** Free buffer capacity. */
   readonly freeBytes: number
-  /** The next record of a log that matches the filters. */
-  take(record: StoredRecord): void
+  /** The longest pause between reads of logs that grow with other topics. */
+  readonly pauseMsMax?: number | undefined
+  /** The next record of a log that matches the filters. The reader waits for a returned promise. */
+  take(record: StoredRecord): Promise<void> | undefined
   /** Called after the last record of a page. */
   endPage(): void
   /** Retention removed `count` unread records. */
   lost(count: number, log: LogId): void
 }
 
-const POLL_MS = 50
+/** The pause between two rounds of reads doubles while they find nothing. */
+const PAUSE_MS = { min: 4, max: 50 } as const
+/** The poll while no log grows, which finds new logs and splits. */
+const IDLE_POLL_MS = 1_000
 const WARNING_INTERVAL_MS = 10_000
 
 /** Connectors read only durable logs, in which they can resume. */
@@ -56,6 +61,9 @@ export class LogReader {
   readonly #reads = new Semaphore(1)
   readonly #polls = new CoalescedCall(async () => this.#poll())
   #timer: Timer | undefined
+  #pauseMs: number = PAUSE_MS.min
+  #nextPollMs = 0
+  #isAwaitingGrowth = false
   #isStopped = false
 
   /** `offsets`: where to resume. Unlisted logs were created later and are read from the start. */
@@ -111,8 +119,7 @@ export class LogReader {
 
   #poll(): void {
     if (this.#isStopped) return
-    this.#timer?.cancel()
-    this.#timer = this.#clock.after(POLL_MS, () => this.#poll())
+    let isBehind = false
     for (const description of this.#store.logs()) {
       if (!isDurable(description) || !mayHold(description, this.#filters)) continue
       const { id: log } = description
@@ -121,9 +128,25 @@ export class LogReader {
       const isAtEnd = progress.next >= this.#store.extent(log).end
       const isHeld = isAtEnd && description.partition !== undefined && (this.#store.heldBack?.(log) ?? 0) > 0
       progress.heldSinceMs = isHeld ? (progress.heldSinceMs ?? this.#clock.realtime()) : undefined
+      isBehind ||= !isAtEnd
       if (isAtEnd || this.#followers.has(log) || this.#owner.freeBytes <= 0) continue
       if (unreadAncestor(this.#store.lineage, log, this.#positions) === undefined) this.#follow(progress)
     }
+    this.#pauseMs = Math.min(2 * this.#pauseMs, this.#owner.pauseMsMax ?? PAUSE_MS.max)
+    this.#nextPollMs = this.#clock.monotonic() + this.#pauseMs
+    this.#pollIn(isBehind || this.#store.onceGrown === undefined ? this.#pauseMs : IDLE_POLL_MS)
+    if (!this.#isAwaitingGrowth) this.#store.onceGrown?.(this.#onGrown)
+    this.#isAwaitingGrowth = true
+  }
+
+  readonly #onGrown = (): void => {
+    this.#isAwaitingGrowth = false
+    if (!this.#isStopped) this.#pollIn(Math.max(0, this.#nextPollMs - this.#clock.monotonic()))
+  }
+
+  #pollIn(delayMs: number): void {
+    this.#timer?.cancel()
+    this.#timer = this.#clock.after(delayMs, () => this.#poll())
   }
 
   #follow(progress: LogProgress): void {
@@ -150,8 +173,12 @@ export class LogReader {
       const turn = this.#share.enter()
       if (turn !== undefined) await turn
       if (this.#isStopped) return
-      if (record !== undefined) this.#owner.take(record)
+      if (record === undefined) continue
+      this.#pauseMs = PAUSE_MS.min
+      const taking = this.#owner.take(record)
+      if (taking !== undefined) await taking
     }
+    if (this.#isStopped) return
     progress.next = next
     this.#owner.endPage()
   }

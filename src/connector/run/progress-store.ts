@@ -40,6 +40,9 @@ const VERSION = 1
 
 export const NO_TOTALS: Totals = Object.freeze({ written: 0, deadLetters: 0, lost: 0 })
 
+/** A connector's publisher id, from the revision that created its progress. Sessions have lower ids. */
+export const publisherOf = (created: KvRevision): number => 2 ** 52 + created
+
 export class ProgressStore {
   readonly #kv: KvClient
 

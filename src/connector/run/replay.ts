@@ -17,8 +17,8 @@ export interface ReplayDeps {
   readonly decode: (headers: Buffer) => MessageProperties
   /** Free buffer capacity. */
   readonly freeBytes: () => number
-  /** Hands a record to the lanes. */
-  readonly pass: (record: StoredRecord) => void
+  /** Hands a record's outputs to the lanes. Resolves with false if the connector stopped first. */
+  readonly pass: (record: StoredRecord) => Promise<boolean>
 }
 
 /** Interval for polling buffer capacity and retrying the replay marker. */
@@ -55,26 +55,29 @@ export class Replay {
   }
 
   async #send(locations: readonly Parameters<DeadLetterReader['letterAt']>[0][]): Promise<void> {
-    const { reader, freeBytes, pass } = this.#deps
+    const { reader, freeBytes } = this.#deps
     for (const location of locations) {
       while (!this.#isStopped && freeBytes() <= 0) await sleep(this.#deps.clock, WAIT_MS)
       if (this.#isStopped) return
       const letter = await reader.letterAt(location)
-      if (letter !== undefined && !this.#isStopped) pass(this.#recordOf(letter))
+      if (letter !== undefined && !this.#isStopped) await this.#replay(letter)
     }
     this.#isBusy = false
   }
 
-  #recordOf({ id, topic, payload, headers, timeMs, qos, retain, author }: DeadLetter): StoredRecord {
-    const [, cluster = '', log, position] = /^(.*)-(\d+)-(\d+)$/.exec(id) ?? []
-    const frame = { cluster, decode: (bytes: Buffer) => recordProperties(this.#deps.decode(bytes)) }
-    const origin = {
-      log: Number(log),
-      isReplay: true,
-      start: () => undefined,
-      finish: (record: StoredRecord) => void (record.isRefused || this.#markReplayed(id)),
+  /** The letter is cleared when all outputs are finished, unless one has become a dead letter with the same id. */
+  async #replay({ id, topic, payload, headers, timeMs, qos, retain, author }: DeadLetter): Promise<void> {
+    const [, cluster = '', log, position, index] = /^(.*)-(\d+)-(\d+)(?:\.(\d+))?$/.exec(id) ?? []
+    let [unfinished, isRefused] = [1, false]
+    const finish = (record?: StoredRecord): void => {
+      isRefused ||= record?.isRefused === true && record.id === id
+      if (--unfinished === 0 && !isRefused) void this.#markReplayed(id)
     }
-    return new StoredRecord(frame, origin, Number(position), topic, payload, headers, { timeMs, qos, retain, author })
+    const frame = { cluster, decode: (bytes: Buffer) => recordProperties(this.#deps.decode(bytes)) }
+    const origin = { log: Number(log), isReplay: true, start: () => void unfinished++, finish }
+    const record = new StoredRecord(frame, origin, Number(position), topic, payload, headers, { timeMs, qos, retain, author })
+    if (index !== undefined) record.index = Number(index)
+    if (await this.#deps.pass(record)) finish()
   }
 
   async #markReplayed(id: string): Promise<void> {

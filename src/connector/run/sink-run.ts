@@ -2,24 +2,31 @@
 // A sink connector running on this node: reads the logs, dispatches records to lanes and tracks the delivered offsets.
 
 import { waitAtMost } from '#base/async/deadline'
+import { LoopShare } from '#base/async/loop-share'
 import type { Semaphore } from '#base/async/semaphore'
 import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
+import type { Value } from '#base/value/value'
 import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
 import type { ShardSequences, ShardStore, SubmitMessage } from '#messaging'
+import type { SchemaCatalog } from '#schema'
 import type { SinkDefinition } from '../definition/definition.ts'
+import { decodeRecord, isDeletion, outputsOf } from '../definition/transform.ts'
+import type { MarkedScope } from '../sink/local-topics.ts'
 import { RecordError } from '../sink/record-error.ts'
+import type { Sink } from '../sink/sink.ts'
 import { fillTemplate, textOf } from '../sink/template.ts'
 import type { SourceServices } from '../source/source.ts'
-import { ConnectorStatus } from './connector-status.ts'
+import { ConnectorStatus, type LastError } from './connector-status.ts'
 import { DeadLetterReader } from './dead-letter-reader.ts'
 import { DeadLetters } from './dead-letters.ts'
 import { Delivery } from './delivery.ts'
 import { Lane } from './lane.ts'
 import { LogReader, type ReaderOwner } from './log-reader.ts'
 import { Replay } from './replay.ts'
+import { RetryWaits } from './retry-waits.ts'
 import type { Run, RunStats } from './run.ts'
 import type { RecordContext, StoredRecord } from './stored-record.ts'
 
@@ -30,6 +37,8 @@ const STOP_MS_MAX = 5_000
 const CLOSE_MS_MAX = 1_000
 /** A backlog older than this fraction of the retention period is at risk. */
 const AT_RISK = 0.8
+/** How often a connector looks for its missing schema. */
+const SCHEMA_RETRY_MS = 1_000
 
 export interface RunCounters {
   readonly written: Counter
@@ -38,21 +47,26 @@ export interface RunCounters {
 }
 
 /** How a source's messages enter the broker: the part of a `ClientScope` that sources use. */
-export interface SourceScope {
-  /** Why no message can be stored now, such as a disk alarm. */
-  refusal(): string | undefined
-  charge(messages: number, bytes: number): void
+export interface SourceScope extends MarkedScope {
   readonly submit: SubmitMessage
 }
 
 export interface RunServices {
   readonly ports: Pick<Ports, 'clock' | 'random' | 'hashing' | 'disk' | 'sources' | 'backends'>
   readonly logger: Logger
-  readonly store: Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'heldBack' | 'read' | 'logOf' | 'append' | keyof ShardSequences>
+  readonly store: Pick<
+    ShardStore,
+    'logs' | 'describe' | 'extent' | 'heldBack' | 'read' | 'logOf' | 'append' | 'lineage' | 'onceGrown' | keyof ShardSequences
+  >
   readonly frame: RecordContext & { encode: ConstructorParameters<typeof DeadLetters>[3] }
   /** Where dead letters are stored. */
   readonly storage: StorageType
   readonly mayWrite: () => boolean
+  /** The connector's publisher id. */
+  readonly publisher: number
+  readonly schemas: SchemaCatalog
+  /** See `ReaderOwner`. */
+  readonly pauseMsMax?: () => number
   /** The retention period. */
   readonly retentionMs: number
   readonly counters: RunCounters
@@ -76,7 +90,11 @@ export class SinkRun implements Run, ReaderOwner {
   readonly #lanes: readonly Lane[]
   readonly #reader: LogReader
   readonly #replay: Replay
-  readonly #close: () => Promise<void>
+  readonly #sink: Sink
+  readonly #share: LoopShare
+  readonly #schemaWaits: RetryWaits
+  /** Why `decode` cannot proceed. */
+  #schemaProblem: LastError | undefined
   /** Resolves after the first successful connection check or the first write. */
   #connecting: Promise<void> | undefined
   #buffered = 0
@@ -101,10 +119,18 @@ export class SinkRun implements Run, ReaderOwner {
       disk: ports.disk,
       fileAppends: services.fileAppends,
       backends: ports.backends,
+      local: {
+        scope: services.scopes.connector,
+        publisher: services.publisher,
+        messageBytesMax: services.messageBytesMax,
+        encode: frame.encode,
+      },
       sql: (address, limits) => ports.sources.sqlWriter(address, limits),
       http: (limits) => ports.sources.http(limits),
     })
-    this.#close = () => sink.close()
+    this.#sink = sink
+    this.#share = new LoopShare(clock)
+    this.#schemaWaits = new RetryWaits(clock, ports.random.stream('connectors'))
     this.#status = new ConnectorStatus(name, clock, logger, sink.reach && 'starting', definition.redact)
     this.#deadLetters = new DeadLetters(store, storage, name, frame.encode, this.#status, services.counters.deadLetters)
     this.#delivery = new Delivery({
@@ -128,9 +154,10 @@ export class SinkRun implements Run, ReaderOwner {
       deadLetters: this.#deadLetters,
       decode: frame.decode,
       freeBytes: () => this.freeBytes,
-      pass: (record) => {
-        this.take(record)
+      pass: async (record) => {
+        await this.take(record)
         this.endPage()
+        return !this.#schemaWaits.isStopped
       },
     })
   }
@@ -151,11 +178,12 @@ export class SinkRun implements Run, ReaderOwner {
   async stop(): Promise<void> {
     this.#reader.stop()
     this.#replay.stop()
+    this.#schemaWaits.stop()
     for (const lane of this.#lanes) lane.stop()
     this.#delivery.stop()
     const { clock } = this.#services.ports
     await waitAtMost(clock, STOP_MS_MAX, Promise.all([this.#connecting, ...this.#lanes.map((lane) => lane.settled())]))
-    await waitAtMost(clock, CLOSE_MS_MAX, this.#close())
+    await waitAtMost(clock, CLOSE_MS_MAX, this.#sink.close())
   }
 
   offsets(): readonly (readonly [LogId, Position])[] {
@@ -167,8 +195,8 @@ export class SinkRun implements Run, ReaderOwner {
     const times = progress.flatMap(({ oldest, heldSinceMs }) => oldest?.timeMs ?? heldSinceMs ?? [])
     const oldestMs = times.length === 0 ? undefined : Math.min(...times)
     return {
-      trouble: this.#status.trouble,
-      lastError: this.#status.lastError,
+      trouble: this.#schemaProblem === undefined ? this.#status.trouble : 'blocked',
+      lastError: this.#schemaProblem ?? this.#status.lastError,
       written: Math.max(0, this.#written - this.#deadLetters.count),
       deadLetters: this.#deadLetters.count,
       deadLettersInARow: this.#deadLettersInARow,
@@ -189,16 +217,69 @@ export class SinkRun implements Run, ReaderOwner {
     return this.#services.bufferBytes() - this.#bufferedBytes
   }
 
-  take(record: StoredRecord): void {
-    const { accepts, key, compute } = this.#definition
+  get pauseMsMax(): number | undefined {
+    return this.#services.pauseMsMax?.()
+  }
+
+  take(record: StoredRecord): Promise<void> | undefined {
+    const { accepts, compute, decode, elementsOf } = this.#definition
+    if (decode !== undefined || elementsOf !== undefined) return this.#takeOutputs(record)
     try {
-      if (record.origin.isReplay !== true && !accepts(record)) return
+      if (record.origin.isReplay !== true && !accepts(record)) return undefined
       if (compute !== undefined) record.fields = compute(record)
-      record.keyHash = hashOf(key === undefined ? record.topic : fillTemplate(key, record, textOf))
+      this.#assignKey(record)
     } catch (error) {
       if (!(error instanceof RecordError)) throw error
       record.failure = error.message
     }
+    this.#enqueue(record)
+    return undefined
+  }
+
+  /** Enqueues all outputs of a message, or else the message as a dead letter. */
+  async #takeOutputs(record: StoredRecord): Promise<void> {
+    const { elementsOf } = this.#definition
+    let outputs: readonly StoredRecord[] = [record]
+    try {
+      const decoded = await this.#decode(record)
+      if (this.#schemaWaits.isStopped) return
+      // A dead letter without an index may never have reached `where`.
+      const derived = record.derive(await outputsOf(this.#definition, record, { decoded, share: this.#share, only: record.index }))
+      for (const output of derived) this.#assignKey(output)
+      if (elementsOf !== undefined) this.#sink.checkTogether?.(derived)
+      outputs = derived
+    } catch (error) {
+      if (!(error instanceof RecordError)) throw error
+      record.failure = error.message
+    }
+    record.forgetJson()
+    if (!this.#schemaWaits.isStopped) for (const output of outputs) this.#enqueue(output)
+  }
+
+  /** Waits while the schema is missing. Throws a RecordError. */
+  async #decode(record: StoredRecord): Promise<Value | undefined> {
+    const { decode } = this.#definition
+    const { schemas, ports } = this.#services
+    try {
+      while (decode !== undefined && !isDeletion(record) && !this.#schemaWaits.isStopped) {
+        const decoded = await decodeRecord(schemas, decode, record)
+        if (typeof decoded !== 'string') return decoded.value
+        this.#schemaProblem = { message: `decode: ${decoded}`, atMs: ports.clock.realtime() }
+        this.endPage()
+        await this.#schemaWaits.sleep(SCHEMA_RETRY_MS)
+      }
+      return undefined
+    } finally {
+      this.#schemaProblem = undefined
+    }
+  }
+
+  #assignKey(record: StoredRecord): void {
+    const { key } = this.#definition
+    record.keyHash = hashOf(key === undefined ? record.topic : fillTemplate(key, record, textOf))
+  }
+
+  #enqueue(record: StoredRecord): void {
     record.origin.start(record)
     this.#buffered++
     this.#bufferedBytes += record.sizeBytes

@@ -6,7 +6,8 @@ import type { Value } from '#base/value/value'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { RecordAuthor } from '#contract/record/record-author'
-import type { SinkRecord } from '../sink/sink.ts'
+import type { Output } from '../definition/transform.ts'
+import type { InputPlace, SinkRecord } from '../sink/sink.ts'
 
 /** Context shared by all records of a connector. */
 export interface RecordContext {
@@ -23,6 +24,8 @@ export interface Origin {
   /** Called in log order. */
   start(record: StoredRecord): void
   finish(record: StoredRecord): void
+  /** All records before this position are finished. Undefined for replayed dead letters. */
+  readonly finishedUpTo?: Position
   /** The records are replayed dead letters. */
   readonly isReplay?: boolean
 }
@@ -31,6 +34,8 @@ const NOTHING: Readonly<Record<string, unknown>> = Object.freeze({})
 const UNPARSED = Symbol('unparsed')
 /** Approximate memory per record, excluding payload and headers. */
 const OVERHEAD_BYTES = 400
+/** Approximate memory of a parsed payload, per byte of the original. */
+const PARSED_FACTOR = 8
 
 export class StoredRecord implements SinkRecord {
   readonly origin: Origin
@@ -44,6 +49,11 @@ export class StoredRecord implements SinkRecord {
   readonly publisher: number | undefined
   readonly author: RecordAuthor | undefined
   fields = NOTHING
+  /** Set for an output of `decode` or `each`: the stored message, which is what a dead letter keeps. */
+  original: StoredRecord | undefined
+  /** The element of `each`. In a replayed dead letter, the one that was refused. */
+  index: number | undefined
+  whole: Value | undefined
   isJson: boolean | undefined
   /** Hash of the ordering key. */
   keyHash = 0
@@ -57,6 +67,8 @@ export class StoredRecord implements SinkRecord {
   isRefused = false
   readonly #frame: RecordContext
   readonly #headers: Buffer
+  /** The memory that a message's outputs share, which the last of them accounts for. */
+  #sharedBytes = 0
   #json: Value | undefined | typeof UNPARSED = UNPARSED
 
   constructor(
@@ -83,12 +95,38 @@ export class StoredRecord implements SinkRecord {
   }
 
   get id(): string {
-    const prefix = this.#frame.inheritedPrefix?.(this.origin.log, this.position) ?? this.#frame.cluster
-    return `${prefix}-${this.origin.log}-${this.position}`
+    return `${this.#source}-${this.position}${this.index === undefined ? '' : `.${this.index}`}`
+  }
+
+  get input(): InputPlace | undefined {
+    const floor = this.origin.finishedUpTo
+    return floor === undefined
+      ? undefined
+      : { source: this.#source, position: this.position, index: this.index ?? 0, floor: Math.min(floor, this.position) }
+  }
+
+  get #source(): string {
+    return `${this.#frame.inheritedPrefix?.(this.origin.log, this.position) ?? this.#frame.cluster}-${this.origin.log}`
   }
 
   get properties(): MessageProperties {
-    return this.#headers.length === 0 ? NOTHING : this.#frame.decode(this.#headers)
+    const properties = this.#headers.length === 0 ? NOTHING : this.#frame.decode(this.#headers)
+    const isRewritten = 'contentType' in properties && this.original !== undefined && this.payload !== this.original.payload
+    return isRewritten ? { ...properties, contentType: 'application/json' } : properties
+  }
+
+  /** The records that a sink gets for this message. */
+  derive(outputs: readonly Output[]): readonly StoredRecord[] {
+    return outputs.map(({ index, payload, json, whole, fields }, at) => {
+      const record = new StoredRecord(this.#frame, this.origin, this.position, this.topic, payload, this.#headers, this)
+      record.original = this
+      record.index = index
+      record.whole = whole
+      record.fields = fields
+      record.#json = json
+      if (at === outputs.length - 1) record.#sharedBytes = this.sizeBytes * (whole === undefined ? 1 : PARSED_FACTOR)
+      return record
+    })
   }
 
   get json(): Value | undefined {
@@ -98,12 +136,12 @@ export class StoredRecord implements SinkRecord {
 
   /** Frees the parsed payload while the record is queued. It is parsed again on demand. */
   forgetJson(): void {
-    this.#json = UNPARSED
+    if (this.whole === undefined) this.#json = UNPARSED
   }
 
   /** Approximate memory use. */
   get sizeBytes(): number {
     const authorBytes = (this.author?.clientId?.length ?? 0) + (this.author?.userName?.length ?? 0)
-    return OVERHEAD_BYTES + authorBytes + this.payload.length + this.#headers.length
+    return OVERHEAD_BYTES + this.#sharedBytes + authorBytes + this.payload.length + this.#headers.length
   }
 }

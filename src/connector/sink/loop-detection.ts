@@ -33,6 +33,8 @@ export const markLeaving = (properties: MessageProperties, { cluster }: BridgeRo
 export const markEntering = (properties: MessageProperties, { cluster, url }: BridgeRoute): UserProperties =>
   marked(properties, `${cluster}/${hostOf(url)}`)
 
+export const isRouteProperty = (name: string): boolean => name === HOPS || name === VIA
+
 const hopsOf = ({ userProperties }: MessageProperties): number => Number(userProperties?.find(([name]) => name === HOPS)?.[1] ?? 0)
 
 const has = ({ userProperties = [] }: MessageProperties, way: string): boolean =>

@@ -14,6 +14,7 @@ import { MYSQL_SINK } from './mysql/mysql-sink.ts'
 import { POSTGRESQL_SINK } from './postgresql/postgresql-sink.ts'
 import { RABBITMQ_SINK } from './rabbitmq/rabbitmq-sink.ts'
 import { REDIS_SINK } from './redis/redis-sink.ts'
+import { REPUBLISH_SINK } from './republish/republish-sink.ts'
 import type { SinkType } from './sink.ts'
 
 export const SINK_TYPES: readonly SinkType[] = Object.freeze([
@@ -31,6 +32,7 @@ export const SINK_TYPES: readonly SinkType[] = Object.freeze([
   S3_SINK,
   DIRECTORY_SINK,
   FILE_SINK,
+  REPUBLISH_SINK,
 ])
 
 export const sinkTypeOf = (type: string): SinkType | undefined => SINK_TYPES.find((known) => known.type === type)

@@ -19,12 +19,27 @@ import type { ServiceClient, SourceClients, SourceLimits } from '#base/port/sour
 import type { Value } from '#base/value/value'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { RecordAuthor } from '#contract/record/record-author'
+import type { LocalTopics } from './local-topics.ts'
+
+/** Where a record was read, from which a rule or link derives its origin mark. */
+export interface InputPlace {
+  /** 'CLUSTER-LOG'. */
+  readonly source: string
+  readonly position: number
+  /** The element of `each`, or 0. */
+  readonly index: number
+  /** All records of the source before this position are finished. */
+  readonly floor: number
+}
 
 /** A message to be written to a sink. */
 export interface SinkRecord {
-  /** 'CLUSTER-LOG-POSITION': unique and stable across redelivery, so the destination can deduplicate by it. */
+  /** 'CLUSTER-LOG-POSITION', with `each` followed by '.INDEX': unique and stable across redelivery, so the destination can deduplicate by it. */
   readonly id: string
+  /** Undefined for a replayed dead letter. */
+  readonly input?: InputPlace | undefined
   readonly topic: string
+  /** JSON after `decode`, and with `each` the element. */
   readonly payload: Buffer
   readonly properties: MessageProperties
   /** When the message was stored, ms since 1970. */
@@ -39,6 +54,8 @@ export interface SinkRecord {
   readonly author?: RecordAuthor | undefined
   /** The lazily parsed payload; undefined when it is not JSON. */
   readonly json: Value | undefined
+  /** With `each`: the parsed message that the element came from. */
+  readonly whole?: Value | undefined
   /** Whether the payload is valid JSON. Computed in advance for large payloads only. */
   readonly isJson?: boolean | undefined
   /** What `set` of the connector has computed, by name. */
@@ -87,6 +104,8 @@ export interface Sink {
    * Retried until it succeeds or a write starts. Omit it when only a write can tell.
    */
   reach?(): Promise<WriteOutcome>
+  /** Throws a RecordError if `write` would refuse any of one message's outputs, so that none of them is written. */
+  checkTogether?(records: readonly SinkRecord[]): void
   /** Must settle within some time-out of its own. A rejection counts as 'retry', or as 'blocked' when its code is platformUnsupported. */
   write(records: readonly SinkRecord[]): Promise<WriteOutcome>
   /** Called once, after the last write. */
@@ -108,6 +127,7 @@ export interface SinkServices {
   readonly fileAppends: Semaphore
   /** Clients of object storage. The simulator has none. */
   readonly backends: Backends | undefined
+  readonly local: LocalTopics
   readonly sql: SourceClients['sqlWriter']
   /** Creates an HTTP client with its own connection pool. */
   http(limits: SourceLimits & { readonly answerBytesMax: number; readonly ca?: string | undefined }): ServiceClient
@@ -134,7 +154,9 @@ export interface SinkType<Settings = unknown> {
   /** Settings whose values are masked, unless they are references: `${env:…}`, `${file:…}`. */
   readonly secrets: readonly string[]
   /** Why settings that the schema accepts can never work; each entry begins with its key. */
-  defects?(settings: Settings): string[]
+  defects?(settings: Settings, filters: readonly string[]): string[]
+  /** A node of an earlier release could not apply what the sink writes. */
+  readonly needsFormat9?: boolean
   /** The destination is the node's data directory. */
   readonly writesFiles?: boolean
   batch(settings: Settings): BatchSize

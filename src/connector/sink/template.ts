@@ -18,6 +18,7 @@ export const NAMES: Readonly<Record<string, string>> = Object.freeze({
   id: 'the id of the record, equal whenever it comes again',
   topic: 'the topic; ${topic.0} is its first level',
   payload: 'the payload; ${payload.a.b} is a member of one in JSON',
+  item: 'the element of `each`; ${item.a} is a member of it',
   time: 'when the message was stored, as 2026-01-31T09:30:00.000Z',
   timestamp: 'the same in milliseconds since 1970',
   qos: '0, 1 or 2',
@@ -89,7 +90,9 @@ export function valueAt([name, ...keys]: Placeholder, record: SinkRecord): unkno
     case 'topic':
       return keys.length === 0 ? record.topic : memberAt(record.topic.split('/'), keys)
     case 'payload':
-      return keys.length === 0 ? payloadOf(record) : memberAt(requireJson(record), keys)
+      return keys.length === 0 ? payloadOf(record) : memberAt(record.whole === undefined ? requireJson(record) : record.whole, keys)
+    case 'item':
+      return memberAt(record.json, keys)
     case 'time':
       return formatRfc3339(record.timeMs)
     case 'timestamp':

@@ -7,7 +7,7 @@ import { utf8Text } from './scalar.ts'
 import type { SinkRecord } from './sink.ts'
 import { fillTemplate, type Placeholder, placeholderName, type Template } from './template.ts'
 
-const LEVELS_MAX = 256
+export const LEVELS_MAX = 256
 
 export const STRIP_PREFIX = z.string().optional().describe('Removed from the start of ${topic} in `topic`, such as "site-7/".')
 

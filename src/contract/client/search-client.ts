@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Queries over stored messages: filtered searches and time-series aggregation.
+import type { Value } from '#base/value/value'
 import type { MessageExcerpt } from './message-client.ts'
 
 /** The range to scan. Times are append times in ms since 1970. */
@@ -17,6 +18,8 @@ export interface SearchQuery {
   readonly range: SearchRange
   /** A predicate expression. */
   readonly where: string | undefined
+  /** Which schema decodes the payloads. Found messages then have their payload as JSON. */
+  readonly decode?: string | undefined
   /** The `next` cursor of the previous page. Its range overrides `range`, so that "the last hour" does not drift. */
   readonly after: string | undefined
   /** Whether the caller has stopped waiting. */
@@ -55,8 +58,12 @@ export interface SeriesQuery extends SearchQuery {
   readonly value: string | undefined
   readonly aggregate: Aggregate
   /** Bucket width; buckets start at its multiples. If undefined, a round width is chosen for the range. */
-  readonly everyMs: number | undefined
+  readonly everyMs: number | 'all' | undefined
   readonly isByTopic: boolean
+  /** Expressions whose values form the groups, unless the series is by topic. */
+  readonly by?: readonly string[] | undefined
+  /** Keeps the groups with the highest aggregate over the whole range. */
+  readonly top?: number | undefined
   /** The caller merges partial results. Otherwise a series too large for one request is rejected. */
   readonly takesParts: boolean
 }
@@ -66,6 +73,8 @@ export interface SeriesPoint {
   readonly timeMs: number
   /** Undefined unless the series is by topic. */
   readonly topic: string | undefined
+  /** The values of `by`. */
+  readonly group?: readonly Value[]
   /** A bigint where a double could round an integer. */
   readonly value: number | bigint
   /** Number of messages aggregated. */
@@ -73,7 +82,7 @@ export interface SeriesPoint {
 }
 
 export interface Series extends Coverage {
-  /** Sorted by time, then topic. Empty buckets appear only when counting. */
+  /** Sorted by time, then by topic, group or rank. Empty buckets appear only when counting. */
   readonly points: readonly SeriesPoint[]
   readonly range: SearchRange
   readonly everyMs: number
@@ -81,7 +90,7 @@ export interface Series extends Coverage {
 
 /** An invalid query parameter. */
 export interface InvalidQuery {
-  readonly mistakeIn: 'where' | 'value' | 'after' | 'every'
+  readonly mistakeIn: 'where' | 'value' | 'after' | 'every' | 'by' | 'decode'
   readonly message: string
 }
 

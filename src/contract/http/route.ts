@@ -62,6 +62,8 @@ interface Description {
   readonly bodyBytesMax?: number
   /** A member of the body that reaches the schema unparsed, as a Buffer of valid JSON. Only this member can make a body exceed 1 MiB. */
   readonly verbatimMember?: string
+  /** The query parameters that may be repeated, and are passed as arrays. */
+  readonly listParams?: readonly string[]
   /** The whole body reaches the schema as a Buffer, which may not be valid JSON. */
   readonly hasRawBody?: boolean
   /** Path and query may contain U+0000, because the route names objects whose protocol lets clients put it in a name. */

@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // An origin mark names the input from which a rule or link derived a record, so that a log stores each output once (D-2200).
 //
-//   mark := origin u64 | position u48 | index u16 | position - floor u32          20 bytes, between a record's key and its payload
+//   mark := origin u64 | position u48 | index u16 | floor u48          22 bytes, between a record's key and its payload
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { ATTRIBUTE } from './record-fields.ts'
 
-export const MARK_BYTES = 20
+export const MARK_BYTES = 22
 export const MARK_POSITION_MAX = 2 ** 48 - 1
-/** The largest distance between a mark's position and its floor. */
-export const MARK_SPAN_MAX = 0xffff_ffff
 
 export interface OriginMark {
   /** Identifies one sequence of inputs among those of the record's publisher. At most 53 bits. */
@@ -26,12 +24,12 @@ export function writeMark(bytes: Buffer, at: number, { origin, position, index, 
   writeUint64(bytes, origin, at)
   bytes.writeUIntBE(position, at + 8, 6)
   bytes.writeUInt16BE(index, at + 14)
-  return bytes.writeUInt32BE(position - floor, at + 16)
+  return bytes.writeUIntBE(floor, at + 16, 6)
 }
 
 /** The mark of a cursor's record, if it has one. */
 export function markOf(bytes: Buffer, { attributes, keyEnd: at }: { attributes: number; keyEnd: number }): OriginMark | undefined {
   if ((attributes & ATTRIBUTE.mark) === 0) return undefined
   const position = bytes.readUIntBE(at + 8, 6)
-  return { origin: readUint64(bytes, at), position, index: bytes.readUInt16BE(at + 14), floor: position - bytes.readUInt32BE(at + 16) }
+  return { origin: readUint64(bytes, at), position, index: bytes.readUInt16BE(at + 14), floor: bytes.readUIntBE(at + 16, 6) }
 }

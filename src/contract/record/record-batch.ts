@@ -221,7 +221,8 @@ function checkRecords(batch: RecordBatch): void {
     if (!hasPacked && cursor.attributes & ATTRIBUTE.packed) throw corrupt('a packed record is in a batch of version 1')
     if (!hasPointers && cursor.attributes & ATTRIBUTE.external) throw corrupt('an external record is in a batch of version 1 or 2')
     const mark = markOf(batch.bytes, cursor)
-    if (mark !== undefined && !(batch.hasMarks && mark.floor >= 0 && mark.origin >= 0)) throw corrupt('a record has an invalid origin mark')
+    if (mark !== undefined && !(batch.hasMarks && mark.floor <= mark.position && mark.origin >= 0))
+      throw corrupt('a record has an invalid origin mark')
   }
   if (count === 0 || count !== batch.recordCount) throw corrupt('the record count does not match the records')
 }

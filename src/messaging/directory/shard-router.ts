@@ -182,6 +182,11 @@ export class ShardRouter {
     return QOS_MAX
   }
 
+  /** The schema in the topic's settings. */
+  schemaOf(topic: string): string | undefined {
+    return this.#topics.first(topic)?.schema
+  }
+
   policyOf(topic: string): TopicRules {
     const own = this.#topics.first(topic)
     const isForced =

@@ -66,6 +66,10 @@ export interface ShardStore extends ShardSequences, LogIntakes {
   isExternal?(log: LogId): boolean
   /** Absent in a backend whose extents never lag. */
   refreshExtents?(logs: readonly LogId[]): Promise<void>
+  /** Absent in a backend that must be polled. */
+  onceGrown?(listener: () => void): void
+  /** Absent in a backend without origin marks. */
+  forgetOrigins?(publisher: number): Promise<void>
   attach(sink: TailSink): void
   register(filter: string): Promise<readonly LogPosition[]>
   deregister(filter: string): void

@@ -108,7 +108,8 @@ class ApiRoutes {
             : route.hasRawBody === true
               ? bytes
               : await readJson(bytes, this.#share, route.verbatimMember)
-        return await route.handle({ params: req.param(), query: req.query(), body, caller, isAbandoned })
+        const lists = Object.fromEntries((route.listParams ?? []).map((name) => [name, req.queries(name)]))
+        return await route.handle({ params: req.param(), query: { ...req.query(), ...lists }, body, caller, isAbandoned })
       })
       this.#logAudit(route, context, caller, 'done')
       if (route.form === 'events') {

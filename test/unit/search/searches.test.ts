@@ -39,10 +39,15 @@ function accepted<T extends Coverage>(outcome: T | InvalidQuery): T {
 function open(bytes = Number.POSITIVE_INFINITY) {
   const [clock, logs, threads] = [new YieldingClock(), new MemoryLogs(), new LocalThreads()]
   const budget = { timeMs: BUDGET_MS, bytes }
-  const searches = new Searches({ clock, threads }, logs, () => ({}), {
-    part: { ...budget, allowsPartial: true },
-    whole: { ...budget, allowsPartial: false },
-  })
+  const searches = new Searches(
+    { clock, threads },
+    logs,
+    { properties: () => ({}) },
+    {
+      part: { ...budget, allowsPartial: true },
+      whole: { ...budget, allowsPartial: false },
+    },
+  )
   const tryFind = (asked: Partial<MessageQuery> = {}) => searches.find({ ...COMMON, limit: 1000, payloadBytesMax: 65_536, ...asked })
   const trySeries = (asked: Partial<SeriesQuery> = {}) =>
     searches.series({ ...COMMON, value: undefined, aggregate: 'count', everyMs: 100_000, isByTopic: false, takesParts: false, ...asked })

@@ -47,6 +47,8 @@ const SESSION_FILTERS = [
   option('away', 'query.connected', 'Only offline sessions', 'no'),
 ]
 
+const DECODE = option('decode SCHEMA', 'query.decode', 'Decode Avro or Protobuf with this schema, or auto')
+
 export const CLIENT_COMMANDS: readonly Command[] = [
   command('clients list', 'GET /clients', 'List connected MQTT clients; `connections list` covers all protocols', {
     shows: 'pages',
@@ -296,7 +298,7 @@ export const MESSAGE_COMMANDS: readonly Command[] = [
     isEndless: true,
     isImplied: true,
     operands: [TOPICS],
-    options: [START, PAYLOAD],
+    options: [START, DECODE, PAYLOAD],
     columns: MESSAGE_COLUMNS,
   }),
   command('messages search', 'GET /messages', 'Find stored messages by time and content', {
@@ -306,6 +308,7 @@ export const MESSAGE_COMMANDS: readonly Command[] = [
       START,
       END,
       option('order FIRST', 'query.order', 'Sort order (default newest, with --from oldest)', ['newest', 'oldest']),
+      DECODE,
       PAYLOAD,
     ],
     columns: MESSAGE_COLUMNS,
@@ -316,13 +319,15 @@ export const MESSAGE_COMMANDS: readonly Command[] = [
     options: [
       option('from TIME', 'query.from', `As ${TIMES} (default an hour before --to)`),
       END,
-      option('every DURATION', 'query.every', 'Length of the intervals, such as 30s or 1d'),
+      option('every DURATION', 'query.every', 'Length of the intervals, such as 30s or 1d; all for one'),
       option('where CONDITION', 'query.where', "Only messages that match: 'payload.temp > 30'"),
       option('value EXPRESSION', 'query.value', 'Numeric value to aggregate: payload.temp'),
       option('fn FUNCTION', 'query.fn', 'Aggregate function (default avg, without --value count)', AGGREGATES),
-      option('by WHAT', 'query.by', 'A series for each topic', ['topic']),
+      option('by EXPRESSION', 'query.by', 'A series for each topic, or each value: payload.site; up to three', 'list'),
+      option('top N', 'query.top', 'Only the groups with the highest values', 'number'),
+      DECODE,
     ],
-    columns: columns('TIME time time', 'TOPIC topic', 'VALUE value number', 'MESSAGES count number'),
+    columns: columns('TIME time time', 'TOPIC topic', 'GROUP group', 'VALUE value number', 'MESSAGES count number'),
   }),
   command('retained list', 'GET /retained', 'List retained messages', {
     shows: 'pages',

@@ -42,11 +42,12 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
     operands: [NAME],
     done: 'the connector {name} is deleted',
   }),
-  command('connectors preview', 'POST /connector-preview', 'Preview the output for a message without sending it', {
+  command('connectors preview', 'POST /connector-preview', 'Preview the output for a sample or for stored messages, without sending it', {
     operands: [operand('KEY=VALUE...', 'body.settings', KEYS, 'table')],
     options: [
       option('topic TOPIC', 'body.topic', 'Topic of the message (default test)'),
       option('payload TEXT', 'body.payload', 'Payload of the message'),
+      option('last N', 'body.last', 'Run on the newest stored messages instead', 'number'),
     ],
   }),
   command('connectors types', 'GET /connector-types', 'List sink and source types', {

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The outputs of one origin that a log knows to be stored: all before a floor, and a list of later ones. The list is at most one write
-// of the origin long, because the next write raises the floor.
+// The outputs of one origin that a log knows to be stored: all before a floor, and a list of later ones. The list holds only what the
+// writer had in flight, because its next write raises the floor.
 //
-//   set := floor u64 | (position - floor u32 | index u16)*
-import { readUint64, writeUint64 } from '#base/binary/bytes'
+//   set := floor u48 | (position u48 | index u16)*
 import type { OriginMark } from '#contract/record/origin-mark'
 
-const FLOOR_BYTES = 8
-const ITEM_BYTES = 6
+const FLOOR_BYTES = 6
+const ITEM_BYTES = 8
 
 export class MarkSet {
   #floor = 0
@@ -18,10 +17,8 @@ export class MarkSet {
   static decode(bytes: Buffer): MarkSet | undefined {
     if (bytes.length < FLOOR_BYTES || (bytes.length - FLOOR_BYTES) % ITEM_BYTES !== 0) return undefined
     const set = new MarkSet()
-    set.#floor = readUint64(bytes, 0)
-    if (Number.isNaN(set.#floor)) return undefined
-    for (let at = FLOOR_BYTES; at < bytes.length; at += ITEM_BYTES)
-      set.#insert(set.#floor + bytes.readUInt32BE(at), bytes.readUInt16BE(at + 4))
+    set.#floor = bytes.readUIntBE(0, 6)
+    for (let at = FLOOR_BYTES; at < bytes.length; at += ITEM_BYTES) set.#insert(bytes.readUIntBE(at, 6), bytes.readUInt16BE(at + 6))
     return set
   }
 
@@ -43,10 +40,10 @@ export class MarkSet {
   encode(): Buffer {
     const items = this.#items
     const bytes = Buffer.allocUnsafe(FLOOR_BYTES + (items.length / 2) * ITEM_BYTES)
-    writeUint64(bytes, this.#floor, 0)
+    bytes.writeUIntBE(this.#floor, 0, 6)
     for (let at = 0, offset = FLOOR_BYTES; at < items.length; at += 2, offset += ITEM_BYTES) {
-      bytes.writeUInt32BE((items[at] as number) - this.#floor, offset)
-      bytes.writeUInt16BE(items[at + 1] as number, offset + 4)
+      bytes.writeUIntBE(items[at] as number, offset, 6)
+      bytes.writeUInt16BE(items[at + 1] as number, offset + 6)
     }
     return bytes
   }

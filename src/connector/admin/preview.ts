@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+// Dry runs of a connector: on a sample, or on the newest stored messages. Nothing is sent or published.
+import type { LoopShare } from '#base/async/loop-share'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { matches } from '#base/topic-filter'
+import { stringifyValue, valueOrUndefined } from '#base/value/json'
+import type { Value } from '#base/value/value'
+import type { FoundMessage, SearchClient } from '#contract/client/search-client'
+import type { SchemaCatalog } from '#schema'
+import { MQTT_BRIDGE } from '../bridge/bridge-type.ts'
+import type { Definition } from '../definition/definition.ts'
+import { decodeRecord, isDeletion, outputsOf, viewOf } from '../definition/transform.ts'
+import { RecordError } from '../sink/record-error.ts'
+import type { SinkRecord } from '../sink/sink.ts'
+
+/** The outputs that are shown for one message, and the characters of its payload. */
+const OUTPUTS_SHOWN_MAX = 20
+const INPUT_SHOWN_MAX = 2048
+/** No further outputs are shown once those of a preview have this size. */
+const SHOWN_BYTES_MAX = 1024 * 1024
+const PAYLOAD_BYTES_MAX = 1024 * 1024
+const ALL_STORED = Object.freeze({ fromMs: 0, toMs: Number.POSITIVE_INFINITY, fromOffset: 0, isNewestFirst: true })
+
+export interface PreviewDeps {
+  readonly schemas: SchemaCatalog
+  readonly searches: Pick<SearchClient, 'find'>
+  readonly share: LoopShare
+}
+
+export interface PreviewedMessage {
+  readonly topic: string
+  readonly timeMs: number
+  /** The beginning of the payload, after `decode`. */
+  readonly input: string
+  readonly outcome: 'matched' | 'filtered' | 'failed'
+  readonly outputCount: number
+  readonly outputs: readonly unknown[]
+  readonly reason?: string
+}
+
+type Sample = Pick<SinkRecord, 'topic' | 'payload' | 'timeMs'> & Partial<SinkRecord>
+
+/** What the sink would be sent for each output. Throws a RecordError if the message would become a dead letter. */
+export async function previewSample(definition: Definition, sample: Sample, deps: PreviewDeps): Promise<readonly unknown[]> {
+  const { filters } = definition
+  if (filters.length > 0 && !filters.some((filter) => matches(filter, sample.topic))) return []
+  const record = recordOf(sample)
+  return await resultsOf(definition, record, await decodedOf(definition, record, deps), deps)
+}
+
+/** The newest first. */
+export async function previewStored(definition: Definition, limit: number, deps: PreviewDeps): Promise<readonly PreviewedMessage[]> {
+  if (definition.source !== undefined) throw new PlatformError(ERROR_CODES.invalid, 'a source has no stored messages to preview')
+  const found = new Map<string, FoundMessage>()
+  const query = { range: ALL_STORED, where: undefined, after: undefined, isAbandoned: () => false, payloadBytesMax: PAYLOAD_BYTES_MAX }
+  for (const filter of definition.filters) {
+    const page = await deps.searches.find({ ...query, filter, limit })
+    for (const message of 'messages' in page ? page.messages : []) found.set(`${message.log}-${message.offset}`, message)
+    for (const [id] of [...found].sort(([, a], [, b]) => b.storedMs - a.storedMs).slice(limit)) found.delete(id)
+  }
+  const previewed: PreviewedMessage[] = []
+  let shownBytes = 0
+  for (const [id, message] of [...found].sort(([, a], [, b]) => b.storedMs - a.storedMs)) {
+    await deps.share.enter()
+    const one = await previewMessage(definition, `cluster-${id}`, message, deps)
+    shownBytes += stringifyValue(one.outputs).length
+    previewed.push(shownBytes > SHOWN_BYTES_MAX ? { ...one, outputs: [] } : one)
+  }
+  return previewed
+}
+
+async function previewMessage(definition: Definition, id: string, message: FoundMessage, deps: PreviewDeps): Promise<PreviewedMessage> {
+  const { topic, payload, storedMs: timeMs, qos, retain, properties } = message
+  const record = recordOf({ id, topic, payload, timeMs, qos, retain, properties })
+  let input = payload.toString('utf8', 0, INPUT_SHOWN_MAX)
+  try {
+    if (message.payloadBytes > payload.length) throw new RecordError(`a preview reads payloads of up to ${PAYLOAD_BYTES_MAX} bytes`)
+    const decoded = await decodedOf(definition, record, deps)
+    if (decoded !== undefined) input = stringifyValue(decoded).slice(0, INPUT_SHOWN_MAX)
+    const results = await resultsOf(definition, record, decoded, deps)
+    const outcome = results.length > 0 ? 'matched' : 'filtered'
+    return { topic, timeMs, input, outcome, outputCount: results.length, outputs: results.slice(0, OUTPUTS_SHOWN_MAX) }
+  } catch (error) {
+    if (!(error instanceof RecordError)) throw error
+    return { topic, timeMs, input, outcome: 'failed', outputCount: 0, outputs: [], reason: definition.redact(error.message) }
+  }
+}
+
+async function decodedOf({ decode }: Definition, record: SinkRecord, { schemas }: PreviewDeps): Promise<Value | undefined> {
+  const decoded = decode === undefined || isDeletion(record) ? undefined : await decodeRecord(schemas, decode, record)
+  if (typeof decoded === 'string') throw new RecordError(`decode: ${decoded}`)
+  return decoded?.value
+}
+
+async function resultsOf(definition: Definition, record: SinkRecord, decoded: Value | undefined, { share }: PreviewDeps) {
+  const results: unknown[] = []
+  for (const output of await outputsOf(definition, record, { decoded, share })) {
+    await share.enter()
+    const result = resultOf(definition, viewOf(record, output))
+    results.push(results.length < OUTPUTS_SHOWN_MAX ? result : undefined)
+  }
+  return results
+}
+
+const recordOf = (sample: Sample): SinkRecord => ({
+  id: 'cluster-0-0',
+  properties: {},
+  qos: 0,
+  retain: false,
+  json: valueOrUndefined(sample.payload),
+  fields: {},
+  author: { clientId: 'sample-client', userName: 'sample-user' },
+  ...sample,
+})
+
+/** What the target would be sent, or what would be published here. */
+function resultOf(definition: Definition, record: SinkRecord): unknown {
+  if (definition.source === undefined) return (definition.sink ?? MQTT_BRIDGE).preview(definition.settings, record)
+  const { topic, payload, qos, retain } = definition.source.publishedAs(definition.settings, record, '')
+  return { topic, payload: payload.toString(), qos, retain }
+}

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+// Turns one message into what a sink gets, by `decode`, `each`, `where` and `set`. A failure anywhere fails the whole message.
+import type { LoopShare } from '#base/async/loop-share'
+import { stringifyValue } from '#base/value/json'
+import type { Value } from '#base/value/value'
+import { type CompiledSchema, decodePayload, frameIdOf, type SchemaCatalog } from '#schema'
+import { WorkBudget } from '#search'
+import { RecordError } from '../sink/record-error.ts'
+import type { SinkRecord } from '../sink/sink.ts'
+import type { Expressions } from './expressions.ts'
+
+export const ELEMENTS_MAX = 10_000
+/** The evaluation steps of all elements of a message. Each expression also keeps its own limit. */
+const STEPS_MAX = 4_000_000
+const OUTPUT_BYTES_MAX = 16 * 1024 * 1024
+
+/** What an output has in place of its input's members. */
+export interface Output extends Pick<SinkRecord, 'payload' | 'json' | 'whole' | 'fields'> {
+  /** The element's index; undefined without `each`. */
+  readonly index: number | undefined
+}
+
+/** A string says why the schema is unavailable, which is not the message's fault. Throws a RecordError. */
+export async function decodeRecord(catalog: SchemaCatalog, choice: string, record: SinkRecord): Promise<{ value: Value } | string> {
+  const selected = catalog.select(choice, record.topic, frameIdOf(record.payload))
+  if (typeof selected === 'string') return selected
+  const plain: CompiledSchema[] = []
+  for (const version of selected.framed === undefined ? selected.plain : [...selected.plain, selected.framed]) {
+    const compiled = catalog.compiled(version) ?? (await catalog.compile(version))
+    if (typeof compiled === 'string') return compiled
+    plain.push(compiled)
+  }
+  const decoded = decodePayload(record.payload, { framed: selected.framed && plain.pop(), plain })
+  if ('value' in decoded) return decoded
+  throw new RecordError(`decode: ${decoded.problem}`)
+}
+
+/** The removal of a retained message has nothing to decode. */
+export const isDeletion = ({ retain, payload }: SinkRecord): boolean => retain && payload.length === 0
+
+/** `only` selects the output of a replayed dead letter, to which `where` does not apply again. Throws a RecordError. */
+export async function outputsOf(
+  { accepts, compute, elementsOf }: Expressions,
+  record: SinkRecord,
+  { decoded, share, only }: { readonly decoded: Value | undefined; readonly share: LoopShare; readonly only?: number | undefined },
+): Promise<readonly Output[]> {
+  const message = decoded === undefined ? record : viewOf(record, { json: decoded, payload: record.payload, fields: {}, index: undefined })
+  if (elementsOf === undefined) {
+    if (only === undefined && !accepts(message)) return []
+    const payload = decoded === undefined ? record.payload : Buffer.from(stringifyValue(decoded))
+    return [{ index: undefined, payload, json: message.json, fields: compute?.(message) ?? record.fields }]
+  }
+  const elements = isDeletion(record) ? [] : elementsOf(message)
+  if (elements.length > ELEMENTS_MAX)
+    throw new RecordError(`each: the list has ${elements.length} elements, and the limit is ${ELEMENTS_MAX}`)
+  const whole = elements.length === 0 ? undefined : (message.json ?? null)
+  const outputs: Output[] = []
+  let [steps, bytes] = [0, 0]
+  const input = { ...viewOf(record, { json: message.json, payload: record.payload, fields: {}, index: undefined }), item: null as Value }
+  for (const [index, item] of elements.entries()) {
+    const turn = share.enter()
+    if (turn !== undefined) await turn
+    const [ofWhere, ofSet] = [new WorkBudget(), new WorkBudget()]
+    input.item = item
+    if (only === undefined ? accepts(input, ofWhere) : index === only) {
+      const payload = Buffer.from(stringifyValue(item))
+      outputs.push({ index, payload, json: item, whole, fields: compute?.(input, ofSet) ?? record.fields })
+      bytes += payload.length
+    }
+    steps += ofWhere.spent + ofSet.spent
+    if (steps > STEPS_MAX) throw new RecordError(`each: the elements together exceed the limit of ${STEPS_MAX} evaluation steps`)
+    if (bytes > OUTPUT_BYTES_MAX) throw new RecordError(`each: the elements together exceed ${OUTPUT_BYTES_MAX} bytes`)
+  }
+  return outputs
+}
+
+/** An output as a plain record. */
+export function viewOf(record: SinkRecord, { index, ...output }: Output): SinkRecord {
+  const { id, topic, properties, timeMs, qos, retain, expiryMs, author } = record
+  return { id: index === undefined ? id : `${id}.${index}`, topic, properties, timeMs, qos, retain, expiryMs, author, ...output }
+}

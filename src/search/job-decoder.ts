@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+// Decoding in searches. The event loop chooses the schemas of a slice, and the worker compiles and applies them.
+import { BoundedMap } from '#base/collection/bounded-map'
+import { messageOf, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Value } from '#base/value/value'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import {
+  type Candidates,
+  type CompiledSchema,
+  decodePayload,
+  frameIdOf,
+  SCHEMA_LANGUAGES,
+  type SchemaCatalog,
+  type SchemaRef,
+  type SchemaText,
+} from '#schema'
+
+const COMPILED_KEPT_MAX = 64
+
+/** The schemas for the records of one job. */
+export interface DecodePlan {
+  /** Serial numbers, by `keyOf`. A record without an entry cannot be decoded. */
+  readonly candidates: ReadonlyMap<string, Candidates<number>>
+  readonly schemas: readonly SchemaText[]
+}
+
+/** Undefined for a payload that cannot be decoded. */
+export type DecodeMessage = (topic: string, payload: Buffer) => Value | undefined
+
+const keyOf = (topic: string, frameId: number | undefined): string => `${frameId} ${topic}`
+
+/** Reads only the schema ids. Throws notReady if a schema lacks one that it refers to. */
+export function planDecoding(catalog: SchemaCatalog, choice: string, batches: readonly RecordBatch[]): DecodePlan {
+  const candidates = new Map<string, Candidates<number>>()
+  const versions = new Map<number, SchemaRef>()
+  const serialOf = (version: SchemaRef): number => {
+    versions.set(version.serial, version)
+    return version.serial
+  }
+  const record = new RecordCursor()
+  for (const batch of batches)
+    for (record.reset(batch); record.next(); ) {
+      const [topic, frameId] = [batch.topics[record.topic] as string, frameIdOf(batch.bytes, record.payloadStart, record.end)]
+      const selected = candidates.has(keyOf(topic, frameId)) ? '' : catalog.select(choice, topic, frameId)
+      if (typeof selected === 'string') continue
+      candidates.set(keyOf(topic, frameId), { framed: selected.framed && serialOf(selected.framed), plain: selected.plain.map(serialOf) })
+    }
+  try {
+    return { candidates, schemas: Array.from(versions.values(), (version) => catalog.textOf(version)) }
+  } catch (error) {
+    throw new PlatformError(ERROR_CODES.notReady, `a schema cannot be used: ${messageOf(error)}`)
+  }
+}
+
+export class JobDecoder {
+  /** By serial number. Undefined for a schema that does not compile. */
+  readonly #compiled = new BoundedMap<number, CompiledSchema | undefined>(COMPILED_KEPT_MAX)
+
+  async prepare({ candidates, schemas }: DecodePlan): Promise<DecodeMessage> {
+    const compiled = new Map<number, CompiledSchema | undefined>()
+    for (const schema of schemas) {
+      if (!this.#compiled.has(schema.serial)) this.#compiled.set(schema.serial, await compile(schema))
+      compiled.set(schema.serial, this.#compiled.get(schema.serial))
+    }
+    const usable = new Map<string, Candidates<CompiledSchema>>()
+    for (const [key, { framed, plain }] of candidates)
+      if ([...plain, ...(framed === undefined ? [] : [framed])].every((serial) => compiled.get(serial) !== undefined))
+        usable.set(key, { framed: compiled.get(framed ?? -1), plain: plain.map((serial) => compiled.get(serial) as CompiledSchema) })
+    return (topic, payload) => {
+      const chosen = usable.get(keyOf(topic, frameIdOf(payload)))
+      const decoded = chosen && decodePayload(payload, chosen)
+      return decoded !== undefined && 'value' in decoded ? decoded.value : undefined
+    }
+  }
+}
+
+async function compile({ type, text, used }: SchemaText): Promise<CompiledSchema | undefined> {
+  const steps = (await SCHEMA_LANGUAGES[type].load())(text, used)
+  try {
+    for (;;) {
+      const step = steps.next()
+      if (step.done) return step.value
+    }
+  } catch {
+    // Its messages count as skipped.
+    return undefined
+  }
+}
