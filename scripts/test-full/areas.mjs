@@ -62,6 +62,11 @@ export const FULL_AREAS = {
     conda: { mongod: 'mongodb', weed: 'seaweedfs', opensearch: 'opensearch' },
     steps: [files('connectors')],
   },
+  transform: {
+    debian: [...CLIENTS, 'postgresql', 'python3-avro', 'python3-protobuf', 'protobuf-compiler', 'libprotobuf-dev', 'chromium'],
+    npm: ROCKETMQ_CLIENT,
+    steps: [files('transform')],
+  },
   archives: { debian: [...CLIENTS, ...DATABASES], conda: { weed: 'seaweedfs' }, steps: [files('archives')] },
   operation: { debian: [...CLIENTS, 'chromium', 'postgresql', 'haproxy'], npm: ROCKETMQ_CLIENT, steps: [files('operation')] },
   packaging: { debian: [...CLIENTS, 'iproute2', 'systemd', 'openssl'], conda: { helm: 'kubernetes-helm' }, steps: [files('packaging')] },

@@ -7,6 +7,7 @@ import type { CataloguedLog, LogCatalogue, LogCreation } from '#contract/client/
 import type { AppendOutcome, LogId, TailSink } from '#contract/client/engine-client'
 import type { RetainedWrite } from '#contract/client/meta-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import type { OriginMark } from '#contract/record/origin-mark'
 import { ATTRIBUTE, RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { type EngineClusterOptions, type EngineOptions, EngineService, type SegmentStore } from '#engine'
 import type { Entry } from '#raft'
@@ -272,6 +273,7 @@ export interface SampleRecord {
   readonly sequence?: number
   readonly key?: string
   readonly epoch?: number
+  readonly mark?: OriginMark
 }
 
 export interface SeenRecord {
@@ -284,16 +286,17 @@ const NONE = Buffer.alloc(0)
 
 export function batchOf(records: readonly SampleRecord[]): RecordBatch {
   const builder = new RecordBatchBuilder(64)
-  for (const { topic, payload = 'x', qos = 1, retain = false, publisher = 1, sequence = -1, key, epoch = 0 } of records) {
+  for (const { topic, payload = 'x', qos = 1, retain = false, publisher = 1, sequence = -1, key, epoch = 0, mark } of records) {
     const bytes = Buffer.from(payload)
     const attributes =
       qos |
       (retain ? ATTRIBUTE.retain : 0) |
       (sequence >= 0 ? ATTRIBUTE.sequence : 0) |
       (key === undefined ? 0 : ATTRIBUTE.key) |
-      (epoch === 0 ? 0 : ATTRIBUTE.epoch)
+      (epoch === 0 ? 0 : ATTRIBUTE.epoch) |
+      (mark === undefined ? 0 : ATTRIBUTE.mark)
     const place = [bytes, 0, bytes.length, builder.recordCount] as const
-    builder.append(builder.topic(topic), attributes, publisher, 0, sequence, NONE, ...place, Buffer.from(key ?? ''), epoch)
+    builder.append(builder.topic(topic), attributes, publisher, 0, sequence, NONE, ...place, Buffer.from(key ?? ''), epoch, mark)
   }
   return builder.build()
 }

@@ -42,7 +42,7 @@ function open(bytes = Number.POSITIVE_INFINITY) {
   const searches = new Searches(
     { clock, threads },
     logs,
-    { properties: () => ({}) },
+    { properties: () => ({}), schemas: () => assert.fail('nothing is decoded') },
     {
       part: { ...budget, allowsPartial: true },
       whole: { ...budget, allowsPartial: false },

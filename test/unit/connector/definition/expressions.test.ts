@@ -8,7 +8,7 @@ import { parseTemplate } from '../../../../src/connector/sink/template.ts'
 import { recordOf } from '../sink-record.ts'
 
 it('`set` fails a record that it cannot evaluate, and `where` only one beyond a limit', async () => {
-  const { accepts, compute } = await compileExpressions('payload.t > 1', { twice: 'payload.t * 2' })
+  const { accepts, compute } = await compileExpressions({ where: 'payload.t > 1', set: { twice: 'payload.t * 2' } })
   assert.deepEqual(compute?.(recordOf('t', {})), { twice: undefined })
   assert.throws(() => compute?.(recordOf('t', { t: 'warm' })), /set.twice: no such overload/)
   assert.throws(() => compute?.(recordOf('t', '{"t":nan}')), /cannot be read as JSON/)
@@ -20,13 +20,13 @@ it('`set` fails a record that it cannot evaluate, and `where` only one beyond a 
 
 it('expressions that can never work are reported', async () => {
   for (const where of ['topic', 'topic.like("(")', 'timestamp(payload.t).getHours("Berlin") > 8', 'duration(payload.d) > duration("1d")'])
-    assert.equal((await compileExpressions(where)).defects.length, 1, where)
+    assert.equal((await compileExpressions({ where })).defects.length, 1, where)
   for (const where of ['payload.on', 'topic.like("a+")', 'timestamp(payload.t).getHours("Europe/Berlin") > int("8")'])
-    assert.deepEqual((await compileExpressions(where)).defects, [], where)
+    assert.deepEqual((await compileExpressions({ where })).defects, [], where)
 })
 
 it('placeholders that can never have a value are reported', () => {
-  const defectsOf = (text: string): string => templateDefects({ headers: { a: parseTemplate(text) } }, ['known']).join()
+  const defectsOf = (text: string): string => templateDefects({ headers: { a: parseTemplate(text) } }, { fieldNames: ['known'], hasItem: false }).join()
   for (const text of [
     '${fields.typo}',
     '${topic.-1}',

@@ -54,7 +54,7 @@ it('settings that can never work are named', () => {
     [CLICKHOUSE_SINK, { url: 'http://user:100%@db.test' }, ['url']],
   ] as const)
     assert.deepEqual(
-      type.defects?.(type.schema.parse({ url: 'http://db.test', ...settings })).map((defect) => defect.split(':')[0]),
+      type.defects?.(type.schema.parse({ url: 'http://db.test', ...settings }), []).map((defect) => defect.split(':')[0]),
       keys,
     )
 })

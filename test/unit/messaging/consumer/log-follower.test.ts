@@ -90,7 +90,7 @@ test('a connector reads its other logs while one is unreadable', async () => {
   const { deps, unreadable, pass } = setUp(0, 3)
   const logs = [0, 1].map((id) => ({ id, storage: 'segment' }) as LogDescription)
   const store = { ...deps.store, logs: () => logs, describe: (log: number) => logs[log] }
-  const owner = { freeBytes: 100, take: () => {}, endPage: () => {}, lost: () => {} }
+  const owner = { freeBytes: 100, take: () => undefined, endPage: () => {}, lost: () => {} }
   const reader = new LogReader(store, deps, { name: 'sink', filters: ['#'], frame: undefined as never }, [], owner)
   const offsets = (): number[] => reader.progress.map(({ next }) => next)
   unreadable.add(0)
