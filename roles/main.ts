@@ -227,9 +227,9 @@ async function readAgain(options: ConfigOptions, clock: Clock, running: LoadedCo
   return await withConnectors(isLargeConfig(options) ? await readLargeConfig(options, clock, running) : read(options))
 }
 
-/** Validates the connector tables. The connector code is only loaded if there are any. */
+/** Validates the connector and link tables. The connector code is only loaded if there are any. */
 async function withConnectors(reading: ConfigResult): Promise<ConfigResult> {
-  if (reading.kind === 'refused' || reading.config.connector.length === 0) return reading
+  if (reading.kind === 'refused' || reading.config.connector.length + reading.config.link.length === 0) return reading
   const { checkConnectors } = await import('./configuration/check-connectors.ts')
   const problems = await checkConnectors(reading, process.env)
   return problems.length === 0 ? reading : { kind: 'refused', problems }

@@ -90,6 +90,15 @@ groups:
           summary: "a connector is failing on {{ $labels.instance }}"
           description: "`robustmq ctl alarms` identifies the connector."
 
+      - alert: RobustmqSiteLink
+        expr: robustmq_alarm{alarm="site_link"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "a link is down, has lost messages or has a cloned edge on {{ $labels.instance }}"
+          description: "`robustmq ctl links list` shows which."
+
       - alert: RobustmqConnectorLags
         expr: robustmq_alarm{alarm="connector_lag"} == 1
         for: 1m

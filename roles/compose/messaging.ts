@@ -2,28 +2,27 @@
 // Composes the broker, protocols, connectors and searches of a node with the broker or engine role.
 
 import type { Alarms } from '#base/alarms'
-import { Slicer } from '#base/async/slicer'
 import type { Component } from '#base/component'
 import { COPIES_EXPECTED, hasTooFewCopies } from '#base/config/check/copies-check'
 import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
 import type { Ports } from '#base/port/ports'
 import { Broker, type ClusterDeps, type ProtocolFactory, registryRoutes } from '#broker'
-import { ConnectorService, Connectors, connectorRoutes, connectorTypeRoutes } from '#connector'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { COPIES_NOT_UPGRADED } from '#contract/client/stripe-set'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
-import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
+import { decodeMessageProperties } from '#contract/record/message-properties'
 import { clusterTopicDirectory, type EngineService, engineRoutes, type ReplicaCounts, topicLimits } from '#engine'
 import { TopicSettings } from '#messaging'
 import type { MetaService } from '#meta'
-import { amqpProtocol, decompress, kafkaProtocol, mqttProtocol, rocketmqProtocol } from '#protocol'
+import { amqpProtocol, kafkaProtocol, mqttProtocol, rocketmqProtocol } from '#protocol'
 import type { RaftHost } from '#raft'
 import { Searches } from '#search'
 import type { AdminView, NodeView, OtherApis } from '../wiring/admin.ts'
 import { raftGroupReport } from '../wiring/group-ids.ts'
 import type { NodeArchives } from './archives.ts'
+import { composeConnectors } from './connectors.ts'
 
 /** In start order. AMQP's bindings and RocketMQ's topics decide which MQTT messages are stored, so they are loaded first. */
 export const PROTOCOLS: readonly ProtocolFactory[] = [amqpProtocol, rocketmqProtocol, mqttProtocol, kafkaProtocol]
@@ -69,29 +68,15 @@ export function composeMessaging(
   meta.topicSettings.validateWith(
     (row, earlier) => broker.validateTopic(row, earlier) ?? archives.conflictOf(row) ?? copiesProblem(row, config, meta, cluster?.replicas),
   )
-  const properties = { encode: encodeMessageProperties, decode: decodeMessageProperties }
-  const slicer = new Slicer(ports.clock)
-  const abilities = { schemas: broker.catalog, supportsFormat9: () => meta.supportsFormat9 }
-  const connectors = new Connectors(ports, config, {
-    store: engine,
-    retained: { reader: (filter) => meta.retainedReader(filter), upTo: (log, position) => engine.retainedUpTo(log, position) },
-    kv: meta.kv,
-    tables: meta.tables,
-    liveness: cluster?.clusterDeps.liveness,
-    properties,
-    decompress: (codec, bytes) => slicer.run(decompress(ports.compression, codec, bytes)),
-    storeWhole: (filters) => broker.shared.messaging.router.forceDurable('connectors', filters),
-    storeAuthors: (filters) => broker.shared.messaging.router.storeAuthors(filters),
-    scopes: broker.shared.scopes,
-    ...abilities,
-    amqp: broker.protocols.find(({ amqpGateway }) => amqpGateway)?.amqpGateway,
-  })
-  const service = new ConnectorService(connectors, ports.clock, nodes, { ...abilities, searches })
-  const connecting = [...connectorRoutes(service), ...connectorTypeRoutes()]
-  const holds = retentionHolds(engine, broker, connectors)
+  const {
+    connectors,
+    sites,
+    routes: connecting,
+  } = composeConnectors(ports, config, { meta, engine, broker, nodes, searches }, cluster?.clusterDeps)
+  const holds = retentionHolds(engine, [broker, connectors, sites])
   const routes = [...broker.routes, ...engineRoutes(nodes, stored, engine), ...connecting]
   return {
-    components: [topics, connectors.definitions, engine, ...broker.components, holds, connectors, searches],
+    components: [topics, connectors.definitions, sites.definitions, engine, ...broker.components, holds, connectors, sites, searches],
     routes,
     connections: () => broker.shared.network.connections.count('mqtt'),
     traffic: {
@@ -112,12 +97,11 @@ const locatorsOf = ({ protocols, shared }: Broker, engine: EngineService): Other
 })
 
 /** Starts after the broker, which must first load the shared subscriptions. */
-const retentionHolds = (engine: EngineService, broker: Broker, connectors: Connectors): Component => ({
+const retentionHolds = (engine: EngineService, holders: readonly Pick<Broker, 'reportRetentionHolds'>[]): Component => ({
   name: 'claims',
   start: async () =>
     engine.setHoldSource(async (sink) => {
-      await broker.reportRetentionHolds(sink)
-      await connectors.reportRetentionHolds(sink)
+      for (const holder of holders) await holder.reportRetentionHolds(sink)
     }),
   stop: async () => {},
 })

@@ -33,6 +33,7 @@ export const ALARM_KINDS = Object.freeze({
   settings: { severity: 'warning', raiseMs: 5_000, clearMs: 0 },
   connector: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
   connector_lag: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
+  site_link: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
   archive: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
   external_store: { severity: 'critical', raiseMs: 0, clearMs: 0, isLoggedByPart: true },
   archive_lag: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },

@@ -6,12 +6,14 @@ import { inTurns } from '#base/async/turns'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
+import type { ReaderSource } from '#contract/client/message-readers'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { ApiRoute } from '#contract/http/route'
 import type { BrokerIdentity } from '#contract/record/session'
 import { DeferredReads, DeferredReleases, Delivery, SEQUENCE_SERVICE, SequenceTransfer, sequenceTransferService } from '#messaging'
 import type { SchemaCatalog } from '#schema'
 import { type BrokerDeps, composeShared, type SchemaServices, type SessionCounts, type SharedServices } from './compose.ts'
+import { LINK_PROTOCOL, type LinkServer } from './link/link-client.ts'
 import { Membership } from './membership.ts'
 import type { BrokerServices, Protocol, ProtocolFactory } from './protocol.ts'
 import { ProtocolListeners } from './protocol-listeners.ts'
@@ -35,6 +37,10 @@ export class Broker implements Component {
   readonly components: readonly Component[]
   /** The admin routes of the broker and of all protocols. */
   readonly routes: readonly ApiRoute[]
+  /** Set while this node accepts links from edges. */
+  linkServer: LinkServer | undefined
+  /** The readers of messages other than the protocols' clients. */
+  readonly otherReaders: ReaderSource[] = []
   readonly #deps: BrokerDeps
   readonly #operation: Operation
   readonly #managedSecurity: ManagedSecurity
@@ -73,14 +79,14 @@ export class Broker implements Component {
     this.#operation = operation
     engine.attach(new Delivery(shared.messaging.table, shared.messaging.fanOut, ports.clock, new DeferredReads(ports, engine)))
 
-    const services = { ...deps, ...this.#securityServices(), shared, config: () => this.#config }
+    const services = { ...deps, ...this.#securityServices(), shared, config: () => this.#config, linkServer: () => this.linkServer }
     this.protocols = factories.map((create) => create(services))
     const componentsOf = (protocol: Protocol): readonly Component[] => {
       const { components, frontend } = protocol
       return frontend === undefined ? components : [...components, new ProtocolListeners(services, protocol, frontend)]
     }
     this.components = [this.#configuration(), this, ...this.protocols.flatMap(componentsOf)]
-    this.routes = [...brokerRoutes(services, this, this.protocols), ...this.protocols.flatMap(({ routes }) => routes)]
+    this.routes = [...brokerRoutes(services, this, this.protocols, this.otherReaders), ...this.protocols.flatMap(({ routes }) => routes)]
   }
 
   async start(): Promise<void> {
@@ -182,7 +188,7 @@ export class Broker implements Component {
   async #failOverClients(): Promise<void> {
     const { ports, cluster, engine } = this.#deps
     const affected = this.protocols.filter(({ sessions }) => sessions !== undefined || cluster?.liveness.isIsolated === true)
-    const connections = affected.flatMap(({ name }) => this.shared.network.connections.list(name))
+    const connections = [...affected.map(({ name }) => name), LINK_PROTOCOL].flatMap((name) => this.shared.network.connections.list(name))
     await inTurns(ports.clock, connections, (connection) => connection.evict('failover'))
     engine.abandonAppends()
   }

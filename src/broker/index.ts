@@ -26,7 +26,6 @@ export type { ClientWindow, SessionClient } from './network/connected-clients.ts
 export { DeadlineWheel, type Expiring } from './network/deadline-wheel.ts'
 export type { Flushable } from './network/flush-queue.ts'
 export { MemoryPool, type PoolUser } from './network/memory-pool.ts'
-export { RateBuckets } from './network/rate-limit.ts'
 export type { Stallable } from './network/write-stall.ts'
 export type { BrokerServices, Endpoint, Frontend, Protocol, ProtocolFactory } from './protocol.ts'
 export { registryRoutes } from './registry/registry-routes.ts'

@@ -6,8 +6,9 @@ import { inTurns, spread } from '#base/async/turns'
 import type { Component } from '#base/component'
 import type { ListenerSettings } from '#base/config/listener'
 import type { Counter } from '#base/port/metrics'
-import { type Channel, type ChannelHandler, networkFor } from '#base/port/network'
+import { type Channel, type ChannelHandler, LINK_SUBPROTOCOL, networkFor } from '#base/port/network'
 import type { ConnectionSource } from './connection/connection-registry.ts'
+import { LINK_PROTOCOL, LinkClient } from './link/link-client.ts'
 import { Acceptor, IGNORING_HANDLER } from './listener/acceptor.ts'
 import { ListenerSet } from './listener/listener-set.ts'
 import type { BrokerServices, Endpoint, Frontend, Protocol } from './protocol.ts'
@@ -96,10 +97,25 @@ export class ProtocolListeners implements Component, ConnectionSource {
   }
 
   #serve(channel: Channel, endpoint: Endpoint): ChannelHandler {
+    if (channel.subprotocol === LINK_SUBPROTOCOL) return this.#serveLink(channel, endpoint)
     const connection = endpoint.accept(channel)
     this.#services.shared.network.connections.add(connection, this, endpoint, channel)
     this.#opened.add(1)
     return connection
+  }
+
+  /** A link counts against the limits of the listener that accepted it. */
+  #serveLink(channel: Channel, endpoint: Endpoint): ChannelHandler {
+    const { shared, linkServer } = this.#services
+    const serve = linkServer?.()
+    if (serve === undefined) {
+      channel.destroy('tryLater')
+      return { ...IGNORING_HANDLER, onClose: () => this.release(channel, endpoint) }
+    }
+    const { connections } = shared.network
+    const client = new LinkClient(shared.scopes, connections, channel, endpoint, serve)
+    connections.add(client, { protocol: LINK_PROTOCOL, release: () => this.release(channel, endpoint) }, endpoint, channel)
+    return client
   }
 
   /** The connection still counts in this process, so that the limits hold for all workers together. */

@@ -8,6 +8,7 @@ import type { TopicRow } from '#base/config/topic-table'
 import type { Channel, ChannelHandler } from '#base/port/network'
 import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { Locator } from '#contract/client/cluster/replica-directory'
+import type { ReaderSource } from '#contract/client/message-readers'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { PackedFormat } from '#contract/client/partition-client'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
@@ -17,6 +18,8 @@ import type { ApiRoute } from '#contract/http/route'
 import type { BrokerDeps, SessionCounts, SharedServices } from './compose.ts'
 import type { ClientInspector } from './connection/client-inspector.ts'
 import type { ClientConnection } from './connection/connection-registry.ts'
+import type { LinkServer } from './link/link-client.ts'
+import type { ListenerTraffic } from './listener/listener-traffic.ts'
 import type { Limit } from './metric/operation-metrics.ts'
 import type { ManagedSecurity } from './security/managed-security.ts'
 import type { PermissionService } from './security/permission-service.ts'
@@ -35,6 +38,8 @@ export interface BrokerServices extends BrokerDeps {
   readonly users: UserService
   /** RabbitMQ's permissions, by virtual host and user. */
   readonly permissions: PermissionService
+  /** Serves the edges that connect to a WebSocket listener. Undefined on a node that is no hub. */
+  readonly linkServer?: () => LinkServer | undefined
 }
 
 /** Runs on every node that has logs, even one without listeners: stored state needs its protocol for expiry, retention and reading. */
@@ -61,6 +66,8 @@ export interface Protocol {
   readonly inspector?: ClientInspector
   /** Finds the logs behind a name of the protocol. Absent if its names are MQTT topics. */
   readonly locate?: Locator
+  /** Says how far the protocol's groups or queues are with a message. Sessions are covered by `sessionAdmin`. */
+  readonly readers?: ReaderSource
   /** Decodes the batches that the protocol stores in its own wire format. */
   readonly recordFormat?: PackedFormat
   /** Lets source connectors consume another AMQP server and store into the local queues. */
@@ -102,6 +109,8 @@ export interface Frontend {
 
 export interface Endpoint extends ListenerSettings {
   readonly alpn: readonly string[]
+  /** The rate limits that the listener's clients share. */
+  readonly traffic?: ListenerTraffic
   /** The broker registers the returned connection. The protocol calls `ConnectionRegistry.remove` when the connection has closed. */
   accept(channel: Channel): ClientConnection & ChannelHandler
 }

@@ -13,11 +13,15 @@ export const hasNetworkNamespaces = spawnSync('unshare', ['--net', 'ip', 'link']
 /** The output that a command's comment promises. */
 export const printedBy = (command: string): string => command.split('# prints: ')[1] ?? ''
 
-/** Runs `prepare`, then `start`. Once the node is ready, resolves with a function that runs a command beside it and returns its output. */
-export async function startManualNode(scope: TestScope, prepare: string, start: string): Promise<(command: string) => Promise<string>> {
+function shellOptions(scope: TestScope) {
   const cwd = temporaryDirectory(scope)
   writeFileSync(`${cwd}/robustmq`, `#!/bin/sh\nexec "${process.execPath}" "${EXECUTABLE}" "$@"\n`, { mode: 0o755 })
-  const options = { cwd, env: { PATH: `${cwd}:${process.env['PATH']}`, HOME: cwd, NODE_PATH: process.env['NODE_PATH'] } }
+  return { cwd, env: { PATH: `${cwd}:${process.env['PATH']}`, HOME: cwd, NODE_PATH: process.env['NODE_PATH'] } }
+}
+
+/** Runs `prepare`, then `start`. Once the node is ready, resolves with a function that runs a command beside it and returns its output. */
+export async function startManualNode(scope: TestScope, prepare: string, start: string): Promise<(command: string) => Promise<string>> {
+  const options = shellOptions(scope)
   const node = spawn('unshare', ['--net', 'sh', '-ec', `ip link set lo up\n${prepare}\nexec 2>&1 ${start}`], options)
   const exited = once(node, 'exit')
   scope.after(async () => {
@@ -34,4 +38,20 @@ export async function startManualNode(scope: TestScope, prepare: string, start: 
     const words = ['--target', String(node.pid), '--net', 'timeout', '60', 'sh', '-c', `${command}\nstatus=$?; wait; exit $status`]
     return (await promisify(execFile)('nsenter', words, options)).stdout.trim()
   }
+}
+
+/** Resolves with a function that runs a command and returns its output. What a command leaves in the background ends with the test. */
+export async function startManualShell(scope: TestScope): Promise<(command: string) => Promise<string>> {
+  const options = shellOptions(scope)
+  const isolation = ['--net', '--pid', '--fork', '--kill-child']
+  const holder = spawn('unshare', [...isolation, 'sh', '-ec', 'ip link set lo up; echo; while :; do sleep 1; done'], options)
+  const exited = once(holder, 'exit')
+  scope.after(async () => {
+    holder.kill('SIGKILL')
+    await exited
+  })
+  await once(holder.stdout, 'data')
+  const namespaces = [`--net=/proc/${holder.pid}/ns/net`, `--pid=/proc/${holder.pid}/ns/pid_for_children`]
+  return async (command) =>
+    (await promisify(execFile)('nsenter', [...namespaces, 'sh', '-ec', command], { ...options, timeout: 60_000 })).stdout
 }

@@ -14,6 +14,7 @@ import { ExternalSimulation } from './external/external-simulation.ts'
 import { explain, kindOf, messageOf } from './failure.ts'
 import { GroupSimulation } from './group/group-simulation.ts'
 import { KafkaSimulation, SharedKafkaSimulation } from './kafka/kafka-simulation.ts'
+import { LinkSimulation } from './link/link-simulation.ts'
 import { huntMutants, MUTANTS, sampleMutants } from './mutants/mutant-hunt.ts'
 import { PartitionSimulation } from './partition/partition-simulation.ts'
 import { QueueSimulation } from './queue/queue-simulation.ts'
@@ -65,6 +66,7 @@ const FLAGS: readonly string[] = [
   '--groups',
   '--external',
   '--stripe-splits',
+  '--links',
 ]
 
 const runPartitions = seedRunner('partitions', PartitionSimulation)
@@ -76,6 +78,7 @@ const runKafka = seedRunner('kafka', KafkaSimulation)
 const runShared = seedRunner('shared', SharedKafkaSimulation)
 const runGroups = seedRunner('groups', GroupSimulation)
 const runExternal = seedRunner('external', ExternalSimulation)
+const runLinks = seedRunner('links', LinkSimulation)
 const runStripeSplits = seedRunner('stripe-splits', StripeSplitSimulation)
 
 interface Arguments {
@@ -125,6 +128,8 @@ interface Arguments {
   readonly external: boolean
   /** Only runs in which stripes are split. */
   readonly stripeSplits: boolean
+  /** Only clusters with a rule and a link. */
+  readonly links: boolean
   /** Only single nodes. */
   readonly single: boolean
   /** Prints only a failure's seed and checker, for the mutation runner. */
@@ -148,8 +153,8 @@ async function main(): Promise<number> {
   if (given === undefined) {
     process.stderr.write(
       [
-        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --history | --partitions | --stalls | --returns | --settings | --queues | --kafka | --shared | --groups | --external | --stripe-splits | --topologies | --reference]',
-        '       main.js --seed SEED [--engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --partitions | --stalls | --returns | --settings | --queues | --kafka | --shared | --groups | --external | --stripe-splits] [--fixed-roles] [--hash] [--minimize] [--tail LINES] [--reference]',
+        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --history | --partitions | --stalls | --returns | --settings | --queues | --kafka | --shared | --groups | --external | --stripe-splits | --links | --topologies | --reference]',
+        '       main.js --seed SEED [--engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --partitions | --stalls | --returns | --settings | --queues | --kafka | --shared | --groups | --external | --stripe-splits | --links] [--fixed-roles] [--hash] [--minimize] [--tail LINES] [--reference]',
         '       main.js --story PART-OF-A-NAME --seeds COUNT [--from SEED]',
         '       main.js --splits (--seeds COUNT [--from SEED] | --seed SEED [--minimize] [--tail LINES])',
         '       main.js --mutants [PART OF A NAME] | --mutant-sample ROUND\n',
@@ -176,6 +181,7 @@ async function main(): Promise<number> {
   if (given.shared) return runShared(given)
   if (given.groups) return runGroups(given)
   if (given.external) return runExternal(given)
+  if (given.links) return runLinks(given)
   if (given.stripeSplits) return runStripeSplits(given)
   const exitCode = await runSingle(given)
   if (exitCode !== 0 || given.single) return exitCode
@@ -197,6 +203,7 @@ async function main(): Promise<number> {
     (await runShared({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runGroups({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runExternal({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
+    (await runLinks({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runStripeSplits({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     runBrokerClusters({ ...given, scales: true, count: Math.ceil(given.count / SCALING_SHARE) })
   )
@@ -299,6 +306,7 @@ function readArguments(given: readonly string[]): Arguments | undefined {
     shared: flags.has('--shared'),
     groups: flags.has('--groups'),
     external: flags.has('--external'),
+    links: flags.has('--links'),
     stripeSplits: flags.has('--stripe-splits'),
     single: flags.has('--single') || flags.has('--reference') || seed !== undefined,
     brief: flags.has('--brief'),

@@ -23,7 +23,7 @@ import { AMQP } from './section/amqp-schema.ts'
 import { ARCHIVES, explainStorage, TOPIC_ARCHIVE } from './section/archive-schema.ts'
 import { AUTHENTICATION } from './section/authentication-schema.ts'
 import { CLUSTER, CLUSTER_NODE, META_TIMING } from './section/cluster-schema.ts'
-import { CONNECTORS } from './section/connector-schema.ts'
+import { CONNECTORS, LINKS } from './section/connector-schema.ts'
 import { KAFKA } from './section/kafka-schema.ts'
 import { LISTENERS, SIMPLE_LISTENERS, TLS } from './section/listener-schema.ts'
 import { AUTO_SUBSCRIBE, REWRITE } from './section/message-schema.ts'
@@ -490,6 +490,7 @@ export const SCHEMA = section('', {
   amqp: AMQP,
   rocketmq: ROCKETMQ,
   connector: CONNECTORS,
+  link: LINKS,
   security: SECURITY,
   authentication: AUTHENTICATION,
 })

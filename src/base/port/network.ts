@@ -3,6 +3,9 @@
 
 export type Transport = 'tcp' | 'tls' | 'ws' | 'wss' | 'quic'
 
+/** The WebSocket subprotocol with which an edge links to a hub. */
+export const LINK_SUBPROTOCOL = 'robustmq-link.v1'
+
 /** The identity in a verified client certificate. */
 export interface ClientCertificate {
   /** The subject's CN; undefined unless there is exactly one. */
@@ -36,6 +39,8 @@ export interface Channel {
   readonly transport: Transport
   /** The client's address, resolved through trusted proxies: '192.0.2.1:50000'. */
   readonly remote: string
+  /** The negotiated subprotocol. WebSocket only. */
+  readonly subprotocol?: string | undefined
   /** The local IP address of the connection. TCP and TLS only. */
   localHost?(): string | undefined
   /** Undefined if the peer presented none. Connections with an invalid certificate never become channels. */

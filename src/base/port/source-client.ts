@@ -63,6 +63,16 @@ export interface SocketAddress {
     | undefined
 }
 
+export interface WebSocketAddress {
+  /** 'ws://…' or 'wss://…'. */
+  readonly url: string
+  readonly subprotocol: string
+  /** In PEM. `ca` replaces the CAs that Node.js trusts by default. */
+  readonly ca: string | undefined
+  readonly cert: string | undefined
+  readonly key: string | undefined
+}
+
 export interface SocketHandler {
   /** The socket is connected and any TLS handshake is complete. */
   opened(): void
@@ -94,6 +104,8 @@ export interface SourceClients {
   http(limits: SourceLimits & { readonly answerBytesMax: number }): ServiceClient
   /** Connects immediately. The handler is never called before this returns. */
   socket(address: SocketAddress, handler: SocketHandler): OutgoingSocket
+  /** Like `socket`. Binary messages form one byte stream. */
+  webSocket(address: WebSocketAddress, handler: SocketHandler): OutgoingSocket
   /** Reads a public key or a certificate. Undefined unless it has a key that can verify tokens. */
   publicKey(pem: Buffer): JsonWebKey | undefined
 }

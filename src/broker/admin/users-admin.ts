@@ -25,8 +25,17 @@ const HAS_SIGNING_KEY = z.boolean().describe('RocketMQ clients can log in with a
 const SIGNING_KEY = z
   .boolean()
   .describe("Store a key that verifies RocketMQ's signatures. Needs the password. Default: true if the cluster serves RocketMQ.")
+const LINK = z.boolean().describe('The user may link an edge to this cluster.')
 const USER = z
-  .object({ username: z.string(), superuser: z.boolean(), tags: TAGS, restricted: RESTRICTED, signingKey: HAS_SIGNING_KEY, source: SOURCE })
+  .object({
+    username: z.string(),
+    superuser: z.boolean(),
+    link: LINK.optional(),
+    tags: TAGS,
+    restricted: RESTRICTED,
+    signingKey: HAS_SIGNING_KEY,
+    source: SOURCE,
+  })
   .meta({ id: 'User' })
 
 const RULE_BODY = z.strictObject({
@@ -89,6 +98,7 @@ export function userRoutes(users: UserService, anonymousCount: () => Promise<num
             password: PASSWORD.optional(),
             passwordHash: z.string().optional().describe('In place of the password, as `robustmq --hash-password` writes it.'),
             superuser: z.boolean().default(false).describe('A superuser bypasses the ACL.'),
+            link: LINK.optional(),
             tags: NEW_TAGS.optional(),
             signingKey: SIGNING_KEY.optional(),
             allowAnonymous: z.boolean().optional().describe('Required with the first user: whether anonymous clients may still connect.'),
@@ -120,6 +130,7 @@ function changeRoutes(users: UserService): readonly ApiRoute[] {
             password: PASSWORD.optional(),
             passwordHash: z.string().optional(),
             superuser: z.boolean().optional(),
+            link: LINK.optional(),
             tags: NEW_TAGS.optional(),
             signingKey: SIGNING_KEY.optional(),
           })
@@ -189,9 +200,10 @@ export function ruleRoutes(managed: ManagedSecurity, file: () => FileSecurity): 
   ]
 }
 
-const shownUser = ({ name, superuser, tags, isRestricted, hasSigningKey, source }: User) => ({
+const shownUser = ({ name, superuser, link, tags, isRestricted, hasSigningKey, source }: User) => ({
   username: name,
   superuser,
+  ...(link && { link }),
   tags: [...tags],
   restricted: isRestricted,
   signingKey: hasSigningKey,

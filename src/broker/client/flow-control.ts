@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decides whether one publisher must pause: for an alarm, a rate limit or backpressure.
 import type { Clock } from '#base/port/clock'
+import { RateLimit } from '#base/rate-limit'
 import type { LogIntake } from '#contract/client/log-intake'
 import type { PublisherHold } from '../alarm/publisher-hold.ts'
 import type { ListenerTraffic } from '../listener/listener-traffic.ts'
 import type { OperationMetrics } from '../metric/operation-metrics.ts'
 import type { Backpressure } from '../network/backpressure.ts'
-import { RateLimit } from '../network/rate-limit.ts'
 import type { EntryPoint } from './entry-point.ts'
 
 export type Pause = 'none' | 'disk' | 'memory' | 'rate' | 'backlog'

@@ -4,8 +4,8 @@ import { hostOf } from '#base/address'
 import type { ListenerSettings } from '#base/config/listener'
 import type { Clock } from '#base/port/clock'
 import type { Channel, ChannelHandler } from '#base/port/network'
+import { RateLimit } from '#base/rate-limit'
 import type { Limit } from '../metric/operation-metrics.ts'
-import { RateLimit } from '../network/rate-limit.ts'
 import type { ListenerSet } from './listener-set.ts'
 
 export interface AcceptLimits {

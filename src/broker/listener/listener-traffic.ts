@@ -2,7 +2,7 @@
 // Counts the traffic of one listener, and enforces the inbound rate limits that its connections share.
 import type { Clock } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
-import { RateLimit } from '../network/rate-limit.ts'
+import { RateLimit } from '#base/rate-limit'
 
 export interface TrafficRates {
   /** Per second; 0 means unlimited. */

@@ -113,7 +113,10 @@ export class PermissionService {
 
   requireSupport(): void {
     if (!this.isSupported)
-      throw new PlatformError(ERROR_CODES.notReady, 'permissions, tags and signing keys need every node of the cluster to be upgraded')
+      throw new PlatformError(
+        ERROR_CODES.notReady,
+        'permissions, tags, links and signing keys need every node of the cluster to be upgraded',
+      )
   }
 
   /**

@@ -376,8 +376,8 @@ export class Security {
   }
 
   #certified(userName: string): Account {
-    const { superuser = false, tags } = this.#users.find(userName) ?? {}
-    return { userName, source: 'certificate', superuser, tags, revision: '', stored: undefined }
+    const { superuser = false, link, tags } = this.#users.find(userName) ?? {}
+    return { userName, source: 'certificate', superuser, tags, ...(link === true && { link }), revision: '', stored: undefined }
   }
 
   #endAttempt(userName: string, address: string, outcome: AttemptOutcome, lane?: string): void {

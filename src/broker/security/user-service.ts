@@ -18,6 +18,8 @@ import type { UserEntry, UserSettings } from './user-table.ts'
 export interface User {
   readonly name: string
   readonly superuser: boolean
+  /** The user may link an edge to this cluster. */
+  readonly link: boolean
   /** RabbitMQ's tags. */
   readonly tags: readonly string[]
   /** Users of the configuration file are read-only. */
@@ -36,6 +38,7 @@ export interface UserChange {
   /** Whether to store a signing key with `password`; by default, if the cluster serves RocketMQ. False alone removes the key. */
   readonly signingKey?: boolean | undefined
   readonly superuser?: boolean | undefined
+  readonly link?: boolean | undefined
   readonly tags?: readonly string[] | undefined
 }
 
@@ -168,6 +171,7 @@ export class UserService {
     const before = users.entries.get(userName)
     const user = this.#entryOf(userName, credentials, {
       superuser: change.superuser ?? before?.superuser,
+      link: change.link ?? before?.link,
       tags: change.tags ?? before?.tags,
     })
     await users.put(userName, user)
@@ -192,19 +196,25 @@ export class UserService {
   #entryOf(
     userName: string,
     { passwordHash, secondHash, signingKey }: StoredCredentials,
-    { superuser = false, tags = [] }: UserChange,
+    { superuser = false, link = false, tags = [] }: UserChange,
   ): UserEntry {
-    if (tags.length > 0) this.#deps.permissions.requireSupport()
-    const reading = readUser({ userName, passwordHash, superuser, ...(tags.length > 0 && { tags: [...new Set(tags)] }) })
+    if (tags.length > 0 || link) this.#deps.permissions.requireSupport()
+    const reading = readUser({
+      userName,
+      passwordHash,
+      superuser,
+      ...(link && { link }),
+      ...(tags.length > 0 && { tags: [...new Set(tags)] }),
+    })
     if (reading.kind === 'read') return { ...reading.row, secondHash, signingKey }
     throw new RequestProblem(
       reading.problems.map(({ key, text }) => ({ field: `body.${key === 'userName' ? 'username' : key}`, message: text })),
     )
   }
 
-  #describe({ userName, password, signingKey, superuser = false, tags = [] }: UserEntry, source: User['source']): User {
+  #describe({ userName, password, signingKey, superuser = false, link = false, tags = [] }: UserEntry, source: User['source']): User {
     const isRestricted = this.#deps.permissions.recordOf(userName) !== undefined
-    return { name: userName, superuser, tags, source, isRestricted, hasSigningKey: (password ?? signingKey) !== undefined }
+    return { name: userName, superuser, link, tags, source, isRestricted, hasSigningKey: (password ?? signingKey) !== undefined }
   }
 
   #ofFile(name: string): UserEntry | undefined {

@@ -16,6 +16,8 @@ export interface Account {
   /** How the user was authenticated. */
   readonly source: WillAuthor['source']
   readonly superuser: boolean
+  /** The user may link an edge to this cluster. */
+  readonly link?: boolean | undefined
   /** RabbitMQ's tags, which only its management API and the `user_id` check read. */
   readonly tags?: readonly string[] | undefined
   /** Changes with the password. Never log it: it is the password or its hash. */
@@ -128,14 +130,12 @@ export class UserTable {
   }
 }
 
-function accountOf({ userName: given, password, passwordHash, secondHash, signingKey, superuser = false, tags }: UserEntry): Account {
-  const userName = userNameOf(given)
-  const source = 'users'
-  if (passwordHash === undefined)
-    return { userName, source, superuser, tags, revision: must(password, 'a user has a password'), stored: undefined }
+function accountOf({ userName: given, password, passwordHash, secondHash, signingKey, superuser = false, link, tags }: UserEntry): Account {
+  const user = { userName: userNameOf(given), source: 'users', superuser, tags, ...(link === true && { link }) } as const
+  if (passwordHash === undefined) return { ...user, revision: must(password, 'a user has a password'), stored: undefined }
   const stored = must(parseStoredPassword(passwordHash), 'the schema accepts stored passwords only')
-  if (secondHash === undefined) return { userName, source, superuser, tags, revision: passwordHash, stored, signingKey }
-  return { userName, source, superuser, tags, revision: passwordHash + secondHash, stored, secondStored: parseStoredPassword(secondHash) }
+  if (secondHash === undefined) return { ...user, revision: passwordHash, stored, signingKey }
+  return { ...user, revision: passwordHash + secondHash, stored, secondStored: parseStoredPassword(secondHash) }
 }
 
 /** Undefined if only a hash of the password is known. */

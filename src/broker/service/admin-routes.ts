@@ -2,6 +2,7 @@
 // Wires the broker's admin routes. Each function runs once per node, because it also registers the requests that other nodes send.
 
 import { LoopShare } from '#base/async/loop-share'
+import type { ReaderSource } from '#contract/client/message-readers'
 import type { ApiRoute } from '#contract/http/route'
 import { TENANT } from '#contract/record/session'
 import { banRoutes } from '../admin/bans-admin.ts'
@@ -9,6 +10,7 @@ import { clientRoutes } from '../admin/clients-admin.ts'
 import { delayedRoutes } from '../admin/delayed-admin.ts'
 import { diagnosisRoute } from '../admin/diagnosis-admin.ts'
 import { eventsRoute } from '../admin/events-admin.ts'
+import { messageStatusRoute } from '../admin/message-status-admin.ts'
 import { messageRoutes } from '../admin/messages-admin.ts'
 import { retainedRoutes } from '../admin/retained-admin.ts'
 import { seriesRoute } from '../admin/search-admin.ts'
@@ -26,6 +28,7 @@ import { ConnectionDirectory } from '../connection/connection-directory.ts'
 import { connectionRoutes } from '../connection/connections-admin.ts'
 import { ClientDiagnosis, type ClientDiagnosisDeps } from '../diagnosis/client-diagnosis.ts'
 import { DeliveryCheck } from '../diagnosis/delivery-check.ts'
+import { LINK_PROTOCOL } from '../link/link-client.ts'
 import { moveRoutes } from '../move/moves-admin.ts'
 import type { BrokerServices, Protocol, SessionAdmin } from '../protocol.ts'
 import { schemaRoutes } from '../schema/schemas-admin.ts'
@@ -39,6 +42,7 @@ import { SessionBacklogs } from './session-backlogs.ts'
 import { SharedGroupList } from './shared-group-list.ts'
 import { SlowDeliveries } from './slow-deliveries.ts'
 import { StoredSessions } from './stored-sessions.ts'
+import { sessionReaders, sharedReaders } from './subscriber-readers.ts'
 import { SubscriptionList } from './subscription-list.ts'
 
 /** The routes that exist whichever protocols run. */
@@ -46,6 +50,7 @@ export function brokerRoutes(
   services: BrokerServices,
   { schemas, guards }: SchemaServices,
   protocols: readonly Protocol[],
+  otherReaders: readonly ReaderSource[],
 ): readonly ApiRoute[] {
   const { ports, nodes, topics, searches, meta, shared, managedSecurity: managed, config } = services
   const { clock } = ports
@@ -56,15 +61,17 @@ export function brokerRoutes(
   const { systemValues, metrics, allTraffic, events } = shared.observers
   const { allClients } = shared.network
   const messages = new OperatorMessages(shared.scopes.http, store, clock, () => config().mqtt.topicLevelsMax)
+  const readers = [sharedReaders(nodes, shares), ...protocols.flatMap(({ readers }) => readers ?? [])]
   const file = () => securitySettings(config())
   return [
     ...statsRoutes(new ClusterStats(nodes, systemValues.stats, () => metrics.traffic.split(shared.network.connections))),
-    ...connectionRoutes(connections, names),
+    ...connectionRoutes(connections, [...names, LINK_PROTOCOL]),
     sharedGroupRoute(new AllSharedGroups(nodes, new SharedGroupList(shares, store, clock))),
     topicMetricsRoute(allTraffic),
     topicTreeRoute(new TopicTree({ clock, random: ports.random.stream('topic-tree'), nodes, traffic: publisher.traffic, topics, meta })),
     eventsRoute(nodes, events, clock),
     ...messageRoutes(messages, searches, clock),
+    messageStatusRoute(store, clock, () => [...readers, ...otherReaders]),
     seriesRoute(searches, clock),
     ...retainedRoutes(meta, messages, clock),
     ...delayedRoutes(delayed, meta.duties.clock),
@@ -74,13 +81,15 @@ export function brokerRoutes(
     ...ruleRoutes(managed, file),
     ...banRoutes(managed, clock),
     ...protocols.flatMap(({ name, sessionAdmin }) =>
-      sessionAdmin ? sessionAdminRoutes(services, sessionAdmin, { names, inspectors, connections, sessionProtocol: name }) : [],
+      sessionAdmin ? sessionAdminRoutes(services, sessionAdmin, { names, inspectors, connections, readers, sessionProtocol: name }) : [],
     ),
   ]
 }
 
 interface AllProtocols extends Pick<ClientDiagnosisDeps, 'connections' | 'inspectors' | 'sessionProtocol'> {
   readonly names: readonly string[]
+  /** Gets the source for sessions. */
+  readonly readers: ReaderSource[]
 }
 
 /** The routes for sessions and their clients, and for diagnosis and traces, which extend to the other protocols. */
@@ -104,12 +113,14 @@ function sessionAdminRoutes(services: BrokerServices, deps: SessionAdmin, all: A
     security,
     past: events.history,
   })
+  const subscriptions = new SubscriptionList(TENANT, nodes, deps.reader, clients)
+  all.readers.push(sessionReaders(subscriptions, deps.reader))
   const hasSession = async (clientId: string) => (await meta.findSession({ tenant: TENANT, clientId })) !== undefined
   return [
     ...clientRoutes(allClients, new LoopShare(clock)),
     ...sessionRoutes(sessions, clock),
     diagnosisRoute(new ClientDiagnosis({ ...all, clock, sessionCheck: check, hasSession }), all.names),
-    subscriptionRoute(new SubscriptionList(TENANT, nodes, deps.reader, clients)),
+    subscriptionRoute(subscriptions),
     slowSubscriptionRoute(new AllSlowDeliveries(nodes, new SlowDeliveries(clock, shared.observers.slowSubscriptions, deps.sessions))),
     traceRoute(nodes, shared.observers.traces, deps.traced, clock, all.names),
   ]

@@ -7,7 +7,7 @@ import { CONNECTOR_TYPES } from './connector-types.ts'
 const TYPE = z
   .object({
     type: z.string(),
-    direction: z.enum(['out', 'in', 'both']).describe('out: a sink. in: a source. both: a bridge.'),
+    direction: z.enum(['out', 'in', 'both']).describe('out: a sink. in: a source. both: a bridge or link.'),
     summary: z.string(),
     settings: z.record(z.string(), JSON_VALUE).describe('JSON Schema of the settings specific to this type.'),
     secrets: z.array(z.string()).describe('Keys whose values are never shown.'),

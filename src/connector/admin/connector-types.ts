@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // All connector types.
 import type { z } from 'zod'
-import { MQTT_BRIDGE } from '../bridge/bridge-type.ts'
+import { TWO_WAY_TYPES } from '../definition/definition.ts'
 import { SINK_TYPES } from '../sink/sink-types.ts'
 import { SOURCE_TYPES } from '../source/source-types.ts'
 
@@ -17,7 +17,7 @@ interface ConnectorType {
 export const CONNECTOR_TYPES: readonly ConnectorType[] = Object.freeze([
   ...SINK_TYPES.map((sink) => ({ ...sink, direction: 'out' as const })),
   ...SOURCE_TYPES.map((source) => ({ ...source, direction: 'in' as const })),
-  { ...MQTT_BRIDGE, direction: 'both' },
+  ...TWO_WAY_TYPES.map((twoWay) => ({ ...twoWay, direction: 'both' as const })),
 ])
 
 /** The settings of a type whose values are masked. */

@@ -8,7 +8,6 @@ import { stringifyValue, valueOrUndefined } from '#base/value/json'
 import type { Value } from '#base/value/value'
 import type { FoundMessage, SearchClient } from '#contract/client/search-client'
 import type { SchemaCatalog } from '#schema'
-import { MQTT_BRIDGE } from '../bridge/bridge-type.ts'
 import type { Definition } from '../definition/definition.ts'
 import { decodeRecord, isDeletion, outputsOf, viewOf } from '../definition/transform.ts'
 import { RecordError } from '../sink/record-error.ts'
@@ -116,7 +115,7 @@ const recordOf = (sample: Sample): SinkRecord => ({
 
 /** What the target would be sent, or what would be published here. */
 function resultOf(definition: Definition, record: SinkRecord): unknown {
-  if (definition.source === undefined) return (definition.sink ?? MQTT_BRIDGE).preview(definition.settings, record)
+  if (definition.source === undefined) return (definition.sink ?? definition.twoWay).preview(definition.settings, record)
   const { topic, payload, qos, retain } = definition.source.publishedAs(definition.settings, record, '')
   return { topic, payload: payload.toString(), qos, retain }
 }

@@ -3,12 +3,15 @@
 
 import { z } from 'zod'
 import type { LoopShare } from '#base/async/loop-share'
+import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Redact } from '#base/secret/redaction'
 import { isValidFilter } from '#base/topic-filter'
 import { MQTT_BRIDGE } from '../bridge/bridge-type.ts'
 import { TopicRoutes } from '../bridge/topic-routes.ts'
+import { LINK } from '../link/link-type.ts'
+import { filtersIn } from '../link/routes.ts'
 import { DURATION } from '../sink/setting.ts'
 import type { SinkType } from '../sink/sink.ts'
 import { SINK_TYPES, sinkTypeOf } from '../sink/sink-types.ts'
@@ -84,7 +87,7 @@ interface CommonDefinition extends Expressions {
   readonly filters: readonly string[]
   /** Which schema decodes the payloads. */
   readonly decode: string | undefined
-  /** Set for a bridge, whose `filters` are the local ones. */
+  /** Set for a bridge or link, whose `filters` are the local ones. */
   readonly remoteFilters?: readonly string[]
 }
 
@@ -103,20 +106,34 @@ export interface SinkDefinition extends CommonDefinition {
   readonly batch: { readonly records: number; readonly bytes: number; readonly waitMs: number }
 }
 
-/** A sink and a source that share one connection. */
+/** A bridge or link: both directions share one connection. */
 export interface BridgeDefinition extends Omit<SinkDefinition, 'sink'> {
   readonly sink?: undefined
+  readonly twoWay: TwoWayType
 }
 
 export type Definition = SinkDefinition | SourceDefinition | BridgeDefinition
 
+type TwoWayType = Omit<SinkType, 'open' | 'batch'>
+
+export const TWO_WAY_TYPES: readonly TwoWayType[] = Object.freeze([MQTT_BRIDGE, LINK])
+
+const twoWayTypeOf = (type: unknown): TwoWayType | undefined => TWO_WAY_TYPES.find((known) => known.type === type)
+
 /** The valid values of `type`, for error messages. */
-export const TYPES = [...SINK_TYPES, ...SOURCE_TYPES, MQTT_BRIDGE].map(({ type }) => type).join(', ')
+export const TYPES = [...SINK_TYPES, ...SOURCE_TYPES, ...TWO_WAY_TYPES].map(({ type }) => type).join(', ')
+
+/** The connectors of the configuration file, with the list and row that define each. */
+export const fileConnectors = ({ connector, link }: Pick<Config, 'connector' | 'link'>) => [
+  ...connector.map(({ name, settings }, index) => ({ list: 'connector' as const, index, name, table: settings })),
+  ...link.map(({ name, settings }, index) => ({ list: 'link' as const, index, name, table: { ...settings, type: LINK.type } })),
+]
 
 /** All keys that a connector of the type has; undefined when there is no such type. */
 export function schemaOf({ type }: ConnectorTable): z.ZodObject | undefined {
   if (typeof type !== 'string') return undefined
-  if (type === MQTT_BRIDGE.type) return z.strictObject({ type: COMMON_SCHEMA.shape.type, ...MQTT_BRIDGE.schema.shape })
+  const twoWay = twoWayTypeOf(type)
+  if (twoWay !== undefined) return z.strictObject({ type: COMMON_SCHEMA.shape.type, ...twoWay.schema.shape })
   const [sink, source] = [sinkTypeOf(type), sourceTypeOf(type)]
   const own = (source ?? sink)?.schema
   const common = source === undefined ? SINK_SCHEMA : source.hasNoFilter === true ? UNFILTERED_SCHEMA : SOURCE_SCHEMA
@@ -128,8 +145,8 @@ export function schemaOf({ type }: ConnectorTable): z.ZodObject | undefined {
 export async function readDefinition(name: string, table: ConnectorTable, places: SecretStores, share?: LoopShare): Promise<Definition> {
   const type = String(table['type'])
   const [sink, source, schema] = [sinkTypeOf(type), sourceTypeOf(type), schemaOf(table)]
-  if (schema === undefined) throw new PlatformError(ERROR_CODES.configInvalid, `type: expected one of ${TYPES}`)
-  const kind = source ?? sink ?? MQTT_BRIDGE
+  const kind = source ?? sink ?? twoWayTypeOf(type)
+  if (schema === undefined || kind === undefined) throw new PlatformError(ERROR_CODES.configInvalid, `type: expected one of ${TYPES}`)
   const { resolved, redact } = await resolveTable(table, kind.secrets, places)
   const { success, data, error } = schema.safeParse(resolved)
   if (!success)
@@ -177,13 +194,14 @@ function sinkDefinition(common: CommonDefinition, sink: SinkType, data: z.output
 }
 
 function bridgeDefinition(common: CommonDefinition, table: ConnectorTable): BridgeDefinition {
-  const { localFilters: filters, remoteFilters } = TopicRoutes.of(table['topics'])
+  const isLink = table['type'] === LINK.type
   // One key keeps the order across topics.
   const key = parseTemplate('')
   return {
     ...common,
-    filters,
-    remoteFilters,
+    twoWay: isLink ? LINK : MQTT_BRIDGE,
+    filters: filtersOf(table),
+    remoteFilters: isLink ? filtersIn(table['down']) : TopicRoutes.of(table['topics']).remoteFilters,
     key,
     start: 'latest',
     rate: Number.POSITIVE_INFINITY,
@@ -209,7 +227,8 @@ function filterDefects(filters: readonly string[]): readonly string[] {
 }
 
 /** The local topic filters of a validated table. A source has none. */
-export function filtersOf({ type, filter, topics }: ConnectorTable): readonly string[] {
+export function filtersOf({ type, filter, topics, up }: ConnectorTable): readonly string[] {
+  if (type === LINK.type) return filtersIn(up)
   if (type === MQTT_BRIDGE.type) return TopicRoutes.of(topics).localFilters
   return sourceTypeOf(String(type)) === undefined ? ([filter].flat() as readonly string[]) : []
 }
@@ -217,7 +236,7 @@ export function filtersOf({ type, filter, topics }: ConnectorTable): readonly st
 /** Whether nodes of an earlier release would misread the definition, or what the connector writes. */
 export function needsFormat9({ type }: ConnectorTable): boolean {
   const known = sourceTypeOf(String(type)) ?? sinkTypeOf(String(type))
-  return type === MQTT_BRIDGE.type || known?.needsFormat9 === true
+  return twoWayTypeOf(type) !== undefined || known?.needsFormat9 === true
 }
 
 /** Reads the unparsed table, because every broker must know the answer, even one that lacks the connector's secrets. */

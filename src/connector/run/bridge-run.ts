@@ -1,35 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 // A bridge running on this node: a sink run and a source run around one `MqttBridge`.
 import { must } from '#base/assert'
-import { expiryTime } from '#base/port/clock'
-import { matches } from '#base/topic-filter'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { RetainedReader, RetainedValue } from '#contract/client/meta-client'
+import type { MessagePlace, ReaderState } from '#contract/client/message-readers'
 import { type LocalMessage, MQTT_BRIDGE } from '../bridge/bridge-type.ts'
 import { type BridgeHost, MqttBridge } from '../bridge/mqtt-bridge.ts'
 import type { BridgeSettings } from '../bridge/settings.ts'
 import type { BridgeDefinition } from '../definition/definition.ts'
 import type { SourceType } from '../source/source.ts'
 import type { LastError } from './connector-status.ts'
-import { isDurable, mayHold } from './log-reader.ts'
+import { retainedBefore } from './retained-before.ts'
 import type { Run, RunStats } from './run.ts'
 import { type RunServices, SinkRun } from './sink-run.ts'
 import { type SourceIdentity, SourceRun } from './source-run.ts'
-
-const RETAINED_PAGE = 256
-
-export interface RetainedStore {
-  reader(filter: string): Promise<RetainedReader>
-  /** Resolves once readers see the retained messages of a log's records before `position`. */
-  upTo(log: LogId, position: Position): Promise<void>
-}
 
 export class BridgeRun implements Run, BridgeHost {
   readonly hashing: BridgeHost['hashing']
   readonly #definition: BridgeDefinition
   readonly #publisher: number
   readonly #services: RunServices
-  readonly #retained: RetainedStore
   readonly #bridge: MqttBridge
   readonly #incoming: SourceRun
   readonly #outgoing: SinkRun
@@ -40,14 +29,12 @@ export class BridgeRun implements Run, BridgeHost {
     identity: SourceIdentity,
     offsets: Iterable<readonly [LogId, Position]>,
     services: RunServices,
-    retained: RetainedStore,
   ) {
     const { publisher } = identity
     this.hashing = services.ports.hashing
     this.#definition = definition
     this.#publisher = publisher
     this.#services = services
-    this.#retained = retained
     let opened: MqttBridge | undefined
     const open: SourceType['open'] = (settings, _, sourceServices) => {
       opened = new MqttBridge(settings as BridgeSettings, sourceServices, this)
@@ -100,6 +87,10 @@ export class BridgeRun implements Run, BridgeHost {
     }
   }
 
+  stateOf(place: MessagePlace): ReaderState | undefined {
+    return this.#outgoing.stateOf(place)
+  }
+
   // ---- BridgeHost
 
   connected(): void {
@@ -120,29 +111,10 @@ export class BridgeRun implements Run, BridgeHost {
   }
 
   async *#retainedBefore(offsets: ReadonlyMap<LogId, Position>, withReceived: boolean): AsyncIterable<readonly LocalMessage[]> {
-    const { filters } = this.#definition
-    const { ports, frame } = this.#services
-    for (const [log, position] of offsets) await this.#retained.upTo(log, position)
-    for (const [index, filter] of filters.entries()) {
-      const earlier = filters.slice(0, index)
-      const isWanted = (value: RetainedValue): boolean =>
-        (withReceived || value.publisher !== this.#publisher) &&
-        !this.#isAhead(value, offsets) &&
-        !earlier.some((other) => matches(other, value.topic))
-      const read = await this.#retained.reader(filter)
-      for (let after: string | undefined, isLast = false; !isLast; ) {
-        const page = await read(after, RETAINED_PAGE, expiryTime(ports.clock))
-        yield page.values.filter(isWanted).map((value) => ({ ...value, retain: true, properties: frame.decode(value.headers) }))
-        after = page.values.at(-1)?.topic
-        isLast = page.isLast
-      }
-    }
-  }
-
-  /** Whether the sink reads the value's record from its log. A log without an offset is read from its start. */
-  #isAhead({ log, position }: RetainedValue, offsets: ReadonlyMap<LogId, Position>): boolean {
-    const description = this.#services.store.describe(log)
-    const isRead = description !== undefined && isDurable(description) && mayHold(description, this.#definition.filters)
-    return isRead && position >= (offsets.get(log) ?? 0)
+    const { ports, store, retained, frame } = this.#services
+    for await (const values of retainedBefore({ clock: ports.clock, store, retained }, this.#definition.filters, offsets))
+      yield values
+        .filter(({ publisher }) => withReceived || publisher !== this.#publisher)
+        .map((value) => ({ ...value, retain: true, properties: frame.decode(value.headers) }))
   }
 }

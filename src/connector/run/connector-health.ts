@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // What an operator must know about a connector, as sentences for alarms and health warnings.
 import type { ConnectorSupervisor } from './connector-supervisor.ts'
+import type { LinkProgress } from './run.ts'
 
 /** How long a message may be overdue, beyond its batch time. */
 const LAG_MS_MAX = 300_000
 const DEAD_LETTERS_IN_A_ROW_MAX = 10
+const LOSS_ALARM_MS = 3_600_000
 
-type Watched = Pick<ConnectorSupervisor, 'problem' | 'definition' | 'stats'>
+type Watched = Pick<ConnectorSupervisor, 'problem' | 'definition' | 'stats'> & Partial<Pick<ConnectorSupervisor, 'link'>>
 
 /** What waiting will not fix. */
 export function configurationProblems(name: string, supervisor: Watched): readonly string[] {
@@ -21,7 +23,8 @@ export function configurationProblems(name: string, supervisor: Watched): readon
 /** Health warnings need no login, so these omit the target's error, which may quote a payload. */
 export function deliveryProblems(name: string, supervisor: Watched): readonly string[] {
   const { trouble, deadLettersInARow = 0 } = supervisor.stats() ?? {}
-  if (trouble === 'retrying') return [`connector '${name}' keeps failing: robustmq ctl connectors list shows why`]
+  if (trouble === 'retrying' && supervisor.link?.isConnected !== false)
+    return [`connector '${name}' keeps failing: robustmq ctl connectors list shows why`]
   if (deadLettersInARow < DEAD_LETTERS_IN_A_ROW_MAX) return []
   return [
     `connector '${name}' dead-lettered its last ${deadLettersInARow} messages: robustmq ctl connectors dead-letters ${name} shows why`,
@@ -38,3 +41,15 @@ export function lagProblems(name: string, supervisor: Watched, nowMs: number): r
     : 'check its target and its rate'
   return [`connector '${name}' is ${Math.floor((nowMs - oldestMs) / 60_000)} minutes behind: ${advice}`]
 }
+
+/** An outage is a problem for the edge. The hub cannot tell it from a site that is switched off. */
+export function linkProblems(name: string, { link }: Pick<ConnectorSupervisor, 'link'>, nowMs: number): readonly string[] {
+  if (link === undefined) return []
+  const outage = link.isConnected ? [] : [`the link '${name}' is not connected: robustmq ctl links list shows why`]
+  return [...outage, ...lossProblems(`the link '${name}'`, link, nowMs)]
+}
+
+export const lossProblems = (subject: string, { lostAtMs }: Pick<LinkProgress, 'lostAtMs'>, nowMs: number): readonly string[] =>
+  lostAtMs === undefined || nowMs - lostAtMs > LOSS_ALARM_MS
+    ? []
+    : [`retention has removed unsent messages of ${subject}: robustmq ctl links list shows how many`]

@@ -7,15 +7,28 @@ import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { KvRevision } from '#contract/client/kv-client'
+import type { MessagePlace, ReaderState } from '#contract/client/message-readers'
 import type { Ingest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
 import { type ConnectorTable, type Definition, readDefinition } from '../definition/definition.ts'
 import type { SecretStores } from '../definition/secrets.ts'
+import { withRoutes } from '../link/link-state.ts'
+import { LINK } from '../link/link-type.ts'
 import { sinkTypeOf } from '../sink/sink-types.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
-import { BridgeRun, type RetainedStore } from './bridge-run.ts'
-import { isSameIncarnation, NO_TOTALS, type Progress, type ProgressStore, publisherOf, type Totals } from './progress-store.ts'
-import type { Run, RunStats } from './run.ts'
+import { BridgeRun } from './bridge-run.ts'
+import { LinkRun } from './link-run.ts'
+import {
+  addTotals,
+  isSameIncarnation,
+  isUnchanged,
+  NO_TOTALS,
+  type Progress,
+  type ProgressStore,
+  publisherOf,
+  type Totals,
+} from './progress-store.ts'
+import type { LinkProgress, Run, RunStats } from './run.ts'
 import { type RunServices, SinkRun } from './sink-run.ts'
 import { type SourceIdentity, SourceRun } from './source-run.ts'
 import { type StartStore, startOffsets } from './start-offsets.ts'
@@ -29,7 +42,6 @@ export interface SupervisorDeps {
   readonly progress: ProgressStore
   readonly secrets: SecretStores
   readonly store: StartStore
-  readonly retained: RetainedStore
   /** This node's current incarnation. */
   readonly incarnation: () => BrokerIdentity
   /** Whether the owner's incarnation has ended. */
@@ -97,9 +109,18 @@ export class ConnectorSupervisor {
     return this.#owned?.run.ingest
   }
 
+  /** Set while a link runs on this node. */
+  get link(): LinkProgress | undefined {
+    return this.#owned?.run.link
+  }
+
   stats(): ConnectorStats | undefined {
     if (this.#owned === undefined) return undefined
     return { ...this.#owned.run.stats(), totals: totalsOf(this.#owned), rate: this.#owned.rate }
+  }
+
+  stateOf(place: MessagePlace): ReaderState | undefined {
+    return this.#owned?.run.stateOf?.(place)
   }
 
   /** Takes effect at the next reconciliation. */
@@ -158,7 +179,7 @@ export class ConnectorSupervisor {
     if (!isFree) this.#problem = undefined
     this.#freeCount = isFree ? this.#freeCount + 1 : 0
     if (this.#freeCount <= (isFree ? this.#deps.acquireDelay() : 0)) return
-    if (sinkTypeOf(String(table['type']))?.needsFormat9 === true && !this.#deps.supportsFormat9())
+    if (writesMarks(table) && !this.#deps.supportsFormat9())
       throw new PlatformError(ERROR_CODES.platformUnsupported, `${table['type']} needs every member of the cluster to be upgraded`)
     const definition = await readDefinition(this.#name, table, this.#deps.secrets, new LoopShare(this.#deps.services.ports.clock))
     this.#problem = undefined
@@ -168,9 +189,20 @@ export class ConnectorSupervisor {
     const { filters, remoteFilters } = definition
     const before: Omit<Progress, 'owner'> = found?.progress ?? { places: await startOffsets(store, definition), totals: NO_TOTALS, filters }
     // Logs that only the new filters match have no offset yet and start at their end.
-    const isSame = before.filters.join('\0') === filters.join('\0')
+    const isLink = table['type'] === LINK.type
+    const isSame = before.filters.join('\0') === filters.join('\0') && (isLink || before.link === undefined)
     const places = isSame ? before.places : merged(await startOffsets(store, definition, 'latest'), before.places)
-    const next: Progress = { owner: incarnation, filters, remoteFilters, places, totals: before.totals }
+    const { totals, generation } = before
+    const link = isLink ? withRoutes(before.link, filters, places) : undefined
+    const next: Progress = {
+      owner: incarnation,
+      filters,
+      remoteFilters,
+      places: link === undefined ? places : [],
+      totals,
+      generation,
+      link,
+    }
     const askedAtMs = this.#nowMs()
     const revision = await progress.save(key, found?.revision ?? 0, next, incarnation)
     if (revision === undefined) return
@@ -199,7 +231,8 @@ export class ConnectorSupervisor {
     confirmedAtMs: number,
   ): void {
     const mayWrite = (): boolean => this.#nowMs() - owned.confirmedAtMs < LEASE_MS
-    const services = { ...this.#deps.services, mayWrite, publisher: identity.publisher }
+    const frame = { ...this.#deps.services.frame, generation: saved.generation }
+    const services = { ...this.#deps.services, frame, mayWrite, publisher: identity.publisher }
     const run = this.#runOf(definition, identity, saved, services)
     const owned: Ownership = {
       definition,
@@ -219,20 +252,31 @@ export class ConnectorSupervisor {
     this.#log('info', 'a connector runs on this node')
   }
 
-  #runOf(definition: Definition, identity: SourceIdentity, { places }: Progress, services: RunServices): Run {
+  #runOf(definition: Definition, identity: SourceIdentity, { places, link, totals }: Progress, services: RunServices): Run {
+    if (link !== undefined) return new LinkRun(definition, link, totals, services)
     if (definition.source !== undefined) return new SourceRun(definition, identity, services)
     if (definition.sink !== undefined) return new SinkRun(definition, places, services)
-    return new BridgeRun(definition, identity, places, services, this.#deps.retained)
+    return new BridgeRun(definition, identity, places, services)
   }
 
   /** Saves changed progress and renews the ownership lease. */
   async #save(owned: Ownership, owner: BrokerIdentity | undefined = owned.incarnation): Promise<void> {
     const { filters, remoteFilters } = owned.definition
-    const next: Progress = { owner, filters, remoteFilters, places: owned.run.offsets(), totals: totalsOf(owned) }
+    const { run, saved } = owned
+    const link = run.link?.state()
+    const next: Progress = {
+      owner,
+      filters,
+      remoteFilters,
+      places: run.offsets(),
+      totals: totalsOf(owned),
+      generation: saved.generation,
+      link,
+    }
     const key = this.#progressKey(owned.table)
     const askedAtMs = this.#nowMs()
     count(owned, askedAtMs)
-    const isIdle = owner !== undefined && hasSameTotals(next, owned.saved) && askedAtMs - owned.savedAtMs < IDLE_SAVE_MS
+    const isIdle = owner !== undefined && isUnchanged(next, saved) && askedAtMs - owned.savedAtMs < IDLE_SAVE_MS
     const revision = isIdle
       ? (await this.#deps.progress.read(key))?.revision
       : await this.#deps.progress.save(key, owned.revision, next, owned.incarnation)
@@ -243,6 +287,7 @@ export class ConnectorSupervisor {
       if (isIdle) return
       owned.saved = next
       owned.savedAtMs = askedAtMs
+      if (link !== undefined) run.link?.saved(link)
     }
   }
 
@@ -269,13 +314,9 @@ export class ConnectorSupervisor {
   }
 }
 
-const hasSameTotals = ({ totals: a }: Progress, { totals: b }: Progress): boolean =>
-  a.written === b.written && a.deadLetters === b.deadLetters && a.lost === b.lost
+const writesMarks = ({ type }: ConnectorTable): boolean => type === LINK.type || sinkTypeOf(String(type))?.needsFormat9 === true
 
-function totalsOf({ run, before }: Ownership): Totals {
-  const { written, deadLetters, lost } = run.stats()
-  return { written: before.written + written, deadLetters: before.deadLetters + deadLetters, lost: before.lost + lost }
-}
+const totalsOf = ({ run, before }: Ownership): Totals => addTotals(before, run.stats())
 
 function count(owned: Ownership, atMs: number): void {
   const { written } = owned.run.stats()

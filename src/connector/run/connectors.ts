@@ -20,16 +20,16 @@ import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { Ingest, IngestRequest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
 import { type IdHistory, inheritedPrefix, loadIdHistory, loadIdPrefix, type ShardStore } from '#messaging'
-import { type ConnectorTable, type Definition, filtersOf, needsAuthor } from '../definition/definition.ts'
+import { type ConnectorTable, type Definition, fileConnectors, filtersOf, needsAuthor } from '../definition/definition.ts'
 import type { SecretStores } from '../definition/secrets.ts'
 import { sinkTypeOf } from '../sink/sink-types.ts'
 import type { SourceServices } from '../source/source.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
-import type { RetainedStore } from './bridge-run.ts'
-import { configurationProblems, deliveryProblems, lagProblems } from './connector-health.ts'
+import { configurationProblems, deliveryProblems, lagProblems, linkProblems } from './connector-health.ts'
 import { ConnectorSupervisor, type SupervisorDeps } from './connector-supervisor.ts'
 import { DeadLetterReader } from './dead-letter-reader.ts'
-import { NO_TOTALS, ProgressStore, publisherOf } from './progress-store.ts'
+import { cursorsOf, NO_TOTALS, ProgressStore, publisherOf } from './progress-store.ts'
+import type { RetainedStore } from './retained-before.ts'
 import type { RunCounters, RunServices } from './sink-run.ts'
 import { startOffsets } from './start-offsets.ts'
 
@@ -61,7 +61,7 @@ export interface ConnectorHost {
     decode(headers: Buffer): MessageProperties
   }
   /** Messages of QoS 0 are stored, too, when their topics match one of these filters. */
-  storeWhole(filters: readonly string[]): void
+  storeWhole(owner: 'connectors' | 'sites', filters: readonly string[]): void
   /** Messages that match one of these filters are stored with their publisher's client id and user name. */
   storeAuthors(filters: readonly string[]): void
   readonly scopes: RunServices['scopes']
@@ -77,6 +77,8 @@ const FORGET_DELAY_MS = 10_000
 /** Record buffer limits, per node and per connector. */
 const BUFFERS_BYTES = 64 * 1024 * 1024
 const BUFFER_BYTES_MAX = 8 * 1024 * 1024
+/** The batches that all links of a node are storing. */
+const INFLATED_BYTES_MAX = 64 * 1024 * 1024
 /** A busy node waits up to this many reconciliations before acquiring an unowned connector, so that idle nodes go first. */
 const ACQUIRE_DELAY_MAX = 3
 
@@ -87,6 +89,7 @@ export class Connectors implements Component {
   readonly secrets: SecretStores
   readonly #host: ConnectorHost
   readonly #fileAppends = new Semaphore(1)
+  readonly #inflatedBatches = new Semaphore(Number.POSITIVE_INFINITY, { bytesMax: INFLATED_BYTES_MAX })
   readonly #ports: Ports
   readonly #logger: Logger
   readonly #storage: StorageType
@@ -97,7 +100,7 @@ export class Connectors implements Component {
   readonly #retentionMs: number
   readonly #messageBytesMax: number
   readonly #counters: RunCounters
-  #file: Config['connector']
+  #file: ReturnType<typeof fileConnectors>
   #known: ReadonlyMap<string, KnownConnector> = new Map()
   #cluster = ''
   #idHistory: IdHistory = []
@@ -108,7 +111,7 @@ export class Connectors implements Component {
   constructor(ports: Ports, config: Config, host: ConnectorHost) {
     this.#ports = { ...ports, disk: ports.dataDirectory?.disk ?? ports.disk }
     this.#host = host
-    this.#file = config.connector
+    this.#file = fileConnectors(config)
     this.#logger = ports.logger.scope('connector')
     const { defaultStorage } = config.engine
     this.#storage = defaultStorage === 'memory' ? 'segment' : defaultStorage
@@ -141,8 +144,8 @@ export class Connectors implements Component {
     this.#changed()
   }
 
-  reload({ connector }: Config): void {
-    this.#file = connector
+  reload(config: Config): void {
+    this.#file = fileConnectors(config)
     this.#changed()
   }
 
@@ -182,6 +185,11 @@ export class Connectors implements Component {
     alarms.report('connector_lag', summarize(this.#problems(lagProblems)))
   }
 
+  /** For the alarm `site_link`, which the sites of a hub share. */
+  linkProblems(): readonly string[] {
+    return this.#problems(linkProblems)
+  }
+
   #problems(find: (name: string, supervisor: ConnectorSupervisor, nowMs: number) => readonly string[]): readonly string[] {
     const nowMs = this.#ports.clock.realtime()
     return [...this.#supervisors].flatMap(([name, supervisor]) => find(name, supervisor, nowMs))
@@ -192,8 +200,7 @@ export class Connectors implements Component {
     for (const [name, { table }] of this.#known) {
       if (filtersOf(table).length === 0) continue
       const saved = await this.progress.readStale(name)
-      const reached = new Map(saved?.progress.places)
-      for (const filter of saved?.progress.filters ?? []) sink.offline(filter, reached)
+      for (const { filter, places } of saved === undefined ? [] : cursorsOf(saved.progress)) sink.offline(filter, new Map(places))
     }
   }
 
@@ -222,6 +229,13 @@ export class Connectors implements Component {
     return new DeadLetterReader(store, (headers) => properties.decode(headers), name)
   }
 
+  /** What the sites of a hub run with. Rejects with notReady while the metadata is unavailable. */
+  async supervisorDeps(): Promise<SupervisorDeps> {
+    if (this.#cluster === '') this.#cluster = await this.#loadIdPrefix()
+    if (this.#cluster === '') throw new PlatformError(ERROR_CODES.notReady, 'the metadata is unavailable')
+    return this.#supervisorDeps()
+  }
+
   /** One supervisor per connector, wherever the connector runs. */
   get supervisors(): ReadonlyMap<string, ConnectorSupervisor> {
     return this.#supervisors
@@ -230,11 +244,14 @@ export class Connectors implements Component {
   #changed(): void {
     const { entries } = this.entries
     const known = new Map<string, KnownConnector>()
-    for (const { name, settings } of this.#file)
-      known.set(name, { table: this.#sameTable(name, settings), isPaused: entries.get(name)?.isPaused === true, isFileDefined: true })
+    for (const { name, table } of this.#file)
+      known.set(name, { table: this.#sameTable(name, table), isPaused: entries.get(name)?.isPaused === true, isFileDefined: true })
     for (const [name, { table, isPaused }] of entries) if (table !== undefined) known.set(name, { table, isPaused, isFileDefined: false })
     this.#known = known
-    this.#host.storeWhole([...known.values()].flatMap(({ table }) => (table['store_qos0'] === false ? [] : filtersOf(table))))
+    this.#host.storeWhole(
+      'connectors',
+      [...known.values()].flatMap(({ table }) => (table['store_qos0'] === false ? [] : filtersOf(table))),
+    )
     this.#host.storeAuthors([...known.values()].flatMap(({ table }) => (needsAuthor(table) ? filtersOf(table) : [])))
     if (!this.#runsHere || !this.#isStarted || this.#isStopped) return
     for (const name of known.keys())
@@ -295,7 +312,6 @@ export class Connectors implements Component {
       progress: this.progress,
       secrets: this.secrets,
       store,
-      retained,
       supportsFormat9: this.#host.supportsFormat9,
       incarnation: () => liveness?.incarnation ?? this.#ownIncarnation,
       isDead: (owner) => liveness?.isFenced(owner) ?? true,
@@ -304,6 +320,8 @@ export class Connectors implements Component {
         ports: this.#ports,
         logger: this.#logger,
         store,
+        retained,
+        inflatedBatches: this.#inflatedBatches,
         storage: this.#storage,
         retentionMs: this.#retentionMs,
         fileAppends: this.#fileAppends,

@@ -93,7 +93,7 @@ export class Delivery {
     for (let attempt = 0; (await this.#waits.until(mayWrite)) && !this.#hasWritten; attempt++) {
       const outcome = await sink.reach().catch(classifyThrown)
       // The outcome of a write takes precedence.
-      if (this.#hasWritten) return
+      if (this.#hasWritten || outcome.kind === 'stopped') return
       if (outcome.kind === 'done' || outcome.kind === 'refused') {
         status.succeeded()
         return
@@ -126,6 +126,8 @@ export class Delivery {
     for (let attempt = 0; await this.#admitted(records.length); attempt++) {
       const outcome = await this.#write(records, this.#writtenAhead)
       switch (outcome.kind) {
+        case 'stopped':
+          return
         case 'done':
           if ((outcome.refused ?? []).filter(({ isUnsent }) => isUnsent).length < records.length) this.#deps.status.succeeded()
           return await this.#settle(records, outcome.refused)

@@ -35,6 +35,11 @@ export class LogProgress implements Origin {
     return this.#open[this.#head]?.position ?? this.next
   }
 
+  /** Whether the record at `position` is read and not finished. */
+  isOpen(position: Position): boolean {
+    return this.#open.some((record) => record.position === position && !record.isDone)
+  }
+
   /** The first record that is not finished. */
   get oldest(): StoredRecord | undefined {
     return this.#open[this.#head]

@@ -22,8 +22,6 @@ export type ReadStore = Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'heldB
 export interface ReaderOwner {
   /** Free buffer capacity. */
   readonly freeBytes: number
-  /** The longest pause between reads of logs that grow with other topics. */
-  readonly pauseMsMax?: number | undefined
   /** The next record of a log that matches the filters. The reader waits for a returned promise. */
   take(record: StoredRecord): Promise<void> | undefined
   /** Called after the last record of a page. */
@@ -132,7 +130,7 @@ export class LogReader {
       if (isAtEnd || this.#followers.has(log) || this.#owner.freeBytes <= 0) continue
       if (unreadAncestor(this.#store.lineage, log, this.#positions) === undefined) this.#follow(progress)
     }
-    this.#pauseMs = Math.min(2 * this.#pauseMs, this.#owner.pauseMsMax ?? PAUSE_MS.max)
+    this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS.max)
     this.#nextPollMs = this.#clock.monotonic() + this.#pauseMs
     this.#pollIn(isBehind || this.#store.onceGrown === undefined ? this.#pauseMs : IDLE_POLL_MS)
     if (!this.#isAwaitingGrowth) this.#store.onceGrown?.(this.#onGrown)

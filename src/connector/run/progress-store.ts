@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Stores each connector's offsets and owner. Every update is a compare-and-set, which fences a former owner.
 //
-//   key := 'connector/' NAME        value := JSON {"version": 1, "owner"?, "filters", "remoteFilters"?, "places": [[log, next]…], "totals"}
+//   key := 'connector/' NAME        value := JSON {"version": 1, "owner"?, "filters", "remoteFilters"?, "places": [[log, next]…], "totals",
+//                                                  "generation"?, "link"?}
 //   'connector/' NAME '/' NODE      the same of a node, for a connector that runs at all of them
+//   'connector/site:' USER          the same of a site that links to this hub
 import type { KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { KvClient, KvItem, KvRevision, KvSpan } from '#contract/client/kv-client'
 import type { BrokerIdentity } from '#contract/record/session'
+import { afterRecovery, type LinkState, type Offsets } from '../link/link-state.ts'
 
 /** Since the connector was created. */
 export interface Totals {
@@ -27,6 +30,10 @@ export interface Progress {
   /** The resume offset in each log. */
   readonly places: readonly (readonly [LogId, Position])[]
   readonly totals: Totals
+  /** Counts the recoveries, after each of which the logs assign lost positions again. */
+  readonly generation?: number | undefined
+  /** A link's routes have their own offsets. */
+  readonly link?: LinkState | undefined
 }
 
 export interface SavedProgress {
@@ -39,6 +46,24 @@ export interface SavedProgress {
 const VERSION = 1
 
 export const NO_TOTALS: Totals = Object.freeze({ written: 0, deadLetters: 0, lost: 0 })
+
+export const addTotals = (a: Totals, b: Totals): Totals => ({
+  written: a.written + b.written,
+  deadLetters: a.deadLetters + b.deadLetters,
+  lost: a.lost + b.lost,
+})
+
+/** Whether two records differ at most in offsets that have moved past other topics. */
+export const isUnchanged = (a: Progress, b: Progress): boolean =>
+  a.totals.written === b.totals.written &&
+  a.totals.deadLetters === b.totals.deadLetters &&
+  a.totals.lost === b.totals.lost &&
+  a.link?.sequence === b.link?.sequence &&
+  a.link?.peer?.sequence === b.link?.peer?.sequence
+
+/** Where each filter resumes. */
+export const cursorsOf = ({ filters, places, link }: Progress): readonly { readonly filter: string; readonly places: Offsets }[] =>
+  link?.routes ?? filters.map((filter) => ({ filter, places }))
 
 /** A connector's publisher id, from the revision that created its progress. Sessions have lower ids. */
 export const publisherOf = (created: KvRevision): number => 2 ** 52 + created
@@ -60,9 +85,7 @@ export class ProgressStore {
     const one = await this.readStale(name)
     if (one !== undefined) return one.progress.totals
     const { items } = await this.#kv.range(spanOf(name), { consistency: 'stale' })
-    const all = items.map((item) => decode(item)?.progress.totals ?? NO_TOTALS)
-    const sum = (of: (totals: Totals) => number): number => all.reduce((count, totals) => count + of(totals), 0)
-    return { written: sum(({ written }) => written), deadLetters: sum(({ deadLetters }) => deadLetters), lost: sum(({ lost }) => lost) }
+    return items.map((item) => decode(item)?.progress.totals ?? NO_TOTALS).reduce(addTotals, NO_TOTALS)
   }
 
   async read(name: string): Promise<SavedProgress | undefined> {
@@ -94,7 +117,9 @@ export const isSameIncarnation = (owner: BrokerIdentity | undefined, { node, boo
 export function rewindProgress({ key, value }: KvPair, clamp: (log: LogId, position: Position) => Position): Buffer {
   if (key.indexOf(keyOf('')) !== 0) return value
   const progress = JSON.parse(value.toString()) as Progress
-  return encode({ ...progress, places: progress.places.map(([log, next]) => [log, clamp(log, next)]) })
+  const { places, generation = 0, link } = progress
+  const clampAll = (offsets: Offsets): Offsets => offsets.map(([log, next]) => [log, clamp(log, next)])
+  return encode({ ...progress, places: clampAll(places), generation: generation + 1, link: link && afterRecovery(link, clampAll) })
 }
 
 const keyOf = (name: string): Buffer => Buffer.from(`connector/${name}`)
@@ -107,6 +132,7 @@ const encode = (progress: Progress): Buffer => Buffer.from(JSON.stringify({ vers
 /** Accepts newer versions, which only add fields. */
 function decode(item: KvItem | undefined): SavedProgress | undefined {
   if (item === undefined) return undefined
-  const { owner, filters, remoteFilters, places, totals } = JSON.parse(item.value.toString()) as Progress
-  return { progress: { owner, filters, remoteFilters, places, totals }, revision: item.modRevision, created: item.createRevision }
+  const { owner, filters, remoteFilters, places, totals, generation, link } = JSON.parse(item.value.toString()) as Progress
+  const progress = { owner, filters, remoteFilters, places, totals, generation, link }
+  return { progress, revision: item.modRevision, created: item.createRevision }
 }

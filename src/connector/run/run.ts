@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The common interface of running sink and source connectors.
 import type { LogId, Position } from '#contract/client/engine-client'
+import type { MessagePlace, ReaderState } from '#contract/client/message-readers'
 import type { Ingest } from '#contract/http/ingest'
+import type { LinkState } from '../link/link-state.ts'
 import type { DegradedState, LastError } from './connector-status.ts'
 
 export interface RunStats {
@@ -25,6 +27,15 @@ export interface RunStats {
   readonly isAtRisk: boolean
 }
 
+export interface LinkProgress {
+  readonly isConnected: boolean
+  /** When retention last removed unsent messages on either side, if it has during this run. */
+  readonly lostAtMs: number | undefined
+  state(): LinkState
+  /** A result of `state` is durable now. */
+  saved(state: LinkState): void
+}
+
 export interface Run {
   start(): void
   /** Runs pending retries now. */
@@ -36,6 +47,10 @@ export interface Run {
   /** The resume offset in each log. All earlier records are finished or filtered out. */
   offsets(): readonly (readonly [LogId, Position])[]
   stats(): RunStats
+  /** Absent for a source. Undefined if the run does not read the message's topic. */
+  stateOf?(place: MessagePlace): ReaderState | undefined
   /** The request handler of an HTTP source. */
   readonly ingest?: Ingest | undefined
+  /** Set for a link, whose state is saved with the progress. */
+  readonly link?: LinkProgress
 }

@@ -7,9 +7,11 @@ import type { Semaphore } from '#base/async/semaphore'
 import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
+import { matches } from '#base/topic-filter'
 import type { Value } from '#base/value/value'
 import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
+import type { MessagePlace, ReaderState } from '#contract/client/message-readers'
 import type { ShardSequences, ShardStore, SubmitMessage } from '#messaging'
 import type { SchemaCatalog } from '#schema'
 import type { SinkDefinition } from '../definition/definition.ts'
@@ -24,8 +26,9 @@ import { DeadLetterReader } from './dead-letter-reader.ts'
 import { DeadLetters } from './dead-letters.ts'
 import { Delivery } from './delivery.ts'
 import { Lane } from './lane.ts'
-import { LogReader, type ReaderOwner } from './log-reader.ts'
+import { LogReader, type ReaderOwner, type ReadStore } from './log-reader.ts'
 import { Replay } from './replay.ts'
+import type { RetainedStore } from './retained-before.ts'
 import { RetryWaits } from './retry-waits.ts'
 import type { Run, RunStats } from './run.ts'
 import type { RecordContext, StoredRecord } from './stored-record.ts'
@@ -43,7 +46,7 @@ const SCHEMA_RETRY_MS = 1_000
 export interface RunCounters {
   readonly written: Counter
   readonly deadLetters: Counter
-  readonly lost: Counter
+  readonly lost: Pick<Counter, 'add'>
 }
 
 /** How a source's messages enter the broker: the part of a `ClientScope` that sources use. */
@@ -52,7 +55,7 @@ export interface SourceScope extends MarkedScope {
 }
 
 export interface RunServices {
-  readonly ports: Pick<Ports, 'clock' | 'random' | 'hashing' | 'disk' | 'sources' | 'backends'>
+  readonly ports: Pick<Ports, 'clock' | 'random' | 'hashing' | 'disk' | 'sources' | 'backends' | 'compression'>
   readonly logger: Logger
   readonly store: Pick<
     ShardStore,
@@ -65,8 +68,11 @@ export interface RunServices {
   /** The connector's publisher id. */
   readonly publisher: number
   readonly schemas: SchemaCatalog
-  /** See `ReaderOwner`. */
-  readonly pauseMsMax?: () => number
+  /** Replaces `store` for reading the connector's topics. */
+  readonly readStore?: ReadStore | undefined
+  readonly retained: RetainedStore
+  /** Bounds the memory of the batches that links receive. */
+  readonly inflatedBatches: Semaphore
   /** The retention period. */
   readonly retentionMs: number
   readonly counters: RunCounters
@@ -147,7 +153,7 @@ export class SinkRun implements Run, ReaderOwner {
       ...Array.from({ length: LANES }, () => new Lane(clock, this.#delivery, batch)),
       new Lane(clock, { deliver: (records) => this.#delivery.reject(records) }, { ...batch, waitMs: 0 }),
     ]
-    this.#reader = new LogReader(store, { clock, logger }, { name, filters, frame }, offsets, this)
+    this.#reader = new LogReader(services.readStore ?? store, { clock, logger }, { name, filters, frame }, offsets, this)
     this.#replay = new Replay({
       clock,
       reader: new DeadLetterReader(store, frame.decode, name),
@@ -211,14 +217,17 @@ export class SinkRun implements Run, ReaderOwner {
     }
   }
 
+  stateOf({ log, position, topic }: MessagePlace): ReaderState | undefined {
+    if (!this.#definition.filters.some((filter) => matches(filter, topic))) return undefined
+    const progress = this.#reader.progress.find((read) => read.log === log)
+    if (progress?.isOpen(position) === true) return this.#status.trouble === undefined ? 'in-flight' : 'waiting'
+    return position < (progress?.next ?? 0) ? 'passed' : 'waiting'
+  }
+
   // ---- ReaderOwner
 
   get freeBytes(): number {
     return this.#services.bufferBytes() - this.#bufferedBytes
-  }
-
-  get pauseMsMax(): number | undefined {
-    return this.#services.pauseMsMax?.()
   }
 
   take(record: StoredRecord): Promise<void> | undefined {

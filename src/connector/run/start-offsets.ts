@@ -3,6 +3,7 @@
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { ShardStore } from '#messaging'
 import type { Definition } from '../definition/definition.ts'
+import type { Offsets } from '../link/link-state.ts'
 import { isDurable, mayHold } from './log-reader.ts'
 
 export type StartStore = Pick<ShardStore, 'logs' | 'extent' | 'register' | 'deregister'>
@@ -12,9 +13,11 @@ export async function startOffsets(
   store: StartStore,
   definition: Definition,
   start = definition.source === undefined ? definition.start : 'latest',
-): Promise<readonly (readonly [LogId, Position])[]> {
-  if (definition.source !== undefined) return []
-  const { filters } = definition
+): Promise<Offsets> {
+  return definition.source === undefined ? await offsetsAt(store, definition.filters, start) : []
+}
+
+export async function offsetsAt(store: StartStore, filters: readonly string[], start: 'latest' | 'earliest'): Promise<Offsets> {
   const logs = (): readonly LogId[] =>
     store
       .logs()

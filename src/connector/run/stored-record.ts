@@ -16,6 +16,8 @@ export interface RecordContext {
   /** The id prefix of a record that was stored before a restore. */
   inheritedPrefix?(log: LogId, position: Position): string | undefined
   decode(headers: Buffer): MessageProperties
+  /** Distinguishes the origins of records whose positions the cluster has assigned again. */
+  readonly generation?: number | undefined
 }
 
 /** Tracks the completion of records from one log or replay. */
@@ -42,6 +44,7 @@ export class StoredRecord implements SinkRecord {
   readonly position: Position
   readonly topic: string
   readonly payload: Buffer
+  readonly headers: Buffer
   readonly timeMs: number
   readonly qos: number
   readonly retain: boolean
@@ -66,7 +69,6 @@ export class StoredRecord implements SinkRecord {
   /** Dead-lettered. */
   isRefused = false
   readonly #frame: RecordContext
-  readonly #headers: Buffer
   /** The memory that a message's outputs share, which the last of them accounts for. */
   #sharedBytes = 0
   #json: Value | undefined | typeof UNPARSED = UNPARSED
@@ -85,7 +87,7 @@ export class StoredRecord implements SinkRecord {
     this.position = position
     this.topic = topic
     this.payload = payload
-    this.#headers = headers
+    this.headers = headers
     this.timeMs = stored.timeMs
     this.qos = stored.qos
     this.retain = stored.retain
@@ -100,9 +102,11 @@ export class StoredRecord implements SinkRecord {
 
   get input(): InputPlace | undefined {
     const floor = this.origin.finishedUpTo
-    return floor === undefined
-      ? undefined
-      : { source: this.#source, position: this.position, index: this.index ?? 0, floor: Math.min(floor, this.position) }
+    if (floor === undefined) return undefined
+    const { cluster, generation = 0 } = this.#frame
+    const source = this.#source
+    const suffix = generation > 0 && source.startsWith(cluster) ? `.${generation}` : ''
+    return { source: source + suffix, position: this.position, index: this.index ?? 0, floor: Math.min(floor, this.position) }
   }
 
   get #source(): string {
@@ -110,7 +114,7 @@ export class StoredRecord implements SinkRecord {
   }
 
   get properties(): MessageProperties {
-    const properties = this.#headers.length === 0 ? NOTHING : this.#frame.decode(this.#headers)
+    const properties = this.headers.length === 0 ? NOTHING : this.#frame.decode(this.headers)
     const isRewritten = 'contentType' in properties && this.original !== undefined && this.payload !== this.original.payload
     return isRewritten ? { ...properties, contentType: 'application/json' } : properties
   }
@@ -118,7 +122,7 @@ export class StoredRecord implements SinkRecord {
   /** The records that a sink gets for this message. */
   derive(outputs: readonly Output[]): readonly StoredRecord[] {
     return outputs.map(({ index, payload, json, whole, fields }, at) => {
-      const record = new StoredRecord(this.#frame, this.origin, this.position, this.topic, payload, this.#headers, this)
+      const record = new StoredRecord(this.#frame, this.origin, this.position, this.topic, payload, this.headers, this)
       record.original = this
       record.index = index
       record.whole = whole
@@ -142,6 +146,6 @@ export class StoredRecord implements SinkRecord {
   /** Approximate memory use. */
   get sizeBytes(): number {
     const authorBytes = (this.author?.clientId?.length ?? 0) + (this.author?.userName?.length ?? 0)
-    return OVERHEAD_BYTES + this.#sharedBytes + authorBytes + this.payload.length + this.#headers.length
+    return OVERHEAD_BYTES + this.#sharedBytes + authorBytes + this.payload.length + this.headers.length
   }
 }

@@ -14,6 +14,9 @@ const ORIGINS_CACHED_MAX = 1024
 export interface MarkedScope {
   /** Why no message can be stored now, such as a disk alarm. */
   refusal(): string | undefined
+  /** Why a publisher must pause, or 'none'. */
+  gate(): string
+  resumed(): Promise<void>
   charge(messages: number, bytes: number): void
   precheck(message: OutgoingMessage): string | undefined
   submitAll(messages: readonly OutgoingMessage[]): Promise<readonly AppendOutcome[]>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Loop detection for bridges, using these MQTT 5 user properties:
+// Loop detection for bridges and links, using these MQTT 5 user properties:
 //
 //   robustmq-hops: N              how many connectors have forwarded the message
 //   robustmq-via: CLUSTER         a connector of this cluster sent the message out
@@ -32,6 +32,19 @@ export const markLeaving = (properties: MessageProperties, { cluster }: BridgeRo
 
 export const markEntering = (properties: MessageProperties, { cluster, url }: BridgeRoute): UserProperties =>
   marked(properties, `${cluster}/${hostOf(url)}`)
+
+/** For a message that a link has brought from `cluster`. */
+export const markedVia = (properties: MessageProperties, cluster: string): UserProperties => marked(properties, cluster)
+
+/**
+ * Whether a message has been in `cluster` before its last hop. The last hop is left out because sites that were cloned from one image
+ * share an id; a link recognizes its own messages by their publisher.
+ */
+export const hasPassed = ({ userProperties }: MessageProperties, cluster: string): boolean =>
+  userProperties
+    ?.filter(([name]) => name === VIA)
+    .slice(0, -1)
+    .some(([, way]) => way === cluster) === true
 
 export const isRouteProperty = (name: string): boolean => name === HOPS || name === VIA
 

@@ -96,6 +96,8 @@ export type WriteOutcome =
   | { readonly kind: 'blocked'; readonly reason: string }
   /** A transient failure. The runtime retries indefinitely, without the records in `taken`. */
   | { readonly kind: 'retry'; readonly reason: string; readonly afterMs?: number; readonly taken?: WrittenPrefix }
+  /** The write was abandoned because the connector is stopping. */
+  | { readonly kind: 'stopped' }
 
 /** A client of one destination. */
 export interface Sink {

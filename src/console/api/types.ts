@@ -52,6 +52,7 @@ export type Finding = AdminApiSchemas['Finding']
 export type Diagnosis = AdminApiResponses['GET /diagnosis']
 
 // Messages
+export type MessageReader = AdminApiSchemas['MessageReader']
 export type Message = AdminApiSchemas['Message']
 export type RetainedMessage = AdminApiSchemas['RetainedMessage']
 export type DelayedMessage = AdminApiSchemas['DelayedMessage']
@@ -114,6 +115,7 @@ export type AmqpMessage = Omit<AdminApiSchemas['AmqpMessage'], 'properties'> & {
 // Connectors
 export type Connector = AdminApiSchemas['Connector']
 export type DeadLetter = AdminApiSchemas['DeadLetter']
+export type Link = AdminApiSchemas['Link']
 /** The API declares `settings` as arbitrary JSON; it holds a JSON Schema. */
 export type ConnectorType = Omit<AdminApiSchemas['ConnectorType'], 'settings'> & { readonly settings: Schema }
 /** `parseResponse` leaves `result` as JSON text. */

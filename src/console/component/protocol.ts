@@ -12,7 +12,7 @@ const WITHOUT_CONNECTIONS: ReadonlyMap<string, string> = new Map([
   ['http', 'HTTP'],
   ['connector', 'Connectors'],
 ])
-const LABELS: ReadonlyMap<string, string> = new Map([...PROTOCOLS, ...WITHOUT_CONNECTIONS])
+const LABELS: ReadonlyMap<string, string> = new Map([...PROTOCOLS, ...WITHOUT_CONNECTIONS, ['link', 'Links']])
 
 export const protocolLabel = (name: string): string => LABELS.get(name) ?? name
 

@@ -23,6 +23,8 @@ import { ClusterPage } from './cluster/cluster.tsx'
 import { ConfigurationPage } from './cluster/configuration.tsx'
 import { ConnectorsPage } from './connector/connectors.tsx'
 import { DeadLettersPage } from './connector/dead-letters.tsx'
+import { SitesPage } from './connector/sites.tsx'
+import { TransformsPage } from './connector/transforms.tsx'
 import { KafkaGroupPage } from './kafka/kafka-group.tsx'
 import { KafkaGroupsPage } from './kafka/kafka-groups.tsx'
 import { KafkaTopicPage } from './kafka/kafka-topic.tsx'
@@ -34,6 +36,7 @@ import { MqttClientPage } from './live/mqtt-client.tsx'
 import { TracePage } from './live/trace.tsx'
 import { LoginDialog, LoginPage } from './login.tsx'
 import { DelayedPage } from './message/delayed.tsx'
+import { MessageStatusPage } from './message/message-status.tsx'
 import { RetainedPage } from './message/retained.tsx'
 import { SearchPage } from './message/search-page.tsx'
 import { TopicPage } from './message/topic.tsx'
@@ -59,7 +62,9 @@ const PAGES: ReadonlyMap<string, readonly [title: string, Page: FunctionComponen
   ['retained', ['Retained messages', RetainedPage]],
   ['delayed', ['Delayed messages', DelayedPage]],
   ['schemas', ['Schemas', SchemasPage]],
+  ['transforms', ['Transforms', TransformsPage]],
   ['connectors', ['Connectors', ConnectorsPage]],
+  ['sites', ['Sites', SitesPage]],
   ['kafka-topics', ['Kafka topics', KafkaTopicsPage]],
   ['kafka-groups', ['Consumer groups', KafkaGroupsPage]],
   ['kafka-transactions', ['Transactions', KafkaTransactionsPage]],
@@ -81,6 +86,7 @@ const DETAILS: ReadonlyMap<string, FunctionComponent<PageProps & { readonly name
   ['clients', ClientPage],
   ['connections', ConnectionPage],
   ['topics', TopicPage],
+  ['message-status', MessageStatusPage],
   ['kafka-topics', KafkaTopicPage],
   ['kafka-groups', KafkaGroupPage],
   ['rocketmq-groups', RocketmqGroupPage],

@@ -31,7 +31,9 @@ const NAVIGATION: readonly (readonly [heading: string, sections: readonly (reado
       ['retained', 'Retained'],
       ['delayed', 'Delayed'],
       ['schemas', 'Schemas'],
+      ['transforms', 'Transforms'],
       ['connectors', 'Connectors'],
+      ['sites', 'Sites'],
     ],
   ],
   [

@@ -87,6 +87,9 @@ export interface Receipt {
 
 export type SettleOutcome = 'done' | 'notLeased' | 'deleted'
 
+/** 'waiting' includes a requeued position, and any position in the stretch of an ordering key that waits. */
+export type RangeState = 'passed' | 'in-flight' | 'waiting'
+
 export interface RangeProgress {
   /** Everything before this position is settled or removed. */
   readonly start: Position
@@ -127,4 +130,6 @@ export interface RangeQueueClient {
   releaseAll(queue: RangeQueueId, owner: string): Promise<void>
   /** Read from any replica, so possibly stale. Undefined if the queue does not exist. */
   progress(queue: RangeQueueId): Promise<RangeProgress | undefined>
+  /** Like `progress`, for one position. */
+  stateOf(queue: RangeQueueId, position: Position): Promise<RangeState | undefined>
 }

@@ -12,6 +12,7 @@ import type {
   RangeQueueClient,
   RangeQueueId,
   RangeSettlement,
+  RangeState,
   Receipt,
   SettleOutcome,
 } from '#contract/client/range-queue-client'
@@ -26,6 +27,7 @@ export interface RangeServiceDeps extends SessionDeps {
   readonly supportsFormat9: () => boolean
   logsOf(filter: string): readonly LogId[]
   progress(log: LogId, name: string): Promise<RangeProgress | undefined>
+  stateOf(log: LogId, name: string, position: Position): Promise<RangeState | undefined>
 }
 
 interface UsedLog {
@@ -133,6 +135,10 @@ export class RangeQueueService implements RangeQueueClient {
     return this.#deps.progress(log, name)
   }
 
+  stateOf({ log, name }: RangeQueueId, position: Position): Promise<RangeState | undefined> {
+    return this.#deps.stateOf(log, name, position)
+  }
+
   /** A failure also ends the wait, and the next `acquire` reports it. */
   async #awaitReady({ session, drained, watchers }: UsedLog, name: string, policy: LeasePolicy): Promise<void> {
     const key = watchKeyOf(name, policy)
@@ -172,9 +178,20 @@ export class RangeQueueService implements RangeQueueClient {
   }
 }
 
+const queueNamed = (table: QueueTable, name: string) => [...table.rangeQueues.values()].find(({ row }) => row.name === name)
+
+export function stateIn(table: QueueTable, name: string, position: Position): RangeState | undefined {
+  const stored = queueNamed(table, name)
+  if (stored === undefined) return undefined
+  const holds = ({ from, to }: Range): boolean => from <= position && position < to
+  const range = [...stored.ranges.values()].find(holds)
+  if (range?.lease !== undefined) return 'in-flight'
+  return range !== undefined || position >= stored.row.next || [...stored.parkings.values()].some(holds) ? 'waiting' : 'passed'
+}
+
 /** `first` is the start of the log. */
 export function progressIn(table: QueueTable, name: string, first: Position): RangeProgress | undefined {
-  const stored = [...table.rangeQueues.values()].find(({ row }) => row.name === name)
+  const stored = queueNamed(table, name)
   if (stored === undefined) return undefined
   const next = Math.max(stored.row.next, first)
   const progress = { start: next, next, unsettled: 0 }

@@ -3,13 +3,13 @@
 import { must } from '#base/assert'
 import type { LogLevel } from '#base/port/logger'
 import { RateLimitedLog } from '#base/rate-limited-log'
-import { isString } from '#base/text/json-shape'
+import { isCount, isString } from '#base/text/json-shape'
 import type { EngineClient, LogId } from '#contract/client/engine-client'
 import type { PartitionClient } from '#contract/client/partition-client'
 import { type LimitNotice, messageSpansOf, spansOf } from '../queue/core/range/record-source.ts'
 import type { RecordScanner } from '../queue/leader/queue-log.ts'
 import type { QueueServer } from '../queue/leader/queue-server.ts'
-import { progressIn, RangeQueueService } from '../queue/range-queue-service.ts'
+import { progressIn, RangeQueueService, stateIn } from '../queue/range-queue-service.ts'
 import { multiplexedConnector } from '../queue/rpc.ts'
 import { locatorOf, type QueueWiring, queueLogOf } from './create-queues.ts'
 import type { EnginePorts } from './engine-options.ts'
@@ -51,6 +51,9 @@ export function createRangeQueues(ports: EnginePorts, wiring: RangeQueueWiring):
       leader === node ? server.accept(client, node) : must(connect, 'only a cluster has other leaders')(leader, client),
     progress: queries.define('rangeQueueProgress', [isString], async ({ machine }, name: string) =>
       progressIn(machine.tables.queues, name, engine.partitions.offsetsOf(machine.log).first),
+    ),
+    stateOf: queries.define('rangeQueueState', [isString, isCount], async ({ machine }, name: string, position: number) =>
+      stateIn(machine.tables.queues, name, position),
     ),
   })
 }

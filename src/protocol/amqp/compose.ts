@@ -42,6 +42,7 @@ export function amqpProtocol(services: BrokerServices): Protocol {
     routes: admin.routes,
     inspector: admin.inspector,
     locate: queueLocator(topology),
+    readers: { kind: 'amqp-queue', page: (...query) => forwarders.readersOf(...query) },
     management: servesClients(context) && managementListenersOf(context.config()).length > 0 ? managementApi(admin.services) : undefined,
     amqpGateway: createGateway({ ...context, topology, router, topicSpace }),
     frontend: createFrontend({ ...context, topology, router, streams, replies, topicSpace }),

@@ -4,6 +4,7 @@
 import { LoopShare } from '#base/async/loop-share'
 import { sectionListenersOf } from '#base/config/listener'
 import type { BrokerServices, Endpoint, Frontend, Protocol } from '#broker'
+import { clusterReaders } from '#contract/client/message-readers'
 import { kafkaConnectionRoutes } from './admin/kafka-connections-admin.ts'
 import { kafkaGroupRoutes } from './admin/kafka-groups-admin.ts'
 import { KafkaInspector } from './admin/kafka-inspector.ts'
@@ -20,6 +21,7 @@ import { Dispatcher } from './connection/dispatcher.ts'
 import { FramePool } from './connection/frame-pool.ts'
 import type { KafkaContext } from './context.ts'
 import { composeGroups } from './group/compose-groups.ts'
+import { groupReaders } from './group/operator/group-readers.ts'
 import { PRODUCE } from './produce/produce-api.ts'
 import { ProduceService } from './produce/produce-service.ts'
 import { ClientQuotas } from './quota/client-quotas.ts'
@@ -92,6 +94,9 @@ export function kafkaProtocol({ ports, config, shared, managedSecurity, users, m
     ],
     frontend: servesKafka(context) ? createFrontend(context, brokers, services, quotas, topics) : undefined,
     inspector: new KafkaInspector(ports.clock, topics, records.ends, groups.directory),
+    readers: clusterReaders(nodes, 'kafkaReaders', 'kafka-group', async (...query) =>
+      groups.deps === undefined ? { readers: [], next: undefined } : await groupReaders(groups.deps, shares, ...query),
+    ),
     recordFormat: new KafkaFormat(context.ports, engine),
     transactionBarrier: transactions.barrier,
     locate: kafkaLocator(topics),

@@ -170,8 +170,9 @@ function createFrontend({ ports, config }: BrokerServices, context: MqttContext)
   const endpointOf = (settings: ListenerSettings): Endpoint => {
     const { name, admission } = settings
     const meters = createListenerMetrics(ports.metrics, name, () => connections.count(endpoint))
-    const listener = { name, admission, traffic: new ListenerTraffic(clock, settings, meters) }
-    const endpoint: Endpoint = { ...settings, alpn: ['mqtt'], accept: (channel) => new Connection(context, channel, listener) }
+    const traffic = new ListenerTraffic(clock, settings, meters)
+    const listener = { name, admission, traffic }
+    const endpoint: Endpoint = { ...settings, traffic, alpn: ['mqtt'], accept: (channel) => new Connection(context, channel, listener) }
     return endpoint
   }
   return {

@@ -22,6 +22,7 @@ export function rocketmqProtocol(services: BrokerServices): Protocol {
     routes: rocketmqGroupRoutes(context, groups),
     inspector: new RocketmqInspector(context, groups),
     locate: rocketmqLocator(context.config),
+    readers: { kind: 'rocketmq-group', page: (...query) => groups.progress.readersOf(groups.store.subscriptions(), ...query) },
     frontend,
     reportRetentionHolds: (sink) => groups.progress.reportRetentionHolds(groups.store.subscriptions(), sink),
   }

@@ -15,10 +15,12 @@ import type {
   SourceClients,
   SourceLimits,
   SqlPool,
+  WebSocketAddress,
 } from '#base/port/source-client'
 import { NodeHttp } from '../node-http.ts'
 import { openSocket } from '../socket/outgoing-socket.ts'
 import { openSqlPool } from '../sql/connect-sql.ts'
+import { openWebSocket } from '../web-socket/outgoing-web-socket.ts'
 import { LdapSource } from './ldap-source.ts'
 import { publicKey } from './public-key.ts'
 import { RedisSource } from './redis-source.ts'
@@ -47,6 +49,10 @@ export class NodeSources implements SourceClients {
 
   socket(address: SocketAddress, handler: SocketHandler): OutgoingSocket {
     return openSocket(address, handler)
+  }
+
+  webSocket(address: WebSocketAddress, handler: SocketHandler): OutgoingSocket {
+    return openWebSocket(address, handler)
   }
 
   publicKey(pem: Buffer): JsonWebKey | undefined {

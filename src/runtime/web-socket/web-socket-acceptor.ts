@@ -11,7 +11,16 @@ import { RateLimitedLog } from '../rate-limited-log.ts'
 import { ForwardedFor } from '../socket/forwarded-for.ts'
 import { type AdmissionGate, clientOf, destroyQuietly, destroySocket, HANDSHAKE_MS_MAX, remoteOf, setClient } from '../socket/socket.ts'
 import { WebSocketChannel } from './web-socket-channel.ts'
-import { acceptanceOf, pathOf, pathRefusal, type Refusal, refusalOf, UNAVAILABLE, UPGRADE_REQUIRED } from './web-socket-request.ts'
+import {
+  acceptanceOf,
+  pathOf,
+  pathRefusal,
+  protocolOf,
+  type Refusal,
+  refusalOf,
+  UNAVAILABLE,
+  UPGRADE_REQUIRED,
+} from './web-socket-request.ts'
 
 const LOG_INTERVAL_MS = 60_000
 /** Logged origins and paths are truncated to this length. */
@@ -121,7 +130,7 @@ export class WebSocketAcceptor {
     // Bytes that followed the request.
     if (head.length > 0) socket.unshift(head)
     const { transport, webSocket } = this.#options
-    WebSocketChannel.open(socket, transport, attempt.certificate, webSocket.messageBytesMax, attempt.accept)
+    WebSocketChannel.open(socket, transport, attempt.certificate, webSocket.messageBytesMax, attempt.accept, protocolOf(request.headers))
   }
 }
 

@@ -15,6 +15,7 @@ const PONG_QUEUE_BYTES_MAX = 4_096
 const COPIED_BYTES_MAX = 16 * 1024
 
 export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
+  readonly subprotocol: string | undefined
   readonly #inner: Channel
   readonly #frames: FrameReader
   /** Undefined only while `accept` runs. */
@@ -26,7 +27,8 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
   /** A close frame was sent; no frame may follow. */
   #isClosing = false
 
-  private constructor(inner: Channel, messageBytesMax: number) {
+  private constructor(inner: Channel, messageBytesMax: number, subprotocol: string | undefined) {
+    this.subprotocol = subprotocol
     this.#inner = inner
     this.#frames = new FrameReader(this, messageBytesMax)
   }
@@ -38,9 +40,10 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
     certificate: ClientCertificate | undefined,
     messageBytesMax: number,
     accept: (channel: Channel) => ChannelHandler,
+    subprotocol?: string,
   ): void {
     SocketChannel.open(socket, transport, certificate, (inner) => {
-      const channel = new WebSocketChannel(inner, messageBytesMax)
+      const channel = new WebSocketChannel(inner, messageBytesMax, subprotocol)
       channel.#handler = accept(channel)
       return channel
     })

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto'
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { isLoopback } from '#base/address'
-import type { WebSocketOptions } from '#base/port/network'
+import { LINK_SUBPROTOCOL, type WebSocketOptions } from '#base/port/network'
 
 export interface Refusal {
   readonly status: number
@@ -21,6 +21,8 @@ const refusal = (status: number, reason: string, headers: Readonly<Record<string
 /** The default paths of MQTT.js and most other clients. */
 const USUAL_PATHS: readonly string[] = ['/', '/mqtt']
 
+const LINK_PATH = '/link'
+
 const NOT_GET = refusal(405, 'the method is not GET', { Allow: 'GET' })
 const NOT_WEB_SOCKET = refusal(400, 'the Upgrade header is not websocket')
 const WRONG_KEY = refusal(400, 'Sec-WebSocket-Key is not 16 bytes in base64')
@@ -34,8 +36,8 @@ const WRONG_ORIGIN = refusal(
 )
 const WRONG_PROTOCOL = refusal(400, 'the client does not offer the subprotocol mqtt [MQTT-6.0.0-3]')
 
-/** The current name [MQTT-6.0.0-4], and the one that clients of 3.1 use. */
-const PROTOCOLS = ['mqtt', 'mqttv3.1'] as const
+/** The current name [MQTT-6.0.0-4], the one that clients of 3.1 use, and that of links. */
+const PROTOCOLS = ['mqtt', 'mqttv3.1', LINK_SUBPROTOCOL] as const
 
 /** Undefined for a request that may be upgraded. */
 export function refusalOf(request: IncomingMessage, options: WebSocketOptions): Refusal | undefined {
@@ -43,7 +45,7 @@ export function refusalOf(request: IncomingMessage, options: WebSocketOptions): 
   if (unserved !== undefined) return unserved
   const { origin } = request.headers
   if (origin !== undefined && !isAllowed(origin.toLowerCase(), request, options)) return WRONG_ORIGIN
-  return protocolOf(offeredBy(request.headers)) === undefined ? WRONG_PROTOCOL : undefined
+  return protocolOf(request.headers) === undefined ? WRONG_PROTOCOL : undefined
 }
 
 function isAllowed(origin: string, request: IncomingMessage, { origins, opensToPages }: WebSocketOptions): boolean {
@@ -78,7 +80,8 @@ function partsOf(url: string): { readonly name: string; readonly port: number } 
 /** Undefined for a path that is served. */
 export function pathRefusal(request: IncomingMessage, path: string): Refusal | undefined {
   const requested = pathOf(request)
-  return requested === path || USUAL_PATHS.includes(requested) ? undefined : WRONG_PATH
+  const isLink = requested === LINK_PATH && protocolOf(request.headers) === LINK_SUBPROTOCOL
+  return requested === path || USUAL_PATHS.includes(requested) || isLink ? undefined : WRONG_PATH
 }
 
 /** Without the query, which some clients use for tokens. */
@@ -98,14 +101,15 @@ export function acceptanceOf({ headers }: IncomingMessage): Readonly<Record<stri
     Upgrade: 'websocket',
     Connection: 'Upgrade',
     'Sec-WebSocket-Accept': key,
-    'Sec-WebSocket-Protocol': protocolOf(offeredBy(headers)) as string,
+    'Sec-WebSocket-Protocol': protocolOf(headers) as string,
   }
 }
 
 /** From RFC 6455, 1.3. */
 const KEY_SUFFIX = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11'
 
-const offeredBy = ({ 'sec-websocket-protocol': protocols }: IncomingHttpHeaders): ReadonlySet<string> =>
-  new Set(protocols?.split(',').map((name) => name.trim()))
-
-const protocolOf = (offered: ReadonlySet<string>): string | undefined => PROTOCOLS.find((name) => offered.has(name))
+/** The subprotocol that the server selects. */
+export function protocolOf({ 'sec-websocket-protocol': protocols }: IncomingHttpHeaders): string | undefined {
+  const offered = new Set(protocols?.split(',').map((name) => name.trim()))
+  return PROTOCOLS.find((name) => offered.has(name))
+}

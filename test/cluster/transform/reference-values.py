@@ -139,7 +139,8 @@ def protobuf_values():
         message = Reading(**value)
         expected = {**value, "single": written}
         if random.randrange(2):
-            message.at.FromNanoseconds(random.randint(-(10**18), 10**18) // 1000 ** random.randrange(4) * 1000 ** random.randrange(2))
+            step = 1000 ** random.randrange(4)
+            message.at.FromNanoseconds(random.randint(-(10**18), 10**18) // step * step)
             message.wrapped.value = integer(64)
             expected |= {"at": message.at.ToJsonString(), "wrapped": message.wrapped.value}
         yield version, b"\0" + message.SerializeToString(), to_json(expected)

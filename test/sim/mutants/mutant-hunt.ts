@@ -12,6 +12,7 @@ import { EXTERNAL_MUTANTS } from './external-mutants.ts'
 import { FEED_MUTANTS } from './feed-mutants.ts'
 import { GROUP_MUTANTS } from './group-mutants.ts'
 import { KAFKA_MUTANTS } from './kafka-mutants.ts'
+import { LINK_MUTANTS } from './link-mutants.ts'
 import { META_CLIENT_MUTANTS } from './meta-client-mutants.ts'
 import { META_MUTANTS } from './meta-mutants.ts'
 import { META_SPLIT_MUTANTS } from './meta-split-mutants.ts'
@@ -42,6 +43,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...KAFKA_MUTANTS,
   ...GROUP_MUTANTS,
   ...EXTERNAL_MUTANTS,
+  ...LINK_MUTANTS,
 ]
 
 /** The compiled program's directory, and the directory for its copies. */
@@ -71,6 +73,7 @@ const FLAGS: Readonly<Record<Hunt, readonly string[]>> = {
   kafka: ['--kafka'],
   groups: ['--groups'],
   external: ['--external'],
+  links: ['--links'],
 }
 
 type Outcome =

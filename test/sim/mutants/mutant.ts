@@ -20,6 +20,7 @@ export type Hunt =
   | 'kafka'
   | 'groups'
   | 'external'
+  | 'links'
 
 export interface Replacement {
   /** The path relative to the compiled program's directory. */

@@ -13,5 +13,6 @@ export const NO_SOURCES: SourceClients = Object.freeze({
   ldap: refuse,
   http: refuse,
   socket: refuse,
+  webSocket: refuse,
   publicKey: refuse,
 })

@@ -51,6 +51,7 @@ const USERS = tables(
       }),
     ),
     superuser: optional(boolean({ example: false, text: 'A superuser bypasses all ACL rules.' })),
+    link: optional(boolean({ example: false, text: 'The user may link an edge to this cluster.' })),
     tags: optional(
       texts({
         example: ['monitoring'],

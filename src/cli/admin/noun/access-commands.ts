@@ -15,6 +15,7 @@ const PERMISSION_FILTERS = [
   option('vhost NAME', 'query.vhost', 'Only this virtual host'),
   option('username TEXT', 'query.contains', 'Only users whose name contains TEXT'),
 ]
+const LINK = option('link', 'body.link', 'Let the user link an edge to this cluster')
 const KIND = ['client-id', 'username', 'address']
 
 export const ACCESS_COMMANDS: readonly Command[] = [
@@ -33,6 +34,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
     operands: [{ ...USER, key: 'body.username' }],
     options: [
       option('superuser', 'body.superuser', 'Exempt the user from ACL rules'),
+      LINK,
       HASH,
       TAGS,
       ...SIGNING_KEY,
@@ -49,7 +51,9 @@ export const ACCESS_COMMANDS: readonly Command[] = [
       TAGS,
       ...SIGNING_KEY,
       option('superuser', 'body.superuser', 'Exempt the user from ACL rules'),
+      LINK,
       option('no-superuser', 'body.superuser', 'Apply ACL rules to the user', 'no'),
+      option('no-link', 'body.link', 'Refuse links of the user', 'no'),
     ],
   }),
   command('users delete', 'DELETE /users/{username}', 'Delete a user and its permissions; its clients are disconnected', {

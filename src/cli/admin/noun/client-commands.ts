@@ -29,6 +29,7 @@ const MESSAGE_COLUMNS = columns(
   'STORED storedAt time',
   'QOS qos number',
   'BYTES payloadBytes bytes',
+  'ID id',
   'PAYLOAD payload',
 )
 
@@ -312,6 +313,14 @@ export const MESSAGE_COMMANDS: readonly Command[] = [
       PAYLOAD,
     ],
     columns: MESSAGE_COLUMNS,
+  }),
+  command('messages status', 'GET /message-status/{id}', 'Show who has got a stored message', {
+    shows: 'pages',
+    operands: [operand('ID', 'path.id', 'Id of the message, as `messages list` shows it')],
+    options: [
+      option('kind KIND', 'query.kind', 'Only session, shared-subscription, kafka-group, rocketmq-group, amqp-queue, connector or site'),
+    ],
+    columns: columns('KIND kind', 'NAME name', 'VIA via', 'STATE state'),
   }),
   command('messages series', 'GET /series', 'Count stored messages, or aggregate a value, by interval', {
     shows: 'series',

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands for connectors and their dead letters.
+// Commands for connectors, their dead letters, and links.
 import { type Command, columns, command, operand, option } from '../command.ts'
 
 const NAME = operand('NAME', 'path.name', 'Name of the connector: letters, digits, ".", "_" and "-"')
@@ -52,5 +52,26 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
   }),
   command('connectors types', 'GET /connector-types', 'List sink and source types', {
     columns: columns('TYPE type', 'SUMMARY summary'),
+  }),
+  command('links list', 'GET /links', 'List links and sites with their last contact, backlog and losses', {
+    shows: 'pages',
+    options: [option('name TEXT', 'query.name', 'Only those whose name contains TEXT')],
+    columns: columns(
+      'NAME name',
+      'SIDE side',
+      'STATE state',
+      'LAST_CONTACT lastContactAt ago',
+      'SENT outgoing.messages number',
+      'BACKLOG outgoing.backlog number',
+      'LOST outgoing.lost number',
+      'RECEIVED incoming.messages number',
+      'PEER_BACKLOG incoming.backlog number',
+      'PEER_LOST incoming.lost number',
+      'PROBLEM problem',
+    ),
+  }),
+  command('links forget', 'DELETE /links/sites/{name}', 'Forget a site and its backlog', {
+    operands: [operand('SITE', 'path.name', 'User name of the site')],
+    done: 'the site {name} is forgotten',
   }),
 ]

@@ -52,7 +52,7 @@ interface Message {
   readonly options: IClientPublishOptions
 }
 
-type Failure = Exclude<WriteOutcome, { readonly kind: 'done' }>
+type Failure = Exclude<WriteOutcome, { readonly kind: 'done' | 'stopped' }>
 
 /** By the record's index in the batch. */
 type Refused = Map<number, Refusal>

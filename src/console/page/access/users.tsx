@@ -32,6 +32,7 @@ export function Users({ api, role, route: { query } }: PageProps) {
       username: fields.get('username'),
       password: fields.get('password'),
       superuser: fields.has('superuser'),
+      link: fields.has('link'),
       tags: listIn(fields, 'tags'),
       ...(fields.has('anonymous') && { allowAnonymous: fields.get('anonymous') === 'allow' }),
     }
@@ -152,6 +153,7 @@ const UserForm = ({ isFirst, onSend }: UserFormProps) => (
     <Field name="password" label="Password" type="password" isRequired />
     <Field name="tags" label="Tags" note={TAGS_NOTE} />
     <CheckField name="superuser" label="Superuser (bypasses ACL rules)" />
+    <CheckField name="link" label="May link an edge to this cluster" />
     {isFirst && (
       <SelectField
         name="anonymous"

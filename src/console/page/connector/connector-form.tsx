@@ -71,7 +71,7 @@ export function ConnectorForm({ api, types, names, actions, text, existing }: Co
   )
 }
 
-const STARTS = [
+export const STARTS = [
   ['latest', 'New messages only'],
   ['earliest', 'The earliest stored message'],
 ] as const
@@ -103,7 +103,7 @@ function TypeField({ types, chosen, onChosen }: TypeFieldProps) {
         </option>
         {group('out', 'Sinks')}
         {group('in', 'Sources')}
-        {group('both', 'Bridges')}
+        {group('both', 'Bridges and links')}
       </select>
       <small>{types.find(({ type }) => type === chosen)?.summary}</small>
     </label>

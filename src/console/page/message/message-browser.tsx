@@ -20,12 +20,13 @@ const PAGE_SIZE = 50
 
 export function MessageBrowser({ api, topic, route: { path: here, query } }: BrowserProps) {
   const [start, form] = [query.get('from') ?? 'newest', query.get('payload') ?? 'auto']
+  const decode = query.get('decode') ?? ''
   const isLive = start === 'newest'
   /** The cursor after each page visited so far. */
   const [cursors, setCursors] = useState<readonly string[]>([])
   useEffect(() => setCursors([]), [start])
   const after = cursors.at(-1)
-  const path = `/messages${queryOf({ topic, payload: form, limit: PAGE_SIZE, ...(after === undefined ? { from: start } : { after }) })}`
+  const path = `/messages${queryOf({ topic, payload: form, decode, limit: PAGE_SIZE, ...(after === undefined ? { from: start } : { after }) })}`
   const page = usePolled(path, isLive ? 2000 : 10_000, () => api.get<MessagePage>(path))
   const messages = isLive ? (page.value?.data.toReversed() ?? []) : (page.value?.data ?? [])
   const change = (values: Readonly<Record<string, string>>): void =>
@@ -42,7 +43,13 @@ export function MessageBrowser({ api, topic, route: { path: here, query } }: Bro
             </option>
           ))}
         </select>
-        <a href={linkTo(['search'], new URLSearchParams({ topic }))}>Search these messages</a>
+        <input
+          aria-label="Decode with schema"
+          placeholder="Decode with schema"
+          defaultValue={decode}
+          onChange={({ currentTarget: { value } }) => change({ decode: value.trim() })}
+        />
+        <a href={linkTo(['search'], new URLSearchParams({ topic, ...(decode !== '' && { decode }) }))}>Search these messages</a>
       </div>
       <Failure of={page.failure} />
       <MessageList messages={messages} topic={topic} />
@@ -177,6 +184,7 @@ const MessageRow = ({ message, origin, isOpen, onToggle }: MessageRowProps) => (
         <PayloadBlock of={message} />
         {message.expiresAt !== undefined && <p class="muted small">Expires {formatTime(message.expiresAt)}</p>}
         {message.properties !== undefined && <pre>{JSON.stringify(message.properties, undefined, 2)}</pre>}
+        {message.id !== undefined && <a href={linkTo(['message-status', message.id])}>Who got it?</a>}
       </div>
     )}
   </li>

@@ -5,7 +5,7 @@ import { DELAYED_FILTER, DELAYED_PUBLISHER, delayedTopicOf } from '../delayed/de
 import { type AmqpMessage, decodeMessage } from '../message.ts'
 import type { Target } from '../routing/destination.ts'
 import type { Router } from '../routing/router.ts'
-import { DELAYED_EXCHANGE_TYPE, type Exchange, type TopologyListener, type TopologyObject } from '../topology/model.ts'
+import { DELAYED_EXCHANGE_TYPE, type Exchange, type Queue, type TopologyListener, type TopologyObject } from '../topology/model.ts'
 import type { Topology } from '../topology/topology.ts'
 import { AMQP_PUBLISHER, toAmqpMessage, withShortKey } from './conversion.ts'
 import { forwardedFilter, isTopicExchange, TOPIC_EXCHANGE, TOPIC_VHOST } from './names.ts'
@@ -88,6 +88,15 @@ export class ForwardedTopics implements TopologyListener {
       message: withShortKey(message),
       targets: this.#router.routeTo(this.#topology.exchangeFor(TOPIC_VHOST, TOPIC_EXCHANGE), message),
     }
+  }
+
+  /** The queues that today's bindings select for the current record, whoever has published it. */
+  queuesOf({ batch, record, topic }: PageReader): readonly Queue[] {
+    if (!this.all.matches(topic)) return []
+    const headers = batch.bytes.subarray(record.headersStart, record.headersEnd)
+    const message = toAmqpMessage({ topic, qos: record.qos, expiryMs: 0, headers, payload: Buffer.alloc(0) }, 0)
+    const targets = this.#router.routeTo(this.#topology.exchangeFor(TOPIC_VHOST, TOPIC_EXCHANGE), message)
+    return targets.filter((target) => target.kind === 'queue')
   }
 
   onAdded(object: TopologyObject): void {

@@ -9,6 +9,7 @@ import type { Component } from '#base/component'
 import { ignoreFailure } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import type { LogId } from '#contract/client/engine-client'
+import { type MessagePlace, pageOfReaders, pendingState, type ReaderPage, readRecordAt } from '#contract/client/message-readers'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { AmqpContext } from '../context.ts'
 import { DELAYED_FILTER } from '../delayed/delayed-exchanges.ts'
@@ -16,6 +17,7 @@ import type { Router } from '../routing/router.ts'
 import { DELAYED_EXCHANGE_TYPE } from '../topology/model.ts'
 import type { Topology } from '../topology/topology.ts'
 import { BindingBarrier } from './binding-barrier.ts'
+import { AMQP_PUBLISHER } from './conversion.ts'
 import { CursorStore } from './cursor-store.ts'
 import { ForwardedTopics } from './forwarded-topics.ts'
 import { LogForwarder, type LogForwarderDeps } from './log-forwarder.ts'
@@ -105,6 +107,20 @@ export class Forwarders implements Component {
       for (const filter of all.filters) sink.behind(filter, description.id, next)
       for (const [uid, from] of lagging) for (const filter of this.#topics.filtersOf(uid)) sink.behind(filter, description.id, from)
     }
+  }
+
+  /** 'passed' means that the queue has the message. A message of an AMQP client reaches its queues without a forwarder. */
+  async readersOf(place: MessagePlace, after: string | undefined, limit: number): Promise<ReaderPage> {
+    const record = place.isDurable && this.#topics.all.size > 0 ? await readRecordAt(this.#context.engine, place, [place.topic]) : undefined
+    const queues = record === undefined ? [] : this.#topics.queuesOf(record)
+    const { next = 0, lagging = [] } = queues.length === 0 ? {} : await this.#cursors.load(place.log)
+    const behind = new Map(lagging)
+    return await pageOfReaders(
+      queues.map(({ name, vhost: via, uid }) => ({ name, via, uid })),
+      after,
+      limit,
+      ({ uid }) => (place.publisher === AMQP_PUBLISHER || place.position < (behind.get(uid) ?? next) ? 'passed' : pendingState(place)),
+    )
   }
 
   #warn(text: string, log: LogId, reason: string): void {

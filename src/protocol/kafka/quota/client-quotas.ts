@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The cluster's client quotas, and this node's usage of them (D-1233).
 import type { Clock } from '#base/port/clock'
-import { ANONYMOUS_USER, RateBuckets } from '#broker'
+import { RateBuckets } from '#base/rate-limit'
+import { ANONYMOUS_USER } from '#broker'
 import type { ClusterTables, SerialTable } from '#contract/client/cluster/cluster-table'
 
 export const QUOTA_KINDS = ['producer_byte_rate', 'consumer_byte_rate', 'request_percentage', 'controller_mutation_rate'] as const

@@ -6,7 +6,13 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
-import { RANGE_QUEUES_MAX, type RangeProgress, type RangeQueueClient, type RangeQueueId } from '#contract/client/range-queue-client'
+import {
+  RANGE_QUEUES_MAX,
+  type RangeProgress,
+  type RangeQueueClient,
+  type RangeQueueId,
+  type RangeState,
+} from '#contract/client/range-queue-client'
 import type { PartitionEnds, TopicPartition } from '../fetch/partition-ends.ts'
 import type { TimeSearch } from '../fetch/time-search.ts'
 import type { ShareState } from '../group/share-state.ts'
@@ -48,6 +54,11 @@ export class SharePartitions implements ShareState {
   async progressOf(groupId: string, partition: TopicPartition): Promise<RangeProgress | undefined> {
     const queue = this.queueOf(groupId, partition)
     return queue && (await this.#deps.queues.progress(queue))
+  }
+
+  async stateOf(groupId: string, partition: TopicPartition, offset: Position): Promise<RangeState | undefined> {
+    const queue = this.queueOf(groupId, partition)
+    return queue && (await this.#deps.queues.stateOf(queue, offset))
   }
 
   /** Creates the state unless it exists, at `start` or where the group's settings say. */

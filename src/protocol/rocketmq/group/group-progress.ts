@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads how far groups have consumed their topics, for lag and for retention.
+// Reads how far groups have consumed their topics, for lag, delivery status and retention.
 import { ignoreFailure } from '#base/error'
+import { matches } from '#base/topic-filter'
+import { type MessagePlace, pageOfReaders, type ReaderPage } from '#contract/client/message-readers'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import { type ScanBudget, ViewScanner } from '#messaging'
 import type { RocketmqContext } from '../context.ts'
@@ -41,6 +43,19 @@ export class GroupProgress {
       total.inFlight += unsettled
     }
     return total
+  }
+
+  /** A group has no queue in a log until it first reads there. */
+  readersOf(subscriptions: readonly Subscription[], place: MessagePlace, after: string | undefined, limit: number): Promise<ReaderPage> {
+    const candidates = subscriptions
+      .filter(({ topic }) => place.isDurable && matches(topic.filter, place.topic))
+      .map((subscription) => ({ name: subscription.group, via: subscription.topic.name, queue: queueOf(subscription, place.log) }))
+    return pageOfReaders(
+      candidates,
+      after,
+      limit,
+      async ({ queue }) => (await this.#engine.rangeQueues.stateOf(queue, place.position)) ?? 'waiting',
+    )
   }
 
   /** Holds the whole topic in a log whose progress is unavailable. */

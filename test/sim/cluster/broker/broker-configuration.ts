@@ -2,6 +2,7 @@
 // The seeded configuration of an MQTT cluster: the clients of a single-node run, with the machines, network and faults of a cluster run.
 
 import type { Config } from '#base/config/schema'
+import type { Ports } from '#base/port/ports'
 import type { ProtocolFactory } from '#broker'
 import type { NodeArchives } from '../../../../roles/compose/archives.ts'
 import { drawConfiguration, drawSharedSettings, type WorkloadConfiguration } from '../../configuration.ts'
@@ -41,6 +42,8 @@ export interface BrokerConfiguration extends Omit<ClusterConfiguration, 'workloa
   readonly archivesOf?: (incarnation: Incarnation) => NodeArchives
   /** Changes a node's configuration after validation, for example to scale sizes below their minimum. */
   readonly adjust?: (config: Config) => Config
+  /** Replaces some of a process's ports. */
+  readonly adjustPorts?: (ports: Ports, incarnation: Incarnation) => Ports
 }
 
 /** The scaling operations on a cluster of three storage nodes and two brokers. */

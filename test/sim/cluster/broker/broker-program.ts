@@ -49,7 +49,7 @@ export function composeBrokerNode(
   const config = configOf(incarnation.node, configuration)
   const view = { unready: () => [], warnings: () => [], metrics }
   const components = composeNode(
-    ports,
+    configuration.adjustPorts?.(ports, incarnation) ?? ports,
     adjust?.(config) ?? config,
     view,
     voters === 1 ? undefined : cluster,

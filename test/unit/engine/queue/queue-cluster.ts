@@ -29,7 +29,7 @@ import { type QueueRecord, queueRecordsOf } from '../../../../src/engine/queue/c
 import { QUEUE_LIMITS, type QueueLimits } from '../../../../src/engine/queue/core/limits.ts'
 import type { QueueLog, RecordScanner } from '../../../../src/engine/queue/leader/queue-log.ts'
 import { QueueService, type QueueServiceDeps } from '../../../../src/engine/queue/queue-service.ts'
-import { progressIn, RangeQueueService } from '../../../../src/engine/queue/range-queue-service.ts'
+import { progressIn, RangeQueueService, stateIn } from '../../../../src/engine/queue/range-queue-service.ts'
 import { connectToLeader, multiplexedConnector, serveQueues } from '../../../../src/engine/queue/rpc.ts'
 import { settled } from '../manual-group.ts'
 
@@ -177,6 +177,7 @@ export class QueueCluster {
         supportsFormat9: () => this.#source?.supportsParking() === true,
         logsOf: () => [LOG],
         progress: async (_log, name) => progressIn(this.table, name, 0),
+        stateOf: async (_log, name, position) => stateIn(this.table, name, position),
       }),
     )
     service.server.openOnDemand = () => (this.#source !== undefined && node === this.leader ? this.#logOf(node, this.#term) : undefined)

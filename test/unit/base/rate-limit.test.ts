@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { RateLimit } from '../../../../src/broker/network/rate-limit.ts'
-import { HandClock } from '../../hand-clock.ts'
+import { RateLimit } from '../../../src/base/rate-limit.ts'
+import { HandClock } from '../hand-clock.ts'
 
 test("a burst of one second's allowance passes, and the excess is delayed", () => {
   const clock = new HandClock()

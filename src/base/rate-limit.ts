@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A token bucket that allows debt. Work is never refused: the caller pauses until the debt is repaid, so a throttled client loses
 // nothing.
-import type { Clock } from '#base/port/clock'
+import type { Clock } from './port/clock.ts'
 
 const SECOND_MS = 1_000
 

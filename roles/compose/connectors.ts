@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+// Composes a node's connectors, and the hub for the sites that link to it.
+import { Slicer } from '#base/async/slicer'
+import type { Config } from '#base/config/schema'
+import type { Ports } from '#base/port/ports'
+import type { Broker, ClusterDeps } from '#broker'
+import {
+  type ConnectorHost,
+  ConnectorService,
+  Connectors,
+  connectorReaders,
+  connectorRoutes,
+  connectorTypeRoutes,
+  LinkService,
+  linkRoutes,
+  Sites,
+} from '#connector'
+import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
+import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
+import type { EngineService } from '#engine'
+import type { MetaService } from '#meta'
+import { decompress } from '#protocol'
+import type { Searches } from '#search'
+
+interface NodeServices {
+  readonly meta: MetaService
+  readonly engine: EngineService
+  readonly broker: Broker
+  readonly nodes: ClusterQueries
+  readonly searches: Searches
+}
+
+export function composeConnectors(ports: Ports, config: Config, services: NodeServices, cluster: ClusterDeps | undefined) {
+  const { meta, engine, broker, nodes, searches } = services
+  const { router } = broker.shared.messaging
+  const slicer = new Slicer(ports.clock)
+  const host: ConnectorHost = {
+    store: engine,
+    retained: { reader: (filter) => meta.retainedReader(filter), upTo: (log, position) => engine.retainedUpTo(log, position) },
+    kv: meta.kv,
+    tables: meta.tables,
+    liveness: cluster?.liveness,
+    properties: { encode: encodeMessageProperties, decode: decodeMessageProperties },
+    decompress: (codec, bytes) => slicer.run(decompress(ports.compression, codec, bytes)),
+    storeWhole: (owner, filters) => router.forceDurable(owner, filters),
+    storeAuthors: (filters) => router.storeAuthors(filters),
+    scopes: broker.shared.scopes,
+    schemas: broker.catalog,
+    supportsFormat9: () => meta.supportsFormat9,
+    amqp: broker.protocols.find(({ amqpGateway }) => amqpGateway)?.amqpGateway,
+  }
+  const connectors = new Connectors(ports, config, host)
+  const sites = new Sites(ports, connectors, host, nodes)
+  broker.linkServer = sites.accept
+  broker.otherReaders.push(...connectorReaders(connectors, sites, nodes))
+  const service = new ConnectorService(connectors, ports.clock, nodes, {
+    schemas: host.schemas,
+    supportsFormat9: host.supportsFormat9,
+    searches,
+  })
+  const links = new LinkService(connectors, sites, engine, ports.clock, nodes)
+  return { connectors, sites, routes: [...connectorRoutes(service), ...connectorTypeRoutes(), ...linkRoutes(links)] }
+}

@@ -1,0 +1,161 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads the new records of each log once for all sites of this node. A site reads a log only where the scan has found its topics, so a
+// busy hub's cost does not grow with its idle sites.
+import { FilterTrie } from '#base/collection/filter-trie'
+import type { Clock, Timer } from '#base/port/clock'
+import type { LogId, Position } from '#contract/client/engine-client'
+import { LogFollower } from '#messaging'
+import { isDurable, type ReadStore } from '../run/log-reader.ts'
+
+/** With more filters, the scan reads all topics instead of sending the list with each read. */
+const FILTERS_MAX = 64
+const ALL_TOPICS: readonly string[] = ['#']
+const PAUSE_MS = 10
+/** How often sites without matches move their offsets forward. */
+const ADVANCE_MS = 5_000
+
+interface Watch {
+  /** By log: no matching record lies between this position and the scanned one. */
+  readonly clearFrom: Map<LogId, Position>
+  onMatch: (() => void) | undefined
+}
+
+interface ScannedLog {
+  readonly follower: LogFollower
+  /** The records in [start, end) were scanned. */
+  start: Position
+  end: Position
+  /** `end` as of the last advance. */
+  advanced: Position
+}
+
+export class SharedScan {
+  readonly #clock: Clock
+  readonly #store: ReadStore
+  readonly #watches = new FilterTrie<Set<Watch>>()
+  readonly #watched = new Set<string>()
+  readonly #logs = new Map<LogId, ScannedLog>()
+  /** Undefined after a change. The array is replaced rather than modified, because reads cache by its identity. */
+  #filters: readonly string[] | undefined
+  #timer: Timer | undefined
+  #isAwaitingGrowth = false
+
+  constructor(clock: Clock, store: ReadStore) {
+    this.#clock = clock
+    this.#store = store
+  }
+
+  /** The store for a reader of `filter`, until `close` is called. */
+  watch(filter: string): { readonly store: ReadStore; close(): void } {
+    const watch: Watch = { clearFrom: new Map([...this.#logs].map(([log, { end }]) => [log, end])), onMatch: undefined }
+    this.#watches.update(filter, (watches = new Set()) => watches.add(watch))
+    if (!this.#watched.has(filter)) this.#filters = undefined
+    this.#watched.add(filter)
+    if (this.#timer === undefined) this.#advance()
+    return { store: this.#viewOf(watch), close: () => this.#unwatch(filter, watch) }
+  }
+
+  #unwatch(filter: string, watch: Watch): void {
+    if (this.#watches.update(filter, (watches) => (watches?.delete(watch) && watches.size === 0 ? undefined : watches)) !== undefined)
+      return
+    this.#watched.delete(filter)
+    this.#filters = undefined
+    if (this.#watched.size > 0) return
+    this.#timer?.cancel()
+    this.#timer = undefined
+    for (const { follower } of this.#logs.values()) follower.stop()
+    this.#logs.clear()
+  }
+
+  #viewOf(watch: Watch): ReadStore {
+    const store = this.#store
+    const clearFrom = (log: LogId, { start }: ScannedLog): Position => Math.max(start, watch.clearFrom.get(log) ?? 0)
+    return {
+      lineage: store.lineage,
+      logs: () => store.logs(),
+      describe: (log) => store.describe(log),
+      heldBack: (log) => store.heldBack?.(log) ?? 0,
+      extent: (log) => {
+        const [extent, scanned] = [store.extent(log), this.#logs.get(log)]
+        return scanned === undefined ? extent : { ...extent, end: Math.max(clearFrom(log, scanned), scanned.advanced) }
+      },
+      read: async (request) => {
+        const { log, from } = request
+        const scanned = this.#logs.get(log)
+        const isClear = scanned !== undefined && from >= clearFrom(log, scanned) && from < scanned.end
+        return isClear ? { batches: [], from, next: scanned.end, atEnd: false } : await store.read(request)
+      },
+      onceGrown: (listener) => {
+        watch.onMatch = listener
+      },
+    }
+  }
+
+  #advance(): void {
+    for (const [log, scanned] of this.#logs) {
+      scanned.advanced = scanned.end
+      if (this.#store.describe(log) !== undefined) continue
+      scanned.follower.stop()
+      this.#logs.delete(log)
+    }
+    this.#timer = this.#clock.after(ADVANCE_MS, () => this.#advance())
+    this.#scan()
+  }
+
+  #scan(): void {
+    if (this.#watched.size === 0) return
+    for (const description of this.#store.logs()) {
+      if (!isDurable(description)) continue
+      const { follower } = this.#logs.get(description.id) ?? this.#follow(description.id)
+      if (follower.isBehind) follower.wake()
+    }
+    if (this.#isAwaitingGrowth) return
+    this.#isAwaitingGrowth = true
+    this.#store.onceGrown?.(() =>
+      this.#clock.after(PAUSE_MS, () => {
+        this.#isAwaitingGrowth = false
+        this.#scan()
+      }),
+    )
+  }
+
+  /** Sites read what precedes the first scan by themselves. */
+  #follow(log: LogId): ScannedLog {
+    const { end } = this.#store.extent(log)
+    let filters: readonly string[] = []
+    const follower = new LogFollower({ clock: this.#clock, store: this.#store }, log, end, {
+      pauseMs: PAUSE_MS,
+      hasCredit: () => true,
+      request: () => {
+        this.#filters ??= this.#watched.size > FILTERS_MAX ? ALL_TOPICS : [...this.#watched]
+        filters = this.#filters
+        return { filters }
+      },
+      take: async (page, from) => {
+        const isComplete = page.from <= from && page.removed === undefined && (filters === this.#filters || filters === ALL_TOPICS)
+        if (!isComplete) scanned.start = page.next
+        scanned.end = page.next
+        for (const topic of new Set(page.batches.flatMap(({ topics }) => topics))) this.#notify(topic, log, page.next)
+        return page.next
+      },
+      lost: () => {},
+      // The sites' own reads report the failure.
+      failed: () => {
+        scanned.start = scanned.end = follower.next = this.#store.extent(log).end
+      },
+    })
+    const scanned = { follower, start: end, end, advanced: end }
+    this.#logs.set(log, scanned)
+    return scanned
+  }
+
+  #notify(topic: string, log: LogId, end: Position): void {
+    for (const watches of this.#watches.matching(topic))
+      for (const watch of watches) {
+        const { onMatch } = watch
+        watch.clearFrom.set(log, end)
+        watch.onMatch = undefined
+        onMatch?.()
+      }
+  }
+}

@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+// A site while it is connected to this node. It needs no lease: origin marks make a former owner's writes harmless, and its next save
+// fails.
+import { Sleeper } from '#base/async/sleep'
+import { isPlatformError } from '#base/error'
+import type { KvRevision } from '#contract/client/kv-client'
+import type { BrokerIdentity } from '#contract/record/session'
+import type { FrameOf } from '../link/frames.ts'
+import type { LinkConnection } from '../link/link-connection.ts'
+import { type LinkState, withRoutes } from '../link/link-state.ts'
+import type { SupervisorDeps } from '../run/connector-supervisor.ts'
+import { LinkEnd } from '../run/link-end.ts'
+import { addTotals, isUnchanged, NO_TOTALS, type Progress, publisherOf, type SavedProgress } from '../run/progress-store.ts'
+import { offsetsAt } from '../run/start-offsets.ts'
+import type { MarkedScope } from '../sink/local-topics.ts'
+import type { SharedScan } from './shared-scan.ts'
+import { connectorNameOf } from './site-entry.ts'
+
+/** A thousand busy sites cost the metadata 200 writes per second. */
+const SAVE_MS = 5_000
+const IDLE_SAVE_MS = 60_000
+
+export interface SiteConnection {
+  readonly site: string
+  readonly hello: FrameOf<'hello'>
+  readonly connection: LinkConnection
+  readonly address: string
+  readonly scope: MarkedScope
+  readonly mayRead: (topic: string, headers: Buffer) => boolean
+}
+
+export interface SessionDeps extends SupervisorDeps {
+  readonly scan: SharedScan
+  readonly bufferBytes: () => number
+}
+
+export class SiteSession {
+  readonly peer: SiteConnection
+  readonly end: LinkEnd
+  readonly #deps: SessionDeps
+  readonly #owner: BrokerIdentity
+  readonly #before: Progress
+  readonly #sleeper: Sleeper
+  readonly #watches = new Map<string, ReturnType<SharedScan['watch']>>()
+  #saved: Progress
+  #savedAtMs = 0
+  #revision: KvRevision
+  #isSaveDue = false
+
+  private constructor(deps: SessionDeps, peer: SiteConnection, { progress, revision, created }: SavedProgress) {
+    const { services, scan, bufferBytes } = deps
+    const { up, down: routes, batchMs = 0 } = peer.hello
+    this.peer = peer
+    this.#deps = deps
+    this.#owner = progress.owner as BrokerIdentity
+    this.#before = this.#saved = progress
+    this.#revision = revision
+    this.#sleeper = new Sleeper(services.ports.clock)
+    for (const { filter } of routes) this.#watches.set(filter, scan.watch(filter))
+    this.end = new LinkEnd(
+      progress.link as LinkState,
+      {
+        ...{ name: connectorNameOf(peer.site), routes, batchMs, incomingRoutes: up.length, scope: peer.scope, before: progress.totals },
+        redact: (text) => text,
+        mayRead: ({ topic, headers }) => peer.mayRead(topic, headers),
+        storeFor: (filter) => this.#watches.get(filter)?.store ?? services.store,
+        saveSoon: () => this.#saveSoon(),
+      },
+      { ...services, bufferBytes, mayWrite: () => true, publisher: publisherOf(created) },
+    )
+  }
+
+  /** Makes this node the site's owner. Undefined if another node has written since `found` was read. */
+  static async claim(deps: SessionDeps, peer: SiteConnection, found: SavedProgress | undefined): Promise<SiteSession | undefined> {
+    const filters = peer.hello.down.map(({ filter }) => filter)
+    const { link: saved, totals = NO_TOTALS } = found?.progress ?? {}
+    const added = filters.filter((filter) => saved?.routes.some((route) => route.filter === filter) !== true)
+    const link = withRoutes(saved, filters, added.length === 0 ? [] : await offsetsAt(deps.store, added, 'latest'))
+    const owner = deps.incarnation()
+    const progress = { owner, filters, places: [], totals, link }
+    const revision = await deps.progress.save(connectorNameOf(peer.site), found?.revision ?? 0, progress, owner)
+    return revision === undefined ? undefined : new SiteSession(deps, peer, { progress, revision, created: found?.created ?? revision })
+  }
+
+  get progress(): Progress {
+    return { ...this.#before, totals: addTotals(this.#before.totals, this.end.stats()), link: this.end.state() }
+  }
+
+  /** Resolves when the connection has ended and the site is released. */
+  async run(): Promise<void> {
+    const { connection, hello } = this.peer
+    connection.admit(hello.byteRate)
+    connection.send({ type: 'welcome' })
+    const saving = this.#keepSaving()
+    await this.end.serve(connection)
+    this.#saveSoon()
+    await Promise.all([saving, this.end.stop()])
+    await this.#save({ ...this.progress, owner: undefined })
+    for (const watch of this.#watches.values()) watch.close()
+  }
+
+  #saveSoon(): void {
+    this.#isSaveDue = true
+    this.#sleeper.wake()
+  }
+
+  async #keepSaving(): Promise<void> {
+    const { clock } = this.#deps.services.ports
+    for (;;) {
+      if (!this.#isSaveDue) await this.#sleeper.sleep(SAVE_MS)
+      this.#isSaveDue = false
+      if (this.peer.connection.end !== undefined) return
+      const { progress } = this
+      if (!isUnchanged(progress, this.#saved) || clock.monotonic() - this.#savedAtMs >= IDLE_SAVE_MS) await this.#save(progress)
+    }
+  }
+
+  async #save(progress: Progress): Promise<void> {
+    try {
+      const revision = await this.#deps.progress.save(connectorNameOf(this.peer.site), this.#revision, progress, this.#owner)
+      if (revision === undefined) return this.peer.connection.refuse('the site was removed, or has connected to another node', true)
+      this.#revision = revision
+      this.#saved = progress
+      this.#savedAtMs = this.#deps.services.ports.clock.monotonic()
+      this.end.saved(progress.link as LinkState)
+    } catch (error) {
+      // The next save covers this one.
+      if (!isPlatformError(error)) throw error
+    }
+  }
+}

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+// Stores the batches that the other side of a link sends. Their origin marks make the logs drop what arrives again.
+import type { Semaphore } from '#base/async/semaphore'
+import type { Ports } from '#base/port/ports'
+import { formatRfc3339 } from '#base/text/rfc3339'
+import type { OutgoingMessage } from '#messaging'
+import { type LocalTopics, MarkedWriter } from '../sink/local-topics.ts'
+import { markedVia } from '../sink/loop-detection.ts'
+import { RecordError } from '../sink/record-error.ts'
+import { decodeBatch, inflatedLength, type LinkMessage } from './batch-codec.ts'
+import { REASON_LENGTH_MAX } from './frames.ts'
+import type { Ack } from './link-connection.ts'
+import { isLinkable } from './routes.ts'
+
+/** The user property with the time at which the first cluster stored the message. */
+const TIME_PROPERTY = 'robustmq-time'
+
+export interface InboxDeps {
+  readonly ports: Pick<Ports, 'clock' | 'hashing' | 'compression'>
+  readonly name: string
+  readonly local: LocalTopics
+  /** Bounds the inflated batches of all links of this process. */
+  readonly inflated: Semaphore
+  /** The id of the sending cluster. */
+  readonly peer: string
+}
+
+export class Inbox {
+  readonly #deps: InboxDeps
+  readonly #writer: MarkedWriter
+
+  constructor(deps: InboxDeps) {
+    this.#deps = deps
+    this.#writer = new MarkedWriter(deps.local, deps.ports.hashing, deps.name)
+  }
+
+  /** `count` messages are stored. Rejects if the batch is malformed. */
+  async store(batch: Buffer, isOpen: () => boolean): Promise<{ readonly ack: Ack; readonly count: number }> {
+    const { local, inflated } = this.#deps
+    const bytes = inflatedLength(batch)
+    // Waiting is cheaper than having the batch sent again. An alarm is reported, because it may last.
+    while (isOpen() && ['rate', 'backlog'].includes(local.scope.gate())) await local.scope.resumed()
+    return await inflated.run(() => this.#store(batch, isOpen), { bytes })
+  }
+
+  async #store(batch: Buffer, isOpen: () => boolean): Promise<{ readonly ack: Ack; readonly count: number }> {
+    const refused: [number, string][] = []
+    const admitted: { readonly index: number; readonly message: OutgoingMessage }[] = []
+    for (const [index, decoded] of (await decodeBatch(this.#deps.ports.compression, batch)).entries()) {
+      try {
+        if (decoded instanceof RecordError) throw decoded
+        admitted.push({ index, message: this.#messageOf(decoded) })
+      } catch (error) {
+        if (!(error instanceof RecordError)) throw error
+        refused.push([index, error.message.slice(0, REASON_LENGTH_MAX)])
+      }
+    }
+    const stored = isOpen() ? await this.#writer.store(admitted.map(({ message }) => message)) : 'the connection has ended'
+    if (typeof stored === 'string') return { ack: { retry: stored.slice(0, REASON_LENGTH_MAX) }, count: 0 }
+    for (const { index, reason } of stored) refused.push([admitted[index]?.index as number, reason.slice(0, REASON_LENGTH_MAX)])
+    return { ack: refused.length === 0 ? {} : { refused }, count: admitted.length - stored.length }
+  }
+
+  #messageOf({ input, topic, payload, properties, qos, retain, timeMs, lifetimeMs }: LinkMessage): OutgoingMessage {
+    if (!isLinkable(topic)) throw new RecordError('the topic is not one that a link may publish to')
+    const userProperties = [...markedVia(properties, this.#deps.peer)]
+    if (!userProperties.some(([name]) => name === TIME_PROPERTY)) userProperties.push([TIME_PROPERTY, formatRfc3339(timeMs)])
+    const expiryMs = lifetimeMs === 0 ? 0 : this.#deps.ports.clock.realtime() + lifetimeMs
+    return this.#writer.messageOf({ topic, payload, properties: { ...properties, userProperties }, qos, retain, expiryMs }, input)
+  }
+}

@@ -1,0 +1,225 @@
+// SPDX-License-Identifier: Apache-2.0
+// One connection of a link, on either side: framing, the reassembly and acknowledgement of batches, and liveness.
+import { isPlatformError } from '#base/error'
+import type { Clock, Timer } from '#base/port/clock'
+import { BATCH_BYTES_MAX } from './batch-codec.ts'
+import {
+  type ControlFrame,
+  encodeControl,
+  FRAME_BYTES_MAX,
+  type FrameOf,
+  FrameParser,
+  type PartFrame,
+  REASON_LENGTH_MAX,
+  violation,
+} from './frames.ts'
+import { Outbox } from './outbox.ts'
+
+const TICK_MS = 5_000
+/** A ping is sent after this many ticks without output. */
+const PING_TICKS = 2
+/** The connection is closed after this many ticks without input: within 30 s. */
+const SILENT_TICKS = 6
+/** The frames that may wait for `next`. */
+const QUEUED_MAX = 256
+/** The compressed batches that may be incomplete at a time. */
+const PARTIAL_BYTES_MAX = 2 * BATCH_BYTES_MAX
+
+/** The WebSocket, as a byte stream. */
+export interface Wire {
+  /** False signals backpressure. */
+  write(bytes: Buffer): boolean
+  /** Sends what was written, if the other side still reads. */
+  close(): void
+}
+
+export interface ReceivedBatch {
+  readonly type: 'batch'
+  readonly route: number
+  readonly bytes: Buffer
+}
+
+export type Ack = Omit<FrameOf<'ack'>, 'type' | 'route'>
+export type Received = FrameOf<'hello' | 'welcome' | 'state' | 'status'> | ReceivedBatch
+
+export interface ConnectionEnd {
+  readonly reason: string
+  /** An operator must act before another attempt can succeed. */
+  readonly isPermanent: boolean
+}
+
+export class LinkConnection {
+  /** When input last arrived, in ms since 1970; 0 for never. */
+  contactMs = 0
+  readonly #clock: Clock
+  readonly #wire: Wire
+  readonly #outbox: Outbox
+  readonly #parser = new FrameParser()
+  readonly #queue: Received[] = []
+  /** By route: the parts of a batch that is arriving, or null while the batch awaits `acknowledge`. */
+  readonly #incoming = new Map<number, Buffer[] | null>()
+  readonly #unacknowledged = new Map<number, (ack: Ack | undefined) => void>()
+  readonly #probes = new Set<(isAlive: boolean) => void>()
+  #partialBytes = 0
+  #wakeReader: (() => void) | undefined
+  #timer: Timer
+  #quietTicks = 0
+  #silentTicks = 0
+  #isAdmitted = false
+  #hasGreeted = false
+  #end: ConnectionEnd | undefined
+
+  constructor(clock: Clock, wire: Wire) {
+    this.#clock = clock
+    this.#wire = wire
+    this.#outbox = new Outbox(clock, (bytes) => {
+      this.#quietTicks = 0
+      return wire.write(bytes)
+    })
+    this.#timer = clock.after(TICK_MS, () => this.#tick())
+  }
+
+  /** Undefined while the connection is open. */
+  get end(): ConnectionEnd | undefined {
+    return this.#end
+  }
+
+  /** Trusts the other side with more than one small frame. */
+  admit(byteRate = 0): void {
+    this.#isAdmitted = true
+    this.#parser.bytesMax = FRAME_BYTES_MAX
+    this.#outbox.byteRate = byteRate
+  }
+
+  /** The next frame; undefined once the connection has ended. Calls must not overlap. */
+  async next(): Promise<Received | undefined> {
+    while (this.#end === undefined && this.#queue.length === 0)
+      await new Promise<void>((resolve) => {
+        this.#wakeReader = resolve
+      })
+    return this.#queue.shift()
+  }
+
+  /** Like `next`, but another type of frame ends the connection. */
+  async expect<Type extends Received['type']>(type: Type): Promise<Extract<Received, { type: Type }> | undefined> {
+    const frame = await this.next()
+    if (frame?.type === type) return frame as Extract<Received, { type: Type }>
+    if (frame !== undefined) this.refuse(violation(`${frame.type} instead of ${type}`).message, true)
+    return undefined
+  }
+
+  send(frame: ControlFrame): void {
+    if (this.#end === undefined) this.#outbox.control(encodeControl(frame))
+  }
+
+  /** Resolves with undefined if the connection ends first. A route has one transfer at a time. */
+  transfer(route: number, priority: number, batch: Buffer): Promise<Ack | undefined> {
+    if (this.#end !== undefined) return Promise.resolve(undefined)
+    return new Promise((resolve) => {
+      this.#unacknowledged.set(route, resolve)
+      this.#outbox.transfer(route, priority, batch)
+    })
+  }
+
+  acknowledge(route: number, ack: Ack): void {
+    this.#incoming.delete(route)
+    this.send({ type: 'ack', route, ...ack })
+  }
+
+  /** Whether the other side answers within the time. */
+  probe(withinMs: number): Promise<boolean> {
+    if (this.#end !== undefined) return Promise.resolve(false)
+    return new Promise((resolve) => {
+      const settle = (isAlive: boolean): void => {
+        timer.cancel()
+        this.#probes.delete(settle)
+        resolve(isAlive)
+      }
+      const timer = this.#clock.after(withinMs, () => settle(false))
+      this.#probes.add(settle)
+      this.send({ type: 'probe' })
+    })
+  }
+
+  /** Closes the connection, and tells the other side why. */
+  refuse(reason: string, isRetriable: boolean): void {
+    this.send({ type: 'refuse', reason: reason.slice(0, 4 * REASON_LENGTH_MAX), isRetriable })
+    this.close(reason)
+  }
+
+  close(reason: string, isPermanent = false): void {
+    if (this.#end !== undefined) return
+    this.#end = { reason, isPermanent }
+    this.#timer.cancel()
+    this.#outbox.close()
+    this.#wire.close()
+    this.#queue.length = 0
+    this.#incoming.clear()
+    for (const settle of this.#unacknowledged.values()) settle(undefined)
+    for (const settle of this.#probes) settle(false)
+    this.#wakeReader?.()
+  }
+
+  // ---- called by the wire
+
+  received(chunk: Buffer): void {
+    if (this.#end !== undefined) return
+    this.#silentTicks = 0
+    this.contactMs = this.#clock.realtime()
+    try {
+      for (const frame of this.#parser.push(chunk)) if (this.#end === undefined) this.#handle(frame)
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      this.refuse(error.message, true)
+    }
+  }
+
+  drained(): void {
+    this.#outbox.drained()
+  }
+
+  #handle(frame: ControlFrame | PartFrame): void {
+    if (frame.type === 'ping') return
+    if (!this.#isAdmitted && (frame.type !== 'hello' || this.#hasGreeted)) throw violation(`${frame.type} before it was admitted`)
+    this.#hasGreeted = true
+    if (frame.type === 'probe') this.send({ type: 'pong' })
+    else if (frame.type === 'pong') for (const settle of this.#probes) settle(true)
+    else if (frame.type === 'refuse') this.close(`the other side closed the link: ${frame.reason}`, !frame.isRetriable)
+    else if (frame.type === 'ack') this.#settle(frame)
+    else if (frame.type === 'part') this.#assemble(frame)
+    else this.#enqueue(frame as Received)
+  }
+
+  #settle(ack: FrameOf<'ack'>): void {
+    const settle = this.#unacknowledged.get(ack.route)
+    if (settle === undefined) throw violation('an ack without a batch')
+    this.#unacknowledged.delete(ack.route)
+    settle(ack)
+  }
+
+  #assemble({ route, isLast, bytes }: PartFrame): void {
+    const parts = this.#incoming.has(route) ? this.#incoming.get(route) : []
+    if (parts === null || parts === undefined) throw violation('a batch before the previous one was acknowledged')
+    this.#partialBytes += bytes.length
+    if (this.#partialBytes > PARTIAL_BYTES_MAX) throw violation(`more than ${PARTIAL_BYTES_MAX} bytes of incomplete batches`)
+    // A copy, so that a small part does not pin a large read buffer.
+    parts.push(Buffer.from(bytes))
+    this.#incoming.set(route, isLast ? null : parts)
+    if (!isLast) return
+    const batch = Buffer.concat(parts)
+    this.#partialBytes -= batch.length
+    this.#enqueue({ type: 'batch', route, bytes: batch })
+  }
+
+  #enqueue(frame: Received): void {
+    if (this.#queue.length >= QUEUED_MAX) throw violation('too many frames at once')
+    this.#queue.push(frame)
+    this.#wakeReader?.()
+  }
+
+  #tick(): void {
+    this.#timer = this.#clock.after(TICK_MS, () => this.#tick())
+    if (++this.#silentTicks >= SILENT_TICKS) this.close('the other side has stopped responding')
+    else if (++this.#quietTicks >= PING_TICKS) this.send({ type: 'ping' })
+  }
+}

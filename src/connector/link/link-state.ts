@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+// What each side of a link saves, and how it resumes after either side has lost data (D-2211).
+import type { LogId, Position } from '#contract/client/engine-client'
+import type { Checkpoint, FrameOf, SenderReport } from './frames.ts'
+import { filtersOverlap } from './routes.ts'
+
+export type Offsets = readonly (readonly [LogId, Position])[]
+
+/** A route that this side sends. */
+export interface RouteState {
+  /** Part of the route's origins. */
+  readonly id: number
+  readonly filter: string
+  /** Where the route began. */
+  readonly start: Offsets
+  /** Where it resumes. */
+  readonly places: Offsets
+  /** The retained messages from before `places` are still to be sent. */
+  readonly needsRetained: boolean
+}
+
+export interface PeerState {
+  readonly cluster: string
+  readonly generation: number
+  /** The highest that it has reported as saved. */
+  readonly sequence: number
+  /** All of its messages before these offsets are stored here. */
+  readonly checkpoint: Checkpoint
+  readonly report?: SenderReport | undefined
+}
+
+export interface LinkState {
+  /** Grows with every exchange. If the peer knows a higher one, this side's disk was rolled back. */
+  readonly sequence: number
+  /** Part of this side's origins. Changes when its logs may assign positions again. */
+  readonly generation: number
+  readonly routes: readonly RouteState[]
+  readonly peer?: PeerState | undefined
+  /** Messages received, including repeats. */
+  readonly received: number
+  /** In ms since 1970; 0 for never. */
+  readonly contactMs: number
+}
+
+type Greeting = FrameOf<'state'>
+
+const NEW_LINK: LinkState = Object.freeze({ sequence: 0, generation: 0, routes: [], received: 0, contactMs: 0 })
+
+/** Adapts saved state to the configured filters. A new route takes over the backlog of those it overlaps, or else begins at `latest`. */
+export function withRoutes(state: LinkState = NEW_LINK, filters: readonly string[], latest: Offsets): LinkState {
+  let { sequence } = state
+  const routes = filters.map((filter): RouteState => {
+    const same = state.routes.find((route) => route.filter === filter)
+    if (same !== undefined) return same
+    const replaced = state.routes.filter((route) => filtersOverlap(route.filter, filter))
+    const places = replaced.reduce((offsets, route) => earliest(offsets, route.places, true), latest)
+    return { id: ++sequence, filter, start: places, places, needsRetained: true }
+  })
+  return { ...state, sequence, routes }
+}
+
+/** The frame with which a side introduces its saved state. */
+export function greetingOf(cluster: string, { generation, sequence, peer }: LinkState): Greeting {
+  const known = peer && { cluster: peer.cluster, generation: peer.generation, sequence: peer.sequence, checkpoint: peer.checkpoint }
+  return { type: 'state', cluster, generation, sequence, peer: known }
+}
+
+/** The state after both sides have exchanged greetings. Unchanged routes keep their identity. */
+export function resumed(state: LinkState, own: Greeting, other: Greeting): LinkState {
+  const { peer } = state
+  const generation = generationOf(own, other)
+  const peerGeneration = generationOf(other, own)
+  const hasPeerLostData =
+    peer !== undefined && (peer.cluster !== other.cluster || peer.generation !== peerGeneration || isRolledBack(other, own))
+  return {
+    ...state,
+    generation,
+    sequence: Math.max(state.sequence, generation) + 1,
+    routes: hasPeerLostData ? state.routes.map((route) => rewound(route, other.peer?.checkpoint)) : state.routes,
+    peer: {
+      cluster: other.cluster,
+      generation: peerGeneration,
+      sequence: Math.max(other.sequence, peer?.cluster === other.cluster ? peer.sequence : 0),
+      checkpoint: peer?.checkpoint ?? [],
+      report: peer?.report,
+    },
+  }
+}
+
+/** For a rebuilt cluster, whose logs may be behind its metadata. Without a checkpoint, the peer sends all that it still has. */
+export function afterRecovery(state: LinkState, clamp: (offsets: Offsets) => Offsets): LinkState {
+  const sequence = state.sequence + 1
+  const routes = state.routes.map((route) => ({ ...route, start: clamp(route.start), places: clamp(route.places) }))
+  return { ...state, sequence, generation: sequence, routes, peer: state.peer && { ...state.peer, checkpoint: [] } }
+}
+
+const isRolledBack = (side: Greeting, { peer }: Greeting): boolean => peer?.cluster === side.cluster && peer.sequence > side.sequence
+
+/** Both sides compute the same value, also when the handshake is repeated. */
+const generationOf = (side: Greeting, other: Greeting): number =>
+  isRolledBack(side, other) ? (other.peer?.sequence ?? 0) : side.generation
+
+/** A peer without any state is new, and gets only the retained messages. Its marks drop whatever a restored peer still has. */
+function rewound(route: RouteState, checkpoint: Checkpoint | undefined): RouteState {
+  const reached = checkpoint?.find(([id]) => id === route.id)?.[1]
+  if (reached !== undefined) return { ...route, places: earliest(route.places, reached) }
+  return { ...route, places: checkpoint === undefined ? route.places : route.start, needsRetained: true }
+}
+
+/** A log that `b` lacks is read from its start, unless `isPartial` says that `b` had no interest in it. */
+function earliest(a: Offsets, b: Offsets, isPartial = false): Offsets {
+  const others = new Map(b)
+  return a.map(([log, position]) => [log, Math.min(position, others.get(log) ?? (isPartial ? position : 0))])
+}

@@ -1,0 +1,199 @@
+// SPDX-License-Identifier: Apache-2.0
+// Sends one route of a link. A `SinkRun` of its own reads the logs, so that no other route's backlog delays it.
+import { Sleeper } from '#base/async/sleep'
+import { isPlatformError } from '#base/error'
+import type { RetainedValue } from '#contract/client/meta-client'
+import type { SinkDefinition } from '../definition/definition.ts'
+import { BatchBuilder } from '../link/batch-codec.ts'
+import type { LinkConnection } from '../link/link-connection.ts'
+import type { RouteState } from '../link/link-state.ts'
+import { LINK } from '../link/link-type.ts'
+import { type Route, renamed } from '../link/routes.ts'
+import { hasPassed } from '../sink/loop-detection.ts'
+import { RecordError } from '../sink/record-error.ts'
+import type { Refusal, Sink, SinkRecord, WriteOutcome } from '../sink/sink.ts'
+import { parseTemplate } from '../sink/template.ts'
+import { retainedBefore } from './retained-before.ts'
+import { type RunServices, SinkRun } from './sink-run.ts'
+import { type Origin, StoredRecord } from './stored-record.ts'
+
+const BATCH_BYTES = 2 * 1024 * 1024
+/** The receiver lists the marks of retained messages one by one, so those beyond this number have none. */
+const MARKED_RETAINED_MAX = 100_000
+const RETRY_MS = 1_000
+const UNTIL_WOKEN_MS = 3_600_000
+/** One key keeps the route's records in one lane, and so in order. */
+const ONE_KEY = parseTemplate('')
+
+/** A connection that is ready for batches. */
+export interface Session {
+  readonly connection: LinkConnection
+  /** The id of the receiving cluster. */
+  readonly peer: string
+}
+
+export interface SenderOptions {
+  /** Names the dead-letter topic. */
+  readonly name: string
+  readonly routes: readonly Route[]
+  /** How long routes of priority 0 collect messages. */
+  readonly batchMs: number
+  readonly redact: SinkDefinition['redact']
+  /** Whether the receiver is allowed to read the record. */
+  readonly mayRead?: (record: StoredRecord) => boolean
+  readonly session: () => Session | undefined
+  /** The receiver has acknowledged a batch, or the retained messages are complete. */
+  readonly progressed: () => void
+}
+
+export class RouteSender implements Sink {
+  readonly run: SinkRun
+  readonly #index: number
+  readonly #options: SenderOptions
+  readonly #services: RunServices
+  readonly #initial: RouteState
+  readonly #sleeper: Sleeper
+  #needsRetained: boolean
+  #unfinishedRetained = 0
+  #isStopped = false
+
+  /** `index` is that of the route in `options.routes`. */
+  constructor(index: number, state: RouteState, options: SenderOptions, services: RunServices) {
+    const { name, routes, batchMs, redact, mayRead } = options
+    this.#index = index
+    this.#options = options
+    this.#services = services
+    this.#initial = state
+    this.#needsRetained = state.needsRetained
+    this.#sleeper = new Sleeper(services.ports.clock)
+    const definition: SinkDefinition = {
+      ...{ name, redact, filters: [state.filter], settings: undefined, defects: [], decode: undefined, compute: undefined },
+      ...{ elementsOf: undefined, key: ONE_KEY, start: 'latest', rate: Number.POSITIVE_INFINITY },
+      sink: { ...LINK, open: () => this },
+      batch: { ...LINK.batch(undefined), bytes: BATCH_BYTES, waitMs: routes[index]?.priority === 0 ? batchMs : 0 },
+      accepts: (record) => record.publisher !== services.publisher && mayRead?.(record as StoredRecord) !== false,
+    }
+    this.run = new SinkRun(definition, state.places, services)
+  }
+
+  get state(): RouteState {
+    return { ...this.#initial, places: this.run.offsets(), needsRetained: this.#needsRetained }
+  }
+
+  start(): void {
+    if (this.#needsRetained) void this.#sendRetained()
+    else this.run.start()
+  }
+
+  /** Called when a session has begun. */
+  wake(): void {
+    this.#sleeper.wake()
+    this.run.wake()
+  }
+
+  /** The connection must have ended, or be without a batch of this route. */
+  stop(): Promise<void> {
+    this.#isStopped = true
+    this.#sleeper.wake()
+    return this.run.stop()
+  }
+
+  // ---- Sink
+
+  async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
+    const refused: Refusal[] = []
+    let count = 0
+    const retry = (reason: string): WriteOutcome => ({ kind: 'retry', reason, ...(count > 0 && { taken: { count, refused } }) })
+    while (count < records.length) {
+      if (this.#isStopped) return { kind: 'stopped' }
+      const session = this.#options.session()
+      const round = session && (await this.#transfer(session, records, count))
+      if (session === undefined) await this.#sleeper.sleep(UNTIL_WOKEN_MS)
+      else if (typeof round === 'string') return retry(`the other side cannot store messages: ${round}`)
+      else if (round !== undefined) {
+        // A denied topic says nothing about the route's other topics, so refusals must not block it.
+        for (const refusal of round.refused) refused.push({ ...refusal, isUnsent: true })
+        count = round.end
+        this.#options.progressed()
+      }
+    }
+    return { kind: 'done', refused }
+  }
+
+  async close(): Promise<void> {}
+
+  /** Sends one batch, beginning at `start`. Resolves with undefined if the connection ended, and with the receiver's reason for a retry. */
+  async #transfer({ connection, peer }: Session, records: readonly SinkRecord[], start: number) {
+    const { clock, compression } = this.#services.ports
+    const [builder, nowMs] = [new BatchBuilder(), clock.realtime()]
+    const refused: Refusal[] = []
+    const sent: number[] = []
+    let end = start
+    for (; end < records.length && !builder.isFull; end++) {
+      try {
+        if (this.#add(builder, records[end] as SinkRecord, peer, nowMs)) sent.push(end)
+      } catch (error) {
+        if (!(error instanceof RecordError)) throw error
+        refused.push({ index: end, reason: error.message })
+      }
+    }
+    const priority = this.#options.routes[this.#index]?.priority ?? 0
+    const ack = sent.length === 0 ? {} : await connection.transfer(this.#index, priority, await builder.build(compression))
+    if (ack === undefined || ack.retry !== undefined) return ack?.retry
+    for (const [at, reason] of new Map(ack.refused)) if (at < sent.length) refused.push({ index: sent[at] as number, reason })
+    return { end, refused }
+  }
+
+  /** Skips a message that has expired, or that came through the receiver. */
+  #add(builder: BatchBuilder, record: SinkRecord, peer: string, nowMs: number): boolean {
+    const { payload, properties, qos, retain, timeMs, expiryMs = 0 } = record
+    if ((expiryMs !== 0 && expiryMs <= nowMs) || hasPassed(properties, peer)) return false
+    const input = record.input && { ...record.input, source: `${record.input.source}/${this.#initial.id}` }
+    const topic = renamed(this.#options.routes, record.topic)
+    const lifetimeMs = expiryMs === 0 ? 0 : Math.ceil(expiryMs - nowMs)
+    builder.add({ input, topic, payload, properties, qos, retain, timeMs: Math.floor(timeMs), lifetimeMs })
+    return true
+  }
+
+  /** The logs are read once the last retained message is queued, which keeps each topic in order. */
+  async #sendRetained(): Promise<void> {
+    while (!this.#isStopped && !(await this.#enqueueRetained())) await this.#sleeper.sleep(RETRY_MS)
+    if (!this.#isStopped) this.run.start()
+    while (!this.#isStopped && this.#unfinishedRetained > 0) await this.#sleeper.sleep(UNTIL_WOKEN_MS)
+    if (this.#isStopped) return
+    this.#needsRetained = false
+    this.#options.progressed()
+  }
+
+  /** False if it must be repeated. */
+  async #enqueueRetained(): Promise<boolean> {
+    const { ports, store, retained } = this.#services
+    const { filter, places } = this.#initial
+    let count = 0
+    try {
+      for await (const values of retainedBefore({ clock: ports.clock, store, retained }, [filter], new Map(places))) {
+        for (const value of values) void this.run.take(this.#recordOf(value, count++ < MARKED_RETAINED_MAX))
+        this.run.endPage()
+        while (!this.#isStopped && this.run.freeBytes <= 0 && this.#unfinishedRetained > 0) await this.#sleeper.sleep(UNTIL_WOKEN_MS)
+        if (this.#isStopped) break
+      }
+      return true
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      return false
+    }
+  }
+
+  #recordOf(value: RetainedValue, isMarked: boolean): StoredRecord {
+    const { log, position, topic, payload, headers, storedAtMs: timeMs } = value
+    const origin: Origin = {
+      log,
+      ...(isMarked && { finishedUpTo: 0 }),
+      start: () => void this.#unfinishedRetained++,
+      finish: () => {
+        if (--this.#unfinishedRetained === 0) this.#sleeper.wake()
+      },
+    }
+    return new StoredRecord(this.#services.frame, origin, position, topic, payload, headers, { ...value, timeMs, retain: true })
+  }
+}

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+// An outbound WebSocket, as a byte stream.
+import { WebSocket } from 'ws'
+import { messageOf } from '#base/error'
+import type { OutgoingSocket, SocketHandler, WebSocketAddress } from '#base/port/source-client'
+
+const HANDSHAKE_MS_MAX = 20_000
+/** Time allowed for the closing handshake. */
+const CLOSE_MS_MAX = 2_000
+const MESSAGE_BYTES_MAX = 1024 * 1024
+const QUEUED_BYTES_MAX = 32 * 1024
+
+/** The handler is never called before this returns. Writes before `opened` are dropped. */
+export function openWebSocket({ url, subprotocol, ca, cert, key }: WebSocketAddress, handler: SocketHandler): OutgoingSocket {
+  let socket: WebSocket | undefined
+  let reason: string | undefined
+  try {
+    const options = { ca, cert, key, handshakeTimeout: HANDSHAKE_MS_MAX, maxPayload: MESSAGE_BYTES_MAX, perMessageDeflate: false }
+    socket = new WebSocket(url, subprotocol, options)
+  } catch (error) {
+    // A malformed URL or key.
+    queueMicrotask(() => handler.closed(messageOf(error)))
+  }
+  socket?.on('open', () => handler.opened())
+  socket?.on('message', (chunk: Buffer) => handler.received(chunk))
+  socket?.on('error', (error: NodeJS.ErrnoException) => {
+    reason ??= error.message || error.code
+  })
+  socket?.on('close', () => handler.closed(reason))
+  const onSent = (): void => {
+    if (socket?.bufferedAmount === 0) handler.drained()
+  }
+  return {
+    write: (bytes) => {
+      if (socket?.readyState === WebSocket.OPEN) socket.send(bytes, onSent)
+      return (socket?.bufferedAmount ?? 0) < QUEUED_BYTES_MAX
+    },
+    pause: () => socket?.pause(),
+    resume: () => socket?.resume(),
+    destroy: () => {
+      socket?.close()
+      setTimeout(() => socket?.terminate(), CLOSE_MS_MAX).unref()
+    },
+  }
+}
