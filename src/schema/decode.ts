@@ -82,5 +82,8 @@ function parseSchemaless(bytes: Buffer): Decoded {
   if ('value' in parsed) return parsed
   if (parsed.isLimit) return payloadError('limit', parsed.error)
   const id = frameIdOf(bytes)
-  return payloadError('malformed', id === undefined ? 'it is not JSON, and its topic has no schema' : `there is no schema with the id ${id}`)
+  return payloadError(
+    'malformed',
+    id === undefined ? 'it is not JSON, and its topic has no schema' : `there is no schema with the id ${id}`,
+  )
 }

@@ -2,10 +2,10 @@
 // Registry routes that take a schema in the request body or delete versions.
 import { z } from 'zod'
 import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusal } from '#contract/http/registry-route'
+import { SCHEMA_TYPES } from '#schema'
 import { REFERENCES_MAX } from '../schema/compiled-schemas.ts'
 import type { SchemaGuards } from '../schema/schema-guards.ts'
 import { demandReadable, type SchemaSource, SUBJECT_NAME } from '../schema/schema-identity.ts'
-import { SCHEMA_TYPES } from '#schema'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
 import type { GivenNumbers, SchemaVersion } from '../schema/schema-versions.ts'
 import {

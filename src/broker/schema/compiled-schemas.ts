@@ -5,9 +5,9 @@ import type { LoopShare } from '#base/async/loop-share'
 import { Semaphore } from '#base/async/semaphore'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { demandReadable, type SchemaSource } from './schema-identity.ts'
 import type { Compilation, CompiledSchema, SchemaCompiler, UsedSchema } from '#schema'
 import { SCHEMA_LANGUAGES, type SchemaType } from '#schema'
+import { demandReadable, type SchemaSource } from './schema-identity.ts'
 import type { SchemaVersion, SchemaVersions } from './schema-versions.ts'
 
 /** The limit on a schema's direct and transitive references. */

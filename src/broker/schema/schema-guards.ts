@@ -5,8 +5,8 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Counter, Metrics } from '#base/port/metrics'
 import { encodeMessageProperties } from '#contract/record/message-properties'
 import { DEAD_LETTER, type MessageAuthor, type OnInvalid, type PayloadGuard, type Shard, type TopicPolicy } from '#messaging'
-import type { RefusalLog } from '../metric/refusal-log.ts'
 import type { PayloadErrorReason } from '#schema'
+import type { RefusalLog } from '../metric/refusal-log.ts'
 import type { SchemaRegistry } from './schema-registry.ts'
 
 export interface GuardServices {

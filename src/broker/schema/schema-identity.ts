@@ -3,9 +3,8 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { parseValue } from '#base/value/json'
-import { canonicalJson } from '#schema'
-import { DEPTH_MAX } from '#schema'
 import type { SchemaType } from '#schema'
+import { canonicalJson, DEPTH_MAX } from '#schema'
 
 /** A version of another schema that a schema uses. */
 export interface SchemaReference {

@@ -7,13 +7,21 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
+import {
+  type CompiledSchema,
+  FRAME_BYTES,
+  frameIdOf,
+  LimitExceeded,
+  PAYLOAD_BYTES_MAX,
+  Payload,
+  type PayloadError,
+  payloadError,
+  WorkBudget,
+} from '#schema'
 import { CompiledSchemas, INLINE_WEIGHT_MAX } from './compiled-schemas.ts'
-import { FRAME_BYTES, frameIdOf, Payload, type PayloadError, payloadError } from '#schema'
 import { identityOf, type SchemaSource } from './schema-identity.ts'
-import { type CompiledSchema, PAYLOAD_BYTES_MAX } from '#schema'
 import { ALL_SUBJECTS, COMPATIBILITIES, type Compatibility, MODES, type Mode, SchemaSetting } from './schema-setting.ts'
 import { type GivenNumbers, type SchemaVersion, SchemaVersions } from './schema-versions.ts'
-import { LimitExceeded, WorkBudget } from '#schema'
 
 export interface Subject {
   readonly name: string

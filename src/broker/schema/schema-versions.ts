@@ -9,8 +9,8 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type Clock, expiryTime } from '#base/port/clock'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
-import { identityOf, type SchemaReference, type SchemaSource } from './schema-identity.ts'
 import { SCHEMA_TYPES, type SchemaType } from '#schema'
+import { identityOf, type SchemaReference, type SchemaSource } from './schema-identity.ts'
 
 interface StoredVersion extends Omit<SchemaSource, 'references'> {
   readonly subject: string

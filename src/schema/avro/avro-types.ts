@@ -87,7 +87,8 @@ export class AvroParser {
     if (kind === 'array' || kind === 'map') return { kind, items: this.#type(schema[kind === 'map' ? 'values' : 'items'], namespace) }
     if (kind === 'record' || kind === 'error') return this.#record(schema, namespace)
     if (kind === 'enum') return this.#define({ kind, ...this.#names(schema, namespace), ...symbolsOf(schema) })
-    if (kind === 'fixed') return this.#define({ kind, ...this.#names(schema, namespace), size: sizeOf(schema), logical: logicalOf(kind, schema) })
+    if (kind === 'fixed')
+      return this.#define({ kind, ...this.#names(schema, namespace), size: sizeOf(schema), logical: logicalOf(kind, schema) })
     if (typeof kind !== 'string') throw invalid('type', kind)
     const logical = logicalOf(kind, schema)
     return logical === undefined ? this.#type(kind, namespace) : { kind: kind as 'int' | 'long' | 'bytes', logical }

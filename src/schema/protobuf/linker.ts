@@ -37,7 +37,13 @@ export class Linker {
       for (const { name, value } of body.enumType)
         this.#declare(scope, name, 'enum').enumNames = new Map(value.toReversed().map(({ number, name }) => [number, name]))
       for (const message of body.nestedType) {
-        const shape: MessageShape = { name: message.name, fullName: `${scope.fullName}.${message.name}`, fields: new Map(), required: [], nested: [] }
+        const shape: MessageShape = {
+          name: message.name,
+          fullName: `${scope.fullName}.${message.name}`,
+          fields: new Map(),
+          required: [],
+          nested: [],
+        }
         const kind = message.options?.mapEntry ? 'map' : 'message'
         pending.push({ body: message, scope: this.#declare(scope, message.name, kind, shape), nested: shape.nested })
         if (kind === 'message' || isSerialized(file)) nested.push(shape)

@@ -36,7 +36,8 @@ export class MessageDecoder extends PayloadReader {
 
   #readField(field: FieldShape, wire: number, fields: Fields, end: number): void {
     this.budget.spend(VALUE_STEPS + (field.oneof === undefined ? 0 : fields.size))
-    if (field.oneof !== undefined) for (const other of fields.keys()) if (other !== field && other.oneof === field.oneof) fields.delete(other)
+    if (field.oneof !== undefined)
+      for (const other of fields.keys()) if (other !== field && other.oneof === field.oneof) fields.delete(other)
     const values = fields.get(field) ?? []
     const at = field.isRepeated ? values.length : 0
     fields.set(field, values)
@@ -93,7 +94,12 @@ export class MessageDecoder extends PayloadReader {
     for (const field of shape.fields.values()) {
       const values = fields.get(field) ?? []
       if (field.type === 'map') setMember(members, field.name, this.#mapOf(field.message as MessageShape, values as Fields[]))
-      else if (field.isRepeated) setMember(members, field.name, Array.from(values, (value) => this.#itemOf(field, value)))
+      else if (field.isRepeated)
+        setMember(
+          members,
+          field.name,
+          Array.from(values, (value) => this.#itemOf(field, value)),
+        )
       else if (values.length > 0 || !field.hasPresence) setMember(members, field.name, this.#itemOf(field, values[0]))
     }
     return wellKnownValue(shape, members)

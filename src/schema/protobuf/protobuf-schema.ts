@@ -3,7 +3,14 @@
 import type { Value } from '#base/value/value'
 import { type Payload, type PayloadError, payloadError } from '../payload.ts'
 import { PayloadReader } from '../payload-reader.ts'
-import { type Compilation, type CompiledSchema, DEPTH_MAX, type PayloadSchema, type SchemaLanguage, type UsedSchema } from '../schema-language.ts'
+import {
+  type Compilation,
+  type CompiledSchema,
+  DEPTH_MAX,
+  type PayloadSchema,
+  type SchemaLanguage,
+  type UsedSchema,
+} from '../schema-language.ts'
 import { demandComparableDepth, type WorkBudget } from '../work-budget.ts'
 import { Linker } from './linker.ts'
 import { MessageDecoder } from './message-decoder.ts'

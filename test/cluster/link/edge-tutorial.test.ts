@@ -19,7 +19,10 @@ test('the tutorial from an edge to Kafka', { skip }, async (context) => {
     for (const command of language === 'sh' ? code.split(/(?<!\\|^id=.*)\n/m) : []) {
       const printed = printedBy(command)
       if (printed === '') await run(command)
-      else await eventually(async () => assert.ok((await run(command)).includes(printed), `${command} printed ${await run(command)}`))
+      else
+        await eventually(async () =>
+          assert.equal(await run(command).then((output) => (output.includes(printed) ? printed : output), String), printed),
+        )
       if (printed !== '') promises++
     }
   }

@@ -33,7 +33,10 @@ for (const type of ['avro', 'protobuf'])
     const framed = values.map(([version, hex]): Input => ['framed', Buffer.from(`000000000${ids[version]}${hex}`, 'hex')])
     // Without an id, Protobuf has no message index either.
     const older = values.filter(([version]) => version === 0).slice(0, 500)
-    await publishAll(node.port, [...framed, ...older.map(([, hex]): Input => ['plain', Buffer.from(hex.slice(type === 'avro' ? 0 : 2), 'hex')])])
+    await publishAll(node.port, [
+      ...framed,
+      ...older.map(([, hex]): Input => ['plain', Buffer.from(hex.slice(type === 'avro' ? 0 : 2), 'hex')]),
+    ])
     await api.set('auto', { type: 'republish', filter: 'framed', decode: 'auto', topic: 'out/framed', start: 'earliest' })
     await api.set('pinned', { type: 'republish', filter: 'plain', decode: 'reading:1', topic: 'out/plain', start: 'earliest' })
     await api.until('auto', ({ written, deadLetters }) => written + deadLetters === COUNT)

@@ -55,7 +55,19 @@ test('grouped series', { timeout: 590_000 }, async (context) => {
   })
 
   const series = async (...words: readonly string[]): Promise<readonly string[]> => {
-    const { stdout, stderr, code } = await ctl(node, 'messages', 'series', 'sales/#', '--decode', 'sale', '--every', 'all', '-o', 'json', ...words)
+    const { stdout, stderr, code } = await ctl(
+      node,
+      'messages',
+      'series',
+      'sales/#',
+      '--decode',
+      'sale',
+      '--every',
+      'all',
+      '-o',
+      'json',
+      ...words,
+    )
     assert.equal(code, 0, stderr)
     // Parsing would round the sums.
     const quoted = stdout.replaceAll(/("value": ?)(-?[\d.e+]+)/g, '$1"$2"')
@@ -69,13 +81,27 @@ test('grouped series', { timeout: 590_000 }, async (context) => {
 
   for (const fn of ['sum', 'min', 'max'])
     await context.test(`${fn} by three expressions`, async () => {
-      const found = await series('--by', 'payload.site', '--by', 'payload.line > 0', '--by', 'topic', '--value', 'payload.amount', '--fn', fn)
+      const found = await series(
+        '--by',
+        'payload.site',
+        '--by',
+        'payload.line > 0',
+        '--by',
+        'topic',
+        '--value',
+        'payload.amount',
+        '--fn',
+        fn,
+      )
       assert.deepEqual(found.toSorted(), (await grouped('site, line > 0, topic', `${fn}(amount)`)).toSorted())
     })
 
   await context.test('the top groups of a condition', async () => {
     const words = ['--by', 'payload.serial % 5000', '--where', 'payload.line != 0', '--value', 'payload.amount', '--fn', 'sum']
-    assert.deepEqual(await series(...words, '--top', '10'), await grouped('serial % 5000', 'sum(amount)', 'order by sum(amount) desc limit 10', 'line != 0'))
+    assert.deepEqual(
+      await series(...words, '--top', '10'),
+      await grouped('serial % 5000', 'sum(amount)', 'order by sum(amount) desc limit 10', 'line != 0'),
+    )
   })
 
   await context.test('what cannot be answered exactly is refused', async () => {

@@ -7,12 +7,12 @@ import { must } from '#base/assert'
 import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
 import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
 import { Client } from '../../conformance/harness/client.ts'
-import { connectAmqp, endpointAt, openChannel } from '../amqp/amqp-nodes.ts'
+import { connectAmqp, openChannel } from '../amqp/amqp-nodes.ts'
 import { ConnectorApi } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
 import { runKcat } from '../kafka/kcat.ts'
 import { WireClient } from '../kafka/wire-client.ts'
-import { edgeConfig, hubConfig, Installation, untilLink } from '../link/link-fixture.ts'
+import { edgeConfig, hubConfig, Installation, SITE, untilLink } from '../link/link-fixture.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { chooseListeners, listenerSettings } from '../protocol-traffic.ts'
 import { RocketmqWireClient } from '../rocketmq/wire-client.ts'
@@ -52,7 +52,7 @@ test('who has got a message', { timeout: 400_000 }, async (context) => {
   await Promise.all([subscriber('qos0', 'plant/a', 0), subscriber('clean', 'plant/a', 1, 0), subscriber('other', 'other/#', 1)])
   ;(await subscriber('offline', 'plant/#', 1)).destroy()
   await eventually(async () => assert.equal(((await api.ask('GET', '/sessions/offline')) as { connected: boolean }).connected, false))
-  const amqp = await connectAmqp(endpointAt(ports.amqp))
+  const amqp = await connectAmqp({ url: `amqp://${SITE.username}:${encodeURIComponent(SITE.password)}@127.0.0.1:${ports.amqp}` })
   context.after(() => amqp.close().catch(() => {}))
   const channel = await openChannel(amqp)
   for (const [queue, queueArguments] of Object.entries({ roomy: {}, full: { 'x-max-length': 1, 'x-overflow': 'reject-publish' } })) {
@@ -82,8 +82,13 @@ test('who has got a message', { timeout: 400_000 }, async (context) => {
     const others = { qos0: 'untracked', late: 'subscribed-later' }
     await becomes(first, 'session', { slow: 'in-flight', offline: 'waiting', ...others })
     await becomes(first, 'shared-subscription', { '$share/workers/plant/#': 'in-flight' })
-    for (const client of [slow, worker]) 
-      await client.acknowledge(must((await client.drain()).find((packet) => packet.type === 'publish'), 'a message is in flight'))
+    for (const client of [slow, worker])
+      await client.acknowledge(
+        must(
+          (await client.drain()).find((packet) => packet.type === 'publish'),
+          'a message is in flight',
+        ),
+      )
     await becomes(first, 'session', { slow: 'passed', offline: 'waiting', ...others })
     await becomes(brief, 'session', { slow: 'in-flight', offline: 'expired', ...others })
     await becomes(first, 'shared-subscription', { '$share/workers/plant/#': 'passed' })
@@ -147,7 +152,7 @@ test('who has got a message', { timeout: 400_000 }, async (context) => {
     const ctl = await ServerProcess.run(['ctl', 'messages', 'status', first, ...words])
     assert.equal(await ctl.exited, 0, ctl.stderr)
     assert.match(ctl.stdout, /session +offline +plant\/# +waiting/)
-    await assert.rejects(statusOf(`${first}000`), /404 .*is not stored/)
+    await assert.rejects(statusOf(`${first}999`), /404 .*is not stored/)
     await assert.rejects(statusOf('first'), /400 .*expected the id of a stored message/)
   })
 })

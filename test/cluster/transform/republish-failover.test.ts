@@ -22,7 +22,14 @@ test('three nodes: five kills and a split', { timeout: 590_000 }, async (context
   const outputs = inputs.flatMap((_, n) => [KINDS[n % 3], 'plain'].map((kind): Input => [`out/${kind}/${n % 8}`, `${n} ${kind}`]))
   await publishAll(cluster.process(1).port, inputs)
   // The rate leaves work in flight at every kill.
-  const rule = { type: 'republish', filter: 'in/+', each: 'payload.kinds', start: 'earliest', rate: outputs.length / 40, batch_records: 100 }
+  const rule = {
+    type: 'republish',
+    filter: 'in/+',
+    each: 'payload.kinds',
+    start: 'earliest',
+    rate: outputs.length / 40,
+    batch_records: 100,
+  }
   await api.set('spread', { ...rule, topic: 'out/${item}/${topic.1}', payload: '${payload.n} ${item}' })
 
   for (let kill = 1; kill <= KILLS; kill++) {

@@ -44,7 +44,10 @@ test('rules', async (context) => {
     const rule = { type: 'republish', filter: 'lists', each: 'payload', topic: 'checked/${item.to}' }
     await api.set('parts', rule)
     const inputs = ['[{"to":"a","n":1},{"to":"a/b"}]', '[{"to":"a","n":2},{"to":"a","n":10}]', '{"to":"a"}', 'text', '[{"to":"a","n":3}]']
-    await publishAll(node.port, [...inputs, JSON.stringify(Array(10_001).fill(0))].map((payload) => ['lists', payload]))
+    await publishAll(
+      node.port,
+      [...inputs, JSON.stringify(Array(10_001).fill(0))].map((payload) => ['lists', payload]),
+    )
     await api.until('parts', ({ written, deadLetters }) => written === 1 && deadLetters === 5)
     assert.deepEqual(await stored('checked/#'), { 'checked/a': ['{"to":"a","n":3}'] })
     const expected = [/not a valid topic level/, /does not fit the schema 'small'/, /not a list/, /not a list/, /limit is 10000/]
@@ -97,7 +100,10 @@ test('rules', async (context) => {
     await api.set('copy', { type: 'file', file: 'copy', filter: 'avro', decode: 'longs', each: 'payload.values', batch_time: '10ms' })
     await api.ask('DELETE', '/schemas/longs')
     // The second payload claims two billion items.
-    await publishAll(node.port, ['04020400', 'feffffff0f00', '020600'].map((hex) => ['avro', Buffer.from(hex, 'hex')]))
+    await publishAll(
+      node.port,
+      ['04020400', 'feffffff0f00', '020600'].map((hex) => ['avro', Buffer.from(hex, 'hex')]),
+    )
     const { lastError } = await api.until('copy', ({ state }) => state === 'blocked')
     assert.equal(lastError?.message, "decode: there is no schema 'longs'")
     await addSchema(api, 'longs', 'avro', LONGS)
@@ -112,7 +118,10 @@ test('rules', async (context) => {
 
   await context.test('a preview runs on stored messages and publishes nothing', async () => {
     const inputs = ['{"site":"a","samples":[{"temp":50},{"temp":60}]}', '{"samples":[]}', '{"site":"#","samples":[{"temp":50}]}']
-    await publishAll(node.port, inputs.map((payload) => ['past', payload]))
+    await publishAll(
+      node.port,
+      inputs.map((payload) => ['past', payload]),
+    )
     const settings = { ...HOT, filter: 'past', topic: 'previewed/${fields.site}' }
     const { counts, messages } = (await api.ask('POST', '/connector-preview', { settings, last: 100 })) as {
       counts: unknown
@@ -120,7 +129,10 @@ test('rules', async (context) => {
     }
     assert.deepEqual(counts, { matched: 1, filtered: 1, failed: 1 })
     assert.deepEqual(messages.map(({ input }) => input).reverse(), inputs)
-    assert.deepEqual(messages[2]?.outputs.map(({ payload }) => payload), ['{"site":"a","f":100}', '{"site":"a","f":120}'])
+    assert.deepEqual(
+      messages[2]?.outputs.map(({ payload }) => payload),
+      ['{"site":"a","f":100}', '{"site":"a","f":120}'],
+    )
     assert.deepEqual(await stored('previewed/#'), {})
   })
 })

@@ -20,7 +20,12 @@ export interface Stored {
 }
 
 export async function startNode(context: TestScope, { settings = [], ...options }: Partial<ServerOptions> = {}) {
-  const node = await ServerProcess.start({ context, directory: temporaryDirectory(context), ...options, settings: [...SETTINGS, ...settings] })
+  const node = await ServerProcess.start({
+    context,
+    directory: temporaryDirectory(context),
+    ...options,
+    settings: [...SETTINGS, ...settings],
+  })
   return { node, api: await ConnectorApi.login(node.httpPort) }
 }
 

@@ -26,7 +26,8 @@ it('expressions that can never work are reported', async () => {
 })
 
 it('placeholders that can never have a value are reported', () => {
-  const defectsOf = (text: string): string => templateDefects({ headers: { a: parseTemplate(text) } }, { fieldNames: ['known'], hasItem: false }).join()
+  const defectsOf = (text: string): string =>
+    templateDefects({ headers: { a: parseTemplate(text) } }, { fieldNames: ['known'], hasItem: false }).join()
   for (const text of [
     '${fields.typo}',
     '${topic.-1}',

@@ -232,4 +232,10 @@ export class GroupNode {
 
 const unexpected = (): Promise<never> => Promise.reject(new Error('a consumer group has no share state'))
 
-export const NO_SHARES = { progressOf: unexpected, stateOf: unexpected, reset: unexpected, remove: unexpected, removeFromStripes: unexpected }
+export const NO_SHARES = {
+  progressOf: unexpected,
+  stateOf: unexpected,
+  reset: unexpected,
+  remove: unexpected,
+  removeFromStripes: unexpected,
+}
