@@ -68,6 +68,7 @@ export const CORE = [
   'sim/kafka/kafka-smoke',
   'sim/queue/queue-smoke',
   'sim/group/group-smoke',
+  'sim/link/link-smoke',
   'sim/settings/settings-smoke',
 ]
 

@@ -12,7 +12,7 @@ import type { SupervisorDeps } from '../run/connector-supervisor.ts'
 import { LinkEnd } from '../run/link-end.ts'
 import { addTotals, isUnchanged, NO_TOTALS, type Progress, publisherOf, type SavedProgress } from '../run/progress-store.ts'
 import { offsetsAt } from '../run/start-offsets.ts'
-import type { MarkedScope } from '../sink/local-topics.ts'
+import type { MarkedScope } from '../sink/sink.ts'
 import type { SharedScan } from './shared-scan.ts'
 import { connectorNameOf } from './site-entry.ts'
 

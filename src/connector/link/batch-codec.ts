@@ -25,7 +25,8 @@ const FULL_BYTES = 256 * 1024
 /** Smaller batches are compressed on the event loop, which is cheaper than a round trip to the thread pool. */
 const INLINE_BYTES_MAX = 16 * 1024
 const FIELD_BYTES_MAX = 65_535
-const TIME_MS_MAX = Date.UTC(9999, 0)
+/** Within the years that RFC 3339 can express. */
+const TIME_MS_MAX = 2 ** 47
 const RETAIN = 4
 
 export interface LinkMessage {

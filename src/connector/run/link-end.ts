@@ -7,7 +7,7 @@ import { type Checkpoint, type FrameOf, type SenderReport, violation } from '../
 import { Inbox } from '../link/inbox.ts'
 import type { LinkConnection, ReceivedBatch } from '../link/link-connection.ts'
 import { greetingOf, type LinkState, type RouteState, resumed } from '../link/link-state.ts'
-import type { MarkedScope } from '../sink/local-topics.ts'
+import type { MarkedScope } from '../sink/sink.ts'
 import type { ReadStore } from './log-reader.ts'
 import { addTotals, NO_TOTALS, type Totals } from './progress-store.ts'
 import { RouteSender, type SenderOptions, type Session } from './route-sender.ts'

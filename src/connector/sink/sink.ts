@@ -17,9 +17,10 @@ import type { Hashing } from '#base/port/hashing'
 import type { Logger } from '#base/port/logger'
 import type { ServiceClient, SourceClients, SourceLimits } from '#base/port/source-client'
 import type { Value } from '#base/value/value'
+import type { AppendOutcome } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { RecordAuthor } from '#contract/record/record-author'
-import type { LocalTopics } from './local-topics.ts'
+import type { OutgoingMessage } from '#messaging'
 
 /** Where a record was read, from which a rule or link derives its origin mark. */
 export interface InputPlace {
@@ -112,6 +113,26 @@ export interface Sink {
   write(records: readonly SinkRecord[]): Promise<WriteOutcome>
   /** Called once, after the last write. */
   close(): Promise<void>
+}
+
+/** The part of a `ClientScope` that rules and links use. */
+export interface MarkedScope {
+  /** Why no message can be stored now, such as a disk alarm. */
+  refusal(): string | undefined
+  /** Why a publisher must pause, or 'none'. */
+  gate(): string
+  resumed(): Promise<void>
+  charge(messages: number, bytes: number): void
+  precheck(message: OutgoingMessage): string | undefined
+  submitAll(messages: readonly OutgoingMessage[]): Promise<readonly AppendOutcome[]>
+}
+
+export interface LocalTopics {
+  readonly scope: MarkedScope
+  /** The publisher id of the rule or link, which owns its marks. */
+  readonly publisher: number
+  readonly messageBytesMax: number
+  readonly encode: (properties: MessageProperties) => Buffer
 }
 
 /** The node services available to a sink. */

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // A batch that was proposed to the Raft group of a log, and the interfaces between the two.
+
 import type { PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { AppendOutcome, Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
+import type { MarkSets } from '../state/mark-set.ts'
 import { type AppendNumber, NOT_LEADER, type NumberedOutcome } from './append-number.ts'
 import type { NumberedCallback } from './numbered-appends.ts'
 
@@ -48,6 +50,8 @@ export class Append implements ProposalWaiter {
   /** Undefined when this node is the log's only writer. */
   readonly number: AppendNumber | undefined
   readonly done: NumberedCallback
+  /** The batch's origin marks, indexed once a later batch has marks too. */
+  marks: MarkSets | undefined
   /** Callbacks of later batches that contain duplicates of these records. */
   #waiters: AppendDone[] | undefined
   readonly #owner: AppendOwner

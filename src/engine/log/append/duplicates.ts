@@ -26,8 +26,6 @@ export interface LeaderState {
 }
 
 const cursor = new RecordCursor()
-/** Built when a later batch has marks too. */
-const marksInFlight = new WeakMap<Append, MarkSets>()
 
 /**
  * Finds a batch's duplicates, and reserves its new sequences at their future positions. A record from a superseded connection has been
@@ -71,15 +69,14 @@ function markSearch({ tables, committedEnd, assigned, inFlight }: LeaderState) {
 }
 
 function marksOf(append: Append): MarkSets {
-  let marks = marksInFlight.get(append)
-  if (marks !== undefined) return marks
-  marks = new MarkSets()
+  if (append.marks !== undefined) return append.marks
+  const marks = new MarkSets()
   const record = new RecordCursor()
   for (record.reset(append.batch); record.next(); ) {
     const mark = markOf(append.batch.bytes, record)
     if (mark !== undefined) marks.of(record.publisher, mark.origin).add(mark)
   }
-  marksInFlight.set(append, marks)
+  append.marks = marks
   return marks
 }
 

@@ -2,33 +2,11 @@
 // Stores the outputs of a rule or link in this cluster, with the origin marks that make a repeated write harmless.
 import { BoundedMap } from '#base/collection/bounded-map'
 import type { Hashing } from '#base/port/hashing'
-import type { AppendOutcome } from '#contract/client/engine-client'
-import type { MessageProperties } from '#contract/client/message-client'
 import type { MessageAuthor, OutgoingMessage } from '#messaging'
 import { RecordError } from './record-error.ts'
-import type { InputPlace, Refusal, SinkRecord } from './sink.ts'
+import type { InputPlace, LocalTopics, Refusal, SinkRecord } from './sink.ts'
 
 const ORIGINS_CACHED_MAX = 1024
-
-/** The part of a `ClientScope` that rules and links use. */
-export interface MarkedScope {
-  /** Why no message can be stored now, such as a disk alarm. */
-  refusal(): string | undefined
-  /** Why a publisher must pause, or 'none'. */
-  gate(): string
-  resumed(): Promise<void>
-  charge(messages: number, bytes: number): void
-  precheck(message: OutgoingMessage): string | undefined
-  submitAll(messages: readonly OutgoingMessage[]): Promise<readonly AppendOutcome[]>
-}
-
-export interface LocalTopics {
-  readonly scope: MarkedScope
-  /** The publisher id of the rule or link, which owns its marks. */
-  readonly publisher: number
-  readonly messageBytesMax: number
-  readonly encode: (properties: MessageProperties) => Buffer
-}
 
 export type LocalMessage = Pick<SinkRecord, 'topic' | 'payload' | 'properties' | 'qos' | 'retain' | 'expiryMs'>
 
