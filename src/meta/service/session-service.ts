@@ -222,12 +222,12 @@ export class SessionService {
 
   async subscribe(key: SessionKey, epoch: number, subscriptions: readonly Subscription[]): Promise<SessionWrite> {
     for (const { filter } of subscriptions) checkName(filter, 'topic filter')
-    return repeatWhileUnknown(() => this.#submit(key, command.subscribe(key, epoch, subscriptions)))
+    return await repeatWhileUnknown(() => this.#submit(key, command.subscribe(key, epoch, subscriptions)))
   }
 
   async unsubscribe(key: SessionKey, epoch: number, filters: readonly string[]): Promise<SessionWrite> {
     for (const filter of filters) checkName(filter, 'topic filter')
-    return repeatWhileUnknown(() => this.#submit(key, command.unsubscribe(key, epoch, filters)))
+    return await repeatWhileUnknown(() => this.#submit(key, command.unsubscribe(key, epoch, filters)))
   }
 
   async saveCursors(saves: readonly CursorSave[]): Promise<readonly number[]> {
