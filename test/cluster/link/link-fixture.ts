@@ -47,7 +47,7 @@ export async function untilLink(api: ConnectorApi, isSo: (link: Link) => boolean
   let last: unknown
   const look = async (): Promise<Link | undefined> => {
     last = await api.ask('GET', `/links?name=${name}`).catch(String)
-    return (last as { data?: Link[] }).data?.find(isSo)
+    return (last as { data?: Link[] }).data?.find((link) => (name === '' || link.name === name) && isSo(link))
   }
   return await until(look, { what: () => `no link has become as wanted: ${JSON.stringify(last)}`, intervalMs: 100, timeoutMs: 300_000 })
 }

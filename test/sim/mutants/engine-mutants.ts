@@ -94,9 +94,9 @@ const INJECTED: readonly EngineMutant[] = [
   {
     name: 'duplicate-of-a-record-in-flight-is-appended',
     rule: 'D14 L31',
-    file: 'src/engine/log/stripe.js',
-    from: 'if (known !== undefined)\n                originals.push(',
-    to: 'if (known !== undefined && known < this.machine.end)\n                originals.push(',
+    file: 'src/engine/log/append/duplicates.js',
+    from: 'if (known !== undefined) {',
+    to: 'if (known !== undefined && known < state.committedEnd) {',
     seedFirst: 3,
   },
   {

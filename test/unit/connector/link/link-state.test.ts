@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { greetingOf, type LinkState, resumed, withRoutes } from '../../../../src/connector/link/link-state.ts'
+import { NO_TOTALS, type Progress, rewindProgress } from '../../../../src/connector/run/progress-store.ts'
+import { StoredRecord } from '../../../../src/connector/run/stored-record.ts'
+
+const at = (position: number) => [[4, position] as [number, number]]
+
+/** A side that has sent up to 90, and has the other's messages up to 50. */
+const sideOf = (peer: string): LinkState => ({
+  ...{ sequence: 10, generation: 0, received: 0, contactMs: 0 },
+  routes: [{ id: 1, filter: 'a/#', start: at(5), places: at(90), needsRetained: false }],
+  peer: { cluster: peer, generation: 0, sequence: 10, checkpoint: [[1, at(50)]] },
+})
+
+function meet(edge: LinkState, hub: LinkState, hubId = 'hub') {
+  const [fromEdge, fromHub] = [greetingOf('edge', edge), greetingOf(hubId, hub)]
+  return { edge: resumed(edge, fromEdge, fromHub), hub: resumed(hub, fromHub, fromEdge) }
+}
+
+const resumeOf = ({ routes: [route] }: LinkState) => [route?.places[0]?.[1], route?.needsRetained]
+
+function recovered(progress: Partial<Progress>, end: number): Progress {
+  const value = Buffer.from(JSON.stringify({ filters: [], places: [], totals: NO_TOTALS, ...progress }))
+  return JSON.parse(rewindProgress({ key: Buffer.from('connector/c'), value }, (_, position) => Math.min(position, end)).toString())
+}
+
+test('a reconnect changes neither offsets nor origins', () => {
+  const edge = sideOf('hub')
+  const after = meet(edge, sideOf('edge')).edge
+  assert.deepEqual([after.routes === edge.routes, after.generation, after.sequence], [true, 0, 11])
+})
+
+test('a restored peer gets all since its checkpoint, and a new one only the retained messages', () => {
+  assert.deepEqual(resumeOf(meet(sideOf('hub'), sideOf('edge'), 'restored').edge), [50, false])
+  assert.deepEqual(resumeOf(meet(sideOf('hub'), withRoutes(undefined, [], []), 'new').edge), [90, true])
+})
+
+test('both sides agree on the generation of a rolled-back one, also if it never saved the handshake', () => {
+  const old = { ...sideOf('hub'), sequence: 7 }
+  const first = meet(old, sideOf('edge'))
+  const second = meet(old, first.hub)
+  for (const { edge, hub } of [first, second]) assert.deepEqual([edge.generation, hub.peer?.generation, edge.sequence], [10, 10, 11])
+  assert.deepEqual(resumeOf(first.hub), [50, false])
+})
+
+test('a recovered side has new origins, and gets all that its peer still has', () => {
+  const hub = recovered({ link: sideOf('edge') }, 70).link as LinkState
+  assert.deepEqual([resumeOf(hub), hub.generation], [[70, false], 11])
+  assert.deepEqual(resumeOf(meet(sideOf('hub'), hub).edge), [5, true])
+})
+
+test("a transform's inputs have new origins after a recovery, except those from before a restore", () => {
+  const sourceOf = (position: number, generation?: number): string | undefined => {
+    const frame = { cluster: 'new', generation, decode: () => ({}), inheritedPrefix: () => (position < 10 ? 'old' : undefined) }
+    const origin = { log: 4, finishedUpTo: 0, start: () => {}, finish: () => {} }
+    return new StoredRecord(frame, origin, position, 't', Buffer.of(), Buffer.of(), { timeMs: 0, qos: 1, retain: false }).input?.source
+  }
+  const { generation } = recovered({ places: at(20) }, 15)
+  assert.deepEqual([sourceOf(17), sourceOf(17, generation), sourceOf(3, generation)], ['new-4', 'new-4.1', 'old-4'])
+})
+
+test('a changed filter takes over the backlog of those that it overlaps', () => {
+  const { routes } = withRoutes(sideOf('hub'), ['a/b', 'c'], at(200))
+  assert.deepEqual(
+    routes.map(({ id, places }) => [id, places]),
+    [
+      [11, at(90)],
+      [12, at(200)],
+    ],
+  )
+})
