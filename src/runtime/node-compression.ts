@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Compression by Node's zlib.
 import { promisify } from 'node:util'
-import { constants, gunzip, gunzipSync, gzip, gzipSync, inflateSync } from 'node:zlib'
+import { constants, deflateRawSync, gunzip, gunzipSync, gzip, gzipSync, inflateRawSync, inflateSync } from 'node:zlib'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Compression } from '#base/port/compression'
@@ -28,6 +28,18 @@ export class NodeCompression implements Compression {
 
   gzip(bytes: Buffer): Buffer {
     return gzipSync(bytes, { level: constants.Z_BEST_SPEED })
+  }
+
+  deflateRaw(bytes: Buffer, dictionary: Buffer): Buffer {
+    return deflateRawSync(bytes, { dictionary })
+  }
+
+  inflateRaw(bytes: Buffer, dictionary: Buffer, bytesMax: number): Buffer {
+    try {
+      return inflateRawSync(bytes, { dictionary, maxOutputLength: bytesMax })
+    } catch (cause) {
+      throw decompressionError('deflate', cause, bytesMax)
+    }
   }
 
   async gunzipAsync(bytes: Buffer, bytesMax: number): Promise<Buffer> {

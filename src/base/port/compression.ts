@@ -8,6 +8,10 @@ export interface Compression {
   inflate(bytes: Buffer, bytesMax: number): Buffer
   /** Favours speed over compression ratio. */
   gzip(bytes: Buffer): Buffer
+  /** A raw deflate stream (RFC 1951) that may refer to `dictionary`. */
+  deflateRaw(bytes: Buffer, dictionary: Buffer): Buffer
+  /** Like `gunzip`, for the result of `deflateRaw`. */
+  inflateRaw(bytes: Buffer, dictionary: Buffer, bytesMax: number): Buffer
   /** `gunzip` off the event loop. */
   gunzipAsync(bytes: Buffer, bytesMax: number): Promise<Buffer>
   /** `gzip` off the event loop. */

@@ -105,7 +105,7 @@ export class SharedScan {
   #scan(): void {
     if (this.#watched.size === 0) return
     for (const description of this.#store.logs()) {
-      if (!isDurable(description)) continue
+      if (!isDurable(description) || (description.topic !== undefined && !this.#watches.matches(description.topic))) continue
       const { follower } = this.#logs.get(description.id) ?? this.#follow(description.id)
       if (follower.isBehind) follower.wake()
     }

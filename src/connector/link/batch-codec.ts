@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// The messages of one transfer. Their fields are in columns, with positions and times as differences, which gzip reduces to little.
+// The messages of one transfer. Their fields are in columns, with positions and times as differences, which compress well.
 //
-//   batch   := inflatedLength u32 | gzip(headLength u32 | head | payload*)
+//   content := headLength u32 | head | payload*
 //   head    := JSON [sources, topics, properties, source[], position[], topic[], flags[], time[], expiry[], properties[], length[]]
 //
 // The first three are tables, to which the columns of the same names refer. A message without a source (-1) has no origin mark.
 import { z } from 'zod'
-import type { Compression } from '#base/port/compression'
 import { isValidTopic } from '#base/topic-filter'
 import type { MessageProperties } from '#contract/client/message-client'
 import { MARK_POSITION_MAX } from '#contract/record/origin-mark'
@@ -15,15 +14,12 @@ import type { InputPlace } from '../sink/sink.ts'
 import { LEVELS_MAX } from '../sink/topic-name.ts'
 import { parseJson, violation } from './frames.ts'
 
-export const BATCH_BYTES_MAX = 32 * 1024 * 1024
 const MESSAGES_MAX = 5000
 const HEAD_BYTES_MAX = 4 * 1024 * 1024
 const PROPERTIES_BYTES_MAX = 1024 * 1024
 const PAYLOAD_BYTES_MAX = 30 * 1024 * 1024
 /** A batch ends with the message that brings it to this size, so that a cut repeats little. */
 const FULL_BYTES = 256 * 1024
-/** Smaller batches are compressed on the event loop, which is cheaper than a round trip to the thread pool. */
-const INLINE_BYTES_MAX = 16 * 1024
 const FIELD_BYTES_MAX = 65_535
 /** Within the years that RFC 3339 can express. */
 const TIME_MS_MAX = 2 ** 47
@@ -109,14 +105,12 @@ export class BatchBuilder {
     this.#size += payload.length
   }
 
-  async build(compression: Compression): Promise<Buffer> {
+  build(): Buffer {
     const tables = [JSON.stringify(this.#floors), JSON.stringify([...this.#topics.keys()]), `[${[...this.#properties.keys()]}]`]
     const head = Buffer.from(`[${tables},${this.#columns.map((column) => `[${column}]`)}]`)
-    const content = Buffer.concat([lengthOf(head), head, ...this.#payloads])
-    return Buffer.concat([
-      lengthOf(content),
-      content.length <= INLINE_BYTES_MAX ? compression.gzip(content) : await compression.gzipAsync(content),
-    ])
+    const content = Buffer.concat([Buffer.alloc(4), head, ...this.#payloads])
+    content.writeUInt32BE(head.length)
+    return content
   }
 
   #indexIn(indexes: Map<string, number>, key: string): number {
@@ -129,24 +123,9 @@ export class BatchBuilder {
   }
 }
 
-function lengthOf({ length }: Buffer): Buffer {
-  const bytes = Buffer.allocUnsafe(4)
-  bytes.writeUInt32BE(length)
-  return bytes
-}
-
-/** The size that a batch declares, which `decodeBatch` enforces. Throws invalid. */
-export function inflatedLength(batch: Buffer): number {
-  const length = batch.length > 4 ? batch.readUInt32BE(0) : 0
-  if (length < 4 || length > BATCH_BYTES_MAX) throw violation(`a batch that is empty or inflates to more than ${BATCH_BYTES_MAX} bytes`)
-  return length
-}
-
-/** A message whose properties MQTT would not allow is a RecordError. Rejects with invalid or tooLarge if the batch is malformed. */
-export async function decodeBatch(compression: Compression, batch: Buffer): Promise<readonly (LinkMessage | RecordError)[]> {
-  const [length, compressed] = [inflatedLength(batch), batch.subarray(4)]
-  const content = length <= INLINE_BYTES_MAX ? compression.gunzip(compressed, length) : await compression.gunzipAsync(compressed, length)
-  const headLength = content.length === length ? content.readUInt32BE(0) : Number.POSITIVE_INFINITY
+/** A message whose properties MQTT would not allow is a RecordError. Throws invalid if the batch is malformed. */
+export function decodeBatch(content: Buffer): readonly (LinkMessage | RecordError)[] {
+  const headLength = content.readUInt32BE(0)
   if (headLength > HEAD_BYTES_MAX) throw violation('a batch with a wrong length')
   let end = 4 + headLength
   const [sources, topics, propertyTable, ...columns] = parseJson(HEAD, content.subarray(4, end), 'a batch')

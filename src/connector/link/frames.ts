@@ -2,7 +2,8 @@
 // The frames of the subprotocol 'robustmq-link.v1'. They form one byte stream, regardless of WebSocket message boundaries.
 //
 //   frame := 0 | length u32 | JSON                                   a control frame; unknown fields are ignored
-//          | 1 | length u32 | route u8 | isLast u8 | bytes           a part of a batch (batch-codec.ts)
+//          | 1 | length u32 | route u8 | isLast u8 | bytes           a part of a batch (batch-compression.ts)
+//          | 2 | length u32 | route u8                               an ack without refusals
 //
 // The edge sends hello, and the hub answers with refuse or welcome. Both then send state, and from there on they are equals. Each route
 // has at most one batch in flight, which the receiver answers with ack after its logs have committed it.
@@ -18,6 +19,7 @@ export const REASON_LENGTH_MAX = 300
 
 const CONTROL = 0
 const PART = 1
+const PLAIN_ACK = 2
 const HEAD_BYTES = 5
 
 const COUNT = z.number().int().min(0)
@@ -94,7 +96,10 @@ export function parseJson<Schema extends z.ZodType>(schema: Schema, bytes: Buffe
   throw violation(`${what} with an invalid '${error.issues[0]?.path.join('.').slice(0, 64)}'`)
 }
 
-export const encodeControl = (frame: ControlFrame): Buffer => framed(CONTROL, Buffer.from(JSON.stringify(frame)))
+export const encodeControl = (frame: ControlFrame): Buffer =>
+  frame.type === 'ack' && (frame.refused ?? frame.retry) === undefined
+    ? framed(PLAIN_ACK, Buffer.of(frame.route))
+    : framed(CONTROL, Buffer.from(JSON.stringify(frame)))
 
 export const encodePart = (route: number, isLast: boolean, bytes: Buffer): Buffer => framed(PART, Buffer.of(route, Number(isLast)), bytes)
 
@@ -118,7 +123,8 @@ export class FrameParser {
     while (this.#size >= this.#needed) {
       const bytes = this.#chunks.length === 1 ? (this.#chunks[0] as Buffer) : Buffer.concat(this.#chunks)
       const length = bytes.readUInt32BE(1)
-      if (bytes[0] !== CONTROL && bytes[0] !== PART) throw violation('a frame of an unknown kind')
+      const kind = bytes[0] as number
+      if (kind > PLAIN_ACK) throw violation('a frame of an unknown kind')
       if (length > this.bytesMax) throw violation(`a frame of more than ${this.bytesMax} bytes`)
       const end = HEAD_BYTES + length
       const isWhole = bytes.length >= end
@@ -126,7 +132,7 @@ export class FrameParser {
       this.#chunks = rest.length === 0 ? [] : [rest]
       this.#size = rest.length
       this.#needed = isWhole ? HEAD_BYTES : end
-      if (isWhole) yield decodeFrame(bytes[0], bytes.subarray(HEAD_BYTES, end))
+      if (isWhole) yield decodeFrame(kind, bytes.subarray(HEAD_BYTES, end))
     }
   }
 }
@@ -134,6 +140,7 @@ export class FrameParser {
 function decodeFrame(kind: number, body: Buffer): ControlFrame | PartFrame {
   if (kind === CONTROL) return parseJson(CONTROL_FRAME, body, 'a frame')
   const [route = ROUTES_MAX, isLast] = body
+  if (kind === PLAIN_ACK) return { type: 'ack', route }
   if (route >= ROUTES_MAX || body.length <= 2) throw violation('an empty part, or one of an unknown route')
   return { type: 'part', route, isLast: isLast === 1, bytes: body.subarray(2) }
 }

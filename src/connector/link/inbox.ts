@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Stores the batches that the other side of a link sends. Their origin marks make the logs drop what arrives again.
+// Stores the batches that the other side of a link sends on one connection. Their origin marks make the logs drop what arrives again.
 import type { Semaphore } from '#base/async/semaphore'
 import type { Ports } from '#base/port/ports'
 import { formatRfc3339 } from '#base/text/rfc3339'
@@ -8,9 +8,10 @@ import { markedVia } from '../sink/loop-detection.ts'
 import { MarkedWriter } from '../sink/marked-writer.ts'
 import { RecordError } from '../sink/record-error.ts'
 import type { LocalTopics } from '../sink/sink.ts'
-import { decodeBatch, inflatedLength, type LinkMessage } from './batch-codec.ts'
+import { decodeBatch, type LinkMessage } from './batch-codec.ts'
+import { BatchCompression, inflatedLength } from './batch-compression.ts'
 import { REASON_LENGTH_MAX } from './frames.ts'
-import type { Ack } from './link-connection.ts'
+import type { Ack, ReceivedBatch } from './link-connection.ts'
 import { isLinkable } from './routes.ts'
 
 /** The user property with the time at which the first cluster stored the message. */
@@ -29,6 +30,8 @@ export interface InboxDeps {
 export class Inbox {
   readonly #deps: InboxDeps
   readonly #writer: MarkedWriter
+  /** By route. */
+  readonly #compressions: BatchCompression[] = []
 
   constructor(deps: InboxDeps) {
     this.#deps = deps
@@ -36,18 +39,20 @@ export class Inbox {
   }
 
   /** `count` messages are stored. Rejects if the batch is malformed. */
-  async store(batch: Buffer, isOpen: () => boolean): Promise<{ readonly ack: Ack; readonly count: number }> {
-    const { local, inflated } = this.#deps
+  async store({ route, bytes: batch }: ReceivedBatch, isOpen: () => boolean): Promise<{ readonly ack: Ack; readonly count: number }> {
+    const { ports, local, inflated } = this.#deps
     const bytes = inflatedLength(batch)
     // Waiting is cheaper than having the batch sent again. An alarm is reported, because it may last.
     while (isOpen() && ['rate', 'backlog'].includes(local.scope.gate())) await local.scope.resumed()
-    return await inflated.run(() => this.#store(batch, isOpen), { bytes })
+    this.#compressions[route] ??= new BatchCompression(ports.compression)
+    const compression = this.#compressions[route]
+    return await inflated.run(async () => this.#store(await compression.inflate(batch), isOpen), { bytes })
   }
 
-  async #store(batch: Buffer, isOpen: () => boolean): Promise<{ readonly ack: Ack; readonly count: number }> {
+  async #store(content: Buffer, isOpen: () => boolean): Promise<{ readonly ack: Ack; readonly count: number }> {
     const refused: [number, string][] = []
     const admitted: { readonly index: number; readonly message: OutgoingMessage }[] = []
-    for (const [index, decoded] of (await decodeBatch(this.#deps.ports.compression, batch)).entries()) {
+    for (const [index, decoded] of decodeBatch(content).entries()) {
       try {
         if (decoded instanceof RecordError) throw decoded
         admitted.push({ index, message: this.#messageOf(decoded) })

@@ -2,7 +2,7 @@
 // One connection of a link, on either side: framing, the reassembly and acknowledgement of batches, and liveness.
 import { isPlatformError } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
-import { BATCH_BYTES_MAX } from './batch-codec.ts'
+import { BATCH_BYTES_MAX } from './batch-compression.ts'
 import {
   type ControlFrame,
   encodeControl,

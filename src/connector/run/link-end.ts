@@ -200,11 +200,11 @@ export class LinkEnd implements LinkProgress {
     return new Inbox({ ports, name, peer, inflated, local: { scope, publisher, messageBytesMax, encode: frame.encode } })
   }
 
-  async #receive(connection: LinkConnection, inbox: Inbox, { route, bytes }: ReceivedBatch): Promise<void> {
+  async #receive(connection: LinkConnection, inbox: Inbox, batch: ReceivedBatch): Promise<void> {
     try {
-      const { ack, count } = await inbox.store(bytes, () => connection.end === undefined)
+      const { ack, count } = await inbox.store(batch, () => connection.end === undefined)
       if (count > 0) this.#advance(count)
-      connection.acknowledge(route, ack)
+      connection.acknowledge(batch.route, ack)
     } catch (error) {
       if (!isPlatformError(error)) throw error
       connection.refuse(`a batch is malformed: ${error.message}`, true)

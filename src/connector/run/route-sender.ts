@@ -5,6 +5,7 @@ import { isPlatformError } from '#base/error'
 import type { RetainedValue } from '#contract/client/meta-client'
 import type { SinkDefinition } from '../definition/definition.ts'
 import { BatchBuilder } from '../link/batch-codec.ts'
+import { BatchCompression } from '../link/batch-compression.ts'
 import type { LinkConnection } from '../link/link-connection.ts'
 import type { RouteState } from '../link/link-state.ts'
 import { LINK } from '../link/link-type.ts'
@@ -53,6 +54,7 @@ export class RouteSender implements Sink {
   readonly #services: RunServices
   readonly #initial: RouteState
   readonly #sleeper: Sleeper
+  readonly #compressions = new WeakMap<LinkConnection, BatchCompression>()
   #needsRetained: boolean
   #unfinishedRetained = 0
   #isStopped = false
@@ -124,8 +126,10 @@ export class RouteSender implements Sink {
 
   /** Sends one batch, beginning at `start`. Resolves with undefined if the connection ended, and with the receiver's reason for a retry. */
   async #transfer({ connection, peer }: Session, records: readonly SinkRecord[], start: number) {
-    const { clock, compression } = this.#services.ports
-    const [builder, nowMs] = [new BatchBuilder(), clock.realtime()]
+    const { ports } = this.#services
+    const compression = this.#compressions.get(connection) ?? new BatchCompression(ports.compression)
+    this.#compressions.set(connection, compression)
+    const [builder, nowMs] = [new BatchBuilder(), ports.clock.realtime()]
     const refused: Refusal[] = []
     const sent: number[] = []
     let end = start
@@ -138,7 +142,7 @@ export class RouteSender implements Sink {
       }
     }
     const priority = this.#options.routes[this.#index]?.priority ?? 0
-    const ack = sent.length === 0 ? {} : await connection.transfer(this.#index, priority, await builder.build(compression))
+    const ack = sent.length === 0 ? {} : await connection.transfer(this.#index, priority, await compression.deflate(builder.build()))
     if (ack === undefined || ack.retry !== undefined) return ack?.retry
     for (const [at, reason] of new Map(ack.refused)) if (at < sent.length) refused.push({ index: sent[at] as number, reason })
     return { end, refused }

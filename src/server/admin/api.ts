@@ -108,7 +108,7 @@ class ApiRoutes {
             : route.hasRawBody === true
               ? bytes
               : await readJson(bytes, this.#share, route.verbatimMember)
-        const lists = Object.fromEntries((route.listParams ?? []).map((name) => [name, req.queries(name)]))
+        const lists = Object.fromEntries((route.listParams ?? []).map((name) => [name, req.queries(name) ?? []]))
         return await route.handle({ params: req.param(), query: { ...req.query(), ...lists }, body, caller, isAbandoned })
       })
       this.#logAudit(route, context, caller, 'done')

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { test } from 'node:test'
-import { gzipSync } from 'node:zlib'
+import { deflateRawSync } from 'node:zlib'
 import { connectAsync, type IPublishPacket } from 'mqtt'
 import { WebSocket } from 'ws'
 import { encodeControl, encodePart, FrameParser } from '../../../src/connector/link/frames.ts'
@@ -177,7 +177,7 @@ test('a link', async (context) => {
       down: [],
     }
     const greeted = [encodeControl({ type: 'state', cluster: 'c', generation: 0, sequence: 0 })]
-    const batch = (length: number, content: Buffer) => encodePart(0, true, Buffer.concat([u32(length), gzipSync(content)]))
+    const batch = (length: number, content: Buffer) => encodePart(0, true, Buffer.concat([u32(length), deflateRawSync(content)]))
     const head = Buffer.from('[[],["t"],[{}],[-1],[0],[0],[3],[0],[0],[0],[0]]')
     const cases = [
       [undefined, [Buffer.from('GET / HTTP/1.1')], /unknown kind/],

@@ -4,9 +4,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { slicesOf } from '#base/collection/slices'
 import { Seeded } from '../../fuzz/seeded.ts'
-import { eventually } from '../eventually.ts'
 import { ctl } from '../nodes/stripe-traffic.ts'
-import { fetchText } from '../process-figures.ts'
+import { untilMetric } from '../process-figures.ts'
 import { temporaryDirectory } from '../server-process.ts'
 import { postgresqlSession } from '../sinks/sql-servers.ts'
 import { startPostgresql } from '../sources/user-servers.ts'
@@ -28,7 +27,7 @@ test('grouped series', { timeout: 590_000 }, async (context) => {
   if (server === undefined) return
   const sql = await postgresqlSession(context, server.port)
   const config = `[[archive]]\nname = "cold"\ntype = "directory"\npath = "${temporaryDirectory(context)}"\npack_age = "1s"
-[[topic]]\nfilter = "sales/old/#"\narchive = "cold"\nkeep_local = "1s"\n`
+[[topic]]\nfilter = "sales/old/#"\nstorage = "rocksdb"\narchive = "cold"\nkeep_local = "1s"\n`
   const { node, api } = await startNode(context, { config, settings: ['engine.retention.check_interval=1s'] })
   await addSchema(api, 'sale', 'avro', SCHEMA)
   const random = new Seeded(53)
@@ -50,9 +49,7 @@ test('grouped series', { timeout: 590_000 }, async (context) => {
     await sql(`insert into sales values ${values}`)
   }
   await publishAll(node.port, [['sales/new/0', 'not Avro']])
-  await eventually(async () => assert.match((await fetchText(node, '/metrics')).text, /^robustmq_\w*retention_records_total\S* [1-9]/m), {
-    timeoutMs: 120_000,
-  })
+  await untilMetric(node, 'robustmq_engine_stored_bytes{storage="rocksdb"}', (bytes) => bytes === 0)
 
   const series = async (...words: readonly string[]): Promise<readonly string[]> => {
     const { stdout, stderr, code } = await ctl(

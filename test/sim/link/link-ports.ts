@@ -3,6 +3,7 @@
 import { LINK_SUBPROTOCOL, type Network } from '#base/port/network'
 import type { Ports } from '#base/port/ports'
 import type { OutgoingSocket, SocketHandler } from '#base/port/source-client'
+import { NodeCompression } from '#runtime'
 import type { Endpoint } from '../port/connection.ts'
 import type { SimNetwork } from '../port/network.ts'
 import type { Incarnation } from '../world/incarnation.ts'
@@ -15,8 +16,18 @@ export interface Dialler {
   readonly endpoints: Endpoint[]
 }
 
+class InlineCompression extends NodeCompression {
+  override async gzipAsync(bytes: Buffer): Promise<Buffer> {
+    return this.gzip(bytes)
+  }
+
+  override async gunzipAsync(bytes: Buffer, bytesMax: number): Promise<Buffer> {
+    return this.gunzip(bytes, bytesMax)
+  }
+}
+
 export function withLinks(ports: Ports, incarnation: Incarnation, dialler: Dialler): Ports {
-  const { network, sources, compression } = ports
+  const { network, sources } = ports
   const listener: Network['listener'] = (options) => {
     if (options.transport !== 'ws') return network.listener(options)
     const plain = network.listener({ host: options.host, port: options.port, transport: 'tcp' })
@@ -31,13 +42,7 @@ export function withLinks(ports: Ports, incarnation: Incarnation, dialler: Diall
     ...ports,
     network: { ...network, listener },
     sources: { ...sources, webSocket: (_, handler) => dial(ports, incarnation, dialler, handler) },
-    compression: {
-      gzip: (bytes) => compression.gzip(bytes),
-      gunzip: (bytes, max) => compression.gunzip(bytes, max),
-      inflate: (bytes, max) => compression.inflate(bytes, max),
-      gzipAsync: async (bytes) => compression.gzip(bytes),
-      gunzipAsync: async (bytes, max) => compression.gunzip(bytes, max),
-    },
+    compression: new InlineCompression(),
   }
 }
 

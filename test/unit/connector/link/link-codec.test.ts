@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { gunzipSync, gzipSync } from 'node:zlib'
 import { isPlatformError } from '#base/error'
 import { NodeCompression } from '#runtime'
 import { BatchBuilder, decodeBatch, type LinkMessage } from '../../../../src/connector/link/batch-codec.ts'
+import { BatchCompression } from '../../../../src/connector/link/batch-compression.ts'
 import { encodeControl, encodePart, FrameParser } from '../../../../src/connector/link/frames.ts'
 import { RecordError } from '../../../../src/connector/sink/record-error.ts'
 import { World } from '../../../sim/world/world.ts'
@@ -27,37 +27,38 @@ const messageOf = (): LinkMessage => ({
   lifetimeMs: random.pick([0, 4_294_967_295_000]),
 })
 
-function batchOf(messages: readonly LinkMessage[]): Promise<Buffer> {
+function batchOf(messages: readonly LinkMessage[]): Buffer {
   const builder = new BatchBuilder()
   for (const message of messages) builder.add(message)
-  return builder.build(compression)
+  return builder.build()
 }
 
-test('messages survive a batch unchanged', async () => {
-  for (const length of [1, 5, 300]) {
+test('messages survive a series of small and large batches unchanged', async () => {
+  const [sender, receiver] = [new BatchCompression(compression), new BatchCompression(compression)]
+  for (const length of [1, 1, 5, 300, 1, 30, 30, 2]) {
     const messages = Array.from({ length }, messageOf)
-    assert.deepEqual(await decodeBatch(compression, await batchOf(messages)), messages)
+    assert.deepEqual(decodeBatch(await receiver.inflate(await sender.deflate(batchOf(messages)))), messages)
   }
 })
 
-test('a property that MQTT forbids refuses only its message', async () => {
+test('a property that MQTT forbids refuses only its message', () => {
   const good = messageOf()
-  const [bad, kept] = await decodeBatch(compression, await batchOf([{ ...good, properties: { responseTopic: 'a/#' } }, good]))
+  const [bad, kept] = decodeBatch(batchOf([{ ...good, properties: { responseTopic: 'a/#' } }, good]))
   assert.ok(bad instanceof RecordError)
   assert.deepEqual(kept, good)
 })
 
-test('a batch with any changed byte is decoded or refused, and never crashes the receiver', async () => {
-  const batch = await batchOf(Array.from({ length: 3 }, () => ({ ...messageOf(), payload: Buffer.of(1) })))
-  const content = gunzipSync(batch.subarray(4))
+test('a batch with any changed byte is decoded or refused, and never crashes the receiver', () => {
+  const content = batchOf(Array.from({ length: 3 }, () => ({ ...messageOf(), payload: Buffer.of(1) })))
   let refused = 0
   for (let at = 0; at < content.length; at++)
     for (const byte of Buffer.from('-9,"')) {
-      const changed = Buffer.concat([batch.subarray(0, 4), gzipSync(Buffer.from(content).fill(byte, at, at + 1))])
-      await decodeBatch(compression, changed).catch((error: unknown) => {
+      try {
+        decodeBatch(Buffer.from(content).fill(byte, at, at + 1))
+      } catch (error) {
         assert.ok(isPlatformError(error), String(error))
         refused++
-      })
+      }
     }
   assert.ok(refused > content.length)
 })
