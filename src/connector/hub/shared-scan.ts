@@ -3,7 +3,7 @@
 // busy hub's cost does not grow with its idle sites.
 import { FilterTrie } from '#base/collection/filter-trie'
 import type { Clock, Timer } from '#base/port/clock'
-import type { LogId, Position } from '#contract/client/engine-client'
+import type { LogDescription, LogId, Position } from '#contract/client/engine-client'
 import { LogFollower } from '#messaging'
 import { isDurable, type ReadStore } from '../run/log-reader.ts'
 
@@ -33,7 +33,7 @@ export class SharedScan {
   readonly #clock: Clock
   readonly #store: ReadStore
   readonly #watches = new FilterTrie<Set<Watch>>()
-  readonly #watched = new Set<string>()
+  readonly #watched = new Map<string, Set<Watch>>()
   readonly #logs = new Map<LogId, ScannedLog>()
   /** Undefined after a change. The array is replaced rather than modified, because reads cache by its identity. */
   #filters: readonly string[] | undefined
@@ -48,9 +48,10 @@ export class SharedScan {
   /** The store for a reader of `filter`, until `close` is called. */
   watch(filter: string): { readonly store: ReadStore; close(): void } {
     const watch: Watch = { clearFrom: new Map([...this.#logs].map(([log, { end }]) => [log, end])), onMatch: undefined }
-    this.#watches.update(filter, (watches = new Set()) => watches.add(watch))
-    if (!this.#watched.has(filter)) this.#filters = undefined
-    this.#watched.add(filter)
+    const watches = this.#watched.get(filter) ?? new Set()
+    if (watches.size === 0) this.#filters = undefined
+    this.#watched.set(filter, watches.add(watch))
+    this.#watches.update(filter, () => watches)
     if (this.#timer === undefined) this.#advance()
     return { store: this.#viewOf(watch), close: () => this.#unwatch(filter, watch) }
   }
@@ -72,6 +73,7 @@ export class SharedScan {
     const clearFrom = (log: LogId, { start }: ScannedLog): Position => Math.max(start, watch.clearFrom.get(log) ?? 0)
     return {
       lineage: store.lineage,
+      idlePollMs: ADVANCE_MS,
       logs: () => store.logs(),
       describe: (log) => store.describe(log),
       heldBack: (log) => store.heldBack?.(log) ?? 0,
@@ -106,7 +108,7 @@ export class SharedScan {
     if (this.#watched.size === 0) return
     for (const description of this.#store.logs()) {
       if (!isDurable(description) || (description.topic !== undefined && !this.#watches.matches(description.topic))) continue
-      const { follower } = this.#logs.get(description.id) ?? this.#follow(description.id)
+      const { follower } = this.#logs.get(description.id) ?? this.#follow(description)
       if (follower.isBehind) follower.wake()
     }
     if (this.#isAwaitingGrowth) return
@@ -120,14 +122,14 @@ export class SharedScan {
   }
 
   /** Sites read what precedes the first scan by themselves. */
-  #follow(log: LogId): ScannedLog {
+  #follow({ id: log, topic: logTopic }: LogDescription): ScannedLog {
     const { end } = this.#store.extent(log)
     let filters: readonly string[] = []
     const follower = new LogFollower({ clock: this.#clock, store: this.#store }, log, end, {
       pauseMs: PAUSE_MS,
       hasCredit: () => true,
       request: () => {
-        this.#filters ??= this.#watched.size > FILTERS_MAX ? ALL_TOPICS : [...this.#watched]
+        this.#filters ??= this.#watched.size > FILTERS_MAX ? ALL_TOPICS : [...this.#watched.keys()]
         filters = this.#filters
         return { filters }
       },
@@ -146,16 +148,21 @@ export class SharedScan {
     })
     const scanned = { follower, start: end, end, advanced: end }
     this.#logs.set(log, scanned)
+    for (const watches of logTopic === undefined ? this.#watched.values() : this.#watches.matching(logTopic)) watches.forEach(wake)
     return scanned
   }
 
   #notify(topic: string, log: LogId, end: Position): void {
     for (const watches of this.#watches.matching(topic))
       for (const watch of watches) {
-        const { onMatch } = watch
         watch.clearFrom.set(log, end)
-        watch.onMatch = undefined
-        onMatch?.()
+        wake(watch)
       }
   }
+}
+
+function wake(watch: Watch): void {
+  const { onMatch } = watch
+  watch.onMatch = undefined
+  onMatch?.()
 }

@@ -17,7 +17,10 @@ import { LogFollower, type ShardStore } from '#messaging'
 import { LogProgress } from './log-progress.ts'
 import { type RecordContext, StoredRecord } from './stored-record.ts'
 
-export type ReadStore = Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'heldBack' | 'read' | 'lineage' | 'onceGrown'>
+export interface ReadStore extends Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'heldBack' | 'read' | 'lineage' | 'onceGrown'> {
+  /** Set by a store whose `onceGrown` also reports new logs, so that it needs fewer polls. */
+  readonly idlePollMs?: number
+}
 
 export interface ReaderOwner {
   /** Free buffer capacity. */
@@ -132,7 +135,7 @@ export class LogReader {
     }
     this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS.max)
     this.#nextPollMs = this.#clock.monotonic() + this.#pauseMs
-    this.#pollIn(isBehind || this.#store.onceGrown === undefined ? this.#pauseMs : IDLE_POLL_MS)
+    this.#pollIn(isBehind || this.#store.onceGrown === undefined ? this.#pauseMs : (this.#store.idlePollMs ?? IDLE_POLL_MS))
     if (!this.#isAwaitingGrowth) this.#store.onceGrown?.(this.#onGrown)
     this.#isAwaitingGrowth = true
   }
