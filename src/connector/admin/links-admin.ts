@@ -55,7 +55,7 @@ export const linkRoutes = (service: LinkService): readonly ApiRoute[] => [
       tag: 'Links',
       summary: 'Forget a site and its backlog',
       role: 'admin',
-      params: z.object({ name: z.string().min(1) }),
+      params: z.object({ name: z.string().min(1).max(1024) }),
       failures: [ERROR_CODES.notFound],
     },
     async ({ params: { name } }) => {
