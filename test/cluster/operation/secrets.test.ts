@@ -37,7 +37,7 @@ async function startServer(context: TestContext, serve: (socket: Socket) => void
   return `127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-const UNFILTERED = ['rabbitmq-source', 'mqtt-bridge']
+const UNFILTERED = ['rabbitmq-source', 'mqtt-bridge', 'link']
 
 /** A connector of each type that has a URL or a secret key, with `secret` in all of them. */
 function connectorsWith(host: string, mysqlHost: string, secret: string): readonly (Record<string, unknown> & { readonly name: string })[] {
@@ -58,6 +58,7 @@ function connectorsWith(host: string, mysqlHost: string, secret: string): readon
     mqtt: { url: `mqtt://${host}`, username: 'ann' },
     'mqtt-source': { url: `mqtt://${host}`, username: 'ann', client_cert: '-----BEGIN' },
     'mqtt-bridge': { url: `mqtt://${host}`, username: 'ann', client_cert: '-----BEGIN', topics: ['t both'] },
+    link: { url: `wss://${host}/link`, username: 'ann', client_cert: '-----BEGIN', up: [{ filter: 't' }] },
     kafka: { ...kafka, topic: 't' },
     'kafka-source': kafka,
     'rabbitmq-source': { url: url('amqps'), queue: 't', client_cert: '-----BEGIN' },
