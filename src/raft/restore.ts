@@ -76,6 +76,14 @@ export function checkLogMatchesState(recovered: RecoveredGroup, applied: LogInde
   if (applied < start.index) throw mismatch(`the state is older than the beginning of the log: it covers entry ${applied}, ${log}`)
 }
 
+/**
+ * Entries that were written ahead (D-236) can survive a crash that loses the hard state of their write. The replica has sent nothing in
+ * their term, so it enters that term without a vote.
+ */
+export function hardStateCovering({ hardState }: RecoveredGroup, lastTerm = 0): HardState {
+  return lastTerm > hardState.term ? { term: lastTerm, vote: NODE_NONE, commit: hardState.commit } : hardState
+}
+
 /** Moves the log start to an installed snapshot. Later entries are kept if the log matches at that index. Returns the resulting state. */
 export async function startLogAt(
   start: LogStart,

@@ -31,6 +31,7 @@ import type { SnapshotGroup } from '../peer/snapshot-exchange.ts'
 import type { ProposalWaiter } from '../pending-proposals.ts'
 import { type GroupStatus, INITIAL_STATUS, type RaftGroup } from '../raft-group.ts'
 import { groupError } from '../refusal.ts'
+import { hardStateCovering } from '../restore.ts'
 import type { StateMachine } from '../state-machine.ts'
 import type { PeerMessage, StandingHeartbeat } from '../wire/peer-message.ts'
 import { EntryLoads } from './entry-loads.ts'
@@ -204,10 +205,11 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
   /** Creates the core from the recovered log, and replays the committed entries above `applied`. */
   restore(recovered: RecoveredGroup, applied: LogIndex): void {
     assert(this.#core === undefined, 'a group is restored once')
-    const { hardState, start, lastIndex, confEntries, hadTornTail = false } = recovered
+    const { start, lastIndex, confEntries, hadTornTail = false } = recovered
     const { id, node, limits, timing, random, rejoinIndex } = this.#options
     const stable = { term: (index: LogIndex): Term | undefined => this.#store.term(id, index) }
     const skipsAhead = (other: NodeId): boolean => this.#machine.skipsAhead?.(other) === true
+    const hardState = hardStateCovering(recovered, lastIndex > start.index ? stable.term(lastIndex) : undefined)
     const stored = { hardState, start, lastIndex, confEntries, hadTornTail }
     const successors = (): readonly NodeId[] => this.#successors()
     this.#core = new RaftCore({ ...stored, node, applied, stable, limits, timing, random, skipsAhead, rejoinIndex, successors })
