@@ -124,7 +124,7 @@ export class LinkEnd implements LinkProgress {
     if (begins) this.wake()
   }
 
-  /** Of the messages that this side sends. */
+  /** Statistics for outgoing messages. */
   stats(): RunStats {
     const all = this.#senders.map(({ run }) => run.stats())
     const sum = (key: 'buffered' | 'unread'): number => all.reduce((count, stats) => count + stats[key], 0)

@@ -90,7 +90,7 @@ export class ForwardedTopics implements TopologyListener {
     }
   }
 
-  /** The queues that today's bindings select for the current record, whoever has published it. */
+  /** The queues that the current bindings route the current record to, regardless of its publisher. */
   queuesOf({ batch, record, topic }: PageReader): readonly Queue[] {
     if (!this.all.matches(topic)) return []
     const headers = batch.bytes.subarray(record.headersStart, record.headersEnd)
