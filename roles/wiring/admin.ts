@@ -250,7 +250,7 @@ function accessOf(ports: Ports, config: Config, tables: ClusterTables): Operator
 /** Checks for the operator role, which may publish. Returns false while the operator table is still loading. */
 function isOperator(access: OperatorAccess, token: string, address: string): boolean {
   try {
-    const caller = access.identify(`Bearer ${token}`, address)
+    const caller = access.identifyIssued(`Bearer ${token}`, address)
     return caller !== undefined && hasRole(caller.role, 'operator')
   } catch (error) {
     if (isPlatformError(error, ERROR_CODES.notReady)) return false

@@ -26,6 +26,8 @@ export interface Caller {
   readonly role: KeyRole
   /** The caller's host. */
   readonly address: string
+  /** How the caller authenticated. 'local' is a node's local token, and 'none' an anonymous call of a route that needs no login. */
+  readonly login: 'password' | 'api-key' | 'sso' | 'local' | 'none'
 }
 
 export interface RouteRequest<P, Q, B> {

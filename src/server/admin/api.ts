@@ -27,7 +27,7 @@ export interface ApiOptions {
   readonly clock: Clock
   readonly logger: Logger
   /** Authenticates an Authorization header; undefined if the credentials are invalid. */
-  readonly identify: (authorization: string, address: string, worksWhileStarting?: boolean) => Caller | undefined
+  readonly identify: (authorization: string, address: string, worksWhileStarting?: boolean) => Promise<Caller | undefined>
   /** Reports changes of operators and API keys until the returned function is called. */
   readonly watchCallers: (changed: () => void) => () => void
   /** The client's IP address. */
@@ -87,13 +87,13 @@ class ApiRoutes {
       const address = this.#options.addressOf(context)
       let caller: Caller | undefined
       try {
-        caller = this.#options.identify(context.req.header('authorization') ?? '', address, route.worksWhileStarting)
+        caller = await this.#options.identify(context.req.header('authorization') ?? '', address, route.worksWhileStarting)
       } catch (thrown) {
         return problemResponse(thrownProblem(thrown))
       }
       const refusal = this.#authorize(route, context, caller)
       if (refusal !== undefined) return problemResponse(refusal, refusal.status === 401 ? { 'www-authenticate': 'Bearer' } : {})
-      return await this.#respond(route, context, caller ?? { name: '', role: 'viewer', address })
+      return await this.#respond(route, context, caller ?? { name: '', role: 'viewer', address, login: 'none' })
     }
   }
 
@@ -130,10 +130,10 @@ class ApiRoutes {
   }
 
   /** Reauthorizes an open stream or download: its token can expire, and its operator or API key can be deleted. */
-  #isStillAuthorized({ role, worksWhileStarting }: ApiRoute, context: Context, { address }: Caller): boolean {
+  async #isStillAuthorized({ role, worksWhileStarting }: ApiRoute, context: Context, { address }: Caller): Promise<boolean> {
     if (role === 'anyone') return true
     try {
-      const caller = this.#options.identify(context.req.header('authorization') ?? '', address, worksWhileStarting)
+      const caller = await this.#options.identify(context.req.header('authorization') ?? '', address, worksWhileStarting)
       return caller !== undefined && hasRole(caller.role, role)
     } catch (error) {
       if (isPlatformError(error)) return false

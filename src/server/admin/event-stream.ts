@@ -10,7 +10,7 @@ const HEARTBEAT = ': \n\n'
 
 export interface StreamPermission {
   /** Checked on every change, and with each heartbeat because credentials also expire. */
-  isGranted(): boolean
+  isGranted(): Promise<boolean>
   /** Returns the function that stops watching. */
   watch(changed: () => void): () => void
 }
@@ -23,8 +23,8 @@ export function eventStream(context: Context, values: AsyncIterable<unknown>, cl
       isEnded = true
       void iterator.return?.()
     }
-    const authorize = (): void => {
-      if (!permission.isGranted()) end()
+    const authorize = async (): Promise<void> => {
+      if (!(await permission.isGranted())) end()
     }
     stream.onAbort(end)
     let timer: Timer | undefined
@@ -35,24 +35,26 @@ export function eventStream(context: Context, values: AsyncIterable<unknown>, cl
       await stream.write(text)
       isWriting = false
     }
+    const heartbeat = async (): Promise<void> => {
+      await authorize()
+      if (isEnded) return
+      if (!isWriting) void write(HEARTBEAT)
+      arm()
+    }
     const arm = (): void => {
-      timer = clock.after(HEARTBEAT_MS, () => {
-        authorize()
-        if (isEnded) return
-        if (!isWriting) void write(HEARTBEAT)
-        arm()
-      })
+      timer = clock.after(HEARTBEAT_MS, () => void heartbeat())
     }
     arm()
-    const stopWatching = permission.watch(authorize)
+    const stopWatching = permission.watch(() => void authorize())
     try {
       // Permission may have been lost while the route opened the stream.
-      authorize()
+      await authorize()
       // Flushes the headers, so the client sees at once that the stream is open.
       await write(HEARTBEAT)
       for (let next = await iterator.next(); next.done !== true && !isEnded; next = await iterator.next())
         await write(`data: ${JSON.stringify(next.value)}\n\n`)
     } finally {
+      isEnded = true
       stopWatching()
       timer?.cancel()
     }

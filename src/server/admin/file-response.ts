@@ -8,14 +8,14 @@ import type { FileReply } from '#contract/http/route'
 export const FILE_BYTES_HEADER = 'robustmq-file-bytes'
 
 /** `isPermitted` is checked before each chunk is sent. */
-export function fileResponse({ name, bytes, chunks }: FileReply, isPermitted: () => boolean): Response {
+export function fileResponse({ name, bytes, chunks }: FileReply, isPermitted: () => Promise<boolean>): Response {
   const iterator = chunks[Symbol.asyncIterator]()
   const body = new ReadableStream<Uint8Array>(
     {
       pull: async (controller) => {
         const { value, done } = await iterator.next()
         if (done === true) controller.close()
-        else if (isPermitted()) controller.enqueue(value)
+        else if (await isPermitted()) controller.enqueue(value)
         else {
           await iterator.return?.()
           throw new PlatformError(ERROR_CODES.notPermitted, 'the download was aborted: its credentials were revoked or have expired')

@@ -20,7 +20,7 @@ export function createIngestApp(ingest: Ingest, options: Pick<ApiOptions, 'logge
   const log = options.logger.scope('admin')
   app.post(`${PATH}*`, async (context) => {
     try {
-      const request = requestOf(context, options)
+      const request = await requestOf(context, options)
       await bodies.use(context.req.raw, ingest.admit(request), (body) => ingest.take(request, body))
       return new Response(null, { status: 204 })
     } catch (thrown) {
@@ -31,14 +31,14 @@ export function createIngestApp(ingest: Ingest, options: Pick<ApiOptions, 'logge
   return app
 }
 
-function requestOf(context: Context, { identify, addressOf }: Pick<ApiOptions, 'identify' | 'addressOf'>): IngestRequest {
+async function requestOf(context: Context, { identify, addressOf }: Pick<ApiOptions, 'identify' | 'addressOf'>): Promise<IngestRequest> {
   const { req } = context
   const [name = '', ...levels] = new URL(req.url).pathname.slice(PATH.length).replace(/\/$/, '').split('/').map(levelOf)
   const authorization = req.header('authorization')
   return {
     name,
     levels,
-    caller: authorization === undefined ? undefined : identify(authorization, addressOf(context)),
+    caller: authorization === undefined ? undefined : await identify(authorization, addressOf(context)),
     header: (header) => req.header(header),
   }
 }

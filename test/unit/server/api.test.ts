@@ -14,7 +14,9 @@ import { NodeClock } from '#runtime'
 import { createApi } from '#server'
 import { HandClock } from '../hand-clock.ts'
 
-const CALLERS: ReadonlyMap<string, Caller> = new Map(ROLES.map((role) => [`Bearer ${role}`, { name: role, role, address: '192.0.2.1' }]))
+const CALLERS: ReadonlyMap<string, Caller> = new Map(
+  ROLES.map((role) => [`Bearer ${role}`, { name: role, role, address: '192.0.2.1', login: 'password' }]),
+)
 const THING = z.object({ name: z.string() }).meta({ id: 'Thing' })
 
 const ROUTES = [
@@ -56,7 +58,7 @@ function setUp() {
     clock: new NodeClock(),
     watchCallers: () => () => undefined,
     logger,
-    identify: (authorization) => CALLERS.get(authorization),
+    identify: async (authorization) => CALLERS.get(authorization),
     addressOf: (_context: Context) => '192.0.2.1',
   })
   const call = async (method: string, path: string, as?: string, body?: string) => {
@@ -93,7 +95,7 @@ describe('the admin API', () => {
       clock: new HandClock(),
       watchCallers: () => () => undefined,
       logger: SILENT,
-      identify: (authorization, _address, worksWhileStarting) => (worksWhileStarting ? callers.get(authorization) : undefined),
+      identify: async (authorization, _address, worksWhileStarting) => (worksWhileStarting ? callers.get(authorization) : undefined),
       addressOf: () => '192.0.2.1',
     })
 
@@ -115,14 +117,15 @@ describe('the admin API', () => {
       clock,
       logger: SILENT,
       watchCallers: () => () => undefined,
-      identify: (authorization) => callers.get(authorization),
+      identify: async (authorization) => callers.get(authorization),
       addressOf: () => '192.0.2.1',
     })
     const response = await api.request('/api/v1/words', { headers: { authorization: 'Bearer operator' } })
     const text = response.text()
     for (let turn = 0; turn < 10; turn++) await new Promise((resolve) => setImmediate(resolve))
     clock.pass(15_000)
-    callers.set('Bearer operator', { name: 'operator', role: 'viewer', address: '192.0.2.1' })
+    await new Promise((resolve) => setImmediate(resolve))
+    callers.set('Bearer operator', { name: 'operator', role: 'viewer', address: '192.0.2.1', login: 'password' })
     clock.pass(15_000)
     assert.equal(await text, ': \n\ndata: {"name":"first"}\n\n: \n\n')
     assert.equal(clock.timerCount, 0)

@@ -20,7 +20,7 @@ before(async () => {
     watchCallers: () => () => undefined,
     clock: { realtime: () => 0 } as never,
     logger: SILENT,
-    identify: () => undefined,
+    identify: async () => undefined,
     addressOf: () => '',
   })
   app = createAdminApp({ logger: SILENT, unready: () => [], metrics: undefined, api, console })

@@ -31,7 +31,7 @@ export class BasicLogins implements OperatorLogins {
 
   /** Like `OperatorAccess.identify`, but also accepts a password that this address has logged in with. */
   async recall(authorization: string, address: string): Promise<Caller | undefined> {
-    const known = this.#access.identify(authorization, address)
+    const known = await this.#access.identify(authorization, address)
     const encoded = basicOf(authorization)
     if (known !== undefined || encoded === undefined) return known
     const key = this.#keyOf(encoded, address)
@@ -63,7 +63,7 @@ export class BasicLogins implements OperatorLogins {
     try {
       const login = await pending
       if (login.kind === 'throttled') throw new PlatformError(ERROR_CODES.quotaExceeded, 'too many logins: try again later')
-      caller = login.kind === 'accepted' ? this.#access.identify(`Bearer ${login.token}`, address) : undefined
+      caller = login.kind === 'accepted' ? await this.#access.identify(`Bearer ${login.token}`, address) : undefined
       return caller
     } finally {
       if (caller === undefined && this.#logins.get(key) === pending) this.#logins.delete(key)

@@ -150,11 +150,16 @@ export class OperatorAccess implements Component {
    * Returns the caller of an Authorization header, or undefined if the credentials are invalid or expired. Throws notReady during
    * startup, except for the local token on a route that `worksWhileStarting`.
    */
-  identify(authorization: string, address: string, worksWhileStarting = false): Caller | undefined {
+  async identify(authorization: string, address: string, worksWhileStarting = false): Promise<Caller | undefined> {
+    return this.identifyIssued(authorization, address, worksWhileStarting)
+  }
+
+  /** Like `identify`, but only for credentials that this cluster issued, which need no other system. */
+  identifyIssued(authorization: string, address: string, worksWhileStarting = false): Caller | undefined {
     const [, scheme = '', credentials = ''] = /^(\w+) +(\S+)$/.exec(authorization.trim()) ?? []
     const isLocal = scheme.toLowerCase() === 'bearer' && this.localToken.matches(credentials)
     if (!(isLocal && worksWhileStarting)) this.#requireStarted()
-    if (isLocal) return { name: FIRST_OPERATOR, role: 'admin', address }
+    if (isLocal) return { name: FIRST_OPERATOR, role: 'admin', address, login: 'local' }
     switch (scheme.toLowerCase()) {
       case 'bearer':
         return credentials.includes(':') ? this.#byKey(credentials.split(':'), address) : this.#byToken(credentials, address)
@@ -204,16 +209,16 @@ export class OperatorAccess implements Component {
     if (given.length !== expected.length || !hashing.isEqual(given, expected)) return undefined
     const { data } = TOKEN.safeParse(JSON.parse(Buffer.from(content, 'base64url').toString()))
     if (data === undefined || data.expires * 1000 <= this.#now()) return undefined
-    if (data.revision === LOCAL_REVISION) return { name: data.name, role: 'admin', address }
+    if (data.revision === LOCAL_REVISION) return { name: data.name, role: 'admin', address, login: 'local' }
     const operator = this.operators.entries.get(data.name)
-    return operator?.revision === data.revision ? { name: data.name, role: operator.role, address } : undefined
+    return operator?.revision === data.revision ? { name: data.name, role: operator.role, address, login: 'password' } : undefined
   }
 
   #byKey([name = '', secret = '']: readonly string[], address: string): Caller | undefined {
     const key = this.apiKeys.entries.get(name)
     if (key === undefined || (key.expiresMs !== 0 && key.expiresMs <= this.#now())) return undefined
     const isValid = this.#ports.hashing.isEqual(Buffer.from(this.#hashOf(secret)), Buffer.from(key.secretHash))
-    return isValid ? { name: `key ${name}`, role: key.role, address } : undefined
+    return isValid ? { name: `key ${name}`, role: key.role, address, login: 'api-key' } : undefined
   }
 
   #tokenOf(name: string, { revision }: Pick<Operator, 'revision'>, expiresMs: number): string {

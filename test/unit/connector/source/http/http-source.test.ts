@@ -53,9 +53,9 @@ function setUp(settings: object = {}, outcome: boolean | 'open' = true) {
     return ingress
   })
   assert.ok(source.ingest)
-  const identify = (authorization: string): Caller => {
+  const identify = async (authorization: string): Promise<Caller> => {
     const [name = '', role] = authorization.split(' ')
-    return { name: `key ${name}`, role: role as KeyRole, address: '' }
+    return { name: `key ${name}`, role: role as KeyRole, address: '', login: 'api-key' }
   }
   const app = createIngestApp(source.ingest, { logger: LOGGER, identify, addressOf: () => '' })
   const send = async (body: string | Buffer, headers: Readonly<Record<string, string>> = {}, path = '/ingest/hooks') => {

@@ -7,7 +7,7 @@ import { AllNodes } from '#server'
 import { isRunKey } from '../../../../../src/engine/log/store/key-layout.ts'
 import { EngineNode, STORED_LOGS } from '../../engine-node.ts'
 
-const NOBODY = { name: '', role: 'viewer', address: '' } as const
+const NOBODY = { name: '', role: 'viewer', address: '', login: 'none' } as const
 
 /** What the admin API says of a topic. */
 async function stored(node: EngineNode, topic: string) {
