@@ -6,6 +6,7 @@ export type { ClientScope, PayloadVerdict, ScopeClient, Verdict } from './client
 export type { ClientScopes } from './client/client-scopes.ts'
 export type { ResourceKind } from './client/permission-cache.ts'
 export { type SaslDeps, SaslLogin, type SaslPeer } from './client/sasl-login.ts'
+export { readBearer } from './client/sasl-message.ts'
 export type { MessagingServices, NetworkServices, Observers, SharedServices } from './compose.ts'
 export type { ClientInspector, ConnectionDetail, DeliveryQuestion, Finding, ProbeRequest } from './connection/client-inspector.ts'
 export { ConnectionDirectory } from './connection/connection-directory.ts'

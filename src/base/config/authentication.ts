@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Query order and validation of the [authentication] sources.
 
+import { SECURE_BASE_URL } from '../token/issuer-url.ts'
 import { findDuplicates } from './check/duplicates.ts'
 import type { Conflict } from './config-error.ts'
 import { type Config, rowPath } from './schema.ts'
@@ -23,11 +24,7 @@ const namesOf = (authentication: AuthenticationSettings): readonly string[] =>
 
 export const checkSources = ({ authentication }: Config): readonly Conflict[] => [
   ...checkNames(authentication),
-  ...authentication.jwt.flatMap(({ secret, publicKey, jwksUrl }, index) =>
-    [secret, publicKey, jwksUrl].filter((key) => key !== undefined).length === 1
-      ? []
-      : [{ path: rowPath('authentication.jwt', index), expected: 'one of secret, public_key and jwks_url' }],
-  ),
+  ...authentication.jwt.flatMap((row, index) => checkKeySource(row, rowPath('authentication.jwt', index))),
   ...(['sql', 'redis'] as const).flatMap((list) =>
     authentication[list].flatMap(({ passwordFormat, iterations }, index) =>
       passwordFormat?.startsWith('pbkdf2') === (iterations !== undefined) || (passwordFormat === undefined && iterations === undefined)
@@ -41,6 +38,16 @@ export const checkSources = ({ authentication }: Config): readonly Conflict[] =>
     ),
   ),
 ]
+
+function checkKeySource({ secret, publicKey, jwksUrl, issuer }: AuthenticationSettings['jwt'][number], path: string): readonly Conflict[] {
+  const count = [secret, publicKey, jwksUrl].filter((key) => key !== undefined).length
+  if (count === 1) return []
+  if (count > 1 || issuer === undefined)
+    return [{ path, expected: 'one of secret, public_key and jwks_url, or an issuer to discover the keys' }]
+  return SECURE_BASE_URL.pattern.test(issuer)
+    ? []
+    : [{ path: `${path}.issuer`, expected: `${SECURE_BASE_URL.expected}, to discover the keys` }]
+}
 
 /** Every name in a `sources` list must refer to a configured source. */
 export function checkOrders({ authentication, listener }: Config): readonly Conflict[] {

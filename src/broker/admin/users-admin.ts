@@ -44,6 +44,7 @@ const RULE_BODY = z.strictObject({
   action: z.enum(['publish', 'subscribe', 'all']),
   topics: z.array(z.string()).min(1).optional().describe('Topic filters; %u is the user name, %c the client id. All topics when left out.'),
   users: z.array(NAME).min(1).optional(),
+  groups: z.array(NAME).min(1).optional().describe("Groups in the groups_claim of the client's token."),
   clientIds: z.array(NAME).min(1).optional(),
   ip: z.array(z.string()).min(1).optional().describe('Addresses, or networks in CIDR notation.'),
   qos: z.array(z.number().int().min(0).max(2)).min(1).optional(),
@@ -151,7 +152,7 @@ function changeRoutes(users: UserService): readonly ApiRoute[] {
   ]
 }
 
-export function ruleRoutes(managed: ManagedSecurity, file: () => FileSecurity): readonly ApiRoute[] {
+export function ruleRoutes(managed: ManagedSecurity, file: () => FileSecurity, isUpgraded: () => boolean): readonly ApiRoute[] {
   const common = { tag: 'Rules', role: 'admin', params: z.object({ name: z.string().regex(/^[\w.-]{1,128}$/) }) } as const
   return [
     route(
@@ -185,6 +186,9 @@ export function ruleRoutes(managed: ManagedSecurity, file: () => FileSecurity): 
         const reading = readRule(rule.table)
         if (reading.kind === 'refused')
           throw new RequestProblem(reading.problems.map(({ key, text }) => ({ field: key === '' ? 'body' : `body.${key}`, message: text })))
+        // An older member would skip the rule as unreadable.
+        if (table.groups !== undefined && !isUpgraded())
+          throw new RequestProblem([{ field: 'body.groups', message: 'needs every member of the cluster to be upgraded' }])
         await managed.rules.put(name, rule)
         await managed.applyNow()
       },

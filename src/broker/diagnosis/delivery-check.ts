@@ -84,10 +84,12 @@ export class DeliveryCheck {
     const clues = answers.map(({ value }) => value)
     const connection = clues.find((clue) => clue.connection !== undefined)?.connection
     const { end, refusals } = mergedPast(clues)
-    const principal = {
+    const isTokenUnseen = connection === undefined && detail?.session.user?.source === 'outside'
+    const principal: Principal = {
       clientId,
       userName: client?.userName ?? detail?.session.user?.userName,
       address: client === undefined ? '' : hostOf(client.remote),
+      groups: isTokenUnseen ? 'unknown' : connection?.groups,
     }
     const facts: DeliveryFacts = {
       clientId,
@@ -170,7 +172,7 @@ const queriesOf = ({ clients, past }: Pick<DiagnosisDeps, 'clients' | 'past'>) =
   clues: async (clientId: string, topic: string): Promise<NodeFacts> => {
     const window = clients.windowOf(clientId)
     return {
-      connection: window && { window, claims: claimsOn(topic, clients.subscriberOf(clientId) ?? []) },
+      connection: window && { window, claims: claimsOn(topic, clients.subscriberOf(clientId) ?? []), groups: clients.groupsOf(clientId) },
       end: past.endOf(clientId),
       refusals: past.refusalsAbout(clientId, topic),
     }

@@ -4,7 +4,8 @@ import type { Session, Subscription } from '#contract/record/session'
 import type { DisconnectEntry, RefusalEntry } from '../metric/client-history.ts'
 import type { ClientWindow } from '../network/connected-clients.ts'
 
-/** A client's subscriptions in relation to the topic. */
+/** A client's subscriptions in relation to the topic. */ import type { Principal } from '../security/access-rule.ts'
+
 export interface TopicSubscriptions {
   /** The client's total number of subscriptions. */
   readonly count: number
@@ -23,7 +24,9 @@ export interface NearName {
 /** The facts that one node contributes. */
 export interface NodeFacts {
   /** Undefined where the client is not connected. */
-  readonly connection: { readonly window: ClientWindow; readonly claims: TopicSubscriptions } | undefined
+  readonly connection:
+    | { readonly window: ClientWindow; readonly claims: TopicSubscriptions; readonly groups?: Principal['groups'] }
+    | undefined
   readonly end: DisconnectEntry | undefined
   readonly refusals: readonly RefusalEntry[]
 }

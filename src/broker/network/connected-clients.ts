@@ -6,7 +6,8 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { ClientDirectory, ClientFilter, ClientPage, ConnectedClient } from '#contract/client/directory/client-directory'
 import type { Subscription } from '#contract/record/session'
 
-/** A client's flow-control state. */
+/** A client's flow-control state. */ import type { Principal } from '../security/access-rule.ts'
+
 export interface ClientWindow {
   /** Unacknowledged QoS 1 and 2 messages. */
   readonly inFlight: number
@@ -20,6 +21,7 @@ export interface ClientWindow {
 /** A connection with a session. */
 export interface SessionClient {
   readonly clientId: string
+  readonly principal: Principal
   /** Snapshots the traffic totals for rate calculation. Called about every 10 seconds. */
   noteTraffic(): void
   describe(): ConnectedClient
@@ -93,6 +95,11 @@ export class ConnectedClients implements ClientDirectory {
   /** Undefined when the client is not connected. */
   windowOf(clientId: string): ClientWindow | undefined {
     return this.#connections.get(clientId)?.window()
+  }
+
+  /** The groups in the token of a connected client. */
+  groupsOf(clientId: string): Principal['groups'] {
+    return this.#connections.get(clientId)?.principal.groups
   }
 
   async page(after: string | undefined, limit: number, filter: ClientFilter): Promise<ClientPage> {

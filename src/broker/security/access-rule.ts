@@ -18,6 +18,8 @@ export interface Principal {
   readonly address: string
   /** The name of the client's [[listener]], if it uses one. */
   readonly listener?: string | undefined
+  /** The groups in the client's token. With 'unknown', every allow rule on groups applies, and no deny rule does. */
+  readonly groups?: readonly string[] | 'unknown' | undefined
 }
 
 export interface TopicPattern {
@@ -75,8 +77,10 @@ export class AccessRule {
 
   /** The resolved rule, if it applies identically to every client. */
   get forAllClients(): ClientRule | undefined {
-    const { users, clientIds, ip, anonymous, listeners, userRegex, clientIdRegex } = this.#settings
-    return (users ?? clientIds ?? ip ?? anonymous ?? listeners ?? userRegex ?? clientIdRegex) === undefined ? this.#common : undefined
+    const { users, groups, clientIds, ip, anonymous, listeners, userRegex, clientIdRegex } = this.#settings
+    return (users ?? groups ?? clientIds ?? ip ?? anonymous ?? listeners ?? userRegex ?? clientIdRegex) === undefined
+      ? this.#common
+      : undefined
   }
 
   /** Undefined when the rule does not apply to the client. */
@@ -90,17 +94,24 @@ export class AccessRule {
     return patterns?.length === 0 ? undefined : this.#rule(patterns)
   }
 
-  #appliesTo({ clientId, userName, address, listener }: Principal): boolean {
+  #appliesTo({ clientId, userName, address, listener, groups }: Principal): boolean {
     const { anonymous, listeners } = this.#settings
     if (anonymous !== undefined && anonymous !== (userName === undefined)) return false
     if (!includesListener(listeners, listener)) return false
     if (this.users !== undefined && (userName === undefined || !this.users.has(userName))) return false
+    if (!this.#includesAny(groups)) return false
     if (this.clientIds !== undefined && !this.clientIds.has(clientId)) return false
     if (this.#userRegex !== undefined && (userName === undefined || !this.#userRegex.test(userName))) return false
     if (this.#clientIdRegex !== undefined && (clientId === '' || !this.#clientIdRegex.test(clientId))) return false
     if (this.#networks === undefined) return true
     const from = parseIpAddress(address)
     return from !== undefined && this.#networks.some((network) => isInNetwork(network, from))
+  }
+
+  #includesAny(groups: Principal['groups'] = []): boolean {
+    const { groups: listed, permission } = this.#settings
+    if (listed === undefined) return true
+    return groups === 'unknown' ? permission === 'allow' : listed.some((group) => groups.includes(group))
   }
 
   #rule(patterns: readonly TopicPattern[] | undefined): ClientRule {

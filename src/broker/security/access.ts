@@ -19,10 +19,10 @@ const BRIDGE_STATE = /^\$SYS\/broker\/connection\/[^/]+\/state$/
 const NO_TAGS: readonly string[] = Object.freeze([])
 
 export class Access {
-  readonly principal: Principal
   /** The admission settings of the client's listener. */
   readonly admission: ListenerAdmission
   readonly #list: AccessList
+  #principal: Principal
   #account: Account | undefined
   #permissions: ClientPermissions | undefined
   #version = -1
@@ -36,9 +36,13 @@ export class Access {
   /** `account` is undefined for an anonymous client. */
   constructor(list: AccessList, principal: Principal, account: Account | undefined, admission = DEFAULT_ADMISSION) {
     this.admission = admission
-    this.principal = principal
+    this.#principal = withGroups(principal, account)
     this.#list = list
     this.#account = account
+  }
+
+  get principal(): Principal {
+    return this.#principal
   }
 
   get account(): Account | undefined {
@@ -59,6 +63,7 @@ export class Access {
   /** Called when the account has changed or the client has reauthenticated. */
   renew(account: Account | undefined): void {
     this.#account = account
+    this.#principal = withGroups(this.#principal, account)
     this.#version = -1
   }
 
@@ -233,6 +238,11 @@ export class Access {
     this.#permissions =
       this.#account?.superuser === true ? undefined : this.#list.permissionsOf(this.principal, this.#account?.outside?.rules)
   }
+}
+
+function withGroups(principal: Principal, account: Account | undefined): Principal {
+  const groups = account?.outside?.groups
+  return groups === principal.groups ? principal : { ...principal, groups }
 }
 
 /** Only the broker publishes to internal topics and to $SYS, except for the connection state of bridges. */

@@ -14,6 +14,7 @@ import type { Logger } from '#base/port/logger'
 import type { ClientCertificate } from '#base/port/network'
 import type { Ports } from '#base/port/ports'
 import { userNameOf } from '#base/text/saslprep'
+import { looksLikeToken, TOKEN_QUEUE_MAX } from '#base/token/token'
 import type { SessionUser, WillAuthor } from '#contract/record/session'
 import type { SecurityMetrics } from '../metric/security-metrics.ts'
 import { Access } from './access.ts'
@@ -29,7 +30,6 @@ import { type AttemptOutcome, LoginThrottle, type ThrottleSettings } from './log
 import { PasswordAuthenticator } from './password/password-authenticator.ts'
 import { startScram } from './scram/scram-exchange.ts'
 import { SourceSet } from './source/source-set.ts'
-import { looksLikeToken, TOKEN_QUEUE_MAX } from './source/token.ts'
 import { type Account, type ExternalAccount, UserTable } from './user-table.ts'
 
 export type SecuritySettings = Config['security'] &
@@ -73,6 +73,7 @@ const PREAUTHORIZED: ExternalAccount = Object.freeze({
   origin: '',
   rules: Object.freeze([new AccessRule({ permission: 'allow', action: 'publish' })]),
   expiresAtMs: Number.POSITIVE_INFINITY,
+  groups: 'unknown',
 })
 
 export class Security {

@@ -7,7 +7,7 @@ import type { Hashing } from '#base/port/hashing'
 import { signingKeyOf } from '#base/secret/signing-key'
 import { userNameOf } from '#base/text/saslprep'
 import type { WillAuthor } from '#contract/record/session'
-import { type AccessRule, includesListener } from './access-rule.ts'
+import { type AccessRule, includesListener, type Principal } from './access-rule.ts'
 
 /** A user who can log in. */
 export interface Account {
@@ -39,6 +39,7 @@ export interface ExternalAccount {
   readonly rules: readonly AccessRule[]
   /** When the client must reauthenticate, in Unix ms; Infinity for never. */
   readonly expiresAtMs: number
+  readonly groups?: Principal['groups']
 }
 
 export type UserEntry = Config['security']['users'][number] & {

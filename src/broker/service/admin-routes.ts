@@ -78,7 +78,7 @@ export function brokerRoutes(
     ...moveRoutes(shared.moves),
     ...schemaRoutes(schemas, guards, new LoopShare(clock)),
     ...userRoutes(services.users, async () => (await allClients.anonymousCount()) + (await connections.anonymousCount())),
-    ...ruleRoutes(managed, file),
+    ...ruleRoutes(managed, file, () => meta.supportsFormat9),
     ...banRoutes(managed, clock),
     ...protocols.flatMap(({ name, sessionAdmin }) =>
       sessionAdmin ? sessionAdminRoutes(services, sessionAdmin, { names, inspectors, connections, readers, sessionProtocol: name }) : [],

@@ -11,7 +11,8 @@ export function publicKey(pem: Buffer): JsonWebKey | undefined {
   try {
     const key = createPublicKey(pem)
     const { modulusLength = 0, namedCurve = '' } = key.asymmetricKeyDetails ?? {}
-    return modulusLength >= RSA_BITS_MIN || CURVES.includes(namedCurve) ? key.export({ format: 'jwk' }) : undefined
+    const isSupported = modulusLength >= RSA_BITS_MIN || CURVES.includes(namedCurve) || key.asymmetricKeyType === 'ed25519'
+    return isSupported ? key.export({ format: 'jwk' }) : undefined
   } catch {
     return undefined
   }

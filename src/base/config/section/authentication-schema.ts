@@ -31,6 +31,8 @@ export const JWT_ALGORITHMS: readonly string[] = [
   'ES256',
   'ES384',
   'ES512',
+  'EdDSA',
+  'Ed25519',
 ]
 const PLACEHOLDER = /%[uca]/
 const QUOTED_PLACEHOLDER = /^[^']*('[^']*'[^']*)*'[^']*%[uca]/
@@ -77,7 +79,7 @@ const HASH_KEYS = {
 }
 
 const JWT = tables(
-  'JSON Web Tokens (RFC 7519), sent as the password. Set exactly one of secret, public_key and jwks_url. Clients are disconnected when their token expires.',
+  'JSON Web Tokens (RFC 7519), sent as the password. Set one of secret, public_key and jwks_url, or only issuer to discover the keys. Clients are disconnected when their token expires.',
   {
     name: name('tokens'),
     secret: optional(
@@ -108,7 +110,11 @@ const JWT = tables(
       }),
     ),
     issuer: optional(
-      text({ example: 'https://login.example', ...WORDS, text: 'Expected iss claim. Tokens from other issuers pass to the next source.' }),
+      text({
+        example: 'https://login.example',
+        ...WORDS,
+        text: 'Expected iss claim. Tokens from other issuers pass to the next source. Without another key source, the keys are found by OpenID Connect discovery.',
+      }),
     ),
     audience: optional(text({ example: 'robustmq', ...WORDS, text: 'Value that the aud claim must contain.' })),
     userClaim: optional(
@@ -129,6 +135,19 @@ const JWT = tables(
       boolean({
         example: true,
         text: 'Whether to reject tokens that lack rights_claim. If unset, they are accepted with a warning, unless they have permissions in another claim.',
+      }),
+    ),
+    groupsClaim: optional(
+      text({
+        example: 'groups',
+        ...WORDS,
+        text: 'Claim that lists the groups of the user, for the groups condition of ACL rules. Dots select nested claims.',
+      }),
+    ),
+    expiryRequired: optional(
+      boolean({
+        example: true,
+        text: 'Whether to reject tokens that lack exp, and so never expire. If unset, they are accepted with a warning.',
       }),
     ),
     leeway: optional(duration({ example: '30s', min: '0s', max: '10m', text: 'Allowed clock skew. Default: 30s.' })),

@@ -97,6 +97,14 @@ const ACL = tables(
       }),
     ),
     users: optional(texts({ example: ['meter-7'], ...NAME, text: 'User names.' })),
+    groups: optional(
+      texts({
+        example: ['maintenance'],
+        pattern: /^.{1,1024}$/su,
+        expected: '1 to 1024 characters',
+        text: 'Matches a client whose token lists one of these in its groups_claim.',
+      }),
+    ),
     userRegex: optional(text({ example: '^meter-', ...REGEX, text: 'Matches anywhere in the user name, and never an anonymous client.' })),
     anonymous: optional(boolean({ example: false, text: 'true matches only anonymous clients, false only authenticated ones.' })),
     listeners: optional(texts({ ...LISTENER, text: 'Listeners that the client connected to.' })),

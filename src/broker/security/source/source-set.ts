@@ -7,13 +7,13 @@ import { JWT_ALGORITHMS, SOURCE_DEFAULTS } from '#base/config/section/authentica
 import type { Ports } from '#base/port/ports'
 import type { SourceLimits } from '#base/port/source-client'
 import { redactor, secretsOfUrl } from '#base/secret/redaction'
+import { TOKEN_QUEUE_MAX } from '#base/token/token'
+import { FileKey, PublishedKeys, SecretKey, type TokenKeys } from '#base/token/token-keys'
 import type { Credentials } from '../authenticator.ts'
 import { BoundedSource, type SourceBounds } from './bounded-source.ts'
 import { DirectorySource } from './directory-source.ts'
 import { RecordSource } from './record-source.ts'
 import type { HashForm } from './stored-hash.ts'
-import { TOKEN_QUEUE_MAX } from './token.ts'
-import { FileKey, PublishedKeys, SecretKey, type TokenKeys } from './token-keys.ts'
 import { type AccountFactory, TokenSource } from './token-source.ts'
 import type { UserSource } from './user-source.ts'
 import { WebSource } from './web-source.ts'
@@ -85,9 +85,9 @@ export class SourceSet {
   #openSource(settings: AuthenticationSettings, list: (typeof SOURCE_LISTS)[number], row: Row<(typeof SOURCE_LISTS)[number]>): OpenSource {
     const { timeout: _, connections: __, cache: ___, ...identitySettings } = row as CommonSettings
     const revision = this.#ports.hashing.hmac('sha256', this.#secret, JSON.stringify([list, identitySettings])).toString('base64')
-    const accept: AccountFactory = (userName, { superuser, rules }, expiresAtMs = Number.POSITIVE_INFINITY) => ({
+    const accept: AccountFactory = (userName, { superuser, rules }, token = { expiresAtMs: Number.POSITIVE_INFINITY }) => ({
       kind: 'accepted',
-      account: { userName, source: 'outside', superuser, revision, stored: undefined, outside: { origin: row.name, rules, expiresAtMs } },
+      account: { userName, source: 'outside', superuser, revision, stored: undefined, outside: { origin: row.name, rules, ...token } },
     })
     const index = (settings[list] as readonly object[]).indexOf(row)
     const { source, bounds } = this.#sourceOf(settings, list, index, accept)
@@ -155,18 +155,31 @@ export class SourceSet {
       userClaim = 'sub',
       rightsClaim,
       rightsRequired,
+      groupsClaim,
+      expiryRequired,
       leeway: leewayMs = SOURCE_DEFAULTS.leewayMs,
     } = row
-    const settings = { name: row.name, algorithms, issuer, audience, userClaim, rightsClaim, rightsRequired, leewayMs }
+    const settings = {
+      name: row.name,
+      algorithms,
+      issuer,
+      audience,
+      userClaim,
+      rightsClaim,
+      rightsRequired,
+      groupsClaim,
+      expiryRequired,
+      leewayMs,
+    }
     return new TokenSource(settings, this.#keysOf(row), this.#ports, accept)
   }
 
-  #keysOf({ secret, publicKey, jwksUrl = '', ...row }: Row<'jwt'>): TokenKeys {
+  #keysOf({ secret, publicKey, jwksUrl, issuer = '', ...row }: Row<'jwt'>): TokenKeys {
     const { sources } = this.#ports
     if (secret !== undefined) return new SecretKey(Buffer.from(secret))
     if (publicKey !== undefined) return new FileKey(publicKey, this.#ports)
     const limits = { ...limitsOf(row), connectionsMax: 1, answerBytesMax: KEY_SET_BYTES_MAX }
-    return new PublishedKeys(jwksUrl, limits.timeoutMs, sources.http(limits), this.#ports.clock)
+    return new PublishedKeys(jwksUrl === undefined ? { issuer } : { jwksUrl }, limits.timeoutMs, sources.http(limits), this.#ports.clock)
   }
 
   #boundsOf(row: CommonSettings): SourceBounds {

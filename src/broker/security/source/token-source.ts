@@ -4,9 +4,19 @@ import type { Ports } from '#base/port/ports'
 import { RateLimitedLog } from '#base/rate-limited-log'
 import { isJsonObject } from '#base/text/json'
 import { userNameOf } from '#base/text/saslprep'
+import {
+  type ClaimRequirements,
+  claimAt,
+  expiryOf,
+  isSignedByAny,
+  namesAt,
+  type Token,
+  TokenReader,
+  validateClaims,
+} from '#base/token/token'
+import type { TokenKeys } from '#base/token/token-keys'
 import type { Credentials, Verdict } from '../authenticator.ts'
-import { type ClaimRequirements, claimAt, expiryOf, type Token, TokenReader, validateClaims } from './token.ts'
-import type { TokenKeys } from './token-keys.ts'
+import type { ExternalAccount } from '../user-table.ts'
 import {
   findPermissions,
   KEYS_EXPECTED,
@@ -23,17 +33,20 @@ export interface TokenSettings extends ClaimRequirements {
   readonly userClaim: string
   readonly rightsClaim: string | undefined
   readonly rightsRequired: boolean | undefined
+  readonly groupsClaim: string | undefined
+  readonly expiryRequired: boolean | undefined
 }
 
 /** Creates the account of a user whom a source has authenticated. */
 export type AccountFactory = (
   userName: string,
   permissions: SourcePermissions,
-  expiresAtMs?: number,
+  token?: Pick<ExternalAccount, 'expiresAtMs' | 'groups'>,
 ) => Extract<Verdict, { kind: 'accepted' }>
 
 const NAME_CHARACTERS_MAX = 1024
 const UNRESTRICTED = 'a token carries no permissions under rights_claim, so only the ACL rules restrict its client; see rights_required'
+const UNLIMITED = 'a token has no exp claim, so it never expires; see expiry_required'
 const LOG_INTERVAL_MS = 600_000
 const NO_PERMISSIONS: SourcePermissions = Object.freeze({ superuser: false, rules: [] })
 
@@ -43,6 +56,7 @@ export class TokenSource implements UserSource {
   readonly #keys: TokenKeys
   readonly #clock: Ports['clock']
   readonly #unrestrictedLog: RateLimitedLog
+  readonly #unlimitedLog: RateLimitedLog
   readonly #accept: AccountFactory
 
   constructor(settings: TokenSettings, keys: TokenKeys, ports: Pick<Ports, 'clock' | 'logger'>, accept: AccountFactory) {
@@ -50,11 +64,12 @@ export class TokenSource implements UserSource {
     this.#keys = keys
     this.#clock = ports.clock
     this.#unrestrictedLog = new RateLimitedLog(ports, 'warn', UNRESTRICTED, LOG_INTERVAL_MS)
+    this.#unlimitedLog = new RateLimitedLog(ports, 'warn', UNLIMITED, LOG_INTERVAL_MS)
     this.#accept = accept
   }
 
   async check({ password }: Credentials): Promise<Verdict> {
-    const { issuer, userClaim, leewayMs } = this.#settings
+    const { name, issuer, userClaim, groupsClaim, expiryRequired, leewayMs } = this.#settings
     const token = await this.#reader.read(password)
     if (token === undefined || (issuer !== undefined && token.claims['iss'] !== issuer)) return { kind: 'unknown' }
     if (!(await this.#isSigned(token))) return distrusted('is not signed by a key of its issuer')
@@ -66,7 +81,15 @@ export class TokenSource implements UserSource {
     }
     const permissions = this.#permissionsOf(token, userName)
     if (typeof permissions === 'string') return distrusted(permissions)
-    return this.#accept(userNameOf(userName), permissions, expiryOf(token.claims, leewayMs))
+    const groups = groupsClaim === undefined ? undefined : namesAt(token.claims, groupsClaim)
+    // Ignoring a malformed claim would exempt the client from the deny rules of its groups.
+    if (groupsClaim !== undefined && groups === undefined) return distrusted(`has no list of names as its claim ${groupsClaim}`)
+    const expiresAtMs = expiryOf(token.claims, leewayMs)
+    if (token.claims['exp'] === undefined) {
+      if (expiryRequired === true) return distrusted('has no exp claim')
+      if (expiryRequired === undefined) this.#unlimitedLog.log({ source: name, user: userName })
+    }
+    return this.#accept(userNameOf(userName), permissions, { expiresAtMs, groups })
   }
 
   /** Returns the permissions, or why the token is refused (D-1861). */
@@ -92,9 +115,7 @@ export class TokenSource implements UserSource {
   }
 
   async #isSigned(token: Token): Promise<boolean> {
-    if (!this.#settings.algorithms.includes(token.algorithm)) return false
-    for (const key of await this.#keys.find(token.keyId)) if (await token.isSignedBy(key)) return true
-    return false
+    return this.#settings.algorithms.includes(token.algorithm) && (await isSignedByAny(token, await this.#keys.find(token.keyId)))
   }
 }
 

@@ -3,8 +3,8 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ServiceClient } from '#base/port/source-client'
+import { requestJson } from '#base/token/request-json'
 import type { Credentials, Verdict } from '../authenticator.ts'
-import { requestJson } from './request-json.ts'
 import type { AccountFactory } from './token-source.ts'
 import { parsePermissions, type UserSource } from './user-source.ts'
 

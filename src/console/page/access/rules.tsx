@@ -25,6 +25,7 @@ export function Rules({ api, role }: PageProps) {
       action: fields.get('action'),
       topics: listIn(fields, 'topics'),
       users: listIn(fields, 'users'),
+      groups: listIn(fields, 'groups'),
       clientIds: listIn(fields, 'clientIds'),
       ip: listIn(fields, 'ip'),
     }
@@ -99,6 +100,7 @@ const RuleForm = ({ onSend }: { readonly onSend: (fields: FormData) => Promise<u
       note="Separated by commas; %u is the user name, %c the client id. Empty: all"
     />
     <Field name="users" label="Only these users" placeholder="all" />
+    <Field name="groups" label="Only these token groups" placeholder="all" />
     <Field name="clientIds" label="Only these client ids" placeholder="all" />
     <Field name="ip" label="Only from these addresses" placeholder="all, or 192.0.2.0/24" />
     <Field name="order" label="Order" type="number" value="0" note="Lower numbers are evaluated first" />
@@ -111,9 +113,11 @@ const actionText = (action = 'all', topics: readonly string[] = []) => (
   </>
 )
 
-function conditionsText({ users, userRegex, anonymous, listeners, clientIds, clientIdRegex, exactFilters, ip, qos, retain }: Rule): string {
+function conditionsText(rule: Rule): string {
+  const { users, groups, userRegex, anonymous, listeners, clientIds, clientIdRegex, exactFilters, ip, qos, retain } = rule
   const conditions = [
     users && `user ${users.join(', ')}`,
+    groups && `group ${groups.join(', ')}`,
     anonymous !== undefined && (anonymous ? 'anonymous clients' : 'authenticated clients'),
     listeners && `on listener ${listeners.join(', ')}`,
     clientIds && `client ${clientIds.join(', ')}`,

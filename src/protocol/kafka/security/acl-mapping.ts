@@ -51,8 +51,8 @@ export const keyOf = ({ resourceType, patternType, name, principal, host, operat
 /** The ACL rules that Kafka's model can express. Rule order and rules with other conditions are omitted (D-855). */
 export function* bindingsOfRules(rules: readonly RuleRow[]): Generator<AclBinding> {
   for (const { permission, action, topics = ['#'], users = ['*'], ip = ['*'], qos, retain, ...other } of rules) {
-    const { clientIds, anonymous, listeners, userRegex, clientIdRegex, exactFilters } = other
-    if ((clientIds ?? anonymous ?? listeners ?? userRegex ?? clientIdRegex ?? exactFilters) !== undefined) continue
+    const { groups, clientIds, anonymous, listeners, userRegex, clientIdRegex, exactFilters } = other
+    if ((groups ?? clientIds ?? anonymous ?? listeners ?? userRegex ?? clientIdRegex ?? exactFilters) !== undefined) continue
     if (qos?.includes(IMPLIED_QOS) === false || retain === true) continue
     const hosts = ip.filter((network) => !network.includes('/'))
     for (const resource of topics.flatMap((topic) => resourceOf(topic, action) ?? [])) {

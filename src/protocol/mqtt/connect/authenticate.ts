@@ -1,11 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 // Authenticates a client by the credentials in CONNECT, or by enhanced authentication with AUTH packets, including re-authentication
-// (MQTT 5 section 4.12).
+// (MQTT 5 section 4.12). The methods are SCRAM, and OAUTHBEARER, which has a single step.
 import { hostOf } from '#base/address'
-import { assert } from '#base/assert'
 import type { ListenerAdmission } from '#base/config/listener'
 import type { Channel, ClientCertificate } from '#base/port/network'
-import type { Access, Account, Exchange, LoginStep, LoginVerdict, Principal, Security } from '#broker'
+import { userNameOf } from '#base/text/saslprep'
+import { looksLikeToken } from '#base/token/token'
+import {
+  type Access,
+  type Account,
+  type Exchange,
+  type LoginStep,
+  type LoginVerdict,
+  type Principal,
+  readBearer,
+  type Security,
+} from '#broker'
 import { type AuthPacket, type ConnectPacket, REASON } from '../codec/index.ts'
 import type { MqttContext } from '../context.ts'
 
@@ -16,6 +26,8 @@ export interface AuthChannel {
   awaitAuth(): void
   /** Pauses reading while an AUTH is verified. */
   pauseReading(): void
+  /** The client's account was replaced, and with it possibly its permissions and expiry. */
+  onReauthenticated(access: Access): void
   /** Disconnects a client whose re-authentication failed. */
   disconnect(reasonCode: number): void
   fail(error: unknown): void
@@ -26,7 +38,7 @@ export type Peer = Pick<Channel, 'remote' | 'certificate'>
 /** The server's final authentication data, sent in CONNACK. */
 export interface ServerProof {
   readonly method: string
-  readonly data: Buffer
+  readonly data: Buffer | undefined
 }
 
 export type Admission = { readonly kind: 'admitted'; readonly access: Access; readonly proof: ServerProof | undefined } | Refused
@@ -38,6 +50,9 @@ interface Refused {
   readonly why: string
 }
 
+type Outcome = { readonly kind: 'accepted'; readonly account: Account; readonly data?: Buffer } | Refused
+
+const BEARER = 'OAUTHBEARER'
 /** A round trip or two are all that any mechanism needs. */
 const ROUNDS_MAX = 4
 const NO_PASSWORD = Buffer.alloc(0)
@@ -52,7 +67,7 @@ export class Authentication {
   /** Agreed on by CONNECT, and the same for the life of the connection [MQTT-4.12.1-1]. */
   #method: string | undefined
   #access: Access | undefined
-  #exchange: Exchange | undefined
+  #isReauthenticating = false
   /** The user name claimed in the last exchange. */
   #claimedUser: string | undefined
   /** Resolves the wait for the client's next AUTH. */
@@ -89,7 +104,7 @@ export class Authentication {
     // AUTH requires the method named in CONNECT [MQTT-4.12.0-7].
     if (this.#method === undefined || packet.authenticationMethod !== this.#method) return REASON.protocolError
     if (packet.reasonCode === REASON.reauthenticate) {
-      if (this.#access === undefined || this.#exchange !== undefined) return REASON.protocolError
+      if (this.#access === undefined || this.#isReauthenticating) return REASON.protocolError
       void this.#reauthenticate(this.#access, this.#method, packet.authenticationData)
       return REASON.success
     }
@@ -126,37 +141,55 @@ export class Authentication {
   }
 
   async #admitByExchange(method: string, packet: ConnectPacket, clientId: string): Promise<Admission> {
-    const exchange = this.#accepts('scram') ? this.#security.begin(method, this.#admission) : undefined
-    if (exchange === undefined) return UNKNOWN_METHOD
     this.#method = method
-    const step = await this.#runExchange(exchange, packet.authenticationData)
-    if (step.kind !== 'accepted') return refusalOf(step)
-    return this.#admitted(clientId, step.account, { method, data: step.data })
+    const outcome = await this.#authenticate(method, packet.authenticationData, clientId)
+    return outcome.kind === 'accepted' ? this.#admitted(clientId, outcome.account, { method, data: outcome.data }) : outcome
   }
 
   async #reauthenticate(access: Access, method: string, data: Buffer | undefined): Promise<void> {
-    const exchange = this.#security.begin(method, this.#admission)
-    assert(exchange !== undefined, 'a method that was agreed on is known')
+    const { clientId, userName, address } = access.principal
+    this.#isReauthenticating = true
     try {
-      const step = await this.#runExchange(exchange, data)
+      const outcome = await this.#authenticate(method, data, clientId)
       if (this.#ended) return
-      if (step.kind !== 'accepted' || step.account.userName !== access.principal.userName) {
+      if (outcome.kind !== 'accepted' || outcome.account.userName !== userName) {
+        const reason = outcome.kind === 'accepted' ? 'it named another user' : outcome.why.replace('a client is refused: ', '')
+        this.#refusals.refused({ clientId, address }, 'a client is disconnected: it did not prove itself again', { user: userName, reason })
         // Whatever was wrong, DISCONNECT has one reason code for it.
-        const { clientId, userName, address } = access.principal
-        this.#refusals.refused({ clientId, address }, 'a client is disconnected: it did not prove itself again', { user: userName })
         this.#channel.disconnect(REASON.notAuthorized)
         return
       }
-      access.renew(step.account)
-      this.#channel.sendAuth(REASON.success, method, step.data)
+      access.renew(outcome.account)
+      this.#channel.onReauthenticated(access)
+      if (!this.#ended) this.#channel.sendAuth(REASON.success, method, outcome.data)
     } catch (error) {
       this.#channel.fail(error)
+    } finally {
+      this.#isReauthenticating = false
     }
+  }
+
+  async #authenticate(method: string, data: Buffer | undefined, clientId: string): Promise<Outcome> {
+    if (method === BEARER) return await this.#checkToken(data ?? NO_PASSWORD, clientId)
+    const exchange = this.#accepts('scram') ? this.#security.begin(method, this.#admission) : undefined
+    if (exchange === undefined) return UNKNOWN_METHOD
+    const step = await this.#runExchange(exchange, data)
+    return step.kind === 'accepted' ? step : refusalOf(step)
+  }
+
+  /** `data` is the client's message of RFC 7628, or only the token. */
+  async #checkToken(data: Buffer, clientId: string): Promise<Outcome> {
+    if (!this.#accepts('password') || !this.#security.takesTokens(this.#admission)) return UNKNOWN_METHOD
+    const secret = looksLikeToken(data) ? { password: Buffer.from(data), onBehalfOf: '' } : readBearer(data)
+    if (secret === undefined) return NO_EXCHANGE
+    const { password, onBehalfOf } = secret
+    const verdict = await this.#security.login({ userName: '', password, clientId, address: this.#address }, this.#admission)
+    if (verdict.kind !== 'accepted') return refusalOf(verdict)
+    return onBehalfOf === '' || userNameOf(onBehalfOf) === verdict.account.userName ? verdict : OTHER_USER
   }
 
   /** Runs challenge and response rounds until the exchange ends. */
   async #runExchange(exchange: Exchange, first: Buffer | undefined): Promise<Exclude<LoginStep, { kind: 'challenge' }>> {
-    this.#exchange = exchange
     try {
       let data = first
       for (let round = 0; round < ROUNDS_MAX; round++) {
@@ -169,7 +202,6 @@ export class Authentication {
       return { kind: 'invalid', why: 'the exchange does not come to an end' }
     } finally {
       this.#claimedUser = exchange.userName
-      this.#exchange = undefined
     }
   }
 
@@ -207,6 +239,7 @@ const NO_PASSWORDS = refused(REASON.notAuthorized, 'a client is refused: its lis
 const UNKNOWN_METHOD = refused(REASON.badAuthenticationMethod, 'a client is refused: its method of authentication is not offered')
 const WRONG_PASSWORD = refused(REASON.badUserNameOrPassword, 'a client is refused: wrong user name or password')
 const NO_EXCHANGE = refused(REASON.notAuthorized, 'a client is refused: what it sent does not follow its method of authentication')
+const OTHER_USER = refused(REASON.notAuthorized, 'a client is refused: it wants to act for another user')
 const THROTTLED = refused(REASON.connectionRateExceeded, 'a client is refused: it has to wait after wrong passwords')
 const BUSY = refused(REASON.serverBusy, 'a client is refused: too many passwords wait to be checked')
 const UNCHECKED = refused(REASON.serverUnavailable, 'a client is refused: its password could not be checked')

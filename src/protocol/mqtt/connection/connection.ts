@@ -8,7 +8,7 @@ import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Channel, ChannelHandler } from '#base/port/network'
 import { resemblesProxyHeader, UNEXPECTED_PROXY_HEADER } from '#base/proxy/proxy-header'
-import type { ClientConnection, ClientScope, DisconnectCause, ListenerTraffic, ScopeClient, TracedConnection } from '#broker'
+import type { Access, ClientConnection, ClientScope, DisconnectCause, ListenerTraffic, ScopeClient, TracedConnection } from '#broker'
 import { PUBLISHER_NONE } from '#contract/record/record-batch'
 import {
   type AckType,
@@ -328,6 +328,11 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
 
   reauthorize(): void {
     if (!this.#ended && this.#session !== undefined) reauthorizeSession(this.#session)
+  }
+
+  onReauthenticated(access: Access): void {
+    this.scope?.renew(access)
+    this.reauthorize()
   }
 
   onMalformed(violation: ProtocolViolation): void {

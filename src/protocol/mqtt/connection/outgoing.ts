@@ -48,7 +48,7 @@ export interface ConnackTerms {
   readonly sessionExpirySeconds: number | undefined
   readonly serverKeepAliveSeconds: number | undefined
   /** The server's final data of enhanced authentication. */
-  readonly proof: { readonly method: string; readonly data: Buffer } | undefined
+  readonly proof: { readonly method: string; readonly data: Buffer | undefined } | undefined
 }
 
 /** Queued output above which stored messages stay in the log instead of being sent. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
-import { createHmac, createSign, generateKeyPairSync, type KeyObject } from 'node:crypto'
+import { createHmac, generateKeyPairSync, type KeyObject, sign as signBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
@@ -22,7 +22,7 @@ function sign(claims: Json, key: string | KeyObject = SECRET, header: Json = {})
   const signature =
     typeof key === 'string'
       ? createHmac('sha256', key).update(content).digest()
-      : createSign('sha256').update(content).sign({ key, dsaEncoding: 'ieee-p1363' })
+      : signBytes(key.asymmetricKeyType === 'ed25519' ? null : 'sha256', Buffer.from(content), { key, dsaEncoding: 'ieee-p1363' })
   return `${content}.${signature.toString('base64url')}`
 }
 
@@ -182,6 +182,82 @@ suite('tokens', () => {
     pass(5_000)
     assert.deepEqual([await withKey('new'), await withKey('known'), requests], ['failed', 'accepted', 2])
     assert.match(lines.join(), /answered 429: it is throttling/)
+  })
+
+  test('an issuer alone discovers its keys, which may be Ed25519 keys, and follows their rotation', async (context) => {
+    const [first, second] = [generateKeyPairSync('ed25519'), generateKeyPairSync('ed25519')]
+    let published = { ...first.publicKey.export({ format: 'jwk' }), kid: 'first' }
+    const keysUrl = await serve(context, () => ({ body: { keys: [published] } }))
+    const issuer: string = await serve(context, () => ({ body: { issuer, jwks_uri: keysUrl } }))
+    const { kind, pass } = newSecurity(context, { jwt: [{ name: 'tokens', issuer }] })
+    const signedBy = (key: KeyObject, kid: string, alg: string) => kind(sign({ sub: 'ann', iss: issuer }, key, { kid, alg }))
+    assert.equal(await signedBy(first.privateKey, 'first', 'EdDSA'), 'accepted')
+    assert.equal(await signedBy(second.privateKey, 'first', 'EdDSA'), 'distrusted')
+    published = { ...second.publicKey.export({ format: 'jwk' }), kid: 'second' }
+    pass(31_000)
+    assert.equal(await signedBy(second.privateKey, 'second', 'Ed25519'), 'accepted')
+    assert.equal(await signedBy(first.privateKey, 'first', 'EdDSA'), 'distrusted')
+  })
+
+  test('an Ed25519 key in a file verifies tokens', async (context) => {
+    const { publicKey, privateKey } = generateKeyPairSync('ed25519')
+    const file = join(temporaryDirectory(context), 'issuer.pem')
+    writeFileSync(file, publicKey.export({ format: 'pem', type: 'spki' }))
+    const { kind } = newSecurity(context, { jwt: [{ name: 'tokens', public_key: file }] })
+    assert.equal(await kind(sign({ sub: 'ann' }, privateKey, { alg: 'EdDSA' })), 'accepted')
+  })
+
+  test('discovery fails with a reason for another issuer, and for keys without TLS', async (context) => {
+    let document: Json = {}
+    const issuer = await serve(context, () => ({ body: document }))
+    for (const [answer, reason] of [
+      [{ issuer: `${issuer}other`, jwks_uri: issuer }, /names the issuer/],
+      [{ issuer, jwks_uri: 'ftp://127.0.0.1/keys' }, /no https URL as its jwks_uri/],
+    ] as const) {
+      document = answer
+      const { kind, lines } = newSecurity(context, { jwt: [{ name: 'tokens', issuer }] })
+      assert.equal(await kind(sign({ sub: 'ann', iss: issuer })), 'failed')
+      assert.match(lines.join(), reason)
+    }
+    assert.throws(() => newSecurity(context, { jwt: [{ name: 'tokens', issuer: 'http://login.example' }] }), /only on loopback/)
+  })
+
+  test('expiry_required decides about tokens without exp, which cause a warning while it is unset', async (context) => {
+    const outcomes = []
+    for (const setting of [{}, { expiry_required: false }, { expiry_required: true }]) {
+      const { kind, lines } = newSecurity(context, { jwt: [{ ...jwt, ...setting }] })
+      assert.equal(await kind(sign({ sub: 'ann', aud: 'robustmq', exp: SOON })), 'accepted')
+      outcomes.push([await kind(sign({ sub: 'ann', aud: 'robustmq' })), /never expires/.test(lines.join())])
+    }
+    assert.deepEqual(outcomes, [
+      ['accepted', true],
+      ['accepted', false],
+      ['distrusted', false],
+    ])
+  })
+
+  test('ACL rules match the groups of a token, follow its renewal, and let its will message pass', async (context) => {
+    const acl = [
+      { permission: 'deny', action: 'all', topics: ['plant/secret'], groups: ['guests'] },
+      { permission: 'allow', action: 'all', topics: ['plant/#'], groups: ['machines', 'guests'] },
+      { permission: 'deny', action: 'all', topics: ['#'] },
+    ]
+    const { guard, access, kind } = newSecurity(context, { jwt: [{ ...jwt, groups_claim: 'realm.roles' }] }, { acl })
+    const tokenOf = (roles: unknown): string => sign({ sub: 'ann', aud: 'robustmq', realm: { roles } })
+    const client = await access(tokenOf(['x', 'machines']))
+    const allowed = (): readonly string[] => ['plant/a', 'plant/secret', 'office'].filter((topic) => client.mayPublish(topic, 1, false))
+    assert.deepEqual(allowed(), ['plant/a', 'plant/secret'])
+    client.renew((await access(tokenOf('guests'))).account)
+    assert.deepEqual(allowed(), ['plant/a'])
+    client.renew((await access(tokenOf(undefined))).account)
+    assert.deepEqual(allowed(), [])
+    for (const malformed of [7, ['guests', 7], { guests: true }, [['guests']]]) assert.equal(await kind(tokenOf(malformed)), 'distrusted')
+    const mayPublishLater = (topic: string, source: 'outside' | 'users'): boolean =>
+      guard.mayPublishLater({ clientId: 'c', topic, qos: 1, retain: false, author: { userName: 'ann', source, address: '' } })
+    assert.deepEqual(
+      [mayPublishLater('plant/a', 'outside'), mayPublishLater('office', 'outside'), mayPublishLater('plant/a', 'users')],
+      [true, false, false],
+    )
   })
 
   test('a client is disconnected when its token expires or its authentication source changes', async (context) => {

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The keys that verify one issuer's tokens: a secret, a key file or a JWKS endpoint.
-import { isPlatformError, PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
-import type { Clock } from '#base/port/clock'
-import type { FileReader } from '#base/port/file-reader'
-import type { ServiceClient, SourceClients } from '#base/port/source-client'
-import { isJsonObject } from '#base/text/json'
+// The keys that verify one issuer's tokens: a secret, a key file, or a JWKS endpoint, which may be discovered.
+import { isPlatformError, PlatformError } from '../error.ts'
+import { ERROR_CODES } from '../error-code.ts'
+import type { Clock } from '../port/clock.ts'
+import type { FileReader } from '../port/file-reader.ts'
+import type { ServiceClient, SourceClients } from '../port/source-client.ts'
+import { isJsonObject } from '../text/json.ts'
+import { isSecureUrl } from './issuer-url.ts'
 import { requestJson, TOO_MANY_REQUESTS } from './request-json.ts'
 import type { VerifyingKey } from './token.ts'
 
@@ -82,9 +83,12 @@ interface PublishedKey {
   readonly key: VerifyingKey
 }
 
+/** The URL of a key set, or the issuer whose OpenID Connect discovery document names it. */
+export type KeySetLocation = { readonly jwksUrl: string } | { readonly issuer: string }
+
 /** A JSON Web Key Set (RFC 7517 section 5). */
 export class PublishedKeys implements TokenKeys {
-  readonly #url: string
+  readonly #location: KeySetLocation
   readonly #clock: Clock
   readonly #http: ServiceClient
   readonly #timeoutMs: number
@@ -94,8 +98,8 @@ export class PublishedKeys implements TokenKeys {
   #request: Promise<void> | undefined
   #failure: unknown
 
-  constructor(url: string, timeoutMs: number, http: ServiceClient, clock: Clock) {
-    this.#url = url
+  constructor(location: KeySetLocation, timeoutMs: number, http: ServiceClient, clock: Clock) {
+    this.#location = location
     this.#timeoutMs = timeoutMs
     this.#http = http
     this.#clock = clock
@@ -150,14 +154,29 @@ export class PublishedKeys implements TokenKeys {
   }
 
   async #receive(): Promise<readonly PublishedKey[]> {
-    const headers = { accept: 'application/json' }
-    const request = { method: 'GET', url: this.#url, headers, body: undefined, timeoutMs: this.#timeoutMs }
-    const { keys: listed, jwks_uri: discovered } = await requestJson(this.#http, request)
+    const location = this.#location
+    const { keys: listed, jwks_uri: discovered } = await this.#get(
+      'issuer' in location ? await this.#discover(location.issuer) : location.jwksUrl,
+    )
     if (!Array.isArray(listed)) {
-      const advice = discovered === undefined ? '' : ': this is an OpenID discovery document, so use its jwks_uri'
+      const advice = discovered === undefined ? '' : ': this is an OpenID discovery document, so use its jwks_uri, or set only issuer'
       throw new PlatformError(ERROR_CODES.invalid, `jwks_url answered without a set of keys${advice}`)
     }
     return listed.flatMap(publishedKey).slice(0, KEYS_MAX)
+  }
+
+  /** Returns the URL of the issuer's key set (OpenID Connect Discovery 1.0, section 4). */
+  async #discover(issuer: string): Promise<string> {
+    const { issuer: named, jwks_uri: url } = await this.#get(`${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`)
+    if (named !== issuer)
+      throw new PlatformError(ERROR_CODES.invalid, `the discovery document of ${issuer} names the issuer ${JSON.stringify(named)}`)
+    if (typeof url === 'string' && isSecureUrl(url)) return url
+    throw new PlatformError(ERROR_CODES.invalid, `the discovery document of ${issuer} has no https URL as its jwks_uri`)
+  }
+
+  #get(url: string): Promise<Readonly<Record<string, unknown>>> {
+    const headers = { accept: 'application/json' }
+    return requestJson(this.#http, { method: 'GET', url, headers, body: undefined, timeoutMs: this.#timeoutMs })
   }
 }
 
@@ -166,5 +185,5 @@ function publishedKey(listed: unknown): readonly PublishedKey[] {
   if (!isJsonObject(listed)) return []
   // Other members are dropped, because Web Crypto refuses public keys whose key_ops include "sign".
   const { kid, use, kty, alg, n, e, crv, x, y } = listed
-  return use !== 'enc' && (kty === 'RSA' || kty === 'EC') ? [{ id: kid, key: { kty, alg, n, e, crv, x, y } }] : []
+  return use !== 'enc' && (kty === 'RSA' || kty === 'EC' || kty === 'OKP') ? [{ id: kid, key: { kty, alg, n, e, crv, x, y } }] : []
 }

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Requests a JSON object from a web service. Any other response is an error.
-import { PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
-import type { HttpRequest } from '#base/port/http'
-import type { ServiceClient } from '#base/port/source-client'
-import { parseJsonObject } from '#base/text/json'
+import { PlatformError } from '../error.ts'
+import { ERROR_CODES } from '../error-code.ts'
+import type { HttpRequest } from '../port/http.ts'
+import type { ServiceClient } from '../port/source-client.ts'
+import { parseJsonObject } from '../text/json.ts'
 
 export const TOO_MANY_REQUESTS = 429
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // JSON Web Tokens (RFC 7519). jose, loaded with the first token, decodes them and verifies signatures. The claims are checked here:
 // by the node's clock, and without refusing an `iat` that is a string, which some issuers write (D-987).
-import type { JsonWebKey } from '#base/port/source-client'
-import { isJsonObject } from '#base/text/json'
+import type { JsonWebKey } from '../port/source-client.ts'
+import { isJsonObject } from '../text/json.ts'
 
 /** An HMAC secret or a public key. jose uses each only for the algorithms of its own kind. */
 export type VerifyingKey = Uint8Array | JsonWebKey
@@ -11,6 +11,8 @@ export type VerifyingKey = Uint8Array | JsonWebKey
 export interface Token {
   readonly algorithm: string
   readonly keyId: string | undefined
+  /** The `typ` header. */
+  readonly type: string | undefined
   readonly claims: Readonly<Record<string, unknown>>
   isSignedBy(key: VerifyingKey): Promise<boolean>
 }
@@ -34,12 +36,13 @@ export class TokenReader {
     const { compactVerify, decodeJwt, decodeProtectedHeader } = await this.#jose
     const text = password.toString('latin1')
     try {
-      const { alg, kid, crit } = decodeProtectedHeader(text)
+      const { alg, kid, typ, crit } = decodeProtectedHeader(text)
       // Critical extensions must be understood (RFC 7515 section 4.1.11), and none is.
       if (typeof alg !== 'string' || crit !== undefined) return undefined
       return {
         algorithm: alg,
         keyId: typeof kid === 'string' ? kid : undefined,
+        type: typeof typ === 'string' ? typ : undefined,
         claims: decodeJwt(text),
         isSignedBy: (key) =>
           compactVerify(text, key).then(
@@ -51,6 +54,12 @@ export class TokenReader {
       return undefined
     }
   }
+}
+
+/** Whether any of the keys has signed the token. */
+export async function isSignedByAny(token: Token, keys: readonly VerifyingKey[]): Promise<boolean> {
+  for (const key of keys) if (await token.isSignedBy(key)) return true
+  return false
 }
 
 export interface ClaimRequirements {
@@ -88,4 +97,11 @@ export function claimAt(claims: unknown, path: string): unknown {
     if (found !== undefined) return found
   }
   return undefined
+}
+
+/** The names in a claim that is a string or a list of strings. Empty if the claim is absent, and undefined if it has another type. */
+export function namesAt(claims: unknown, path: string): readonly string[] | undefined {
+  const claim = claimAt(claims, path)
+  const names: readonly unknown[] = claim === undefined ? [] : [claim].flat()
+  return names.every((name) => typeof name === 'string') ? names : undefined
 }
