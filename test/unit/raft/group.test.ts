@@ -11,6 +11,7 @@ import { FakeLogStore, Outcomes, RecordingMachine, settled } from './fakes.ts'
 interface Fixture {
   readonly group: GroupDriver
   readonly machine: RecordingMachine
+  readonly store: FakeLogStore
   readonly outcomes: Outcomes
   readonly crashes: Error[]
   /** Does what a pipeline does: writes until there is nothing more to write. */
@@ -60,7 +61,7 @@ function newFixture(limits: Partial<GroupOptions['limits']> = {}, applyBytesMax 
       group.applyCommitted()
     }
   }
-  return { group, machine, outcomes: new Outcomes(), crashes, write }
+  return { group, machine, store, outcomes: new Outcomes(), crashes, write }
 }
 
 function leaderFixture(...given: Parameters<typeof newFixture>): Fixture {
@@ -88,6 +89,17 @@ test('commit, apply and the answer happen in the turn in which the write complet
   propose(fixture, 'b')
   fixture.write()
   assert.deepEqual(fixture.outcomes.notified, ['a committed at 2: A', 'b committed at 3: B'])
+})
+
+test('a group restarts in the term of its last entry if a crash lost the hard state of that write', async () => {
+  const { group, store, write, crashes } = newFixture()
+  const entry = { index: 1, term: 5, kind: 'empty', data: Buffer.alloc(0) } as const
+  await store.write([{ group: 1, entries: [entry] }], { sync: true })
+  group.restore({ ...newGroup(1, 1), hardState: { term: 3, vote: 2, commit: 0 }, lastIndex: 1 }, 0)
+  assert.equal(group.status().term, 5)
+  group.tick()
+  write()
+  assert.deepEqual([group.status().role, group.status().term, crashes], ['leader', 6, []])
 })
 
 test('before it is restored a group refuses everything', async () => {
