@@ -58,6 +58,8 @@ export class Installation {
   readonly #context: TestScope
   readonly #settings: readonly string[]
   config: string
+  /** Added to the wall clock from the next start on. */
+  clockOffsetMs = 0
   process!: ServerProcess
   api!: ConnectorApi
 
@@ -78,7 +80,10 @@ export class Installation {
   async start(): Promise<void> {
     const { directory, config, process: before } = this
     const ports = before && { ports: { port: before.port, httpPort: before.httpPort } }
-    this.process = await ServerProcess.start({ context: this.#context, directory, config, settings: this.#settings, ...ports })
+    const shift = `const now = Date.now; Date.now = () => now() + ${this.clockOffsetMs}`
+    const environment = this.clockOffsetMs === 0 ? {} : { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(shift)}` }
+    const settings = this.#settings
+    this.process = await ServerProcess.start({ context: this.#context, directory, config, settings, environment, ...ports })
     this.api = await ConnectorApi.login(this.process.httpPort)
   }
 

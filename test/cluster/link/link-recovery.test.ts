@@ -4,10 +4,11 @@ import assert from 'node:assert/strict'
 import { cpSync, readFileSync } from 'node:fs'
 import { describe, type TestContext, test } from 'node:test'
 import { Authority, withoutOpenssl } from '../certificates.ts'
-import { eventually } from '../eventually.ts'
+import { eventually, until } from '../eventually.ts'
 import { FaultProxy } from '../fault-proxy.ts'
 import { freePort, temporaryDirectory } from '../server-process.ts'
-import { edgeConfig, hubConfig, Installation, untilLink } from './link-fixture.ts'
+import { readStored } from '../transform/transform-fixture.ts'
+import { edgeConfig, hubConfig, Installation, SITE, untilLink } from './link-fixture.ts'
 
 async function startPair(context: TestContext, { config = '', settings = [] as string[] } = {}) {
   const hub = await Installation.start(context, `${hubConfig()}\n${config}`, settings)
@@ -110,6 +111,44 @@ describe('recovery', { concurrency: 3 }, () => {
     await untilLink(hub.api, ({ outgoing }) => outgoing.lost === 3)
     await untilLink(edge.api, ({ incoming }) => incoming.lost === 3)
     for (const side of [hub, edge]) await eventually(async () => assert.match(await side.alarm('site_link'), /retention has removed/))
+  })
+
+  test('forgetting a site drops only its own backlog, and it returns without repeating what it had sent', async (context) => {
+    const other = { username: 'site8', password: 'secret of site 8' }
+    const users = [SITE, other].map(({ username, password }) => ({ user_name: username, password, link: true }))
+    const hub = await Installation.start(context, hubConfig(users))
+    const edges = await Promise.all([SITE, other].map((site) => Installation.start(context, edgeConfig(hub.wsPort, site))))
+    const [retired, kept] = edges as [Installation, Installation]
+    await Promise.all(edges.map((edge) => edge.connected()))
+    await retired.publish(['plant/t', 'before'])
+    await eventually(async () => assert.deepEqual(await hub.stored('site7/plant/t'), { 'site7/plant/t': ['before'] }))
+    await untilLink(retired.api, ({ outgoing }) => outgoing.backlog === 0)
+    await Promise.all(edges.map((edge) => edge.process.stop()))
+    await hub.publish(['site7/cmd/t', 'missed'])
+
+    await hub.api.ask('DELETE', `/links/sites/${SITE.username}`)
+    await Promise.all(edges.map((edge) => edge.start()))
+    await Promise.all([SITE, other].map(({ username }) => hub.connected(username)))
+    await Promise.all([retired.publish(['plant/t', 'after']), hub.publish(['site7/cmd/t', 'new'])])
+    await eventually(async () => assert.deepEqual(await kept.stored('cmd/t'), { 'cmd/t': ['missed', 'new'] }))
+    await eventually(async () => assert.deepEqual(await retired.stored('cmd/t'), { 'cmd/t': ['new'] }))
+    await eventually(async () => assert.deepEqual(await hub.stored('site7/plant/t'), { 'site7/plant/t': ['before', 'after'] }))
+  })
+
+  test('a message keeps its remaining lifetime when the clocks of the two sides are a day apart', async (context) => {
+    const DAY_MS = 86_400_000
+    const hub = await Installation.start(context, hubConfig())
+    const edge = await Installation.start(context, edgeConfig(hub.wsPort))
+    edge.clockOffsetMs = -DAY_MS
+    await edge.replaceData()
+    await edge.connected()
+    const options = { properties: { messageExpiryInterval: 3600 } }
+    await Promise.all([edge.publish(['plant/t', 'up', options]), hub.publish(['site7/cmd/t', 'down', options])])
+    for (const [side, topic] of [[hub, 'site7/plant/t'] as const, [edge, 'cmd/t'] as const]) {
+      const { expiresAt = '' } = await until(async () => (await readStored(side.api, topic))[0])
+      const leftMinutes = (Date.parse(expiresAt) - Date.now() - side.clockOffsetMs) / 60_000
+      assert.ok(leftMinutes > 50 && leftMinutes < 61, `${topic} expires in ${leftMinutes} minutes`)
+    }
   })
 
   test('an edge logs in by its certificate, and distrusts an unknown hub', { skip: withoutOpenssl }, async (context) => {
