@@ -133,7 +133,7 @@ export async function runNode(
     // Not `ports.disk`: a broker-only node or worker empties that subdirectory at every start.
     const historyDisk = await NodeDisk.open(dataPath)
     const view = {
-      ...viewOf(node, { ...early, historyDisk }, { running: () => reloader.running, target }, metrics),
+      ...viewOf(node, { ...early, historyDisk }, { reloader, target, isWorker: worker !== undefined }, metrics),
       console: await openConsole(ports),
     }
     const link = config.metaAddrs.length === 0 ? undefined : await openClusterGrpc({ ...ports, disk }, config, isStandalone)
@@ -164,7 +164,7 @@ function configOrThrow(reading: ConfigResult): LoadedConfig {
 function viewOf(
   node: Node,
   { clock, logger, historyDisk }: EarlyPorts & { readonly historyDisk: NodeDisk },
-  { running, target }: { readonly running: () => LoadedConfig; readonly target: ConfigTarget },
+  { reloader, target, isWorker }: { readonly reloader: Reloader; readonly target: ConfigTarget; readonly isWorker: boolean },
   metrics: MetricsSource,
 ): NodeView {
   const filesMax = descriptorLimit()
@@ -178,9 +178,13 @@ function viewOf(
       cpu: { cores: availableParallelism(), seconds: cpuSeconds },
       historyDisk,
       addresses: () => node.addresses(),
-      settings: () => listEffective(running().settings),
-      sourceOf: (path) => running().settings.get(path)?.source.kind,
+      settings: () => listEffective(reloader.running.settings),
+      sourceOf: (path) => reloader.running.settings.get(path)?.source.kind,
       config: target,
+      // A worker only repeats the reloads of its node.
+      auditReloads: (audit) => {
+        if (!isWorker) reloader.audit = audit
+      },
       logLevel: () => logger.level,
       setLogLevel: (level) => logger.setLevel(level),
     },

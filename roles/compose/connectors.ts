@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Composes a node's connectors, and the hub for the sites that link to it.
+
 import { Slicer } from '#base/async/slicer'
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
@@ -15,6 +16,7 @@ import {
   linkRoutes,
   Sites,
 } from '#connector'
+import type { AuditFeed } from '#contract/client/audit'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
 import type { EngineService } from '#engine'
@@ -28,6 +30,7 @@ interface NodeServices {
   readonly broker: Broker
   readonly nodes: ClusterQueries
   readonly searches: Searches
+  readonly audit: AuditFeed
 }
 
 export function composeConnectors(ports: Ports, config: Config, services: NodeServices, cluster: ClusterDeps | undefined) {
@@ -38,6 +41,7 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
     store: engine,
     retained: { reader: (filter) => meta.retainedReader(filter), upTo: (log, position) => engine.retainedUpTo(log, position) },
     kv: meta.kv,
+    audit: services.audit,
     tables: meta.tables,
     liveness: cluster?.liveness,
     properties: { encode: encodeMessageProperties, decode: decodeMessageProperties },

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Composes a node that is a member of a cluster.
+
 import type { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import { groupCountsOf } from '#base/config/group-counts'
@@ -9,6 +10,7 @@ import type { PeerTransport } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import { BUILD } from '#base/version'
 import type { ClusterDeps, ProtocolFactory } from '#broker'
+import type { AuditRecorder } from '#contract/client/audit'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { NodeHealth } from '#contract/client/meta-admin-client'
 import { type BrokerIncarnations, type EngineService, NodeScrubber, ReplicaCounts } from '#engine'
@@ -42,6 +44,7 @@ import { GROUP } from '../wiring/group-ids.ts'
 import { composeHealth } from '../wiring/health.ts'
 import { scrubTargets } from '../wiring/scrub-targets.ts'
 import { type ArchiveDeps, archiveOptions } from './archives.ts'
+import { composeAudit } from './audit.ts'
 import { composeBackups } from './backups.ts'
 import { composeEngine, type LogReplication } from './engine.ts'
 import { composeMessaging, type MessagingComponents, viewOf } from './messaging.ts'
@@ -120,19 +123,20 @@ export function composeMember(
   const nodes = new AllNodes(nodeId, ports.clock, { server, client, others })
   const engineDeps = { service, controller, root: metadata.group, others, replicas, routes: groupRoutes, placement: () => placement }
   const engine = hasLogs(roles) ? composeReplicatedEngine(ports, config, host, stores, cluster, engineDeps) : undefined
+  const audit = composeAudit(ports, config, view, service)
   const messaging =
     engine === undefined
       ? withoutLogs(ports, config, host)
-      : composeMessaging(ports, config, service, engine, stores.archives, nodes, alarms, protocols, { clusterDeps, replicas })
+      : composeMessaging(ports, config, service, engine, stores.archives, nodes, { alarms, audit }, protocols, { clusterDeps, replicas })
   const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf: statusQuery(client), queries: nodes }
   const placed = { ...all, ...logViewOf(host, engine, replicas, service, () => settings.isSettled) }
   const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, cluster)
   const time = composeTime(clock, ports, service, cluster, timeViewOf(nodeId, others, metadata.group, host, placement))
   const settings: ClusterSettings = composeSettings(ports, config, view, service.tables, placement.profiles, cluster.worker !== undefined)
-  const placementView = serveMembership(ports, cluster, config, view, service, placed, placement)
+  const placementView = serveMembership(ports, cluster, config, view, service, placed, placement, audit)
   // Starts before the Raft host, because a removed node would wait there forever.
   const removal = watchRemoval(ports, nodeId, placement, [metadata.group], { directory, client, liveness: controller })
-  const adminView = { ...viewOf(view, host, messaging), ...placementView, agreedLimits: () => settings.agreedLimits() }
+  const adminView = { ...viewOf(view, host, messaging), ...placementView, audit, agreedLimits: () => settings.agreedLimits() }
   const backupLinks = { ...cluster, groupRoutes, others, barrier: messaging.transactionBarrier }
   const splits = composeSplits(ports, service, engine, nodes)
   const backups = composeBackups(ports, config, host, service, engine, stores.archives, nodes, splits, backupLinks)
@@ -144,7 +148,7 @@ export function composeMember(
   const routes = [...messaging.routes, ...service.routes(), ...splitRoutes(splits), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, adminView, nodes, service.tables, routes, messaging, { server, client, roster })
   const trust = composeTrust(ports, cluster, service, metadata.group, placed.replicaModes)
-  const metaUsers = [...trust.late, ...admin.access, directory, ...time, controller, ...placement.late]
+  const metaUsers = [...trust.late, audit, ...admin.access, directory, ...time, controller, ...placement.late]
   const beforeQuorum = [...admin.server, server, ...health.components, ...trust.early, removal, host]
   const dataUsers = settings.followers.add([stores.archives, defaultReplicas(replicas), ...messaging.components]).concat(placement.survey)
   const starting = [placement.routes, metaGroups, service, ...metaUsers, settings, ...dataUsers, roster, splits]
@@ -153,7 +157,7 @@ export function composeMember(
     ...placement.early,
     ...starting,
     service.awaitLeadersDuringStart(starting),
-    ...settings.followers.add(backups.components),
+    ...settings.followers.add([...backups.components, audit.retention(config, () => roster.serving('engine')[0] === nodeId)]),
     ...advisor,
     leadershipTransfer(host),
     ...admin.management,
@@ -306,6 +310,7 @@ function serveMembership(
   service: MetaService,
   { meta, logs, votesMax, replicaModes }: PlacedGroups,
   { nodes, profiles, view: placement }: Placement,
+  audit: AuditRecorder,
 ): PlacementView {
   const kept = {
     groups: () =>
@@ -323,7 +328,7 @@ function serveMembership(
   })
   const membership = new AdminService(() => meta().map(toAdministeredGroup), service.members, groupCountsOf(config), kept, nodes, health)
   server.register(KV_SERVICE, kvRpcService(service.kv))
-  server.register(ADMIN_SERVICE, membership.rpcService(logger.scope('audit')))
+  server.register(ADMIN_SERVICE, membership.rpcService({ logger: logger.scope('audit'), recorder: audit }))
   return { ...placement, openChanges: membershipChanges(clock, config.nodeId, membership, client) }
 }
 

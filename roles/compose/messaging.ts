@@ -19,6 +19,7 @@ import type { MetaService } from '#meta'
 import { amqpProtocol, kafkaProtocol, mqttProtocol, rocketmqProtocol } from '#protocol'
 import type { RaftHost } from '#raft'
 import { Searches } from '#search'
+import type { AuditLog } from '#server'
 import type { AdminView, NodeView, OtherApis } from '../wiring/admin.ts'
 import { raftGroupReport } from '../wiring/group-ids.ts'
 import type { NodeArchives } from './archives.ts'
@@ -43,7 +44,7 @@ export function composeMessaging(
   engine: EngineService,
   archives: NodeArchives,
   nodes: ClusterQueries,
-  alarms: Alarms,
+  { alarms, audit }: { readonly alarms: Alarms; readonly audit: AuditLog },
   protocols: readonly ProtocolFactory[],
   cluster?: { readonly clusterDeps: ClusterDeps; readonly replicas: ReplicaCounts },
 ): MessagingComponents {
@@ -52,7 +53,7 @@ export function composeMessaging(
   const stored = clusterTopicDirectory(nodes, engine, otherEngines)
   const searches: Searches = new Searches(ports, engine, { properties: decodeMessageProperties, schemas: () => broker.catalog })
   const broker = new Broker(
-    { ports, meta, engine, topics: stored, searches, nodes, alarms, cluster: cluster?.clusterDeps },
+    { ports, meta, engine, topics: stored, searches, nodes, alarms, audit, cluster: cluster?.clusterDeps },
     config,
     protocols,
   )
@@ -72,7 +73,7 @@ export function composeMessaging(
     connectors,
     sites,
     routes: connecting,
-  } = composeConnectors(ports, config, { meta, engine, broker, nodes, searches }, cluster?.clusterDeps)
+  } = composeConnectors(ports, config, { meta, engine, broker, nodes, searches, audit: audit.feed }, cluster?.clusterDeps)
   const holds = retentionHolds(engine, [broker, connectors, sites])
   const routes = [...broker.routes, ...engineRoutes(nodes, stored, engine), ...connecting]
   return {

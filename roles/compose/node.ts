@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists a node's components in start order. This folder contains only wiring, which production and the simulator share.
+
 import { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
@@ -16,6 +17,7 @@ import { composeAdmin, type NodeView } from '../wiring/admin.ts'
 import { GROUP } from '../wiring/group-ids.ts'
 import { composeHealth } from '../wiring/health.ts'
 import { type ArchiveDeps, archiveOptions, type NodeArchives } from './archives.ts'
+import { composeAudit } from './audit.ts'
 import { composeBackups } from './backups.ts'
 import { composeEngine } from './engine.ts'
 import { type ClusterLinks, composeMember } from './member.ts'
@@ -99,8 +101,9 @@ function composeStandalone(
   const time = new ClockCheckpoints(clock, meta.tables, () => true)
   const engine = composeEngine(ports, config, host, meta, segments, undefined, archiveOptions(stores, config, meta))
   const nodes = new AllNodes(config.nodeId, ports.clock)
-  const messaging = composeMessaging(ports, config, meta, engine, archives, nodes, alarms, protocols)
-  const adminView = { ...viewOf(view, host, messaging), ...standalonePlacement(clock, config, host, engine, nodes) }
+  const audit = composeAudit(ports, config, view, meta)
+  const messaging = composeMessaging(ports, config, meta, engine, archives, nodes, { alarms, audit }, protocols)
+  const adminView = { ...viewOf(view, host, messaging), ...standalonePlacement(clock, config, host, engine, nodes), audit }
   const splits = composeSplits(ports, meta, engine, nodes)
   const backups = composeBackups(ports, config, host, meta, engine, archives, nodes, splits)
   const watched = { ...adminView, components: [time, ...messaging.components, ...backups.components] }
@@ -112,6 +115,8 @@ function composeStandalone(
     host,
     meta,
     time,
+    audit,
+    audit.retention(config, () => true),
     ...access,
     ...messaging.components,
     ...management,

@@ -6,8 +6,11 @@ import type { LoadedConfig } from '#base/config/load'
 import { planReload } from '#base/config/reload'
 import { NO_RUNTIME_VALUES, type RuntimeValues } from '#base/config/runtime-keys'
 import type { Config } from '#base/config/schema'
+import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
+import { type AuditRecorder, OUTCOME } from '#contract/client/audit'
 import type { ConfigResult } from './configuration.ts'
+import { RELOAD, reloadEntry } from './reload-entry.ts'
 
 /** Rereads the file, environment and arguments, and overlays the runtime settings. */
 export type RereadConfig = (running: LoadedConfig, runtime: RuntimeValues) => Promise<ConfigResult>
@@ -18,6 +21,8 @@ export interface Reloadable {
 }
 
 export class Reloader {
+  /** Set once the node is composed. */
+  audit: AuditRecorder | undefined
   readonly #logger: Logger
   readonly #read: RereadConfig
   readonly #target: Reloadable
@@ -25,6 +30,8 @@ export class Reloader {
   #runtime = NO_RUNTIME_VALUES
   #isOpen = false
   #isBusy = false
+  /** The next reload was requested by a signal, and not only by new runtime settings. */
+  #isRequested = false
   /** Callers waiting for the result of the next reload. */
   #waiting: ((problems: readonly string[]) => void)[] = []
 
@@ -60,6 +67,7 @@ export class Reloader {
 
   /** Reloads run one at a time. Requests during a reload coalesce into one more, because the file may have changed again. */
   request(): void {
+    this.#isRequested = true
     void this.applyRuntime(this.#runtime)
   }
 
@@ -85,21 +93,28 @@ export class Reloader {
   }
 
   async #reload(): Promise<readonly string[]> {
+    const isRequested = this.#isRequested
+    this.#isRequested = false
     const next = await this.#read(this.#running, this.#runtime)
-    if (next.kind === 'refused') return this.#refuse(next.problems)
+    if (next.kind === 'refused') return this.#refuse(next.problems, isRequested)
     const { outcome, applied, deferred, fixed } = planReload(this.#running, next)
     for (const path of deferred) this.#logger.log('warn', `${path} takes effect after a restart`)
     for (const path of fixed) this.#logger.log('warn', `${path} is fixed: the node will not restart with a different value`)
-    if (outcome.kind === 'refused') return this.#refuse(outcome.problems.map(formatConfigError))
+    if (outcome.kind === 'refused') return this.#refuse(outcome.problems.map(formatConfigError), isRequested)
+    // Runtime settings have an entry of the request that set them, but they also make the node pick up an edited file.
+    const edited = applied.filter((path) => [this.#running, outcome].every(({ settings }) => settings.get(path)?.source.kind !== 'runtime'))
+    const change = isRequested || edited.length > 0 ? await this.audit?.begin(reloadEntry(this.#running, outcome, edited)) : undefined
     this.#running = outcome
     // Runs even if no key changed, because referenced files such as certificates may have.
     const problems = await this.#target.reload(outcome.config)
     for (const problem of problems) this.#logger.log('error', 'a component failed to apply the configuration', { problem })
     this.#logger.log('info', 'reloaded', { changed: applied.length === 0 ? 'nothing' : applied.join(' ') })
+    void change?.finish(problems.length === 0 ? OUTCOME.done : OUTCOME.partial)
     return problems
   }
 
-  #refuse(problems: readonly string[]): readonly string[] {
+  #refuse(problems: readonly string[], isRequested: boolean): readonly string[] {
+    if (isRequested) this.audit?.record(RELOAD, ERROR_CODES.configInvalid.name)
     for (const problem of problems) this.#logger.log('error', 'not reloaded, the previous configuration stays in effect', { problem })
     return problems
   }

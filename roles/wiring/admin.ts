@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Composes the admin HTTP server: routes, authentication and forwarding.
+
 import type { HttpBindings } from '@hono/node-server'
 import type { Component } from '#base/component'
 import { listenersOf } from '#base/config/listener'
@@ -19,6 +20,8 @@ import { type ApiRoute, hasRole } from '#contract/http/route'
 import { ForwardedFor, openTunnel, refusesConnections } from '#runtime'
 import {
   type ApiOptions,
+  type AuditLog,
+  auditRoute,
   BasicLogins,
   type ConsoleFile,
   configRoutes,
@@ -48,9 +51,11 @@ import {
   relayedAddressOf,
   replicaRoutes,
   type TrafficCounters,
+  withAudit,
   withForwarding,
   withNodeSelector,
 } from '#server'
+import { auditPolicyOf } from './admin-audit.ts'
 import { destinationOf } from './admin-destinations.ts'
 import { adminPortOf, managementPortsOf } from './admin-port.ts'
 
@@ -112,7 +117,7 @@ export interface AdminComponents {
 export function composeAdmin(
   ports: Ports,
   config: Config,
-  view: AdminView & PlacementView,
+  view: AdminView & PlacementView & { readonly audit: AuditLog },
   nodes: ClusterQueries,
   tables: ClusterTables,
   routes: readonly ApiRoute[],
@@ -120,11 +125,12 @@ export function composeAdmin(
   peers?: ForwardingPeers,
 ): AdminComponents {
   const { roles } = config
+  const { audit } = view
   const { routes: processRoutes, watchers } = composeProcessAdmin(ports, config, view, nodes, tables)
   const allRoutes = withNodeSelector([...processRoutes, ...routes, ...(locators ? [locationsRoute(view.replicas, locators)] : [])], nodes)
   if (config.httpPort === 0 && management === undefined) return { server: [], access: watchers, management: [] }
   const { clock, logger } = ports
-  const access = accessOf(ports, config, tables)
+  const access = accessOf(ports, config, tables, audit)
   const addressOf = clientAddresses(ports, config)
   const logins = new BasicLogins(access, ports)
   const common = {
@@ -135,16 +141,21 @@ export function composeAdmin(
   const apiOptions: ApiOptions = {
     clock,
     logger,
+    audit,
     identify: (...request) => access.identify(...request),
     watchCallers: (changed) => access.watch(changed),
     addressOf: (context) => relayedAddressOf(context) ?? addressOf((context.env as HttpBindings).incoming),
     commandLineOf,
     hasIngest: ingest !== undefined,
   }
-  const api = createApi([...operatorRoutes(access), ...allRoutes], apiOptions)
+  const api = createApi(
+    withAudit([...operatorRoutes(access), ...allRoutes, auditRoute(audit, clock)], { clock, audit, policyOf: auditPolicyOf }),
+    apiOptions,
+  )
   const metrics = config.prometheus.enable ? view.metrics : undefined
   const registryApp = createRegistryApp(registry, {
     ...apiOptions,
+    audit,
     open: config.admin.registryOpen,
     identify: logins.identify.bind(logins),
   })
@@ -231,7 +242,7 @@ function clientAddresses({ logger }: Ports, { admin, security }: Config): (reque
   return (request) => forwardedFor.hostOf(request)
 }
 
-function accessOf(ports: Ports, config: Config, tables: ClusterTables): OperatorAccess {
+function accessOf(ports: Ports, config: Config, tables: ClusterTables, audit: AuditLog): OperatorAccess {
   const { clock, logger } = ports
   const { loginAttemptsMax, loginBackoffMax, passwordQueueMax } = config.security
   const throttle = new LoginThrottle(clock, {
@@ -244,6 +255,7 @@ function accessOf(ports: Ports, config: Config, tables: ClusterTables): Operator
   return new OperatorAccess(ports, tables, throttle, (...refusal) => refusals.refused(...refusal), {
     tokenLifetimeMs: tokenLifetime,
     adminPassword: password,
+    audit,
   })
 }
 

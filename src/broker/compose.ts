@@ -6,6 +6,7 @@ import { LoopShare } from '#base/async/loop-share'
 import type { Config } from '#base/config/schema'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
+import type { AuditRecorder } from '#contract/client/audit'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { TopicDirectory } from '#contract/client/directory/topic-directory'
@@ -65,6 +66,7 @@ export interface BrokerDeps {
   readonly searches: SearchClient
   readonly nodes: ClusterQueries
   readonly alarms: Alarms
+  readonly audit: AuditRecorder
   /** Undefined on a single node. */
   readonly cluster: ClusterDeps | undefined
 }
@@ -184,7 +186,15 @@ export function composeShared(
   const [allTraffic, traces] = [new AllTraffic(nodes, publisher.traffic), new PacketTraces(clock)]
   const observers = { refusals, metrics, events, slowSubscriptions, systemTopics, systemValues, spans, allTraffic, traces }
   const rules = { security, deferredPermissions, flapping, retainedQuota, alarms: { disk, memory }, backpressure: network.backpressure }
-  const reporting = { logger, refusals, spans, history: events.history, limits: metrics.limits, traffic: metrics.traffic }
+  const reporting = {
+    logger,
+    audit: deps.audit,
+    refusals,
+    spans,
+    history: events.history,
+    limits: metrics.limits,
+    traffic: metrics.traffic,
+  }
   const scopes = new ClientScopes({ clock, router, publisher, deadlines: network.deadlines, ...rules, ...reporting }, config)
   const moves = new Moves(ports, nodes)
   return { shared: { scopes, messaging: { ...messaging, producerSequences }, network, observers, moves }, operation, schemas, guards }

@@ -48,11 +48,15 @@ const KEYS: ReadonlyMap<string, RuntimeKey> = new Map([
   ),
 ])
 
+const SINGLE_KEYS: ReadonlySet<string> = new Set(keysOf(SCHEMA).map(({ path }) => path))
 const PATHS = [...KEYS.keys()]
 const PATHS_BY_SPELLING: ReadonlyMap<string, string> = new Map(PATHS.map((path) => [canonicalName(path), path]))
 
 /** Whether a key, a list, or a key in a table of a list can be set at run time. */
 export const isRuntimeKey = (path: string): boolean => KEYS.get(path.replace(/\[.*$/, ''))?.obstacle === undefined
+
+/** Whether this is the exact path of a single key that can be set at run time, and that therefore holds no secret. */
+export const isOverridable = (path: string): boolean => SINGLE_KEYS.has(path) && isRuntimeKey(path)
 
 /** Whether a change takes effect with the next start of each node. */
 export const needsRestart = (path: string): boolean => KEYS.get(path)?.needsRestart === true

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The configuration schema: the single definition of each key's name, type, default, range and description. `npm run config` generates
 // the reference from it.
+
 import { isValidFilter } from '../topic-filter.ts'
 import {
   boolean,
@@ -21,6 +22,7 @@ import {
 import { ADMIN } from './section/admin-schema.ts'
 import { AMQP } from './section/amqp-schema.ts'
 import { ARCHIVES, explainStorage, TOPIC_ARCHIVE } from './section/archive-schema.ts'
+import { AUDIT } from './section/audit-schema.ts'
 import { AUTHENTICATION } from './section/authentication-schema.ts'
 import { CLUSTER, CLUSTER_NODE, META_TIMING } from './section/cluster-schema.ts'
 import { CONNECTORS, LINKS } from './section/connector-schema.ts'
@@ -72,6 +74,7 @@ export const SCHEMA = section('', {
   }),
   httpPort: integer({ default: 58080, min: 0, max: 65535, text: 'Port of the admin HTTP server; 0 turns it off.' }),
   admin: ADMIN,
+  audit: AUDIT,
   log: section('Log lines go to standard error.', {
     level: choice({
       default: 'info',

@@ -3,6 +3,7 @@
 
 import type { Config } from '#base/config/schema'
 import type { Logger } from '#base/port/logger'
+import { type AuditInput, type AuditRecorder, OUTCOME } from '#contract/client/audit'
 import { EntryPointTraffic, type ProtocolTraffic } from '../metric/protocol-traffic.ts'
 import type { Access } from '../security/access.ts'
 import type { Principal } from '../security/access-rule.ts'
@@ -15,6 +16,7 @@ import { type EntryKind, EntryPoint } from './entry-point.ts'
 
 export interface ScopesDeps extends ScopeDeps {
   readonly logger: Logger
+  readonly audit: Pick<AuditRecorder, 'record'>
   readonly deferredPermissions: Pick<DeferredPermissions, 'start' | 'mayPublish'>
   readonly flapping: Flapping
   readonly traffic: ProtocolTraffic
@@ -76,8 +78,10 @@ export class ClientScopes {
     const entry = this.#entryOf(protocol)
     const ban = security.banOf(principal)
     if (ban !== undefined) return { kind: 'banned', ban }
-    if (!entry.detectsFlapping || isIdAssigned || flapping.admit(flappingIdOf(protocol, principal), principal.userName))
+    if (!entry.detectsFlapping || isIdAssigned || flapping.admit(flappingIdOf(protocol, principal), principal.userName)) {
+      if (this.#config.audit.clientLogins) this.#deps.audit.record(loginEntry(protocol, principal), OUTCOME.done)
       return { kind: 'opened', scope: new ClientScope(this.#deps, entry, client, access) }
+    }
     limits.flapping.add(1)
     return { kind: 'flapping' }
   }
@@ -103,6 +107,15 @@ export class ClientScopes {
     return entry
   }
 }
+
+const loginEntry = (protocol: string, { userName, address }: Principal): AuditInput => ({
+  api: 'client',
+  action: 'login',
+  target: protocol,
+  actor: userName ?? '',
+  login: userName === undefined ? 'none' : 'client',
+  address,
+})
 
 /** Bounds the memory of the flapping counters. */
 const LABEL_LENGTH_MAX = 256

@@ -5,6 +5,7 @@ import { type Command, command, operand } from './command.ts'
 import { ACCESS_COMMANDS } from './noun/access-commands.ts'
 import { AMQP_COMMANDS } from './noun/amqp-commands.ts'
 import { ARCHIVE_COMMANDS } from './noun/archive-commands.ts'
+import { AUDIT_COMMANDS } from './noun/audit-commands.ts'
 import {
   CLIENT_COMMANDS,
   DIAGNOSIS_COMMANDS,
@@ -53,6 +54,7 @@ export const COMMANDS: readonly Command[] = [
   ...NODE_COMMANDS,
   ...SPLIT_COMMANDS,
   ...OPERATOR_COMMANDS,
+  ...AUDIT_COMMANDS,
   ...LOGIN_COMMANDS,
 ]
 

@@ -5,9 +5,10 @@ import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
+import { AUDIT_FILTER } from '#contract/client/audit'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import { roundRate } from '#contract/http/route'
-import { type ConnectorTable, type Definition, needsFormat9, readDefinition } from '../definition/definition.ts'
+import { type ConnectorTable, type Definition, exportsAudit, needsFormat9, readDefinition } from '../definition/definition.ts'
 import { keepSecrets, withoutSecrets, withReferences } from '../definition/secrets.ts'
 import type { LastError } from '../run/connector-status.ts'
 import type { ConnectorStats } from '../run/connector-supervisor.ts'
@@ -105,7 +106,10 @@ export class ConnectorService {
     const nested = nest(given)
     const type = String(nested['type'])
     if (needsFormat9(nested) && !this.#cluster.supportsFormat9())
-      throw new PlatformError(ERROR_CODES.notReady, `${type} needs every member of the cluster to be upgraded`)
+      throw new PlatformError(
+        ERROR_CODES.notReady,
+        `${exportsAudit(nested) ? AUDIT_FILTER : type} needs every member of the cluster to be upgraded`,
+      )
     const table = keepSecrets(nested, before?.table ?? {}, secretsOf(type))
     const definition = await readDefinition(name, table, secrets, new LoopShare(this.#clock))
     // Tools that apply an existing definition again keep working.

@@ -8,6 +8,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Redact } from '#base/secret/redaction'
 import { isValidFilter } from '#base/topic-filter'
+import { AUDIT_FILTER } from '#contract/client/audit'
 import { MQTT_BRIDGE } from '../bridge/bridge-type.ts'
 import { TopicRoutes } from '../bridge/topic-routes.ts'
 import { LINK } from '../link/link-type.ts'
@@ -37,7 +38,9 @@ const EXPRESSION = z.string().max(10_000)
 /** Keys of connectors of all types. */
 const COMMON_SCHEMA = z.strictObject({
   type: z.string().describe('The sink or source type.'),
-  filter: z.union([FILTER, z.array(FILTER).min(1).max(100)]).describe('Which topics: a topic filter, or a list of them.'),
+  filter: z
+    .union([FILTER, z.array(FILTER).min(1).max(100)])
+    .describe('Which topics: a topic filter, or a list of them. "$audit" exports the audit log.'),
   where: EXPRESSION.optional().describe('Only messages for which this CEL expression is true: payload.temp > 30.'),
   set: z
     .record(z.string().regex(/^\w{1,64}$/, 'expected a name of letters, digits and "_"'), EXPRESSION)
@@ -218,6 +221,8 @@ function unbatchedDefects({ batch_records = 1, batch_time = 0 }: z.output<typeof
 /** Filters that no stored message can match. Below $SYS, only the states that bridges publish are stored. */
 function filterDefects(filters: readonly string[]): readonly string[] {
   return filters.flatMap((filter) => {
+    if (filter === AUDIT_FILTER && filters.length > 1)
+      return `filter: ${AUDIT_FILTER} cannot be combined with topics: use a connector of its own`
     if (/^\$SYS(?:$|\/(?!broker\/connection\/))/.test(filter))
       return `filter: ${filter} is not stored, so a connector cannot read it: subscribe to events and statistics with an MQTT client`
     if (/^\$(?:share|exclusive|delayed)\//.test(filter))
@@ -233,10 +238,17 @@ export function filtersOf({ type, filter, topics, up }: ConnectorTable): readonl
   return sourceTypeOf(String(type)) === undefined ? ([filter].flat() as readonly string[]) : []
 }
 
+/** Whether the connector is a sink that reads the audit log instead of topics. */
+export const exportsAudit = (table: ConnectorTable): boolean =>
+  sinkTypeOf(String(table['type'])) !== undefined && isAuditFilter(filtersOf(table))
+
+export const isAuditFilter = (filters: readonly string[]): boolean => filters.length === 1 && filters[0] === AUDIT_FILTER
+
 /** Whether nodes of an earlier release would misread the definition, or what the connector writes. */
-export function needsFormat9({ type }: ConnectorTable): boolean {
+export function needsFormat9(table: ConnectorTable): boolean {
+  const { type } = table
   const known = sourceTypeOf(String(type)) ?? sinkTypeOf(String(type))
-  return twoWayTypeOf(type) !== undefined || known?.needsFormat9 === true
+  return twoWayTypeOf(type) !== undefined || known?.needsFormat9 === true || exportsAudit(table)
 }
 
 /** Reads the unparsed table, because every broker must know the answer, even one that lacks the connector's secrets. */

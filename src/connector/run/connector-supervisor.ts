@@ -5,17 +5,19 @@
 import { LoopShare } from '#base/async/loop-share'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { AUDIT_FILTER, type AuditFeed } from '#contract/client/audit'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { KvRevision } from '#contract/client/kv-client'
 import type { MessagePlace, ReaderState } from '#contract/client/message-readers'
 import type { Ingest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
-import { type ConnectorTable, type Definition, readDefinition } from '../definition/definition.ts'
+import { type ConnectorTable, type Definition, exportsAudit, isAuditFilter, readDefinition } from '../definition/definition.ts'
 import type { SecretStores } from '../definition/secrets.ts'
 import { withRoutes } from '../link/link-state.ts'
 import { LINK } from '../link/link-type.ts'
 import { sinkTypeOf } from '../sink/sink-types.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
+import { AuditStore } from './audit-store.ts'
 import { BridgeRun } from './bridge-run.ts'
 import { LinkRun } from './link-run.ts'
 import {
@@ -42,6 +44,7 @@ export interface SupervisorDeps {
   readonly progress: ProgressStore
   readonly secrets: SecretStores
   readonly store: StartStore
+  readonly audit: AuditFeed
   /** This node's current incarnation. */
   readonly incarnation: () => BrokerIdentity
   /** Whether the owner's incarnation has ended. */
@@ -172,26 +175,33 @@ export class ConnectorSupervisor {
   }
 
   async #acquire(table: ConnectorTable): Promise<void> {
-    const { progress, store } = this.#deps
+    const { progress } = this.#deps
     const key = this.#progressKey(table)
     const glance = await progress.readStale(key)
     const isFree = glance === undefined || this.#isFree(glance.progress)
     if (!isFree) this.#problem = undefined
     this.#freeCount = isFree ? this.#freeCount + 1 : 0
     if (this.#freeCount <= (isFree ? this.#deps.acquireDelay() : 0)) return
-    if (writesMarks(table) && !this.#deps.supportsFormat9())
-      throw new PlatformError(ERROR_CODES.platformUnsupported, `${table['type']} needs every member of the cluster to be upgraded`)
+    if ((writesMarks(table) || exportsAudit(table)) && !this.#deps.supportsFormat9())
+      throw new PlatformError(
+        ERROR_CODES.platformUnsupported,
+        `${exportsAudit(table) ? AUDIT_FILTER : table['type']} needs every member of the cluster to be upgraded`,
+      )
     const definition = await readDefinition(this.#name, table, this.#deps.secrets, new LoopShare(this.#deps.services.ports.clock))
     this.#problem = undefined
     const found = await progress.read(key)
     if (found !== undefined && !this.#isFree(found.progress)) return
     const incarnation = this.#deps.incarnation()
     const { filters, remoteFilters } = definition
-    const before: Omit<Progress, 'owner'> = found?.progress ?? { places: await startOffsets(store, definition), totals: NO_TOTALS, filters }
+    const before: Omit<Progress, 'owner'> = found?.progress ?? {
+      places: await startOffsets(this.#deps, definition),
+      totals: NO_TOTALS,
+      filters,
+    }
     // Logs that only the new filters match have no offset yet and start at their end.
     const isLink = table['type'] === LINK.type
     const isSame = before.filters.join('\0') === filters.join('\0') && (isLink || before.link === undefined)
-    const places = isSame ? before.places : merged(await startOffsets(store, definition, 'latest'), before.places)
+    const places = isSame ? before.places : merged(await startOffsets(this.#deps, definition, 'latest'), before.places)
     const { totals, generation } = before
     const link = isLink ? withRoutes(before.link, filters, places) : undefined
     const next: Progress = {
@@ -255,8 +265,10 @@ export class ConnectorSupervisor {
   #runOf(definition: Definition, identity: SourceIdentity, { places, link, totals }: Progress, services: RunServices): Run {
     if (link !== undefined) return new LinkRun(definition, link, totals, services)
     if (definition.source !== undefined) return new SourceRun(definition, identity, services)
-    if (definition.sink !== undefined) return new SinkRun(definition, places, services)
-    return new BridgeRun(definition, identity, places, services)
+    if (definition.sink === undefined) return new BridgeRun(definition, identity, places, services)
+    if (!isAuditFilter(definition.filters)) return new SinkRun(definition, places, services)
+    const readStore = new AuditStore(this.#deps.audit, services.ports.clock)
+    return new SinkRun(definition, places, { ...services, readStore, isConfidential: true, retentionMs: Number.POSITIVE_INFINITY })
   }
 
   /** Saves changed progress and renews the ownership lease. */

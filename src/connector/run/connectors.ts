@@ -11,6 +11,7 @@ import type { Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { AmqpGateway } from '#contract/client/amqp-gateway'
+import type { AuditFeed } from '#contract/client/audit'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
@@ -20,7 +21,7 @@ import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { Ingest, IngestRequest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
 import { type IdHistory, inheritedPrefix, loadIdHistory, loadIdPrefix, type ShardStore } from '#messaging'
-import { type ConnectorTable, type Definition, fileConnectors, filtersOf, needsAuthor } from '../definition/definition.ts'
+import { type ConnectorTable, type Definition, exportsAudit, fileConnectors, filtersOf, needsAuthor } from '../definition/definition.ts'
 import type { SecretStores } from '../definition/secrets.ts'
 import { sinkTypeOf } from '../sink/sink-types.ts'
 import type { SourceServices } from '../source/source.ts'
@@ -53,6 +54,7 @@ export interface ConnectorHost {
   readonly store: ShardStore
   readonly retained: RetainedStore
   readonly kv: KvClient
+  readonly audit: AuditFeed
   readonly tables: ClusterTables
   /** Undefined on a single node. */
   readonly liveness: ClusterLiveness | undefined
@@ -198,7 +200,7 @@ export class Connectors implements Component {
   /** Reports retention holds for the records that connectors have not yet forwarded. */
   async reportRetentionHolds(sink: RetentionHoldSink): Promise<void> {
     for (const [name, { table }] of this.#known) {
-      if (filtersOf(table).length === 0) continue
+      if (filtersOf(table).length === 0 || exportsAudit(table)) continue
       const saved = await this.progress.readStale(name)
       for (const { filter, places } of saved === undefined ? [] : cursorsOf(saved.progress)) sink.offline(filter, new Map(places))
     }
@@ -208,7 +210,7 @@ export class Connectors implements Component {
   async begin(definition: Definition): Promise<void> {
     const { name, filters, source } = definition
     if (source?.isEverywhere === true) return
-    const places = await startOffsets(this.#host.store, definition)
+    const places = await startOffsets(this.#host, definition)
     const progress = { owner: undefined, filters, places, totals: NO_TOTALS }
     await this.progress.save(name, 0, progress, this.#ownIncarnation)
   }
@@ -312,6 +314,7 @@ export class Connectors implements Component {
       progress: this.progress,
       secrets: this.secrets,
       store,
+      audit: this.#host.audit,
       supportsFormat9: this.#host.supportsFormat9,
       incarnation: () => liveness?.incarnation ?? this.#ownIncarnation,
       isDead: (owner) => liveness?.isFenced(owner) ?? true,

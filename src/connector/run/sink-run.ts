@@ -69,6 +69,8 @@ export interface RunServices {
   readonly schemas: SchemaCatalog
   /** Replaces `store` for reading the connector's topics. */
   readonly readStore?: ReadStore | undefined
+  /** Clients can read dead letters, so a refused record blocks the connector instead of becoming one. */
+  readonly isConfidential?: boolean
   readonly retained: RetainedStore
   /** Bounds the memory of the batches that links receive. */
   readonly inflatedBatches: Semaphore
@@ -142,7 +144,7 @@ export class SinkRun implements Run, ReaderOwner {
       clock,
       random: ports.random.stream('connectors'),
       sink,
-      deadLetters: this.#deadLetters,
+      deadLetters: services.isConfidential === true ? { add: async (_, reason) => this.#block(reason) } : this.#deadLetters,
       status: this.#status,
       mayWrite,
       rate,
@@ -177,7 +179,8 @@ export class SinkRun implements Run, ReaderOwner {
   }
 
   replay(id: string | undefined): Promise<number> {
-    return this.#replay.start(id)
+    // Whatever is in the dead-letter topic was put there by a client.
+    return this.#services.isConfidential === true ? Promise.resolve(0) : this.#replay.start(id)
   }
 
   async stop(): Promise<void> {
@@ -280,6 +283,11 @@ export class SinkRun implements Run, ReaderOwner {
     } finally {
       this.#schemaProblem = undefined
     }
+  }
+
+  #block(reason: string): false {
+    this.#status.failed('blocked', `an entry was refused; fix the cause, then pause and resume the connector: ${reason}`)
+    return false
   }
 
   #assignKey(record: StoredRecord): void {

@@ -1,20 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 // The start offsets of a new sink connector. Sources have none.
+
+import type { AuditFeed } from '#contract/client/audit'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { ShardStore } from '#messaging'
-import type { Definition } from '../definition/definition.ts'
+import { type Definition, isAuditFilter } from '../definition/definition.ts'
 import type { Offsets } from '../link/link-state.ts'
+import { auditOffsets } from './audit-store.ts'
 import { isDurable, mayHold } from './log-reader.ts'
 
 export type StartStore = Pick<ShardStore, 'logs' | 'extent' | 'register' | 'deregister'>
 
 /** With 'latest', every message published after this resolves is at or beyond the returned offsets. */
 export async function startOffsets(
-  store: StartStore,
+  { store, audit }: { readonly store: StartStore; readonly audit: AuditFeed },
   definition: Definition,
   start = definition.source === undefined ? definition.start : 'latest',
 ): Promise<Offsets> {
-  return definition.source === undefined ? await offsetsAt(store, definition.filters, start) : []
+  if (definition.source !== undefined) return []
+  const isAudit = definition.sink !== undefined && isAuditFilter(definition.filters)
+  return isAudit ? await auditOffsets(audit, start) : await offsetsAt(store, definition.filters, start)
 }
 
 export async function offsetsAt(store: StartStore, filters: readonly string[], start: 'latest' | 'earliest'): Promise<Offsets> {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Root component: shows the login form, then routes the URL to a page.
+
 import type { FunctionComponent } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import { AdminApi, type Login } from '../api/admin-api.ts'
@@ -41,6 +42,7 @@ import { RetainedPage } from './message/retained.tsx'
 import { SearchPage } from './message/search-page.tsx'
 import { TopicPage } from './message/topic.tsx'
 import { TopicsPage } from './message/topics.tsx'
+import { AuditPage } from './operator/audit.tsx'
 import { OperatorsPage } from './operator/operators-page.tsx'
 import { OverviewPage } from './overview/overview.tsx'
 import type { PageProps } from './page.ts'
@@ -80,6 +82,7 @@ const PAGES: ReadonlyMap<string, readonly [title: string, Page: FunctionComponen
   ['configuration', ['Configuration', ConfigurationPage]],
   ['access', ['Access', AccessPage]],
   ['operators', ['Operators', OperatorsPage]],
+  ['audit', ['Audit', AuditPage]],
 ])
 /** Detail pages, whose second path segment names the resource. */
 const DETAILS: ReadonlyMap<string, FunctionComponent<PageProps & { readonly name: string }>> = new Map([
@@ -96,7 +99,7 @@ const DETAILS: ReadonlyMap<string, FunctionComponent<PageProps & { readonly name
   ['connectors', DeadLettersPage],
 ])
 /** Sections that also work on a node that serves no clients. */
-const ALWAYS_AVAILABLE: readonly string[] = ['cluster', 'configuration', 'access', 'operators']
+const ALWAYS_AVAILABLE: readonly string[] = ['cluster', 'configuration', 'access', 'operators', 'audit']
 
 export function App() {
   const [login, setLogin] = useState(readLogin)

@@ -69,6 +69,7 @@ const NAVIGATION: readonly (readonly [heading: string, sections: readonly (reado
       ['access', 'Access'],
       ['operators', 'Operators'],
       ['configuration', 'Configuration'],
+      ['audit', 'Audit'],
     ],
   ],
 ]

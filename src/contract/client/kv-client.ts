@@ -107,6 +107,8 @@ export interface KvRangeRequest extends KvSpan {
   readonly limit?: number
   /** Values are left empty. */
   readonly keysOnly?: boolean
+  /** Lets a shard read `limit` pairs at once. Otherwise its pages are short, in case every value has the maximum size. */
+  readonly hasSmallValues?: boolean
 }
 
 export interface KvRangeReply {

@@ -29,6 +29,7 @@ import { quotaServices } from './quota/quota-services.ts'
 import { KafkaFormat } from './record/kafka-format.ts'
 import { resourceKindsOf } from './security/acl-permissions.ts'
 import { aclServices } from './security/acl-services.ts'
+import { withAudit } from './security/audited-services.ts'
 import { delegationTokenServices } from './security/delegation-tokens.ts'
 import { scramServices } from './security/scram-services.ts'
 import { type Service, serve } from './service.ts'
@@ -42,13 +43,25 @@ import { composeTransactions } from './transaction/compose-transactions.ts'
 
 const NAME = 'kafka'
 
-export function kafkaProtocol({ ports, config, shared, managedSecurity, users, meta, engine, nodes, cluster }: BrokerServices): Protocol {
+export function kafkaProtocol({
+  ports,
+  config,
+  shared,
+  managedSecurity,
+  users,
+  meta,
+  engine,
+  nodes,
+  audit,
+  cluster,
+}: BrokerServices): Protocol {
   const context: KafkaContext = {
     ports: { ...ports, logger: ports.logger.scope(NAME) },
     config,
     shared,
     managedSecurity,
     users,
+    audit,
     partitions: engine.partitions,
     rangeQueues: engine.rangeQueues,
     kv: meta.kv,
@@ -82,6 +95,7 @@ export function kafkaProtocol({ ports, config, shared, managedSecurity, users, m
     ...(groups.deps === undefined ? [] : shareServices(context, { ...shareDeps, ...groups.deps, shares })),
     ...transactions.services,
   ]
+  const audited = withAudit(services, audit, (id) => topics.byId(id)?.name)
   return {
     name: NAME,
     components: [topics, quotas, brokers, topicDeps.groupSettings, ...groups.components, ...transactions.components],
@@ -92,7 +106,7 @@ export function kafkaProtocol({ ports, config, shared, managedSecurity, users, m
       ...kafkaTransactionRoutes(transactions.cluster),
       ...kafkaConnectionRoutes(nodes, shared.network.connections, NAME),
     ],
-    frontend: servesKafka(context) ? createFrontend(context, brokers, services, quotas, topics) : undefined,
+    frontend: servesKafka(context) ? createFrontend(context, brokers, audited, quotas, topics) : undefined,
     inspector: new KafkaInspector(ports.clock, topics, records.ends, groups.directory),
     readers: clusterReaders(nodes, 'kafkaReaders', 'kafka-group', async (...query) =>
       groups.deps === undefined ? { readers: [], next: undefined } : await groupReaders(groups.deps, shares, ...query),

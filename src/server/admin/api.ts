@@ -1,15 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // The request pipeline shared by all admin API routes: authentication, authorization, body limits, the route's handler, the response
 // or problem document, and an audit log entry for every change.
+
 import { type Context, Hono } from 'hono'
 import { LoopShare } from '#base/async/loop-share'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
+import type { AuditRecorder } from '#contract/client/audit'
 import { BODY_BYTES_MAX, readJson, writeJson } from '#contract/http/json-body'
 import { RequestBodies } from '#contract/http/request-bodies'
 import { type ApiRoute, type Caller, type FileReply, hasRole } from '#contract/http/route'
+import { requestEntry } from '../audit/audited-routes.ts'
 import { apiDocument } from './api-document.ts'
 import { eventStream } from './event-stream.ts'
 import { fileResponse } from './file-response.ts'
@@ -26,6 +29,8 @@ const HEADERS: readonly (readonly [string, string])[] = [
 export interface ApiOptions {
   readonly clock: Clock
   readonly logger: Logger
+  /** Records refusals. The routes record what they do (`withAudit`). */
+  readonly audit?: AuditRecorder
   /** Authenticates an Authorization header; undefined if the credentials are invalid. */
   readonly identify: (authorization: string, address: string, worksWhileStarting?: boolean) => Promise<Caller | undefined>
   /** Reports changes of operators and API keys until the returned function is called. */
@@ -92,8 +97,11 @@ class ApiRoutes {
         return problemResponse(thrownProblem(thrown))
       }
       const refusal = this.#authorize(route, context, caller)
-      if (refusal !== undefined) return problemResponse(refusal, refusal.status === 401 ? { 'www-authenticate': 'Bearer' } : {})
-      return await this.#respond(route, context, caller ?? { name: '', role: 'viewer', address, login: 'none' })
+      caller ??= { name: '', role: 'viewer', address, login: 'none' }
+      if (refusal === undefined) return await this.#respond(route, context, caller)
+      if (context.req.header('authorization') !== undefined)
+        this.#options.audit?.record(requestEntry(route, context.req.param(), caller), refusal.code)
+      return problemResponse(refusal, refusal.status === 401 ? { 'www-authenticate': 'Bearer' } : {})
     }
   }
 

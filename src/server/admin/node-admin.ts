@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes for node status, the cluster's node list and the log level.
+
 import { z } from 'zod'
 import type { Source } from '#base/config/config-error'
 import type { EffectiveSetting } from '#base/config/text/render'
@@ -9,6 +10,7 @@ import type { Disk } from '#base/port/disk'
 import type { LogLevel } from '#base/port/logger'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { BUILD, VERSION } from '#base/version'
+import type { AuditRecorder } from '#contract/client/audit'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { KnownNode } from '#contract/client/meta-admin-client'
 import { type ApiRoute, MISSING_NODES, missingIn, route, TIME } from '#contract/http/route'
@@ -18,6 +20,8 @@ import type { CpuUsage, NodeResources } from '../history/node-history.ts'
 
 /** Process-level state and controls that the admin API exposes. */
 export interface ProcessView {
+  /** Has the reloads of the configuration recorded from now on. */
+  readonly auditReloads?: (audit: AuditRecorder) => void
   readonly startedMs: number
   readonly cpu: CpuUsage
   /** Where the chart history is saved. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // HTTP layer of the schema registry at /registry: authentication, authorization, body limits and Confluent-compatible responses.
+
 import { type Context, Hono } from 'hono'
 import { LoopShare } from '#base/async/loop-share'
 import type { RegistryAccessLevel } from '#base/config/section/admin-schema'
@@ -7,16 +8,20 @@ import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
+import { percentDecoded } from '#base/text/percent-decoded'
+import { type AuditInput, type AuditRecorder, actorOf, OUTCOME, withAuditEntry } from '#contract/client/audit'
 import { BODY_BYTES_MAX, readJson } from '#contract/http/json-body'
 import {
   type RegistryAction,
   type RegistryRefusal,
+  type RegistryRequest,
   type RegistryResponse,
   type RegistryRoute,
   refusal,
 } from '#contract/http/registry-route'
 import { RequestBodies } from '#contract/http/request-bodies'
 import { type Caller, hasRole, type Role } from '#contract/http/route'
+import { actionOf } from '../audit/audited-routes.ts'
 
 const PATH = '/registry'
 const CLIENT_ERRORS: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.invalid, ERROR_CODES.tooLarge])
@@ -37,6 +42,7 @@ const OPEN_ACTIONS: Readonly<Record<RegistryAccessLevel, readonly RegistryAction
 export interface RegistryOptions {
   readonly clock: Clock
   readonly logger: Logger
+  readonly audit: AuditRecorder
   /** The actions allowed without credentials. */
   readonly open: RegistryAccessLevel
   /** Authenticates an Authorization header; undefined if the credentials are invalid. */
@@ -69,10 +75,16 @@ async function handle(route: RegistryRoute, context: Context, readBody: BodyRead
   try {
     const authorization = req.header('authorization')
     const caller = authorization === undefined ? undefined : await options.identify(authorization, address)
-    if (authorization !== undefined && caller === undefined) return refusal(401, 'Unauthorized: the name or the secret is wrong')
+    const entry = auditEntry(route, path, caller ?? { name: '', role: 'viewer', address, login: 'none' })
+    if (authorization !== undefined && caller === undefined) {
+      options.audit.record(entry, ERROR_CODES.notAuthenticated.name)
+      return refusal(401, 'Unauthorized: the name or the secret is wrong')
+    }
     const refused = refusalOf(route, context, caller, options.open)
     if (refused !== undefined && caller === undefined) return refused
-    const answer = refused ?? (await route.handle({ params: req.param(), query: req.query(), body: await readBody(req.raw) }))
+    if (refused !== undefined) options.audit.record(entry, ERROR_CODES.notPermitted.name)
+    const answer =
+      refused ?? (await answerOf(route, { params: req.param(), query: req.query(), body: await readBody(req.raw) }, entry, options))
     if (route.action !== 'read') {
       const outcome = answer.kind === 'refused' ? String(answer.errorCode) : 'done'
       options.logger.scope('audit').log('info', 'request', { operator: caller?.name ?? '', address, method, path, outcome })
@@ -85,6 +97,26 @@ async function handle(route: RegistryRoute, context: Context, readBody: BodyRead
     options.logger.scope('admin').log('error', 'a request failed', { method, path, error: messageOf(thrown) })
     return refusal(500, 'Internal Server Error')
   }
+}
+
+const auditEntry = ({ method, path }: RegistryRoute, target: string, caller: Caller): AuditInput => ({
+  ...actorOf(caller),
+  api: 'registry',
+  action: actionOf({ method, path: path.replaceAll(/:(\w+)/g, '{$1}') }),
+  target: percentDecoded(target.slice(PATH.length)),
+})
+
+function answerOf(
+  route: RegistryRoute,
+  request: RegistryRequest,
+  entry: AuditInput,
+  { audit }: RegistryOptions,
+): Promise<RegistryResponse> {
+  if (route.action === 'read' || route.path.startsWith('/compatibility/')) return route.handle(request)
+  const { query, body } = request
+  const input = { ...entry, ...(Object.keys(query).length > 0 && { parameters: query }), after: body, isRepair: route.method === 'delete' }
+  const outcomeOf = (answer: RegistryResponse): string => (answer.kind === 'refused' ? String(answer.errorCode) : OUTCOME.done)
+  return withAuditEntry(audit, input, () => route.handle(request), outcomeOf)
 }
 
 function refusalOf(

@@ -76,6 +76,8 @@ export const AGREED_KEYS: readonly (LimitKey | ListKey)[] = [
   limit('engine.retention.max_bytes', isEngine),
   limit('engine.default_replicas', isEngine),
   limit('engine.default_copies', isEngine),
+  limit('audit.max_age', isEngine),
+  limit('audit.max_bytes', isEngine),
   TOPICS,
   ARCHIVES,
   limit('mqtt.session_expiry_max', isBroker),

@@ -155,7 +155,8 @@ function withoutLimits(config: Config, isDisputed: boolean): Config {
     [TOPICS.path, config.topic.map(lift)],
     [ARCHIVES.path, config.archive.map((row) => ({ ...row, maxAge: Number.POSITIVE_INFINITY, deleteAfter: AGE_MAX_MS }))],
   ])
-  if (hasDurableLogs(config.roles)) values.set('engine.retention.max_age', AGE_MAX_MS).set('engine.retention.max_bytes', BYTES_MAX)
+  if (hasDurableLogs(config.roles))
+    for (const section of ['engine.retention', 'audit']) values.set(`${section}.max_age`, AGE_MAX_MS).set(`${section}.max_bytes`, BYTES_MAX)
   return withValues(config, values)
 }
 

@@ -60,7 +60,7 @@ export class GroupKv extends KvWrites implements KvShard {
       // Read the revision first, so that the page is at least as new.
       const { kv, keys } = this.#group
       const { revision } = decodeKvHead(await kv.get(keys.kvHead))
-      const { pairs, more } = await this.readPage(keys.kvPairs(request), limit)
+      const { pairs, more } = await this.readPage(keys.kvPairs(request), limit, request.hasSmallValues ? limit + 1 : SCAN_PAIRS_MAX)
       const items = pairs.map(({ key, value }) => itemOf(keyOfPair(key), value))
       return { revision, items: request.keysOnly ? items.map((item) => ({ ...item, value: NO_VALUE })) : items, more }
     })
@@ -98,9 +98,9 @@ export class GroupKv extends KvWrites implements KvShard {
   }
 
   /** A page must be a snapshot, so it is a single scan. */
-  protected async readPage(range: KvRange, limit: number): Promise<PairPage> {
-    const page = new PairPage(Math.min(limit, SCAN_PAIRS_MAX - 1))
-    page.add(await this.#group.kv.scan({ ...range, limit: SCAN_PAIRS_MAX }))
+  protected async readPage(range: KvRange, limit: number, scanPairs: number): Promise<PairPage> {
+    const page = new PairPage(Math.min(limit, scanPairs - 1))
+    page.add(await this.#group.kv.scan({ ...range, limit: scanPairs }))
     return page
   }
 

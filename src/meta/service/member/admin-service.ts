@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The MetaAdmin service: inspects and changes group membership, leadership and member addresses, locally and over RPC.
+
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogFields, Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
+import { type AuditRecorder, OUTCOME } from '#contract/client/audit'
 import type { ReplicaMove } from '#contract/client/cluster/replica-directory'
 import type { RpcService, UnaryHandler } from '#contract/client/cluster/rpc'
 import type {
@@ -139,8 +141,8 @@ export class AdminService implements MetaAdminClient {
     return this.#logs.drop(group)
   }
 
-  /** `audit` gets a line for each change that `ctl cluster` or another node's admin API requests. */
-  rpcService(audit?: Logger): RpcService {
+  /** `audit` gets a log line and an entry for each change that `ctl cluster` or another node's admin API requests. */
+  rpcService(audit?: CommandAudit): RpcService {
     const method = wire.ADMIN_METHOD
     const change = <Request extends object>(
       command: string,
@@ -180,9 +182,14 @@ export class AdminService implements MetaAdminClient {
   }
 }
 
-/** Callers retry every 200 ms, so an attempt that certainly had no effect leaves no line. */
+interface CommandAudit {
+  readonly logger: Logger
+  readonly recorder: AuditRecorder
+}
+
+/** Callers retry every 200 ms, so an attempt that certainly had no effect leaves no trace. */
 function audited<Request extends object>(
-  audit: Logger | undefined,
+  audit: CommandAudit | undefined,
   command: string,
   decode: (message: Buffer) => Request,
   run: (request: Request) => Promise<void>,
@@ -190,14 +197,19 @@ function audited<Request extends object>(
   return async (message, { nodeId }) => {
     const request = decode(message)
     const fields: LogFields = Object.fromEntries(Object.entries(request).map(([name, value]) => [name, String(value)]))
-    const log = (outcome: string): void => audit?.log('info', 'cluster command', { command, ...fields, caller: nodeId, outcome })
+    const log = (outcome: string): void => audit?.logger.log('info', 'cluster command', { command, ...fields, caller: nodeId, outcome })
+    const target = Object.entries(fields).map((field) => field.join('='))
+    const caller = { api: 'cluster', actor: nodeId === 0 ? '' : `node ${nodeId}`, login: 'cluster', address: '' } as const
+    const change = await audit?.recorder.begin({ ...caller, action: command, target: target.join(' '), isRepair: true })
     try {
       await run(request)
     } catch (error) {
       if (isPlatformError(error, ERROR_CODES.outcomeUnknown)) log(error.code.name)
+      else change?.cancel()
       throw error
     }
     log('done')
+    void change?.finish(OUTCOME.done)
     return Buffer.alloc(0)
   }
 }

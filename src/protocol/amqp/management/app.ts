@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // The pipeline of every request: authentication, the route's role or tag, the body limit, the handler, and an audit entry for each change.
+
 import { type Context, Hono } from 'hono'
 import { groupBy } from '#base/collection/group-by'
 import { messageOf } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { BODY_BYTES_MAX } from '#contract/http/json-body'
 import type { HttpPeer, ManagementApi, OperatorLogins } from '#contract/http/management'
 import { RequestBodies } from '#contract/http/request-bodies'
 import type { AdminServices } from '../admin/compose-admin.ts'
+import { handleAudited, managementEntry } from './audit-entry.ts'
 import { bindingRoutes } from './bindings.ts'
 import type { Caller } from './caller.ts'
 import { connectionRoutes } from './connections.ts'
@@ -24,7 +27,7 @@ import { vhostRoutes } from './vhosts.ts'
 
 type Env = { Bindings: HttpPeer }
 
-const ROUTES: readonly Route[] = [
+export const ROUTES: readonly Route[] = [
   ...overviewRoutes,
   ...queueRoutes,
   ...exchangeRoutes,
@@ -77,6 +80,8 @@ class Pipeline {
     } catch (thrown) {
       const refusal = refusalOf(thrown)
       if (refusal === undefined) logger.log('error', 'a request failed', { method, path, error: messageOf(thrown) })
+      if (caller === undefined && refusal?.status === 401 && req.header('authorization') !== undefined)
+        this.#deps.audit.record(managementEntry(route, req.url, peer.address, undefined), ERROR_CODES.notAuthenticated.name)
       response = (refusal ?? new Refusal(500, 'internal', 'internal error; see the server log')).response
     } finally {
       login.close()
@@ -89,15 +94,20 @@ class Pipeline {
   }
 
   /** The body is not read until the caller is admitted. */
-  async #handle(route: Route, { req }: Context<Env>, caller: Caller): Promise<Response> {
-    if (!caller.meets(route))
+  async #handle(route: Route, { req, env }: Context<Env>, caller: Caller): Promise<Response> {
+    const { audit } = this.#deps
+    const entry = managementEntry(route, req.url, env.address, caller)
+    if (!caller.meets(route)) {
+      audit.record(entry, ERROR_CODES.notPermitted.name)
       throw notAuthorised(
         `this requires the ${caller.kind === 'user' ? `tag ${route.tag}` : `role ${route.role}`}, which ${caller.name} lacks`,
       )
+    }
     return await this.#bodies.use(req.raw, route.bodyBytesMax ?? BODY_BYTES_MAX, async (bytes) => {
       // A 404 from an outdated copy would make Terraform forget the object.
       if (route.isLocal !== true) await this.#deps.topology.upToDate()
-      return await route.handle(new ManagementRequest(this.#deps, caller, { params: req.param(), query: req.query(), raw: req.raw, bytes }))
+      const request = new ManagementRequest(this.#deps, caller, { params: req.param(), query: req.query(), raw: req.raw, bytes })
+      return await handleAudited(audit, route, request, entry)
     })
   }
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the sender of a request may see and do. A user has its AMQP permissions, and its tags widen what it sees. An operator has a role.
+
 import type { ClientScope } from '#broker'
+import type { AuditActor } from '#contract/client/audit'
 import { hasRole, type Caller as Operator, type Role } from '#contract/http/route'
 import type { ConnectionFilter } from '../admin/brokers.ts'
 import { Authorizer } from '../channel/authorizer.ts'
@@ -25,6 +27,7 @@ export interface Requirement {
 export interface Caller {
   readonly kind: 'user' | 'operator'
   readonly name: string
+  readonly login: AuditActor['login']
   readonly tags: readonly string[]
   /** What the topology is told about the caller's connection, which decides about exclusive queues. */
   readonly connection: ConnectionId | undefined
@@ -44,9 +47,10 @@ export interface Caller {
 export const vhostRefusal = (vhost: string, userName: string): AmqpError =>
   new AmqpError('ACCESS_REFUSED', `access to vhost '${vhost}' refused for user '${userName}'`)
 
-export const operatorCaller = ({ name, role }: Operator): Caller => ({
+export const operatorCaller = ({ name, role, login }: Operator): Caller => ({
   kind: 'operator',
   name,
+  login,
   tags: [role === 'admin' ? 'administrator' : 'monitoring'],
   connection: undefined,
   connections: {},
@@ -70,6 +74,7 @@ export function userCaller(scope: ClientScope, name: string): Caller {
   return {
     kind: 'user',
     name,
+    login: 'client',
     tags,
     connection: OTHER_CONNECTION,
     connections: has('monitoring') ? {} : isTagged ? { user: name } : undefined,

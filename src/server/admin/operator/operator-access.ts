@@ -3,6 +3,7 @@
 //
 //   Authorization: Bearer token    Authorization: Bearer key-name ':' secret    Authorization: Basic base64(key-name ':' secret)
 //   token := base64url(JSON {"name", "revision", "expires": seconds since 1970}) '.' base64url(HMAC-SHA256)
+
 import { z } from 'zod'
 import { sleep } from '#base/async/sleep'
 import type { Component } from '#base/component'
@@ -12,6 +13,7 @@ import { formatStoredPassword, hashWithScrypt, parseStoredPassword, SALT_BYTES, 
 import type { LogFields } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import { PasswordCache } from '#base/secret/password-cache'
+import { type AuditActor, type AuditRecorder, OUTCOME } from '#contract/client/audit'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { Caller } from '#contract/http/route'
 import { ensureFirstOperator, FIRST_OPERATOR } from './first-operator.ts'
@@ -52,6 +54,7 @@ export interface AccessOptions {
   readonly tokenLifetimeMs: number
   /** Password of the `admin` operator. '' keeps the existing password, or generates one for a new cluster. */
   readonly adminPassword: string
+  readonly audit?: AuditRecorder
 }
 
 export class OperatorAccess implements Component {
@@ -112,6 +115,11 @@ export class OperatorAccess implements Component {
     return login
   }
 
+  /** Adds a login to the audit log. A refused one has the login method 'none'. */
+  recordLogin(actor: AuditActor, outcome: string): void {
+    this.#options.audit?.record({ ...actor, api: 'admin', action: 'login', target: '' }, outcome)
+  }
+
   async #attempt(userName: string, password: string, address: string): Promise<Login> {
     if (this.#logins >= LOGINS_MAX) return { kind: 'throttled' }
     this.#logins++
@@ -140,8 +148,11 @@ export class OperatorAccess implements Component {
       stored !== undefined && (await this.#passwords.check(userName, hash, given, () => verifyPassword(this.#ports.hashing, given, stored)))
     if (operator === undefined || !isValid) {
       this.#logRefusal({ clientId: undefined, address }, 'a login to the admin API is refused', { operator: userName })
+      // An unknown name may be a password that was typed into the wrong field.
+      this.recordLogin({ actor: operator === undefined ? '' : userName, login: 'none', address }, ERROR_CODES.notAuthenticated.name)
       return { kind: 'refused' }
     }
+    this.recordLogin({ actor: userName, login: 'password', address }, OUTCOME.done)
     const expiresMs = this.#ports.clock.realtime() + this.#options.tokenLifetimeMs
     return { kind: 'accepted', token: this.#tokenOf(userName, operator, expiresMs), expiresMs, operator }
   }

@@ -67,6 +67,7 @@ export function scopeRig(
     traffic: new ProtocolTraffic(metrics),
     deferredPermissions: { start: () => {}, mayPublish: async () => true },
     spans: undefined,
+    audit: { record: () => {} },
   }
   const scopes = new ClientScopes(deps, config)
   const open = (protocol: string, client: Partial<ScopeClient> = {}, account?: Account): ClientScope => {

@@ -3,12 +3,14 @@
 
 import { sleep } from '#base/async/sleep'
 import { inTurns, mapInTurns } from '#base/async/turns'
+import { withAuditEntry } from '#contract/client/audit'
 import { withLiveBrokers } from '../../cluster/brokers.ts'
 import { brokersNamedBy } from '../../cluster/racks.ts'
 import { ReadReplicaLoss } from '../../cluster/read-replica-loss.ts'
 import { api, type RequestOf, type ResponseOf } from '../../codec/api.ts'
 import { array, bool, int16, int32, list, NO_UUID, nullableList, nullableString, string, uuid } from '../../codec/field.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
+import { kafkaEntry, kafkaOutcome } from '../../security/audited-services.ts'
 import { type Call, isRestricted, type Service, serve } from '../../service.ts'
 import { orTimeout, Refusal } from '../refusal.ts'
 import { checkName } from '../topic-changes.ts'
@@ -158,7 +160,12 @@ async function resolveMissing(
       !caller.permissions.may('create', 'topic', name)
     )
       return
-    const outcome = await orTimeout(topics.changes.create({ name }, { hasQuota, rate: quota }))
+    const outcome = await withAuditEntry(
+      context.audit,
+      kafkaEntry(caller, 'AutoCreateTopic', name),
+      () => orTimeout(topics.changes.create({ name }, { hasQuota, rate: quota })),
+      (created) => kafkaOutcome(created instanceof Refusal ? created.error : KAFKA_ERROR.none),
+    )
     if (!(outcome instanceof Refusal) || outcome.error === KAFKA_ERROR.topicAlreadyExists) return
     // The response has no field for the reason.
     caller.refused('a topic was not created', { topic: name, reason: outcome.message })

@@ -1,0 +1,14 @@
+// SPDX-License-Identifier: Apache-2.0
+// Composes a node's audit log.
+import type { Config } from '#base/config/schema'
+import type { Ports } from '#base/port/ports'
+import type { MetaService } from '#meta'
+import { AuditLog } from '#server'
+import type { NodeView } from '../wiring/admin.ts'
+
+export function composeAudit(ports: Ports, { nodeId }: Config, { process }: NodeView, { kvShards }: MetaService): AuditLog {
+  // A broker-only node empties `ports.disk` at every start.
+  const audit = new AuditLog(ports, nodeId, kvShards, process?.historyDisk ?? ports.disk)
+  process?.auditReloads?.(audit)
+  return audit
+}

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+// How each route of the admin API is audited. A route that is not listed here is a change, unless it is a GET.
+import { isJsonObject } from '#base/text/json'
+import type { ApiRoute } from '#contract/http/route'
+import { actionOf, type RoutePolicy } from '#server'
+
+/** Besides every DELETE: what an operator needs to repair a cluster, free space or stop a client. */
+const REPAIRS: ReadonlySet<string> = new Set([
+  'PATCH /config',
+  'POST /config/rollback',
+  'PUT /log-level',
+  'PUT /nodes/{id}/drain',
+  'PUT /topic-settings/{name}',
+  'PATCH /kafka/topics/{name}',
+  'POST /kafka/transactions/{id}/abort',
+  'POST /connectors/{name}/pause',
+  'POST /connectors/{name}/resume',
+  'POST /archives/snapshot',
+  'POST /bans',
+])
+
+/** Requests that publish or expose data, and change no settings. Scripts may send them at a high rate. */
+const EVENTS: ReadonlySet<string> = new Set([
+  'POST /publish',
+  'POST /publish/bulk',
+  'POST /amqp/queues/{name}/messages',
+  'POST /amqp/exchanges/{name}/messages',
+  'POST /kafka/topics/{name}/messages',
+  'POST /schemas/{name}/check',
+  'POST /connector-preview',
+  'GET /connectors/{name}/dead-letters',
+  'GET /amqp/definitions',
+  'GET /series',
+])
+
+type Before = NonNullable<RoutePolicy['before']>
+
+const rowsOf = (list: unknown): readonly Readonly<Record<string, unknown>>[] =>
+  isJsonObject(list) && Array.isArray(list['data']) ? list['data'].filter(isJsonObject) : []
+
+/** The resource as its own GET route shows it, or only the `fields` of it that are settings. */
+const itself = (path: string, ...fields: readonly string[]): [string, Before] => [
+  path,
+  async (read) => {
+    const found = await read(path)
+    return fields.length > 0 && isJsonObject(found) ? Object.fromEntries(fields.map((name) => [name, found[name]])) : found
+  },
+]
+
+/** The row of a list whose fields equal the path's parameters. `filter` names a query parameter that narrows the list by user name. */
+const listed = (path: string, filter?: string): [string, Before] => [
+  path,
+  async (read, { params }) => {
+    const list = await read(path.replace(/\/\{.*/, ''), filter === undefined ? {} : { [filter]: params['username'] ?? '' })
+    return rowsOf(list).find((row) => Object.entries(params).every(([name, value]) => row[name] === value))
+  },
+]
+
+const changedKeys: Before = async (read, { body }) => {
+  const values = isJsonObject(body) && isJsonObject(body['values']) ? body['values'] : {}
+  const settings = rowsOf(await read('/config')).filter(({ path }) => Object.hasOwn(values, String(path)))
+  return { values: Object.fromEntries(settings.map(({ path, value }) => [path, String(value).replace(/^"(.*)"$/s, '$1')])) }
+}
+
+/** By the path of a PUT, PATCH or DELETE. */
+const BEFORE: ReadonlyMap<string, Before> = new Map([
+  ['/config', changedKeys],
+  itself('/log-level'),
+  itself('/connectors/{name}', 'settings'),
+  itself('/kafka/topics/{name}', 'partitions', 'replicas', 'settings'),
+  itself('/rocketmq/groups/{name}', 'settings'),
+  itself('/amqp/policies/{name}'),
+  itself('/amqp/vhosts/{name}', 'description', 'tags', 'defaultQueueType'),
+  listed('/operators/{username}'),
+  listed('/api-keys/{name}'),
+  listed('/users/{username}', 'username'),
+  listed('/rules/{name}'),
+  listed('/topic-settings/{name}'),
+  listed('/amqp/permissions/{username}', 'contains'),
+  listed('/amqp/topic-permissions/{username}/{exchange}', 'contains'),
+])
+
+export function auditPolicyOf(route: ApiRoute): RoutePolicy {
+  const { method, path, role, form, query } = route
+  const action = actionOf(route)
+  // Logins are recorded by the code that checks them.
+  if (role === 'anyone') return { kind: 'none' }
+  if (EVENTS.has(action)) return { kind: 'event' }
+  if (method !== 'get') return { kind: method === 'delete' || REPAIRS.has(action) ? 'repair' : 'change', before: BEFORE.get(path) }
+  const showsPayloads = query?.shape['payload'] !== undefined || (form !== 'json' && role !== 'viewer')
+  return { kind: showsPayloads ? 'event' : 'none' }
+}

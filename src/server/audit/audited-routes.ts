@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+// Records the requests of the admin API. Every route other than GET is a change unless the policy says otherwise, so a new route is
+// audited without doing anything.
+import { withTimeout } from '#base/async/deadline'
+import type { Clock } from '#base/port/clock'
+import { isJsonObject } from '#base/text/json'
+import { fromPathSegment } from '#base/text/path-segment'
+import { type AuditInput, type AuditRecorder, actorOf, OUTCOME, outcomeOfError, settingsIn, withAuditEntry } from '#contract/client/audit'
+import type { ApiRoute, Caller, RawRequest } from '#contract/http/route'
+
+/** The previous settings are worth only a short delay. */
+const BEFORE_MS_MAX = 500
+
+type Texts = Readonly<Record<string, string>>
+
+/** Runs a GET route as the caller, with the parameters of the change and those of its query that the route takes. */
+export type ReadRoute = (path: string, query?: Texts) => Promise<unknown>
+
+export interface RoutePolicy {
+  /** A 'repair' is a change that is never refused. An 'event' is recorded afterwards, and its repeats are counted. */
+  readonly kind: 'change' | 'repair' | 'event' | 'none'
+  /** Reads the settings that a change replaces. */
+  readonly before?: ((read: ReadRoute, request: { readonly params: Texts; readonly body: unknown }) => Promise<unknown>) | undefined
+}
+
+export interface AuditedRoutesOptions {
+  readonly clock: Clock
+  readonly audit: AuditRecorder
+  readonly policyOf: (route: ApiRoute) => RoutePolicy
+}
+
+export const actionOf = ({ method, path }: Pick<ApiRoute, 'method' | 'path'>): string => `${method.toUpperCase()} ${path}`
+
+/** The entry of a request whose body is not read. */
+export const requestEntry = (route: ApiRoute, params: Texts, caller: Caller): AuditInput => ({
+  ...actorOf(caller),
+  api: 'admin',
+  action: actionOf(route),
+  target: route.path.replaceAll(/\{(\w+)\}/g, (_, name: string) => fromPathSegment(params[name] ?? '')),
+})
+
+export function withAudit(routes: readonly ApiRoute[], { clock, audit, policyOf }: AuditedRoutesOptions): readonly ApiRoute[] {
+  const readers = new Map(routes.filter(({ method }) => method === 'get').map((route) => [route.path, route]))
+  const readBefore = async ({ before }: RoutePolicy, request: RawRequest): Promise<unknown> => {
+    if (before === undefined) return undefined
+    const read: ReadRoute = async (path, more = {}) => {
+      const reader = readers.get(path)
+      const shared = Object.entries(request.query as Texts).filter(([name]) => reader?.query?.shape[name] !== undefined)
+      return await reader?.handle({ ...request, query: { ...Object.fromEntries(shared), ...more }, body: undefined })
+    }
+    const params = Object.fromEntries(Object.entries(request.params as Texts).map(([name, value]) => [name, fromPathSegment(value)]))
+    const reading = before(read, { params, body: request.body })
+    // A new object has no previous settings, and the change itself reports what is wrong with the request.
+    return await withTimeout(clock, BEFORE_MS_MAX, reading, () => new Error('timed out')).catch(() => undefined)
+  }
+  return routes.map((route): ApiRoute => {
+    const policy = policyOf(route)
+    if (policy.kind === 'none') return route
+    if (policy.kind === 'event') return { ...route, handle: (request) => handleEvent(audit, route, request) }
+    const handle = async (request: RawRequest): Promise<unknown> => {
+      const input = { ...changeEntry(route, request), before: await readBefore(policy, request), isRepair: policy.kind === 'repair' }
+      return await withAuditEntry(audit, input, () => route.handle(request))
+    }
+    return { ...route, handle }
+  })
+}
+
+async function handleEvent(audit: AuditRecorder, route: ApiRoute, request: RawRequest): Promise<unknown> {
+  const entry = entryOf(route, request)
+  // Reads of different topics are different events.
+  const topic = textIn(request.query, 'topic') ?? textIn(request.body, 'topic')
+  const input = topic === undefined ? entry : { ...entry, target: `${entry.target}/${topic}` }
+  try {
+    const reply = await route.handle(request)
+    audit.record(input, OUTCOME.done)
+    return reply
+  } catch (error) {
+    audit.record(input, outcomeOfError(error))
+    throw error
+  }
+}
+
+function changeEntry(route: ApiRoute, request: RawRequest): AuditInput {
+  const entry = entryOf(route, request)
+  const { body } = request
+  const name = route.method === 'post' && route.params === undefined ? (textIn(body, 'name') ?? textIn(body, 'username')) : undefined
+  return {
+    ...entry,
+    ...(name !== undefined && { target: `${entry.target}/${name}` }),
+    after: Buffer.isBuffer(body) ? settingsIn(body) : body,
+  }
+}
+
+function entryOf(route: ApiRoute, { params, query, caller }: RawRequest): AuditInput {
+  const hasQuery = Object.values(query as Texts).some((value) => !Array.isArray(value) || value.length > 0)
+  return { ...requestEntry(route, params as Texts, caller), ...(hasQuery && { parameters: query }) }
+}
+
+const textIn = (value: unknown, name: string): string | undefined =>
+  isJsonObject(value) && typeof value[name] === 'string' ? value[name] : undefined
