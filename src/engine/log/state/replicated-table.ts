@@ -13,6 +13,7 @@ import type { ControlRecord } from './control-record.ts'
 
 /** The class of a table, as listed in table-set.ts. */
 export interface TableType {
+  readonly prototype: ReplicatedTable
   /** The character that follows the log prefix in the table's keys. New tables take one after 't', where the scrubber covers them. */
   readonly keyKind: string
   /** The kinds of control record that the table applies. */

@@ -59,28 +59,37 @@ export function restorePolicyOf(key: Buffer): TableType['restore'] | undefined {
   return ALL_TYPES.find(({ keyKind }) => keyKind === kind)?.restore
 }
 
+/** By command kind, the index of its table. */
+type CommandOwners = ReadonlyMap<number, number>
+
+function commandOwnersOf(types: readonly TableType[]): CommandOwners {
+  const owners = new Map<number, number>()
+  const keyKinds = new Set(RESERVED_KEY_KINDS)
+  for (const [index, { keyKind, commandKinds, prototype }] of types.entries()) {
+    assert(!keyKinds.has(keyKind), 'each key kind has one owner')
+    keyKinds.add(keyKind)
+    for (const kind of commandKinds) {
+      assert(kind !== RETAINED_MARK && !owners.has(kind), 'each command kind has one owner')
+      assert(prototype.decodeCommand !== undefined && prototype.applyCommand !== undefined, 'a table decodes and applies its commands')
+      owners.set(kind, index)
+    }
+  }
+  return owners
+}
+
+/** Shared by all replicas, of which a node may have ten thousand. */
+const COMMAND_OWNERS = commandOwnersOf(ALL_TYPES)
+
 export class TableSet {
   readonly byName: Tables
   readonly #all: readonly ReplicatedTable[]
   readonly #batchTables: readonly ReplicatedTable[]
-  readonly #byCommandKind = new Map<number, ReplicatedTable>()
+  readonly #commandOwners: CommandOwners
 
   constructor(log: LogId, host: TableHost, types: TableTypes = TABLE_TYPES) {
-    const byName: Record<string, ReplicatedTable> = {}
-    const keyKinds = new Set(RESERVED_KEY_KINDS)
-    for (const [name, Type] of Object.entries<TableType>(types)) {
-      const table = new Type(log, host)
-      byName[name] = table
-      assert(!keyKinds.has(Type.keyKind), 'each key kind has one owner')
-      keyKinds.add(Type.keyKind)
-      for (const kind of Type.commandKinds) {
-        assert(kind !== RETAINED_MARK && !this.#byCommandKind.has(kind), 'each command kind has one owner')
-        assert(table.decodeCommand !== undefined && table.applyCommand !== undefined, 'a table decodes and applies its commands')
-        this.#byCommandKind.set(kind, table)
-      }
-    }
-    this.byName = byName as Tables
-    this.#all = Object.values(byName)
+    this.byName = Object.fromEntries(Object.entries<TableType>(types).map(([name, Type]) => [name, new Type(log, host)])) as Tables
+    this.#all = Object.values(this.byName)
+    this.#commandOwners = types === TABLE_TYPES ? COMMAND_OWNERS : commandOwnersOf(Object.values(types))
     this.#batchTables = this.#all.filter((table) => table.applyBatch !== undefined)
   }
 
@@ -128,7 +137,7 @@ export class TableSet {
   }
 
   #ownerOf({ kind }: ControlRecord): ReplicatedTable {
-    const table = this.#byCommandKind.get(kind)
+    const table = this.#all[this.#commandOwners.get(kind) ?? -1]
     if (table === undefined) throw corruptEntry(`unknown control record kind ${kind}`)
     return table
   }
