@@ -50,6 +50,8 @@ import {
   RuntimeConfig,
   relayedAddressOf,
   replicaRoutes,
+  SingleSignOn,
+  ssoRoutes,
   type TrafficCounters,
   withAudit,
   withForwarding,
@@ -130,11 +132,11 @@ export function composeAdmin(
   const allRoutes = withNodeSelector([...processRoutes, ...routes, ...(locators ? [locationsRoute(view.replicas, locators)] : [])], nodes)
   if (config.httpPort === 0 && management === undefined) return { server: [], access: watchers, management: [] }
   const { clock, logger } = ports
-  const access = accessOf(ports, config, tables, audit)
+  const { access, sso } = accessOf(ports, config, tables, view)
   const addressOf = clientAddresses(ports, config)
   const logins = new BasicLogins(access, ports)
   const common = {
-    access: [access, ...watchers],
+    access: [access, ...(sso ? [sso] : []), ...watchers],
     management: management ? managementServers(ports, config, management(logins), addressOf) : [],
   }
   if (config.httpPort === 0) return { ...common, server: [] }
@@ -149,7 +151,11 @@ export function composeAdmin(
     hasIngest: ingest !== undefined,
   }
   const api = createApi(
-    withAudit([...operatorRoutes(access), ...allRoutes, auditRoute(audit, clock)], { clock, audit, policyOf: auditPolicyOf }),
+    withAudit([...operatorRoutes(access), ...ssoRoutes(sso, access.ssoSessions), ...allRoutes, auditRoute(audit, clock)], {
+      clock,
+      audit,
+      policyOf: auditPolicyOf,
+    }),
     apiOptions,
   )
   const metrics = config.prometheus.enable ? view.metrics : undefined
@@ -242,7 +248,12 @@ function clientAddresses({ logger }: Ports, { admin, security }: Config): (reque
   return (request) => forwardedFor.hostOf(request)
 }
 
-function accessOf(ports: Ports, config: Config, tables: ClusterTables, audit: AuditLog): OperatorAccess {
+function accessOf(
+  ports: Ports,
+  config: Config,
+  tables: ClusterTables,
+  { audit, isUpgraded = () => true }: PlacementView & { readonly audit: AuditLog },
+) {
   const { clock, logger } = ports
   const { loginAttemptsMax, loginBackoffMax, passwordQueueMax } = config.security
   const throttle = new LoginThrottle(clock, {
@@ -251,12 +262,16 @@ function accessOf(ports: Ports, config: Config, tables: ClusterTables, audit: Au
     waitingMax: passwordQueueMax,
   })
   const refusals = new RefusalLog(clock, logger.scope('admin'))
-  const { tokenLifetime, password } = config.admin
-  return new OperatorAccess(ports, tables, throttle, (...refusal) => refusals.refused(...refusal), {
+  const { tokenLifetime, password, oidc } = config.admin
+  const logRefusal = refusals.refused.bind(refusals)
+  const access: OperatorAccess = new OperatorAccess(ports, tables, throttle, logRefusal, {
     tokenLifetimeMs: tokenLifetime,
     adminPassword: password,
     audit,
+    byAccessToken: async (token, address) => await sso?.identify(token, address),
   })
+  const sso = oidc.issuer === '' ? undefined : new SingleSignOn(oidc, { ...ports, access, logRefusal, isUpgraded })
+  return { access, sso }
 }
 
 /** Checks for the operator role, which may publish. Returns false while the operator table is still loading. */

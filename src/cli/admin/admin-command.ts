@@ -16,11 +16,12 @@ import { type CommandLine, type CommonOptions, parseCommandLine, type Values } f
 import { completionOf } from './completion.ts'
 import { helpText } from './help.ts'
 import { eventText, ListOutput } from './list-output.ts'
-import { deleteLogin, FIRST_OPERATOR, findTarget, findUrl, logIn, saveLogin } from './login.ts'
+import { deleteLogin, FIRST_OPERATOR, findTarget, findUrl, type LoginResult, logIn, saveLogin } from './login.ts'
 import { followMove, type MoveReply, shortfallOf } from './move-progress.ts'
 import { SeriesMerger, type SeriesRow } from './series-merger.ts'
 import type { Shell } from './shell.ts'
 import { countText, followSplit } from './split-progress.ts'
+import { logInBySso } from './sso-login.ts'
 
 /** 0 success, 1 failure, 2 invalid usage or configuration. */
 export type ExitCode = 0 | 1 | 2
@@ -279,16 +280,25 @@ async function withSecrets({ command, values, secrets }: Invocation, shell: Shel
   return all
 }
 
-async function runLogin(invocation: Invocation, shell: Shell): Promise<ExitCode> {
-  const { url } = await findUrl(shell, invocation.common)
-  const username = String(invocation.values.get('body.username') ?? FIRST_OPERATOR)
-  const password = await shell.promptSecret(`Password of ${printable(username)} at ${printable(url)}`, false)
-  if (password === undefined) return noPassword(shell)
-  const result = await logIn(shell, url, username, password)
+async function runLogin({ command, values, common }: Invocation, shell: Shell): Promise<ExitCode> {
+  const { url } = await findUrl(shell, common)
+  const isSso = values.has('local.sso')
+  if (isSso && values.has('body.username'))
+    throw new PlatformError(ERROR_CODES.configInvalid, '--sso takes no USERNAME: the issuer asks who you are')
+  const result = isSso
+    ? await logInBySso(shell, url, command)
+    : await logInByPassword(shell, url, String(values.get('body.username') ?? FIRST_OPERATOR))
+  if (result === undefined) return noPassword(shell)
   if (result.kind === 'failed') return fail(shell, result)
   await saveLogin(shell, url, result.login)
-  shell.out(`logged in to ${printable(url)} as ${printable(username)}, until ${printable(result.login.expiresAt)}\n`)
+  shell.out(`logged in to ${printable(url)} as ${printable(result.login.username)}, until ${printable(result.login.expiresAt)}\n`)
   return 0
+}
+
+/** Undefined if no password is entered. */
+async function logInByPassword(shell: Shell, url: string, username: string): Promise<LoginResult | undefined> {
+  const password = await shell.promptSecret(`Password of ${printable(username)} at ${printable(url)}`, false)
+  return password === undefined ? undefined : await logIn(shell, url, username, password)
 }
 
 function noPassword(shell: Shell): ExitCode {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The table of all `robustmq ctl` commands that use the admin API.
 
-import { type Command, command, operand } from './command.ts'
+import { type Command, command, operand, option } from './command.ts'
 import { ACCESS_COMMANDS } from './noun/access-commands.ts'
 import { AMQP_COMMANDS } from './noun/amqp-commands.ts'
 import { ARCHIVE_COMMANDS } from './noun/archive-commands.ts'
@@ -27,6 +27,7 @@ export const SHELLS = ['bash', 'zsh'] as const
 const LOGIN_COMMANDS: readonly Command[] = [
   command('login', 'POST /login', 'Log in and save the token for later commands', {
     operands: [{ ...operand('USERNAME', 'body.username', 'Name of the operator (default admin)'), isOptional: true }],
+    options: [option('sso', 'local.sso', 'Log in through the OpenID Connect issuer, with a browser on any machine')],
     secrets: [{ to: 'body.password', prompt: 'Password', isNew: false }],
   }),
   command('logout', '', 'Delete the saved token'),

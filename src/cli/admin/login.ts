@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the credentials for the admin API: ROBUSTMQ_TOKEN, a saved login, or the token or password in a local node's data directory.
 //
-// The login file is {"url": last address, "logins": {address: {"username", "token", "expiresAt"}}}. A saved token is only sent to the
-// address that issued it.
+// The login file is {"url": last address, "logins": {address: {"username", "token", "expiresAt", "isSso"}}}. A saved token is only sent
+// to the address that issued it.
 import { must } from '#base/assert'
 import { parseRfc3339 } from '#base/text/rfc3339'
 import { type ApiResult, callAdmin, type Target } from './admin-client.ts'
@@ -13,6 +13,7 @@ interface Login {
   readonly username: string
   readonly token: string
   readonly expiresAt: string
+  readonly isSso?: boolean | undefined
 }
 
 interface Logins {
@@ -22,6 +23,8 @@ interface Logins {
 
 const URL_DEFAULT = 'http://127.0.0.1:58080'
 export const FIRST_OPERATOR = 'admin'
+
+export type LoginResult = { readonly kind: 'done'; readonly login: Login } | Extract<ApiResult, { kind: 'failed' }>
 
 export type TargetResult = { readonly kind: 'target'; readonly target: Target } | Extract<ApiResult, { kind: 'failed' }>
 
@@ -48,7 +51,7 @@ export async function findTarget(shell: Shell, common: CommonOptions): Promise<T
   const token = shell.environment['ROBUSTMQ_TOKEN'] || undefined
   if (token !== undefined) return found({ url, token, advice: `${url} does not accept ROBUSTMQ_TOKEN: it is wrong, or has expired` })
   const login = (await readLogins(shell)).logins[url]
-  const again = `log in with: robustmq ctl login${url === URL_DEFAULT ? '' : ` --url ${url}`}`
+  const again = `log in with: robustmq ctl login${login?.isSso === true ? ' --sso' : ''}${url === URL_DEFAULT ? '' : ` --url ${url}`}`
   const isCurrent = login !== undefined && (parseRfc3339(login.expiresAt) ?? 0) > shell.clock.realtime()
   const saved = isCurrent
     ? { url, token: login.token, advice: `the login of ${login.username} at ${url} is not valid any more: ${again}` }
@@ -78,12 +81,7 @@ async function isAccepted(shell: Shell, target: Target): Promise<boolean> {
 }
 
 /** Requests a token without saving it. */
-export async function logIn(
-  shell: Shell,
-  url: string,
-  username: string,
-  password: string,
-): Promise<{ readonly kind: 'done'; readonly login: Login } | Extract<ApiResult, { kind: 'failed' }>> {
+export async function logIn(shell: Shell, url: string, username: string, password: string): Promise<LoginResult> {
   const command = findCommand('login')
   if (command === undefined) throw new TypeError('the table of commands has a login')
   const answer = await callAdmin(shell, { url, token: undefined, advice: '' }, command, {
@@ -95,9 +93,9 @@ export async function logIn(
   return answer.kind === 'failed' ? answer : { kind: 'done', login: { ...(answer.reply as Omit<Login, 'username'>), username } }
 }
 
-export async function saveLogin(shell: Shell, url: string, { username, token, expiresAt }: Login): Promise<void> {
+export async function saveLogin(shell: Shell, url: string, { username, token, expiresAt, isSso }: Login): Promise<void> {
   const { logins } = await readLogins(shell)
-  await write(shell, { url, logins: { ...logins, [url]: { username, token, expiresAt } } })
+  await write(shell, { url, logins: { ...logins, [url]: { username, token, expiresAt, isSso } } })
 }
 
 /** Returns whether a login was saved for the address. */

@@ -132,7 +132,8 @@ interface RequestOptions {
   readonly signal?: AbortSignal
 }
 
-async function call<T>(method: string, path: string, options: RequestOptions): Promise<T> {
+/** One request, which is not repeated after a new login. */
+export async function call<T>(method: string, path: string, options: RequestOptions = {}): Promise<T> {
   const response = await request(method, path, options)
   if (!response.ok) throw await errorOf(response)
   return (await response

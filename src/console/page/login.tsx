@@ -3,6 +3,7 @@
 import type { TargetedSubmitEvent } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { type Login, logIn } from '../api/admin-api.ts'
+import { continueSso, findSsoConsole, isSsoInProgress, startSso } from '../api/single-sign-on.ts'
 
 interface LoginProps {
   readonly onLogin: (login: Login) => void
@@ -34,7 +35,18 @@ interface LoginFormProps extends LoginProps {
 
 function LoginForm({ notice, onLogin }: LoginFormProps) {
   const [error, setError] = useState('')
-  const [isBusy, setBusy] = useState(false)
+  const [isBusy, setBusy] = useState(isSsoInProgress)
+  const [ssoConsole, setSsoConsole] = useState<string>()
+  const showFailure = (failure: unknown): void => setError((failure as Error).message)
+
+  useEffect(() => {
+    // Without an answer, the form offers only the password.
+    findSsoConsole().then(setSsoConsole, () => undefined)
+    if (!isSsoInProgress()) return
+    void continueSso()
+      .then((login) => login && onLogin(login), showFailure)
+      .finally(() => setBusy(false))
+  }, [])
 
   const submit = async (form: HTMLFormElement): Promise<void> => {
     const fields = new FormData(form)
@@ -43,7 +55,7 @@ function LoginForm({ notice, onLogin }: LoginFormProps) {
     try {
       onLogin(await logIn(String(fields.get('username')), String(fields.get('password'))))
     } catch (failure) {
-      setError((failure as Error).message)
+      showFailure(failure)
       form.querySelector<HTMLInputElement>('[name=password]')?.select()
     } finally {
       setBusy(false)
@@ -75,6 +87,11 @@ function LoginForm({ notice, onLogin }: LoginFormProps) {
       <button type="submit" class="main" disabled={isBusy}>
         Log in
       </button>
+      {ssoConsole !== undefined && (
+        <button type="button" disabled={isBusy} onClick={() => void startSso(ssoConsole).catch(showFailure)}>
+          Sign in with SSO
+        </button>
+      )}
       <p class="muted small">
         The initial password of <code>admin</code> is in the file <code>admin-password</code> in the data directory of the node.
       </p>

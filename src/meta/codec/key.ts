@@ -456,15 +456,17 @@ const NODE_SETTINGS = Buffer.from('table/node-settings/')
 const INTAKE = Buffer.from('intake/')
 /** The first replica sets of the groups that splits have created. */
 const GROUP_FOUNDERS = Buffer.from(`${prefixOfTable(GROUP_CATALOGUE_TABLE)}founders/`)
+/** A restored session might be one that was revoked after the backup. */
+const SSO_SESSIONS = Buffer.from(prefixOfTable('sso-sessions'))
 
-/** Whether a restore must omit the key: the old cluster's node addresses and generated identifiers. */
+/** Whether a restore must omit the key: the old cluster's node addresses, generated identifiers and logins. */
 export function isClusterSpecificKey(key: Buffer): boolean {
   if (key[0] !== LAYER) return false
   const table = key[PREFIX_BYTES - 1]
   if (table !== TABLE.kvPair) return table === TABLE.member
   const name = key.subarray(PREFIX_BYTES)
   const hasPrefix = (prefix: Buffer): boolean => name.subarray(0, prefix.length).equals(prefix)
-  return CLUSTER_SPECIFIC_KEYS.some((other) => name.equals(other)) || [NODE_SETTINGS, INTAKE, GROUP_FOUNDERS].some(hasPrefix)
+  return CLUSTER_SPECIFIC_KEYS.some((other) => name.equals(other)) || [NODE_SETTINGS, INTAKE, GROUP_FOUNDERS, SSO_SESSIONS].some(hasPrefix)
 }
 
 const WITH_POSITIONS = ['cursor', 'subscription', 'retainedHead', 'retainedBody', 'kvPair'] as const

@@ -24,7 +24,12 @@ import { type Caller, hasRole, type Role } from '#contract/http/route'
 import { actionOf } from '../audit/audited-routes.ts'
 
 const PATH = '/registry'
-const CLIENT_ERRORS: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.invalid, ERROR_CODES.tooLarge])
+const CLIENT_ERRORS: ReadonlySet<ErrorCode> = new Set([
+  ERROR_CODES.invalid,
+  ERROR_CODES.tooLarge,
+  ERROR_CODES.notAuthenticated,
+  ERROR_CODES.notPermitted,
+])
 const HEADERS = {
   'content-type': 'application/vnd.schemaregistry.v1+json',
   'cache-control': 'no-store',

@@ -13,6 +13,8 @@ import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { freePort, temporaryDirectory } from '../server-process.ts'
+import { CLIENT_ID, CLIENT_SECRET, IdentityProvider } from '../sso/identity-provider.ts'
+import { signIn, statusOf } from '../sso/sso-nodes.ts'
 import { ROLLING_UPGRADE_FROM } from './commits.ts'
 import { buildReleased } from './program.ts'
 
@@ -21,6 +23,7 @@ const GATED: readonly (readonly [path: string, body: object])[] = [
   ['/amqp/vhosts/shop', {}],
   ['/amqp/permissions/ann', { configure: '.*', write: '.*', read: '.*' }],
   ['/users/ann', { password: 'secret of ann', signingKey: true }],
+  ['/rules/guests', { permission: 'deny', action: 'all', groups: ['guests'] }],
   ['/topic-settings/lake', { settings: { filter: 'lake/#', storage: 'external', archive: 'lake' } }],
   ['/topic-settings/once', { settings: { filter: 'once/#', replicas: 1, copies: 1 } }],
   ['/topic-settings/capped', { settings: { filter: 'capped/#', max_qos: 1 } }],
@@ -31,7 +34,17 @@ test('new features wait for the last node, and then apply to existing queues and
   const { executable } = buildReleased(ROLLING_UPGRADE_FROM[0] as string)
   const [ports, store] = [[await freePort(), await freePort(), await freePort()], temporaryDirectory(context)]
   const archive = `archive=${JSON.stringify([{ name: 'lake', type: 'directory', path: store }])}`
-  const settingsOf = (node: number) => ['roles=meta,broker,engine', `amqp.port=${ports[node - 1]}`, `admin.password=${PASSWORD}`, archive]
+  const issuer = await IdentityProvider.plan(context)
+  await issuer.start()
+  /** The release does not know these keys. */
+  let oidc: readonly string[] = []
+  const settingsOf = (node: number) => [
+    'roles=meta,broker,engine',
+    `amqp.port=${ports[node - 1]}`,
+    `admin.password=${PASSWORD}`,
+    archive,
+    ...oidc,
+  ]
   const cluster = await MetaCluster.start(context, { settingsOf, executable })
   const channelAt = async (node: number) => openChannel(await connectAmqp(endpointAt(ports[node - 1] as number)))
   const upgrade = async (node: number): Promise<void> => {
@@ -55,10 +68,20 @@ test('new features wait for the last node, and then apply to existing queues and
   await leaving.endAsync()
   await publishAll(3, 'before')
 
+  const keys = {
+    issuer: issuer.url,
+    client_id: CLIENT_ID,
+    client_secret: CLIENT_SECRET,
+    public_url: 'http://127.0.0.1',
+    groups_claim: 'realm_access.roles',
+    roles: '[{"group": "ops", "role": "viewer"}]',
+  }
+  oidc = Object.entries(keys).map(([key, value]) => `admin.oidc.${key}=${value}`)
   await upgrade(1)
   const api = await ConnectorApi.login(cluster.process(1).httpPort)
   await api.ask('POST', '/users', { username: 'ann', password: 'secret of ann', allowAnonymous: true })
   for (const [path, body] of GATED) await assert.rejects(api.ask('PUT', path, body), /upgrade/, path)
+  await assert.rejects(api.ask('POST', '/sso/start'), /upgraded/)
   for (const kind of SPLIT_KINDS) await assert.rejects(api.ask('POST', '/splits', { kind, to: 8 }), /409 .*upgrade every node/, kind)
   await eventually(async () => (await mqttAt(3, { username: 'ann', password: 'secret of ann' })).endAsync())
   await api.ask('PUT', '/users/ann', { superuser: false })
@@ -69,6 +92,7 @@ test('new features wait for the last node, and then apply to existing queues and
   for (const node of cluster.nodes)
     await eventually(async () => assert.equal((await cluster.admin(node).members()).clusterVersion, PROGRAM_VERSION))
   for (const [path, body] of GATED) await api.ask('PUT', path, body)
+  assert.equal(await statusOf(cluster.process(3), await signIn(cluster.process(1), issuer, 'ann')), 200)
   for (const [kind, to] of Object.entries({ data: 2, offset: 2, stripes: 8 }))
     await ctl(cluster.process(1).httpPort, 'cluster', 'split', kind, '--to', String(to))
   await publishAll(1, 'after')

@@ -57,8 +57,8 @@ it('every route has a command, and every command has a route that accepts its ar
   const document = (await (await fetch(`${http}/api/openapi.json`)).json()) as {
     readonly paths: Readonly<Record<string, Readonly<Record<string, { readonly parameters?: readonly Parameter[] }>>>>
   }
-  // Messages are sent by other programs.
-  const administered = Object.entries(document.paths).filter(([path]) => !path.startsWith('/ingest/'))
+  // Messages are sent by other programs, and the steps of single sign-on are taken by the console and by `login --sso`.
+  const administered = Object.entries(document.paths).filter(([path]) => !path.startsWith('/ingest/') && !path.startsWith('/api/v1/sso/'))
   const routes = administered.flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, { parameters = [] }]) => ({
       call: `${method.toUpperCase()} ${path.replace('/api/v1', '')}`,

@@ -12,6 +12,7 @@ import { checkCluster } from './cluster-check.ts'
 import { checkCopies } from './copies-check.ts'
 import { findDuplicates } from './duplicates.ts'
 import { checkListeners } from './listener-check.ts'
+import { checkOidc } from './oidc-check.ts'
 import { checkPorts } from './port-check.ts'
 import { checkSecurity } from './security-check.ts'
 
@@ -27,6 +28,7 @@ export function checkRelations(config: Config, isSet: (path: string) => boolean)
     ...checkSizes(config, isSet),
     ...checkArchives(config),
     ...checkCopies(config),
+    ...checkOidc(config),
   ]
 }
 

@@ -3,6 +3,7 @@
 
 import { boolean, choice, duration, section } from '../key.ts'
 import { secret } from '../secret-key.ts'
+import { OIDC } from './oidc-schema.ts'
 
 const REGISTRY_ACCESS_LEVELS = ['none', 'read', 'register'] as const
 export type RegistryAccessLevel = (typeof REGISTRY_ACCESS_LEVELS)[number]
@@ -28,4 +29,5 @@ export const ADMIN = section('The admin API. Operator accounts are separate from
     values: REGISTRY_ACCESS_LEVELS,
     text: 'Unauthenticated access to the schema registry at /registry. "register" also allows adding schemas and setting their compatibility. For trusted networks only.',
   }),
+  oidc: OIDC,
 })

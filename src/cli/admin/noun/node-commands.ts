@@ -285,6 +285,21 @@ export const OPERATOR_COMMANDS: readonly Command[] = [
     operands: [operand('NAME', 'path.name', KEY_NAME)],
     done: 'API key {name} is deleted',
   }),
+  command('sso-sessions list', 'GET /sso-sessions', 'List the logins by single sign-on', {
+    columns: columns(
+      'ID id',
+      'NAME name',
+      'ROLE role',
+      'SUBJECT subject',
+      'FROM address',
+      'CREATED createdAt time',
+      'EXPIRES expiresAt time',
+    ),
+  }),
+  command('sso-sessions delete', 'DELETE /sso-sessions/{session}', 'Revoke an SSO session, or all sessions of a person', {
+    operands: [operand('SESSION', 'path.session', 'Id of a session, or the name or subject of a person')],
+    done: 'access by {session} is revoked',
+  }),
   command('me show', 'GET /me', 'Show who you are logged in as'),
   command('me password', 'PUT /me/password', 'Change your own password', {
     secrets: [

@@ -7,14 +7,21 @@ import { useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
 import { ApiKeys } from './api-keys.tsx'
 import { Operators } from './operators.tsx'
+import { SsoSessions } from './sso-sessions.tsx'
 
 const TABS = [
   ['operators', 'Operators'],
   ['api-keys', 'API keys'],
+  ['sso-sessions', 'SSO sessions'],
 ] as const
+const CONTENTS = new Map([
+  ['api-keys', ApiKeys],
+  ['sso-sessions', SsoSessions],
+])
 
 export function OperatorsPage(props: PageProps) {
   const { api, username, role, route } = props
+  const Content = CONTENTS.get(tabIn(route.query, TABS)) ?? Operators
   const actions = useActionRunner(() => undefined)
   const changePassword = (fields: FormData): Promise<unknown> => {
     const passwords = { oldPassword: fields.get('old'), newPassword: fields.get('new') }
@@ -33,7 +40,7 @@ export function OperatorsPage(props: PageProps) {
       {hasRole(role, 'admin') ? (
         <>
           <Tabs path={['operators']} params={route.query} tabs={TABS} />
-          {tabIn(route.query, TABS) === 'api-keys' ? <ApiKeys {...props} /> : <Operators {...props} />}
+          <Content {...props} />
         </>
       ) : (
         <p class="empty">Viewing operators and API keys requires the admin role.</p>

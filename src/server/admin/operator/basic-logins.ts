@@ -29,9 +29,9 @@ export class BasicLogins implements OperatorLogins {
     return this.#access.operators.entries.has(name) || this.#access.apiKeys.entries.has(name)
   }
 
-  /** Like `OperatorAccess.identify`, but also accepts a password that this address has logged in with. */
+  /** Accepts the credentials that the cluster has issued, and a password that this address has logged in with. */
   async recall(authorization: string, address: string): Promise<Caller | undefined> {
-    const known = await this.#access.identify(authorization, address)
+    const known = this.#access.identifyIssued(authorization, address)
     const encoded = basicOf(authorization)
     if (known !== undefined || encoded === undefined) return known
     const key = this.#keyOf(encoded, address)
@@ -39,11 +39,12 @@ export class BasicLogins implements OperatorLogins {
     return cached && (await this.#callerOf(key, cached, address))
   }
 
-  /** Like `recall`, but also verifies an operator's password. Rejects with quotaExceeded when throttled. */
+  /** Like `recall`, but also verifies an operator's password or an access token. Rejects with quotaExceeded when throttled. */
   async identify(authorization: string, address: string): Promise<Caller | undefined> {
-    const caller = await this.recall(authorization, address)
     const encoded = basicOf(authorization)
-    if (caller !== undefined || encoded === undefined) return caller
+    if (encoded === undefined) return await this.#access.identify(authorization, address)
+    const caller = await this.recall(authorization, address)
+    if (caller !== undefined) return caller
     const key = this.#keyOf(encoded, address)
     const [name = '', ...password] = Buffer.from(encoded, 'base64').toString().split(':')
     const login = this.#logins.get(key) ?? this.#access.login(name, password.join(':'), address)
@@ -63,7 +64,7 @@ export class BasicLogins implements OperatorLogins {
     try {
       const login = await pending
       if (login.kind === 'throttled') throw new PlatformError(ERROR_CODES.quotaExceeded, 'too many logins: try again later')
-      caller = login.kind === 'accepted' ? await this.#access.identify(`Bearer ${login.token}`, address) : undefined
+      caller = login.kind === 'accepted' ? this.#access.identifyIssued(`Bearer ${login.token}`, address) : undefined
       return caller
     } finally {
       if (caller === undefined && this.#logins.get(key) === pending) this.#logins.delete(key)

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Authenticates admin API requests by login token or API key. Both are valid on every node of the cluster.
+// Authenticates admin API requests by login token, API key or the issuer's access token. All are valid on every node of the cluster.
 //
 //   Authorization: Bearer token    Authorization: Bearer key-name ':' secret    Authorization: Basic base64(key-name ':' secret)
 //   token := base64url(JSON {"name", "revision", "expires": seconds since 1970}) '.' base64url(HMAC-SHA256)
+//
+// The name in the token of a single sign-on is the id of its session.
 
 import { z } from 'zod'
 import { sleep } from '#base/async/sleep'
@@ -16,6 +18,8 @@ import { PasswordCache } from '#base/secret/password-cache'
 import { type AuditActor, type AuditRecorder, OUTCOME } from '#contract/client/audit'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { Caller } from '#contract/http/route'
+import { ssoCaller } from '../sso/identity.ts'
+import { type SsoSession, SsoSessions } from '../sso/sso-sessions.ts'
 import { ensureFirstOperator, FIRST_OPERATOR } from './first-operator.ts'
 import { LocalToken } from './local-token.ts'
 import { type ApiKey, type Operator, readApiKey, readOperator } from './operator.ts'
@@ -40,6 +44,7 @@ const TOKEN = z.object({ name: z.string(), revision: z.string(), expires: z.numb
 const TOKEN_KEY = 'token-key'
 /** The revision of a token that stands in for a node's local token. Those of operators are hexadecimal. */
 const LOCAL_REVISION = 'local'
+const SSO_REVISION = 'sso'
 const KEY_BYTES = 32
 /** Verified when the operator does not exist, so that response time does not reveal which names exist. */
 const DUMMY_HASH = `scrypt$32768$8$1$${'A'.repeat(22)}==$${'A'.repeat(43)}=`
@@ -48,12 +53,18 @@ const LOGINS_MAX = 4
 /** Delay before a throttled attempt is rejected, so that guessing costs the client more than the node. */
 const THROTTLED_MS = 1_000
 
+const bearerOf = (authorization: string): string => /^bearer +(\S+)$/i.exec(authorization.trim())?.[1] ?? ''
+/** The cluster's own tokens have two parts. */
+const isJwt = (token: string): boolean => token.split('.').length === 3
+
 type AccessPorts = Pick<Ports, 'clock' | 'random' | 'hashing' | 'disk' | 'logger'>
 
 export interface AccessOptions {
   readonly tokenLifetimeMs: number
   /** Password of the `admin` operator. '' keeps the existing password, or generates one for a new cluster. */
   readonly adminPassword: string
+  /** Authenticates a JWT. Absent without single sign-on. */
+  readonly byAccessToken?: ((token: string, address: string) => Promise<Caller | undefined>) | undefined
   readonly audit?: AuditRecorder
 }
 
@@ -61,6 +72,7 @@ export class OperatorAccess implements Component {
   readonly name = 'admin'
   readonly operators: ClusterTable<Operator>
   readonly apiKeys: ClusterTable<ApiKey>
+  readonly ssoSessions: SsoSessions
   /** A component of its own: it starts before the node has a quorum. */
   readonly localToken: LocalToken
   readonly #ports: AccessPorts
@@ -83,6 +95,7 @@ export class OperatorAccess implements Component {
     this.#options = options
     this.operators = tables.table('operators', readOperator)
     this.apiKeys = tables.table('api-keys', readApiKey)
+    this.ssoSessions = new SsoSessions(ports, tables)
     this.#secrets = tables.table('admin-secrets', (value) => (typeof value === 'string' ? value : undefined))
   }
 
@@ -92,7 +105,7 @@ export class OperatorAccess implements Component {
     const changed = (): void => {
       for (const watcher of this.#watchers) watcher()
     }
-    await Promise.all([this.operators.watch(changed), this.apiKeys.watch(changed), this.#secrets.watch(changed)])
+    await Promise.all([this.operators, this.apiKeys, this.ssoSessions, this.#secrets].map((table) => table.watch(changed)))
     if (!this.#secrets.entries.has(TOKEN_KEY)) await this.#secrets.add(TOKEN_KEY, random.bytes(KEY_BYTES).toString('hex'))
     await ensureFirstOperator(this, this.#ports, this.#options.adminPassword)
     this.#isStarted = true
@@ -102,7 +115,7 @@ export class OperatorAccess implements Component {
     this.#isStarted = false
   }
 
-  /** Reports changes of operators and API keys, made on any node, until the returned function is called. */
+  /** Reports changes of operators, API keys and SSO sessions, made on any node, until the returned function is called. */
   watch(changed: () => void): () => void {
     this.#watchers.add(changed)
     return () => void this.#watchers.delete(changed)
@@ -116,8 +129,8 @@ export class OperatorAccess implements Component {
   }
 
   /** Adds a login to the audit log. A refused one has the login method 'none'. */
-  recordLogin(actor: AuditActor, outcome: string): void {
-    this.#options.audit?.record({ ...actor, api: 'admin', action: 'login', target: '' }, outcome)
+  recordLogin(actor: AuditActor, outcome: string, parameters?: object): void {
+    this.#options.audit?.record({ ...actor, api: 'admin', action: 'login', target: '', parameters }, outcome)
   }
 
   async #attempt(userName: string, password: string, address: string): Promise<Login> {
@@ -162,7 +175,16 @@ export class OperatorAccess implements Component {
    * startup, except for the local token on a route that `worksWhileStarting`.
    */
   async identify(authorization: string, address: string, worksWhileStarting = false): Promise<Caller | undefined> {
-    return this.identifyIssued(authorization, address, worksWhileStarting)
+    const caller = this.identifyIssued(authorization, address, worksWhileStarting)
+    if (caller !== undefined) return caller
+    const bearer = bearerOf(authorization)
+    const token = this.#readToken(bearer)
+    if (token?.revision === SSO_REVISION) {
+      // Another node may have opened the session a moment ago.
+      await this.ssoSessions.refresh(token.name)
+      return this.#byToken(bearer, address)
+    }
+    return token === undefined && isJwt(bearer) ? await this.#options.byAccessToken?.(bearer, address) : undefined
   }
 
   /** Like `identify`, but only for credentials that this cluster issued, which need no other system. */
@@ -183,9 +205,24 @@ export class OperatorAccess implements Component {
 
   /** The Authorization header for a request that is forwarded. Other nodes do not know the local token, so it is exchanged for a signed one. */
   forwardedAuthorization(authorization: string): string {
-    const [, token = ''] = /^bearer +(\S+)$/i.exec(authorization.trim()) ?? []
-    if (!this.localToken.matches(token)) return authorization
+    if (!this.localToken.matches(bearerOf(authorization))) return authorization
     return `Bearer ${this.#tokenOf(FIRST_OPERATOR, { revision: LOCAL_REVISION }, this.#now() + this.#options.tokenLifetimeMs)}`
+  }
+
+  /** Stores the session of a person whom the issuer has authenticated, and returns its token. */
+  async openSsoSession(
+    person: Omit<SsoSession, 'createdMs' | 'expiresMs'>,
+  ): Promise<{ readonly token: string; readonly expiresMs: number }> {
+    const createdMs = this.#now()
+    const expiresMs = createdMs + this.#options.tokenLifetimeMs
+    const id = await this.ssoSessions.open({ ...person, createdMs, expiresMs })
+    return { token: this.#tokenOf(id, { revision: SSO_REVISION }, expiresMs), expiresMs }
+  }
+
+  /** An HMAC that only the cluster's nodes can compute. Each purpose has a key of its own, so no digest is the signature of a token. */
+  digest(purpose: string, content: string): Buffer {
+    this.#requireStarted()
+    return this.#ports.hashing.hmac('sha256', this.#sign(`key for ${purpose}`), content)
   }
 
   /** Creates an API key and returns its secret, of which only a hash is stored. */
@@ -212,14 +249,24 @@ export class OperatorAccess implements Component {
     if (!this.#isStarted) throw new PlatformError(ERROR_CODES.notReady, 'the node is starting: try again in a moment')
   }
 
-  #byToken(token: string, address: string): Caller | undefined {
+  /** Undefined unless the cluster has signed the token, and it has not expired. */
+  #readToken(token: string): z.infer<typeof TOKEN> | undefined {
     const { hashing } = this.#ports
     const [content = '', signature = ''] = token.split('.')
     const expected = this.#sign(content)
     const given = Buffer.from(signature, 'base64url')
     if (given.length !== expected.length || !hashing.isEqual(given, expected)) return undefined
     const { data } = TOKEN.safeParse(JSON.parse(Buffer.from(content, 'base64url').toString()))
-    if (data === undefined || data.expires * 1000 <= this.#now()) return undefined
+    return data !== undefined && data.expires * 1000 > this.#now() ? data : undefined
+  }
+
+  #byToken(token: string, address: string): Caller | undefined {
+    const data = this.#readToken(token)
+    if (data === undefined) return undefined
+    if (data.revision === SSO_REVISION) {
+      const session = this.ssoSessions.find(data.name)
+      return session && ssoCaller(session, address)
+    }
     if (data.revision === LOCAL_REVISION) return { name: data.name, role: 'admin', address, login: 'local' }
     const operator = this.operators.entries.get(data.name)
     return operator?.revision === data.revision ? { name: data.name, role: operator.role, address, login: 'password' } : undefined

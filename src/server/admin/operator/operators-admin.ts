@@ -221,9 +221,10 @@ function requireOtherAdmin({ operators }: OperatorAccess, username: string): voi
 
 async function changeOwnPassword(
   access: OperatorAccess,
-  { name, address }: Caller,
+  { name, address, login: method }: Caller,
   { oldPassword, newPassword }: { readonly oldPassword: string; readonly newPassword: string },
 ): Promise<void> {
+  if (method === 'sso') throw new PlatformError(ERROR_CODES.notPermitted, 'you are signed in with SSO: change your password at the issuer')
   const before = access.operators.entries.get(name)
   if (before === undefined) throw new PlatformError(ERROR_CODES.notPermitted, 'an API key has no password: create a new key instead')
   const login = await access.login(name, oldPassword, address)

@@ -35,7 +35,15 @@ export function plantSecrets(host: string, write: (secret: string, path: string)
     ...secrets(`authentication.${list}`, values),
   })
   const table = {
-    admin: secrets('admin', { password: MARKER }),
+    admin: {
+      ...secrets('admin', { password: MARKER }),
+      oidc: {
+        issuer: `https://${host}`,
+        client_id: 'robustmq',
+        roles: [{ group: 'ops', role: 'viewer' }],
+        ...secrets('admin.oidc', { client_secret: MARKER, public_url: `https://${host}` }),
+      },
+    },
     cluster: secrets('cluster', { secret: MARKER }),
     alarm: secrets('alarm', { webhook: `http://${host}/${MARKER}` }),
     tracing: { one_in: 1, ...secrets('tracing', { endpoint: `http://ann:${MARKER}@${host}/v1/traces?key=${MARKER}` }) },

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+// The keys of [admin.oidc].
+
+import { SECURE_BASE_URL } from '../../token/issuer-url.ts'
+import { choice, section, tables, text, texts, type ValueOf } from '../key.ts'
+import { secret } from '../secret-key.ts'
+
+const URL_OR_NOTHING = {
+  pattern: { test: (url: string): boolean => url === '' || SECURE_BASE_URL.pattern.test(url) },
+  expected: SECURE_BASE_URL.expected,
+}
+const NAME = { pattern: /^[^\0]{1,1024}$/su, expected: '1 to 1024 characters' }
+const NAME_OR_NOTHING = { pattern: /^[^\0]{0,1024}$/su, expected: 'up to 1024 characters' }
+
+export const OIDC = section('Single sign-on for operators, by OpenID Connect. Use the same settings on every node.', {
+  issuer: text({ default: '', ...URL_OR_NOTHING, text: 'URL of the issuer, exactly as in its iss claim. Empty disables single sign-on.' }),
+  clientId: text({ default: '', ...NAME_OR_NOTHING, text: 'Id of the client that is registered at the issuer.' }),
+  clientSecret: secret({ default: '', ...NAME_OR_NOTHING, text: 'Secret of that client. Empty for a public client.' }),
+  clientAuth: choice({
+    default: 'basic',
+    values: ['basic', 'post'],
+    aliases: { client_secret_basic: 'basic', client_secret_post: 'post' },
+    text: 'Whether the secret is sent in the Authorization header or in the request body.',
+  }),
+  publicUrl: secret({
+    default: '',
+    isPublicUrl: true,
+    ...URL_OR_NOTHING,
+    text: 'URL at which browsers reach the console. With a trailing slash, it is the redirect URI to register at the issuer.',
+  }),
+  scopes: texts({
+    default: ['openid', 'profile'],
+    pattern: /^[!#-[\]-~]{1,256}$/,
+    expected: 'one scope, without spaces',
+    text: 'Scopes to request; openid is always included. Some issuers send groups only for the scope "groups".',
+  }),
+  audience: text({
+    default: '',
+    ...NAME_OR_NOTHING,
+    text: 'The API accepts JWT access tokens of the issuer whose aud claim contains this. If empty, it accepts none.',
+  }),
+  groupsClaim: text({ default: 'groups', ...NAME, text: 'Claim that lists the groups. Dots select nested claims.' }),
+  nameClaim: text({
+    default: 'preferred_username',
+    ...NAME,
+    text: 'Claim that holds the name for the console and the audit log. A token without it is named by sub.',
+  }),
+  roles: tables('Maps groups to roles. The first table whose group the person has applies; without one, the login is refused.', {
+    group: text({ example: 'ops', ...NAME, text: 'A value of groups_claim.' }),
+    role: choice({ example: 'operator', values: ['viewer', 'operator', 'admin'], text: 'Role of its members.' }),
+  }),
+})
+
+export type OidcSettings = ValueOf<typeof OIDC>
