@@ -13,7 +13,7 @@ import { maskSettings } from '#base/secret/mask-settings'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { type AuditedChange, type AuditInput, type AuditRecorder, OUTCOME } from '#contract/client/audit'
 import type { KvShards } from '#contract/client/kv-client'
-import { type AuditEntry, hex, idPrefixAt } from './entry.ts'
+import { type AuditEntry, hex, idPrefixAt, isOperator } from './entry.ts'
 import { EntryFeed } from './entry-feed.ts'
 import { type EntryPage, type EntryQuery, EntryStore } from './entry-store.ts'
 import { EntryWriter, type Patience } from './entry-writer.ts'
@@ -73,9 +73,11 @@ export class AuditLog implements AuditRecorder, Component {
     const { isRepair = false } = input
     const entry = this.#entryOf(input)
     const cancel = (): void => void this.#writer.write({ kind: 'cancelled', entry }, 'reserved', FOR_CHANGE)
-    const [priority, patience] = isRepair ? (['reserved', FOR_REPAIR] as const) : (['change', FOR_CHANGE] as const)
+    const patience = isRepair ? FOR_REPAIR : FOR_CHANGE
+    const priority = !isOperator(entry) ? 'client' : isRepair ? 'reserved' : 'operator'
     const state = await this.#writer.write({ kind: 'intent', entry }, priority, patience)
-    if (state !== 'durable' && !isRepair) {
+    // A client must not be able to hide a deletion behind a flood of its own.
+    if (state !== 'durable' && (!isRepair || (state === 'dropped' && priority === 'client'))) {
       if (state === 'pending') cancel()
       throw new PlatformError(ERROR_CODES.notReady, 'nothing was changed: neither the cluster nor this node can store the audit entry')
     }

@@ -20,8 +20,8 @@ export interface Patience {
 
 const RETRY_MS = 500
 const WARNING_INTERVAL_MS = 60_000
-/** The uncommitted entries of a node. The space beyond `change` is reserved for repairs and outcomes. */
-const BACKLOG_BYTES = { event: 8 << 20, change: 24 << 20, reserved: 32 << 20 } as const
+/** The uncommitted bytes at which a node drops each kind of write. Clients cannot crowd out operators, nor anyone a repair or an outcome. */
+const BACKLOG_BYTES = { event: 4 << 20, client: 8 << 20, operator: 24 << 20, reserved: 32 << 20 } as const
 
 interface Pending {
   readonly write: EntryWrite
@@ -87,6 +87,7 @@ export class EntryWriter {
     priority: keyof typeof BACKLOG_BYTES,
     { clusterMs, spoolMs }: Patience,
   ): Promise<'durable' | 'pending' | 'dropped'> {
+    if (priority === 'client' && this.#backlogBytes > BACKLOG_BYTES.client) await this.flush(clusterMs + spoolMs)
     if (this.#backlogBytes > BACKLOG_BYTES[priority]) {
       this.#drops.log({ action: write.entry.action })
       return 'dropped'

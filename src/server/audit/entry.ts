@@ -53,10 +53,13 @@ export type Stream = (typeof STREAMS)[number]
 
 const MAYBE_APPLIED: ReadonlySet<string> = new Set(Object.values(OUTCOME))
 
-export function streamOf({ login, api, outcome }: AuditEntry): Stream {
+/** Whether the caller is an operator, an API key or a node, and not a client or a stranger. */
+export const isOperator = ({ login }: AuditEntry): boolean => login !== 'client' && login !== 'none'
+
+export function streamOf(entry: AuditEntry): Stream {
   const [operators, clients, attempts] = STREAMS
-  if (login !== 'client' && login !== 'none') return operators
-  return api !== 'client' && MAYBE_APPLIED.has(outcome) ? clients : attempts
+  if (isOperator(entry)) return operators
+  return entry.api !== 'client' && MAYBE_APPLIED.has(entry.outcome) ? clients : attempts
 }
 
 export const FINISHED = '0'

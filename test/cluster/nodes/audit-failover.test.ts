@@ -98,7 +98,7 @@ test('a cluster of three nodes', async (context) => {
 })
 
 test('nodes with one role each', async (context) => {
-  const options = { settings: [ADMIN_PASSWORD_SETTING] }
+  const options = { settings: [ADMIN_PASSWORD_SETTING, 'engine.retention.check_interval=1s'] }
   const cluster = await MetaCluster.startLayout(context, { founders: ['meta'], joiners: ['engine'] }, options)
   const broker = await cluster.spawnBroker('broker', { ...options, config: '' })
   await broker.untilReady()
@@ -124,6 +124,9 @@ test('nodes with one role each', async (context) => {
     ])
   })
   assert.ok(summariesOf(await auditEntries(broker, 'api=cluster')).includes(`setAddress node=2 address=${cluster.addressOf(2)} done`))
+
+  await adminCall(meta, 'PATCH', '/config', { values: { 'audit.max_age': '1s' } })
+  await eventually(async () => assert.deepEqual(await auditEntries(meta), []))
 
   await engine.kill()
   assert.ok((await adminCall(broker, 'DELETE', '/api-keys/local-0')).status < 300)

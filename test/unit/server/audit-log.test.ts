@@ -102,6 +102,16 @@ describe('the audit log', () => {
     assert.deepEqual(await outcomes(log), ['repair unknown', 'full disk done'])
   })
 
+  it('refuses a flood of changes by clients before any of an operator', async () => {
+    const { start, settle, cluster } = await setUp()
+    const log = await start()
+    cluster.state = 'down'
+    const deletion = { ...CHANGE, login: 'client', target: 'x'.repeat(30_000), isRepair: true } as const
+    const flood = await settle(Promise.allSettled(Array.from({ length: 1200 }, () => log.begin(deletion))))
+    assert.deepEqual([flood[0]?.status, flood[300]?.status], ['fulfilled', 'rejected'])
+    await settle(log.begin(CHANGE))
+  })
+
   it('counts every event of a flood in a bounded number of entries', async () => {
     const { start, clock } = await setUp()
     const log = await start()
