@@ -64,7 +64,7 @@ it('every route has a command, and every command has a route that accepts its ar
       call: `${method.toUpperCase()} ${path.replace('/api/v1', '')}`,
       parameters: parameters
         .map(({ in: part, name }) => `${part}.${name}`)
-        .filter((place) => !/^query\.(limit|after|partial)$/.test(place)),
+        .filter((place) => !/^query\.(limit|after|partial|tenant)$/.test(place)),
     })),
   )
   const calls = COMMANDS.filter(({ call }) => call !== '')
