@@ -43,18 +43,8 @@ import { composeTransactions } from './transaction/compose-transactions.ts'
 
 const NAME = 'kafka'
 
-export function kafkaProtocol({
-  ports,
-  config,
-  shared,
-  managedSecurity,
-  users,
-  meta,
-  engine,
-  nodes,
-  audit,
-  cluster,
-}: BrokerServices): Protocol {
+export function kafkaProtocol(broker: BrokerServices): Protocol {
+  const { ports, config, shared, managedSecurity, users, meta, engine, nodes, audit, cluster } = broker
   const context: KafkaContext = {
     ports: { ...ports, logger: ports.logger.scope(NAME) },
     config,
