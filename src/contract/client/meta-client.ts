@@ -3,6 +3,7 @@
 // notLeader, proposalDropped, outcomeUnknown or stopping. Expected outcomes are values.
 
 import type { BrokerIdentity, Cursor, ExpirySeconds, Session, SessionKey, SessionUser, Subscription, Will } from '../record/session.ts'
+import type { TenantId } from '../record/tenant.ts'
 import type { CataloguedLog, LogCatalogue, LogCreation } from './cluster/log-catalogue.ts'
 import type { DelayedClient } from './delayed-client.ts'
 import type { DutyClient } from './duty-client.ts'
@@ -128,6 +129,8 @@ export type RetainedReader = (after: string | undefined, count: number, nowMs: n
  * between logs, so a write from another log wins unless it is a replay older than the stored value.
  */
 export interface RetainedWrite {
+  /** Absent for `default`. */
+  readonly tenant?: TenantId
   readonly topic: string
   readonly log: number
   readonly position: number
