@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Public interface of the meta layer.
 
+export type { TenantMeta, TenantUsage } from '#contract/client/tenant-meta'
 export { AppliedSignal } from './applied-signal.ts'
 export type { GroupIdentity, MetaGroupKind } from './codec/applied-codec.ts'
 export { isClusterSpecificKey, META_RANGE } from './codec/key.ts'

@@ -1,15 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 // Describes the stored metadata to backups and archive snapshots, and adapts it when a new cluster is restored from one.
+
 import { readUint64, uint64Bytes } from '#base/binary/bytes'
 import type { Kv, KvPair, KvRange } from '#base/port/kv'
 import type { StorageType } from '#contract/client/engine-client'
 import { PRODUCER_IDS_SKIPPED } from '#contract/record/packed-record'
+import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { decodeApplied } from './codec/applied-codec.ts'
 import { decodeCount, encodeCount } from './codec/count-codec.ts'
-import { catalogueLogOf, GROUP_PREFIX_BYTES, GroupKeys, groupOfKey, isClusterSpecificKey, META_RANGE } from './codec/key.ts'
+import {
+  catalogueLogOf,
+  GROUP_PREFIX_BYTES,
+  GroupKeys,
+  groupOfKey,
+  isClusterSpecificKey,
+  isPairKey,
+  keyOfPair,
+  META_RANGE,
+} from './codec/key.ts'
 import { decodePair, encodePair } from './codec/kv-codec.ts'
 import { decodeCatalogueLog, encodeCatalogueLog } from './codec/log-codec.ts'
 import { encodeEntry, prefixOfTable } from './codec/table-codec.ts'
+import { keyPrefixOf, localKeyOf, tenantOfKey } from './codec/tenant-codec.ts'
 
 /** The first group of each kind. */
 export interface FirstGroups {
@@ -59,13 +71,12 @@ export class RestoredMeta {
   readonly logs = new Map<number, { readonly storage: StorageType; readonly topic: string }>()
   readonly #node: number
   readonly #keys: GroupKeys
-  readonly #producerIds: Buffer
-  #hasProducerIds = false
+  /** Whether each tenant with pairs in the root store has assigned producer ids. */
+  readonly #hasProducerIds = new Map<TenantId, boolean>([[DEFAULT_TENANT, false]])
 
   constructor(node: number, first: FirstGroups) {
     this.#node = node
     this.#keys = new GroupKeys(first.metadata)
-    this.#producerIds = this.#keys.kvPair(PRODUCER_IDS)
   }
 
   /** Returns the pair to store, or undefined if it is not metadata or is specific to the old cluster. */
@@ -73,25 +84,35 @@ export class RestoredMeta {
     const { key, value } = pair
     if (key[0] !== META_RANGE.gte[0] || isClusterSpecificKey(key)) return undefined
     if (tableOf(key) === APPLIED_TABLE) this.applied.set(groupOfKey(key), decodeApplied(value).index)
-    else if (key.equals(this.#producerIds)) return this.#skipProducerIds(value)
+    else if (isPairKey(key) && groupOfKey(key) === this.#keys.group) return this.#takeRootPair(pair)
     else if (tableOf(key) === CATALOGUE_TABLE) return this.#rewriteCatalogueEntry(pair)
     return pair
   }
 
   /** Additional pairs to store after the snapshot's own. */
   extraPairs(): readonly KvPair[] {
-    if (this.#hasProducerIds || !this.applied.has(this.#keys.group)) return []
-    return [this.#skipProducerIds(encodePair({ createRevision: 1, modRevision: 1, version: 1, value: uint64Bytes(0) }))]
+    if (!this.applied.has(this.#keys.group)) return []
+    const none = encodePair({ createRevision: 1, modRevision: 1, version: 1, value: uint64Bytes(0) })
+    return [...this.#hasProducerIds].flatMap(([tenant, hasIds]) => (hasIds ? [] : this.#skipProducerIds(tenant, none)))
+  }
+
+  #takeRootPair(pair: KvPair): KvPair {
+    const name = keyOfPair(pair.key)
+    const tenant = tenantOfKey(name)
+    if (localKeyOf(name).equals(PRODUCER_IDS)) return this.#skipProducerIds(tenant, pair.value)
+    if (!this.#hasProducerIds.has(tenant)) this.#hasProducerIds.set(tenant, false)
+    return pair
   }
 
   /**
    * Running producers may hold ids assigned after the snapshot. Reassigning one would make the new producer's records look like
    * duplicates.
    */
-  #skipProducerIds(stored: Buffer): KvPair {
-    this.#hasProducerIds = true
+  #skipProducerIds(tenant: TenantId, stored: Buffer): KvPair {
+    this.#hasProducerIds.set(tenant, true)
+    const key = this.#keys.kvPair(Buffer.concat([keyPrefixOf(tenant), PRODUCER_IDS]))
     const pair = decodePair(stored)
-    return { key: this.#producerIds, value: encodePair({ ...pair, value: uint64Bytes(readUint64(pair.value, 0) + PRODUCER_IDS_SKIPPED) }) }
+    return { key, value: encodePair({ ...pair, value: uint64Bytes(readUint64(pair.value, 0) + PRODUCER_IDS_SKIPPED) }) }
   }
 
   /** A log that is absent from the snapshot is bootstrapped by the voters in its catalogue entry, so this node replaces the old ones. */

@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Moves positions in the metadata back to the ends of their logs. Raft groups replicate independently, so a sole survivor can have a cursor whose
 // messages never reached it. New messages get those positions again, and the cursor would skip them.
+
 import { must } from '#base/assert'
 import type { KvPair } from '#base/port/kv'
 import type { Cursor } from '#contract/record/session'
 import { decodeCursor, encodeCursor } from './codec/cursor-codec.ts'
-import { GROUP_PREFIX_BYTES, positionTableOf } from './codec/key.ts'
+import { keyOfPair, positionTableOf } from './codec/key.ts'
 import { decodePair, encodePair } from './codec/kv-codec.ts'
 import { decodeBody, decodeHead, encodeBody, encodeHead } from './codec/retained-codec.ts'
 import { decodeSubscription, encodeSubscription, isParked, withParked } from './codec/session-codec.ts'
+import { localKeyOf } from './codec/tenant-codec.ts'
 
 /** Returns the position, or the end of the log if that is lower. */
 type Clamp = (log: number, position: number) => number
@@ -37,7 +39,7 @@ export function rewindMeta({ key, value }: KvPair, clamp: Clamp, rewindItem: (it
     }
     case 'kvPair': {
       const item = decodePair(value)
-      return encodePair({ ...item, value: rewindItem({ key: key.subarray(GROUP_PREFIX_BYTES + 1), value: item.value }, clamp) })
+      return encodePair({ ...item, value: rewindItem({ key: localKeyOf(keyOfPair(key)), value: item.value }, clamp) })
     }
     case undefined:
       return value

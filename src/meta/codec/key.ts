@@ -11,8 +11,12 @@
 //   client-session := id-u64                               activity     := last-use-ms-u64 id-u64
 //   client-reply := id-u64 slot-u8                         log          := storage-u8 topic
 //
+// `tenant-codec.ts` describes the names and pairs of tenants. Their delayed messages have separate tables, whose suffixes begin with
+// tenant-u32.
+//
 // Tenants, client ids, topics and filters never contain NUL [MQTT-1.5.4-2]. Components therefore need no escaping, keys sort by
 // component, and all topics under a literal prefix form one range.
+
 import { prefixEnd, readUint64, writeUint64 } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -22,10 +26,10 @@ import type { DelayedKey, DelayedReceipt } from '#contract/client/delayed-client
 import type { StorageType } from '#contract/client/engine-client'
 import type { KvSpan } from '#contract/client/kv-client'
 import { type SessionKey, SHARE_TENANT } from '#contract/record/session'
+import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { storageNumber, storageOf } from './log-codec.ts'
 import { GROUP_CATALOGUE_TABLE, prefixOfTable } from './table-codec.ts'
-
-export const TENANT_DEFAULT = 'default'
+import { localKeyOf, localNameOf, NAME_MARK, namePrefixOf, tenantOfName } from './tenant-codec.ts'
 
 const LAYER = 0x6d
 /** All keys of the metadata. */
@@ -54,6 +58,9 @@ export const TABLE = {
   delayedBody: 22,
   delayedReceipt: 23,
   exclusive: 24,
+  tenantDelayedCounter: 25,
+  tenantDelayedHead: 26,
+  tenantDelayedBody: 27,
   kvHead: 30,
   kvPair: 31,
   kvEvents: 32,
@@ -67,6 +74,15 @@ export const TABLE = {
   nextLog: 40,
   catalogueLog: 41,
 } as const
+
+const DELAYED_TABLES = {
+  counter: [TABLE.delayedCounter, TABLE.tenantDelayedCounter],
+  head: [TABLE.delayedHead, TABLE.tenantDelayedHead],
+  body: [TABLE.delayedBody, TABLE.tenantDelayedBody],
+} as const
+
+/** The tables whose suffixes begin with the name of a tenant. */
+export type NamedTable = 'session' | 'subscription' | 'retainedHead' | 'exclusive'
 
 export interface KeyRange {
   readonly gte: Buffer
@@ -82,7 +98,6 @@ export class GroupKeys {
   readonly sessionCounter: Buffer
   readonly retainedCount: Buffer
   readonly retainedBytes: Buffer
-  readonly delayedCounter: Buffer
   readonly kvHead: Buffer
   /** The client session counters. */
   readonly clientSessions: Buffer
@@ -98,7 +113,6 @@ export class GroupKeys {
     this.sessionCounter = this.#key(TABLE.sessionCounter, 0)
     this.retainedCount = this.#key(TABLE.retainedCount, 0)
     this.retainedBytes = this.#key(TABLE.retainedBytes, 0)
-    this.delayedCounter = this.#key(TABLE.delayedCounter, 0)
     this.kvHead = this.#key(TABLE.kvHead, 0)
     this.clientSessions = this.#key(TABLE.clientSessions, 0)
     this.clusterVersion = this.#key(TABLE.clusterVersion, 0)
@@ -116,6 +130,16 @@ export class GroupKeys {
     return Buffer.concat([this.applied.subarray(0, GROUP_PREFIX_BYTES), row])
   }
 
+  /** The rows of all tenants. */
+  table(name: keyof typeof TABLE): KeyRange {
+    return rangeOf(this.#key(TABLE[name], 0))
+  }
+
+  rowsOf(name: NamedTable, tenant: TenantId): KeyRange {
+    const gte = this.#textKey(TABLE[name], namePrefixOf(tenant))
+    return tenant === DEFAULT_TENANT ? { gte, lt: this.#textKey(TABLE[name], NAME_MARK) } : rangeOf(gte)
+  }
+
   session(key: SessionKey): Buffer {
     return this.#textKey(TABLE.session, sessionText(key))
   }
@@ -129,9 +153,9 @@ export class GroupKeys {
     return this.#textKey(TABLE.subscription, `${sessionText(key)}\0`)
   }
 
-  /** The subscriptions of all sessions that sort after `key`. */
-  subscriptionsAfter(key: SessionKey | undefined): KeyRange {
-    const { gte, lt } = rangeOf(this.#key(TABLE.subscription, 0))
+  /** The subscriptions of a tenant's sessions that sort after `key`. */
+  subscriptionsAfter(key: SessionKey | undefined, tenant: TenantId): KeyRange {
+    const { gte, lt } = this.rowsOf('subscription', tenant)
     return key === undefined ? { gte, lt } : { gte: rangeOf(this.subscriptions(key)).lt, lt }
   }
 
@@ -181,16 +205,20 @@ export class GroupKeys {
     return this.#uidKey(TABLE.cursor, uid)
   }
 
-  delayedHead(key: DelayedKey): Buffer {
-    return this.#delayedKey(TABLE.delayedHead, key)
+  delayedCounter(tenant: TenantId): Buffer {
+    return this.#delayedTable('counter', tenant, 0)
   }
 
-  delayedHeads(): KeyRange {
-    return rangeOf(this.#key(TABLE.delayedHead, 0))
+  delayedHead(tenant: TenantId, key: DelayedKey): Buffer {
+    return this.#delayedKey('head', tenant, key)
   }
 
-  delayedBody(key: DelayedKey): Buffer {
-    return this.#delayedKey(TABLE.delayedBody, key)
+  delayedHeads(tenant: TenantId): KeyRange {
+    return rangeOf(this.#delayedTable('head', tenant, 0))
+  }
+
+  delayedBody(tenant: TenantId, key: DelayedKey): Buffer {
+    return this.#delayedKey('body', tenant, key)
   }
 
   delayedReceipt({ publisher, packetId }: DelayedReceipt): Buffer {
@@ -316,10 +344,18 @@ export class GroupKeys {
     return key
   }
 
-  #delayedKey(table: number, { dueMs, id }: DelayedKey): Buffer {
-    const key = this.#key(table, 16)
-    writeUint64(key, dueMs, PREFIX_BYTES)
-    writeUint64(key, id, PREFIX_BYTES + 8)
+  #delayedKey(table: 'head' | 'body', tenant: TenantId, { dueMs, id }: DelayedKey): Buffer {
+    const key = this.#delayedTable(table, tenant, 16)
+    writeUint64(key, dueMs, key.length - 16)
+    writeUint64(key, id, key.length - 8)
+    return key
+  }
+
+  #delayedTable(table: keyof typeof DELAYED_TABLES, tenant: TenantId, suffixBytes: number): Buffer {
+    const [ofDefault, ofOthers] = DELAYED_TABLES[table]
+    if (tenant === DEFAULT_TENANT) return this.#key(ofDefault, suffixBytes)
+    const key = this.#key(ofOthers, 4 + suffixBytes)
+    key.writeUInt32BE(tenant, PREFIX_BYTES)
     return key
   }
 
@@ -359,11 +395,30 @@ export const isSharedFilter = (bytes: Buffer, start = 0): boolean =>
 
 export const isSharedSubscription = (key: Buffer): boolean => isSharedFilter(key, filterStartOf(key))
 
-const INDEXED = ['session', 'subscription', 'delayedHead', 'delayedCounter'] as const
+type IndexedTable = 'session' | 'subscription' | 'retainedHead' | 'delayedHead' | 'delayedCounter'
+
+const INDEXED = new Map<number, IndexedTable>([
+  [TABLE.session, 'session'],
+  [TABLE.subscription, 'subscription'],
+  [TABLE.retainedHead, 'retainedHead'],
+  [TABLE.delayedHead, 'delayedHead'],
+  [TABLE.tenantDelayedHead, 'delayedHead'],
+  [TABLE.delayedCounter, 'delayedCounter'],
+  [TABLE.tenantDelayedCounter, 'delayedCounter'],
+])
 
 /** The table of a key, if the index of a data group depends on it. */
-export const indexedTableOf = (key: Buffer): (typeof INDEXED)[number] | undefined =>
-  INDEXED.find((name) => TABLE[name] === key[PREFIX_BYTES - 1])
+export const indexedTableOf = (key: Buffer): IndexedTable | undefined => INDEXED.get(key[PREFIX_BYTES - 1] as number)
+
+/** The tenant of a row of a `NamedTable`. */
+export const tenantOfRow = (key: Buffer): TenantId =>
+  key[PREFIX_BYTES] === NAME_MARK.charCodeAt(0) ? tenantOfName(nameOfRow(key)) : DEFAULT_TENANT
+
+const nameOfRow = (key: Buffer): string => key.toString('utf8', PREFIX_BYTES, key.indexOf(0, PREFIX_BYTES))
+
+/** The tenant of a delayed message's head or counter. */
+export const tenantOfDelayed = (key: Buffer): TenantId =>
+  (key[PREFIX_BYTES - 1] as number) < TABLE.tenantDelayedCounter ? DEFAULT_TENANT : key.readUInt32BE(PREFIX_BYTES)
 
 /** The topic of a retained head or body. */
 export const topicOfKey = (key: Buffer, tenantBytes: number): string =>
@@ -406,7 +461,7 @@ export function packetIdBytes(packetId: number): Buffer {
   return bytes
 }
 
-export const delayedKeyOf = (key: Buffer): DelayedKey => ({ dueMs: readUint64(key, PREFIX_BYTES), id: readUint64(key, PREFIX_BYTES + 8) })
+export const delayedKeyOf = (key: Buffer): DelayedKey => ({ dueMs: readUint64(key, key.length - 16), id: readUint64(key, key.length - 8) })
 
 export const receiptOf = (key: Buffer): DelayedReceipt => ({
   publisher: readUint64(key, PREFIX_BYTES),
@@ -415,6 +470,8 @@ export const receiptOf = (key: Buffer): DelayedReceipt => ({
 
 /** Returns the user key as a view into the stored key. */
 export const keyOfPair = (key: Buffer): Buffer => key.subarray(PREFIX_BYTES)
+
+export const isPairKey = (key: Buffer): boolean => key[0] === LAYER && key[PREFIX_BYTES - 1] === TABLE.kvPair
 
 export const revisionOfEvents = (key: Buffer): number => readUint64(key, PREFIX_BYTES)
 
@@ -464,7 +521,7 @@ export function isClusterSpecificKey(key: Buffer): boolean {
   if (key[0] !== LAYER) return false
   const table = key[PREFIX_BYTES - 1]
   if (table !== TABLE.kvPair) return table === TABLE.member
-  const name = key.subarray(PREFIX_BYTES)
+  const name = localKeyOf(keyOfPair(key))
   const hasPrefix = (prefix: Buffer): boolean => name.subarray(0, prefix.length).equals(prefix)
   return CLUSTER_SPECIFIC_KEYS.some((other) => name.equals(other)) || [NODE_SETTINGS, INTAKE, GROUP_FOUNDERS, SSO_SESSIONS].some(hasPrefix)
 }
@@ -480,6 +537,7 @@ const COUNTED: ReadonlyMap<number, string> = new Map([
   [TABLE.subscription, 'subscriptions'],
   [TABLE.retainedHead, 'retainedMessages'],
   [TABLE.delayedHead, 'delayedMessages'],
+  [TABLE.tenantDelayedHead, 'delayedMessages'],
 ])
 /** Categories of key-value entries, by key prefix. */
 const COUNTED_PAIRS: readonly (readonly [string, string])[] = [
@@ -496,8 +554,11 @@ export const COUNTED_NAMES: readonly string[] = [...COUNTED.values(), ...COUNTED
 export function countedAs(key: Buffer): string | undefined {
   if (key[0] !== LAYER) return undefined
   const table = key[PREFIX_BYTES - 1] as number
-  const hasPrefix = (text: string): boolean => key.toString('utf8', PREFIX_BYTES, PREFIX_BYTES + text.length) === text
-  if (table === TABLE.kvPair) return COUNTED_PAIRS.find(([prefix]) => hasPrefix(prefix))?.[1]
+  if (table === TABLE.kvPair) {
+    const name = localKeyOf(keyOfPair(key)).toString()
+    return COUNTED_PAIRS.find(([prefix]) => name.startsWith(prefix))?.[1]
+  }
   // Shared subscriptions are stored as sessions, but are not counted.
-  return hasPrefix(`${SHARE_TENANT}\0`) ? undefined : COUNTED.get(table)
+  const isShare = (table === TABLE.session || table === TABLE.subscription) && localNameOf(nameOfRow(key)) === SHARE_TENANT
+  return isShare ? undefined : COUNTED.get(table)
 }

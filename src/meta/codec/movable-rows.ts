@@ -7,7 +7,7 @@
 import { readUint64, uint64Bytes } from '#base/binary/bytes'
 import { crc32c } from '#base/binary/crc32c'
 import type { SessionKey } from '#contract/record/session'
-import { GROUP_PREFIX_BYTES, GroupKeys, keyAfter, placementBytes, TABLE, TENANT_DEFAULT } from './key.ts'
+import { GROUP_PREFIX_BYTES, GroupKeys, keyAfter, placementBytes, TABLE } from './key.ts'
 
 export type SplittableKind = 'data' | 'offset'
 
@@ -30,11 +30,11 @@ export const BY_SESSION: Locator<SessionKey> = {
   position: (key) => rowOf(ANY_GROUP.session(key)),
 }
 
-/** Only the default tenant has retained messages. */
-export const BY_TOPIC: Locator<{ readonly topic: string }> = {
-  hash: ({ topic }) => crc32c(placementBytes(TENANT_DEFAULT, topic)),
-  position: ({ topic }) => rowOf(ANY_GROUP.retainedHead(TENANT_DEFAULT, topic)),
-}
+/** Locates the retained messages that are stored under one tenant name. */
+export const byTopicOf = (tenant: string): Locator<{ readonly topic: string }> => ({
+  hash: ({ topic }) => crc32c(placementBytes(tenant, topic)),
+  position: ({ topic }) => rowOf(ANY_GROUP.retainedHead(tenant, topic)),
+})
 
 export const BY_UID: Locator<{ readonly uid: number }> = {
   hash: ({ uid }) => uid,
@@ -69,7 +69,10 @@ const SESSIONS: Section = {
 const RETAINED: Section = {
   phase: 'moving retained messages',
   table: TABLE.retainedHead,
-  hash: (name) => BY_TOPIC.hash({ topic: name.toString('utf8', name.indexOf(0) + 1).replaceAll('\0', '/') }),
+  hash: (name) => {
+    const end = name.indexOf(0)
+    return crc32c(placementBytes(name.toString('utf8', 0, end), name.toString('utf8', end + 1).replaceAll('\0', '/')))
+  },
   after: keyAfter,
 }
 

@@ -23,6 +23,7 @@ export const COMMAND = {
   forgetCursors: 12,
   retain: 20,
   collectRetained: 21,
+  eraseRetained: 22,
   registerNode: 30,
   raiseClusterVersion: 31,
   setMember: 32,
@@ -32,6 +33,9 @@ export const COMMAND = {
   releaseDelayed: 42,
   forgetDelayed: 43,
   putDelayedOnce: 44,
+  tenantDelayed: 45,
+  /** Only inside `tenantDelayed`. */
+  eraseDelayedCounter: 46,
   claimExclusive: 50,
   releaseExclusive: 51,
   transactKv: 60,

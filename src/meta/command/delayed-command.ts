@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Encoding and reply types of the delayed message commands.
-import { assert } from '#base/assert'
+
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { DelayedKey, DelayedMessage, DelayedReceipt } from '#contract/client/delayed-client'
+import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { encodeDelayedBody, encodeDelayedHead } from '../codec/delayed-codec.ts'
 import { FieldReader } from '../codec/field-reader.ts'
 import { FieldWriter } from '../codec/field-writer.ts'
@@ -35,7 +38,21 @@ export interface ForgetCommand {
   readonly publishers: readonly number[]
 }
 
-export type DelayedCommand = PutCommand | TakeCommand | ReleaseCommand | ForgetCommand
+type Operation = PutCommand | TakeCommand | ReleaseCommand | ForgetCommand | { readonly kind: 'eraseCounter' }
+
+/** Receipts belong to session uids, which are unique across tenants, so `release` and `forget` ignore the tenant. */
+export type DelayedCommand = Operation & { readonly tenant: TenantId }
+
+/** Directs a delayed command to a tenant's tables. */
+export function inTenant<Reply>(tenant: TenantId, command: Command<Reply>): Command<Reply> {
+  if (tenant === DEFAULT_TENANT) return command
+  const writer = new FieldWriter(VERSION, 16 + command.body.length).uint32(tenant).uint8(command.type).blob(command.body)
+  return { type: COMMAND.tenantDelayed, body: writer.take() }
+}
+
+/** Deletes the id counter of a deleted tenant. */
+export const eraseDelayedCounter = (tenant: TenantId): Command<undefined> =>
+  inTenant(tenant, { type: COMMAND.eraseDelayedCounter, body: new FieldWriter(VERSION).take() })
 
 export function putDelayed(message: DelayedMessage, dueMs: number, packetId: number | undefined): Command<DelayedKey> {
   const [head, body] = [encodeDelayedHead(message), encodeDelayedBody(message)]
@@ -72,13 +89,21 @@ export function forgetDelayed(publishers: readonly number[]): Command<undefined>
 }
 
 export function decodeDelayedCommand(type: number, body: Buffer): DelayedCommand {
+  if (type !== COMMAND.tenantDelayed) return { ...decodeOperation(type, body), tenant: DEFAULT_TENANT }
+  const reader = new FieldReader(body, VERSION, 'a delayed command')
+  const command = { tenant: reader.uint32(), ...decodeOperation(reader.uint8(), reader.blob()) }
+  reader.end()
+  return command
+}
+
+function decodeOperation(type: number, body: Buffer): Operation {
   const reader = new FieldReader(body, VERSION, 'a delayed command')
   const command = decodeFields(type, reader)
   reader.end()
   return command
 }
 
-function decodeFields(type: number, reader: FieldReader): DelayedCommand {
+function decodeFields(type: number, reader: FieldReader): Operation {
   switch (type) {
     case COMMAND.putDelayed: {
       const dueMs = reader.uint64()
@@ -94,9 +119,12 @@ function decodeFields(type: number, reader: FieldReader): DelayedCommand {
       return { kind: 'take', keys: Array.from({ length: reader.uint32() }, () => ({ dueMs: reader.uint64(), id: reader.uint64() })) }
     case COMMAND.releaseDelayed:
       return { kind: 'release', receipt: readReceipt(reader) }
-    default:
-      assert(type === COMMAND.forgetDelayed, 'only delayed commands come here')
+    case COMMAND.forgetDelayed:
       return { kind: 'forget', publishers: Array.from({ length: reader.uint32() }, () => reader.uint64()) }
+    case COMMAND.eraseDelayedCounter:
+      return { kind: 'eraseCounter' }
+    default:
+      throw new PlatformError(ERROR_CODES.dataVersion, `a tenant's delayed command has the unknown type ${type}; run a newer program`)
   }
 }
 

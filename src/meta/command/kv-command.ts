@@ -4,6 +4,7 @@
 //   transaction := version-u8 compares actions actions
 //   compares    := count-u16 (kind-u8 key (revision-u64 | value))*
 //   actions     := count-u16 (kind-u8 key [value | end?])*
+
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import {
@@ -16,6 +17,7 @@ import {
 } from '#contract/client/kv-client'
 import { FieldReader } from '../codec/field-reader.ts'
 import { FieldWriter } from '../codec/field-writer.ts'
+import { localKeyOf } from '../codec/tenant-codec.ts'
 import { COMMAND, type Command } from './command.ts'
 
 const VERSION = 1
@@ -69,8 +71,9 @@ export function checkTransaction({ compares, success, failure }: KvTransaction):
   if (bytes > KV_LIMITS.transactionBytesMax) throw tooLarge(`a transaction may have at most ${KV_LIMITS.transactionBytesMax} bytes`)
 }
 
-/** Returns the key's size. Throws `invalid` or `tooLarge`. */
-export function checkKey(key: Buffer): number {
+/** Returns the key's size, without a tenant's prefix: all tenants have the same limits. Throws `invalid` or `tooLarge`. */
+export function checkKey(stored: Buffer): number {
+  const key = localKeyOf(stored)
   if (key.length === 0) throw new PlatformError(ERROR_CODES.invalid, 'a key must not be empty')
   if (key.length > KV_LIMITS.keyBytesMax) throw tooLarge(`a key may have at most ${KV_LIMITS.keyBytesMax} bytes`)
   return key.length
@@ -78,10 +81,10 @@ export function checkKey(key: Buffer): number {
 
 /** Returns the combined size of the bounds. Throws `invalid` or `tooLarge`. */
 export function checkSpan({ gte, lt }: KvSpan): number {
-  const bytes = gte.length + (lt?.length ?? 0)
-  if (Math.max(gte.length, lt?.length ?? 0) > KV_LIMITS.keyBytesMax) throw tooLarge(`a key may have at most ${KV_LIMITS.keyBytesMax} bytes`)
+  const [startBytes, endBytes] = [localKeyOf(gte).length, lt === undefined ? 0 : localKeyOf(lt).length]
+  if (Math.max(startBytes, endBytes) > KV_LIMITS.keyBytesMax) throw tooLarge(`a key may have at most ${KV_LIMITS.keyBytesMax} bytes`)
   if (lt !== undefined && gte.compare(lt) > 0) throw new PlatformError(ERROR_CODES.invalid, 'the start of a span must not be after its end')
-  return bytes
+  return startBytes + endBytes
 }
 
 function checkAction(action: KvAction): number {

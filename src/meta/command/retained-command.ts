@@ -36,9 +36,16 @@ export interface CollectCommand {
   readonly dues: readonly ExpiryEntry[]
 }
 
-export type RetainedCommand = RetainCommand | CollectCommand
+/** Deletes the messages or tombstones of a deleted tenant, and leaves no tombstones. */
+export interface EraseCommand {
+  readonly kind: 'erase'
+  readonly tenant: string
+  readonly topics: readonly { readonly topic: string }[]
+}
 
-/** The group's retained message totals after the command. */
+export type RetainedCommand = RetainCommand | CollectCommand | EraseCommand
+
+/** The totals of `default` in the group after the command. */
 export interface RetainedReply {
   readonly count: number
   readonly bytes: number
@@ -65,11 +72,23 @@ export function collectRetained(nowMs: number, dues: readonly ExpiryEntry[]): Co
   return { type: COMMAND.collectRetained, body: writer.take() }
 }
 
+export function eraseRetained(tenant: string, topics: EraseCommand['topics']): Command<RetainedReply> {
+  const writer = new FieldWriter(VERSION).text(tenant).uint32(topics.length)
+  for (const { topic } of topics) writer.text(topic)
+  return { type: COMMAND.eraseRetained, body: writer.take() }
+}
+
 export function decodeRetainedCommand(type: number, body: Buffer): RetainedCommand {
   const reader = new FieldReader(body, VERSION, 'a retained command')
-  const command = type === COMMAND.retain ? decodeRetain(reader) : decodeCollect(type, reader)
+  const command = decodeFields(type, reader)
   reader.end()
   return command
+}
+
+function decodeFields(type: number, reader: FieldReader): RetainedCommand {
+  if (type === COMMAND.retain) return decodeRetain(reader)
+  if (type !== COMMAND.eraseRetained) return decodeCollect(type, reader)
+  return { kind: 'erase', tenant: reader.text(), topics: reader.list(reader.uint32(), () => ({ topic: reader.text() })) }
 }
 
 function decodeRetain(reader: FieldReader): RetainCommand {

@@ -4,10 +4,15 @@
 // A deletion leaves a tombstone with its position. After a crash, a log's owner replays retained records from a watermark, and a
 // deleted value would otherwise reappear until its deletion is replayed too. Tombstones last an hour by the proposers' clocks, far
 // longer than a replay. The state converges even without them.
+//
+// The stored totals cover only `default`. The group's index has those of the other tenants.
+
 import { assertNever } from '#base/assert'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { decodeCount, encodeCount } from '../codec/count-codec.ts'
 import type { GroupKeys } from '../codec/key.ts'
 import { decodeBody, decodeHead, encodeHead, type RetainedHead } from '../codec/retained-codec.ts'
+import { tenantOfName } from '../codec/tenant-codec.ts'
 import { COMMAND } from '../command/command.ts'
 import { decodeRetainedCommand, type EncodedWrite, type RetainedCommand, type RetainedReply } from '../command/retained-command.ts'
 import type { Machine, ReadSet, StateView } from './state-machine.ts'
@@ -15,7 +20,7 @@ import type { Machine, ReadSet, StateView } from './state-machine.ts'
 export const TOMBSTONE_MS = 3_600_000
 
 export class RetainedMachine implements Machine<RetainedCommand> {
-  readonly commandTypes = [COMMAND.retain, COMMAND.collectRetained]
+  readonly commandTypes = [COMMAND.retain, COMMAND.collectRetained, COMMAND.eraseRetained]
   readonly #keys: GroupKeys
 
   constructor(keys: GroupKeys) {
@@ -34,10 +39,11 @@ export class RetainedMachine implements Machine<RetainedCommand> {
   declareReads(command: RetainedCommand, reads: ReadSet): void {
     reads.key(this.#keys.retainedCount)
     reads.key(this.#keys.retainedBytes)
-    if (command.kind === 'retain') {
-      for (const { topic } of command.writes) reads.key(this.#keys.retainedHead(command.tenant, topic))
-    } else {
+    if (command.kind === 'collect') {
       for (const { tenant, topic } of command.dues) reads.key(this.#keys.retainedHead(tenant, topic))
+    } else {
+      for (const { topic } of command.kind === 'retain' ? command.writes : command.topics)
+        reads.key(this.#keys.retainedHead(command.tenant, topic))
     }
   }
 
@@ -50,6 +56,9 @@ export class RetainedMachine implements Machine<RetainedCommand> {
         break
       case 'collect':
         for (const { tenant, topic, dueMs } of command.dues) this.#collect(tenant, topic, dueMs, command.nowMs, view, totals)
+        break
+      case 'erase':
+        for (const { topic } of command.topics) this.#erase(command.tenant, topic, view, totals)
         break
       default:
         return assertNever(command)
@@ -70,8 +79,17 @@ export class RetainedMachine implements Machine<RetainedCommand> {
       const head = { log, position, appendTimeMs, removed: false, dueMs: write.expiryMs, sizeBytes: body.length }
       this.#replace(tenant, topic, head, old, view)
     }
-    totals.count += liveCount(body !== undefined) - liveCount(old !== undefined && !old.removed)
-    grow(totals, (body?.length ?? 0) - (old?.sizeBytes ?? 0))
+    const count = liveCount(body !== undefined) - liveCount(old !== undefined && !old.removed)
+    grow(totals, tenant, count, (body?.length ?? 0) - (old?.sizeBytes ?? 0))
+  }
+
+  #erase(tenant: string, topic: string, view: StateView, totals: Totals): void {
+    const old = this.#head(tenant, topic, view)
+    if (old === undefined) return
+    view.delete(this.#keys.retainedHead(tenant, topic))
+    view.delete(this.#keys.retainedBody(tenant, topic))
+    if (old.dueMs !== 0) view.delete(this.#keys.retainedDue(old.dueMs, tenant, topic))
+    grow(totals, tenant, -liveCount(!old.removed), -old.sizeBytes)
   }
 
   /** Turns an expired message into a tombstone, or deletes an expired tombstone. */
@@ -81,8 +99,7 @@ export class RetainedMachine implements Machine<RetainedCommand> {
     if (old === undefined || old.dueMs !== dueMs) return
     if (!old.removed) {
       this.#writeTombstone(tenant, topic, old, old, nowMs, view)
-      totals.count--
-      grow(totals, -old.sizeBytes)
+      grow(totals, tenant, -1, -old.sizeBytes)
       return
     }
     view.delete(this.#keys.retainedHead(tenant, topic))
@@ -130,7 +147,9 @@ interface Totals {
 }
 
 /** Never below zero: stores written before bytes were counted begin at zero. */
-function grow(totals: Totals, bytes: number): void {
+function grow(totals: Totals, tenant: string, count: number, bytes: number): void {
+  if (tenantOfName(tenant) !== DEFAULT_TENANT) return
+  totals.count += count
   totals.bytes = Math.max(0, totals.bytes + bytes)
 }
 

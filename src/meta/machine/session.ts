@@ -81,9 +81,8 @@ export class SessionMachine implements Machine<SessionCommand> {
     if (command.kind === 'open' || command.kind === 'end' || (command.kind === 'close' && command.expirySeconds === 0)) {
       reads.items(this.#keys.subscriptions(command.key), { key: recordKey, itemsOf: subscriptionItems })
     }
-    // The index needs the previous value of a shared subscription to count its members.
-    for (const filter of filtersOf(command))
-      if (isSharedFilter(filter)) reads.key(Buffer.concat([this.#keys.subscriptions(command.key), filter]))
+    // The index needs the previous value of a subscription to count it.
+    for (const filter of filtersOf(command)) reads.key(Buffer.concat([this.#keys.subscriptions(command.key), filter]))
   }
 
   apply(command: SessionCommand, view: StateView): unknown {

@@ -1,34 +1,38 @@
 // SPDX-License-Identifier: Apache-2.0
-// Delayed messages, sharded across the data groups by publisher uid. A message's id identifies its group.
+// A tenant's delayed messages, sharded across the data groups by publisher uid. A message's id identifies its group.
+
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'
 import type { DelayedClient, DelayedEntry, DelayedKey, DelayedMessage, DelayedReceipt } from '#contract/client/delayed-client'
+import type { TenantId } from '#contract/record/tenant'
 import { decodeDelayedBody, decodeDelayedHead } from '../codec/delayed-codec.ts'
 import { checkName, compareSuffix, delayedKeyOf, EPOCH_ITEM, keyAfter, rangeOf, receiptOf } from '../codec/key.ts'
-import { forgetDelayed, putDelayed, putDelayedOnce, releaseDelayed, takeDelayed } from '../command/delayed-command.ts'
+import { forgetDelayed, inTenant, putDelayed, putDelayedOnce, releaseDelayed, takeDelayed } from '../command/delayed-command.ts'
 import { scanRange } from '../scan.ts'
 import type { IndexedGroup } from './duty/indexed-group.ts'
 import type { GroupClient } from './group-client.ts'
 
 export class DelayedService implements DelayedClient {
+  readonly #tenant: TenantId
   readonly #groups: readonly GroupClient[]
   readonly #indexes: readonly IndexedGroup[]
   /** By ordinal: how many messages each group has ever stored, judging by the ids that it returned to this node. */
   readonly #totals: number[] = []
 
-  constructor(groups: readonly IndexedGroup[]) {
+  constructor(groups: readonly IndexedGroup[], tenant: TenantId) {
+    this.#tenant = tenant
     this.#groups = groups.map(({ client }) => client)
     this.#indexes = groups
   }
 
   /** Includes messages that are newer than a polled summary, so that a burst cannot exceed the limit. */
   count(): number {
-    return this.#indexes.reduce(
-      (count, { summary }, ordinal) => count + summary.delayed.count + Math.max(0, (this.#totals[ordinal] ?? 0) - summary.delayedTotal),
-      0,
-    )
+    return this.#indexes.reduce((count, group, ordinal) => {
+      const { delayed, delayedTotal } = group.summaryOf(this.#tenant)
+      return count + delayed.count + Math.max(0, (this.#totals[ordinal] ?? 0) - delayedTotal)
+    }, 0)
   }
 
   async put(message: DelayedMessage, dueMs: number, packetId: number | undefined, epoch: number): Promise<DelayedKey> {
@@ -41,14 +45,14 @@ export class DelayedService implements DelayedClient {
   async #put(message: DelayedMessage, dueMs: number, packetId: number | undefined, epoch: number): Promise<DelayedKey> {
     checkName(message.topic, 'topic')
     const group = this.#groupOfPublisher(message.publisher)
-    if (packetId === undefined || epoch === 0) return group.submit(putDelayed(message, dueMs, packetId))
-    const key = await group.submit(putDelayedOnce(message, dueMs, packetId, epoch))
+    if (packetId === undefined || epoch === 0) return group.submit(inTenant(this.#tenant, putDelayed(message, dueMs, packetId)))
+    const key = await group.submit(inTenant(this.#tenant, putDelayedOnce(message, dueMs, packetId, epoch)))
     if (key !== undefined) return key
     throw new PlatformError(ERROR_CODES.fenced, 'a newer connection took over the session; the client will resend the message')
   }
 
   async entries(after: DelayedKey | undefined, count: number): Promise<readonly DelayedEntry[]> {
-    const pages = await Promise.all(this.#groups.map((group) => page(group, after, count)))
+    const pages = await Promise.all(this.#groups.map((group) => page(group, this.#tenant, after, count)))
     const merged = pages.flat().sort((a, b) => compareSuffix(a.key, b.key))
     return merged.slice(0, count).map(delayedEntryOf)
   }
@@ -58,7 +62,9 @@ export class DelayedService implements DelayedClient {
     await Promise.all(
       this.#byGroup(keys).map(async ([group, part]) => {
         await group.barrier()
-        const values = await group.kv.getMany(part.flatMap((key) => [group.keys.delayedHead(key), group.keys.delayedBody(key)]))
+        const values = await group.kv.getMany(
+          part.flatMap((key) => [group.keys.delayedHead(this.#tenant, key), group.keys.delayedBody(this.#tenant, key)]),
+        )
         for (const [at, { id }] of part.entries()) {
           const [head, body] = [values[at * 2], values[at * 2 + 1]]
           if (head !== undefined && body !== undefined) found.set(id, { ...decodeDelayedHead(head), ...decodeDelayedBody(body) })
@@ -71,12 +77,12 @@ export class DelayedService implements DelayedClient {
   arePending(keys: readonly DelayedKey[]): Promise<readonly boolean[]> {
     return this.#askGroups(keys, async (group, part) => {
       await group.barrier()
-      return (await group.kv.getMany(part.map((key) => group.keys.delayedHead(key)))).map((head) => head !== undefined)
+      return (await group.kv.getMany(part.map((key) => group.keys.delayedHead(this.#tenant, key)))).map((head) => head !== undefined)
     })
   }
 
   take(keys: readonly DelayedKey[]): Promise<readonly boolean[]> {
-    return this.#askGroups(keys, (group, part) => group.submit(takeDelayed(part)))
+    return this.#askGroups(keys, (group, part) => group.submit(inTenant(this.#tenant, takeDelayed(part))))
   }
 
   /** Returns the groups' answers in the order of `keys`. */
@@ -128,11 +134,11 @@ export class DelayedService implements DelayedClient {
   }
 }
 
-async function page(group: GroupClient, after: DelayedKey | undefined, count: number): Promise<readonly KvPair[]> {
+async function page(group: GroupClient, tenant: TenantId, after: DelayedKey | undefined, count: number): Promise<readonly KvPair[]> {
   await group.barrier()
-  const { gte, lt } = group.keys.delayedHeads()
+  const { gte, lt } = group.keys.delayedHeads(tenant)
   const pairs: KvPair[] = []
-  await scanRange(group.kv, { gte: after === undefined ? gte : keyAfter(group.keys.delayedHead(after)), lt }, (pair) => {
+  await scanRange(group.kv, { gte: after === undefined ? gte : keyAfter(group.keys.delayedHead(tenant, after)), lt }, (pair) => {
     pairs.push(pair)
     return pairs.length < count
   })

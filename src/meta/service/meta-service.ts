@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Implements MetaClient on top of the meta groups, which may run on other nodes.
+// A node's meta service, on top of the meta groups, which may run on other nodes. It is also the client of the tenant `default`.
 import { assert } from '#base/assert'
 import { LoopShare } from '#base/async/loop-share'
 import type { Component } from '#base/component'
@@ -8,33 +8,12 @@ import { ERROR_CODES } from '#base/error-code'
 import { expiryTime, type Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
-import type { CataloguedLog, LogCatalogue, LogCreation, LogDirectory } from '#contract/client/cluster/log-catalogue'
-import type { KvClient, KvShards } from '#contract/client/kv-client'
-import { EXTERNAL_NEEDS_UPGRADE } from '#contract/client/log-intake'
-import type {
-  CloseSessionRequest,
-  Displace,
-  ForeignSession,
-  MetaClient,
-  OpenedSession,
-  OpenSessionRequest,
-  ParkOutcome,
-  RetainedReader,
-  RetainedValue,
-  RetainedWrite,
-  SessionClaim,
-  SessionWrite,
-  SharedMemberCounts,
-  StoredSession,
-} from '#contract/client/meta-client'
-import type { ApiRoute } from '#contract/http/route'
-import type { BrokerIdentity, Session, SessionKey, Subscription, Will } from '#contract/record/session'
-import { topicSettingsRoutes } from '../admin/topic-settings-admin.ts'
+import type { LogDirectory } from '#contract/client/cluster/log-catalogue'
+import type { TenantMeta } from '#contract/client/tenant-meta'
+import { DEFAULT_TENANT, TENANT_ID_MAX, type TenantId } from '#contract/record/tenant'
 import type { MetaGroupKind } from '../codec/applied-codec.ts'
-import type { CursorSave } from '../command/cursor-command.ts'
 import { FORMAT_9_SINCE, type ProgramVersion, THIS_PROGRAM } from '../program-version.ts'
-import { DelayedService } from './delayed-service.ts'
-import { DutyService } from './duty/duty-service.ts'
+import { DataIndexes } from './duty/data-indexes.ts'
 import { IndexedGroup } from './duty/indexed-group.ts'
 import { Leftovers } from './duty/leftovers.ts'
 import { ExclusiveService } from './exclusive-service.ts'
@@ -49,10 +28,13 @@ import { LogDirectoryService } from './log-directory-service.ts'
 import { MemberService } from './member/member-service.ts'
 import { NodeService, type RootMembership } from './member/node-service.ts'
 import { VersionGate } from './member/version-gate.ts'
-import { RetainedService } from './retained/retained-service.ts'
+import { countAllRetained } from './retained/retained-totals.ts'
+import { RetainedWriter } from './retained/retained-writer.ts'
 import { SessionService } from './session-service.ts'
 import { ShardGroups, type ShardSource } from './split/shard-groups.ts'
-import { TopicSettingsService } from './topic-settings-service.ts'
+import { type SharedServices, TenantClient, type TenantStore } from './tenant/tenant-client.ts'
+import { TenantEraser } from './tenant/tenant-eraser.ts'
+import { TenantKv } from './tenant/tenant-kv.ts'
 
 /**
  * Interval for garbage-collecting expired retained messages and the state of ended sessions. The first periodic run also waits this
@@ -74,29 +56,27 @@ export interface MetaGroups extends RootMembership, ShardSource {
 
 type MetaPorts = Pick<Ports, 'clock' | 'logger' | 'metrics' | 'probe' | 'crash'>
 
-export class MetaService implements MetaClient, Component {
+interface NodeServices extends SharedServices {
+  readonly root: GroupClient
+  readonly leaderTimeout: LeaderTimeout
+  readonly shards: ShardGroups
+  /** The whole root store. */
+  readonly kv: KvService
+  readonly defaultStore: TenantStore
+}
+
+export class MetaService extends TenantClient implements Component {
   readonly name = 'meta'
-  readonly delayed: DelayedService
-  readonly exclusive: ExclusiveService
-  readonly topicSettings: TopicSettingsService
-  readonly tables: KvTables
-  readonly kvShards: KvShards
   readonly members: MemberService
-  readonly duties: DutyService
   readonly shards: ShardGroups
   /** Used by engines in a cluster. */
   readonly logDirectory: LogDirectory
   readonly #ports: MetaPorts
   readonly #logger: Logger
-  readonly #kv: KvService
-  readonly #gate: VersionGate
-  readonly #nodes: NodeService
-  readonly #catalogue: LogCatalogueService
-  readonly #root: GroupClient
-  readonly #leaderTimeout = new LeaderTimeout()
-  readonly #sessions: SessionService
+  readonly #services: NodeServices
   readonly #leftovers: Leftovers
-  readonly #retained: RetainedService
+  readonly #eraser: TenantEraser
+  readonly #views = new Set<TenantMeta>()
   readonly #watches: readonly { stop(): void }[]
   #state: 'new' | 'started' | 'stopping' = 'new'
   #timer: Timer | undefined
@@ -105,50 +85,54 @@ export class MetaService implements MetaClient, Component {
 
   /** The groups must serve before the service is started, and until it has stopped. */
   constructor(ports: MetaPorts, groups: MetaGroups, program: ProgramVersion = THIS_PROGRAM) {
-    assert(groups.offset.length > 0 && groups.data.length > 0, 'there is at least one group of each kind')
+    const services = createServices(ports, groups, program)
+    super(services, DEFAULT_TENANT, services.defaultStore)
+    const { root, kv, nodes, catalogue, shards, indexes } = services
+    const { data, offset } = shards.routers
     this.#ports = ports
-    this.#logger = ports.logger.scope('meta')
-    const gate = new VersionGate(program)
-    this.#gate = gate
-    const share = new LoopShare(ports.clock)
-    const shared = { ...ports, logger: this.#logger, gate, share, leaderTimeout: this.#leaderTimeout }
-    const clientOf = clientFactory(ports, shared)
-    const metadata = clientOf('metadata', groups.metadata)
-    this.#root = metadata
-    this.#kv = new KvService(metadata, groups.metadata.kv, ports.clock)
-    this.topicSettings = new TopicSettingsService(this.#kv, ports.clock, this.#logger)
-    this.topicSettings.validateWith(({ storage }) => (storage === 'external' && !this.supportsFormat9 ? EXTERNAL_NEEDS_UPGRADE : undefined))
-    this.tables = new KvTables(this.#kv, ports.clock, this.#logger)
-    const withIndex = (group: GroupClient, ordinal: number) => new IndexedGroup(group, () => groups.hasDuties?.(ordinal) ?? group.leads)
-    this.shards = new ShardGroups(shared, {
-      source: groups,
-      tables: this.tables,
-      clientOf,
-      supportsFormat9: () => this.supportsFormat9,
-      onAdded: ({ kind, ordinal }, group) => kind === 'data' && this.duties.add(withIndex(group, ordinal)),
-    })
-    const { data, offset } = this.shards.routers
-    this.kvShards = createKvShards(offset.initial, ports.clock)
-    this.#nodes = new NodeService(metadata, gate, metadata.signal, groups, ports.crash)
-    this.members = new MemberService(metadata, this.#nodes)
-    this.#catalogue = new LogCatalogueService(metadata, groups.metadata.kv)
-    const logDirectory = new LogDirectoryService(metadata, this.#catalogue, ports.crash)
+    this.#logger = services.logger
+    this.#services = services
+    this.shards = shards
+    this.members = new MemberService(root, nodes)
+    const logDirectory = new LogDirectoryService(root, catalogue, ports.crash)
     this.logDirectory = logDirectory
-    this.#sessions = new SessionService(data, offset, this.#logger, share)
-    this.#retained = new RetainedService(data, share)
-    const indexed = data.initial.map(withIndex)
-    this.delayed = new DelayedService(indexed)
-    this.duties = new DutyService(indexed, ports.clock, this.tables, () => metadata.leads)
     this.#leftovers = new Leftovers(data, offset)
-    this.#watches = [this.duties, logDirectory, this.shards]
-    this.exclusive = new ExclusiveService(data.initial, (keys) => this.#sessions.liveUids(keys))
+    this.#eraser = new TenantEraser({ root, data, offset })
+    this.#watches = [kv, nodes, indexes, logDirectory, shards]
     ports.metrics.gauge('robustmq_meta_retained_messages', 'Retained messages, including expired ones that are not deleted yet.', () =>
-      this.#retained.count(),
+      countAllRetained(indexes),
     )
   }
 
   get #groups(): readonly GroupClient[] {
-    return [this.#root, ...this.shards.clients]
+    return [this.#services.root, ...this.shards.clients]
+  }
+
+  /** Opens a view of a tenant other than `default`. It reads and stores nothing until it is used. Views of one tenant are independent. */
+  openTenant(tenant: TenantId): TenantMeta {
+    checkTenant(tenant)
+    const kv = new TenantKv(this.#services.kv, tenant)
+    const onClose = (): void => {
+      kv.close()
+      this.#views.delete(view)
+    }
+    const view: TenantMeta = new TenantClient(this.#services, tenant, {
+      kv,
+      tables: new KvTables(kv, this.#ports.clock, this.#logger),
+      onClose,
+    })
+    this.#views.add(view)
+    if (this.#state === 'stopping') view.close()
+    return view
+  }
+
+  /**
+   * Deletes a bounded part of a tenant's data, without publishing will messages, and resolves with whether nothing is left. Any node
+   * can continue after a failure. The tenant must have stopped on all nodes.
+   */
+  eraseTenant(tenant: TenantId): Promise<boolean> {
+    checkTenant(tenant)
+    return this.#eraser.erase(tenant)
   }
 
   async start(): Promise<void> {
@@ -162,10 +146,8 @@ export class MetaService implements MetaClient, Component {
   async stop(): Promise<void> {
     this.#state = 'stopping'
     this.#timer?.cancel()
-    this.topicSettings.stop()
-    this.tables.stop()
-    this.#kv.stop()
-    this.#nodes.stop()
+    for (const view of this.#views) view.close()
+    this.endWatches()
     for (const watch of this.#watches) watch.stop()
     await Promise.all([this.#collecting, ...this.#groups.map((group) => group.stop())])
   }
@@ -179,137 +161,23 @@ export class MetaService implements MetaClient, Component {
    * component that restores the normal timeout and must start last.
    */
   awaitLeadersDuringStart(components: readonly Component[]): Component {
-    this.#leaderTimeout.disable()
+    this.#services.leaderTimeout.disable()
     const interrupt = (): void => {
-      this.#leaderTimeout.abort()
+      this.#services.leaderTimeout.abort()
       this.tables.interrupt()
     }
     for (const component of components) component.interrupt ??= interrupt
-    return { name: 'leader timeout', start: async () => this.#leaderTimeout.reset(), stop: async () => {} }
-  }
-
-  routes(): readonly ApiRoute[] {
-    return topicSettingsRoutes(this.topicSettings)
+    return { name: 'leader timeout', start: async () => this.#services.leaderTimeout.reset(), stop: async () => {} }
   }
 
   /** Calls `listener` whenever this node learns of a higher cluster version. */
   watchClusterVersion(listener: (clusterVersion: number) => void): void {
-    this.#gate.watch(listener)
-  }
-
-  /** Whether every member runs a version with data format 9. */
-  get supportsFormat9(): boolean {
-    return this.#gate.clusterVersion >= FORMAT_9_SINCE
-  }
-
-  get kv(): KvClient {
-    return this.#kv
-  }
-
-  registerNode(node: number, nowMs: number): Promise<BrokerIdentity> {
-    return this.#nodes.register(node, nowMs)
+    this.#services.gate.watch(listener)
   }
 
   /** Makes a registration that is waiting for a leader reject. */
   interruptRegistration(): void {
-    this.#nodes.interrupt()
-  }
-
-  openSession(request: OpenSessionRequest, displace?: Displace): Promise<OpenedSession> {
-    return this.#sessions.open(request, displace)
-  }
-
-  openOwnSession(request: OpenSessionRequest, claim: SessionClaim, displace?: Displace): Promise<OpenedSession | ForeignSession> {
-    return this.#sessions.openOwn(request, claim, displace)
-  }
-
-  closeSession(request: CloseSessionRequest): Promise<SessionWrite> {
-    return this.#sessions.close(request)
-  }
-
-  takeWill(key: SessionKey, uid: number, epoch: number): Promise<Will | undefined> {
-    return this.#sessions.takeWill(key, uid, epoch)
-  }
-
-  endSession(key: SessionKey, uid: number, epoch: number): Promise<SessionWrite> {
-    return this.#sessions.end(key, uid, epoch)
-  }
-
-  subscribe(key: SessionKey, epoch: number, subscriptions: readonly Subscription[]): Promise<SessionWrite> {
-    return this.#sessions.subscribe(key, epoch, subscriptions)
-  }
-
-  unsubscribe(key: SessionKey, epoch: number, filters: readonly string[]): Promise<SessionWrite> {
-    return this.#sessions.unsubscribe(key, epoch, filters)
-  }
-
-  saveCursors(saves: readonly CursorSave[]): Promise<readonly number[]> {
-    return this.#sessions.saveCursors(saves)
-  }
-
-  parkSharedMember(key: SessionKey, uid: number, filters: readonly string[]): Promise<ParkOutcome> {
-    return this.#sessions.park(key, uid, filters)
-  }
-
-  sharedMemberCounts(filters: readonly string[]): Promise<readonly SharedMemberCounts[]> {
-    return this.#sessions.memberCounts(filters)
-  }
-
-  subscribers(after: SessionKey | undefined, count: number): Promise<readonly StoredSession[]> {
-    return this.#sessions.subscribers(after, count)
-  }
-
-  sessionRecord(key: SessionKey): Promise<Session | undefined> {
-    return this.#sessions.record(key)
-  }
-
-  findSession(key: SessionKey): Promise<StoredSession | undefined> {
-    return this.#sessions.find(key)
-  }
-
-  sharedMembers(after: SessionKey | undefined, count: number): Promise<readonly StoredSession[]> {
-    return this.#sessions.sharedMembers(after, count)
-  }
-
-  sessions(after: SessionKey | undefined, count: number): Promise<readonly Session[]> {
-    return this.#sessions.list(after, count)
-  }
-
-  retain(writes: readonly RetainedWrite[]): Promise<void> {
-    return this.#retained.retain(writes, this.#ports.clock.realtime())
-  }
-
-  async retained(filter: string, after: string | undefined, count: number, nowMs: number): Promise<readonly RetainedValue[]> {
-    const read = await this.#retained.reader(filter)
-    return (await read(after, count, nowMs)).values
-  }
-
-  retainedReader(filter: string): Promise<RetainedReader> {
-    return this.#retained.reader(filter)
-  }
-
-  retainedCount(): number {
-    return this.#retained.count()
-  }
-
-  retainedBytes(): number {
-    return this.#retained.bytes()
-  }
-
-  refreshRetainedTotals(): Promise<unknown> | undefined {
-    return this.#retained.refreshTotals()
-  }
-
-  createLog(log: CataloguedLog): Promise<LogCreation> {
-    return this.#catalogue.create(log)
-  }
-
-  removeLog(log: CataloguedLog): Promise<void> {
-    return this.#catalogue.remove(log)
-  }
-
-  logs(): Promise<LogCatalogue> {
-    return this.#catalogue.list()
+    this.#services.nodes.interrupt()
   }
 
   #scheduleCollection(): void {
@@ -339,14 +207,63 @@ export class MetaService implements MetaClient, Component {
   async #collect(): Promise<void> {
     try {
       await this.#collectLeftovers()
-      await this.#retained.collect(expiryTime(this.#ports.clock), () => this.#state === 'stopping')
-      await this.exclusive.collect(() => this.#state === 'stopping')
+      await this.#services.retained.collect(expiryTime(this.#ports.clock), () => this.#state === 'stopping')
+      await this.#services.exclusive.collect(() => this.#state === 'stopping')
     } catch (error) {
       if (!isPlatformError(error)) throw error
       if (this.#state === 'stopping') return
       this.#logger.log('warn', 'cannot delete expired metadata until the next collection', { reason: error.message })
     }
     this.#scheduleCollection()
+  }
+}
+
+function checkTenant(tenant: TenantId): void {
+  assert(Number.isInteger(tenant) && tenant > DEFAULT_TENANT && tenant <= TENANT_ID_MAX, 'the id is that of a tenant other than default')
+}
+
+function createServices(ports: MetaPorts, groups: MetaGroups, program: ProgramVersion): NodeServices {
+  assert(groups.offset.length > 0 && groups.data.length > 0, 'there is at least one group of each kind')
+  const { clock } = ports
+  const logger = ports.logger.scope('meta')
+  const gate = new VersionGate(program)
+  const share = new LoopShare(clock)
+  const leaderTimeout = new LeaderTimeout()
+  const shared = { ...ports, logger, gate, share, leaderTimeout }
+  const clientOf = clientFactory(ports, shared)
+  const root = clientOf('metadata', groups.metadata)
+  const kv = new KvService(root, groups.metadata.kv, clock)
+  const defaultKv = new TenantKv(kv, DEFAULT_TENANT)
+  const tables = new KvTables(defaultKv, clock, logger)
+  const withIndex = (group: GroupClient, ordinal: number) => new IndexedGroup(group, () => groups.hasDuties?.(ordinal) ?? group.leads)
+  const shards: ShardGroups = new ShardGroups(shared, {
+    source: groups,
+    tables,
+    clientOf,
+    supportsFormat9: () => gate.clusterVersion >= FORMAT_9_SINCE,
+    onAdded: ({ kind, ordinal }, group) => kind === 'data' && indexes.add(withIndex(group, ordinal)),
+  })
+  const { data, offset } = shards.routers
+  const indexes = new DataIndexes(data.initial.map(withIndex), clock, tables, () => root.leads)
+  const sessions = new SessionService(data, offset, logger, share)
+  return {
+    clock,
+    logger,
+    gate,
+    share,
+    leaderTimeout,
+    root,
+    kv,
+    defaultStore: { kv: defaultKv, tables },
+    shards,
+    data,
+    indexes,
+    sessions,
+    kvShards: createKvShards(offset.initial, clock),
+    nodes: new NodeService(root, gate, root.signal, groups, ports.crash),
+    catalogue: new LogCatalogueService(root, groups.metadata.kv),
+    exclusive: new ExclusiveService(data.initial, (keys) => sessions.liveUids(keys)),
+    retained: new RetainedWriter(data),
   }
 }
 

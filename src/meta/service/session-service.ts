@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // MQTT sessions and their cursors. Sessions are sharded across the data groups by client id, cursors across the offset groups by uid.
+// Keys carry the stored name of their tenant, and each listing covers one tenant.
+
 import type { LoopShare } from '#base/async/loop-share'
 import { slicesOf } from '#base/collection/slices'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -19,6 +21,7 @@ import type {
   StoredSession,
 } from '#contract/client/meta-client'
 import type { BrokerIdentity, Cursor, Session, SessionKey, Subscription, Will } from '#contract/record/session'
+import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { decodeCount } from '../codec/count-codec.ts'
 import { decodeCursor } from '../codec/cursor-codec.ts'
 import { checkName, keyAfter, sessionKeyOf } from '../codec/key.ts'
@@ -235,8 +238,8 @@ export class SessionService {
   }
 
   /** Returns a page ordered by the UTF-8 bytes of (tenant, client id). */
-  async list(after: SessionKey | undefined, count: number): Promise<readonly Session[]> {
-    const pages = await this.#data.readAll((group) => this.#page(group, after, count))
+  async list(after: SessionKey | undefined, count: number, tenant = DEFAULT_TENANT): Promise<readonly Session[]> {
+    const pages = await this.#data.readAll((group) => this.#page(group, tenant, after, count))
     const merged = mergePages(pages)
     return merged.slice(0, count).map(({ key, value }) => sessionOf(sessionKeyOf(key), decodeSession(value)))
   }
@@ -246,8 +249,8 @@ export class SessionService {
     return readSession(this.#groups, key)
   }
 
-  sharedMembers(after: SessionKey | undefined, count: number): Promise<readonly StoredSession[]> {
-    return readSubscribers(this.#groups, after, count, sharedSubscriptions)
+  sharedMembers(after: SessionKey | undefined, count: number, tenant = DEFAULT_TENANT): Promise<readonly StoredSession[]> {
+    return readSubscribers(this.#groups, tenant, after, count, sharedSubscriptions)
   }
 
   async park(key: SessionKey, uid: number, filters: readonly string[]): Promise<ParkOutcome> {
@@ -261,12 +264,12 @@ export class SessionService {
     return kind === 'done' ? 'parked' : 'retry'
   }
 
-  memberCounts(filters: readonly string[]): Promise<readonly SharedMemberCounts[]> {
-    return readMemberCounts(this.#data, filters)
+  memberCounts(filters: readonly string[], tenant = DEFAULT_TENANT): Promise<readonly SharedMemberCounts[]> {
+    return readMemberCounts(this.#data, tenant, filters)
   }
 
-  subscribers(after: SessionKey | undefined, count: number): Promise<readonly StoredSession[]> {
-    return readSubscribers(this.#groups, after, count, allSubscriptions)
+  subscribers(after: SessionKey | undefined, count: number, tenant = DEFAULT_TENANT): Promise<readonly StoredSession[]> {
+    return readSubscribers(this.#groups, tenant, after, count, allSubscriptions)
   }
 
   async record(key: SessionKey): Promise<Session | undefined> {
@@ -285,8 +288,8 @@ export class SessionService {
     })
   }
 
-  #page(group: GroupClient, after: SessionKey | undefined, count: number): Promise<readonly KvPair[]> {
-    const { gte, lt } = group.keys.sessions()
+  #page(group: GroupClient, tenant: TenantId, after: SessionKey | undefined, count: number): Promise<readonly KvPair[]> {
+    const { gte, lt } = group.keys.rowsOf('session', tenant)
     return group.kv.scan({ gte: after === undefined ? gte : keyAfter(group.keys.session(after)), lt, limit: count })
   }
 

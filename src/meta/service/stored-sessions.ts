@@ -4,9 +4,10 @@
 import type { KvPair } from '#base/port/kv'
 import type { SharedMemberCounts, StoredSession } from '#contract/client/meta-client'
 import type { Cursor, Session, SessionKey, Subscription } from '#contract/record/session'
+import type { TenantId } from '#contract/record/tenant'
 import { decodeCursor } from '../codec/cursor-codec.ts'
 import { decodeMemberCounts, IndexKeys } from '../codec/index-codec.ts'
-import { placementBytes, rangeOf, subscriberOf } from '../codec/key.ts'
+import { type KeyRange, placementBytes, rangeOf, subscriberOf } from '../codec/key.ts'
 import { BY_SESSION, BY_UID } from '../codec/movable-rows.ts'
 import { decodeSession, decodeSubscription, sessionOf } from '../codec/session-codec.ts'
 import { scanPages } from '../scan.ts'
@@ -24,14 +25,14 @@ interface Found {
   readonly subscriptions: Subscription[]
 }
 
-/** Pages of some of the subscriptions of the sessions after `after`, in key order. */
-type SubscriptionPages = (group: GroupClient, after: SessionKey | undefined) => AsyncIterable<readonly KvPair[]>
+/** Pages of some of the subscriptions in a range, in key order. */
+type SubscriptionPages = (group: GroupClient, range: KeyRange) => AsyncIterable<readonly KvPair[]>
 
-export const allSubscriptions: SubscriptionPages = ({ kv, keys }, after) => scanPages(kv, keys.subscriptionsAfter(after))
+export const allSubscriptions: SubscriptionPages = ({ kv }, range) => scanPages(kv, range)
 
-export const sharedSubscriptions: SubscriptionPages = async function* ({ kv, keys }, after) {
+export const sharedSubscriptions: SubscriptionPages = async function* ({ kv, keys }, range) {
   const index = new IndexKeys(keys)
-  for await (const members of scanPages(kv, index.membersFrom(keys.subscriptionsAfter(after).gte))) {
+  for await (const members of scanPages(kv, index.members(range))) {
     const wanted = members.map(({ key }) => index.subscriptionOf(key))
     const values = await kv.getMany(wanted)
     yield wanted.flatMap((key, at) => {
@@ -42,10 +43,14 @@ export const sharedSubscriptions: SubscriptionPages = async function* ({ kv, key
 }
 
 /** Sums each shared subscription's counts over the data groups. A member that a split is moving may count twice, but is never missed. */
-export async function readMemberCounts(data: GroupRouter, filters: readonly string[]): Promise<readonly SharedMemberCounts[]> {
+export async function readMemberCounts(
+  data: GroupRouter,
+  tenant: TenantId,
+  filters: readonly string[],
+): Promise<readonly SharedMemberCounts[]> {
   const readRows = (group: GroupClient): Promise<readonly (Buffer | undefined)[]> => {
     const index = new IndexKeys(group.keys)
-    return group.kv.getMany(filters.map((filter) => index.memberCounts(filter)))
+    return group.kv.getMany(filters.map((filter) => index.memberCounts(tenant, filter)))
   }
   const groups = await data.readAll(readRows)
   return filters.map((_, at) =>
@@ -58,11 +63,12 @@ export async function readMemberCounts(data: GroupRouter, filters: readonly stri
 /** Up to `count` sessions after `after` that have subscriptions in `source`, ordered by (tenant, client id). Empty at the end. */
 export async function readSubscribers(
   groups: SessionGroups,
+  tenant: TenantId,
   after: SessionKey | undefined,
   count: number,
   source: SubscriptionPages,
 ): Promise<readonly StoredSession[]> {
-  const pages = await groups.data.readAll((group) => page(group, after, count, source))
+  const pages = await groups.data.readAll((group) => page(source(group, group.keys.subscriptionsAfter(after, tenant)), count))
   const complete = async ({ key, subscriptions }: Found): Promise<StoredSession | undefined> => {
     const session = await groups.record(key)
     // The session may have ended after its subscriptions were read.
@@ -90,14 +96,9 @@ function merge(pages: readonly (readonly Found[])[]): readonly Found[] {
 
 const order = ({ key }: Found): Buffer => placementBytes(key.tenant, key.clientId)
 
-async function page(
-  group: GroupClient,
-  after: SessionKey | undefined,
-  count: number,
-  source: SubscriptionPages,
-): Promise<readonly Found[]> {
+async function page(source: AsyncIterable<readonly KvPair[]>, count: number): Promise<readonly Found[]> {
   const all: Found[] = []
-  for await (const pairs of source(group, after))
+  for await (const pairs of source)
     for (const { key, value } of pairs) {
       const session = subscriberOf(key)
       const last = all.at(-1)

@@ -106,7 +106,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     name: 'session-index-keeps-no-takeover-notices',
     rule: 'Q9',
     file: 'src/meta/machine/apply/data-index.js',
-    from: "this.#notify('takeover', after, before.owner.node);",
+    from: "this.#notify(tenant, 'takeover', after, before.owner.node);",
     to: '{}',
   },
   {
@@ -124,7 +124,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     name: 'session-index-omits-the-owner',
     rule: 'Q13',
     file: 'src/meta/machine/apply/data-index.js',
-    from: 'write(this.#keys.owned(owner, uid));',
+    from: 'write(this.#keys.owned(tenant, owner, uid));',
     to: '',
   },
   {

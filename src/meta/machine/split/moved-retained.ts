@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Maintains what depends on the heads of retained messages that one command moves: bodies, the expiry index and the group's totals.
+// Maintains what depends on the heads of retained messages that one command moves: bodies, the expiry index and `default`'s totals.
+
 import { uint64Bytes } from '#base/binary/bytes'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { decodeCount, encodeCount } from '../../codec/count-codec.ts'
-import { type GroupKeys, TABLE } from '../../codec/key.ts'
+import { type GroupKeys, TABLE, tenantOfRow } from '../../codec/key.ts'
 import { bodyKeyOf, rowIn } from '../../codec/movable-rows.ts'
 import { decodeHead } from '../../codec/retained-codec.ts'
 import { DUE } from '../retained.ts'
@@ -39,8 +41,10 @@ export class MovedRetained {
   /** Returns the key of the head's entry in the expiry index, if it has one. */
   #account(row: Buffer, head: Buffer, sign: 1 | -1): Buffer | undefined {
     const { removed, sizeBytes, dueMs } = decodeHead(head)
-    if (!removed) this.#count += sign
-    this.#bytes += sign * sizeBytes
+    if (tenantOfRow(this.#keys.ofRow(row)) === DEFAULT_TENANT) {
+      if (!removed) this.#count += sign
+      this.#bytes += sign * sizeBytes
+    }
     return dueMs === 0 ? undefined : this.#keys.ofRow(rowIn(TABLE.retainedDue, Buffer.concat([uint64Bytes(dueMs), row.subarray(1)])))
   }
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Keeps commands away from the units that a split has frozen or moved, so that at most one group can write a unit.
 import type { GroupKeys } from '../../codec/key.ts'
-import { BY_SESSION, BY_TOPIC, BY_UID } from '../../codec/movable-rows.ts'
+import { BY_SESSION, BY_UID, byTopicOf } from '../../codec/movable-rows.ts'
 import { decodeSplitState, owns, type SplitState } from '../../codec/split-codec.ts'
 import type { CursorCommand } from '../../command/cursor-command.ts'
 import type { RetainedCommand } from '../../command/retained-command.ts'
@@ -60,10 +60,12 @@ export const ownedSessions: Restrict<SessionCommand> = (command, state, notOwned
   keep([command], ({ key }) => owns(state, BY_SESSION, key), notOwned)[0]
 
 export const ownedRetained: Restrict<RetainedCommand> = (command, state, notOwned) => {
-  const isOwned = (unit: { readonly topic: string }): boolean => owns(state, BY_TOPIC, unit)
-  if (command.kind === 'retain') return { ...command, writes: keep(command.writes, isOwned, notOwned) }
   // The child collects what has moved there.
-  return { ...command, dues: command.dues.filter(isOwned) }
+  if (command.kind === 'collect') return { ...command, dues: command.dues.filter((due) => owns(state, byTopicOf(due.tenant), due)) }
+  const locator = byTopicOf(command.tenant)
+  const isOwned = (unit: { readonly topic: string }): boolean => owns(state, locator, unit)
+  if (command.kind === 'retain') return { ...command, writes: keep(command.writes, isOwned, notOwned) }
+  return { ...command, topics: keep(command.topics, isOwned, notOwned) }
 }
 
 export const ownedCursors: Restrict<CursorCommand> = (command, state, notOwned) => {

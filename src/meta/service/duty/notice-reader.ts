@@ -1,31 +1,43 @@
 // SPDX-License-Identifier: Apache-2.0
-// Delivers one kind of a data group's notices to a listener. Its position is a Raft index, so it is valid at every replica.
+// Delivers one kind of a tenant's notices in a data group to a listener. Its position is a Raft index, so it is valid at every replica.
+
 import { ignoreFailure } from '#base/error'
 import type { NoticeKind, NoticeListener } from '#contract/client/duty-client'
+import type { TenantId } from '#contract/record/tenant'
 import { decodeSessionRef } from '../../codec/index-codec.ts'
 import { scanPages } from '../../scan.ts'
 import type { IndexedGroup } from './indexed-group.ts'
 
 export class NoticeReader {
   readonly #group: IndexedGroup
+  readonly #tenant: TenantId
   readonly #kind: NoticeKind
   readonly #node: number
   readonly #listener: NoticeListener
   #deliveredTo: number
   #isReading = false
+  #isStopped = false
+  readonly #stopListening: () => void
 
-  constructor(group: IndexedGroup, kind: NoticeKind, node: number, listener: NoticeListener) {
+  constructor(group: IndexedGroup, tenant: TenantId, kind: NoticeKind, node: number, listener: NoticeListener) {
     this.#group = group
+    this.#tenant = tenant
     this.#kind = kind
     this.#node = node
     this.#listener = listener
-    this.#deliveredTo = group.summary.applied
+    this.#deliveredTo = group.summaryOf(tenant).applied
+    this.#stopListening = group.listen(tenant, this.#check)
   }
 
-  /** Reads the notices that the group's summary announces. After a failure, the next call tries again. */
-  readonly check = (): void => {
-    if (this.#isReading) return
-    const { applied, notices } = this.#group.summary
+  stop(): void {
+    this.#isStopped = true
+    this.#stopListening()
+  }
+
+  /** Reads the notices that the tenant's summary announces. */
+  readonly #check = (): void => {
+    if (this.#isReading || this.#isStopped) return
+    const { applied, notices } = this.#group.summaryOf(this.#tenant)
     if (notices[this.#kind].changedAt > this.#deliveredTo && this.#listener.isInterested()) void this.#deliverTo(applied)
     else this.#deliveredTo = applied
   }
@@ -35,17 +47,21 @@ export class NoticeReader {
     this.#isReading = true
     try {
       await client.barrier()
-      for await (const page of scanPages(client.kv, keys.noticesAfter(this.#kind, this.#node, this.#deliveredTo)))
+      for await (const page of scanPages(client.kv, keys.noticesAfter(this.#tenant, this.#kind, this.#node, this.#deliveredTo))) {
+        if (this.#isStopped) return
         await this.#listener.notify(page.map(({ value }) => decodeSessionRef(value)))
+      }
       // Checked last, because notices may be trimmed during the scan.
-      const { trimmedTo } = (await this.#group.refresh()).notices[this.#kind]
-      if (trimmedTo > this.#deliveredTo) await this.#listener.resync()
+      await this.#group.refresh()
+      const { trimmedTo } = this.#group.summaryOf(this.#tenant).notices[this.#kind]
+      if (trimmedTo > this.#deliveredTo && !this.#isStopped) await this.#listener.resync()
       this.#deliveredTo = applied
     } catch (error) {
+      this.#group.afterNextPoll(this.#check)
       return ignoreFailure(error)
     } finally {
       this.#isReading = false
     }
-    this.check()
+    this.#check()
   }
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Access to one meta group, through a replica on this node or through the group's leader.
+
 import type { KvPair } from '#base/port/kv'
+import type { TenantId } from '#contract/record/tenant'
 import type { AppliedSignal } from '../../applied-signal.ts'
 import type { Proposer } from '../proposer.ts'
 import type { StateReads } from '../replica-reads.ts'
@@ -9,6 +11,7 @@ import type { StateReads } from '../replica-reads.ts'
 export interface StateCounters {
   /** The highest session epoch assigned. */
   readonly epoch: number
+  /** The retained totals are those of `default`. */
   readonly retainedCount: number
   readonly retainedBytes: number
 }
@@ -17,6 +20,7 @@ export const ZERO_COUNTERS: StateCounters = Object.freeze({ epoch: 0, retainedCo
 
 /** Asks for up to `count` retained messages that match a wildcard filter, in topic order. */
 export interface RetainedSearch {
+  readonly tenant: TenantId
   readonly filter: string
   readonly after: string | undefined
   readonly count: number

@@ -5,10 +5,12 @@
 //   response := 'status'-u8 group-u32 term-u64 epoch-u64 retained-count-u64 retained-bytes-u64
 //             | 'result'-u8 id-u64 is-last-u8 blob         a result is the concatenation of its frames
 //             | 'failure'-u8 id-u64 code-u16 text
+
 import { assertNever } from '#base/assert'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvRange } from '#base/port/kv'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { FieldReader } from '../../codec/field-reader.ts'
 import { FieldWriter } from '../../codec/field-writer.ts'
 import type { Page, RetainedSearch, StateCounters } from './group-access.ts'
@@ -23,7 +25,7 @@ export const NOT_LEADING = 0
 
 const VERSION = 1
 /** Numbers are part of the protocol: append only. */
-const REQUEST = { propose: 1, barrier: 2, get: 3, scan: 4, retained: 5 } as const
+const REQUEST = { propose: 1, barrier: 2, get: 3, scan: 4, retained: 5, tenantRetained: 6 } as const
 const RESPONSE = { status: 1, result: 2, failure: 3 } as const
 
 /** Answered with a page. That of `get` has the keys that exist, in the order given. */
@@ -55,7 +57,9 @@ export type GroupResponse =
   | { readonly kind: 'failure'; readonly id: number; readonly error: PlatformError }
 
 export function encodeRequest({ id, group, term, operation }: GroupRequest): Buffer {
-  const writer = new FieldWriter(VERSION).uint8(REQUEST[operation.kind]).uint64(id).uint32(group).uint64(term)
+  const tenant = operation.kind === 'retained' ? operation.search.tenant : DEFAULT_TENANT
+  const kind = tenant === DEFAULT_TENANT ? REQUEST[operation.kind] : REQUEST.tenantRetained
+  const writer = new FieldWriter(VERSION).uint8(kind).uint64(id).uint32(group).uint64(term)
   switch (operation.kind) {
     case 'propose':
       return writer.blob(operation.data).take()
@@ -71,6 +75,7 @@ export function encodeRequest({ id, group, term, operation }: GroupRequest): Buf
     }
     case 'retained': {
       const { filter, after, count, nowMs, readsBodies } = operation.search
+      if (kind === REQUEST.tenantRetained) writer.uint32(tenant)
       writer.text(filter).optionalBlob(after === undefined ? undefined : Buffer.from(after))
       return writer.uint32(count).uint64(Math.floor(nowMs)).flag(readsBodies).take()
     }
@@ -95,9 +100,14 @@ function readOperation(kind: number, reader: FieldReader): Operation {
       return { kind: 'get', keys: reader.list(readCount(reader), () => reader.blob()) }
     case REQUEST.scan:
       return { kind: 'scan', range: { gte: reader.blob(), lt: reader.blob(), reverse: reader.flag(), limit: readCount(reader) } }
-    case REQUEST.retained: {
+    case REQUEST.retained:
+    case REQUEST.tenantRetained: {
+      const tenant = kind === REQUEST.retained ? DEFAULT_TENANT : reader.uint32()
       const [filter, after] = [reader.text(), reader.optionalBlob()?.toString()]
-      return { kind: 'retained', search: { filter, after, count: readCount(reader), nowMs: reader.uint64(), readsBodies: reader.flag() } }
+      return {
+        kind: 'retained',
+        search: { tenant, filter, after, count: readCount(reader), nowMs: reader.uint64(), readsBodies: reader.flag() },
+      }
     }
     default:
       throw malformedFrame()

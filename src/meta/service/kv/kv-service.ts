@@ -7,15 +7,18 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { KvRange } from '#base/port/kv'
 import type { KvClient, KvWatch, KvWatchRequest } from '#contract/client/kv-client'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
+import { tenantOfKey } from '../../codec/tenant-codec.ts'
 import { checkSpan } from '../../command/kv-command.ts'
 import type { GroupClient } from '../group-client.ts'
 import type { ReplicaReads } from '../replica-reads.ts'
 import { GroupKv, PairPage } from './group-kv.ts'
 import { KvHistory } from './kv-history.ts'
 import { KvWatcher } from './kv-watch.ts'
+import { SpanChanges, TenantChanges } from './tenant-changes.ts'
 
 const RANGE_PAGE_PAIRS = 64
-/** Per node, across all clients. */
+/** Per node, across all clients. The watches of tenants do not count: only the node opens them, and idle ones cost no CPU time. */
 const WATCHES_MAX = 10_000
 
 export class KvService extends GroupKv implements KvClient {
@@ -23,6 +26,8 @@ export class KvService extends GroupKv implements KvClient {
   readonly #replica: ReplicaReads
   readonly #history: KvHistory
   readonly #watches = new Set<KvWatcher>()
+  readonly #tenantWatches = new Set<KvWatcher>()
+  readonly #tenantChanges: TenantChanges
   #stopping: PlatformError | undefined
 
   constructor(group: GroupClient, replica: ReplicaReads, clock: Clock) {
@@ -30,12 +35,14 @@ export class KvService extends GroupKv implements KvClient {
     this.#group = group
     this.#replica = replica
     this.#history = new KvHistory(replica, group.keys, group.signal)
+    this.#tenantChanges = new TenantChanges(group.keys, group.signal)
   }
 
   /** Ends all watches, so that their readers fail over. */
   stop(): void {
     this.#stopping = new PlatformError(ERROR_CODES.stopping, 'this node is stopping; resume the watch on another node')
-    for (const watch of this.#watches) watch.interrupt()
+    this.#tenantChanges.stop()
+    for (const watch of [...this.#watches, ...this.#tenantWatches]) watch.interrupt()
   }
 
   watch(request: KvWatchRequest): KvWatch {
@@ -43,7 +50,9 @@ export class KvService extends GroupKv implements KvClient {
     const { fromRevision } = request
     if (fromRevision !== undefined && !(Number.isSafeInteger(fromRevision) && fromRevision >= 1))
       throw new PlatformError(ERROR_CODES.invalid, 'a watch must start at revision 1 or later')
-    if (this.#watches.size >= WATCHES_MAX)
+    const changes = tenantOfKey(request.gte) === DEFAULT_TENANT ? undefined : new SpanChanges(request)
+    const watches = changes === undefined ? this.#watches : this.#tenantWatches
+    if (changes === undefined && watches.size >= WATCHES_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `this node has ${WATCHES_MAX} watches; try another`)
     const watch = new KvWatcher(this.#history, request, {
       start: async () => {
@@ -53,11 +62,14 @@ export class KvService extends GroupKv implements KvClient {
       },
       failure: () => this.#stopping,
       onClose: (closed) => {
-        this.#watches.delete(closed)
+        watches.delete(closed)
+        if (changes !== undefined) this.#tenantChanges.remove(changes)
         this.#history.detach()
       },
+      ...(changes && { changes }),
     })
-    this.#watches.add(watch)
+    watches.add(watch)
+    if (changes !== undefined) this.#tenantChanges.add(changes)
     this.#history.attach()
     return watch
   }

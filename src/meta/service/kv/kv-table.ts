@@ -290,12 +290,13 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
   }
 }
 
-/** Creates a node's tables and stops them together. */
+/** Creates a tenant's tables and stops them together. */
 export class KvTables implements ClusterTables {
   readonly #kv: KvClient
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #tables = new Map<string, KvTable<unknown>>()
+  #isStopped = false
 
   constructor(kv: KvClient, clock: Clock, logger: Logger) {
     this.#kv = kv
@@ -319,6 +320,7 @@ export class KvTables implements ClusterTables {
     assert(!this.#tables.has(name), 'each table is opened once')
     const table = new KvTable(name, read, this.#kv, this.#clock, this.#logger)
     this.#tables.set(name, table as KvTable<unknown>)
+    if (this.#isStopped) table.stop()
     return table
   }
 
@@ -328,6 +330,7 @@ export class KvTables implements ClusterTables {
   }
 
   stop(): void {
+    this.#isStopped = true
     for (const table of this.#tables.values()) table.stop()
   }
 }

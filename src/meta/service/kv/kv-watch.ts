@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // A pull-based watch on the key-value table. Revisions are read on demand from the local replica.
+
 import { assert } from '#base/assert'
-import type { KvEvent, KvItem, KvRevision, KvWatch, KvWatchMessage, KvWatchRequest } from '#contract/client/kv-client'
+import type { KvEvent, KvRevision, KvWatch, KvWatchMessage, KvWatchRequest } from '#contract/client/kv-client'
 import type { KvChange, KvHistory } from './kv-history.ts'
+import { isInSpan, type SpanChanges } from './tenant-changes.ts'
 
 /** Unrelated revisions after which a progress message is sent. Far fewer than the history retains, so that a reader can resume. */
 const PROGRESS_REVISIONS = 32
@@ -13,6 +15,8 @@ export interface KvWatchOptions {
   /** Returns the error to throw to the reader if the watch must end. */
   readonly failure: () => Error | undefined
   readonly onClose: (watch: KvWatcher) => void
+  /** Lets the watch sleep through revisions that do not change its span. It reports no progress meanwhile. */
+  readonly changes?: SpanChanges
 }
 
 export class KvWatcher implements KvWatch {
@@ -23,6 +27,8 @@ export class KvWatcher implements KvWatch {
   #seen: KvRevision | undefined
   /** The last revision reported to the reader. */
   #reported = 0
+  /** With `changes`: the revision up to which history must be read. */
+  #readTo: KvRevision = 0
   #page: readonly KvChange[] = []
   #at = 0
   #state: 'open' | 'closed' = 'open'
@@ -88,6 +94,8 @@ export class KvWatcher implements KvWatch {
   /** Loads the next page, or waits for the next revision. */
   async #nextPage(): Promise<KvWatchMessage | undefined> {
     const wanted = (this.#seen ?? 0) + 1
+    const { changes } = this.#options
+    if (changes !== undefined && wanted > this.#readTo) return this.#skipToChange(changes)
     const page = await this.#history.read(wanted)
     if (page.kind === 'compacted') {
       this.close()
@@ -107,11 +115,26 @@ export class KvWatcher implements KvWatch {
     return undefined
   }
 
+  async #skipToChange(changes: SpanChanges): Promise<undefined> {
+    const unchangedTo = changes.take()
+    if (unchangedTo === undefined) {
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve
+        changes.onChange = resolve
+      })
+      return
+    }
+    this.#seen = Math.max(this.#seen ?? 0, unchangedTo)
+    // If the read fails, the watch examines every revision from here on.
+    this.#readTo = Number.POSITIVE_INFINITY
+    this.#readTo = await this.#history.revision()
+  }
+
   #messageOf({ revision, events }: KvChange): KvWatchMessage | undefined {
     assert(revision === (this.#seen ?? 0) + 1, 'a watch reports revisions in order and without a gap')
     this.#seen = revision
     const { previousValues = false } = this.#request
-    const own = events.filter(({ item }) => this.#isInRange(item))
+    const own = events.filter(({ item }) => isInSpan(item.key, this.#request))
     if (own.length === 0) return revision - this.#reported >= PROGRESS_REVISIONS ? this.#progress(revision) : undefined
     this.#reported = revision
     return { kind: 'events', revision, events: previousValues ? own : own.map(withoutPrevious) }
@@ -120,11 +143,6 @@ export class KvWatcher implements KvWatch {
   #progress(revision: KvRevision): KvWatchMessage {
     this.#reported = revision
     return { kind: 'progress', revision }
-  }
-
-  #isInRange({ key }: KvItem): boolean {
-    const { gte, lt } = this.#request
-    return key.compare(gte) >= 0 && (lt === undefined || key.compare(lt) < 0)
   }
 }
 

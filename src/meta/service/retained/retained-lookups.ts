@@ -5,8 +5,8 @@ import { must } from '#base/assert'
 import type { LoopShare } from '#base/async/loop-share'
 import { Ring } from '#base/collection/ring'
 import type { RetainedValue } from '#contract/client/meta-client'
-import { type GroupKeys, TENANT_DEFAULT } from '../../codec/key.ts'
-import { BY_TOPIC } from '../../codec/movable-rows.ts'
+import type { GroupKeys } from '../../codec/key.ts'
+import { byTopicOf } from '../../codec/movable-rows.ts'
 import { decodeBody, decodeHead } from '../../codec/retained-codec.ts'
 import { decodeSplitState, owns } from '../../codec/split-codec.ts'
 import type { StateReads } from '../replica-reads.ts'
@@ -32,11 +32,14 @@ interface TopicLookups {
 export class RetainedLookups {
   readonly #kv: Pick<StateReads, 'getMany'>
   readonly #keys: GroupKeys
+  readonly #tenant: string
   readonly #share: LoopShare
   readonly #waiting = new Ring<Lookup>()
   #isReading = false
 
-  constructor(kv: Pick<StateReads, 'getMany'>, keys: GroupKeys, share: LoopShare) {
+  /** `tenant` is a stored name. */
+  constructor(kv: Pick<StateReads, 'getMany'>, keys: GroupKeys, tenant: string, share: LoopShare) {
+    this.#tenant = tenant
     this.#share = share
     this.#kv = kv
     this.#keys = keys
@@ -68,7 +71,7 @@ export class RetainedLookups {
 
   async #readBatch(lookups: readonly Lookup[]): Promise<void> {
     const all = byTopic(lookups)
-    const { values: heads, absent } = await this.#read(all.map(({ topic }) => this.#keys.retainedHead(TENANT_DEFAULT, topic)))
+    const { values: heads, absent } = await this.#read(all.map(({ topic }) => this.#keys.retainedHead(this.#tenant, topic)))
     const found: TopicLookups[] = []
     let bytes = 0
     for (const [at, wanted] of all.entries()) {
@@ -88,7 +91,7 @@ export class RetainedLookups {
 
   /** A message may have been removed since its head was read. */
   async #readBodies(found: readonly TopicLookups[]): Promise<void> {
-    const { values: bodies, absent } = await this.#read(found.map(({ topic }) => this.#keys.retainedBody(TENANT_DEFAULT, topic)))
+    const { values: bodies, absent } = await this.#read(found.map(({ topic }) => this.#keys.retainedBody(this.#tenant, topic)))
     let bytes = 0
     for (const [at, { topic, lookups }] of found.entries()) {
       const value = bodies[at] && decodeBody(topic, bodies[at])
@@ -108,7 +111,10 @@ export class RetainedLookups {
   async #read(keys: readonly Buffer[]) {
     const values = await this.#kv.getMany([...keys, this.#keys.split])
     const state = decodeSplitState(values.at(-1))
-    return { values, absent: (unit: { readonly topic: string }): Owned<undefined> => (owns(state, BY_TOPIC, unit) ? undefined : NOT_OWNED) }
+    return {
+      values,
+      absent: (unit: { readonly topic: string }): Owned<undefined> => (owns(state, byTopicOf(this.#tenant), unit) ? undefined : NOT_OWNED),
+    }
   }
 }
 

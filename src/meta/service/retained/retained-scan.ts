@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Skip scan over the retained messages that match a filter, in topic order. `+/x/#` costs two reads per first level, however many
 // topics lie in between.
+
 import type { Kv, KvPair } from '#base/port/kv'
 import { matches } from '#base/topic-filter'
-import { type GroupKeys, keyAfter, TENANT_DEFAULT, topicOfKey } from '../../codec/key.ts'
+import { type GroupKeys, keyAfter, topicOfKey } from '../../codec/key.ts'
 import { decodeHead } from '../../codec/retained-codec.ts'
+import { retainedNameOf } from '../../codec/tenant-codec.ts'
 import type { Page, RetainedSearch } from '../group/group-access.ts'
 import type { StateReads } from '../replica-reads.ts'
 import { READ_BYTES } from './retained-lookups.ts'
@@ -24,13 +26,15 @@ export const isSubtree = (filter: string): boolean => filter.indexOf('+') === -1
 
 export const isExpired = (expiryMs: number, nowMs: number): boolean => expiryMs !== 0 && expiryMs <= nowMs
 
-export async function searchRetained(kv: Kv, keys: GroupKeys, { filter, after, count, nowMs, readsBodies }: RetainedSearch): Promise<Page> {
+export async function searchRetained(kv: Kv, keys: GroupKeys, search: RetainedSearch): Promise<Page> {
+  const { filter, after, count, nowMs, readsBodies } = search
+  const tenant = retainedNameOf(search.tenant)
   const pairs: KvPair[] = []
   if (readsBodies) {
     const limit = { count, bytes: READ_BYTES }
-    return { pairs, isLast: await scanSubtree(kv, keys, TENANT_DEFAULT, filter, after, limit, (_topic, pair) => pairs.push(pair)) }
+    return { pairs, isLast: await scanSubtree(kv, keys, tenant, filter, after, limit, (_topic, pair) => pairs.push(pair)) }
   }
-  await scanRetained(kv, keys, TENANT_DEFAULT, filter, after, count, (_topic, pair) => {
+  await scanRetained(kv, keys, tenant, filter, after, count, (_topic, pair) => {
     const head = decodeHead(pair.value)
     if (!head.removed && !isExpired(head.dueMs, nowMs)) pairs.push(pair)
     return pairs.length < count

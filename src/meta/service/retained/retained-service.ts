@@ -1,27 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
-// Retained messages, sharded across the data groups by topic hash. A wildcard query reads every group and merges by topic.
+// Reads a tenant's retained messages, which are sharded across the data groups by topic hash. A wildcard query reads every group and
+// merges by topic.
+
 import { assert, must } from '#base/assert'
 import { CoalescedCall } from '#base/async/coalesced-call'
 import type { LoopShare } from '#base/async/loop-share'
 import { hasWildcard } from '#base/topic-filter'
-import type { RetainedPage, RetainedReader, RetainedValue, RetainedWrite } from '#contract/client/meta-client'
-import { checkName, compareSuffix, expiryEntryOf, keyAfter, TENANT_DEFAULT, topicOfKey } from '../../codec/key.ts'
-import { BY_TOPIC } from '../../codec/movable-rows.ts'
+import type { RetainedPage, RetainedReader, RetainedValue } from '#contract/client/meta-client'
+import type { TenantId } from '#contract/record/tenant'
+import { checkName, compareSuffix, topicOfKey } from '../../codec/key.ts'
+import { byTopicOf, type Locator } from '../../codec/movable-rows.ts'
 import { decodeBody, decodeHead } from '../../codec/retained-codec.ts'
-import { collectRetained, retain } from '../../command/retained-command.ts'
+import { retainedNameOf } from '../../codec/tenant-codec.ts'
 import { mergePages } from '../../scan.ts'
 import type { RetainedSearch } from '../group/group-access.ts'
 import type { GroupClient } from '../group-client.ts'
 import { type GroupRouter, perGroup, type Routes } from '../split/group-router.ts'
 import { READ_BYTES, RetainedLookups } from './retained-lookups.ts'
 import { isExpired, isSubtree } from './retained-scan.ts'
+import type { RetainedTotals } from './retained-totals.ts'
 
-/** Limits per `retain` command. */
-const COMMAND_WRITES_MAX = 256
-const COMMAND_BYTES = 1 << 17
 /** Above this mean message size, heads are read before bodies. */
 const LARGE_BYTES = 1 << 14
-const COLLECT_DUES_MAX = 500
 
 /** Extra matches read from each group beyond its even share of a page, because topics are not evenly distributed. */
 const SHARE_SLACK = 16
@@ -49,42 +49,26 @@ interface Query {
 
 export class RetainedService {
   readonly #router: GroupRouter
+  readonly #tenant: TenantId
+  /** The tenant's stored name. */
+  readonly #name: string
+  readonly #locator: Locator<{ readonly topic: string }>
+  readonly #totals: RetainedTotals
   /** Read barriers are shared: every SUBSCRIBE needs one, and a follower limits its pending ReadIndex requests. */
   readonly #barrierOf = perGroup((group) => new CoalescedCall(() => group.barrier()))
   readonly #lookupsOf: (group: GroupClient) => RetainedLookups
 
-  constructor(router: GroupRouter, share: LoopShare) {
+  constructor(router: GroupRouter, tenant: TenantId, totals: RetainedTotals, share: LoopShare) {
     this.#router = router
-    this.#lookupsOf = perGroup(({ kv, keys }) => new RetainedLookups(kv, keys, share))
+    this.#tenant = tenant
+    this.#name = retainedNameOf(tenant)
+    this.#locator = byTopicOf(this.#name)
+    this.#totals = totals
+    this.#lookupsOf = perGroup(({ kv, keys }) => new RetainedLookups(kv, keys, this.#name, share))
   }
 
   get #groups(): readonly GroupClient[] {
     return this.#router.groups
-  }
-
-  /** Fetches the totals of remote groups. Undefined if all groups are local. */
-  refreshTotals(): Promise<unknown> | undefined {
-    const remote = this.#groups.filter(({ isRemote }) => isRemote)
-    return remote.length === 0 ? undefined : Promise.allSettled(remote.map((group) => group.loadCounters()))
-  }
-
-  /** The number of retained messages, including expired ones that are not collected yet. */
-  count(): number {
-    return this.#groups.reduce((sum, { stateCounters }) => sum + stateCounters.retainedCount, 0)
-  }
-
-  /** Their stored size, including headers and overhead. */
-  bytes(): number {
-    return this.#groups.reduce((sum, { stateCounters }) => sum + stateCounters.retainedBytes, 0)
-  }
-
-  /** Stores the values, each topic's in order. */
-  async retain(writes: readonly RetainedWrite[], nowMs: number): Promise<void> {
-    for (const { topic } of writes) checkName(topic, 'topic')
-    await this.#router.submitAll<RetainedWrite, unknown>(
-      { locator: BY_TOPIC, slices: commandSlices, encode: (part) => retain(TENANT_DEFAULT, nowMs, part) },
-      writes,
-    )
   }
 
   async reader(filter: string): Promise<RetainedReader> {
@@ -94,7 +78,7 @@ export class RetainedService {
       await Promise.all(routes.groups.map((group) => this.#barrierOf(group).join()))
       return (after, count, nowMs) => this.#readMatches({ filter, nowMs }, routes, after, count)
     }
-    await this.#barrierOf(this.#router.firstFor(BY_TOPIC, { topic: filter }, routes)).join()
+    await this.#barrierOf(this.#router.firstFor(this.#locator, { topic: filter }, routes)).join()
     return async (after, _count, nowMs) => {
       const isPassed = after !== undefined && this.#isAtOrBefore(filter, after)
       const value = isPassed ? undefined : await this.#find(filter, routes)
@@ -108,13 +92,13 @@ export class RetainedService {
       if (!passed.groups.includes(group)) await this.#barrierOf(group).join()
       return this.#lookupsOf(group).find(topic)
     }
-    return this.#router.atOwner(BY_TOPIC, { topic }, findIn, passed)
+    return this.#router.atOwner(this.#locator, { topic }, findIn, passed)
   }
 
   /** Compares in key order. */
   #isAtOrBefore(topic: string, other: string): boolean {
     const { keys } = must(this.#groups[0], 'there is a data group')
-    return keys.retainedHead(TENANT_DEFAULT, topic).compare(keys.retainedHead(TENANT_DEFAULT, other)) <= 0
+    return keys.retainedHead(this.#name, topic).compare(keys.retainedHead(this.#name, other)) <= 0
   }
 
   async #readMatches(query: Query, passed: Routes, after: string | undefined, count: number): Promise<RetainedPage> {
@@ -122,53 +106,21 @@ export class RetainedService {
     const { groups } = passed
     const share = groups.length === 1 ? count : Math.min(count, Math.ceil(count / groups.length) + SHARE_SLACK)
     // With large messages, most bodies read from several groups would not fit in the page. Select by heads first.
-    const areLarge = groups.length > 1 && this.bytes() > LARGE_BYTES * this.count()
+    const areLarge = groups.length > 1 && this.#totals.bytes() > LARGE_BYTES * this.#totals.count()
     const readsBodies = isSubtree(query.filter) && !areLarge
     let from = after
     for (;;) {
-      const search = { ...query, after: from, count: share, readsBodies }
+      const search = { ...query, tenant: this.#tenant, after: from, count: share, readsBodies }
       const parts = await this.#router.readAll((group) => matchesIn(group, search), passed)
       const matches = merge(parts)
       const page = firstPage(matches, count)
-      const values = (await readBodies(page, (topic) => this.#find(topic, passed))).filter(
+      const values = (await readBodies(this.#name, page, (topic) => this.#find(topic, passed))).filter(
         ({ expiryMs }) => !isExpired(expiryMs, query.nowMs),
       )
       const isLast = page.length === matches.length && parts.every(({ ended }) => ended)
       if (values.length > 0 || isLast) return { values, isLast }
       from = must(page.at(-1), 'a group that has not ended has given a match').topic
     }
-  }
-
-  /** Drops expired messages and old tombstones of the groups that this node leads; resolves with how many of either were due. Ends early once `stopped` returns true. */
-  async collect(nowMs: number, stopped: () => boolean): Promise<number> {
-    let total = 0
-    for (const group of this.#groups) {
-      if (!group.leads) continue
-      await group.barrier()
-      let { gte, lt } = group.keys.retainedDues(nowMs)
-      while (!stopped()) {
-        const pairs = await group.kv.scan({ gte, lt, limit: COLLECT_DUES_MAX })
-        const last = pairs.at(-1)
-        if (last === undefined) break
-        const dues = pairs.map(({ key }) => expiryEntryOf(key))
-        await group.submit(collectRetained(nowMs, dues))
-        total += dues.length
-        gte = keyAfter(last.key)
-      }
-    }
-    return total
-  }
-}
-
-function* commandSlices(writes: readonly RetainedWrite[]): Generator<readonly RetainedWrite[], void> {
-  let from = 0
-  let bytes = 0
-  for (const [index, { message }] of writes.entries()) {
-    bytes += message === undefined ? 0 : message.payload.length + message.headers.length
-    if (bytes < COMMAND_BYTES && index + 1 - from < COMMAND_WRITES_MAX && index + 1 < writes.length) continue
-    yield writes.slice(from, index + 1)
-    from = index + 1
-    bytes = 0
   }
 }
 
@@ -187,7 +139,7 @@ function merge(parts: readonly GroupMatches[]): Match[] {
 
 async function matchesIn(group: GroupClient, search: RetainedSearch): Promise<GroupMatches> {
   const { pairs, isLast } = await group.searchRetained(search)
-  const tenantBytes = Buffer.byteLength(TENANT_DEFAULT)
+  const tenantBytes = Buffer.byteLength(retainedNameOf(search.tenant))
   const matches = pairs.map(({ key, value }) => {
     const body = search.readsBodies ? value : undefined
     return { group, key, topic: topicOfKey(key, tenantBytes), sizeBytes: body?.length ?? decodeHead(value).sizeBytes, body }
@@ -205,10 +157,14 @@ function firstPage(matches: readonly Match[], countMax: number): readonly Match[
 
 /** A message may have been deleted, replaced or moved since its head was read. `find` looks for a missing one at its owner. */
 async function readBodies(
+  name: string,
   page: readonly Match[],
   find: (topic: string) => Promise<RetainedValue | undefined>,
 ): Promise<readonly RetainedValue[]> {
-  const read = await readMissing(page.filter(({ body }) => body === undefined))
+  const read = await readMissing(
+    name,
+    page.filter(({ body }) => body === undefined),
+  )
   const gone = [...read].flatMap(([match, body]) => (body === undefined ? match : []))
   const found = new Map(await Promise.all(gone.map(async (match) => [match, await find(match.topic)] as const)))
   return page.flatMap((match) => {
@@ -217,11 +173,11 @@ async function readBodies(
   })
 }
 
-async function readMissing(missing: readonly Match[]): Promise<ReadonlyMap<Match, Buffer | undefined>> {
+async function readMissing(name: string, missing: readonly Match[]): Promise<ReadonlyMap<Match, Buffer | undefined>> {
   const read = new Map<Match, Buffer | undefined>()
   for (const group of new Set(missing.map((match) => match.group))) {
     const own = missing.filter((match) => match.group === group)
-    const bodies = await group.kv.getMany(own.map(({ topic }) => group.keys.retainedBody(TENANT_DEFAULT, topic)))
+    const bodies = await group.kv.getMany(own.map(({ topic }) => group.keys.retainedBody(name, topic)))
     for (const [at, match] of own.entries()) read.set(match, bodies[at])
   }
   return read

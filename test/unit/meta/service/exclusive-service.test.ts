@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { ExclusiveService } from '../../../../src/meta/service/exclusive-service.ts'
 import { client, createMetaNode, NOW_MS, opening, will } from '../meta-node.ts'
 
 async function setUp() {
@@ -64,7 +65,7 @@ test('only the claims of ended sessions are garbage-collected', async () => {
   const [a, b] = [await open('a'), await open('b')]
   for (let at = 0; at < 20; at++) await exclusive.claim(`f/${at}`, at % 2 === 0 ? a : b)
   await service.endSession(a, a.uid, a.epoch)
-  await exclusive.collect(() => false)
+  await (exclusive as ExclusiveService).collect(() => false)
   const held = await Promise.all(Array.from({ length: 20 }, (_, at) => exclusive.claim(`f/${at}`, a)))
   assert.deepEqual(
     held,

@@ -79,6 +79,7 @@ it('a wildcard search transfers only its matches', async () => {
   const { node, local, remote, frameSizes } = await setUp()
   await node.service.retain(Array.from({ length: 200 }, (_, at) => retainedWrite(`${at}/${at === 77 ? 'x' : 'y'}`, at, 'value')))
   const { pairs, isLast } = await remote.searchRetained({
+    tenant: 0,
     filter: '+/x',
     after: undefined,
     count: 5_000,

@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+// One tenant's view of the metadata, which is all that its instance of the messaging stack can see.
+import type { ApiRoute } from '../http/route.ts'
+import type { TenantId } from '../record/tenant.ts'
+import type { ClusterTables } from './cluster/cluster-table.ts'
+import type { KvClient, KvShards } from './kv-client.ts'
+import type { MetaClient } from './meta-client.ts'
+import type { TopicSettingsClient } from './topic-settings-client.ts'
+
+/** Cluster-wide counts. A row that a split is moving may count twice. */
+export interface TenantUsage {
+  /** Sessions of clients, whether connected or offline, clean or persistent, on disk or in memory. */
+  readonly sessions: number
+  /** Stored subscriptions, including those of offline sessions. Those that exist only in a broker's memory are not counted. */
+  readonly subscriptions: number
+  /** Includes expired messages that are not deleted yet. */
+  readonly retained: number
+  readonly delayed: number
+}
+
+/**
+ * Session keys have the names `TENANT` and `SHARE_TENANT` in every tenant. Session uids, revisions, the timer clock, node registration
+ * and the catalogue of logs belong to the whole cluster.
+ */
+export interface TenantMeta extends MetaClient {
+  readonly tenant: TenantId
+  readonly tables: ClusterTables
+  readonly kv: KvClient
+  readonly kvShards: KvShards
+  readonly topicSettings: TopicSettingsClient
+  /** Whether every member runs a version with data format 9. */
+  readonly supportsFormat9: boolean
+  /** The admin routes for the tenant's topic settings. */
+  routes(): readonly ApiRoute[]
+  /** Valid once `duties.start` has resolved, and lags as DutyClient does. */
+  usage(): TenantUsage
+  /** Ends the view's watches, tables and notices, and keeps its data. Idempotent. The client of `default` ends only with the node. */
+  close(): void
+}
