@@ -274,17 +274,16 @@ function logViewOf(
   meta: Pick<MetaService, 'supportsFormat9'>,
   isSettled: () => boolean,
 ): LogSettings & Pick<PlacedGroups, 'knowsLeader' | 'diskPressure' | 'replicaModes' | 'storage'> {
-  const chosenFor = (group: number): number | undefined => engine?.partitions.replicasOf(group - GROUP.log)
-  const redundancyOf = (group: number) => replicas.ofLog(engine?.describe(group - GROUP.log) ?? {}, chosenFor(group))
+  const redundancyOf = (group: number) => engine?.placement.redundancyOf(group - GROUP.log) ?? replicas.ofLog({})
   return {
     replicaModes: replicaModesOf(engine),
     storage: localStorageOf(host, engine),
     diskPressure: () => engine?.diskPressure,
     votesMax: (group) => redundancyOf(group).replicas,
-    mayShrink: (group) => isSettled() || chosenFor(group) !== undefined,
+    mayShrink: (group) => engine?.placement.mayShrink(group - GROUP.log, isSettled()) ?? isSettled(),
     copiesOf: (group) => redundancyOf(group).copies,
     mayDropCopies: () => isSettled() && meta.supportsFormat9,
-    knowsLeader: (group) => engine?.partitions.replicaSetOf(group - GROUP.log).leader !== undefined,
+    knowsLeader: (group) => engine?.placement.knowsLeader(group - GROUP.log) === true,
   }
 }
 

@@ -22,7 +22,8 @@ export interface LocalStorage extends LocalGroups {
 
 /** A meta-only node has no `engine`. */
 export function localStorageOf(host: RaftHost, engine: EngineService | undefined): LocalStorage {
-  const describe = (group: number): LogDescription | undefined => (group < GROUP.log ? undefined : engine?.describe(group - GROUP.log))
+  const describe = (group: number): LogDescription | undefined =>
+    group < GROUP.log ? undefined : engine?.placement.describe(group - GROUP.log)
   const storedBytes: LocalGroups['storedBytes'] = (group) => (group < GROUP.log ? undefined : engine?.storedBytesOf(group - GROUP.log))
   // The groups of a standalone node are not replicas.
   const ids = (): readonly number[] => (host.replicas.size > 0 ? [...host.replicas.keys()] : host.groups().map(({ id }) => id))

@@ -2,6 +2,8 @@
 // The engine's interface for `roles`. Other layers use contract/client/engine-client.
 
 export { clusterTopicDirectory } from './admin/cluster-topic-directory.ts'
+export { storageRoutes } from './admin/storage-admin.ts'
+export { topicRoutes } from './admin/topics-admin.ts'
 export type { ArchiveReport } from './archive/archive-report.ts'
 export type { ArchiveOptions } from './archive/archiving.ts'
 export { appendTimeOf, isNodeRow, isTransactionRow, rewindRetainedMark, withoutNodes } from './archive/restore/copied-log.ts'
@@ -33,3 +35,4 @@ export { ReplicaCounts } from './service/replica-counts.ts'
 export { clusterStripeSplitter } from './service/split/cluster-splitter.ts'
 export type { LogReport } from './service/storage-report.ts'
 export { stripeLoadProbe } from './service/stripe-load.ts'
+export type { MessagingEngine, TenantEngine } from './service/tenant/tenant-engine.ts'

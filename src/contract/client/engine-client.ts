@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The storage engine's interface to brokers: append, live delivery and reads of record batches.
 import type { RecordBatch } from '../record/record-batch.ts'
+import type { TenantId } from '../record/tenant.ts'
 import type { Loss } from './loss.ts'
 
 /** Identity of a log. Stripes are numbered densely from 0, independent logs after them; the number of a log that was removed is not used again. */
@@ -31,6 +32,8 @@ export interface LogDescription {
   readonly id: LogId
   readonly storage: StorageType
   readonly model: StorageModel
+  /** Absent for the default tenant. */
+  readonly tenant?: TenantId
   /** Set for an independent log. */
   readonly topic?: string
   /** Set for a partition. */

@@ -9,6 +9,7 @@ import { type ApiRoute, COUNT_PARAM, MISSING_NODES, missingIn, NODE_QUERY, route
 
 interface LogReport {
   readonly log: number
+  readonly tenant?: number
   readonly type: 'segment' | 'rocksdb' | 'memory'
   readonly model: 'shared' | 'independent'
   readonly topic: string | undefined
@@ -36,6 +37,7 @@ const LOG = z
     node: z.number().int().describe('Node that holds this replica.'),
     log: z.number().int(),
     group: GROUP_ID.optional(),
+    tenantId: z.number().int().optional().describe('The tenant that owns the log. Absent for the default tenant.'),
     storage: z.enum(['segment', 'rocksdb', 'memory']),
     model: z.enum(['shared', 'independent']),
     topic: z.string().optional().describe('The topic that the log belongs to.'),
@@ -111,6 +113,7 @@ const toResponse = (node: number, report: LogReport): z.input<typeof LOG> => ({
   node,
   log: report.log,
   group: report.type === 'memory' ? undefined : groupOfLog(report.log),
+  tenantId: report.tenant,
   storage: report.type,
   model: report.model,
   topic: report.topic,

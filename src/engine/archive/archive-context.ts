@@ -40,7 +40,8 @@ export const expiresByAge = ({ cleanupOf }: ArchiveContext, log: LogId): boolean
 
 /** Whether a log has external records or may get some. Its packs are then the primary copy. */
 export function isExternal({ logs, plan }: Pick<ArchiveContext, 'logs' | 'plan'>, log: LogId): boolean {
-  const { archive, topic } = logs.describe(log) ?? {}
+  const { tenant, archive, topic } = logs.describe(log) ?? {}
+  if (tenant !== undefined) return false
   if (archive !== undefined || (logs.get(log)?.machine.tables.intake.end ?? 0) > 0) return true
   return topic !== undefined && plan().tableOf(topic)?.storage === 'external'
 }

@@ -250,7 +250,8 @@ export class Archiving {
   /** Evicts local copies, as the first step of a retention round. */
   async run(nowMs: number, stopped: () => boolean): Promise<void> {
     for (const { machine } of this.#context.logs.all)
-      if (!stopped() && !machine.isAbandoned) await this.#copies.evict(machine, nowMs, stopped)
+      if (!stopped() && !machine.isAbandoned && this.#context.logs.describe(machine.log)?.tenant === undefined)
+        await this.#copies.evict(machine, nowMs, stopped)
   }
 
   /** Hides the archived records of a deleted topic. False if the topic can have none. */

@@ -38,7 +38,7 @@ export interface AppendLanesOptions {
   readonly onLeaderNeeded?: (log: LogId) => void
   readonly replicaOf: (log: LogId) => Pick<LocalReplica, 'appendNumbered'> | undefined
   /** Calls `done` when other nodes have committed the forwarded messages of these topics, or the wait times out. */
-  readonly whenForwarded: (topics: readonly string[], done: () => void) => void
+  readonly whenForwarded: (topics: readonly string[], done: () => void, log: LogId) => void
 }
 
 interface Route {
@@ -83,7 +83,7 @@ export class AppendLanes {
     // Every will message has a sequence. Neither a will nor a retained message may be followed by older messages of a fenced broker.
     if (batch.hasSequences) route.sequenceAtMs = nowMs
     const isHeld = (batch.hasSequences || batch.hasRetained) && this.#holdForFences(log, route)
-    if (batch.followsForwarded) this.#options.whenForwarded(batch.topics, route.lane.appendDeferred(batch, done, nowMs))
+    if (batch.followsForwarded) this.#options.whenForwarded(batch.topics, route.lane.appendDeferred(batch, done, nowMs), log)
     else route.lane.append(batch, done, nowMs)
     if (wasEmpty || isHeld) this.#activate(log, route)
   }
@@ -110,8 +110,8 @@ export class AppendLanes {
   }
 
   /** Fails all pending batches. */
-  abandon(reason: 'busy' | 'stopping'): void {
-    for (const { lane } of this.#busy.values()) lane.abort(reason)
+  abandon(reason: 'busy' | 'stopping', isAffected = (_log: LogId): boolean => true): void {
+    for (const [log, { lane }] of this.#busy) if (isAffected(log)) lane.abort(reason)
   }
 
   /** Fails all pending batches and closes the streams. */

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Connects an engine to its cluster. A host of a log serves its readers and subscribers from its replica. Any other node is a client,
 // served by the feed and by remote reads. Appends go to the leader either way.
+
 import { must } from '#base/assert'
 import { sleep } from '#base/async/sleep'
+import type { TopicRow } from '#base/config/topic-table'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isBrokerNode } from '#base/node-kind'
@@ -17,8 +19,10 @@ import type { AppendOutcome, LogDescription, LogId, Position } from '#contract/c
 import type { LogReplicaSet } from '#contract/client/partition-client'
 import { COPIES_NOT_UPGRADED } from '#contract/client/stripe-set'
 import type { RecordBatch } from '#contract/record/record-batch'
+import type { TenantId } from '#contract/record/tenant'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
+import { tenantOf } from '../log/tenant-name.ts'
 import { AppendLanes, NO_LEADER } from './append-lanes.ts'
 import { LOG_SERVICE } from './append-stream.ts'
 import { type BlockingVoters, blockingVoters } from './blocking-voters.ts'
@@ -63,7 +67,12 @@ export interface EngineClusterOptions {
   /** The catalogue of logs other than the initial stripes. */
   readonly directory: LogDirectory
   /** The configured redundancy of each topic. */
-  readonly replicas: { readonly defaultCount: number; ofTopic(topic: string, chosen?: number): Redundancy }
+  readonly replicas: {
+    readonly defaultCount: number
+    setTopics(topics: readonly TopicRow[], tenant: TenantId): void
+    ofTopic(topic: string, chosen: number | undefined, tenant: TenantId): Redundancy
+    ofLog(log: Omit<LogDescription, 'id' | 'storage' | 'model'>, chosen?: number): Redundancy
+  }
   /** Whether every member's version supports data format 9. */
   readonly supportsFormat9: () => boolean
 }
@@ -74,7 +83,7 @@ export interface LocalLogs extends LedLogs {
   readonly inMemory: MemoryLogs
   readonly table: {
     readonly descriptions: readonly LogDescription[]
-    readonly remoteSequenceLogs: readonly LogId[]
+    describe(log: LogId): LogDescription | undefined
     remote(log: LogId): RemoteLog | undefined
     holdsQueues(log: LogId): boolean
     foundersOf(log: LogId): Founders | undefined
@@ -118,7 +127,6 @@ export class EngineCluster {
   readonly feed: FeedClient
   readonly feedServer: FeedServer
   readonly calls: LogCalls
-  readonly sequences: RemoteSequences
   readonly unavailable: UnavailableLogs
   /** Remote reads of records that the local replicas lack. */
   readonly reads: LogReads & LogSearches
@@ -159,7 +167,7 @@ export class EngineCluster {
       leaderOf,
       onLeaderNeeded: (log) => this.feed.refresh(log),
       replicaOf: logs.replicaOf,
-      whenForwarded: (topics, done) => this.forwarding.whenForwarded(topics, done),
+      whenForwarded: (topics, done, log) => this.forwarding.whenForwarded(tenantOf(logs.table.describe(log) ?? {}), topics, done),
     })
     this.forwarding = new Forwarding({ clock, metrics }, client, logs.inMemory)
     const peers = (): readonly NodeId[] => (options.supportsFormat9() ? options.others().filter((peer) => !isBrokerNode(peer)) : [])
@@ -169,12 +177,6 @@ export class EngineCluster {
     const nearHostOf = (log: LogId): NodeId | undefined => this.feed.nearSourceOf(log)
     this.calls = new LogCalls(client, clock, { node, leaderOf, hostsOf, nearHostOf, isWanted })
     this.reads = new RemoteReads(this.calls, clock)
-    this.sequences = new RemoteSequences(client, clock, {
-      calls: this.calls,
-      logs: () => logs.table.remoteSequenceLogs,
-      sourceOf: (log) => this.feed.sourceOf(log),
-      isUnavailable: (log) => this.unavailable.has(log),
-    })
     const catchUp = (hosted: readonly LogId[]): Promise<readonly LogId[]> => this.#replicas.catchUp(hosted)
     this.feedServer = new FeedServer(clock, catchUp)
     const duplex = Object.entries({ [FORWARDING_STREAM]: this.forwarding.serve, [FEED_STREAM]: this.feedServer.serve })
@@ -199,8 +201,18 @@ export class EngineCluster {
   }
 
   /** `chosen` overrides the configured replica count. */
-  redundancyOf(topic: string, chosen?: number): Redundancy {
-    return this.#options.replicas.ofTopic(topic, chosen)
+  redundancyOf(tenant: TenantId, topic: string, chosen?: number): Redundancy {
+    return this.#options.replicas.ofTopic(topic, chosen, tenant)
+  }
+
+  /** The client for the sequences in some remote logs. */
+  sequencesIn(logs: () => readonly LogId[]): RemoteSequences {
+    return new RemoteSequences(this.#options.client, this.#clock, {
+      calls: this.calls,
+      logs,
+      sourceOf: (log) => this.feed.sourceOf(log),
+      isUnavailable: (log) => this.unavailable.has(log),
+    })
   }
 
   /** The other nodes that may have a full replica of a log. */
@@ -228,7 +240,14 @@ export class EngineCluster {
 
   /** Lets other nodes take their feed from a replica whose stored state is loaded. */
   offerReplica(machine: StripeMachine): void {
-    this.feedServer.add({ machine, group: this.#groupOf(machine.log), holdsQueues: this.#logs.table.holdsQueues(machine.log) })
+    const { log } = machine
+    const { table } = this.#logs
+    this.feedServer.add({
+      machine,
+      group: this.#groupOf(log),
+      tenant: tenantOf(table.describe(log) ?? {}),
+      holdsQueues: table.holdsQueues(log),
+    })
   }
 
   removeReplica(log: LogId): void {
@@ -357,17 +376,8 @@ export class EngineCluster {
     this.#lanes.stop()
   }
 
-  /** Asks all nodes to forward or feed the messages that match the filter. Reference counted. */
-  addInterest(filter: string): void {
-    this.forwarding.filters.add(filter)
-  }
-
-  removeInterest(filter: string): void {
-    this.forwarding.filters.drop(filter)
-  }
-
-  abandonAppends(): void {
-    this.#lanes.abandon('busy')
+  abandonAppends(isAffected: (log: LogId) => boolean): void {
+    this.#lanes.abandon('busy', isAffected)
   }
 
   append(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void {

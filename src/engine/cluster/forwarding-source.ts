@@ -63,7 +63,7 @@ export class ForwardingSource implements DuplexListener {
     return this.#silentSinceMs === undefined
   }
 
-  /** Topics whose forwarded messages must be dropped to preserve order. */
+  /** The qualified topics whose forwarded messages must be dropped to preserve order. */
   get overtaken(): Pick<ReadonlySet<string>, 'size' | 'has'> {
     return this.#overtaken
   }

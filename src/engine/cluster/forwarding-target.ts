@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Forwards locally published, unstored messages to one peer that has subscribers for them.
+
 import { byteCountOf, type Gathered } from '#base/binary/gathered'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
 import type { DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
 import type { LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
-import { HashedInterest } from '../interest/hashed-interest.ts'
+import type { TenantId } from '#contract/record/tenant'
+import { PeerInterest } from '../interest/peer-interest.ts'
+import { tenantOfMemoryLog } from '../log/tenant-name.ts'
 import { BatchFilter } from './batch-filter.ts'
 import { decodeSubscriberFrame, encodeBatch, encodeConfirmation, encodeProbing, type FilterChange } from './forwarding-wire.ts'
 
@@ -24,7 +27,7 @@ interface Waiter {
 export class ForwardingTarget implements DuplexListener {
   readonly #stream: RpcDuplex
   readonly #clock: Clock
-  readonly #interest: HashedInterest
+  readonly #interest: PeerInterest
   readonly #batchFilter = new BatchFilter()
   readonly #dropped: Counter
   readonly #onEnd: (target: ForwardingTarget) => void
@@ -42,18 +45,19 @@ export class ForwardingTarget implements DuplexListener {
   constructor(stream: RpcDuplex, clock: Clock, dropped: Counter, onEnd: (target: ForwardingTarget) => void) {
     this.#stream = stream
     this.#clock = clock
-    this.#interest = new HashedInterest(clock)
+    this.#interest = new PeerInterest(clock)
     this.#dropped = dropped
     this.#onEnd = onEnd
   }
 
-  wants(topic: string): boolean {
-    return this.#interest.wantsAny([topic])
+  wants(tenant: TenantId, topic: string): boolean {
+    return this.#interest.of(tenant)?.wants(topic) === true
   }
 
   /** Forwards the records that match the peer's filters. */
   offer(log: LogId, committed: RecordBatch): void {
-    const batch = this.#batchFilter.of(committed, this.#interest)
+    const interest = this.#interest.of(tenantOfMemoryLog(log))
+    const batch = interest && this.#batchFilter.of(committed, interest)
     if (batch === undefined) return
     this.#hasForwarded = true
     if (this.#isFull && this.#queueBytes + batch.bytes.length > QUEUE_BYTES_MAX) this.#dropped.add(batch.recordCount)
@@ -61,8 +65,8 @@ export class ForwardingTarget implements DuplexListener {
   }
 
   /** Resolves when the peer has committed the forwarded messages of these topics, or on timeout. Undefined if none are pending. */
-  whenCommitted(topics: readonly string[]): Promise<void> | undefined {
-    if (!this.#interest.wantsAny(topics)) return undefined
+  whenCommitted(tenant: TenantId, topics: readonly string[]): Promise<void> | undefined {
+    if (this.#interest.of(tenant)?.wantsAny(topics) !== true) return undefined
     if (this.#hasForwarded) this.#send(encodeProbing('probe', ++this.#probe))
     this.#hasForwarded = false
     if (this.#isLate || this.#echo === this.#probe) return undefined
@@ -87,11 +91,7 @@ export class ForwardingTarget implements DuplexListener {
   }
 
   #change({ kind, change, filters }: FilterChange): void {
-    // The peer may repeat a filter, or drop one that it never sent.
-    for (const filter of filters) {
-      if (kind === 'drops') this.#interest.remove(filter)
-      else if (!this.#interest.has(filter)) this.#interest.add(filter)
-    }
+    this.#interest.change(kind, filters)
     // The confirmation may bypass the queue, whose messages predate the subscription.
     this.#stream.write(encodeConfirmation(change))
   }

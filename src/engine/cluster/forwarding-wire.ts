@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Wire format for forwarding unstored messages. The subscribing node opens the stream.
 //
-//   wants    := kind u8 (1 adds, 2 drops) | change u32 | (length u16, filter in UTF-8) *
+//   wants    := kind u8 (1 adds, 2 drops) | change u32 | filter *
 //             | probing
+//   filter   := [0 u16 | tenant u32] | length u16 | UTF-8                                      the default tenant is omitted
 //   passes   := kind u8 (3 wanted) | change u32                                                the filters up to this change are known
 //             | kind u8 (4 batch) | log u32 | record batch
 //             | probing
@@ -11,19 +12,24 @@
 //
 // The forwarding node queues its probes and echoes behind earlier batches. The subscribing node echoes a probe after committing those
 // batches. Integers are big-endian.
+
 import { type Gathered, withHeaderSpace } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
+import { qualified, unqualified } from '../log/tenant-name.ts'
 
 const KIND = { adds: 1, drops: 2, wanted: 3, batch: 4, probe: 5, echo: 6 } as const
 const HEADER_BYTES = 5
+const TENANT_BYTES = 6
 const PROBE_NUMBER_BYTES = 6
 
 export interface FilterChange {
   readonly kind: 'adds' | 'drops'
   readonly change: number
+  /** Qualified. */
   readonly filters: readonly string[]
 }
 
@@ -38,9 +44,13 @@ export type ForwarderFrame =
   | { readonly kind: 'batch'; readonly log: LogId; readonly batch: RecordBatch }
 
 export function encodeChange({ kind, change, filters }: FilterChange): Buffer {
-  const bytes = Buffer.allocUnsafe(filters.reduce((sum, filter) => sum + 2 + Buffer.byteLength(filter), HEADER_BYTES))
+  const named = filters.map(unqualified)
+  const sizeOf = ({ tenant, name }: (typeof named)[number]): number =>
+    (tenant === DEFAULT_TENANT ? 0 : TENANT_BYTES) + 2 + Buffer.byteLength(name)
+  const bytes = Buffer.allocUnsafe(named.reduce((sum, filter) => sum + sizeOf(filter), HEADER_BYTES))
   let at = writeHeader(bytes, KIND[kind], change)
-  for (const filter of filters) {
+  for (const { tenant, name: filter } of named) {
+    if (tenant !== DEFAULT_TENANT) at = bytes.writeUInt32BE(tenant, bytes.writeUInt16BE(0, at))
     const length = bytes.write(filter, at + 2)
     bytes.writeUInt16BE(length, at)
     at += 2 + length
@@ -56,9 +66,12 @@ function decodeChange(frame: Buffer): FilterChange {
   if (frame.length < HEADER_BYTES || (frame[0] !== KIND.adds && frame[0] !== KIND.drops)) throw malformed()
   const filters: string[] = []
   for (let at = HEADER_BYTES; at < frame.length; ) {
+    const hasTenant = at + TENANT_BYTES < frame.length && frame.readUInt16BE(at) === 0
+    const tenant = hasTenant ? frame.readUInt32BE(at + 2) : DEFAULT_TENANT
+    if (hasTenant) at += TENANT_BYTES
     const end = at + 2 <= frame.length ? at + 2 + frame.readUInt16BE(at) : Number.POSITIVE_INFINITY
     if (end > frame.length) throw malformed()
-    filters.push(frame.toString('utf8', at + 2, end))
+    filters.push(qualified(tenant, frame.toString('utf8', at + 2, end)))
     at = end
   }
   return { kind, change: frame.readUInt32BE(1), filters }

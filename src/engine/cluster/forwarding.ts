@@ -4,6 +4,7 @@
 //
 // A topic's first stored message takes a different path and must not overtake earlier forwarded ones (D-467), so the sender holds it
 // until its peers have committed those. A peer that times out drops the late messages.
+
 import { must } from '#base/assert'
 import type { Clock } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
@@ -13,6 +14,8 @@ import type { DuplexHandler, RpcClient } from '#contract/client/cluster/rpc'
 import type { LogId } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import type { TenantId } from '#contract/record/tenant'
+import { qualified, tenantOfMemoryLog } from '../log/tenant-name.ts'
 import { type ForwardingSink, ForwardingSource } from './forwarding-source.ts'
 import { ForwardingTarget } from './forwarding-target.ts'
 import { LocalFilters } from './local-filters.ts'
@@ -80,8 +83,8 @@ export class Forwarding {
   }
 
   /** Whether another node has a subscriber for the topic. */
-  isWanted(topic: string): boolean {
-    return [...this.#targets].some((target) => target.wants(topic))
+  isWanted(tenant: TenantId, topic: string): boolean {
+    return [...this.#targets].some((target) => target.wants(tenant, topic))
   }
 
   /** Forwards a locally published batch that was committed to an in-memory log. */
@@ -90,24 +93,26 @@ export class Forwarding {
   }
 
   /** Calls `done` when peers have committed the forwarded messages of these topics, or on timeout. */
-  whenForwarded(topics: readonly string[], done: () => void): void {
+  whenForwarded(tenant: TenantId, topics: readonly string[], done: () => void): void {
     this.#logs.whenCommitted(() => {
-      const waits = [...this.#targets].flatMap((target) => target.whenCommitted(topics) ?? [])
+      const waits = [...this.#targets].flatMap((target) => target.whenCommitted(tenant, topics) ?? [])
       if (waits.length === 0) done()
       else void Promise.all(waits).then(done)
     })
   }
 
   /** Called when a stored batch marked as following forwarded messages is committed. Only writers that support probes set the mark. */
-  onFollowing(writer: NodeId, batch: RecordBatch): void {
-    this.#sources.get(writer)?.overtake(batch.topics)
+  onFollowing(tenant: TenantId, writer: NodeId, batch: RecordBatch): void {
+    this.#sources.get(writer)?.overtake(batch.topics.map((topic) => qualified(tenant, topic)))
   }
 
   /** Removes the records that a stored message has overtaken from a just-committed batch. Undefined if none remain. */
-  inOrder(batch: RecordBatch): RecordBatch | undefined {
+  inOrder(log: LogId, batch: RecordBatch): RecordBatch | undefined {
     const overtaken = this.#uncommitted.get(batch)?.overtaken
-    if (overtaken === undefined || overtaken.size === 0 || !batch.topics.some((topic) => overtaken.has(topic))) return batch
-    const rest = withoutTopics(batch, overtaken)
+    if (overtaken === undefined || overtaken.size === 0) return batch
+    const topics = new Set(batch.topics.filter((topic) => overtaken.has(qualified(tenantOfMemoryLog(log), topic))))
+    if (topics.size === 0) return batch
+    const rest = withoutTopics(batch, topics)
     this.#dropped.add(batch.recordCount - (rest?.recordCount ?? 0))
     return rest
   }
@@ -126,7 +131,7 @@ export class Forwarding {
 }
 
 /** The other records keep their positions. */
-function withoutTopics(batch: RecordBatch, topics: Pick<ReadonlySet<string>, 'has'>): RecordBatch | undefined {
+function withoutTopics(batch: RecordBatch, topics: ReadonlySet<string>): RecordBatch | undefined {
   const builder = new RecordBatchBuilder()
   const cursor = new RecordCursor()
   cursor.reset(batch)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The reference-counted topic filters that have subscribers on this node. Peers are told the changes of one tick together.
+// The reference-counted, qualified filters that have subscribers on this node. Peers are told the changes of one tick together.
 
 /** A listener may be given a filter that it already has, or be told to drop one that it never had. */
 export type FiltersListener = (kind: 'adds' | 'drops', filters: readonly string[]) => void
@@ -27,6 +27,11 @@ export class LocalFilters {
     const left = (this.#counts.get(filter) ?? 0) - 1
     if (left > 0) this.#counts.set(filter, left)
     else if (this.#counts.delete(filter)) this.#change(filter)
+  }
+
+  /** Drops every reference to the filters with a prefix. */
+  dropAll(prefix: string): void {
+    for (const filter of this.#counts.keys()) if (filter.startsWith(prefix) && this.#counts.delete(filter)) this.#change(filter)
   }
 
   /** Reports the pending changes now. */

@@ -18,7 +18,9 @@ export class ExternalTopics {
   }
 
   /** The archive for a log's new records. A stripe's is fixed, while a partition or a dedicated log follows its topic's settings. */
-  archiveOfLog({ archive, topic }: Pick<LogDescription, 'archive' | 'topic'>): string | undefined {
+  archiveOfLog({ tenant, archive, topic }: Pick<LogDescription, 'tenant' | 'archive' | 'topic'>): string | undefined {
+    // The settings are the default tenant's.
+    if (tenant !== undefined) return undefined
     return topic === undefined ? archive : this.archiveOfTopic(topic)
   }
 }

@@ -75,6 +75,10 @@ export class ShareTable implements CommitListener, ShareFeed {
     for (const consumers of [...this.#exact.values(), ...this.#wildcards.values()]) for (const consumer of consumers) consumer.exclude(log)
   }
 
+  closeAll(): void {
+    for (const consumer of this.#onClosed.keys()) consumer.close()
+  }
+
   remove(consumer: SharedConsumer): void {
     const byFilter = hasWildcard(consumer.filter) ? this.#wildcards : this.#exact
     const all = byFilter.get(consumer.filter) ?? []

@@ -19,17 +19,17 @@ const PACKED_TURN_MS = 10
 export class TailFeed implements CommitListener {
   readonly interest = new InterestTable()
   readonly shares = new ShareTable()
-  readonly unpacker: Unpacker
+  readonly #unpacker: Unpacker
   readonly #clock: Clock
   readonly #payloads: Payloads
   readonly #waiting: WaitingBatches
   #sink: TailSink | undefined
   #deadlineMs: number | undefined
 
-  constructor(ports: WaitingPorts, payloads: Payloads) {
+  constructor(ports: WaitingPorts, payloads: Payloads, unpacker = new Unpacker(ports.clock)) {
     this.#clock = ports.clock
     this.#payloads = payloads
-    this.unpacker = new Unpacker(ports.clock)
+    this.#unpacker = unpacker
     this.#waiting = new WaitingBatches(ports, payloads, {
       deliver: (log, batch) => this.#deliverResolved(log, batch, true),
       skip: (log, from) => this.onSkipped(log, from),
@@ -39,6 +39,13 @@ export class TailFeed implements CommitListener {
   attach(sink: TailSink): void {
     assert(this.#sink === undefined, 'an in-process engine has one client')
     this.#sink = sink
+  }
+
+  /** Ends all delivery. */
+  close(): void {
+    this.#sink = undefined
+    this.#waiting.clear()
+    this.shares.closeAll()
   }
 
   /** Makes live delivery and shared subscriptions follow the read-order rule of splits. */
@@ -87,7 +94,7 @@ export class TailFeed implements CommitListener {
   #deliverPacked(log: LogId, batch: RecordBatch, isLate: boolean): void {
     const stoppedAt = this.#sink?.hasDeferred?.(log)
       ? batch.basePosition
-      : this.unpacker.feed(log, batch, this.#hasTime, (messages) => this.#deliver(log, messages, isLate))
+      : this.#unpacker.feed(log, batch, this.#hasTime, (messages) => this.#deliver(log, messages, isLate))
     if (stoppedAt !== undefined) this.#defer(log, stoppedAt, batch.topics)
   }
 

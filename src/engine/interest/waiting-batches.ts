@@ -85,6 +85,10 @@ export class WaitingBatches {
     return first
   }
 
+  clear(): void {
+    for (const log of this.#queues.keys()) this.discard(log, 0)
+  }
+
   async #drain(log: LogId, queue: Ring<RecordBatch>): Promise<void> {
     const backoff = new Backoff(RETRY)
     // The batches that are committed in one turn form one window.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A node's queues: the client for all queue logs, and the server for those that the node leads.
+// One tenant's client for its queue logs, and its access to the leaders on this node.
+
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { RateLimitedLog } from '#base/rate-limited-log'
@@ -19,11 +20,12 @@ import type {
   QueueStats,
   WaitingLetter,
 } from '#contract/client/queue-client'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { ClientHolder, saturate } from './client/lease-holder.ts'
 import { LogSession, type SessionDeps } from './client/log-session.ts'
 import type { Call } from './client/outbox.ts'
 import type { LeaderDeps } from './leader/queue-leader.ts'
-import { QueueServer } from './leader/queue-server.ts'
+import type { QueueServer, TenantLeaders } from './leader/queue-server.ts'
 import { costOf, type OperationOf } from './protocol.ts'
 
 /** Small messages are copied into shared buffers of this size. */
@@ -31,12 +33,13 @@ const SLAB_BYTES = 64 * 1024
 const WARNING_INTERVAL_MS = 60_000
 
 /** `connect` is used only for other nodes. */
-export type QueueServiceDeps = LeaderDeps & SessionDeps & { readonly logs: { place(uid: number): Promise<LogId> } }
+export type QueueServiceDeps = Pick<LeaderDeps, 'ports' | 'node' | 'supportsFormat9'> &
+  SessionDeps & { readonly logs: { place(uid: number): Promise<LogId> } }
 
 export class QueueService implements QueueClient {
-  readonly server: QueueServer
   pendingBytes = 0
   readonly #deps: QueueServiceDeps
+  readonly #leaders: TenantLeaders
   readonly #sessions = new Map<LogId, LogSession>()
   /** By queue and origin, the last sequence that was enqueued in this tick. */
   readonly #lastSequences = new Map<string, number>()
@@ -45,24 +48,37 @@ export class QueueService implements QueueClient {
   #lastHolder = 0
   #isStopped = false
 
-  constructor(deps: QueueServiceDeps) {
-    this.server = new QueueServer(deps)
+  constructor(deps: QueueServiceDeps, server: QueueServer, tenant = DEFAULT_TENANT) {
+    this.#leaders = server.open(tenant)
     const timeouts = new RateLimitedLog(deps.ports, 'warn', 'a queue log has no reachable leader; its calls fail', WARNING_INTERVAL_MS)
     this.#deps = {
       ...deps,
       onTimeout: (log) => timeouts.log({ log }),
-      connect: (node, client) => (node === deps.node ? this.server.accept(client, node) : deps.connect(node, client)),
+      connect: (node, client) => (node === deps.node ? server.accept(client, node) : deps.connect(node, client)),
     }
   }
 
   stop(): void {
     this.#isStopped = true
     for (const session of this.#sessions.values()) session.stop()
-    this.server.stop()
+  }
+
+  /** Drops the owners and consumers at once. Ends the holders' leases, which would otherwise last until the sessions time out, and stops. */
+  async close(): Promise<void> {
+    this.#isStopped = true
+    this.#leaders.close()
+    const calls = [...this.#sessions.values()].flatMap((session) => {
+      const closes = Array.from(session.holders.keys(), (holder) => session.call({ kind: 'close', holder }))
+      session.holders.clear()
+      session.subscriptions.clear()
+      return [...closes, session.call({ kind: 'barrier' })]
+    })
+    await Promise.allSettled(calls)
+    this.stop()
   }
 
   get configurator(): QueueConfigurator {
-    return this.server
+    return this.#leaders
   }
 
   get isBlocked(): boolean {
@@ -71,14 +87,15 @@ export class QueueService implements QueueClient {
   }
 
   setOwner(name: string, owner: QueueOwner): void {
-    this.server.owners.set(name, owner)
+    this.#leaders.owners.set(name, owner)
   }
 
   led(owner: string): Iterable<QueueId & QueueStats> {
-    return this.server.led(owner)
+    return this.#leaders.led(owner)
   }
 
   async place(uid: number): Promise<QueueId> {
+    if (this.#isStopped) throw new PlatformError(ERROR_CODES.stopping, 'cannot create a log for the queue: this node is stopping')
     return { log: await this.#deps.logs.place(uid), uid }
   }
 

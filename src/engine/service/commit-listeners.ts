@@ -1,22 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
-// Passes committed batches to this node's subscribers and, in a cluster, to forwarding and to the feeds of other nodes.
-// Subscribers never see a queue log.
+// Passes committed batches to this node's subscribers in the log's tenant and, in a cluster, to forwarding and to the feeds of other
+// nodes. Subscribers never see a queue log.
+
+import type { LogId } from '#contract/client/engine-client'
+import type { RecordBatch } from '#contract/record/record-batch'
+import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { FeedListener } from '../cluster/feed/remote-log.ts'
-import type { TailFeed } from '../interest/tail-feed.ts'
 import type { CommitListener } from '../log/stripe-machine.ts'
+import { memoryLogOf, tenantOf } from '../log/tenant-name.ts'
 import type { LogTable } from './log-table.ts'
 import type { LogGrowth } from './partition/log-growth.ts'
+import type { TenantViews } from './tenant/tenant-views.ts'
 
 export interface CommitListeners {
-  readonly inMemory: CommitListener
+  /** For one in-memory log of a tenant. */
+  readonly inMemory: (tenant: TenantId) => CommitListener
   /** For local replicas of stored logs. */
   readonly stored: CommitListener
   readonly remote: FeedListener
 }
 
 export interface ListenerDeps {
-  readonly subscribers: TailFeed
+  readonly views: () => TenantViews
   readonly partitions: CommitListener
   readonly growth: LogGrowth
   readonly table: () => LogTable
@@ -24,18 +30,21 @@ export interface ListenerDeps {
   readonly cluster: (() => EngineCluster) | undefined
 }
 
-export function createCommitListeners({ subscribers, partitions, growth, table, cluster }: ListenerDeps): CommitListeners {
+export function createCommitListeners({ views, partitions, growth, table, cluster }: ListenerDeps): CommitListeners {
   const local: Required<FeedListener> = {
     onCommitted: (log, batch, writer, heldFrom) => {
-      if (table().holdsQueues(log)) return
-      if (writer !== undefined && batch.followsForwarded) cluster?.().forwarding.onFollowing(writer, batch)
-      if (heldFrom === undefined) subscribers.onCommitted(log, batch)
-      else if (table().extent(log).end > heldFrom) subscribers.onStable(log, heldFrom, batch.topics)
+      const description = table().describe(log)
+      if (description === undefined || description.holdsQueues) return
+      const tenant = tenantOf(description)
+      const subscribers = views().get(tenant)?.feed
+      if (writer !== undefined && batch.followsForwarded) cluster?.().forwarding.onFollowing(tenant, writer, batch)
+      if (heldFrom === undefined) subscribers?.onCommitted(log, batch)
+      else if (table().extent(log).end > heldFrom) subscribers?.onStable(log, heldFrom, batch.topics)
       growth.notify(log)
     },
     onSkipped: (log, from) => {
       if (table().holdsQueues(log)) return
-      subscribers.onSkipped(log, from)
+      views().of(log)?.feed.onSkipped(log, from)
       growth.notify(log)
     },
     onGrown: (log) => growth.notify(log),
@@ -52,14 +61,22 @@ export function createCommitListeners({ subscribers, partitions, growth, table, 
       if (table().remote(log) === undefined) local.onSkipped(log, from)
     },
   }
-  if (cluster === undefined) return { stored, remote: local, inMemory: subscribers }
-  const inMemory: CommitListener = {
-    onCommitted: (log, batch) => {
-      const { forwarding } = cluster()
-      const inOrder = batch.isForwarded ? forwarding.inOrder(batch) : batch
-      if (inOrder !== undefined) subscribers.onCommitted(log, inOrder)
-      if (!batch.isForwarded) forwarding.forward(log, batch)
-    },
+  // A tenant's next view has a new in-memory log with the same id, which must not get the last batches of this one.
+  const inMemory = (tenant: TenantId): CommitListener => {
+    const bound = tenant === DEFAULT_TENANT ? undefined : views().get(tenant)
+    const deliver = (log: LogId, batch: RecordBatch): void => {
+      const view = bound === undefined || log !== memoryLogOf(tenant) ? views().get(tenant) : bound
+      view?.feed.onCommitted(view.shown(log), batch)
+    }
+    if (cluster === undefined) return { onCommitted: deliver }
+    return {
+      onCommitted: (log, batch) => {
+        const { forwarding } = cluster()
+        const inOrder = batch.isForwarded ? forwarding.inOrder(log, batch) : batch
+        if (inOrder !== undefined) deliver(log, inOrder)
+        if (!batch.isForwarded) forwarding.forward(log, batch)
+      },
+    }
   }
   return { stored, remote: local, inMemory }
 }

@@ -1,15 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Connects the queue service to this node's queue logs and to the cluster.
+
 import { must } from '#base/assert'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
+import type { TenantId } from '#contract/record/tenant'
 import type { EngineCluster, EngineClusterOptions } from '../cluster/engine-cluster.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { SessionDeps } from '../queue/client/log-session.ts'
 import { queueRecordsOf } from '../queue/core/entry-builder.ts'
 import { QUEUE_LIMITS } from '../queue/core/limits.ts'
+import type { LeaderDeps } from '../queue/leader/queue-leader.ts'
 import type { QueueLog } from '../queue/leader/queue-log.ts'
+import { QueueServer } from '../queue/leader/queue-server.ts'
 import { QueueService } from '../queue/queue-service.ts'
 import { connectToLeader, serveQueues } from '../queue/rpc.ts'
 import type { EnginePorts } from './engine-options.ts'
@@ -25,11 +29,16 @@ export interface QueueWiring {
   readonly peers: EngineClusterOptions | undefined
 }
 
-export function createQueues(ports: EnginePorts, { node, table, logs, cluster, peers }: QueueWiring): QueueService {
-  const queues = new QueueService({
+export interface NodeQueues {
+  readonly server: QueueServer
+  /** Creates a tenant's client. */
+  readonly open: (tenant: TenantId) => QueueService
+}
+
+export function createQueues(ports: EnginePorts, { node, table, logs, cluster, peers }: QueueWiring): NodeQueues {
+  const deps: LeaderDeps = {
     ports: { ...ports, logger: ports.logger.scope('queues') },
     node,
-    logs,
     boot: peers?.boot,
     limits: QUEUE_LIMITS,
     discarded: ports.metrics.counter(
@@ -37,18 +46,15 @@ export function createQueues(ports: EnginePorts, { node, table, logs, cluster, p
       'Records that share groups dropped at their delivery limit, in the logs that this node leads.',
     ),
     supportsFormat9: () => peers?.supportsFormat9() ?? true,
-    incarnation: () => peers?.incarnations.own() ?? 0,
     lastFenced: (other) => peers?.incarnations.lastFenced(other) ?? 0,
     tryReserve: (log, bytes) => logs.tryReserve(log, bytes),
     isOverBudget: (log) => logs.isOverBudget(log),
-    ...locatorOf(node, cluster, (log) => table.holdsQueues(log)),
-    connect: (leader, client) => connectToLeader(must(peers, 'only a cluster has other leaders').client, leader, client),
-  })
-  const { server } = queues
+  }
+  const server = new QueueServer(deps)
   if (peers !== undefined) serveQueues(peers.server, (client, from) => server.accept(client, from))
   logs.watch({
     opened: (stripe) => {
-      const log = queueLogOf(stripe)
+      const log = queueLogOf(stripe, table)
       stripe.onLeadershipChanged = () => server.update(log)
       server.update(log)
     },
@@ -57,7 +63,19 @@ export function createQueues(ports: EnginePorts, { node, table, logs, cluster, p
       server.remove(stripe.machine.log)
     },
   })
-  return queues
+  const open = (tenant: TenantId): QueueService =>
+    new QueueService(
+      {
+        ...deps,
+        logs: { place: (uid) => logs.place(uid, tenant) },
+        incarnation: () => peers?.incarnations.own() ?? 0,
+        ...locatorOf(node, cluster, (log) => table.holdsQueues(log) && table.tenantOf(log) === tenant),
+        connect: (leader, client) => connectToLeader(must(peers, 'only a cluster has other leaders').client, leader, client),
+      },
+      server,
+      tenant,
+    )
+  return { server, open }
 }
 
 /** Finds the leaders of the logs for which `exists` is true. */
@@ -78,10 +96,11 @@ export const locatorOf = (
   },
 })
 
-export function queueLogOf(stripe: Stripe): QueueLog {
+export function queueLogOf(stripe: Stripe, table: LogTable): QueueLog {
   const { machine } = stripe
   return {
     id: machine.log,
+    tenant: table.tenantOf(machine.log),
     table: machine.tables.queues,
     get end() {
       return machine.end

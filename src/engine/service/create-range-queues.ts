@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Connects range queues to the logs of topics. Such a log gets a queue leader only while processes have sessions with it.
+
 import { must } from '#base/assert'
 import type { LogLevel } from '#base/port/logger'
 import { RateLimitedLog } from '#base/rate-limited-log'
 import { isCount, isString } from '#base/text/json-shape'
 import type { EngineClient, LogId } from '#contract/client/engine-client'
-import type { PartitionClient } from '#contract/client/partition-client'
+import type { TenantId } from '#contract/record/tenant'
 import { type LimitNotice, messageSpansOf, spansOf } from '../queue/core/range/record-source.ts'
 import type { RecordScanner } from '../queue/leader/queue-log.ts'
 import type { QueueServer } from '../queue/leader/queue-server.ts'
@@ -14,6 +15,7 @@ import { multiplexedConnector } from '../queue/rpc.ts'
 import { locatorOf, type QueueWiring, queueLogOf } from './create-queues.ts'
 import type { EnginePorts } from './engine-options.ts'
 import type { LogQueries } from './log-queries.ts'
+import type { LogGrowth } from './partition/log-growth.ts'
 
 const SCAN = { bytesMax: 1024 * 1024, recordsMax: 4096 } as const
 const LOG_INTERVAL_MS = 10_000
@@ -21,11 +23,13 @@ const LOG_INTERVAL_MS = 10_000
 export interface RangeQueueWiring extends QueueWiring {
   readonly server: QueueServer
   readonly queries: LogQueries
-  readonly engine: Pick<EngineClient, 'read'> & { readonly partitions: Pick<PartitionClient, 'offsetsOf' | 'watch'> }
+  readonly reader: Pick<EngineClient, 'read'>
+  readonly growth: LogGrowth
 }
 
-export function createRangeQueues(ports: EnginePorts, wiring: RangeQueueWiring): RangeQueueService {
-  const { node, table, cluster, peers, server, queries, engine } = wiring
+/** Returns the function that creates a tenant's client. */
+export function createRangeQueues(ports: EnginePorts, wiring: RangeQueueWiring): (tenant: TenantId) => RangeQueueService {
+  const { node, table, cluster, peers, server, queries, growth } = wiring
   const isTopicLog = (log: LogId): boolean => table.describe(log) !== undefined && !table.holdsQueues(log)
   const supportsFormat9 = (): boolean => peers?.supportsFormat9() ?? true
   const limitLogs = limitLogsOf(ports)
@@ -33,29 +37,34 @@ export function createRangeQueues(ports: EnginePorts, wiring: RangeQueueWiring):
   server.openOnDemand = (log) => {
     const stripe = table.get(log)
     if (stripe === undefined || !isTopicLog(log)) return undefined
-    if (!isWatching) engine.partitions.watch((grown) => (table.get(grown) === undefined ? server.remove(grown) : server.wake(grown)))
+    if (!isWatching) growth.watch((grown) => (table.get(grown) === undefined ? server.remove(grown) : server.wake(grown)))
     isWatching = true
     stripe.onLeadershipChanged = () => server.remove(log)
     const report = ({ kind, fields }: LimitNotice): void => limitLogs[kind].log({ ...fields, log })
-    return Object.assign(queueLogOf(stripe), { source: { ...sourceOf(engine, log), supportsParking: supportsFormat9, report } })
+    return Object.assign(queueLogOf(stripe, table), { source: { ...sourceOf(wiring, log), supportsParking: supportsFormat9, report } })
   }
   const connect = peers && multiplexedConnector(peers.client)
-  return new RangeQueueService({
-    ports,
-    supportsFormat9,
-    logsOf: (filter) => table.matchingIds(filter).filter((log) => table.describe(log)?.storage !== 'memory'),
-    boot: peers?.boot,
-    incarnation: () => peers?.incarnations.own() ?? 0,
-    ...locatorOf(node, cluster, isTopicLog),
-    connect: (leader, client) =>
-      leader === node ? server.accept(client, node) : must(connect, 'only a cluster has other leaders')(leader, client),
-    progress: queries.define('rangeQueueProgress', [isString], async ({ machine }, name: string) =>
-      progressIn(machine.tables.queues, name, engine.partitions.offsetsOf(machine.log).first),
-    ),
-    stateOf: queries.define('rangeQueueState', [isString, isCount], async ({ machine }, name: string, position: number) =>
-      stateIn(machine.tables.queues, name, position),
-    ),
-  })
+  const progress = queries.define('rangeQueueProgress', [isString], async ({ machine }, name: string) =>
+    progressIn(machine.tables.queues, name, table.offsetsOf(machine.log).first),
+  )
+  const stateOf = queries.define('rangeQueueState', [isString, isCount], async ({ machine }, name: string, position: number) =>
+    stateIn(machine.tables.queues, name, position),
+  )
+  return (tenant) => {
+    const isOwn = (log: LogId): boolean => isTopicLog(log) && table.tenantOf(log) === tenant
+    return new RangeQueueService({
+      ports,
+      supportsFormat9,
+      logsOf: (filter) => table.matchingIds(tenant, filter).filter((log) => table.describe(log)?.storage !== 'memory'),
+      boot: peers?.boot,
+      incarnation: () => peers?.incarnations.own() ?? 0,
+      ...locatorOf(node, cluster, isOwn),
+      connect: (leader, client) =>
+        leader === node ? server.accept(client, node) : must(connect, 'only a cluster has other leaders')(leader, client),
+      progress: async (log, name) => (isOwn(log) ? await progress(log, name) : undefined),
+      stateOf: async (log, name, position) => (isOwn(log) ? await stateOf(log, name, position) : undefined),
+    })
+  }
 }
 
 function limitLogsOf({ clock, logger }: EnginePorts): Readonly<Record<LimitNotice['kind'], RateLimitedLog>> {
@@ -69,12 +78,12 @@ function limitLogsOf({ clock, logger }: EnginePorts): Readonly<Record<LimitNotic
   }
 }
 
-const sourceOf = (engine: RangeQueueWiring['engine'], log: LogId): Pick<RecordScanner, 'endOf' | 'scan'> => ({
-  endOf: (isReadCommitted) => engine.partitions.offsetsOf(log)[isReadCommitted ? 'stableEnd' : 'end'],
+const sourceOf = ({ table, reader }: RangeQueueWiring, log: LogId): Pick<RecordScanner, 'endOf' | 'scan'> => ({
+  endOf: (isReadCommitted) => table.offsetsOf(log)[isReadCommitted ? 'stableEnd' : 'end'],
   async scan({ filter, from, isReadCommitted, properties }) {
     const asStored = properties === undefined && (isReadCommitted ? 'stable' : true)
-    const result = await engine.read({ log, from, filters: [filter], ...SCAN, asStored })
-    const first = Math.max(from, engine.partitions.offsetsOf(log).first)
+    const result = await reader.read({ log, from, filters: [filter], ...SCAN, asStored })
+    const first = Math.max(from, table.offsetsOf(log).first)
     const spans = properties === undefined ? spansOf(result, first) : messageSpansOf(result, first, properties)
     // A queue that starts at 0 stands for one at the start of the log, wherever that is.
     return { spans, next: result.next, expiredTo: from > 0 && result.from > from ? result.from : undefined }

@@ -2,7 +2,6 @@
 // The names of the engine's metrics, declared once.
 import type { Counter, Metrics } from '#base/port/metrics'
 import type { StorageType } from '#contract/client/engine-client'
-import type { TailFeed } from '../interest/tail-feed.ts'
 import type { ScrubberMetrics } from '../log/maintenance/scrubber.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
@@ -95,7 +94,7 @@ export function registerIndexGauges(metrics: Metrics, gauges: IndexGauges): void
   metrics.gauge('robustmq_engine_entry_misses_total', 'Segment log entries read from disk.', () => gauges.batchMisses())
 }
 
-export function gaugesOf(table: LogTable, feed: TailFeed, tailBytes: (storage: StorageType) => number): EngineGauges {
+export function gaugesOf(table: LogTable, interests: () => number, tailBytes: (storage: StorageType) => number): EngineGauges {
   const sum = (count: (machine: StripeMachine) => number, storage?: StorageType): number =>
     table.all.reduce((total, { machine }) => (storage === undefined || machine.storage === storage ? total + count(machine) : total), 0)
   return {
@@ -104,7 +103,7 @@ export function gaugesOf(table: LogTable, feed: TailFeed, tailBytes: (storage: S
     storedBytes: (storage) => sum(({ stored }) => stored?.writer.storedBytes ?? 0, storage),
     topics: () => sum(({ stored }) => stored?.writer.topicCount ?? 0),
     unreleasedSequences: (storage) => sum(({ tables }) => tables.sequences.size, storage),
-    interests: () => feed.interest.size,
+    interests,
     independentLogs: (storage) => table.independentCount(storage),
   }
 }

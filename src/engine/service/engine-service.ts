@@ -1,20 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// One node's engine, which implements the client interfaces that brokers use. Calls are in-process, and batches are passed without
-// copying.
+// One node's engine, which stores the logs of all tenants and is itself the default tenant's client. Calls are in-process, and batches
+// are passed without copying.
 
 import { type Alarms, summarize } from '#base/alarms'
 import { must } from '#base/assert'
-import { slicesOf } from '#base/collection/slices'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
-import { PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
+import type { TopicRow } from '#base/config/topic-table'
 import { expiryTime, type Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
 import { isCount, isString } from '#base/text/json-shape'
 import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
 import type { LogLocation } from '#contract/client/cluster/replica-directory'
+import type { TopicDirectory } from '#contract/client/directory/topic-directory'
 import type {
   AppendOutcome,
   EngineClient,
@@ -32,11 +31,14 @@ import type {
   TailSink,
 } from '#contract/client/engine-client'
 import type { LogIntake } from '#contract/client/log-intake'
-import type { PackedFormat } from '#contract/client/partition-client'
+import type { PackedFormat, PartitionClient } from '#contract/client/partition-client'
+import type { QueueClient } from '#contract/client/queue-client'
+import type { RangeQueueClient } from '#contract/client/range-queue-client'
 import type { RetentionHoldSource } from '#contract/client/retention-holds'
-import type { ShareClient, ShareConsumer, ShareProgress, ShareSink } from '#contract/client/share-client'
+import type { ShareConsumer, ShareProgress, ShareSink } from '#contract/client/share-client'
 import { STAMP_BYTES } from '#contract/record/external-record'
 import type { RecordBatch } from '#contract/record/record-batch'
+import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { ReplicaMode } from '#raft'
 import { ArchiveOwner } from '../archive/archive-owner.ts'
 import type { Archiving } from '../archive/archiving.ts'
@@ -47,19 +49,17 @@ import { ExternalTopics } from '../external/external-topics.ts'
 import { Intake } from '../external/intake.ts'
 import { IntakeEpochs } from '../external/intake-epochs.ts'
 import { PayloadResolver } from '../external/payload-resolver.ts'
-import type { ShareLog } from '../interest/share-consumer.ts'
-import { TailFeed } from '../interest/tail-feed.ts'
 import type { Proposer } from '../log/append/append.ts'
 import type { ScrubTargets } from '../log/maintenance/scrubber.ts'
 import type { SegmentStore } from '../log/maintenance/segment-retention.ts'
 import type { TopicLimits } from '../log/maintenance/topic-retention.ts'
+import { Unpacker } from '../log/read/unpacker.ts'
 import { encodeForgetOrigins } from '../log/state/origin-table.ts'
 import type { EntryReader } from '../log/store/entry-batches.ts'
 import { Stripe } from '../log/stripe.ts'
-import type { CommitListener } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
-import type { QueueService } from '../queue/queue-service.ts'
-import type { RangeQueueService } from '../queue/range-queue-service.ts'
+import { tenantOf } from '../log/tenant-name.ts'
+import type { QueueServer } from '../queue/leader/queue-server.ts'
 import { ClusterLogReader, readsForPeers } from './cluster-log-reader.ts'
 import { createCommitListeners } from './commit-listeners.ts'
 import { createArchiving } from './create-archiving.ts'
@@ -69,14 +69,15 @@ import { createDynamicLogs } from './dynamic/create-dynamic-logs.ts'
 import type { DynamicLogs, LogGroups, LogLifecycle } from './dynamic/dynamic-logs.ts'
 import { createRefusalCounter, gaugesOf, registerGauges } from './engine-metrics.ts'
 import type { EngineMachine, EngineMeta, EngineOptions, EnginePorts } from './engine-options.ts'
-import { LogQueries, type LogQuery } from './log-queries.ts'
-import { awaitRetained, awaitRetainedForPeer, LogReader, requireLeader } from './log-reader.ts'
+import { LogPlacement } from './log-placement.ts'
+import { LogQueries } from './log-queries.ts'
+import { awaitRetainedForPeer, LogReader } from './log-reader.ts'
 import { LogTable } from './log-table.ts'
 import { AppendGate } from './maintenance/append-gate.ts'
 import { createSpaceReclaimer } from './maintenance/create-space-reclaimer.ts'
-import { Maintenance } from './maintenance/maintenance.ts'
+import { Maintenance, topicLimits } from './maintenance/maintenance.ts'
 import { ReplicaReconciler } from './maintenance/replica-reconciler.ts'
-import { RetentionPlan } from './maintenance/retention-plan.ts'
+import { RetentionPlans } from './maintenance/retention-plans.ts'
 import type { DiskSpaceOptions, SpaceReclaimer } from './maintenance/space-reclaimer.ts'
 import { memoryLogsOf } from './memory-logs.ts'
 import { Compactor } from './partition/compactor.ts'
@@ -85,30 +86,35 @@ import { LocalSearches } from './partition/log-searches.ts'
 import { PartitionRegistry } from './partition/partition-registry.ts'
 import { Partitions } from './partition/partitions.ts'
 import { SharedPartitions } from './partition/shared/shared-partitions.ts'
-import { PublisherSequences } from './publisher-sequences.ts'
 import { QueueLogs } from './queue-logs.ts'
 import { ResolvingReader } from './resolving-reader.ts'
 import { StripeSplits } from './split/stripe-splits.ts'
 import { type LogReport, reportLog } from './storage-report.ts'
-import { createStripeDeps } from './stripe-deps.ts'
-import { TopicList } from './topic-list.ts'
-import { locateTopic, type TopicLocatorDeps, type TopicPlace } from './topic-locator.ts'
+import { createStripeDeps, stripeDepsOf } from './stripe-deps.ts'
+import type { MessagingEngine, TenantEngine } from './tenant/tenant-engine.ts'
+import type { TenantView } from './tenant/tenant-view.ts'
+import { TenantViews } from './tenant/tenant-views.ts'
+import { defineTopicQueries } from './topic-list.ts'
+import type { TopicPlace } from './topic-locator.ts'
 
-export class EngineService implements EngineClient, ShareClient, Component {
+export class EngineService implements MessagingEngine, Component {
   readonly name = 'engine'
   readonly #ports: EnginePorts
   readonly #options: EngineOptions
-  readonly #feed: TailFeed
+  readonly #unpacker: Unpacker
   readonly #table: LogTable
-  readonly topics: TopicList
-  readonly #removeFromLog: LogQuery<[topic: string], boolean>
-  readonly #forgetOrigins: LogQuery<[publisher: number], boolean>
-  readonly partitions: Partitions
+  readonly #views: TenantViews
+  readonly #default: TenantView
+  readonly lineage: StripeLineage
+  readonly topics: TopicDirectory
+  readonly partitions: PartitionClient
+  readonly placement: LogPlacement
   readonly #sharedPartitions: SharedPartitions
   readonly queueLogs: QueueLogs
   readonly splits: StripeSplits
-  readonly queues: QueueService
-  readonly rangeQueues: RangeQueueService
+  readonly queues: QueueClient
+  readonly rangeQueues: RangeQueueClient
+  readonly #queueServer: QueueServer
   /** Undefined on a node without data. */
   readonly archives: Archiving | undefined
   readonly externalTopics = new ExternalTopics()
@@ -121,7 +127,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
   readonly #compactor: Compactor
   readonly #growth = new LogGrowth()
   readonly #dynamicLogs: DynamicLogs
-  readonly #retention: RetentionPlan
+  readonly #retention: RetentionPlans
   readonly #maintenance: Maintenance
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
   /** Undefined if disk space is not monitored. */
@@ -129,11 +135,10 @@ export class EngineService implements EngineClient, ShareClient, Component {
   readonly #gate = new AppendGate()
   /** Undefined on a standalone node. */
   readonly #cluster: EngineCluster | undefined
-  readonly #sequences: PublisherSequences
+  readonly #replicaCounts: EngineClusterOptions['replicas'] | undefined
   readonly #reader: ResolvingReader
   /** Undefined on standalone and broker-only nodes, where replica modes never change. */
   readonly #replicas: ReplicaReconciler | undefined
-  #holdSource: RetentionHoldSource = async () => {}
   #retentionIntervalMs: number
   #retentionTimer: Timer | undefined
   #stopping = false
@@ -155,31 +160,39 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.intakeEpochs = identity && new IntakeEpochs(identity.kv, identity.owner)
     const logger = ports.logger.scope('engine')
     this.payloads = new PayloadResolver({ ...ports, logger }, this.externalStores)
-    this.#feed = new TailFeed(ports, this.payloads)
+    this.#unpacker = new Unpacker(ports.clock)
+    this.#replicaCounts = cluster?.replicas
     this.#partitionRegistry = new PartitionRegistry(ports.kv)
     const listeners = createCommitListeners({
-      subscribers: this.#feed,
+      views: () => this.#views,
       partitions: this.#partitionRegistry,
       growth: this.#growth,
       table: () => this.#table,
       cluster: cluster && (() => must(this.#cluster, 'nothing is committed during construction')),
     })
-    const listenerOf = (storage: StorageType): CommitListener => (storage === 'memory' ? listeners.inMemory : listeners.stored)
-    const shares = createStripeDeps({ ...ports, logger }, options, meta, listenerOf, this.#feed.unpacker, cluster?.node)
+    const shares = createStripeDeps({ ...ports, logger }, options, meta, listeners.stored, this.#unpacker, cluster?.node)
     const metricsOf = (storage: StorageType): StripeMetrics => shares[storage].metrics
     this.#metricsOf = metricsOf
-    const create = (log: LogId, storage: StorageType): Stripe => new Stripe(log, storage, shares[storage], this.intakeEpochs)
-    this.#table = new LogTable(options.stripes, (log, storage) => (cluster && storage !== 'memory' ? undefined : create(log, storage)))
+    const create: LogLifecycle['create'] = (description) => {
+      const { id, storage } = description
+      return new Stripe(id, storage, stripeDepsOf(shares, description, listeners.inMemory), this.intakeEpochs)
+    }
+    this.#table = new LogTable(options.stripes, (id, storage) =>
+      cluster && storage !== 'memory' ? undefined : create({ id, storage, model: 'shared' }),
+    )
     const { maxAgeMs, maxBytes, topics = [], intervalMs } = options.retention
     this.#retentionIntervalMs = intervalMs
-    this.#retention = new RetentionPlan({ maxAgeMs, maxBytes }, topics, metricsOf)
-    const machines = this.#table.all.map(({ machine }) => machine)
-    const rounds = this.#retention.rounds(machines, segments)
+    this.#retention = new RetentionPlans({ maxAgeMs, maxBytes }, metricsOf, segments)
+    this.setTopicLimits(topics)
     const { scrubbed = NO_SCRUB_TARGETS, topicCacheBytes } = options
-    this.#maintenance = new Maintenance(machines, rounds, { ...ports, logger }, metricsOf, topics, scrubbed, topicCacheBytes)
+    this.#maintenance = new Maintenance([this.#retention], { ...ports, logger }, metricsOf, scrubbed, topicCacheBytes)
+    for (const { machine } of this.#table.all) {
+      this.#retention.of(DEFAULT_TENANT).addStripe(machine)
+      this.#maintenance.add(machine, undefined, () => this.#retention.topicLimitsOf(DEFAULT_TENANT))
+    }
     const isUpgraded = cluster?.supportsFormat9 ?? (() => true)
-    this.#compactor = new Compactor({ ...ports, logger }, this.#partitionRegistry, this.#maintenance, this.#feed.unpacker, isUpgraded)
-    const wiring = { table: this.#table, meta, partitions: this.#partitionRegistry, unpacker: this.#feed.unpacker, metricsOf }
+    this.#compactor = new Compactor({ ...ports, logger }, this.#partitionRegistry, this.#maintenance, this.#unpacker, isUpgraded)
+    const wiring = { table: this.#table, meta, partitions: this.#partitionRegistry, unpacker: this.#unpacker, metricsOf }
     const archiving = { ...wiring, payloads: this.payloads, stores: this.externalStores }
     this.archives = options.archives && createArchiving(ports, options.archives, archiving, this.#maintenance, () => this.#cluster)
     this.#diskSpace = options.diskSpace && this.#createSpaceReclaimer(options.diskSpace, logger, segments)
@@ -194,18 +207,45 @@ export class EngineService implements EngineClient, ShareClient, Component {
     const queries = new LogQueries(this.#table, this.#cluster?.calls, cluster?.server)
     this.#reader = this.#createReader(logger, queries)
     this.splits = this.#createSplits(logger, queries)
-    this.#removeFromLog = queries.define('removeTopic', [isString], (stripe, topic: string) => this.#removeFromReplica(stripe, topic))
-    this.#forgetOrigins = queries.define('forgetOrigins', [isCount], forgetOriginsAt, 'toLeader')
-    this.topics = new TopicList(this.#table, queries, this)
     this.#sharedPartitions = this.#createSharedPartitions(logger, queries, cluster)
-    const partitionWiring = { ...deps, queries, searches, unpacker: this.#feed.unpacker, shared: this.#sharedPartitions }
-    this.partitions = new Partitions({ ...partitionWiring, registry: this.#partitionRegistry, clock: ports.clock, node: options.node })
-    const queueWiring = { ...deps, node: options.node, logs: this.queueLogs, peers: cluster }
-    this.queues = createQueues(ports, queueWiring)
-    this.rangeQueues = createRangeQueues(ports, { ...queueWiring, server: this.queues.server, queries, engine: this })
-    this.#sequences = new PublisherSequences(ports.clock, this.#table, this.#cluster, () => this.#sequenceLogs())
+    const common = { ...deps, queries, node: options.node, unpacker: this.#unpacker, reader: this.#reader }
+    const partitions = new Partitions({ ...common, searches, clock: ports.clock })
+    this.placement = new LogPlacement({ ...deps, partitions, peers: cluster, retention: this.#retention })
+    const queueWiring = { ...common, logs: this.queueLogs, peers: cluster }
+    const queues = createQueues(ports, queueWiring)
+    this.#queueServer = queues.server
+    this.#views = new TenantViews(
+      {
+        ...common,
+        ports,
+        partitions,
+        sharedPartitions: this.#sharedPartitions,
+        partitionRegistry: this.#partitionRegistry,
+        splits: this.splits,
+        payloads: this.payloads,
+        intake: this.#intake,
+        externalTopics: this.externalTopics,
+        topicQueries: defineTopicQueries(queries, this.#reader),
+        removeTopic: queries.define('removeTopic', [isString], (stripe, topic: string) => this.#removeFromReplica(stripe, topic)),
+        forgetOrigins: queries.define('forgetOrigins', [isCount], forgetOriginsAt, 'toLeader'),
+        openQueues: queues.open,
+        openRangeQueues: createRangeQueues(ports, { ...queueWiring, server: queues.server }),
+        abandonAppends: (isAffected) => this.#abandonAppends(isAffected),
+        setTopics: (tenant, rows) => this.#setTopics(tenant, rows),
+        isStopping: () => this.#stopping,
+      },
+      create,
+    )
+    this.#default = this.#views.default
+    this.lineage = this.#default.lineage
+    this.topics = this.#default.topics
+    this.partitions = this.#default.partitions
+    this.queues = this.#default.queues
+    this.rangeQueues = this.#default.rangeQueues
+    this.#growth.watch((log) => this.#views.of(log)?.growth.notify(log))
     const tailBytes = (storage: StorageType): number => shares[storage].budget.bytes
-    registerGauges(ports.metrics, gaugesOf(this.#table, this.#feed, tailBytes))
+    const interests = (): number => [...this.#views.all()].reduce((sum, { feed }) => sum + feed.interest.size, 0)
+    registerGauges(ports.metrics, gaugesOf(this.#table, interests, tailBytes))
   }
 
   /** The local replicas. Before `start` these are the unreplicated stripes, whose groups the caller creates. */
@@ -220,7 +260,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
 
   /** Sets the decoder of packed records, without which readers skip them. Call on every node before the groups start. */
   useFormat(format: PackedFormat): void {
-    this.#feed.unpacker.format = format
+    this.#unpacker.format = format
   }
 
   /** Waits until every log is led here or has caught up. The meta service and the stripes' groups must be running. */
@@ -245,8 +285,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.#intake.stop()
     this.#retentionTimer?.cancel()
     this.payloads.stop()
-    this.rangeQueues.stop()
-    this.queues.stop()
+    this.#views.stop()
+    this.#queueServer.stop()
     this.#replicas?.stop()
     this.#cluster?.stop()
     for (const stripe of this.#table.all) stripe.stop()
@@ -269,10 +309,26 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.#dynamicLogs.setCountMax(engine.independentLogsMax)
   }
 
-  /** Applies from the next retention round. */
+  /** Opens the view of a tenant other than the default one. Close it before opening the tenant's next view. */
+  openTenant(tenant: TenantId): TenantEngine {
+    return this.#views.open(tenant)
+  }
+
+  setTopics(rows: readonly TopicRow[]): void {
+    this.#default.setTopics(rows)
+  }
+
+  /** The retention part of `setTopics`. Applies from the next round. */
   setTopicLimits(limits: readonly TopicLimits[]): void {
-    this.#maintenance.setLimits(limits)
-    this.#retention.setTopics(limits)
+    this.#retention.setTopics(DEFAULT_TENANT, limits)
+  }
+
+  #setTopics(tenant: TenantId, rows: readonly TopicRow[]): void {
+    this.#retention.setTopics(tenant, topicLimits(rows))
+    this.#replicaCounts?.setTopics(rows, tenant)
+    if (tenant !== DEFAULT_TENANT) return
+    this.archives?.setTopics(rows)
+    this.externalTopics.setTopics(rows)
   }
 
   unready(): string | undefined {
@@ -315,16 +371,14 @@ export class EngineService implements EngineClient, ShareClient, Component {
     const kept = this.#serving().filter(({ machine }) => !machine.isPartial)
     return kept.map(({ machine }) => {
       const description = must(this.#table.describe(machine.log), 'a log of the table has a description')
-      const limits = this.#partitionRegistry.retentionOf(machine.log)?.limits ?? this.#retention.limitsOf(machine)
+      const limits = this.#partitionRegistry.retentionOf(machine.log)?.limits ?? this.#retention.of(tenantOf(description)).limitsOf(machine)
       return reportLog(description, machine, this.#maintenance, limits)
     })
   }
 
   /** Deletes a topic's stored records and dedicated log. Concurrent appends may survive. False if no log has the topic. */
-  async removeTopic(storage: StorageType, topic: string): Promise<boolean> {
-    let isRemoved = await this.#dynamicLogs.remove(storage, topic)
-    for (const log of this.#table.stripeIdsOf(storage, topic)) isRemoved = (await this.#removeFromLog(log, topic)) || isRemoved
-    return isRemoved
+  removeTopic(storage: StorageType, topic: string): Promise<boolean> {
+    return this.#default.removeTopic(storage, topic)
   }
 
   async #removeFromReplica(stripe: Stripe, topic: string): Promise<boolean> {
@@ -355,19 +409,11 @@ export class EngineService implements EngineClient, ShareClient, Component {
     return storedBytes + backlogBytes
   }
 
-  /** The logs of a topic or filter, for operators. */
   locate(filter: string, place: TopicPlace): Promise<readonly LogLocation[]> {
-    const deps: TopicLocatorDeps = {
-      clock: this.#ports.clock,
-      table: this.#table,
-      stores: (log, topic) => this.topics.stores(log, topic),
-      archiveOf: (topic) => this.externalTopics.archiveOfTopic(topic),
-      redundancyOf: (topic) => this.#cluster?.redundancyOf(topic),
-    }
-    return locateTopic(deps, filter, place)
+    return this.#default.locate(filter, place)
   }
 
-  /** Logs whose local replica is partial. */
+  /** Covers all tenants. */
   partialLogs(): readonly LogId[] {
     return this.#table.all.filter(({ machine }) => machine.isPartial).map(({ machine }) => machine.log)
   }
@@ -377,40 +423,36 @@ export class EngineService implements EngineClient, ShareClient, Component {
     await this.#table.get(log)?.setReplicaMode(node, mode)
   }
 
-  get lineage(): StripeLineage {
-    return this.splits.lineage
-  }
-
   logs(): readonly LogDescription[] {
-    return this.#table.topicLogs
+    return this.#default.logs()
   }
 
   describe(log: LogId): LogDescription | undefined {
-    return this.#table.describe(log)
+    return this.#default.describe(log)
   }
 
-  logOf(storage: StorageType, topic: string, model: StorageModel = 'shared'): LogId {
-    const archive = storage === 'memory' ? undefined : this.externalTopics.archiveOfTopic(topic)
-    const type = archive === undefined ? storage : 'segment'
-    const own = model === 'shared' ? undefined : this.#dynamicLogs.obtain(type, topic)
-    return own ?? this.#dynamicLogs.share(type, topic, archive)
+  logOf(storage: StorageType, topic: string, model?: StorageModel): LogId {
+    return this.#default.logOf(storage, topic, model)
   }
 
   abandonAppends(): void {
-    this.splits.appends.abandon()
-    this.#intake.abandon()
-    this.#cluster?.abandonAppends()
-    this.#gate.abandon()
-    this.#sharedPartitions.abandonAppends()
-    this.#dynamicLogs.abandonAppends?.()
+    this.#default.abandonAppends()
+  }
+
+  #abandonAppends(isAffected: (log: LogId) => boolean): void {
+    this.splits.appends.abandon(isAffected)
+    this.#cluster?.abandonAppends(isAffected)
+    this.#gate.abandon(isAffected)
+    this.#sharedPartitions.abandonAppends(isAffected)
+    this.#dynamicLogs.abandonAppends?.(isAffected)
   }
 
   append(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void {
-    this.splits.appends.append(log, batch, done)
+    this.#default.append(log, batch, done)
   }
 
   intakeOf(log: LogId): LogIntake | undefined {
-    return this.#intake.of(log)
+    return this.#default.intakeOf(log)
   }
 
   /** Appends a batch as it is stored: after its upload, if the log is external. */
@@ -431,125 +473,88 @@ export class EngineService implements EngineClient, ShareClient, Component {
 
   /** Sets the source of retention holds and starts the disk space manager. Nothing is purged before this call. */
   setHoldSource(readers: RetentionHoldSource): void {
-    this.#holdSource = readers
+    this.#default.setHoldSource(readers)
     this.#diskSpace?.start()
   }
 
   release(publisher: number, sequence: number, log: LogId | undefined, epoch?: number): Promise<boolean> {
-    return this.#intake.afterSequences([publisher], sequence, () => this.#sequences.release(publisher, sequence, log, epoch))
+    return this.#default.release(publisher, sequence, log, epoch)
   }
 
   forget(publishers: readonly number[]): Promise<void> {
-    return this.#intake.afterSequences(publishers, undefined, () => this.#sequences.forget(publishers))
+    return this.#default.forget(publishers)
   }
 
-  unreleased(publisher: number): Promise<readonly { readonly sequence: number; readonly log: LogId }[]> {
-    return this.#sequences.unreleased(publisher)
+  unreleased(publisher: number): ReturnType<EngineClient['unreleased']> {
+    return this.#default.unreleased(publisher)
   }
 
-  async forgetOrigins(publisher: number): Promise<void> {
-    const logs = this.logs().filter(({ id, storage }) => storage !== 'memory' && this.#table.holdsSequences(id))
-    for (const slice of slicesOf(logs, CONCURRENT_QUERIES)) await Promise.all(slice.map(({ id }) => this.#forgetOrigins(id, publisher)))
+  forgetOrigins(publisher: number): Promise<void> {
+    return this.#default.forgetOrigins(publisher)
   }
 
   onceGrown(listener: () => void): void {
-    this.#growth.once(listener)
+    this.#default.onceGrown(listener)
   }
 
   attach(sink: TailSink): void {
-    this.#feed.attach(sink)
+    this.#default.attach(sink)
   }
 
-  async register(filter: string): Promise<readonly LogPosition[]> {
-    this.#feed.interest.add(filter)
-    try {
-      const matching = await this.#registerInterest(filter)
-      return matching.map((log) => ({ log, position: this.extent(log).end }))
-    } catch (error) {
-      this.#feed.interest.remove(filter)
-      throw error
-    }
+  register(filter: string): Promise<readonly LogPosition[]> {
+    return this.#default.register(filter)
   }
 
   hasSubscribers(topic: string): boolean {
-    return this.#feed.interest.wants(topic) || this.#feed.shares.wantsAny([topic]) || this.#cluster?.forwarding.isWanted(topic) === true
+    return this.#default.hasSubscribers(topic)
   }
 
   deregister(filter: string): void {
-    this.#feed.interest.remove(filter)
-    this.#cluster?.removeInterest(filter)
+    this.#default.deregister(filter)
   }
 
-  async openShare(filter: string, sink: ShareSink, progress: readonly ShareProgress[]): Promise<ShareConsumer> {
-    const matching = await this.#registerInterest(filter)
-    const logs = matching.map((log) => this.#shareLog(log))
-    return this.#feed.shares.open(filter, sink, logs, progress, () => this.#cluster?.removeInterest(filter))
+  openShare(filter: string, sink: ShareSink, progress: readonly ShareProgress[]): Promise<ShareConsumer> {
+    return this.#default.openShare(filter, sink, progress)
   }
 
   read(request: ReadRequest): Promise<ReadResult> {
-    return this.#reader.read(request)
+    return this.#default.read(request)
   }
 
   readKey(request: KeyReadRequest): Promise<ReadResult> {
-    return this.#reader.readKey(request)
+    return this.#default.readKey(request)
   }
 
   fetch(log: LogId, positions: readonly Position[]): Promise<readonly RecordBatch[]> {
-    return this.#reader.fetch(log, positions)
+    return this.#default.fetch(log, positions)
   }
 
   positionAt(log: LogId, timeMs: number): Promise<Position> {
-    return this.#reader.positionAt(log, timeMs)
+    return this.#default.positionAt(log, timeMs)
   }
 
   extent(log: LogId): Extent {
-    const extent = this.#table.extent(log)
-    const liveEnd = this.#feed.liveEnd(log)
-    return liveEnd === undefined ? extent : { ...extent, liveEnd }
+    return this.#default.extent(log)
   }
 
   heldBack(log: LogId): number {
-    const { stableEnd, end } = this.#table.offsetsOf(log)
-    return end - stableEnd
+    return this.#default.heldBack(log)
   }
 
   isExternal(log: LogId): boolean {
-    return this.externalTopics.archiveOfLog(this.#table.describe(log) ?? {}) !== undefined
+    return this.#default.isExternal(log)
   }
 
   isUnavailable(log: LogId): boolean {
-    return this.#cluster?.unavailable.has(log) === true
+    return this.#default.isUnavailable(log)
   }
 
-  async refreshExtents(logs: readonly LogId[]): Promise<void> {
-    await this.#cluster?.catchUp(logs.filter((log) => this.#table.remote(log) !== undefined))
+  refreshExtents(logs: readonly LogId[]): Promise<void> {
+    return this.#default.refreshExtents(logs)
   }
 
   retainedUpTo(log: LogId, position: Position): Promise<void> {
-    const stripe = this.#table.get(log)
-    const cluster = this.#cluster
-    const remote = this.#table.remote(log)
-    if (cluster !== undefined && remote !== undefined)
-      return remote.confirmations.until(position, remote.end, (wanted) => cluster.retainedUpTo(remote.log, wanted))
-    if (stripe === undefined || cluster?.has(stripe.machine.log) !== true) return awaitRetained(stripe, position)
-    const { log: own, end, retained } = stripe.machine
-    return retained.confirmations.until(position, end, (wanted) => cluster.retainedUpTo(own, wanted))
-  }
-
-  #shareLog(log: LogId): ShareLog {
-    const table = this.#table
-    const feed = this.#feed
-    return {
-      log,
-      isDedicated: log >= table.firstDynamicId && table.describe(log)?.storage !== 'memory',
-      get end() {
-        return table.extent(log).end
-      },
-      get liveEnd() {
-        return feed.liveEnd(log)
-      },
-      catchUp: { read: (request) => this.read({ ...request, log }), fetch: (positions) => this.fetch(log, positions) },
-    }
+    return this.#default.retainedUpTo(log, position)
   }
 
   /** The local replicas, except those of logs still being created. */
@@ -560,16 +565,6 @@ export class EngineService implements EngineClient, ShareClient, Component {
   #unreplicated(stripes: readonly Stripe[]): readonly Stripe[] {
     const cluster = this.#cluster
     return cluster === undefined ? stripes : stripes.filter(({ machine }) => !cluster.has(machine.log))
-  }
-
-  /** The serving replicas that can hold publisher sequences. Throws notReady or stopping. */
-  #sequenceLogs(): readonly Stripe[] {
-    if (this.#stopping) throw new PlatformError(ERROR_CODES.stopping, 'the engine of this node is stopping')
-    const stripes = this.#serving().filter(
-      ({ machine }) => this.#table.holdsSequences(machine.log) && this.#table.remote(machine.log) === undefined,
-    )
-    requireLeader(this.#unreplicated(stripes))
-    return stripes
   }
 
   #joinCluster(options: EngineClusterOptions, searches: LocalSearches, listener: FeedListener): EngineCluster {
@@ -608,8 +603,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
         queueLogs: this.queueLogs,
         growth: this.#growth,
         archiving: this.archives,
-        shares: this.#feed.shares,
-        shareLog: (log) => this.#shareLog(log),
+        viewOf: (log) => this.#views.of(log),
         diskSpace: this.#diskSpace,
         segments,
         metricsOf: this.#metricsOf,
@@ -650,7 +644,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
         peers,
         growth: this.#growth,
         queries,
-        policyOf: (partition) => this.#partitionRegistry.policyFor(partition),
+        policyOf: (tenant, partition) => this.#partitionRegistry.policyFor(tenant, partition),
         logCount: () => this.#table.routes.count,
         isPaused: () => this.#gate.isPaused,
         onAppend: (bytes) => this.#diskSpace?.onAppend(bytes),
@@ -667,7 +661,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
       {
         reads: cluster === undefined ? local : new ClusterLogReader(this.#table, cluster, local),
         payloads: this.payloads,
-        unpacker: this.#feed.unpacker,
+        unpacker: this.#unpacker,
         epochs: this.intakeEpochs,
         topics: this.externalTopics,
         table: this.#table,
@@ -678,9 +672,10 @@ export class EngineService implements EngineClient, ShareClient, Component {
   }
 
   #createSplits(logger: Logger, queries: LogQueries): StripeSplits {
-    const deps = { table: this.#table, logs: this.#dynamicLogs, cluster: this.#cluster, queries, feed: this.#feed }
+    const deps = { table: this.#table, logs: this.#dynamicLogs, cluster: this.#cluster, queries }
+    const liveEnd = (log: LogId): Position | undefined => this.#views.of(log)?.feed.liveEnd(log)
     const append: EngineClient['append'] = (log, batch, done) => this.#intake.append(log, batch, done)
-    return new StripeSplits({ ...this.#ports, logger }, this.#options.splits, { ...deps, append })
+    return new StripeSplits({ ...this.#ports, logger }, this.#options.splits, { ...deps, liveEnd, append })
   }
 
   #createQueueLogs(): QueueLogs {
@@ -695,10 +690,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
       maintenance: this.#maintenance,
       segments,
       metricsOf: this.#metricsOf,
-      holds: (sink) => {
-        this.#feed.shares.reportHolds(sink)
-        return this.#holdSource(sink)
-      },
+      holdSources: () => new Map([...this.#views.all()].flatMap(({ tenant, holdSource }) => (holdSource ? [[tenant, holdSource]] : []))),
       relieve: async (missingBytes) => (await this.archives?.relieveDiskPressure(missingBytes)) === true || this.queueLogs.mayFreeSpace,
       queueUsage: () => this.queueLogs.usage,
       mayDrop: (log) => this.#cluster?.isQuorumShortOfSpace(log) !== false || this.#table.get(log)?.machine.isPartial === true,
@@ -709,24 +701,6 @@ export class EngineService implements EngineClient, ShareClient, Component {
 
   #openGate(): void {
     this.#gate.resume(this.#appendToLog)
-  }
-
-  /** The logs that may hold a matching topic. Throws notReady if an unreplicated one has no leader yet. */
-  #matchingLogs(filter: string): readonly LogId[] {
-    const matching = this.#table.matchingIds(filter)
-    for (const log of matching) {
-      const stripe = this.#table.get(log)
-      if (stripe?.isHeld === false && this.#cluster?.has(log) !== true) requireLeader([stripe])
-    }
-    return matching
-  }
-
-  /** Resolves with the logs that may match, once they have caught up. */
-  async #registerInterest(filter: string): Promise<readonly LogId[]> {
-    const cluster = this.#cluster
-    return cluster === undefined
-      ? this.#matchingLogs(filter)
-      : await registerClusterInterest(cluster, filter, () => this.#matchingLogs(filter))
   }
 
   #scheduleRetention(): void {
@@ -741,8 +715,6 @@ export class EngineService implements EngineClient, ShareClient, Component {
   }
 }
 
-const CONCURRENT_QUERIES = 32
-
 async function forgetOriginsAt(stripe: Stripe, publisher: number): Promise<boolean> {
   const isKnown = stripe.machine.tables.origins.marks.byPublisher.has(publisher)
   if (isKnown) await stripe.executeAsLeader(encodeForgetOrigins(publisher))
@@ -750,23 +722,3 @@ async function forgetOriginsAt(stripe: Stripe, publisher: number): Promise<boole
 }
 
 const NO_SCRUB_TARGETS: ScrubTargets = { files: async () => ({ damaged: [], verified: new Map() }), ranges: [] }
-
-type Cluster = Pick<EngineCluster, 'addInterest' | 'removeInterest' | 'subscribed' | 'catchUp'>
-
-/**
- * Registers a filter until `cluster.removeInterest`, or not at all on failure. Resolves with the logs that may match, including any
- * discovered while catching up. `matching` returns the currently known ones.
- */
-async function registerClusterInterest(cluster: Cluster, filter: string, matching: () => readonly LogId[]): Promise<readonly LogId[]> {
-  const known = new Set(matching())
-  cluster.addInterest(filter)
-  try {
-    await cluster.subscribed([...known])
-    const later = matching().filter((log) => !known.has(log))
-    if (later.length > 0) await cluster.catchUp(later)
-    return matching()
-  } catch (error) {
-    cluster.removeInterest(filter)
-    throw error
-  }
-}

@@ -1,12 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Classifies a log by id, for offline tools such as restore.
+
 import type { LogId, StorageType } from '#contract/client/engine-client'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
+import { unqualified } from '../log/tenant-name.ts'
 import { isQueueLogName, stripeNamed } from './dynamic/dynamic-stripe.ts'
 import { STORAGE_TYPES } from './log-table.ts'
 import { partitionNamed, sharedLogNamed } from './partition/partition-name.ts'
 
 export interface LogKind {
   readonly storage: StorageType
+  /** False for a tenant's stripe, which is stored like a dedicated log. */
   readonly isStripe: boolean
   readonly isPartition: boolean
   readonly holdsQueues?: true
@@ -23,7 +27,8 @@ export function kindOfLog(
   return (
     entry && {
       storage: entry.storage,
-      isStripe: (stripeNamed(entry.topic) ?? sharedLogNamed(entry.topic)) !== undefined,
+      isStripe:
+        unqualified(entry.topic).tenant === DEFAULT_TENANT && (stripeNamed(entry.topic) ?? sharedLogNamed(entry.topic)) !== undefined,
       isPartition: partitionNamed(entry.topic) !== undefined,
       ...(isQueueLogName(entry.topic) && { holdsQueues: true }),
     }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Queries and releases, across all local and remote logs, the sequences that deduplicate a publisher's retransmissions.
+// Queries and releases, across a tenant's local and remote logs, the sequences that deduplicate a publisher's retransmissions.
 import { sleep } from '#base/async/sleep'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -18,18 +18,24 @@ const RELEASE_LOOKUPS_MAX = 5
 const SPLIT_WAIT_MS = 10_000
 const SPLIT_RETRY_MS = 20
 
+export interface SequenceLogs {
+  /** Returns the serving replicas that can hold sequences, or throws notReady or stopping. */
+  readonly local: () => readonly Stripe[]
+  /** Undefined on a standalone node. */
+  readonly remote: RemoteSequences | undefined
+}
+
 export class PublisherSequences {
   readonly #clock: Clock
   readonly #table: LogTable
   readonly #cluster: EngineCluster | undefined
-  readonly #localLogs: () => readonly Stripe[]
+  readonly #logs: SequenceLogs
 
-  /** `localLogs` returns the serving replicas that can hold sequences, or throws notReady or stopping. */
-  constructor(clock: Clock, table: LogTable, cluster: EngineCluster | undefined, localLogs: () => readonly Stripe[]) {
+  constructor(clock: Clock, table: LogTable, cluster: EngineCluster | undefined, logs: SequenceLogs) {
     this.#clock = clock
     this.#table = table
     this.#cluster = cluster
-    this.#localLogs = localLogs
+    this.#logs = logs
   }
 
   release(publisher: number, sequence: number, log: LogId | undefined, epoch = 0): Promise<boolean> {
@@ -56,11 +62,12 @@ export class PublisherSequences {
   }
 
   async #lookUp(publishers: readonly number[]): Promise<SequenceLookup> {
-    const stripes = this.#localLogs()
+    const stripes = this.#logs.local()
     const cluster = this.#cluster
-    if (cluster === undefined) return { found: findSequences(stripes, publishers), behind: [] }
+    const sequences = this.#logs.remote
+    if (cluster === undefined || sequences === undefined) return { found: findSequences(stripes, publishers), behind: [] }
     const { switches } = this.#table
-    const [remote] = await Promise.all([cluster.sequences.lookUp(publishers), cluster.catchUp(stripes.map(({ machine }) => machine.log))])
+    const [remote] = await Promise.all([sequences.lookUp(publishers), cluster.catchUp(stripes.map(({ machine }) => machine.log))])
     // A log that switched between host and client meanwhile may have been searched in neither way.
     if (this.#table.switches !== switches) return await this.#lookUp(publishers)
     return { found: [...findSequences(stripes, publishers), ...remote.found], behind: remote.behind }
@@ -125,10 +132,10 @@ export class PublisherSequences {
     locally: (stripe: Stripe | undefined) => Promise<Result>,
     remotely: (remote: RemoteSequences, log: LogId) => Promise<Result>,
   ): Promise<Result> {
-    const cluster = this.#cluster
-    if (cluster === undefined) return locally(this.#table.get(log))
+    const sequences = this.#logs.remote
+    if (sequences === undefined) return locally(this.#table.get(log))
     return this.#table.acrossSwitches(log, (remote) =>
-      remote === undefined ? locally(this.#table.get(log)) : remotely(cluster.sequences, remote.log),
+      remote === undefined ? locally(this.#table.get(log)) : remotely(sequences, remote.log),
     )
   }
 }

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// The logs that store queued messages: up to `engine.stripes` segment logs with their own files, each created on first use. Retention
-// and archiving do not apply to them (D-1120).
+// The logs that store queued messages: per tenant, up to `engine.stripes` segment logs with their own files, each created on first use.
+// Retention and archiving do not apply to them (D-1120).
+
 import { PeriodicTask } from '#base/async/periodic-task'
 import { isPlatformError, messageOf } from '#base/error'
 import type { LogId } from '#contract/client/engine-client'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import type { BlockingVoters } from '../cluster/blocking-voters.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { AppendReserve } from '../log/append/append.ts'
@@ -68,9 +70,9 @@ export class QueueLogs {
   }
 
   /** Chooses the log of a new queue, and creates it if necessary. Errors are retriable. */
-  async place(uid: number): Promise<LogId> {
+  async place(uid: number, tenant = DEFAULT_TENANT): Promise<LogId> {
     const { table, logs } = this.#deps
-    const name = table.queueLogOf(uid)
+    const name = table.queueLogOf(tenant, uid)
     let creation = this.#creations.get(name)
     if (creation === undefined) {
       creation = logs()

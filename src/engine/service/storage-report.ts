@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Per-log statistics for operators.
+
 import type { LogDescription, LogId, Position, StorageModel, StorageType } from '#contract/client/engine-client'
+import type { TenantId } from '#contract/record/tenant'
 import type { CorruptRange } from '../log/maintenance/scrubber.ts'
 import type { BlockedReader } from '../log/read/blocked-readers.ts'
 import type { ReadPlan } from '../log/read/catch-up-reader.ts'
@@ -10,6 +12,8 @@ import { UNLIMITED } from './maintenance/retention-plan.ts'
 
 export interface LogReport {
   readonly log: LogId
+  /** Absent for the default tenant. */
+  readonly tenant?: TenantId
   readonly type: StorageType
   readonly model: StorageModel
   /** Undefined for a stripe. */
@@ -44,7 +48,7 @@ export interface LogReport {
 }
 
 export function reportLog(
-  { model, topic, partition, holdsQueues, holdsPartitions }: LogDescription,
+  { tenant, model, topic, partition, holdsQueues, holdsPartitions }: LogDescription,
   machine: StripeMachine,
   maintenance: Maintenance,
   retention: LogReport['retention'],
@@ -52,6 +56,7 @@ export function reportLog(
   const { log, storage, first, end, tail, stored } = machine
   return {
     log,
+    ...(tenant !== undefined && { tenant }),
     type: storage,
     model,
     topic,

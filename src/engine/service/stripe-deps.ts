@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Creates the dependencies shared by all logs of a storage type.
+
 import type { NodeId } from '#base/port/peer-transport'
-import type { StorageType } from '#contract/client/engine-client'
+import type { LogDescription, StorageType } from '#contract/client/engine-client'
+import type { TenantId } from '#contract/record/tenant'
 import type { Unpacker } from '../log/read/unpacker.ts'
 import { CHUNK_SPAN_MS_MAX, ChunkBuilder, type ChunkWriter } from '../log/store/chunk-builder.ts'
 import { EntryCache } from '../log/store/entry-cache.ts'
@@ -9,6 +11,7 @@ import { InlineChunkBuilder } from '../log/store/inline-chunk-builder.ts'
 import { ReferenceBuilder } from '../log/store/reference-builder.ts'
 import type { CommitListener, StripeDeps } from '../log/stripe-machine.ts'
 import { TailBudget } from '../log/tail.ts'
+import { tenantOf } from '../log/tenant-name.ts'
 import { TopicBudget } from '../log/topic/topic-budget.ts'
 import { createEvictionCounter, createStripeMetrics } from './engine-metrics.ts'
 import type { EngineMeta, EngineOptions, EnginePorts } from './engine-options.ts'
@@ -25,7 +28,7 @@ export function createStripeDeps(
   ports: EnginePorts,
   { tailBytes, memoryBytes, topicCacheBytes, keepsRecords = true, reserve, lingerMs = CHUNK_SPAN_MS_MAX }: EngineOptions,
   meta: EngineMeta,
-  listenerOf: (storage: StorageType) => CommitListener,
+  listener: CommitListener,
   unpacker: Unpacker,
   node: NodeId | undefined,
 ): StripeDepsByType {
@@ -36,7 +39,7 @@ export function createStripeDeps(
   const depsOf = (storage: StorageType, budgetBytes: number, chunkBuilder: ChunkWriter): StripeDeps => ({
     ports,
     meta,
-    listener: listenerOf(storage),
+    listener,
     metrics: createStripeMetrics(ports.metrics, storage),
     budget: new TailBudget(budgetBytes, createEvictionCounter(ports.metrics, storage)),
     topicBudget,
@@ -54,4 +57,16 @@ export function createStripeDeps(
     memory: depsOf('memory', memoryBytes, new ChunkBuilder()),
     segment: depsOf('segment', tailBytes, new ReferenceBuilder()),
   }
+}
+
+/** The dependencies of one log. Its retained messages are written in its tenant's name. */
+export function stripeDepsOf(
+  shared: StripeDepsByType,
+  description: LogDescription,
+  inMemory: (tenant: TenantId) => CommitListener,
+): StripeDeps {
+  const { storage, tenant } = description
+  const deps = storage === 'memory' ? { ...shared.memory, listener: inMemory(tenantOf(description)) } : shared[storage]
+  if (tenant === undefined) return deps
+  return { ...deps, meta: { retain: (writes) => deps.meta.retain(writes.map((write) => ({ ...write, tenant }))) } }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The directory of stored topics, assembled from one replica of each log. Topics are listed by log and topic id, so that the cost of a
-// page is independent of their number.
+// The directory of a tenant's stored topics, assembled from one replica of each log. Topics are listed by log and topic id, so that the
+// cost of a page is independent of their number.
+
 import { slicesOf } from '#base/collection/slices'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -9,6 +10,7 @@ import { hasWildcard, isInternalTopic } from '#base/topic-filter'
 import type { StoredTopic, TopicDirectory, TopicPage, TopicSize } from '#contract/client/directory/topic-directory'
 import { childOf, type LevelRange, mergeChildren, type TopicChild } from '#contract/client/directory/topic-level'
 import type { EngineClient, LogDescription, LogId, StorageType } from '#contract/client/engine-client'
+import type { TenantId } from '#contract/record/tenant'
 import type { LogQueries, LogQuery } from './log-queries.ts'
 import type { LogTable } from './log-table.ts'
 import { findTopic, listLevel, listTopics, locateTopic, measureTopic, readLastMessage } from './replica-topics.ts'
@@ -24,11 +26,11 @@ interface PageCursor {
   readonly topicId: number
 }
 
-interface ListedEngine extends Pick<EngineClient, 'read'> {
+interface ListedEngine {
   removeTopic(storage: StorageType, topic: string): Promise<boolean>
 }
 
-const defineQueries = (queries: LogQueries, engine: Pick<EngineClient, 'read'>) => ({
+export const defineTopicQueries = (queries: LogQueries, engine: Pick<EngineClient, 'read'>) => ({
   list: queries.define('listTopics', [isString, isCount, isCount, isCount], listTopics),
   level: queries.define('listLevel', [isString, isString, isCount], listLevel),
   last: queries.define('readLastMessage', [isString], (stripe, name: string) => readLastMessage(stripe, name, engine)),
@@ -37,15 +39,19 @@ const defineQueries = (queries: LogQueries, engine: Pick<EngineClient, 'read'>) 
   locate: queries.define('locateTopic', [isString], locateTopic),
 })
 
+export type TopicQueries = ReturnType<typeof defineTopicQueries>
+
 /** Methods reject with notReady instead of omitting the topics of a log that has no reachable replica. */
 export class TopicList implements TopicDirectory {
+  readonly #tenant: TenantId
   readonly #table: LogTable
-  readonly #queries: ReturnType<typeof defineQueries>
+  readonly #queries: TopicQueries
   readonly #engine: ListedEngine
 
-  constructor(table: LogTable, queries: LogQueries, engine: ListedEngine) {
+  constructor(tenant: TenantId, table: LogTable, queries: TopicQueries, engine: ListedEngine) {
+    this.#tenant = tenant
     this.#table = table
-    this.#queries = defineQueries(queries, engine)
+    this.#queries = queries
     this.#engine = engine
   }
 
@@ -95,7 +101,7 @@ export class TopicList implements TopicDirectory {
     const logs = this.#logsOf(name).filter(({ partition }) => partition === undefined)
     const located = await queryAll(logs, this.#queries.locate, name)
     const found = located.filter(({ log }) => !log.holdsPartitions)
-    if (found.length === 0 && (located.length > 0 || this.#table.hasPartitions(name)))
+    if (found.length === 0 && (located.length > 0 || this.#table.hasPartitions(this.#tenant, name)))
       throw new PlatformError(
         ERROR_CODES.conflict,
         `'${name}' has its messages in partitions, which go only when the topic that has them is deleted`,
@@ -109,7 +115,7 @@ export class TopicList implements TopicDirectory {
   /** Only shared logs are scanned. The catalogue names the topic of every other log. */
   async #childrenOf(range: LevelRange): Promise<readonly TopicChild[]> {
     const { parent, from, count } = range
-    const logs = this.#table.topicLogs.filter(isDurable)
+    const logs = this.#table.topicLogsOf(this.#tenant).filter(isDurable)
     const dedicated = logs.flatMap(({ topic }) => (topic?.startsWith(parent) ? [childOf(parent, topic)] : []))
     // One more, because the branch of the internal topics is dropped.
     const scans = logs.filter(({ topic }) => topic === undefined).map(({ id }) => this.#queries.level(id, parent, from, count + 1))
@@ -119,7 +125,7 @@ export class TopicList implements TopicDirectory {
   }
 
   #logsOf(filter: string): readonly LogDescription[] {
-    return this.#table.matchingIds(filter).flatMap((log) => this.#table.describe(log) ?? [])
+    return this.#table.matchingIds(this.#tenant, filter).flatMap((log) => this.#table.describe(log) ?? [])
   }
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the logs of a topic for operators. Unlike a publisher it creates no log, and unlike a listing it answers while a log is down.
+
 import { withTimeout } from '#base/async/deadline'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -9,11 +10,15 @@ import type { Redundancy } from '#contract/client/cluster/log-catalogue'
 import type { LogLocation } from '#contract/client/cluster/replica-directory'
 import { type LogId, PROVISIONAL_LOGS, type StorageModel, type StorageType } from '#contract/client/engine-client'
 import { STRIPE_REPLICAS, stripeSetKeyOf } from '#contract/client/stripe-set'
+import type { TenantId } from '#contract/record/tenant'
+import { qualified } from '../log/tenant-name.ts'
+import { qualifiedSet } from './dynamic/dynamic-stripe.ts'
 import type { LogTable } from './log-table.ts'
 
 const LOOKUP_MS = 1_500
 
 export interface TopicLocatorDeps {
+  readonly tenant: TenantId
   readonly clock: Clock
   readonly table: LogTable
   readonly stores: (log: LogId, topic: string) => Promise<boolean>
@@ -31,7 +36,7 @@ export interface TopicPlace {
 /** The current log comes first. A log that does not respond is listed, since it may hold messages. */
 export async function locateTopic(deps: TopicLocatorDeps, filter: string, place: TopicPlace): Promise<readonly LogLocation[]> {
   const { table } = deps
-  const logs = table.matchingIds(filter).flatMap((id) => table.describe(id) ?? [])
+  const logs = table.matchingIds(deps.tenant, filter).flatMap((id) => table.describe(id) ?? [])
   const durable = logs.filter(({ storage }) => storage !== 'memory')
   if (hasWildcard(filter)) return durable.map(({ id, partition }) => ({ log: id, partition: partition?.index, isCurrent: true }))
   const isInMemory = place.storage === 'memory'
@@ -44,12 +49,12 @@ export async function locateTopic(deps: TopicLocatorDeps, filter: string, place:
   return [{ log: current, isCurrent: true, isInMemory }, ...(await Promise.all(others)).flat()]
 }
 
-function currentLogOf({ table, archiveOf, redundancyOf }: TopicLocatorDeps, topic: string, place: TopicPlace): LogId | undefined {
+function currentLogOf({ tenant, table, archiveOf, redundancyOf }: TopicLocatorDeps, topic: string, place: TopicPlace): LogId | undefined {
   const archive = archiveOf(topic)
   const storage = archive === undefined ? place.storage : 'segment'
-  if (place.model === 'independent') return table.idOf(storage, topic)
+  if (place.model === 'independent') return table.idOf(storage, qualified(tenant, topic))
   const set = stripeSetKeyOf({ replicas: STRIPE_REPLICAS, ...redundancyOf(topic), archive })
-  const log = table.routes.logOf(storage, set, topic, () => PROVISIONAL_LOGS)
+  const log = table.routes.logOf(storage, qualifiedSet(tenant, set), topic, () => PROVISIONAL_LOGS)
   return log === PROVISIONAL_LOGS ? undefined : log
 }
 

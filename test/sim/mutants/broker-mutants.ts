@@ -224,7 +224,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     name: 'overtaken-messages-are-delivered',
     rule: 'Q18',
     file: 'src/engine/cluster/forwarding.js',
-    from: '?.overtake(batch.topics)',
+    from: '?.overtake(batch.topics.map((topic) => qualified(tenant, topic)))',
     to: '',
   },
   {

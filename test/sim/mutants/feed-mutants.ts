@@ -13,7 +13,7 @@ export const FEED_MUTANTS: readonly Mutant[] = [
     scenario: SOURCE_FAILS,
     name: 'feed-resumes-at-the-end-of-the-next-source',
     file: 'src/engine/cluster/feed/feed-server.js',
-    from: 'this.#interest.size === 0 ?',
+    from: 'this.#interest.of(log.tenant) === undefined ?',
     to: 'true ?',
   },
   {

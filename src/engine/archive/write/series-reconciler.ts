@@ -112,9 +112,11 @@ export class SeriesReconciler {
    * expire, so a removed rule stays until the records that it routed here are packed (D-2021).
    */
   #plan(machine: StripeMachine, plan: ArchivePlan): Planned {
-    const { topic, holdsQueues, holdsPartitions, archive } = this.#context.logs.describe(machine.log) ?? {}
+    const { tenant, topic, holdsQueues, holdsPartitions, archive } = this.#context.logs.describe(machine.log) ?? {}
+    // The plan is the default tenant's.
+    const isExempt = holdsQueues || holdsPartitions || tenant !== undefined
     if (archive === undefined || topic !== undefined)
-      return { plan, selections: holdsQueues || holdsPartitions ? NO_SELECTIONS : plan.selections(topic), interim: undefined, until: 0 }
+      return { plan, selections: isExempt ? NO_SELECTIONS : plan.selections(topic), interim: undefined, until: 0 }
     const selectionsOf = (filters: readonly string[]): ReadonlyMap<string, Selection> =>
       new Map([[archive, new Selection([...[...new Set(filters)].sort().map((filter) => ({ filter, isTaken: true })), ALL_OTHERS])]])
     const filters = plan.externalFilters(archive)

@@ -3,13 +3,15 @@
 //
 // There is no queue. A client has a cursor in each log's tail, which stops under backpressure. Records that leave the tail before the
 // cursor has passed them are reported as skipped, and subscribers read them from the log (D-1030).
+
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { DuplexHandler, DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
 import type { LogId, Position } from '#contract/client/engine-client'
-import { HashedInterest } from '../../interest/hashed-interest.ts'
+import type { TenantId } from '#contract/record/tenant'
+import { PeerInterest } from '../../interest/peer-interest.ts'
 import type { RetainedView } from '../../log/retained-view.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import { NO_LEADER } from '../append-lanes.ts'
@@ -22,6 +24,7 @@ export interface FeedReplica {
     readonly retained: Pick<RetainedView, 'confirmations'>
   }
   readonly group: Pick<ReplicaGroup, 'leader' | 'hearsLeader' | 'applied' | 'status'>
+  readonly tenant: TenantId
   /** The feed of a queue log reports its leader and end, but never records. */
   readonly holdsQueues: boolean
 }
@@ -99,13 +102,15 @@ const NOT_AWAITED = Number.POSITIVE_INFINITY
 
 class ServedLog {
   readonly machine: FeedReplica['machine']
+  readonly tenant: TenantId
   readonly holdsQueues: boolean
   readonly cursors = new Set<Cursor>()
   state: LogState = { first: 0, leader: NO_LEADER, voters: [] }
   readonly #group: FeedReplica['group']
   #applied = 0
 
-  constructor({ machine, group, holdsQueues }: FeedReplica) {
+  constructor({ machine, group, tenant, holdsQueues }: FeedReplica) {
+    this.tenant = tenant
     this.holdsQueues = holdsQueues
     this.machine = machine
     this.#group = group
@@ -142,7 +147,7 @@ class FeedSession implements DuplexListener {
   readonly #stream: RpcDuplex
   readonly #client: NodeId
   readonly #deps: SessionDeps
-  readonly #interest: HashedInterest
+  readonly #interest: PeerInterest
   readonly #filter = new BatchFilter()
   readonly #cursors = new Map<number, Cursor>()
   /** Cursors that wait for the stream to drain, in round-robin order. */
@@ -155,17 +160,15 @@ class FeedSession implements DuplexListener {
     this.#stream = stream
     this.#client = client
     this.#deps = deps
-    this.#interest = new HashedInterest(deps.clock)
+    this.#interest = new PeerInterest(deps.clock)
   }
 
   onMessage(frame: Buffer): void {
     const request = decodeFeedRequest(frame)
     switch (request.kind) {
       case 'adds':
-        for (const filter of request.filters) if (!this.#interest.has(filter)) this.#interest.add(filter)
-        break
       case 'drops':
-        for (const filter of request.filters) this.#interest.remove(filter)
+        this.#interest.change(request.kind, request.filters)
         break
       case 'follow':
         this.#follow(request.cursor, request.log, request.from)
@@ -219,6 +222,7 @@ class FeedSession implements DuplexListener {
   /** Moves a cursor towards the end of its log, until the stream is full. */
   pump(cursor: Cursor): void {
     const { tail, retained } = cursor.log.machine
+    const interest = cursor.log.holdsQueues ? undefined : this.#interest.of(cursor.log.tenant)
     if (!this.#isFull && cursor.position < tail.first) {
       cursor.position = tail.first
       this.send({ kind: 'progress', advances: [advanceOf(cursor, true)] })
@@ -229,7 +233,7 @@ class FeedSession implements DuplexListener {
       const { writer } = entry
       // The log notes its newest batch only after the listeners have run.
       if (entry.batch.hasRetained) retained.confirmations.markUnconfirmed(entry.end)
-      const batch = cursor.log.holdsQueues ? undefined : this.#filter.atPositions(entry.batch, this.#interest)
+      const batch = interest && this.#filter.atPositions(entry.batch, interest)
       cursor.position = entry.end
       if (batch !== undefined) this.send({ kind: 'records', advance: advanceOf(cursor), writer, batch })
       // The client completes its append when the feed has passed it.
@@ -249,7 +253,7 @@ class FeedSession implements DuplexListener {
     }
     log.refresh()
     // Nothing matches for a client without filters, such as one that is starting.
-    const position = this.#interest.size === 0 ? Math.max(from, log.machine.tail.end) : from
+    const position = this.#interest.of(log.tenant) === undefined ? Math.max(from, log.machine.tail.end) : from
     const cursor: Cursor = { id, session: this, log, position, reported: from, awaited: from }
     this.#cursors.set(id, cursor)
     log.cursors.add(cursor)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Wire format of the feed. The client opens the stream. A frame starts with its kind, and all numbers are varints.
 //
-//   request  := 1 (adds) | 2 (drops), count, (length, filter in UTF-8) *
+//   request  := 1 (adds) | 2 (drops), count, (length, qualified filter in UTF-8) *
 //             | 3 (follow) cursor, log, from            the client numbers its cursors, and never reuses a number on a stream
 //             | 4 (unfollow) cursor
 //             | 5 (notify) cursor, position             report without delay when the log passes this position

@@ -25,6 +25,8 @@ export interface RetentionLimits {
   readonly maxBytes: number
   /** Makes `maxBytes` a lower bound: a chunk stays if the log would be smaller without it. */
   readonly keepsMaxBytes?: boolean
+  /** Chunks that end at or before this position are removed too. */
+  readonly before?: Position
 }
 
 export class Retention {
@@ -114,7 +116,7 @@ export class Retention {
 
   /** The oldest chunks that exceed a limit or are already before the log's first position. */
   async #expired(nowMs: number, through: number, dropsAll: boolean): Promise<Chunk[]> {
-    const { maxAgeMs, maxBytes, keepsMaxBytes } = this.#limits
+    const { maxAgeMs, maxBytes, keepsMaxBytes, before = 0 } = this.#limits
     const bound = this.#bound(dropsAll)
     const chunks = await this.#store.log.chunks(this.#cleared, bound, CHUNKS_STEP)
     let bytesOver = maxBytes === 0 ? 0 : this.#store.writer.storedBytes - maxBytes
@@ -123,7 +125,8 @@ export class Retention {
       const isOld = maxAgeMs > 0 && chunk.appendTimeMs < nowMs - maxAgeMs
       const isInFreedFile = chunk.extent !== undefined && chunk.extent.first <= through
       const isExcess = bytesOver > 0 && (keepsMaxBytes !== true || bytesOver >= chunk.bytes)
-      if (chunk.end > bound || !(chunk.end <= this.#machine.first || dropsAll || isOld || isInFreedFile || isExcess)) break
+      if (chunk.end > bound || !(chunk.end <= Math.max(before, this.#machine.first) || dropsAll || isOld || isInFreedFile || isExcess))
+        break
       bytesOver -= chunk.bytes
       count++
     }

@@ -43,10 +43,13 @@ export interface LeaderDeps {
   isOverBudget(log: LogId): boolean
 }
 
+/** By the name in the queue's settings. */
+export type QueueOwners = Pick<ReadonlyMap<string, QueueOwner>, 'get'>
+
 export class QueueLeader {
   readonly #log: QueueLog
   readonly #deps: LeaderDeps
-  readonly #owners: ReadonlyMap<string, QueueOwner>
+  readonly #owners: QueueOwners
   readonly #onEnded: () => void
   readonly #dispatcher: Dispatcher
   readonly #limitLog: LimitLog
@@ -69,7 +72,7 @@ export class QueueLeader {
   #isOverBudget = false
 
   /** `onEnded`: an entry was not committed, or a log of topics has no session left, so this leader must be stopped. */
-  constructor(log: QueueLog, deps: LeaderDeps, owners: ReadonlyMap<string, QueueOwner>, onEnded: () => void) {
+  constructor(log: QueueLog, deps: LeaderDeps, owners: QueueOwners, onEnded: () => void) {
     this.#log = log
     this.#deps = deps
     this.#owners = owners

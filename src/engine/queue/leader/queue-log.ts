@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a leader needs from its replica of a queue log.
+
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
+import type { TenantId } from '#contract/record/tenant'
 import type { QueueTable } from '../../log/state/queue-table.ts'
 import type { QueueRecord } from '../core/entry-builder.ts'
 import type { LimitNotice, RecordSource, ScanRequest, ScanResult } from '../core/range/record-source.ts'
@@ -13,6 +15,8 @@ export interface RecordScanner extends RecordSource {
 
 export interface QueueLog {
   readonly id: LogId
+  /** Absent for the default tenant. */
+  readonly tenant?: TenantId | undefined
   readonly table: QueueTable
   readonly end: Position
   /** Set for a log of topics, which others append to and which has only range queues. */

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs a leader for each queue log that this node leads, and passes connections to it.
+
 import type { Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId } from '#contract/client/engine-client'
-import type { QueueConfigurator, QueueId, QueueOwner, QueueSettings, QueueStats } from '#contract/client/queue-client'
+import type { QueueConfigurator, QueueId, QueueOwner, QueueStats } from '#contract/client/queue-client'
+import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { ClientEndpoint, LeaderEndpoint } from '../protocol.ts'
 import { type LeaderDeps, QueueLeader } from './queue-leader.ts'
 import type { QueueLog } from './queue-log.ts'
@@ -12,19 +14,32 @@ import type { QueueLog } from './queue-log.ts'
 const RESTART_MS = 100
 
 interface Replica {
+  readonly tenant: TenantId
   /** False for a log of topics. */
   readonly holdsQueues: boolean
   leader?: QueueLeader | undefined
   restart?: Timer
 }
 
-export class QueueServer implements QueueConfigurator {
-  readonly owners = new Map<string, QueueOwner>()
+/** One tenant's access to the leaders of its logs. */
+export interface TenantLeaders extends QueueConfigurator {
+  readonly owners: Map<string, QueueOwner>
+  led(owner: string): Iterable<QueueId & QueueStats>
+  /** The leaders keep running. Their dead letters wait for the tenant's next owners. */
+  close(): void
+}
+
+interface Registrations {
+  readonly owners: Map<string, QueueOwner>
+  readonly watchers: ((log: LogId) => void)[]
+}
+
+export class QueueServer {
   /** Supplies the local replica of a log of topics, whose leader starts when a process attaches. */
   openOnDemand: ((log: LogId) => QueueLog | undefined) | undefined
   readonly #deps: LeaderDeps
   readonly #replicas = new Map<LogId, Replica>()
-  readonly #watchers: ((log: LogId) => void)[] = []
+  readonly #tenants = new Map<TenantId, Registrations>()
   #isStopped = false
 
   constructor(deps: LeaderDeps) {
@@ -35,29 +50,44 @@ export class QueueServer implements QueueConfigurator {
   update(log: QueueLog): void {
     this.remove(log.id)
     if (!log.isLeading || this.#isStopped) return
-    const replica: Replica = { holdsQueues: log.source === undefined }
+    const { tenant = DEFAULT_TENANT } = log
+    const owners = { get: (name: string) => this.#tenants.get(tenant)?.owners.get(name) }
+    const replica: Replica = { tenant, holdsQueues: log.source === undefined }
     this.#replicas.set(log.id, replica)
-    replica.leader = new QueueLeader(log, this.#deps, this.owners, () => {
+    replica.leader = new QueueLeader(log, this.#deps, owners, () => {
       if (log.source !== undefined) return this.remove(log.id)
       replica.leader?.stop()
       replica.leader = undefined
       replica.restart = this.#deps.ports.clock.after(RESTART_MS, () => this.update(log))
     })
-    if (replica.holdsQueues) for (const onLeading of this.#watchers) onLeading(log.id)
+    if (replica.holdsQueues) for (const onLeading of this.#tenants.get(tenant)?.watchers ?? []) onLeading(log.id)
   }
 
-  leads(log: LogId): boolean {
-    const replica = this.#replicas.get(log)
-    return replica?.holdsQueues === true && replica.leader !== undefined
-  }
-
-  watch(onLeading: (log: LogId) => void): void {
-    this.#watchers.push(onLeading)
-    for (const log of this.#replicas.keys()) if (this.leads(log)) onLeading(log)
-  }
-
-  async configure(log: LogId, settingsByUid: ReadonlyMap<number, QueueSettings>): Promise<void> {
-    await this.#replicas.get(log)?.leader?.configure(settingsByUid)
+  open(tenant: TenantId): TenantLeaders {
+    const registrations: Registrations = { owners: new Map(), watchers: [] }
+    const isOpen = (): boolean => this.#tenants.get(tenant) === registrations
+    const replicaOf = (log: LogId): Replica | undefined => {
+      const replica = this.#replicas.get(log)
+      return replica?.tenant === tenant && isOpen() ? replica : undefined
+    }
+    const leads = (log: LogId): boolean => replicaOf(log)?.holdsQueues === true && replicaOf(log)?.leader !== undefined
+    const logs = (): Iterable<LogId> => this.#replicas.keys()
+    this.#tenants.set(tenant, registrations)
+    return {
+      owners: registrations.owners,
+      leads,
+      watch: (onLeading) => {
+        registrations.watchers.push(onLeading)
+        for (const log of logs()) if (leads(log)) onLeading(log)
+      },
+      configure: async (log, settingsByUid) => await replicaOf(log)?.leader?.configure(settingsByUid),
+      *led(owner) {
+        for (const log of logs()) yield* replicaOf(log)?.leader?.queuesOf(owner) ?? []
+      },
+      close: () => {
+        if (isOpen()) this.#tenants.delete(tenant)
+      },
+    }
   }
 
   remove(log: LogId): void {
@@ -74,10 +104,6 @@ export class QueueServer implements QueueConfigurator {
   stop(): void {
     this.#isStopped = true
     for (const log of this.#replicas.keys()) this.remove(log)
-  }
-
-  *led(owner: string): Iterable<QueueId & QueueStats> {
-    for (const { leader } of this.#replicas.values()) yield* leader?.queuesOf(owner) ?? []
   }
 
   /** Closes the connection unless its first request attaches to a log that this node leads. */

@@ -1,23 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 // Creates the manager of dynamic logs, with hooks that register each log for maintenance and shared subscriptions.
+
 import { must } from '#base/assert'
 import type { EngineClient, LogId, StorageType } from '#contract/client/engine-client'
 import type { Archiving } from '../../archive/archiving.ts'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
-import type { ShareLog } from '../../interest/share-consumer.ts'
-import type { ShareTable } from '../../interest/share-table.ts'
 import type { SegmentStore } from '../../log/maintenance/segment-retention.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
+import { tenantOf } from '../../log/tenant-name.ts'
 import type { EngineMeta } from '../engine-options.ts'
 import type { LogTable } from '../log-table.ts'
 import { purgersOf } from '../maintenance/create-space-reclaimer.ts'
 import type { Maintenance } from '../maintenance/maintenance.ts'
-import type { RetentionPlan } from '../maintenance/retention-plan.ts'
+import type { RetentionPlans } from '../maintenance/retention-plans.ts'
 import type { SpaceReclaimer } from '../maintenance/space-reclaimer.ts'
 import type { LogGrowth } from '../partition/log-growth.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { SharedPartitions } from '../partition/shared/shared-partitions.ts'
 import type { QueueLogs } from '../queue-logs.ts'
+import type { TenantView } from '../tenant/tenant-view.ts'
 import type { DynamicLogs, LogGroups, LogLifecycle } from './dynamic-logs.ts'
 import { LogHosting } from './log-hosting.ts'
 import { ReplicatedLogs } from './replicated-logs.ts'
@@ -26,14 +27,14 @@ import { type DynamicLogsPorts, StandaloneLogs } from './standalone-logs.ts'
 export interface LifecycleDeps {
   readonly create: LogLifecycle['create']
   readonly maintenance: Maintenance
-  readonly retention: RetentionPlan
+  readonly retention: RetentionPlans
   readonly partitions: PartitionRegistry
   readonly sharedPartitions: () => SharedPartitions
   readonly queueLogs: QueueLogs
   readonly growth: LogGrowth
   readonly archiving: Archiving | undefined
-  readonly shares: ShareTable
-  readonly shareLog: (log: LogId) => ShareLog
+  /** The open view of a log's tenant. */
+  readonly viewOf: (log: LogId) => TenantView | undefined
   /** Undefined if disk space is not monitored. */
   readonly diskSpace: SpaceReclaimer | undefined
   /** The files that the stripes of type segment share. */
@@ -68,8 +69,7 @@ function createLifecycle(table: LogTable, lifecycleDeps: LifecycleDeps): LogLife
     partitions,
     queueLogs,
     growth,
-    shares,
-    shareLog,
+    viewOf,
     diskSpace,
     segments: sharedFiles,
     metricsOf,
@@ -77,11 +77,14 @@ function createLifecycle(table: LogTable, lifecycleDeps: LifecycleDeps): LogLife
   return {
     create,
     starting: (log) => {
-      if (!table.holdsQueues(log)) shares.include(shareLog(log), table.describe(log)?.topic)
+      const view = viewOf(log)
+      if (!table.holdsQueues(log)) view?.feed.shares.include(view.shareLog(log), table.describe(log)?.topic)
     },
     opened: (stripe, segments) => {
       const { machine } = stripe
-      const { topic, partition, holdsQueues, holdsPartitions } = must(table.describe(machine.log), 'a log that is opened is in the table')
+      const description = must(table.describe(machine.log), 'a log that is opened is in the table')
+      const { topic, partition, holdsQueues, holdsPartitions } = description
+      const tenant = tenantOf(description)
       if (holdsQueues) {
         // A node without data has no files.
         if (segments !== undefined) maintenance.add(machine, queueLogs.add(stripe, segments, metricsOf(machine.storage)))
@@ -89,13 +92,13 @@ function createLifecycle(table: LogTable, lifecycleDeps: LifecycleDeps): LogLife
       }
       if (holdsPartitions) {
         if (machine.stored !== undefined)
-          maintenance.add(machine, lifecycleDeps.sharedPartitions().addReplica(stripe, metricsOf(machine.storage)))
+          maintenance.add(machine, lifecycleDeps.sharedPartitions().addReplica(tenant, stripe, metricsOf(machine.storage)))
         return
       }
       if (partition !== undefined) {
         // A node without data has no files.
         if (segments === undefined) return
-        const kept = partitions.add(stripe, partition, segments, metricsOf(machine.storage))
+        const kept = partitions.add(tenant, stripe, partition, segments, metricsOf(machine.storage))
         lifecycleDeps.archiving?.onLogOpened(stripe)
         maintenance.add(machine, kept)
         diskSpace?.addPartition(machine.log, kept, segments)
@@ -103,16 +106,17 @@ function createLifecycle(table: LogTable, lifecycleDeps: LifecycleDeps): LogLife
       }
       lifecycleDeps.archiving?.onLogOpened(stripe)
       const files = segments ?? (machine.storage === 'segment' ? sharedFiles : undefined)
-      if (topic !== undefined) maintenance.add(machine, retention.add(machine, topic, segments))
+      if (topic !== undefined) maintenance.add(machine, retention.of(tenant).add(machine, topic, segments))
       else {
-        retention.addStripe(machine)
-        maintenance.add(machine)
+        retention.of(tenant).addStripe(machine, segments)
+        maintenance.add(machine, undefined, () => retention.topicLimitsOf(tenant))
       }
       if (machine.stored !== undefined)
         diskSpace?.add({ purgers: purgersOf([machine], metricsOf), ...(files && { segments: files }) }, topic === undefined)
     },
     removed: (log) => {
-      shares.exclude(log)
+      viewOf(log)?.feed.shares.exclude(log)
+      lifecycleDeps.sharedPartitions().forget(log)
       growth.notify(log)
     },
     closed: async ({ machine }) => {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Enforces `engine.independent_logs_max`. Topics beyond the limit use a stripe.
+// Enforces `engine.independent_logs_max`, for each tenant separately. Topics beyond the limit use a stripe.
 import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 

@@ -3,8 +3,10 @@
 // `StandaloneLogs` and, in a cluster, `ReplicatedLogs`.
 
 import type { ReplicaStart } from '#contract/client/cluster/group-routes'
+import type { Redundancy } from '#contract/client/cluster/log-catalogue'
 import type { AppendOutcome, LogDescription, LogId, PartitionName, StorageType } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
+import type { TenantId } from '#contract/record/tenant'
 import type { StateMachine } from '#raft'
 import type { ReplicaGroup } from '../../cluster/replicas.ts'
 import type { Proposer } from '../../log/append/append.ts'
@@ -17,28 +19,28 @@ export interface DynamicLogs {
   start(): Promise<void>
   /** Refuses new work and waits for work in flight. */
   stop(): Promise<void>
-  /** Returns or creates a topic's dedicated log. Undefined if the topic must use a stripe. */
-  obtain(storage: StorageType, topic: string): LogId | undefined
+  /** Returns or creates a dedicated log by its topic's qualified name. Undefined if the topic must use a stripe. */
+  obtain(storage: StorageType, name: string): LogId | undefined
   /** Returns or creates a topic's stripe. `archive` is set for an external topic. */
-  share(storage: StorageType, topic: string, archive?: string): LogId
+  share(tenant: TenantId, storage: StorageType, topic: string, archive?: string): LogId
   /** Returns or creates a stripe by catalogue name, like `obtain`. */
   obtainStripe(storage: StorageType, name: string): LogId
   /** Like `obtainStripe`, but resolves with the final id once the log is open. Errors are retriable. */
   createStripe(storage: StorageType, name: string): Promise<LogId>
   /** Returns or creates a partition's log, regardless of the log limit. Calls for one partition must not overlap. Errors are retriable. */
-  createPartition(partition: PartitionName, replicas: number | undefined): Promise<LogId>
+  createPartition(tenant: TenantId, partition: PartitionName, replicas: number | undefined): Promise<LogId>
   /** Returns or creates a queue log, like `createPartition`. */
   createQueueLog(name: string): Promise<LogId>
   /** Returns or creates a log that partitions share, like `createPartition`. */
   createSharedLog(name: string): Promise<LogId>
-  /** The replication factor at creation. Undefined for a log created on a standalone node. */
-  replicasOf(log: LogId): number | undefined
+  /** The redundancy at creation. Undefined for a log created on a standalone node. */
+  redundancyOf(log: LogId): Redundancy | undefined
   /** Queues a batch for a provisional log id. False if the id is not pending. */
   wait(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): boolean
   /** Describes the log that a provisional id is waiting for. */
   describePending?(log: LogId): LogDescription | undefined
-  /** Rejects the batches queued by `wait`. */
-  abandonAppends?(): void
+  /** Rejects the batches that `wait` has queued for some logs. */
+  abandonAppends?(isAffected: (log: LogId) => boolean): void
   /** Removes a log and its data by catalogue name, rejecting concurrent appends. False if there is no such log. */
   remove(storage: StorageType, name: string): Promise<boolean>
   /** Lowering the limit does not remove existing logs. */
@@ -57,11 +59,11 @@ export interface LogGroups {
   leftovers(): Promise<readonly LogId[]>
 }
 
-/** Stripes share their files, and a partition starts in the write-ahead log. Any other segment log has files of its own. */
+/** The default tenant's stripes share their files, and a partition starts in the write-ahead log. Any other segment log has files of its own. */
 export type LogLayout = 'stripe' | 'partition' | 'dedicated'
 
-export const layoutOf = ({ model, partition, holdsQueues }: LogDescription): LogLayout =>
-  partition !== undefined ? 'partition' : model === 'shared' && !holdsQueues ? 'stripe' : 'dedicated'
+export const layoutOf = ({ tenant, model, partition, holdsQueues }: LogDescription): LogLayout =>
+  partition !== undefined ? 'partition' : model === 'shared' && !holdsQueues && tenant === undefined ? 'stripe' : 'dedicated'
 
 export interface ReplicatedGroup {
   /** Initial members of a new group. */
@@ -84,7 +86,7 @@ export interface OpenedGroup {
 
 /** Hooks into the lifecycle of a dynamic log. */
 export interface LogLifecycle {
-  create(log: LogId, storage: StorageType): Stripe
+  create(description: LogDescription): Stripe
   /** Called before new batches are committed, so that shared subscriptions miss none. */
   starting(log: LogId): void
   /** Called when the log's state is recovered. `segments` are its own files, if any. */

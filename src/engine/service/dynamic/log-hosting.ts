@@ -116,7 +116,7 @@ export class LogHosting {
 
   #open(description: LogDescription, members: ReplicaStart): void {
     const { id, storage } = description
-    const stripe = this.#lifecycle.create(id, storage)
+    const stripe = this.#lifecycle.create(description)
     stripe.moved.splitEarlier = this.#table.routes.splitBefore(id)
     const shared = { members, isInitial: id < this.#table.firstDynamicId }
     const { proposer, replica, entries, segments, leading } = this.#groups.open(id, storage, stripe.machine, shared, layoutOf(description))

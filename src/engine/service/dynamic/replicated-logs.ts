@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Dynamic logs in a cluster. The first publisher to a topic adds its log to the metadata catalogue. Every node, including the
 // requester, becomes a host or a client of the log when it applies that change.
+
 import { must } from '#base/assert'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { CataloguedLog, CatalogueListener, LogDirectory, LogReplication } from '#contract/client/cluster/log-catalogue'
+import type { CataloguedLog, CatalogueListener, LogDirectory, LogReplication, Redundancy } from '#contract/client/cluster/log-catalogue'
 import {
   type AppendOutcome,
   type LogDescription,
@@ -16,13 +17,15 @@ import {
 import { EXTERNAL_NEEDS_UPGRADE } from '#contract/client/log-intake'
 import { stripeSetKeyOf } from '#contract/client/stripe-set'
 import type { RecordBatch } from '#contract/record/record-batch'
+import type { TenantId } from '#contract/record/tenant'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
 import { WaitingAppends } from '../../log/append/waiting-appends.ts'
+import { qualified, unqualified } from '../../log/tenant-name.ts'
 import { describeNamed, type LogTable } from '../log-table.ts'
 import { nameOfPartition, sharedLogNamed } from '../partition/partition-name.ts'
 import { DedicatedLogLimit } from './dedicated-log-limit.ts'
 import type { DynamicLogs } from './dynamic-logs.ts'
-import { stripeNamed } from './dynamic-stripe.ts'
+import { qualifiedSet, stripeNamed } from './dynamic-stripe.ts'
 import type { LogHosting } from './log-hosting.ts'
 import type { DynamicLogsPorts } from './standalone-logs.ts'
 
@@ -40,6 +43,7 @@ export interface ReplicatedLogsOptions {
 interface PendingLog {
   /** Provisional. */
   readonly id: LogId
+  readonly tenant: TenantId
   readonly storage: StorageType
   /** Catalogue name. */
   readonly name: string
@@ -93,17 +97,19 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
   }
 
   /** In-memory logs are local to each node, so their topics always use stripes. */
-  obtain(storage: StorageType, topic: string): LogId | undefined {
+  obtain(storage: StorageType, name: string): LogId | undefined {
     if (storage === 'memory') return undefined
-    const known = this.#knownAs(storage, topic)
+    const known = this.#knownAs(storage, name)
     if (known !== undefined || this.#isStopping) return known
-    if (!this.#limit.admits({ existing: this.#logs.size - this.#table.exemptCount, wanted: this.#pending.size })) return undefined
-    return this.#request(storage, topic)
+    const { tenant } = unqualified(name)
+    let wanted = 0
+    for (const pending of this.#pending.values()) if (pending.tenant === tenant) wanted++
+    return this.#limit.admits({ existing: this.#table.limitedCountOf(tenant), wanted }) ? this.#request(storage, name) : undefined
   }
 
-  share(storage: StorageType, topic: string, archive?: string): LogId {
-    const set = stripeSetKeyOf({ ...this.#options.cluster.redundancyOf(topic), archive })
-    return this.#table.routes.logOf(storage, storage === 'memory' ? undefined : set, topic, this.obtainStripe)
+  share(tenant: TenantId, storage: StorageType, topic: string, archive?: string): LogId {
+    const set = stripeSetKeyOf({ ...this.#options.cluster.redundancyOf(tenant, topic), archive })
+    return this.#table.routes.logOf(storage, storage === 'memory' ? undefined : qualifiedSet(tenant, set), topic, this.obtainStripe)
   }
 
   readonly obtainStripe = (storage: StorageType, name: string): LogId => this.#knownAs(storage, name) ?? this.#request(storage, name)
@@ -113,11 +119,11 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
     return this.#createNamed(name, 'the new stripe', () => this.#options.cluster.replicate(redundancy), storage)
   }
 
-  createPartition(partition: PartitionName, replicas: number | undefined): Promise<LogId> {
+  createPartition(tenant: TenantId, partition: PartitionName, replicas: number | undefined): Promise<LogId> {
     const { cluster } = this.#options
     const { topic, index } = partition
-    return this.#createNamed(nameOfPartition(partition), `partition ${index} of ${topic}`, () =>
-      cluster.replicate(cluster.redundancyOf(topic, replicas), true),
+    return this.#createNamed(qualified(tenant, nameOfPartition(partition)), `partition ${index} of ${topic}`, () =>
+      cluster.replicate(cluster.redundancyOf(tenant, topic, replicas), true),
     )
   }
 
@@ -148,8 +154,8 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
     return log
   }
 
-  replicasOf(log: LogId): number | undefined {
-    return this.#logs.get(log)?.replication?.replicas
+  redundancyOf(log: LogId): Redundancy | undefined {
+    return this.#logs.get(log)?.replication
   }
 
   wait(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): boolean {
@@ -166,8 +172,8 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
     return pending && describeNamed(log, pending.storage, pending.name)
   }
 
-  abandonAppends(): void {
-    for (const { appends } of this.#pending.values()) reject(appends, 'busy')
+  abandonAppends(isAffected: (log: LogId) => boolean): void {
+    for (const { id, appends } of this.#pending.values()) if (isAffected(id)) reject(appends, 'busy')
   }
 
   async remove(storage: StorageType, name: string): Promise<boolean> {
@@ -196,7 +202,8 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
   }
 
   #request(storage: StorageType, name: string): LogId {
-    const pending: PendingLog = { id: this.#nextProvisional++, storage, name, appends: new WaitingAppends(), isInFlight: false }
+    const { tenant } = unqualified(name)
+    const pending: PendingLog = { id: this.#nextProvisional++, tenant, storage, name, appends: new WaitingAppends(), isInFlight: false }
     this.#pending.set(keyOf(storage, name), pending)
     this.#pendingById.set(pending.id, pending)
     if (!this.#isStopping) this.#register(pending)
@@ -223,7 +230,7 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
   #register(pending: PendingLog): void {
     const { storage, name, appends } = pending
     const { directory, cluster } = this.#options
-    const redundancy = stripeNamed(name) ?? cluster.redundancyOf(name)
+    const redundancy = stripeNamed(name) ?? cluster.redundancyOf(pending.tenant, unqualified(name).name)
     const createdAtMs = this.#ports.clock.realtime()
     pending.isInFlight = true
     const entry = { firstId: this.#table.firstDynamicId, storage, topic: name, createdAtMs }

@@ -12,11 +12,14 @@ import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
 import type { LogId, PartitionName, StorageType } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import { STRIPE_REPLICAS, stripeSetKeyOf } from '#contract/client/stripe-set'
+import type { TenantId } from '#contract/record/tenant'
 import type { Stripe } from '../../log/stripe.ts'
+import { qualified, unqualified } from '../../log/tenant-name.ts'
 import type { LogTable } from '../log-table.ts'
 import { nameOfPartition } from '../partition/partition-name.ts'
 import { DedicatedLogLimit, type DedicatedLogLimitPorts } from './dedicated-log-limit.ts'
 import { type DynamicLogs, type LogGroups, type LogLifecycle, layoutOf } from './dynamic-logs.ts'
+import { qualifiedSet } from './dynamic-stripe.ts'
 import { LogsOnDisk } from './logs-on-disk.ts'
 
 export interface DynamicLogsPorts extends DedicatedLogLimitPorts {
@@ -88,16 +91,16 @@ export class StandaloneLogs implements DynamicLogs {
     if (logs.length > 0) this.#ports.logger.log('info', 'opened dedicated logs', { logs: logs.length })
   }
 
-  obtain(storage: StorageType, topic: string): LogId | undefined {
-    const existing = this.#table.named(storage, topic)?.machine.log
+  obtain(storage: StorageType, name: string): LogId | undefined {
+    const existing = this.#table.named(storage, name)?.machine.log
     if (existing !== undefined || this.#stopping) return existing
-    if (!this.#limit.admits({ existing: this.#logs.size - this.#table.exemptCount })) return undefined
-    return this.#addNew(storage, topic)
+    if (!this.#limit.admits({ existing: this.#table.limitedCountOf(unqualified(name).tenant) })) return undefined
+    return this.#addNew(storage, name)
   }
 
-  share(storage: StorageType, topic: string, archive?: string): LogId {
+  share(tenant: TenantId, storage: StorageType, topic: string, archive?: string): LogId {
     const set = stripeSetKeyOf({ replicas: STRIPE_REPLICAS, archive })
-    return this.#table.routes.logOf(storage, set, topic, this.obtainStripe)
+    return this.#table.routes.logOf(storage, qualifiedSet(tenant, set), topic, this.obtainStripe)
   }
 
   readonly obtainStripe = (storage: StorageType, name: string): LogId => this.#table.idOf(storage, name) ?? this.#addNew(storage, name)
@@ -106,8 +109,8 @@ export class StandaloneLogs implements DynamicLogs {
     return this.#createNamed(name, 'the new stripe', storage)
   }
 
-  createPartition(partition: PartitionName): Promise<LogId> {
-    return this.#createNamed(nameOfPartition(partition), `partition ${partition.index} of ${partition.topic}`)
+  createPartition(tenant: TenantId, partition: PartitionName): Promise<LogId> {
+    return this.#createNamed(qualified(tenant, nameOfPartition(partition)), `partition ${partition.index} of ${partition.topic}`)
   }
 
   createSharedLog(name: string): Promise<LogId> {
@@ -131,7 +134,7 @@ export class StandaloneLogs implements DynamicLogs {
     return log.entry.id
   }
 
-  replicasOf(): undefined {}
+  redundancyOf(): undefined {}
 
   /** A standalone node uses no provisional ids. */
   wait(): boolean {
@@ -163,11 +166,10 @@ export class StandaloneLogs implements DynamicLogs {
   }
 
   #add(entry: CataloguedLog): StandaloneLog {
-    const stripe = this.#lifecycle.create(entry.id, entry.storage)
+    const stripe = this.#lifecycle.create(this.#table.add(entry))
     const log: StandaloneLog = { stripe, entry, isCatalogued: false, isRemoving: false, work: undefined }
     stripe.hold(() => this.#create(log))
     this.#logs.set(entry.id, log)
-    this.#table.add(entry)
     this.#table.setReplica(entry.id, stripe)
     return log
   }

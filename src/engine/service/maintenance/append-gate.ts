@@ -25,9 +25,11 @@ export class AppendGate {
     this.#waiting.push({ log, batch, done })
   }
 
-  /** Rejects all queued appends. */
-  abandon(): void {
-    for (const { done } of this.#waiting.splice(0)) done({ kind: 'rejected', reason: 'busy' })
+  /** Rejects the queued appends of some logs. */
+  abandon(isAffected: (log: LogId) => boolean): void {
+    const abandoned = this.#waiting.filter(({ log }) => isAffected(log))
+    this.#waiting = this.#waiting.filter(({ log }) => !isAffected(log))
+    for (const { done } of abandoned) done({ kind: 'rejected', reason: 'busy' })
   }
 
   /** Resubmits the queued appends ahead of any new ones. */

@@ -3,7 +3,6 @@
 
 import { ignoreFailure } from '#base/error'
 import type { LogId, StorageType } from '#contract/client/engine-client'
-import type { RetentionHoldSource } from '#contract/client/retention-holds'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
 import { LogPurger } from '../../log/maintenance/log-purger.ts'
 import type { SegmentStore } from '../../log/maintenance/segment-retention.ts'
@@ -15,14 +14,13 @@ import type { LogTable } from '../log-table.ts'
 import type { Maintenance } from './maintenance.ts'
 import { type DiskSpaceDeps, type DiskSpaceOptions, SpaceReclaimer } from './space-reclaimer.ts'
 
-export interface DiskSpaceWiring extends Pick<DiskSpaceDeps, 'pause' | 'resume' | 'relieve' | 'queueUsage' | 'mayDrop'> {
+export interface DiskSpaceWiring extends Pick<DiskSpaceDeps, 'pause' | 'resume' | 'relieve' | 'queueUsage' | 'mayDrop' | 'holdSources'> {
   readonly table: LogTable
   /** Undefined on a standalone node. */
   readonly cluster: () => Pick<EngineCluster, 'has' | 'retainedUpTo'> | undefined
   readonly maintenance: Maintenance
   /** The files that the stripes of type segment share. */
   readonly segments: SegmentStore
-  readonly holds: RetentionHoldSource
   readonly metricsOf: (storage: StorageType) => StripeMetrics
 }
 
@@ -33,7 +31,8 @@ export function createSpaceReclaimer({ kv, clock, logger }: EnginePorts, options
     clock,
     logger,
     runExclusive: (work) => maintenance.runExclusive(work),
-    ends: () => new Map(table.all.filter(({ isHeld }) => !isHeld).map(({ machine }) => [machine.log, machine.end])),
+    tenantOf: (log) => table.tenantOf(log),
+    endsOf: (tenant) => new Map(table.replicasOf(tenant).flatMap(({ isHeld, machine }) => (isHeld ? [] : [[machine.log, machine.end]]))),
     advanceMarks: () => {
       const peers = cluster()
       for (const { log, end, retained } of table.all.map(({ machine }) => machine))

@@ -26,6 +26,8 @@ export const topicLimits = (topics: Config['topic']): readonly TopicLimits[] =>
     archive === undefined ? { filter, maxAgeMs: maxAge, maxBytes } : { filter, maxAgeMs: 0, maxBytes: 0 },
   )
 
+const NO_LIMITS = new FilterList<TopicLimits>([])
+
 /** Blocked readers listed in a warning. */
 const READERS_SHOWN = 10
 
@@ -47,6 +49,8 @@ interface MaintainedLog {
   readonly corruption: CorruptionRemoval
   /** Set for a dedicated log, whose limits are its topic's. Stripes use the shared rounds. */
   readonly round: RetentionRound | undefined
+  /** The current limits of the topics in a stripe. */
+  readonly limits: () => FilterList<TopicLimits>
 }
 
 export class Maintenance {
@@ -57,27 +61,22 @@ export class Maintenance {
   readonly #logs = new Map<LogId, MaintainedLog>()
   readonly #blocked: BlockedReaders
   readonly #ledgers: LedgerCache
-  #limits: FilterList<TopicLimits>
   #last: Promise<unknown> = Promise.resolve()
   #stopping = false
 
-  /** `rounds` applies retention to the initial `machines`. */
+  /** `rounds` applies retention to all stripes. */
   constructor(
-    machines: readonly StripeMachine[],
     rounds: readonly RetentionRound[],
     ports: MaintenancePorts,
     metricsOf: (storage: StorageType) => StripeMetrics,
-    limits: readonly TopicLimits[],
     targets: ScrubTargets,
     topicCacheBytes: number,
   ) {
     this.#ledgers = new LedgerCache(topicCacheBytes)
     this.#rounds = rounds
     this.#metricsOf = metricsOf
-    this.#limits = new FilterList(limits)
     this.scrubber = new Scrubber(targets, ports, createScrubberMetrics(ports.metrics))
     this.#blocked = new BlockedReaders(ports.clock)
-    for (const machine of machines) this.add(machine)
     registerCorruptionGauges(ports.metrics, {
       blocked: () => this.blocked().length,
       ranges: () => this.scrubber.damaged.length,
@@ -91,12 +90,12 @@ export class Maintenance {
   }
 
   /** Adds a log, with its own `round` unless a shared one covers it. Ignores in-memory logs. */
-  add(machine: StripeMachine, round?: RetentionRound): void {
+  add(machine: StripeMachine, round?: RetentionRound, limits = () => NO_LIMITS): void {
     if (machine.stored === undefined) return
     const metrics = this.#metricsOf(machine.storage)
     const removal = new RunRemoval(machine, metrics)
     const topics = new TopicRetention(machine, removal, this.#ledgers)
-    this.#logs.set(machine.log, { machine, topics, corruption: new CorruptionRemoval(machine, removal, metrics), round })
+    this.#logs.set(machine.log, { machine, topics, corruption: new CorruptionRemoval(machine, removal, metrics), round, limits })
     this.scrubber.add(machine)
   }
 
@@ -105,11 +104,6 @@ export class Maintenance {
     if (!this.#logs.has(machine.log)) return
     await this.scrubber.forget(machine)
     await this.runExclusive(async () => void this.#logs.delete(machine.log))
-  }
-
-  /** Takes effect with the next round, or step. */
-  setLimits(limits: readonly TopicLimits[]): void {
-    this.#limits = new FilterList(limits)
   }
 
   async stop(): Promise<void> {
@@ -124,7 +118,7 @@ export class Maintenance {
       const stopped = (): boolean => this.#stopping
       await copies?.run(nowMs, stopped)
       // Topics come first, so that files they empty are freed in the same round.
-      for (const { topics, round } of [...this.#logs.values()]) if (round === undefined) await topics.run(this.#limits, nowMs, stopped)
+      for (const { topics, round, limits } of [...this.#logs.values()]) if (round === undefined) await topics.run(limits(), nowMs, stopped)
       const own = [...this.#logs.values()].flatMap(({ round }) => round ?? [])
       for (let at = 0; at < own.length; at += CONCURRENT_ROUNDS) {
         const rounds = own.slice(at, at + CONCURRENT_ROUNDS).map((round) => round.run(nowMs, stopped))

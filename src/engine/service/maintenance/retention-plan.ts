@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Assigns retention limits to logs. Stripes share the cluster's limits. A dedicated log has its topic's limits, which default to the
-// cluster's.
+// Assigns retention limits to one tenant's logs. Its stripes share the cluster's limits. A dedicated log has its topic's limits, which
+// default to the cluster's.
+
 import { FilterList } from '#base/collection/filter-list'
 import type { LogId, StorageType } from '#contract/client/engine-client'
+import { dropOldest, OldestRecords } from '../../log/maintenance/oldest-records.ts'
 import { Retention, type RetentionLimits } from '../../log/maintenance/retention.ts'
 import { SegmentRetention, type SegmentStore } from '../../log/maintenance/segment-retention.ts'
 import type { TopicLimits } from '../../log/maintenance/topic-retention.ts'
@@ -20,7 +22,7 @@ interface DedicatedLimits extends Mutable {
   readonly topic: string
 }
 
-export class RetentionPlan {
+export class RetentionPlan implements RetentionRound {
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
   #cluster: RetentionLimits
   #topics: FilterList<TopicLimits>
@@ -30,14 +32,23 @@ export class RetentionPlan {
   readonly #segment: Mutable = { ...UNLIMITED }
   readonly #stripes = { rocksdb: new Map<LogId, Retention>(), segment: new Map<LogId, Retention>() }
   readonly #rocksdbStripes = new Map<LogId, StripeMachine>()
+  /** Undefined unless the segment stripes share their files. */
+  readonly #sharedFiles: SegmentRetention | undefined
+  /** The segment stripes that have files of their own. */
+  readonly #ownFiles = new Map<LogId, { readonly records: OldestRecords; readonly round: RetentionRound }>()
   readonly #dedicated = new Map<LogId, DedicatedLimits>()
 
   /** The byte limit of `cluster` covers all stripes of a storage type together. */
-  constructor(cluster: RetentionLimits, topics: readonly TopicLimits[], metricsOf: (storage: StorageType) => StripeMetrics) {
+  constructor(cluster: RetentionLimits, metricsOf: (storage: StorageType) => StripeMetrics, segments?: SegmentStore) {
     this.#metricsOf = metricsOf
     this.#cluster = cluster
-    this.#topics = new FilterList(topics)
+    this.#topics = new FilterList([])
+    this.#sharedFiles = segments && new SegmentRetention(segments, this.#stripes.segment, () => this.#cluster.maxBytes)
     this.#apply()
+  }
+
+  get topics(): FilterList<TopicLimits> {
+    return this.#topics
   }
 
   setCluster(limits: RetentionLimits): void {
@@ -50,24 +61,30 @@ export class RetentionPlan {
     this.#apply()
   }
 
-  /** Creates the retention rounds for stripes, including stripes added later. */
-  rounds(machines: readonly StripeMachine[], segments: SegmentStore): readonly RetentionRound[] {
-    for (const machine of machines) this.addStripe(machine)
-    const ofRocksdb: RetentionRound = {
-      run: async (nowMs, stopped) => {
-        // The number of full replicas on this node may have changed.
-        this.#apply()
-        for (const retention of [...this.#stripes.rocksdb.values()]) await retention.run(nowMs, stopped)
-      },
-    }
-    return [ofRocksdb, new SegmentRetention(segments, this.#stripes.segment, () => this.#cluster.maxBytes)]
+  /** One round for all stripes. */
+  async run(nowMs: number, stopped: () => boolean): Promise<void> {
+    // The number of full replicas on this node may have changed.
+    this.#apply()
+    for (const retention of [...this.#stripes.rocksdb.values()]) await retention.run(nowMs, stopped)
+    await this.#sharedFiles?.run(nowMs, stopped)
+    const stripes = [...this.#ownFiles.values()]
+    const logs = stripes.map(({ records }) => records)
+    const { maxBytes } = this.#cluster
+    if (maxBytes > 0) await dropOldest(logs, logs.reduce((sum, { bytes }) => sum + bytes, 0) - maxBytes, stopped)
+    for (const { round } of stripes) await round.run(nowMs, stopped)
   }
 
-  /** Adds a stripe, which shares the limits of its storage type. */
-  addStripe(machine: StripeMachine): void {
+  /** Adds a stripe, which shares the limits of its storage type. `files` are its own, if it has any. */
+  addStripe(machine: StripeMachine, files?: SegmentStore): void {
     const { log, storage } = machine
     if (storage === 'memory' || machine.stored === undefined) return
-    this.#stripes[storage].set(log, new Retention(machine, storage === 'rocksdb' ? this.#rocksdb : this.#segment, this.#metricsOf(storage)))
+    const metrics = this.#metricsOf(storage)
+    const retention = new Retention(machine, storage === 'rocksdb' ? this.#rocksdb : this.#segment, metrics)
+    if (files === undefined) this.#stripes[storage].set(log, retention)
+    else {
+      const round = new SegmentRetention(files, new Map([[log, retention]]), () => 0)
+      this.#ownFiles.set(log, { records: new OldestRecords(machine, metrics), round })
+    }
     if (storage === 'rocksdb') this.#rocksdbStripes.set(log, machine)
     this.#apply()
   }
@@ -92,6 +109,7 @@ export class RetentionPlan {
   remove(log: LogId): void {
     this.#dedicated.delete(log)
     this.#stripes.segment.delete(log)
+    this.#ownFiles.delete(log)
     this.#rocksdbStripes.delete(log)
     if (this.#stripes.rocksdb.delete(log)) this.#apply()
   }

@@ -10,13 +10,11 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
 import type { LogId } from '#contract/client/engine-client'
-import type { RetentionHoldSource } from '#contract/client/retention-holds'
-import type { RetentionHoldTable } from '../../interest/retention-hold-table.ts'
-import type { LogPurger } from '../../log/maintenance/log-purger.ts'
+import type { LogPurger, RetentionHolds } from '../../log/maintenance/log-purger.ts'
 import type { DiskState } from '../../log/maintenance/queue-log-cleaner.ts'
 import type { SegmentStore } from '../../log/maintenance/segment-retention.ts'
 import { QueueBudget } from './queue-budget.ts'
-import { RetentionHoldCache } from './retention-hold-cache.ts'
+import { type HoldSources, RetentionHoldCache } from './retention-hold-cache.ts'
 
 const CHECK_MS = 1_000
 /** Check interval while appends are paused. */
@@ -85,13 +83,11 @@ export interface PurgeGroup {
   readonly partition?: PurgeablePartition
 }
 
-export interface DiskSpaceDeps {
+export interface DiskSpaceDeps extends HoldSources {
   readonly clock: Clock
   readonly logger: Logger
   /** Runs work under the maintenance lock. */
   readonly runExclusive: <Result>(work: () => Promise<Result>) => Promise<Result>
-  readonly ends: () => ReadonlyMap<LogId, number>
-  readonly holds: RetentionHoldSource
   /** Bytes of the key-value store on the disk. */
   readonly tableBytes: () => number
   /** The size of the records in a local replica. */
@@ -135,7 +131,7 @@ export class SpaceReclaimer {
   constructor(options: DiskSpaceOptions, deps: DiskSpaceDeps) {
     this.#options = options
     this.#deps = deps
-    this.#holds = new RetentionHoldCache(deps.clock, deps.ends, deps.holds)
+    this.#holds = new RetentionHoldCache(deps.clock, deps)
     this.#freeMinBytes = options.freeMinBytes
     this.queueBudget = new QueueBudget(options.queueBytesMax, deps.logger)
   }
@@ -277,7 +273,7 @@ export class SpaceReclaimer {
   }
 
   /** Drops the oldest messages, but only if that can free enough: a disk filled by other programs is no reason to lose data. */
-  async #dropOldest(holds: RetentionHoldTable): Promise<void> {
+  async #dropOldest(holds: RetentionHolds): Promise<void> {
     const missing = await this.#shortfall()
     const { droppableBytes, causedBytes } = this.#attribute(missing)
     if (missing <= 0 || missing > droppableBytes) return
@@ -331,12 +327,12 @@ export class SpaceReclaimer {
   }
 
   /** Purges until there is enough space or no progress; the last level takes a single step. Resolves with the bytes freed. */
-  #purge(group: PurgeGroup, holds: RetentionHoldTable, effort: Effort, bytesMax = ALL): Promise<number> {
+  #purge(group: PurgeGroup, holds: RetentionHolds, effort: Effort, bytesMax = ALL): Promise<number> {
     if (group.segments === undefined || group.partition?.isOldestInline === true) return this.#purgeTables(group, holds, effort, bytesMax)
     return this.#purgeFiles(group, group.segments, holds, effort)
   }
 
-  async #purgeFiles(group: PurgeGroup, segments: SegmentStore, holds: RetentionHoldTable, effort: Effort): Promise<number> {
+  async #purgeFiles(group: PurgeGroup, segments: SegmentStore, holds: RetentionHolds, effort: Effort): Promise<number> {
     const { dropsHeld } = effort
     let freed = 0
     for (let missing = await this.#shortfall(); missing > 0 && !this.#stopping; missing = await this.#shortfall()) {
@@ -356,7 +352,7 @@ export class SpaceReclaimer {
     return freed
   }
 
-  async #purgeTables({ purgers }: PurgeGroup, holds: RetentionHoldTable, effort: Effort, bytesMax: number): Promise<number> {
+  async #purgeTables({ purgers }: PurgeGroup, holds: RetentionHolds, effort: Effort, bytesMax: number): Promise<number> {
     const missing = await this.#shortfall()
     if (missing <= 0) return 0
     const bytes = Math.max(Math.min(missing, bytesMax), this.#deps.tableBytes() * COMPACTED_FRACTION)

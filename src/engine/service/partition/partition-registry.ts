@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The retention and timestamp index of each partition that is stored on this node.
+
 import type { Kv } from '#base/port/kv'
 import type { LogId, PartitionName } from '#contract/client/engine-client'
 import type { PartitionRetentionPolicy, RetentionLookup } from '#contract/client/partition-client'
 import type { RecordBatch } from '#contract/record/record-batch'
+import type { TenantId } from '#contract/record/tenant'
 import type { SegmentStore } from '../../log/maintenance/segment-retention.ts'
 import { TimestampIndex } from '../../log/search/timestamp-index.ts'
 import type { Stripe } from '../../log/stripe.ts'
@@ -25,25 +27,29 @@ export interface LocalPartition {
 export class PartitionRegistry {
   readonly #kv: Kv
   readonly #partitions = new Map<LogId, LocalPartition>()
-  readonly #lookups = new Map<string, RetentionLookup>()
+  readonly #lookups = new Map<TenantId, Map<string, RetentionLookup>>()
 
   constructor(kv: Kv) {
     this.#kv = kv
   }
 
-  setRetentionLookup(lookup: RetentionLookup, owner: string): void {
-    this.#lookups.set(owner, lookup)
+  setRetentionLookup(tenant: TenantId, lookup: RetentionLookup, owner: string): void {
+    this.#lookups.set(tenant, (this.#lookups.get(tenant) ?? new Map<string, RetentionLookup>()).set(owner, lookup))
   }
 
-  policyFor(partition: PartitionName): PartitionRetentionPolicy | undefined {
+  dropRetentionLookups(tenant: TenantId): void {
+    this.#lookups.delete(tenant)
+  }
+
+  policyFor(tenant: TenantId, partition: PartitionName): PartitionRetentionPolicy | undefined {
     let policy: PartitionRetentionPolicy | undefined
-    for (const lookup of this.#lookups.values()) policy ??= lookup(partition)
+    for (const lookup of this.#lookups.get(tenant)?.values() ?? []) policy ??= lookup(partition)
     return policy
   }
 
-  add(stripe: Stripe, partition: PartitionName, files: SegmentStore, metrics: StripeMetrics): PartitionRetention {
+  add(tenant: TenantId, stripe: Stripe, partition: PartitionName, files: SegmentStore, metrics: StripeMetrics): PartitionRetention {
     const times = new TimestampIndex(stripe.machine, this.#kv)
-    const policy = (): PartitionRetentionPolicy | undefined => this.policyFor(partition)
+    const policy = (): PartitionRetentionPolicy | undefined => this.policyFor(tenant, partition)
     const retention = new PartitionRetention(stripe, { files, times, metrics, policy })
     const walExit = files.wal && new WalExit(stripe.machine, files.wal)
     this.#partitions.set(stripe.machine.log, { machine: stripe.machine, policy, retention, times, files, walExit })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Implements `PartitionClient`: creates and removes partitions, and serves queries that address a log directly.
+// Serves the `PartitionClient` of every tenant: creates and removes partitions, and runs queries that address a log directly.
 
 import { assert, must } from '#base/assert'
 import { BoundedMap } from '#base/collection/bounded-map'
@@ -13,28 +13,25 @@ import type {
   LastProduced,
   LogReplicaSet,
   OpenTransaction,
-  PartitionClient,
   PartitionOffsets,
-  RetentionLookup,
   TransactionMarker,
   TransactionOutcome,
 } from '#contract/client/partition-client'
-import type { SharedPartitionClient } from '#contract/client/shared-partition-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { SEQUENCE_MAX } from '#contract/record/packed-record'
+import type { TenantId } from '#contract/record/tenant'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
 import type { RemoteLog } from '../../cluster/feed/remote-log.ts'
 import type { LogSearches } from '../../cluster/remote-reads.ts'
 import type { Unpacker } from '../../log/read/unpacker.ts'
 import type { Stripe } from '../../log/stripe.ts'
+import { qualified } from '../../log/tenant-name.ts'
 import type { MarkerBuilder } from '../../log/transaction/transaction-writer.ts'
 import type { DynamicLogs } from '../dynamic/dynamic-logs.ts'
 import type { LogQueries, LogQuery } from '../log-queries.ts'
 import type { LogTable } from '../log-table.ts'
-import type { LogGrowth } from './log-growth.ts'
 import { MatchingEnd } from './matching-end.ts'
 import { nameOfPartition, partitionNamed } from './partition-name.ts'
-import type { PartitionRegistry } from './partition-registry.ts'
 
 /** Cached filter ends per log. The cache is cleared when full. */
 const FILTERS_MAX = 16_384
@@ -50,17 +47,13 @@ export interface PartitionsDeps {
   readonly logs: DynamicLogs
   /** Undefined on a standalone node. */
   readonly cluster: EngineCluster | undefined
-  readonly growth: LogGrowth
-  readonly registry: PartitionRegistry
   readonly queries: LogQueries
   readonly unpacker: Pick<Unpacker, 'format'>
   /** Searches local replicas. */
   readonly searches: LogSearches
-  readonly shared: SharedPartitionClient
 }
 
-export class Partitions implements PartitionClient {
-  readonly shared: SharedPartitionClient
+export class Partitions {
   readonly #deps: PartitionsDeps
   /** Creations in flight, by catalogue name. */
   readonly #creations = new Map<string, Promise<LogId>>()
@@ -71,7 +64,6 @@ export class Partitions implements PartitionClient {
   readonly #end: LogQuery<[...OwnerParameters, isCommit: boolean], TransactionOutcome>
 
   constructor(deps: PartitionsDeps) {
-    this.shared = deps.shared
     this.#deps = deps
     this.#producers = deps.queries.define('producers', [], async (stripe) => producersIn(stripe))
     this.#trim = deps.queries.define('trim', [isCount], trimReplica)
@@ -86,46 +78,33 @@ export class Partitions implements PartitionClient {
     this.#end = deps.queries.define('endTransaction', [...OWNER_SHAPES, isBoolean], end, 'toLeader')
   }
 
-  find(partition: PartitionName): LogId | undefined {
-    return this.#deps.table.partitionOf(partition)
+  find(tenant: TenantId, partition: PartitionName): LogId | undefined {
+    return this.#deps.table.partitionOf(tenant, partition)
   }
 
-  create(partition: PartitionName, replicas: number | undefined): Promise<LogId> {
-    const name = nameOfPartition(partition)
+  create(tenant: TenantId, partition: PartitionName, replicas: number | undefined): Promise<LogId> {
+    const name = qualified(tenant, nameOfPartition(partition))
     assert(partitionNamed(name) !== undefined, 'a partition has a topic, an index, and a topic id of 32 hexadecimal digits')
     let creation = this.#creations.get(name)
     if (creation === undefined) {
-      creation = this.#deps.logs.createPartition(partition, replicas).finally(() => this.#creations.delete(name))
+      creation = this.#deps.logs.createPartition(tenant, partition, replicas).finally(() => this.#creations.delete(name))
       this.#creations.set(name, creation)
     }
     return creation
   }
 
-  async remove(partition: PartitionName): Promise<void> {
-    const name = nameOfPartition(partition)
+  async remove(tenant: TenantId, partition: PartitionName): Promise<void> {
+    const name = qualified(tenant, nameOfPartition(partition))
     await Promise.allSettled([this.#creations.get(name)])
     // Another node may have made it a moment ago.
-    if (this.find(partition) === undefined) await this.catchUp([])
+    if (this.find(tenant, partition) === undefined) await this.catchUp([])
     await this.#deps.logs.remove('segment', name)
-  }
-
-  setRetentionLookup(lookup: RetentionLookup, owner = ''): void {
-    this.#deps.registry.setRetentionLookup(lookup, owner)
   }
 
   replicaSetOf(log: LogId): LogReplicaSet {
     const { cluster, node, table } = this.#deps
     if (table.describe(log) === undefined) return { leader: undefined, replicas: [] }
     return cluster?.has(log) === true ? cluster.placeOf(log) : { leader: node, replicas: [node] }
-  }
-
-  /** A partition's replication factor. Undefined for other logs, and for a partition created on a standalone node. */
-  replicasOf(log: LogId): number | undefined {
-    return this.#deps.table.describe(log)?.partition && this.#deps.logs.replicasOf(log)
-  }
-
-  bytesOf(log: LogId): number {
-    return this.#deps.registry.bytesOf(log)
   }
 
   async producersOf(log: LogId): Promise<readonly LastProduced[]> {
@@ -144,10 +123,12 @@ export class Partitions implements PartitionClient {
     return (await this.#end(log, producer, epoch, coordinatorEpoch, isCommit)) ?? 'removed'
   }
 
-  openTransactions(): readonly OpenTransaction[] {
-    return this.#deps.table.all.flatMap(({ leading, machine: { log, tables } }) =>
-      leading ? Array.from(tables.transactions.active.values(), ({ isOpen: _, ...transaction }) => ({ log, ...transaction })) : [],
-    )
+  openTransactions(tenant: TenantId): readonly OpenTransaction[] {
+    return this.#deps.table
+      .replicasOf(tenant)
+      .flatMap(({ leading, machine: { log, tables } }) =>
+        leading ? Array.from(tables.transactions.active.values(), ({ isOpen: _, ...transaction }) => ({ log, ...transaction })) : [],
+      )
   }
 
   #markerBuilder({ machine: { log } }: Stripe): MarkerBuilder {
@@ -174,10 +155,6 @@ export class Partitions implements PartitionClient {
 
   async catchUp(logs: readonly LogId[]): Promise<void> {
     await this.#deps.cluster?.requireCaughtUp(logs)
-  }
-
-  watch(grown: (log: LogId) => void): void {
-    this.#deps.growth.watch(grown)
   }
 
   expectGrowth(log: LogId): void {

@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // What this node's readers and publishers know of splits. Live delivery is one more reader under the read-order rule: a child's batches
 // wait until the node has delivered the parent up to the split.
+
 import type { Clock } from '#base/port/clock'
 import type { LogDescription, LogId, Position, StripeLineage, StripeOrigin } from '#contract/client/engine-client'
 import { type ReaderPositions, unreadAncestor } from '#contract/client/stripe-lineage'
+import { tenantOf } from '../../log/tenant-name.ts'
+import { qualifiedSet } from '../dynamic/dynamic-stripe.ts'
+import type { TenantScope } from '../tenant/tenant-scope.ts'
 import type { ObtainStripe, StripeRoutes } from './stripe-routes.ts'
 
 const PAUSE_MS = 10
@@ -17,13 +21,13 @@ export interface LineageDeps {
   readonly liveEnd: (log: LogId) => Position
 }
 
-export class NodeLineage implements StripeLineage {
+export class NodeLineage {
   readonly #clock: Pick<Clock, 'after'>
   readonly #deps: LineageDeps
   readonly #live: ReaderPositions
-  readonly #routeListeners: (() => void)[] = []
-  readonly #countListeners: (() => void)[] = []
-  readonly #readerLists: (() => Promise<readonly string[]>)[] = []
+  readonly #routeListeners = new Set<() => void>()
+  readonly #countListeners = new Set<() => void>()
+  readonly #readerLists = new Set<() => Promise<readonly string[]>>()
   #reportedCount: number
   #pause: Promise<void> | undefined
   #isStopped = false
@@ -33,10 +37,6 @@ export class NodeLineage implements StripeLineage {
     this.#deps = deps
     this.#live = { position: deps.liveEnd }
     this.#reportedCount = deps.routes.count
-  }
-
-  get initialCount(): number {
-    return this.#deps.routes.initialCount
   }
 
   get count(): number {
@@ -52,7 +52,7 @@ export class NodeLineage implements StripeLineage {
     const { routes, describe, obtain } = this.#deps
     const description = routes.isSplit ? describe(log) : undefined
     if (description === undefined || !routes.hasChildren(description.id)) return log
-    const successor = routes.logOf(description.storage, description.set, topic, obtain)
+    const successor = routes.logOf(description.storage, qualifiedSet(tenantOf(description), description.set), topic, obtain)
     return successor === description.id ? log : successor
   }
 
@@ -73,20 +73,32 @@ export class NodeLineage implements StripeLineage {
     return this.#pause
   }
 
-  beforeRouteChange(listener: () => void): void {
-    this.#routeListeners.push(listener)
-  }
-
-  afterCountChange(listener: () => void): void {
-    this.#countListeners.push(listener)
-  }
-
-  addUnorderedReaders(list: () => Promise<readonly string[]>): void {
-    this.#readerLists.push(list)
+  /** The lineage of one tenant's logs, whose listeners end with the tenant's view. */
+  scoped(scope: TenantScope): StripeLineage {
+    const { routes } = this.#deps
+    const addTo =
+      <Listener>(listeners: Set<Listener>) =>
+      (listener: Listener): void =>
+        scope.untilClosed(() => {
+          listeners.add(listener)
+          return () => listeners.delete(listener)
+        })
+    return {
+      initialCount: routes.initialCount,
+      get count() {
+        return routes.count
+      },
+      originOf: (log) => (routes.isSplit ? this.originOf(scope.own(log)) : undefined),
+      successorOf: (log, topic) => (routes.isSplit && !scope.isClosed && scope.own(log) === log ? this.successorOf(log, topic) : log),
+      pause: () => this.pause(),
+      beforeRouteChange: addTo(this.#routeListeners),
+      afterCountChange: addTo(this.#countListeners),
+      addUnorderedReaders: addTo(this.#readerLists),
+    }
   }
 
   async unorderedReaders(): Promise<readonly string[]> {
-    return (await Promise.all(this.#readerLists.map((list) => list()))).flat()
+    return (await Promise.all(Array.from(this.#readerLists, (list) => list()))).flat()
   }
 
   announceRouteChange(): void {

@@ -49,6 +49,8 @@ interface Lane {
   readonly index: number
   readonly parent: Lane | undefined
   inFlight: number
+  /** Batches up to this order were abandoned, and are not sent again. */
+  abandonedUpTo: number
   hold: Hold | undefined
 }
 
@@ -58,8 +60,6 @@ export class ReroutedAppends {
   readonly #lanes = new Map<string, Lane>()
   readonly #lanesByLog = new Map<LogId, Lane>()
   #lastOrder = 0
-  /** Batches up to this order were abandoned, and are not sent again. */
-  #abandonedUpTo = 0
   #isStopped = false
 
   constructor(ports: Pick<Ports, 'clock' | 'probe'>, deps: RerouteDeps) {
@@ -97,16 +97,21 @@ export class ReroutedAppends {
     for (const lane of this.#lanes.values()) this.#release(lane)
   }
 
-  /** Rejects the held batches, and those in flight that come back as moved. */
-  abandon(outcome = BUSY): void {
-    this.#abandonedUpTo = this.#lastOrder
-    for (const { hold } of this.#lanes.values()) if (hold !== undefined) this.#reject(hold, outcome)
+  /** Rejects the held batches of some logs, and those in flight that come back as moved. `isAffected` covers whole stripe sets. */
+  abandon(isAffected: (log: LogId) => boolean, outcome = BUSY): void {
+    for (const [log, first] of this.#lanesByLog) {
+      if (!isAffected(log)) continue
+      for (let lane: Lane | undefined = first; lane !== undefined; lane = lane.parent) {
+        lane.abandonedUpTo = this.#lastOrder
+        if (lane.hold !== undefined) this.#reject(lane.hold, outcome)
+      }
+    }
     this.releaseAll()
   }
 
   stop(): void {
     this.#isStopped = true
-    this.abandon(STOPPING)
+    this.abandon(() => true, STOPPING)
     for (const { hold } of this.#lanes.values()) hold?.timer?.cancel()
   }
 
@@ -126,7 +131,7 @@ export class ReroutedAppends {
     if (lane === undefined) {
       const parentIndex = parentIndexOf(index, this.#deps.routes.initialCount)
       const parent = parentIndex === undefined ? undefined : this.#laneOf({ ...address, index: parentIndex })
-      lane = { index, parent, inFlight: 0, hold: undefined }
+      lane = { index, parent, inFlight: 0, abandonedUpTo: 0, hold: undefined }
       this.#lanes.set(key, lane)
     }
     return lane
@@ -139,7 +144,7 @@ export class ReroutedAppends {
 
   #onMoved(lane: Lane, entry: Entry): void {
     this.#ports.probe.reached('stripe-split.batch-moved')
-    if (entry.order <= this.#abandonedUpTo) entry.done(this.#isStopped ? STOPPING : BUSY)
+    if (entry.order <= lane.abandonedUpTo) entry.done(this.#isStopped ? STOPPING : BUSY)
     else this.#hold(lane, entry)
   }
 

@@ -8,15 +8,16 @@
 import type { StripeOrigin } from '#contract/client/engine-client'
 import { type LogDescription, type LogId, PROVISIONAL_LOGS, type StorageType } from '#contract/client/engine-client'
 import { firstModulusOf, parentIndexOf } from '#contract/client/stripe-lineage'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import type { ChildRoute } from '../../log/state/split-table.ts'
 import { topicHash } from '../../log/topic/topic-hash.ts'
-import { nameOfStripe } from '../dynamic/dynamic-stripe.ts'
+import { nameOfStripe, qualifiedSet } from '../dynamic/dynamic-stripe.ts'
 import type { SplitRows } from './split-rows.ts'
 
 /** Identifies a stripe whether or not its log exists. */
 export interface StripeAddress {
   readonly storage: StorageType
-  /** Undefined for the initial set. */
+  /** See `qualifiedSet`. */
   readonly set: string | undefined
   readonly index: number
 }
@@ -51,7 +52,6 @@ export class StripeRoutes {
   #rows: Pick<SplitRows, 'handoverOf' | 'markerOf'> | undefined
   #listener: RouteListener | undefined
   #count: number
-  #addedCount = 0
   /** The count once the split in progress is complete. */
   #begunCount: number
   /** By log: the highest stripe index whose topics are routed past it. A log's children are split off in ascending order. */
@@ -67,11 +67,6 @@ export class StripeRoutes {
   /** The number of stripes per set whose splits are complete. */
   get count(): number {
     return this.#count
-  }
-
-  /** The number of logs beyond the initial count, in all sets. */
-  get addedCount(): number {
-    return this.#addedCount
   }
 
   /** Whether any split has begun. */
@@ -100,9 +95,9 @@ export class StripeRoutes {
   }
 
   /** Undefined unless the log is a durable stripe. */
-  addressOf({ id, storage, model, holdsQueues, holdsPartitions, set, index }: LogDescription): StripeAddress | undefined {
+  addressOf({ id, tenant, storage, model, holdsQueues, holdsPartitions, set, index }: LogDescription): StripeAddress | undefined {
     if (model !== 'shared' || storage === 'memory' || holdsQueues || holdsPartitions) return undefined
-    return { storage, set, index: index ?? id % this.initialCount }
+    return { storage, set: qualifiedSet(tenant ?? DEFAULT_TENANT, set), index: index ?? id % this.initialCount }
   }
 
   idOf({ storage, set, index }: StripeAddress): LogId | undefined {
@@ -189,7 +184,6 @@ export class StripeRoutes {
         .map(({ child }) => ({ parent, child })),
     )
     if (routed.length > 0) this.#listener?.beforeChange()
-    this.#addedCount = [...this.#stripes.values()].filter(({ index }) => index >= this.initialCount).length
     this.#lastChildren = lastChildren
     this.#origins = origins
     while (this.#rows?.markerOf(this.#count) !== undefined) this.#count++

@@ -4,9 +4,8 @@ import { sleep } from '#base/async/sleep'
 import { isPlatformError } from '#base/error'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
-import type { EngineClient, LogDescription, LogId, StripeOrigin } from '#contract/client/engine-client'
+import type { EngineClient, LogDescription, LogId, Position, StripeOrigin } from '#contract/client/engine-client'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
-import type { TailFeed } from '../../interest/tail-feed.ts'
 import type { DynamicLogs } from '../dynamic/dynamic-logs.ts'
 import type { LogQueries } from '../log-queries.ts'
 import type { LogTable } from '../log-table.ts'
@@ -31,7 +30,8 @@ export interface StripeSplitsDeps {
   readonly logs: DynamicLogs
   readonly cluster: Pick<EngineCluster, 'requireCaughtUp'> | undefined
   readonly queries: LogQueries
-  readonly feed: TailFeed
+  /** See `Extent.liveEnd`. */
+  readonly liveEnd: (log: LogId) => Position | undefined
   /** The append stage that follows rerouting. */
   readonly append: EngineClient['append']
 }
@@ -46,21 +46,20 @@ export class StripeSplits {
   readonly #rows: SplitRows | undefined
 
   constructor(ports: SplitPorts, options: SplitOptions | undefined, deps: StripeSplitsDeps) {
-    const { table, logs, cluster, queries, feed, append } = deps
+    const { table, logs, cluster, queries, liveEnd, append } = deps
     const { routes } = table
     const describe = (log: LogId): LogDescription | undefined => table.describe(log) ?? logs.describePending?.(log)
     const lineage = new NodeLineage(ports.clock, {
       routes,
       describe,
       obtain: (storage, name) => logs.obtainStripe(storage, name),
-      liveEnd: (log) => feed.liveEnd(log) ?? table.extent(log).end,
+      liveEnd: (log) => liveEnd(log) ?? table.extent(log).end,
     })
     const appends = new ReroutedAppends(ports, { routes, describe, successorOf: (log, topic) => lineage.successorOf(log, topic), append })
     this.#ports = ports
     this.#table = table
     this.lineage = lineage
     this.appends = appends
-    feed.keepOrder(lineage)
     if (options === undefined) return
     const rows = new SplitRows(options.tables)
     const catchUp = async (): Promise<void> => await cluster?.requireCaughtUp([])

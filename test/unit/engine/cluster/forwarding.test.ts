@@ -8,6 +8,7 @@ import type { Metrics } from '#base/port/metrics'
 import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/cluster/rpc'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { Forwarding, type MemoryLogs } from '../../../../src/engine/cluster/forwarding.ts'
 import { ManualClock } from '../../raft/log/manual-clock.ts'
 
@@ -68,7 +69,7 @@ async function setUp() {
   const target = sender.serve(down, { nodeId: 2, bootEpoch: 1 })
   const delivered: string[] = []
   logs.onCommitted = (batch) => {
-    const rest = receiver.inOrder(batch)
+    const rest = receiver.inOrder(LOG, batch)
     if (rest === undefined) return
     const cursor = new RecordCursor()
     for (cursor.reset(rest); cursor.next(); ) delivered.push(`${rest.topics[cursor.topic]} at ${cursor.position}`)
@@ -85,7 +86,7 @@ async function setUp() {
   const follow = (topic = 't/a'): { mayProceed: boolean } => {
     const stored = { mayProceed: false }
     sender.forward(LOG, batchOf('t/a'))
-    sender.whenForwarded([topic], () => {
+    sender.whenForwarded(DEFAULT_TENANT, [topic], () => {
       stored.mayProceed = true
     })
     return stored
@@ -141,8 +142,8 @@ test('only overtaken messages are dropped, whether already received or still in 
   sender.forward(LOG, batchOf('t/a'))
   await carry()
   sender.forward(LOG, batchOf('t/a', 't/b'))
-  receiver.onFollowing(1, batchOf('t/a'))
-  receiver.onFollowing(3, batchOf('t/b'))
+  receiver.onFollowing(DEFAULT_TENANT, 1, batchOf('t/a'))
+  receiver.onFollowing(DEFAULT_TENANT, 3, batchOf('t/b'))
   await carry()
   sender.forward(LOG, batchOf('t/c', 't/a'))
   await carry()

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Queue services of three nodes around one log in memory, in virtual time. Clients, RPC formats, leaders and the table are real.
+
 import assert from 'node:assert/strict'
 import { asOneBuffer } from '#base/binary/gathered'
 import { Heap } from '#base/collection/heap'
@@ -27,7 +28,9 @@ import { decodeControl } from '../../../../src/engine/log/state/control-record.t
 import { QueueTable } from '../../../../src/engine/log/state/queue-table.ts'
 import { type QueueRecord, queueRecordsOf } from '../../../../src/engine/queue/core/entry-builder.ts'
 import { QUEUE_LIMITS, type QueueLimits } from '../../../../src/engine/queue/core/limits.ts'
+import type { LeaderDeps } from '../../../../src/engine/queue/leader/queue-leader.ts'
 import type { QueueLog, RecordScanner } from '../../../../src/engine/queue/leader/queue-log.ts'
+import { QueueServer } from '../../../../src/engine/queue/leader/queue-server.ts'
 import { QueueService, type QueueServiceDeps } from '../../../../src/engine/queue/queue-service.ts'
 import { progressIn, RangeQueueService, stateIn } from '../../../../src/engine/queue/range-queue-service.ts'
 import { connectToLeader, multiplexedConnector, serveQueues } from '../../../../src/engine/queue/rpc.ts'
@@ -117,6 +120,7 @@ export class QueueCluster {
   /** The log lines of all nodes, each after the name of its queue. */
   readonly lines: string[] = []
   readonly #limits: QueueLimits
+  readonly #servers = new Map<number, QueueServer>()
   readonly #services = new Map<number, QueueService>()
   readonly #handlers = new Map<number, ReadonlyMap<string, DuplexHandler> | undefined>()
   readonly #rangeServices = new Map<number, RangeQueueService>()
@@ -138,6 +142,10 @@ export class QueueCluster {
     return this.#services.get(id) as QueueService
   }
 
+  server(node: number): QueueServer {
+    return this.#servers.get(node) as QueueServer
+  }
+
   ranges(node: number): RangeQueueService {
     return this.#rangeServices.get(node) as RangeQueueService
   }
@@ -145,9 +153,10 @@ export class QueueCluster {
   restart(node: number): void {
     this.#rangeServices.get(node)?.stop()
     this.#services.get(node)?.stop()
+    this.#servers.get(node)?.stop()
     const logger: Logger = { log: (_level, text, fields) => this.lines.push(`${fields?.['queue']}: ${text}`), scope: () => logger }
     const duplex = (to: number, call: string, listener: DuplexListener): RpcDuplex => this.#connect(node, to, call, listener)
-    const deps: QueueServiceDeps = {
+    const deps: QueueServiceDeps & LeaderDeps = {
       ports: { clock: this.clock, logger, crash: assert.ifError },
       node,
       boot: ++this.#boots,
@@ -167,7 +176,9 @@ export class QueueCluster {
       locate: async (log) => log === LOG,
       connect: (leader, client) => connectToLeader({ duplex }, leader, client),
     }
-    const service = new QueueService(deps)
+    const server = new QueueServer(deps)
+    const service = new QueueService(deps, server)
+    this.#servers.set(node, server)
     const connect = multiplexedConnector({ duplex })
     this.#rangeServices.set(
       node,
@@ -180,8 +191,8 @@ export class QueueCluster {
         stateOf: async (_log, name, position) => stateIn(this.table, name, position),
       }),
     )
-    service.server.openOnDemand = () => (this.#source !== undefined && node === this.leader ? this.#logOf(node, this.#term) : undefined)
-    serveQueues({ register: (_name, rpc) => this.#handlers.set(node, rpc.duplex) }, (client, from) => service.server.accept(client, from))
+    server.openOnDemand = () => (this.#source !== undefined && node === this.leader ? this.#logOf(node, this.#term) : undefined)
+    serveQueues({ register: (_name, rpc) => this.#handlers.set(node, rpc.duplex) }, (client, from) => server.accept(client, from))
     service.setOwner('test', {
       forward: async (_queue, letters) => {
         if (this.isForwardingDown) throw new PlatformError(ERROR_CODES.notReady, 'the target has no leader')
@@ -202,13 +213,13 @@ export class QueueCluster {
 
   /** The new leader loads the stored rows, and replays all entries over them, as after a snapshot. */
   elect(node: number | undefined): void {
-    for (const { server } of this.#services.values()) server.remove(LOG)
+    for (const server of this.#servers.values()) server.remove(LOG)
     this.leader = node
     this.#term++
     this.table = new QueueTable(LOG, { isStored: true })
     this.table.load([...this.rows.values()].sort((a, b) => a.key.compare(b.key)).map((pair) => this.table.decodeRow(pair)))
     for (const entry of this.entries) this.#apply(entry)
-    if (node !== undefined) this.node(node).server.update(this.#logOf(node, this.#term))
+    if (node !== undefined) this.server(node).update(this.#logOf(node, this.#term))
   }
 
   /** Writes the table to the store, and removes the records that it does not need. */

@@ -50,7 +50,7 @@ class World {
 
   append(count: number, gap = 0): number[] {
     this.spans.push({ from: this.end + gap, to: this.end + gap + count, bytes: count })
-    this.cluster.node(this.cluster.leader ?? 1).server.wake(LOG)
+    this.cluster.server(this.cluster.leader ?? 1).wake(LOG)
     return positionsIn(this.end - count, this.end)
   }
 

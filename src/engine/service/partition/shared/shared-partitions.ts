@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Implements `SharedPartitionClient`: routes each call to this node's replica of the log, or to the log's leader or another host.
-import { must } from '#base/assert'
+// Serves the `SharedPartitionClient` of every tenant: routes each call to this node's replica of the log, or to the log's leader or
+// another host.
+
 import { LoopShare } from '#base/async/loop-share'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -8,23 +9,25 @@ import type { NodeId } from '#base/port/peer-transport'
 import { arrayOf, isBoolean, isCount, type Shape, tupleOf } from '#base/text/json-shape'
 import type { UnaryHandler } from '#contract/client/cluster/rpc'
 import type { AppendOutcome, LogId, PartitionName, Position } from '#contract/client/engine-client'
-import type { LastProduced, RetentionLookup } from '#contract/client/partition-client'
+import type { LastProduced, PartitionRetentionPolicy } from '#contract/client/partition-client'
 import type {
   Offset,
   SharedAppend,
   SharedLayout,
   SharedOffsets,
   SharedPage,
-  SharedPartitionClient,
   SharedTopicName,
 } from '#contract/client/shared-partition-client'
 import { STRIPE_REPLICAS, stripeSetKeyOf } from '#contract/client/stripe-set'
+import type { TenantId } from '#contract/record/tenant'
 import type { EngineCluster, EngineClusterOptions } from '../../../cluster/engine-cluster.ts'
+import { deferCallback } from '../../../log/append/append.ts'
 import type { SharedRequest, SharedResult } from '../../../log/shared/shared-appends.ts'
 import { encodeTopicDeletion, encodeTrims } from '../../../log/shared/shared-partition-table.ts'
 import type { PartitionId } from '../../../log/shared/shared-rows.ts'
 import type { Stripe } from '../../../log/stripe.ts'
 import type { StripeMetrics } from '../../../log/stripe-metrics.ts'
+import { qualified } from '../../../log/tenant-name.ts'
 import type { DynamicLogs } from '../../dynamic/dynamic-logs.ts'
 import type { EnginePorts } from '../../engine-options.ts'
 import type { LogQueries } from '../../log-queries.ts'
@@ -67,7 +70,7 @@ export interface SharedPartitionsDeps {
   readonly peers: Pick<EngineClusterOptions, 'incarnations' | 'client' | 'server'> | undefined
   readonly growth: LogGrowth
   readonly queries: LogQueries
-  readonly policyOf: RetentionLookup
+  readonly policyOf: (tenant: TenantId, partition: PartitionName) => PartitionRetentionPolicy | undefined
   /** The number of logs over which a new topic is spread. */
   readonly logCount: () => number
   /** Whether this node's disk is too full for appends. */
@@ -76,7 +79,9 @@ export interface SharedPartitionsDeps {
   readonly onCorrupt: (log: LogId, position: Position) => void
 }
 
-export class SharedPartitions implements SharedPartitionClient {
+type Watcher = (topicId?: string, index?: number) => void
+
+export class SharedPartitions {
   readonly #ports: EnginePorts
   readonly #deps: SharedPartitionsDeps
   readonly #share: LoopShare
@@ -86,7 +91,8 @@ export class SharedPartitions implements SharedPartitionClient {
   readonly #caches = new Map<LogId, OffsetCache>()
   /** Creations in flight, by catalogue name. */
   readonly #creations = new Map<string, Promise<LogId>>()
-  readonly #watchers: ((topicId?: string, index?: number) => void)[] = []
+  readonly #watchers = new Map<TenantId | undefined, Set<Watcher>>()
+  #watchesGrowth = false
   #isStopped = false
 
   constructor(ports: EnginePorts, deps: SharedPartitionsDeps) {
@@ -102,13 +108,14 @@ export class SharedPartitions implements SharedPartitionClient {
   }
 
   /** Adds a replica whose stored state is loaded, and returns its part in retention rounds. */
-  addReplica(stripe: Stripe, metrics: StripeMetrics): RetentionRound {
+  addReplica(tenant: TenantId, stripe: Stripe, metrics: StripeMetrics): RetentionRound {
     const { log } = stripe.machine
     const { policyOf, onCorrupt } = this.#deps
-    const deps = { ports: this.#ports, metrics, share: this.#share, policyOf, onGrown: this.#onGrown }
+    const onGrown = this.#notifierOf(log)
+    const deps = { ports: this.#ports, metrics, share: this.#share, policyOf: (name: PartitionName) => policyOf(tenant, name), onGrown }
     const replica = new SharedReplica(stripe, { ...deps, onCorrupt: (position) => onCorrupt(log, position) })
     this.#replicas.set(log, replica)
-    this.#onGrown()
+    onGrown()
     return replica
   }
 
@@ -119,40 +126,50 @@ export class SharedPartitions implements SharedPartitionClient {
     const { tables, end } = replica.stripe.machine
     this.#replicas.delete(log)
     this.#cacheOf(log)?.seed(tables.sharedPartitions, end)
-    this.#onGrown()
+    this.#notifierOf(log)()
     await replica.stop()
   }
 
-  abandonAppends(): void {
-    for (const writer of this.#writers.values()) writer.abandon()
+  /** Call when a log no longer exists. */
+  forget(log: LogId): void {
+    this.#writers.get(log)?.abandon()
+    this.#writers.delete(log)
+    this.#caches.delete(log)
+  }
+
+  abandonAppends(isAffected: (log: LogId) => boolean): void {
+    for (const [log, writer] of this.#writers) if (isAffected(log)) writer.abandon()
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true
-    this.abandonAppends()
+    this.abandonAppends(() => true)
     await Promise.all([...this.#replicas.values()].map((replica) => replica.stop()))
   }
 
-  layoutOf(topic: string, replicas: number | undefined): SharedLayout {
-    const redundancy = this.#deps.cluster?.redundancyOf(topic, replicas) ?? { replicas: STRIPE_REPLICAS }
+  layoutOf(tenant: TenantId, topic: string, replicas: number | undefined): SharedLayout {
+    const redundancy = this.#deps.cluster?.redundancyOf(tenant, topic, replicas) ?? { replicas: STRIPE_REPLICAS }
     return { set: stripeSetKeyOf(redundancy) ?? String(STRIPE_REPLICAS), logs: this.#deps.logCount() }
   }
 
-  find(layout: SharedLayout, partition: PartitionName): LogId | undefined {
+  find(tenant: TenantId, layout: SharedLayout, partition: PartitionName): LogId | undefined {
     const { table } = this.#deps
-    const log = table.idOf('rocksdb', logNameOf(layout, partition))
+    const log = table.idOf('rocksdb', qualified(tenant, logNameOf(layout, partition)))
     return log === undefined || table.get(log)?.isHeld === true ? undefined : log
   }
 
-  create(layout: SharedLayout, partition: PartitionName): Promise<LogId> {
-    const name = logNameOf(layout, partition)
+  create(tenant: TenantId, layout: SharedLayout, partition: PartitionName): Promise<LogId> {
+    const name = qualified(tenant, logNameOf(layout, partition))
     const creation = this.#creations.get(name) ?? this.#deps.logs.createSharedLog(name).finally(() => this.#creations.delete(name))
     this.#creations.set(name, creation)
     return creation
   }
 
   append(log: LogId, append: SharedAppend, deadlineMs: number, done: (outcome: AppendOutcome) => void): boolean {
-    return !this.#isStopped && this.#writerOf(log).append(append, deadlineMs, done)
+    if (this.#isStopped) return false
+    if (this.#deps.table.describe(log) !== undefined) return this.#writerOf(log).append(append, deadlineMs, done)
+    deferCallback(done, { kind: 'rejected', reason: 'removed' })
+    return true
   }
 
   offsetsOf(log: LogId, partition: PartitionName): SharedOffsets {
@@ -168,8 +185,13 @@ export class SharedPartitions implements SharedPartitionClient {
     await this.#cacheOf(log)?.refresh(topicId, true)
   }
 
-  watch(grown: (topicId?: string, index?: number) => void): void {
-    this.#watchers.push(grown)
+  /** Returns the function that removes the watcher. */
+  watch(tenant: TenantId, grown: Watcher): () => void {
+    const watchers = this.#watchers.get(tenant) ?? new Set()
+    this.#watchers.set(tenant, watchers.add(grown))
+    return () => {
+      if (watchers.delete(grown) && watchers.size === 0) this.#watchers.delete(tenant)
+    }
   }
 
   expectGrowth(log: LogId, topicId: string): void {
@@ -181,7 +203,7 @@ export class SharedPartitions implements SharedPartitionClient {
     const call = { log, partition, from, bytesMax: Math.max(1, bytesMax) }
     let corruption: PlatformError | undefined
     try {
-      if (cluster === undefined || table.serving(log) !== undefined) return await this.#readLocally(call)
+      if (cluster?.has(log) !== true || table.serving(log) !== undefined) return await this.#readLocally(call)
     } catch (error) {
       if (!isPlatformError(error) || cluster === undefined || cluster.hostsOf(log).length === 0) throw error
       if (error.code === ERROR_CODES.dataDamaged) corruption = error
@@ -221,8 +243,9 @@ export class SharedPartitions implements SharedPartitionClient {
     await this.catchUp(log, topicId)
   }
 
-  localTopics(): readonly (SharedTopicName & { readonly log: LogId })[] {
+  localTopics(tenant: TenantId): readonly (SharedTopicName & { readonly log: LogId })[] {
     return [...this.#replicas].flatMap(([log, { stripe }]) => {
+      if (this.#deps.table.tenantOf(log) !== tenant) return []
       const { topics, deleted } = stripe.machine.tables.sharedPartitions
       return [...topics.values()].flatMap((topic) => (deleted.has(topic) ? [] : { log, topic: topic.name, topicId: topic.id }))
     })
@@ -232,8 +255,11 @@ export class SharedPartitions implements SharedPartitionClient {
     await this.#replicas.get(log)?.stripe.execute(encodeTopicDeletion(topicId))
   }
 
-  readonly #onGrown = (topicId?: string, index?: number): void => {
-    for (const grown of this.#watchers) grown(topicId, index)
+  #notifierOf(log: LogId): Watcher {
+    const tenant = this.#deps.table.tenantOf(log)
+    return (topicId, index) => {
+      for (const grown of this.#watchers.get(tenant) ?? []) grown(topicId, index)
+    }
   }
 
   #endOf(log: LogId): Position {
@@ -252,14 +278,18 @@ export class SharedPartitions implements SharedPartitionClient {
     if (table.remote(log) === undefined) return undefined
     const known = this.#caches.get(log)
     if (known !== undefined) return known
-    if (this.#caches.size === 0) growth.watch((grown) => this.#caches.get(grown)?.onLogGrown())
+    if (!this.#watchesGrowth) growth.watch((grown) => this.#caches.get(grown)?.onLogGrown())
+    this.#watchesGrowth = true
     const cache = new OffsetCache({
       clock: this.#ports.clock,
       end: () => (this.#isStopped ? undefined : table.remote(log)?.end),
-      query: async (wanted, position, isLinearizable) =>
-        must(await this.#queries.changes(log, wanted, position, isLinearizable), 'a shared log is never removed'),
+      query: async (wanted, position, isLinearizable) => {
+        const changes = await this.#queries.changes(log, wanted, position, isLinearizable)
+        if (changes === undefined) throw new PlatformError(ERROR_CODES.notReady, `the shared log ${log} was removed`)
+        return changes
+      },
       expectGrowth: () => cluster?.expectGrowth(log),
-      onGrown: this.#onGrown,
+      onGrown: this.#notifierOf(log),
     })
     this.#caches.set(log, cache)
     return cache
@@ -272,7 +302,7 @@ export class SharedPartitions implements SharedPartitionClient {
       new SharedWriter({
         clock: this.#ports.clock,
         crash: this.#ports.crash,
-        leader: () => (cluster === undefined ? node : cluster.placeOf(log).leader),
+        leader: () => (cluster === undefined ? node : cluster.has(log) ? cluster.placeOf(log).leader : undefined),
         boot: () => peers?.incarnations.own() ?? 0,
         send: (leader, number, appends) => this.#send(log, leader, number, appends),
         onLeaderNeeded: () => cluster?.feed.refresh(log),

@@ -239,7 +239,7 @@ test('a partition is first led by its creator, has the requested replicas, and i
     [[1, 2, 3], [1]],
   )
   assert.deepEqual(
-    logs.map((log) => engine.partitions.replicasOf(log)),
+    logs.map((log) => engine.placement.chosenReplicasOf(log)),
     [3, 1],
   )
   assert.equal(engine.logOf('segment', 'orders', 'independent'), PROVISIONAL_LOGS, 'partitions take none of the logs for single topics')

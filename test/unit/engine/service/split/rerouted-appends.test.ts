@@ -110,7 +110,7 @@ test('held batches are rejected when the split takes too long, and the stripe is
 test('an abandoned batch is not rerouted', async () => {
   const stage = new Stage()
   stage.append(PARENT, 'm1')
-  stage.appends.abandon()
+  stage.appends.abandon(() => true)
   await stage.answer(MOVED)
   stage.route()
   assert.deepEqual([stage.sent, [...stage.outcomes.values()]], [['0: m1'], [BUSY]])

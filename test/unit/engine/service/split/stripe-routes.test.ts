@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes from a catalogue and rows that a test sets.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import { firstModulusOf, unreadAncestor } from '#contract/client/stripe-lineage'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { topicHash } from '../../../../../src/engine/log/topic/topic-hash.ts'
 import { nameOfStripe } from '../../../../../src/engine/service/dynamic/dynamic-stripe.ts'
 import { LogTable } from '../../../../../src/engine/service/log-table.ts'
@@ -93,7 +95,8 @@ test('an exact filter matches every log that the topic has had', () => {
     cluster.split()
     for (const [at, topic] of TOPICS.entries()) logs[at]?.add(cluster.logOf(topic))
   }
-  for (const [at, topic] of TOPICS.entries()) assert.deepEqual(cluster.table.stripeIdsOf('rocksdb', topic), [...(logs[at] ?? [])])
+  for (const [at, topic] of TOPICS.entries())
+    assert.deepEqual(cluster.table.stripeIdsOf(DEFAULT_TENANT, 'rocksdb', topic), [...(logs[at] ?? [])])
 })
 
 test('a reader waits for every ancestor, and without limit while the position is unknown', () => {

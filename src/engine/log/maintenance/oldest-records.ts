@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+// Enforces a size limit that several logs share, by dropping the records that are oldest among all of them.
+import { must } from '#base/assert'
+import type { Position } from '#contract/client/engine-client'
+import type { Chunk } from '../store/key-layout.ts'
+import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
+import type { StripeMetrics } from '../stripe-metrics.ts'
+import { Retention } from './retention.ts'
+
+const CHUNKS_STEP = 256
+
+/** A log that can lose its oldest records. */
+export interface DroppableLog {
+  /** The next chunks that may be dropped, or none at their end. Without `from`, the first ones. */
+  chunks(from?: Position): Promise<readonly Chunk[]>
+  /** Drops the records before the end of a chunk. */
+  dropBefore(position: Position, stopped: () => boolean): Promise<void>
+}
+
+export class OldestRecords implements DroppableLog {
+  readonly #machine: StripeMachine
+  readonly #store: StripeStore
+  readonly #limits = { maxAgeMs: 0, maxBytes: 0, before: 0 }
+  readonly #retention: Retention
+
+  constructor(machine: StripeMachine, metrics: StripeMetrics) {
+    this.#machine = machine
+    this.#store = must(machine.stored, 'only a stored log has retention')
+    this.#retention = new Retention(machine, this.#limits, metrics)
+  }
+
+  /** 0 for a partial replica. */
+  get bytes(): number {
+    return this.#machine.isPartial ? 0 : this.#store.writer.storedBytes
+  }
+
+  async chunks(from = this.#machine.start): Promise<readonly Chunk[]> {
+    const { isPartial, isAbandoned, tail, retainedUpTo, unarchivedFrom } = this.#machine
+    const bound = Math.min(tail.storedEnd, retainedUpTo, unarchivedFrom)
+    return isPartial || isAbandoned ? [] : (await this.#store.log.chunks(from, bound, CHUNKS_STEP)).filter(({ end }) => end <= bound)
+  }
+
+  async dropBefore(position: Position, stopped: () => boolean): Promise<void> {
+    this.#limits.before = position
+    if (!this.#machine.isAbandoned) await this.#retention.run(0, () => stopped() || this.#machine.isAbandoned)
+  }
+}
+
+/** Drops at least `bytes`, unless the logs have less. */
+export async function dropOldest(logs: readonly DroppableLog[], bytes: number, stopped: () => boolean): Promise<void> {
+  if (bytes <= 0) return
+  const cursors: { readonly log: DroppableLog; chunks: readonly Chunk[]; at: number; dropTo: Position }[] = []
+  for (const log of logs) cursors.push({ log, chunks: await log.chunks(), at: 0, dropTo: 0 })
+  const timeOf = ({ chunks, at }: (typeof cursors)[number]): number => chunks[at]?.appendTimeMs ?? Number.POSITIVE_INFINITY
+  for (let left = bytes; left > 0 && cursors.length > 0 && !stopped(); ) {
+    const oldest = cursors.reduce((a, b) => (timeOf(b) < timeOf(a) ? b : a))
+    const chunk = oldest.chunks[oldest.at++]
+    if (chunk === undefined) break
+    left -= chunk.bytes
+    oldest.dropTo = chunk.end
+    if (oldest.at === oldest.chunks.length) Object.assign(oldest, { chunks: await oldest.log.chunks(chunk.end), at: 0 })
+  }
+  for (const { log, dropTo } of cursors) if (dropTo > 0 && !stopped()) await log.dropBefore(dropTo, stopped)
+}

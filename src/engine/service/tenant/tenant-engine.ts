@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+// What one tenant's messaging stack gets of the engine.
+import type { TopicRow } from '#base/config/topic-table'
+import type { LogLocation } from '#contract/client/cluster/replica-directory'
+import type { TopicDirectory } from '#contract/client/directory/topic-directory'
+import type { EngineClient, LogId } from '#contract/client/engine-client'
+import type { LogIntakes } from '#contract/client/log-intake'
+import type { PartitionClient } from '#contract/client/partition-client'
+import type { QueueClient } from '#contract/client/queue-client'
+import type { RangeQueueClient } from '#contract/client/range-queue-client'
+import type { RetentionHoldSource } from '#contract/client/retention-holds'
+import type { ShareClient } from '#contract/client/share-client'
+import type { TopicPlace } from '../topic-locator.ts'
+
+/** The logs of one tenant. Every method treats another tenant's log like one that does not exist. */
+export interface MessagingEngine extends Required<EngineClient>, ShareClient, LogIntakes {
+  readonly topics: TopicDirectory
+  readonly partitions: PartitionClient
+  readonly queues: QueueClient
+  readonly rangeQueues: RangeQueueClient
+  /** Whether a connected client of any node, or a shared subscription, wants the topic. */
+  hasSubscribers(topic: string): boolean
+  /** The logs of a topic or filter, for operators. */
+  locate(filter: string, place: TopicPlace): Promise<readonly LogLocation[]>
+  /** Logs whose local replica is partial. */
+  partialLogs(): readonly LogId[]
+  /** Until this call, all the tenant's records count as still needed. */
+  setHoldSource(source: RetentionHoldSource): void
+  /** Sets the topic settings, which outlast a view. Call it before the broker places its topics. */
+  setTopics(rows: readonly TopicRow[]): void
+}
+
+export interface TenantEngine extends MessagingEngine {
+  /**
+   * Drops everything that was registered through the view, and the tenant's in-memory log. The view then accepts no appends and creates
+   * no logs. Idempotent.
+   */
+  close(): void
+}
