@@ -19,14 +19,14 @@ import {
 import type { AuditFeed } from '#contract/client/audit'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
-import type { EngineService } from '#engine'
-import type { MetaService } from '#meta'
+import type { MessagingEngine } from '#engine'
+import type { TenantMeta } from '#meta'
 import { decompress } from '#protocol'
 import type { Searches } from '#search'
 
 interface NodeServices {
-  readonly meta: MetaService
-  readonly engine: EngineService
+  readonly meta: TenantMeta
+  readonly engine: MessagingEngine
   readonly broker: Broker
   readonly nodes: ClusterQueries
   readonly searches: Searches

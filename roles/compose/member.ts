@@ -9,7 +9,7 @@ import { hasLogs, isBrokerNode } from '#base/node-kind'
 import type { PeerTransport } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import { BUILD } from '#base/version'
-import type { ClusterDeps, ProtocolFactory } from '#broker'
+import { type ClusterDeps, type ProtocolFactory, TenantTable } from '#broker'
 import type { AuditRecorder } from '#contract/client/audit'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { NodeHealth } from '#contract/client/meta-admin-client'
@@ -123,11 +123,12 @@ export function composeMember(
   const nodes = new AllNodes(nodeId, ports.clock, { server, client, others })
   const engineDeps = { service, controller, root: metadata.group, others, replicas, routes: groupRoutes, placement: () => placement }
   const engine = hasLogs(roles) ? composeReplicatedEngine(ports, config, host, stores, cluster, engineDeps) : undefined
+  const tenants = new TenantTable(clock, service.tables, () => service.supportsFormat9)
   const audit = composeAudit(ports, config, view, service)
   const messaging =
     engine === undefined
       ? withoutLogs(ports, config, host)
-      : composeMessaging(ports, config, service, engine, stores.archives, nodes, { alarms, audit }, protocols, { clusterDeps, replicas })
+      : composeMessaging(ports, config, service, tenants, engine, stores.archives, nodes, { alarms, audit }, protocols, { clusterDeps, replicas })
   const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf: statusQuery(client), queries: nodes }
   const placed = { ...all, ...logViewOf(host, engine, replicas, service, () => settings.isSettled) }
   const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, cluster)
@@ -148,7 +149,7 @@ export function composeMember(
   const routes = [...messaging.routes, ...service.routes(), ...splitRoutes(splits), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, adminView, nodes, service.tables, routes, messaging, { server, client, roster })
   const trust = composeTrust(ports, cluster, service, metadata.group, placed.replicaModes)
-  const metaUsers = [...trust.late, audit, ...admin.access, directory, ...time, controller, ...placement.late]
+  const metaUsers = [...trust.late, audit, tenants, ...admin.access, directory, ...time, controller, ...placement.late]
   const beforeQuorum = [...admin.server, server, ...health.components, ...trust.early, removal, host]
   const dataUsers = settings.followers.add([stores.archives, defaultReplicas(replicas), ...messaging.components]).concat(placement.survey)
   const starting = [placement.routes, metaGroups, service, ...metaUsers, settings, ...dataUsers, roster, splits]

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Composes the broker, protocols, connectors and searches of a node with the broker or engine role.
+// Composes the messaging stacks of a node with the broker or engine role: that of `default`, and those of the other tenants.
 
 import type { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
@@ -7,23 +7,22 @@ import { COPIES_EXPECTED, hasTooFewCopies } from '#base/config/check/copies-chec
 import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
 import type { Ports } from '#base/port/ports'
-import { Broker, type ClusterDeps, type ProtocolFactory, registryRoutes } from '#broker'
+import type { Broker, ClusterDeps, ProtocolFactory, TenantTable } from '#broker'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { COPIES_NOT_UPGRADED } from '#contract/client/stripe-set'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
-import { decodeMessageProperties } from '#contract/record/message-properties'
-import { clusterTopicDirectory, type EngineService, engineRoutes, type ReplicaCounts, topicLimits } from '#engine'
-import { TopicSettings } from '#messaging'
+import { type EngineService, type ReplicaCounts, storageRoutes, topicLimits } from '#engine'
 import type { MetaService } from '#meta'
 import { amqpProtocol, kafkaProtocol, mqttProtocol, rocketmqProtocol } from '#protocol'
 import type { RaftHost } from '#raft'
-import { Searches } from '#search'
 import type { AuditLog } from '#server'
 import type { AdminView, NodeView, OtherApis } from '../wiring/admin.ts'
 import { raftGroupReport } from '../wiring/group-ids.ts'
 import type { NodeArchives } from './archives.ts'
-import { composeConnectors } from './connectors.ts'
+import { composeStack } from './stack.ts'
+import type { RunningTenant } from './tenant.ts'
+import { barrierOfAll, composeTenants } from './tenants.ts'
 
 /** In start order. AMQP's bindings and RocketMQ's topics decide which MQTT messages are stored, so they are loaded first. */
 export const PROTOCOLS: readonly ProtocolFactory[] = [amqpProtocol, rocketmqProtocol, mqttProtocol, kafkaProtocol]
@@ -41,6 +40,7 @@ export function composeMessaging(
   ports: Ports,
   config: Config,
   meta: MetaService,
+  tenants: TenantTable,
   engine: EngineService,
   archives: NodeArchives,
   nodes: ClusterQueries,
@@ -48,63 +48,38 @@ export function composeMessaging(
   protocols: readonly ProtocolFactory[],
   cluster?: { readonly clusterDeps: ClusterDeps; readonly replicas: ReplicaCounts },
 ): MessagingComponents {
-  const otherEngines = (): readonly number[] =>
-    (cluster?.clusterDeps.roster.members('engine') ?? []).filter((node) => node !== config.nodeId)
-  const stored = clusterTopicDirectory(nodes, engine, otherEngines)
-  const searches: Searches = new Searches(ports, engine, { properties: decodeMessageProperties, schemas: () => broker.catalog })
-  const broker = new Broker(
-    { ports, meta, engine, topics: stored, searches, nodes, alarms, audit, cluster: cluster?.clusterDeps },
-    config,
-    protocols,
-  )
+  const setTopics = (topics: readonly TopicRow[]): void => {
+    engine.setTopicLimits(topicLimits(topics))
+    engine.archives?.setTopics(topics)
+    engine.externalTopics.setTopics(topics)
+    cluster?.replicas.setTopics(topics)
+  }
+  const storageProblem = (row: TopicRow) => archives.conflictOf(row) ?? copiesProblem(row, config, meta, cluster?.replicas)
+  const common = { ports, meta, engine, nodes, audit, protocols, storageProblem, cluster: cluster?.clusterDeps }
+  const brokerOf = async (name: string): Promise<Broker> => (await openTenant(name)).stack.broker
+  const stack = composeStack(config, { ...common, alarms, auditFeed: audit.feed, setTopics, tenancy: { kind: 'default', tenants, brokerOf } })
+  const { broker, transactionBarrier } = stack
   for (const { recordFormat } of broker.protocols) if (recordFormat !== undefined) engine.useFormat(recordFormat)
-  const topics = new TopicSettings(meta.topicSettings, ports.logger, config.topic, [
-    (topics) => engine.setTopicLimits(topicLimits(topics)),
-    (topics) => engine.archives?.setTopics(topics),
-    // The next two come before the broker, which then places its topics again.
-    (topics) => engine.externalTopics.setTopics(topics),
-    (topics) => cluster?.replicas.setTopics(topics),
-    (topics) => broker.setTopics(topics),
-  ])
-  meta.topicSettings.validateWith(
-    (row, earlier) => broker.validateTopic(row, earlier) ?? archives.conflictOf(row) ?? copiesProblem(row, config, meta, cluster?.replicas),
-  )
-  const {
-    connectors,
-    sites,
-    routes: connecting,
-  } = composeConnectors(ports, config, { meta, engine, broker, nodes, searches, audit: audit.feed }, cluster?.clusterDeps)
-  const holds = retentionHolds(engine, [broker, connectors, sites])
-  const routes = [...broker.routes, ...engineRoutes(nodes, stored, engine), ...connecting]
+  const others = composeTenants(config, { ...common, tenants, broker })
+  const openTenant = (name: string): Promise<RunningTenant> => others.instances.open(name)
   return {
-    components: [topics, connectors.definitions, sites.definitions, engine, ...broker.components, holds, connectors, sites, searches],
-    routes,
+    ...stack,
+    components: [...stack.settings, engine, others.instances.drained, ...stack.components, ...others.components],
+    routes: [...stack.routes, ...storageRoutes(nodes, engine), ...others.routes],
     connections: () => broker.shared.network.connections.count('mqtt'),
     traffic: {
       ...broker.shared.observers.systemValues.stats,
       byProtocol: () => broker.shared.observers.metrics.traffic.split(broker.shared.network.connections),
     },
-    transactionBarrier: broker.protocols.find((protocol) => protocol.transactionBarrier)?.transactionBarrier,
-    management: broker.protocols.find((protocol) => protocol.management)?.management,
-    ingest: connectors.ingest,
+    transactionBarrier: transactionBarrier && barrierOfAll(transactionBarrier, tenants, others),
     locators: locatorsOf(broker, engine),
-    registry: registryRoutes(broker.schemas, broker.guards),
+    openTenant,
   }
 }
 
 const locatorsOf = ({ protocols, shared }: Broker, engine: EngineService): OtherApis['locators'] => ({
   locateTopic: (filter) => engine.locate(filter, shared.messaging.router.policyOf(filter)),
   byProtocol: new Map(protocols.flatMap(({ name, locate }) => (locate === undefined ? [] : [[name, locate] as const]))),
-})
-
-/** Starts after the broker, which must first load the shared subscriptions. */
-const retentionHolds = (engine: EngineService, holders: readonly Pick<Broker, 'reportRetentionHolds'>[]): Component => ({
-  name: 'claims',
-  start: async () =>
-    engine.setHoldSource(async (sink) => {
-      for (const holder of holders) await holder.reportRetentionHolds(sink)
-    }),
-  stop: async () => {},
 })
 
 /** Why run-time settings cannot have their `copies`. The cluster's default replica count replaces this node's. */

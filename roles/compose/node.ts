@@ -6,7 +6,7 @@ import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { hasDurableLogs, isBrokerOnly } from '#base/node-kind'
 import type { Ports } from '#base/port/ports'
-import type { ProtocolFactory } from '#broker'
+import { type ProtocolFactory, TenantTable } from '#broker'
 import { checksumOfEntry } from '#contract/record/packed-batch'
 import { isBatch } from '#engine'
 import { ClockCheckpoints, ClusterClock, splitRoutes } from '#meta'
@@ -101,8 +101,9 @@ function composeStandalone(
   const time = new ClockCheckpoints(clock, meta.tables, () => true)
   const engine = composeEngine(ports, config, host, meta, segments, undefined, archiveOptions(stores, config, meta))
   const nodes = new AllNodes(config.nodeId, ports.clock)
+  const tenants = new TenantTable(clock, meta.tables, () => true)
   const audit = composeAudit(ports, config, view, meta)
-  const messaging = composeMessaging(ports, config, meta, engine, archives, nodes, { alarms, audit }, protocols)
+  const messaging = composeMessaging(ports, config, meta, tenants, engine, archives, nodes, { alarms, audit }, protocols)
   const adminView = { ...viewOf(view, host, messaging), ...standalonePlacement(clock, config, host, engine, nodes), audit }
   const splits = composeSplits(ports, meta, engine, nodes)
   const backups = composeBackups(ports, config, host, meta, engine, archives, nodes, splits)
@@ -117,6 +118,7 @@ function composeStandalone(
     time,
     audit,
     audit.retention(config, () => true),
+    tenants,
     ...access,
     ...messaging.components,
     ...management,

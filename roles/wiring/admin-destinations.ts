@@ -30,6 +30,7 @@ const BROKER_RESOURCES: ReadonlySet<string> = new Set([
   'slow-subscriptions',
   'stats',
   'subscriptions',
+  'tenants',
   'topic-metrics',
   'topic-tree',
   'trace',

@@ -5,7 +5,7 @@ import type { HttpBindings } from '@hono/node-server'
 import type { Component } from '#base/component'
 import { listenersOf } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
-import { isPlatformError } from '#base/error'
+import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
 import { LoginThrottle, RefusalLog } from '#broker'
@@ -56,7 +56,9 @@ import {
   withAudit,
   withForwarding,
   withNodeSelector,
+  withTenantSelector,
 } from '#server'
+import type { RunningTenant } from '../compose/tenant.ts'
 import { auditPolicyOf } from './admin-audit.ts'
 import { destinationOf } from './admin-destinations.ts'
 import { adminPortOf, managementPortsOf } from './admin-port.ts'
@@ -104,6 +106,8 @@ export interface OtherApis {
   readonly locators?: Locators | undefined
   /** RabbitMQ's management API, which has ports of its own. */
   readonly management?: ManagementApi | undefined
+  /** Resolves with the APIs of a tenant other than `default`, once it runs on this node. */
+  readonly openTenant?: (name: string) => Promise<RunningTenant>
 }
 
 export interface AdminComponents {
@@ -123,13 +127,14 @@ export function composeAdmin(
   nodes: ClusterQueries,
   tables: ClusterTables,
   routes: readonly ApiRoute[],
-  { ingest, registry = [], management, locators }: OtherApis = {},
+  { ingest, registry = [], management, locators, openTenant = needsLogs }: OtherApis = {},
   peers?: ForwardingPeers,
 ): AdminComponents {
   const { roles } = config
   const { audit } = view
   const { routes: processRoutes, watchers } = composeProcessAdmin(ports, config, view, nodes, tables)
-  const allRoutes = withNodeSelector([...processRoutes, ...routes, ...(locators ? [locationsRoute(view.replicas, locators)] : [])], nodes)
+  const ownRoutes = withNodeSelector([...processRoutes, ...routes, ...(locators ? [locationsRoute(view.replicas, locators)] : [])], nodes)
+  const allRoutes = withTenantSelector(ownRoutes, openTenant)
   if (config.httpPort === 0 && management === undefined) return { server: [], access: watchers, management: [] }
   const { clock, logger } = ports
   const { access, sso } = accessOf(ports, config, tables, view)
@@ -190,6 +195,10 @@ export function composeAdmin(
   }
   return { ...common, server: [access.localToken, new HttpServer(clock, options, fetch)] }
 }
+
+/** A meta-only node gets here only if it could not forward the request. */
+const needsLogs = (): Promise<never> =>
+  Promise.reject(new PlatformError(ERROR_CODES.unreachable, "a tenant's requests need a broker or an engine"))
 
 const managementServers = (
   ports: Ports,

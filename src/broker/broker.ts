@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The protocol-neutral broker. It constructs the services that all protocols share, and owns cluster membership, security, the listeners
-// and the order of startup and shutdown. It never reads a packet: protocols plug in through `ProtocolFactory`.
-import { must } from '#base/assert'
+// One tenant's protocol-neutral broker. It constructs the services that all protocols share, and owns security and the order of startup
+// and shutdown. The broker of `default` also owns the listeners and the node's resources. It never reads a packet: protocols plug in
+// through `ProtocolFactory`.
 import { inTurns } from '#base/async/turns'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
@@ -9,13 +9,13 @@ import type { TopicRow } from '#base/config/topic-table'
 import type { ReaderSource } from '#contract/client/message-readers'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { ApiRoute } from '#contract/http/route'
-import type { BrokerIdentity } from '#contract/record/session'
 import { DeferredReads, DeferredReleases, Delivery, SEQUENCE_SERVICE, SequenceTransfer, sequenceTransferService } from '#messaging'
 import type { SchemaCatalog } from '#schema'
 import { type BrokerDeps, composeShared, type SchemaServices, type SessionCounts, type SharedServices } from './compose.ts'
 import { LINK_PROTOCOL, type LinkServer } from './link/link-client.ts'
-import { Membership } from './membership.ts'
+import { NodeResources } from './node-resources.ts'
 import type { BrokerServices, Protocol, ProtocolFactory } from './protocol.ts'
+import { ProtocolConnections } from './protocol-connections.ts'
 import { ProtocolListeners } from './protocol-listeners.ts'
 import { StoredSchemaCatalog } from './schema/schema-catalog.ts'
 import { BanList } from './security/ban-list.ts'
@@ -28,11 +28,14 @@ import type { Operation } from './service/operation.ts'
 
 export class Broker implements Component {
   readonly name = 'broker'
+  readonly node: NodeResources
   readonly shared: SharedServices
   readonly schemas: SchemaServices['schemas']
   readonly guards: SchemaServices['guards']
   readonly catalog: SchemaCatalog
   readonly protocols: readonly Protocol[]
+  /** By the name of each protocol that accepts clients in this process. */
+  readonly connectionsOf = new Map<string, ProtocolConnections>()
   /** In start order: the configuration, the broker itself, then the components and listeners of each protocol. */
   readonly components: readonly Component[]
   /** The admin routes of the broker and of all protocols. */
@@ -46,12 +49,12 @@ export class Broker implements Component {
   readonly #managedSecurity: ManagedSecurity
   /** Undefined on a single node. */
   readonly #lateSequences: DeferredReleases | undefined
+  /** Undefined unless this broker starts and stops the node's resources. */
+  readonly #ownNode: NodeResources | undefined
   #config: Config
-  /** The incarnation of a single node. In a cluster, `Membership` tracks the incarnation. */
-  #identity: BrokerIdentity | undefined
 
   constructor(deps: BrokerDeps, config: Config, factories: readonly ProtocolFactory[]) {
-    const { ports, meta, engine, cluster } = deps
+    const { ports, meta, engine, cluster, tenancy } = deps
     const logger = ports.logger.scope('broker')
     this.#deps = deps
     this.#config = config
@@ -63,12 +66,13 @@ export class Broker implements Component {
       )
       this.#lateSequences = sequences
     }
-    const membership = cluster && new Membership(cluster.liveness, () => this.#failOverClients(), logger, ports.crash)
+    this.node = tenancy.kind === 'default' ? new NodeResources({ ...deps, liveness: cluster?.liveness }, config) : tenancy.node
+    this.#ownNode = tenancy.kind === 'default' ? this.node : undefined
     this.#managedSecurity = new ManagedSecurity(meta.tables, ports.clock, () => this.#applySecurity())
     const { shared, operation, schemas, guards } = composeShared(deps, () => this.#config, {
       logger,
-      membership,
-      identity: () => membership?.incarnation ?? must(this.#identity, 'the broker accepts connections after it has registered'),
+      node: this.node,
+      memoryBudget: this.#ownNode?.memoryBudget ?? this.node.memoryBudget.forTenant(),
       producerSequences: this.#lateSequences ?? engine,
       sessionCounts: { connected: () => this.#countSessions('connected'), offline: () => this.#countSessions('offline') },
     })
@@ -83,47 +87,55 @@ export class Broker implements Component {
     this.protocols = factories.map((create) => create(services))
     const componentsOf = (protocol: Protocol): readonly Component[] => {
       const { components, frontend } = protocol
-      return frontend === undefined ? components : [...components, new ProtocolListeners(services, protocol, frontend)]
+      if (frontend === undefined) return components
+      const connections = new ProtocolConnections(services, protocol, frontend)
+      this.connectionsOf.set(protocol.name, connections)
+      return [...components, tenancy.kind === 'default' ? new ProtocolListeners(services, connections, frontend) : connections]
     }
     this.components = [this.#configuration(), this, ...this.protocols.flatMap(componentsOf)]
     this.routes = [...brokerRoutes(services, this, this.protocols, this.otherReaders), ...this.protocols.flatMap(({ routes }) => routes)]
   }
 
   async start(): Promise<void> {
-    const { meta, ports } = this.#deps
-    const { membership, identity } = this.shared.network
+    const { meta } = this.#deps
     const { delayed, shares } = this.shared.messaging
     await this.schemas.start()
-    if (membership === undefined) this.#identity = await meta.registerNode(this.#config.nodeId, ports.clock.realtime())
-    else membership.start()
+    this.node.evictors.add(this.#evictClients)
+    await this.#ownNode?.register()
     // Delayed messages that are already due are authorized against these users and rules.
     await this.#managedSecurity.start()
     await this.#managedSecurity.applyNow()
     this.shared.scopes.deferredPermissions.start()
     await meta.duties.start()
     await delayed.start()
-    await shares.start(identity())
-    await this.#operation.start()
+    await shares.start(this.node.identity())
+    await this.#ownNode?.startAlarms()
+    this.#operation.start()
   }
 
   async reload(config: Config): Promise<void> {
     this.shared.messaging.delayed.setLimits(config.mqtt)
+    this.#ownNode?.reload(config)
     this.#operation.reload(config)
     this.#warnOfMissedRules()
     await this.#managedSecurity.applyNow()
   }
 
   async stop(): Promise<void> {
-    const { deadlines } = this.shared.network
+    const { deadlines, memoryBudget } = this.shared.network
     const { delayed, shares } = this.shared.messaging
     const { security } = this.shared.scopes
     await this.shared.moves.stop()
+    if (this.#ownNode === undefined) {
+      this.node.evictors.delete(this.#evictClients)
+      memoryBudget.stop()
+    } else this.#ownNode.stop()
     this.#operation.stop()
     this.#managedSecurity.stop()
     deadlines.stop()
     await delayed.stop()
     await shares.stop()
-    await this.#operation.telemetry?.exporter.close()
+    await this.#ownNode?.telemetry?.exporter.close()
     await this.#lateSequences?.stop()
     security.close()
   }
@@ -146,6 +158,8 @@ export class Broker implements Component {
     const { schema, maxQos } = table
     // An older node would ignore the whole entry.
     if (maxQos !== undefined && !this.#deps.meta.supportsFormat9) return 'max_qos needs every member of the cluster to be upgraded'
+    if (table.archive !== undefined && this.#deps.tenancy.kind === 'tenant')
+      return 'archives and external storage are not available to tenants'
     if (schema !== undefined && !this.schemas.subjects.has(schema)) return `there is no schema '${schema}'`
     return this.protocols.map((protocol) => protocol.validateTopic?.(table, earlier)).find((problem) => problem !== undefined)
   }
@@ -185,12 +199,11 @@ export class Broker implements Component {
   }
 
   /** Clients without a session do not depend on this incarnation, so they stay unless the node is isolated from the quorum. */
-  async #failOverClients(): Promise<void> {
-    const { ports, cluster, engine } = this.#deps
+  readonly #evictClients = async (): Promise<void> => {
+    const { ports, cluster } = this.#deps
     const affected = this.protocols.filter(({ sessions }) => sessions !== undefined || cluster?.liveness.isIsolated === true)
     const connections = [...affected.map(({ name }) => name), LINK_PROTOCOL].flatMap((name) => this.shared.network.connections.list(name))
     await inTurns(ports.clock, connections, (connection) => connection.evict('failover'))
-    engine.abandonAppends()
   }
 
   #warnOfMissedRules(): void {

@@ -18,12 +18,12 @@ import type { QueueClient } from '#contract/client/queue-client'
 import type { RangeQueueClient } from '#contract/client/range-queue-client'
 import type { SearchClient } from '#contract/client/search-client'
 import type { ShareClient } from '#contract/client/share-client'
-import { type BrokerIdentity, TENANT } from '#contract/record/session'
+import { TENANT } from '#contract/record/session'
 import { composeMessaging, type Messaging, type Shard, type ShardSequences, type ShardStore } from '#messaging'
 import type { FullDisk } from './alarm/full-disk.ts'
 import { ClientScopes } from './client/client-scopes.ts'
 import { ConnectionRegistry } from './connection/connection-registry.ts'
-import type { ClusterDeps, Membership } from './membership.ts'
+import type { ClusterDeps } from './membership.ts'
 import { type BrokerGauges, type BrokerMetrics, createBrokerMetrics } from './metric/broker-metrics.ts'
 import { RefusalLog } from './metric/refusal-log.ts'
 import { createSecurityMetrics } from './metric/security-metrics.ts'
@@ -32,7 +32,9 @@ import { Backpressure } from './network/backpressure.ts'
 import { ConnectedClients } from './network/connected-clients.ts'
 import { DeadlineWheel } from './network/deadline-wheel.ts'
 import { FlushQueue } from './network/flush-queue.ts'
+import type { MemoryBudget } from './network/memory-budget.ts'
 import type { OutputBudget } from './network/output-budget.ts'
+import type { NodeResources } from './node-resources.ts'
 import { SchemaGuards } from './schema/schema-guards.ts'
 import { SchemaRegistry } from './schema/schema-registry.ts'
 import { DeferredPermissions } from './security/deferred-permissions.ts'
@@ -41,6 +43,7 @@ import { AllClients } from './service/all-clients.ts'
 import { AllTraffic } from './service/all-traffic.ts'
 import { type ExtraStats, Operation } from './service/operation.ts'
 import type { MessageSpans } from './telemetry/message-spans.ts'
+import type { BrokerTenancy } from './tenant/tenancy.ts'
 import { PacketTraces } from './trace/packet-traces.ts'
 
 /** What the rest of the node supplies to the broker. */
@@ -69,6 +72,7 @@ export interface BrokerDeps {
   readonly audit: AuditRecorder
   /** Undefined on a single node. */
   readonly cluster: ClusterDeps | undefined
+  readonly tenancy: BrokerTenancy
 }
 
 export interface SessionCounts {
@@ -79,10 +83,8 @@ export interface SessionCounts {
 /** The shared services that depend on the state of `Broker`, which therefore supplies them. */
 interface BrokerState {
   readonly logger: Logger
-  /** This broker's current incarnation. */
-  readonly identity: () => BrokerIdentity
-  /** Undefined on a single node. */
-  readonly membership: Membership | undefined
+  readonly node: NodeResources
+  readonly memoryBudget: MemoryBudget
   /** The logs' deduplication state. A cluster releases it late, because another node may still have the message in flight. */
   readonly producerSequences: Pick<ShardSequences, 'release' | 'forget'>
   /** Summed over all protocols. */
@@ -95,9 +97,8 @@ export interface MessagingServices extends Omit<Messaging, 'publisher' | 'retain
 }
 
 /** The open connections, the incarnation that owns them, and the budgets for their time and memory. */
-export interface NetworkServices
-  extends Pick<BrokerState, 'identity' | 'membership'>,
-    Pick<Operation, 'heapBudget' | 'memoryBudget' | 'stalls'> {
+export interface NetworkServices extends Pick<NodeResources, 'identity' | 'membership' | 'heapBudget' | 'stalls'> {
+  readonly memoryBudget: MemoryBudget
   readonly connections: ConnectionRegistry
   /** The connected clients that have a session, by client id. */
   readonly clients: ConnectedClients
@@ -122,7 +123,7 @@ export interface Observers extends Pick<Operation, 'events' | 'slowSubscriptions
   readonly spans: MessageSpans | undefined
 }
 
-/** The services that exist once per process, for clients of every protocol. */
+/** The services that exist once per tenant and process, for clients of every protocol. */
 export interface SharedServices {
   readonly scopes: ClientScopes
   readonly messaging: MessagingServices
@@ -145,13 +146,14 @@ export function composeShared(
 ): SchemaServices & { readonly shared: SharedServices; readonly operation: Operation } {
   const { ports, meta, engine: store, nodes, alarms, cluster } = deps
   const { clock } = ports
-  const { logger, sessionCounts, producerSequences } = state
+  const { logger, node, sessionCounts, producerSequences } = state
   const config = currentConfig()
   const refusals = new RefusalLog(clock, logger)
   const security = new Security(ports, createSecurityMetrics(ports.metrics), securitySettings(config))
   const deferredPermissions = new DeferredPermissions(security, refusals, nodes, config.roles.includes('broker'))
   const gauges = gaugesOf(
     sessionCounts,
+    node,
     () => messaging,
     () => operation,
   )
@@ -177,12 +179,14 @@ export function composeShared(
   })
   const { router, publisher, retainedQuota, table, shares } = messaging
   const isWatched = (): boolean => table.hasBranch('$SYS') || shares.size > 0
-  const stats = statsOf(sessionCounts, gauges, meta)
-  const operation = new Operation(ports, logger, config, { publisher, store, metrics, alarms }, stats, isWatched)
-  const { events, slowSubscriptions, systemTopics, systemValues, flapping, diskAlarm: disk, memoryAlarm: memory } = operation
+  const heapBytes = deps.tenancy.kind === 'default' ? () => ports.memory.usedBytes() : () => 0
+  const stats = { ...statsOf(sessionCounts, gauges, meta), heapBytes }
+  const operation = new Operation(ports, config, { publisher, store, metrics, alarms }, stats, isWatched)
+  const { events, slowSubscriptions, systemTopics, systemValues, flapping } = operation
+  const { diskAlarm: disk, memoryAlarm: memory } = node
   refusals.listener = events
-  const network = composeNetwork(deps, state, messaging, operation)
-  const spans = operation.telemetry?.spans
+  const network = composeNetwork(deps, state, messaging)
+  const spans = node.telemetry?.spans
   const [allTraffic, traces] = [new AllTraffic(nodes, publisher.traffic), new PacketTraces(clock)]
   const observers = { refusals, metrics, events, slowSubscriptions, systemTopics, systemValues, spans, allTraffic, traces }
   const rules = { security, deferredPermissions, flapping, retainedQuota, alarms: { disk, memory }, backpressure: network.backpressure }
@@ -202,9 +206,8 @@ export function composeShared(
 
 function composeNetwork(
   { ports: { clock }, nodes, meta }: BrokerDeps,
-  { identity, membership }: BrokerState,
+  { node: { identity, membership, heapBudget, stalls, diskAlarm }, memoryBudget }: BrokerState,
   { publisher, delayed, fanOut }: Messaging,
-  { heapBudget, memoryBudget, stalls, diskAlarm }: Operation,
 ): NetworkServices {
   const clients = new ConnectedClients(clock)
   return {
@@ -225,7 +228,11 @@ function composeNetwork(
   }
 }
 
-const statsOf = ({ connected, offline }: SessionCounts, { subscriptions, sharedGroups }: BrokerGauges, meta: MetaClient): ExtraStats => ({
+const statsOf = (
+  { connected, offline }: SessionCounts,
+  { subscriptions, sharedGroups }: BrokerGauges,
+  meta: MetaClient,
+): Omit<ExtraStats, 'heapBytes'> => ({
   connected,
   sessions: () => connected() + offline(),
   subscriptions,
@@ -235,13 +242,13 @@ const statsOf = ({ connected, offline }: SessionCounts, { subscriptions, sharedG
 })
 
 /** Takes getters, because the gauges are registered before the services that they read exist. */
-const gaugesOf = (sessions: SessionCounts, messaging: () => Messaging, operation: () => Operation): BrokerGauges => ({
+const gaugesOf = (sessions: SessionCounts, node: NodeResources, messaging: () => Messaging, operation: () => Operation): BrokerGauges => ({
   sessions: sessions.connected,
   subscriptions: () => messaging().table.size + messaging().shares.memberCount,
   sharedGroups: () => messaging().shares.size,
   delayed: () => messaging().delayed.count,
-  diskAlarm: () => Number(operation().diskAlarm.raised),
-  memoryAlarm: () => Number(operation().memoryAlarm.raised),
-  queuedBytes: () => operation().memoryBudget.output.queuedBytes,
+  diskAlarm: () => Number(node.diskAlarm.raised),
+  memoryAlarm: () => Number(node.memoryAlarm.raised),
+  queuedBytes: () => node.memoryBudget.output.queuedBytes,
   banned: () => operation().flapping.banned,
 })

@@ -15,7 +15,7 @@ export interface ClusterDeps {
   /** Available once the node is composed. */
   readonly placement: () => PlacementAdmin
   readonly server: RpcServer
-  readonly client: Pick<RpcClient, 'unary' | 'duplex'>
+  readonly client: RpcClient
   /** The ids of the other nodes that currently take part in messaging. */
   readonly others: () => readonly number[]
   /** Whether the cluster is only one node and its workers, which all stop together. */

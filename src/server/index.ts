@@ -18,6 +18,7 @@ export { createRegistryApp } from './admin/registry-app.ts'
 export { replicaRoutes } from './admin/replicas-admin.ts'
 export { SingleSignOn } from './admin/sso/single-sign-on.ts'
 export { ssoRoutes } from './admin/sso/sso-admin.ts'
+export { type TenantRoutes, withTenantSelector } from './admin/tenant-selector.ts'
 export { auditRoute } from './audit/audit-admin.ts'
 export { AuditLog } from './audit/audit-log.ts'
 export { actionOf, type RoutePolicy, withAudit } from './audit/audited-routes.ts'
@@ -45,6 +46,7 @@ export { historyRoute } from './history/history-admin.ts'
 export { NodeHistory, type TrafficCounters } from './history/node-history.ts'
 export { type HttpListener, HttpServer, type HttpServerOptions } from './http-server.ts'
 export { AllNodes, type ClusterRpc } from './nodes/all-nodes.ts'
+export { TenantRpc } from './nodes/tenant-rpc.ts'
 
 /** Loads the gRPC library on first use. It costs several megabytes, and a standalone node never needs it. */
 export const loadGrpc = (): Promise<typeof import('./grpc/index.ts')> => import('./grpc/index.ts')

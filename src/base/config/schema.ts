@@ -36,6 +36,7 @@ import { ROCKETMQ } from './section/rocketmq-schema.ts'
 import { SECURITY } from './section/security-schema.ts'
 import { SESSION_RULES, SESSION_STORAGE } from './section/session-schema.ts'
 import { SHARED } from './section/shared-schema.ts'
+import { TENANTS } from './section/tenant-schema.ts'
 import { DIRECTORY, HOST } from './text/path-and-host.ts'
 
 /** The storage type names of the Rust RobustMQ. */
@@ -494,6 +495,7 @@ export const SCHEMA = section('', {
   rocketmq: ROCKETMQ,
   connector: CONNECTORS,
   link: LINKS,
+  tenant: TENANTS,
   security: SECURITY,
   authentication: AUTHENTICATION,
 })

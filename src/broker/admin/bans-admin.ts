@@ -6,7 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { parseIpNetwork } from '#base/ip-network'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, RequestProblem, route, TIME, TIME_PARAM } from '#contract/http/route'
+import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, RequestProblem, TIME, TIME_PARAM, tenantRoute } from '#contract/http/route'
 import { BAN_KINDS, type Ban } from '../security/ban-list.ts'
 import type { ManagedSecurity } from '../security/managed-security.ts'
 
@@ -26,14 +26,14 @@ const BAN = z
 export function banRoutes(managed: ManagedSecurity, clock: Clock): readonly ApiRoute[] {
   const common = { tag: 'Bans' } as const
   return [
-    route(
+    tenantRoute(
       { ...common, method: 'get', path: '/bans', summary: 'List bans', role: 'viewer', query: z.object(LIMIT_QUERY), reply: listOf(BAN) },
       async ({ query: { limit } }) => {
         const inForce = [...managed.bans.entries.values()].filter((ban) => ban.untilMs === 0 || ban.untilMs > clock.realtime())
         return firstOf(inForce, limit, shownOf)
       },
     ),
-    route(
+    tenantRoute(
       {
         ...common,
         method: 'post',
@@ -59,7 +59,7 @@ export function banRoutes(managed: ManagedSecurity, clock: Clock): readonly ApiR
         return shownOf(ban)
       },
     ),
-    route(
+    tenantRoute(
       {
         ...common,
         method: 'delete',

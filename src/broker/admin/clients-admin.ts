@@ -17,8 +17,8 @@ import {
   pageOf,
   RequestProblem,
   roundRate,
-  route,
   TIME,
+  tenantRoute,
 } from '#contract/http/route'
 import { BULK_QUERY, BULK_REPORT, BulkOperation } from './bulk-admin.ts'
 
@@ -55,7 +55,7 @@ export function clientRoutes(clients: ClientDirectory, share: LoopShare): readon
   const params = z.object({ clientId: z.string() })
   const common = { tag: 'Clients', params, failures: [ERROR_CODES.notFound] } as const
   return [
-    route(
+    tenantRoute(
       {
         method: 'get',
         path: '/clients',
@@ -76,7 +76,7 @@ export function clientRoutes(clients: ClientDirectory, share: LoopShare): readon
         return { data: page.clients.map(shownOf), meta: { next: page.next, total, ...missingIn(page.missing) } }
       },
     ),
-    route(
+    tenantRoute(
       { ...common, method: 'get', path: '/clients/{clientId}', summary: 'Show a connected client', role: 'viewer', reply: CLIENT },
       async (request) => {
         const client = await clients.find(request.params.clientId)
@@ -84,7 +84,7 @@ export function clientRoutes(clients: ClientDirectory, share: LoopShare): readon
         return shownOf(client)
       },
     ),
-    route(
+    tenantRoute(
       { ...common, method: 'delete', path: '/clients/{clientId}', summary: 'Disconnect a client; its session stays', role: 'operator' },
       async ({ params: { clientId } }) => {
         if (!(await clients.disconnect(clientId))) throw notConnected(clientId)
@@ -98,7 +98,7 @@ export function clientRoutes(clients: ClientDirectory, share: LoopShare): readon
 const CRITERION = z.string().min(1, 'expected a non-empty string').optional()
 
 const bulkDisconnectRoute = (clients: ClientDirectory, share: LoopShare): ApiRoute =>
-  route(
+  tenantRoute(
     {
       method: 'delete',
       path: '/clients',

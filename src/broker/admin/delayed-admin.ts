@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { DelayedEntry, DelayedKey } from '#contract/client/delayed-client'
 import type { TimerClock } from '#contract/client/duty-client'
-import { type ApiRoute, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
+import { type ApiRoute, PAGE_QUERY, pageOf, TIME, tenantRoute } from '#contract/http/route'
 
 interface DelayedMessages {
   readonly count: number
@@ -37,7 +37,7 @@ const DELAYED = z
   .meta({ id: 'DelayedMessage' })
 
 export const delayedRoutes = (delayed: DelayedMessages, clock: TimerClock): readonly ApiRoute[] => [
-  route(
+  tenantRoute(
     {
       method: 'get',
       path: '/delayed',
@@ -52,7 +52,7 @@ export const delayedRoutes = (delayed: DelayedMessages, clock: TimerClock): read
       return { data, meta: { next: data.length < limit ? undefined : data.at(-1)?.id, total: delayed.count } }
     },
   ),
-  route(
+  tenantRoute(
     {
       method: 'delete',
       path: '/delayed/{id}',

@@ -2,7 +2,7 @@
 // The admin route that explains why a client receives no messages on a topic.
 import { z } from 'zod'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { type ApiRoute, MISSING_NODES, missingIn, route, TIME } from '#contract/http/route'
+import { type ApiRoute, MISSING_NODES, missingIn, TIME, tenantRoute } from '#contract/http/route'
 import { FINDING_KINDS } from '../connection/client-inspector.ts'
 import type { ClientDiagnosis } from '../diagnosis/client-diagnosis.ts'
 
@@ -21,7 +21,7 @@ const FINDING = z
   .meta({ id: 'Finding' })
 
 export const diagnosisRoute = (check: ClientDiagnosis, protocols: readonly string[]): ApiRoute =>
-  route(
+  tenantRoute(
     {
       method: 'get',
       path: '/diagnosis',

@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
-import { type ApiRoute, eventRoute, NODE_QUERY, TIME } from '#contract/http/route'
+import { type ApiRoute, NODE_QUERY, TIME, tenantEventRoute } from '#contract/http/route'
 import { type BrokerEvent, type BrokerEvents, EVENT_NAMES, type EventName } from '../system/events.ts'
 
 /** Events buffered for a slow reader. */
@@ -54,7 +54,7 @@ export function eventsRoute(nodes: ClusterQueries, events: Events, clock: Clock)
     lost,
     silent: (node): Shown => ({ time: now(), kind: 'silent', node, details: {} }),
   })
-  return eventRoute(
+  return tenantEventRoute(
     {
       method: 'get',
       path: '/events',

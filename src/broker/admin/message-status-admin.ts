@@ -7,7 +7,7 @@ import { type Clock, expiryTime } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { LogDescription } from '#contract/client/engine-client'
 import { type MessagePlace, READER_KINDS, READER_STATES, type ReaderSource, readRecordAt } from '#contract/client/message-readers'
-import { type ApiRoute, MISSING_NODES, missingIn, PAGE_QUERY, route, TIME } from '#contract/http/route'
+import { type ApiRoute, MISSING_NODES, missingIn, PAGE_QUERY, TIME, tenantRoute } from '#contract/http/route'
 import { sharedFieldsOf } from '#contract/record/shared-record'
 import type { ShardStore } from '#messaging'
 
@@ -44,7 +44,7 @@ const REPLY = z.object({
 })
 
 export const messageStatusRoute = (store: Store, clock: Clock, sources: () => readonly ReaderSource[]): ApiRoute =>
-  route(
+  tenantRoute(
     {
       method: 'get',
       path: '/message-status/{id}',

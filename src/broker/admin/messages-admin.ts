@@ -20,9 +20,9 @@ import {
   fieldProblems,
   PROBLEMS_MAX,
   RequestProblem,
-  route,
   TIME,
   TIME_PARAM,
+  tenantRoute,
   withField,
 } from '#contract/http/route'
 import { BULK_QUERY, BULK_REPORT, BulkOperation } from './bulk-admin.ts'
@@ -120,7 +120,7 @@ const NEW_MESSAGE = z
 
 function publishRoute(messages: MessageClient, clock: Clock): ApiRoute {
   const share = new LoopShare(clock)
-  return route(
+  return tenantRoute(
     {
       method: 'post',
       path: '/publish',
@@ -141,7 +141,7 @@ function publishRoute(messages: MessageClient, clock: Clock): ApiRoute {
 
 function bulkPublishRoute(messages: MessageClient, clock: Clock): ApiRoute {
   const share = new LoopShare(clock)
-  return route(
+  return tenantRoute(
     {
       method: 'post',
       path: '/publish/bulk',
@@ -249,7 +249,7 @@ type ReadQuery = z.output<typeof READ_QUERY>
 /** With `to`, `where`, `decode` or `order`, the request is a bounded search. Without them it pages through the logs and has no last page (D-940). */
 function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock): ApiRoute {
   const share = new LoopShare(clock)
-  return route(
+  return tenantRoute(
     {
       method: 'get',
       path: '/messages',

@@ -10,7 +10,7 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 import { isValidFilter } from '#base/topic-filter'
 import { type MessageClient, type NewMessage, PAGE_BYTES_MAX } from '#contract/client/message-client'
 import type { MetaClient, RetainedValue } from '#contract/client/meta-client'
-import { type ApiRoute, PAGE_LIMIT_MAX, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
+import { type ApiRoute, PAGE_LIMIT_MAX, PAGE_QUERY, pageOf, TIME, tenantRoute } from '#contract/http/route'
 import { BULK_QUERY, BULK_REPORT, BulkOperation } from './bulk-admin.ts'
 import { PAYLOAD, PAYLOAD_FORM, type PayloadForm, payloadIn, SHOWN_BYTES_MAX } from './payload-admin.ts'
 
@@ -39,7 +39,7 @@ export function retainedRoutes(meta: RetainedMeta, messages: MessageClient, cloc
   }
   const common = { tag: 'Retained messages', failures: [ERROR_CODES.notFound] } as const
   return [
-    route(
+    tenantRoute(
       {
         method: 'get',
         path: '/retained',
@@ -51,7 +51,7 @@ export function retainedRoutes(meta: RetainedMeta, messages: MessageClient, cloc
       },
       ({ query }) => readPage(meta, clock, share, query),
     ),
-    route(
+    tenantRoute(
       {
         ...common,
         method: 'get',
@@ -64,7 +64,7 @@ export function retainedRoutes(meta: RetainedMeta, messages: MessageClient, cloc
       },
       async ({ params: { topic }, query: { payload } }) => shownOf(await find(topic), payload),
     ),
-    route(
+    tenantRoute(
       {
         ...common,
         method: 'delete',
@@ -85,7 +85,7 @@ export function retainedRoutes(meta: RetainedMeta, messages: MessageClient, cloc
 const removalOf = (topic: string): NewMessage => ({ topic, payload: Buffer.alloc(0), qos: 1, retain: true, properties: {} })
 
 const bulkDeleteRoute = (meta: RetainedMeta, messages: MessageClient, clock: Clock, share: LoopShare): ApiRoute =>
-  route(
+  tenantRoute(
     {
       method: 'delete',
       path: '/retained',

@@ -7,7 +7,7 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 import { parseSpan, parseTime } from '#base/text/time-text'
 import { isValidFilter } from '#base/topic-filter'
 import { AGGREGATES, type Coverage, type InvalidQuery, type SearchClient, type SeriesPoint } from '#contract/client/search-client'
-import { type ApiRoute, FLAG_PARAM, JSON_VALUE, RequestProblem, route, TIME } from '#contract/http/route'
+import { type ApiRoute, FLAG_PARAM, JSON_VALUE, RequestProblem, TIME, tenantRoute } from '#contract/http/route'
 
 const HOUR_MS = 3_600_000
 const BY_MAX = 3
@@ -112,7 +112,7 @@ const ROW = z
 
 export function seriesRoute(searches: SearchClient, clock: Clock): ApiRoute {
   const meta = COVERAGE.extend({ from: TIME, to: TIME, everyMs: z.number().int(), fn: z.enum(AGGREGATES) })
-  return route(
+  return tenantRoute(
     {
       method: 'get',
       path: '/series',

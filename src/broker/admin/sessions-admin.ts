@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { LogBacklog, SessionDetail, SessionDirectory } from '#contract/client/directory/session-directory'
-import { type ApiRoute, FLAG_PARAM, PAGE_QUERY, pageOf, route, TIME, withField } from '#contract/http/route'
+import { type ApiRoute, FLAG_PARAM, PAGE_QUERY, pageOf, TIME, tenantRoute, withField } from '#contract/http/route'
 import { EXPIRY_NEVER, type Session } from '#contract/record/session'
 import { MESSAGE, showAll } from './messages-admin.ts'
 import { PAYLOAD_FORM, SHOWN_BYTES_MAX } from './payload-admin.ts'
@@ -59,7 +59,7 @@ const LIST_QUERY = z.object({
 export function sessionRoutes(sessions: SessionDirectory, clock: Clock): readonly ApiRoute[] {
   const common = { tag: 'Sessions', params: z.object({ clientId: z.string() }), failures: [ERROR_CODES.notFound] } as const
   return [
-    route(
+    tenantRoute(
       {
         method: 'get',
         path: '/sessions',
@@ -74,7 +74,7 @@ export function sessionRoutes(sessions: SessionDirectory, clock: Clock): readonl
         return { data: page.sessions.map(shownOf), meta: { next: page.next } }
       },
     ),
-    route(
+    tenantRoute(
       {
         ...common,
         method: 'get',
@@ -89,7 +89,7 @@ export function sessionRoutes(sessions: SessionDirectory, clock: Clock): readonl
         return detailOf(detail)
       },
     ),
-    route(
+    tenantRoute(
       { ...common, method: 'delete', path: '/sessions/{clientId}', summary: 'Delete a session and its backlog', role: 'operator' },
       async ({ params: { clientId } }) => {
         if (!(await sessions.end(clientId))) throw noSession(clientId)
@@ -101,7 +101,7 @@ export function sessionRoutes(sessions: SessionDirectory, clock: Clock): readonl
 }
 
 const backlogsRoute = (sessions: SessionDirectory, clock: Clock): ApiRoute =>
-  route(
+  tenantRoute(
     {
       method: 'get',
       path: '/session-backlogs',
@@ -132,7 +132,7 @@ const backlogsRoute = (sessions: SessionDirectory, clock: Clock): ApiRoute =>
   )
 
 const queuedRoute = (sessions: SessionDirectory, share: LoopShare): ApiRoute =>
-  route(
+  tenantRoute(
     {
       method: 'get',
       path: '/sessions/{clientId}/messages',

@@ -2,7 +2,7 @@
 // The admin route that lists shared subscriptions.
 import { z } from 'zod'
 import type { SharedGroup, SharedGroupDirectory } from '#contract/client/directory/shared-group-directory'
-import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, route } from '#contract/http/route'
+import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, tenantRoute } from '#contract/http/route'
 import { WAITING, waitingOf } from './sessions-admin.ts'
 
 const GROUP = z
@@ -20,7 +20,7 @@ const GROUP = z
   .meta({ id: 'SharedGroup' })
 
 export const sharedGroupRoute = (groups: SharedGroupDirectory): ApiRoute =>
-  route(
+  tenantRoute(
     {
       method: 'get',
       path: '/shared-groups',

@@ -2,7 +2,7 @@
 // The admin route that lists the subscribers with the highest delivery latency.
 import { z } from 'zod'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
+import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, TIME, tenantRoute } from '#contract/http/route'
 import type { SlowSubscription } from '../metric/slow-subscriptions.ts'
 
 export interface SlowDelivery extends SlowSubscription {
@@ -30,7 +30,7 @@ const SLOW = z
   .meta({ id: 'SlowSubscription' })
 
 export const slowSubscriptionRoute = (slow: { slowest(limit: number): Promise<SlowestDeliveries> }): ApiRoute =>
-  route(
+  tenantRoute(
     {
       method: 'get',
       path: '/slow-subscriptions',

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route for cluster-wide broker counters. Callers derive rates from two readings.
 import { z } from 'zod'
-import { type ApiRoute, MISSING_NODES, missingIn, NODE_QUERY, route } from '#contract/http/route'
+import { type ApiRoute, MISSING_NODES, missingIn, NODE_QUERY, tenantRoute } from '#contract/http/route'
 import { TRAFFIC_FIELDS, type TrafficSplit, totalOf } from '#contract/http/traffic'
 import { type LatencyCounts, percentilesOf, samplesIn } from '../metric/recent-latency.ts'
 import type { Latencies } from '../system/system-values.ts'
@@ -59,7 +59,7 @@ const STATS = z
 const shownOf = (counts: LatencyCounts) => ({ samples: samplesIn(counts), ...percentilesOf(counts) })
 
 export const statsRoutes = (figures: { counts(node: number | undefined): Promise<CountsOfNodes> }): readonly ApiRoute[] => [
-  route(
+  tenantRoute(
     {
       method: 'get',
       path: '/stats',

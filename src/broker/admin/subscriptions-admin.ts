@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { hasWildcard } from '#base/topic-filter'
 import type { ClientSubscription, SubscriptionDirectory, SubscriptionPageCursor } from '#contract/client/directory/subscription-directory'
-import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, route } from '#contract/http/route'
+import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, tenantRoute } from '#contract/http/route'
 import { parseShared } from '#messaging'
 
 const SUBSCRIPTION = z
@@ -38,7 +38,7 @@ const textOf = ({ isAway, clientId, filter }: SubscriptionPageCursor): string =>
   `${isAway ? 'a' : 'c'}${clientId.length}:${clientId}${filter === undefined ? '' : `=${filter}`}`
 
 export const subscriptionRoute = (subscriptions: SubscriptionDirectory): ApiRoute =>
-  route(
+  tenantRoute(
     {
       method: 'get',
       path: '/subscriptions',

@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { isValidFilter } from '#base/topic-filter'
-import { type ApiRoute, MISSING_NODES, missingIn, NODE_QUERY, PAGE_LIMIT_MAX, roundRate, route } from '#contract/http/route'
+import { type ApiRoute, MISSING_NODES, missingIn, NODE_QUERY, PAGE_LIMIT_MAX, roundRate, tenantRoute } from '#contract/http/route'
 
 /** A topic's traffic during a measurement. */
 export interface TopicFlow {
@@ -42,7 +42,7 @@ const TOPIC_METRICS = z
   .meta({ id: 'TopicMetrics' })
 
 export const topicMetricsRoute = (traffic: Traffic): ApiRoute =>
-  route(
+  tenantRoute(
     {
       method: 'get',
       path: '/topic-metrics',

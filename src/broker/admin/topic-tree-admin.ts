@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { PREVIEW_BYTES_MAX, sortKeyOf, type TopicChild } from '#contract/client/directory/topic-level'
-import { type ApiRoute, MISSING_NODES, missingIn, PAGE_QUERY, route, TIME } from '#contract/http/route'
+import { type ApiRoute, MISSING_NODES, missingIn, PAGE_QUERY, TIME, tenantRoute } from '#contract/http/route'
 import type { TopicTree } from '../topic-tree/topic-tree.ts'
 import { PAYLOAD, payloadIn } from './payload-admin.ts'
 
@@ -40,7 +40,7 @@ const QUERY = z.object({
 })
 
 export const topicTreeRoute = (tree: Pick<TopicTree, 'read'>): ApiRoute =>
-  route(
+  tenantRoute(
     {
       method: 'get',
       path: '/topic-tree',

@@ -8,7 +8,7 @@ import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { isValidFilter } from '#base/topic-filter'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
-import { type ApiRoute, eventRoute, NODE_QUERY, RequestProblem, TIME } from '#contract/http/route'
+import { type ApiRoute, NODE_QUERY, RequestProblem, TIME, tenantEventRoute } from '#contract/http/route'
 import {
   type PacketTraces,
   TAPPED_PROTOCOL,
@@ -81,7 +81,7 @@ export function traceRoute(
     lost,
     silent: (node): Shown => ({ time: now(), silentNode: node }),
   })
-  return eventRoute(
+  return tenantEventRoute(
     {
       method: 'get',
       path: '/trace',

@@ -5,7 +5,7 @@ import { z } from 'zod'
 import { readRule } from '#base/config/security-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, RequestProblem, route } from '#contract/http/route'
+import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, RequestProblem, tenantRoute } from '#contract/http/route'
 import type { ManagedSecurity, StoredRule, StoredTable } from '../security/managed-security.ts'
 import { splitTags, type User, type UserService } from '../security/user-service.ts'
 
@@ -70,7 +70,7 @@ const PASSWORD = z.string().min(1).max(1024)
 export function userRoutes(users: UserService, anonymousCount: () => Promise<number>): readonly ApiRoute[] {
   const common = { tag: 'Users', role: 'admin' } as const
   return [
-    route(
+    tenantRoute(
       {
         ...common,
         method: 'get',
@@ -87,7 +87,7 @@ export function userRoutes(users: UserService, anonymousCount: () => Promise<num
           shownUser,
         ),
     ),
-    route(
+    tenantRoute(
       {
         ...common,
         method: 'post',
@@ -120,7 +120,7 @@ export function userRoutes(users: UserService, anonymousCount: () => Promise<num
 function changeRoutes(users: UserService): readonly ApiRoute[] {
   const common = { tag: 'Users', role: 'admin', params: z.object({ username: NAME }), failures: [ERROR_CODES.notFound] } as const
   return [
-    route(
+    tenantRoute(
       {
         ...common,
         method: 'put',
@@ -140,7 +140,7 @@ function changeRoutes(users: UserService): readonly ApiRoute[] {
       },
       async ({ params: { username }, body }) => shownUser(await users.update(username, body)),
     ),
-    route(
+    tenantRoute(
       {
         ...common,
         method: 'delete',
@@ -155,7 +155,7 @@ function changeRoutes(users: UserService): readonly ApiRoute[] {
 export function ruleRoutes(managed: ManagedSecurity, file: () => FileSecurity, isUpgraded: () => boolean): readonly ApiRoute[] {
   const common = { tag: 'Rules', role: 'admin', params: z.object({ name: z.string().regex(/^[\w.-]{1,128}$/) }) } as const
   return [
-    route(
+    tenantRoute(
       {
         method: 'get',
         path: '/rules',
@@ -173,7 +173,7 @@ export function ruleRoutes(managed: ManagedSecurity, file: () => FileSecurity, i
         return firstOf([...own, ...others], limit, (rule) => rule)
       },
     ),
-    route(
+    tenantRoute(
       {
         ...common,
         method: 'put',
@@ -193,7 +193,7 @@ export function ruleRoutes(managed: ManagedSecurity, file: () => FileSecurity, i
         await managed.applyNow()
       },
     ),
-    route(
+    tenantRoute(
       { ...common, method: 'delete', path: '/rules/{name}', summary: 'Delete an ACL rule', failures: [ERROR_CODES.notFound] },
       async ({ params: { name } }) => {
         if (!(await managed.rules.remove(name)))

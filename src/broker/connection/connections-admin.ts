@@ -2,7 +2,7 @@
 // Admin routes that list, show, count and close the client connections of all protocols on all nodes.
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
-import { type ApiRoute, MISSING_NODES, NODE_QUERY, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
+import { type ApiRoute, MISSING_NODES, NODE_QUERY, PAGE_QUERY, pageOf, TIME, tenantRoute } from '#contract/http/route'
 import { CONNECTION_ID, type ConnectionDirectory } from './connection-directory.ts'
 
 const TOTAL = z
@@ -63,16 +63,18 @@ export function connectionRoutes(directory: ConnectionDirectory, protocols: read
   const query = FILTER.extend({ ...CONNECTION_QUERY, protocol: z.enum(protocols).optional() })
   const one = { path: '/connections/{id}', params: z.object({ id: z.string() }), failures: [ERROR_CODES.notFound] }
   return [
-    route(
+    tenantRoute(
       { ...read, path: '/connections', summary: 'List the connections of all protocols', query, reply: pageOf(CONNECTION) },
       (request) => directory.page(request.query),
     ),
-    route(
+    tenantRoute(
       { ...read, path: '/stats/connections', summary: 'Count open connections by protocol', query: z.object(NODE_QUERY), reply: TOTALS },
       (request) => directory.totals(request.query.node),
     ),
-    route({ ...read, ...one, summary: 'Show a connection and what it consumes', reply: DETAIL }, ({ params }) => directory.show(params.id)),
-    route(
+    tenantRoute({ ...read, ...one, summary: 'Show a connection and what it consumes', reply: DETAIL }, ({ params }) =>
+      directory.show(params.id),
+    ),
+    tenantRoute(
       {
         ...one,
         method: 'delete',

@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { MOVE, moveJson } from '#contract/http/move'
-import { type ApiRoute, MISSING_NODES, missingIn, route } from '#contract/http/route'
+import { type ApiRoute, MISSING_NODES, missingIn, tenantRoute } from '#contract/http/route'
 import type { Moves } from './moves.ts'
 
 export function moveRoutes(moves: Moves): readonly ApiRoute[] {
@@ -12,17 +12,17 @@ export function moveRoutes(moves: Moves): readonly ApiRoute[] {
   const one = { tag, path: '/moves/{id}', params, reply: MOVE, failures: [ERROR_CODES.notFound] }
   const reply = z.object({ data: z.array(MOVE), meta: z.object(MISSING_NODES) })
   return [
-    route(
+    tenantRoute(
       { tag, method: 'get', path: '/moves', summary: 'List the running and recent moves of messages', role: 'viewer', reply },
       async () => {
         const { moves: all, missing } = await moves.list()
         return { data: all.map(moveJson), meta: missingIn(missing) }
       },
     ),
-    route({ ...one, method: 'get', summary: 'Show the progress of a move', role: 'viewer' }, async ({ params: { id } }) =>
+    tenantRoute({ ...one, method: 'get', summary: 'Show the progress of a move', role: 'viewer' }, async ({ params: { id } }) =>
       moveJson(await moves.find(id)),
     ),
-    route(
+    tenantRoute(
       { ...one, method: 'delete', summary: 'Cancel a move; what it has moved stays moved', role: 'operator' },
       async ({ params: { id } }) => moveJson(await moves.find(id, true)),
     ),

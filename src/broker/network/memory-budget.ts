@@ -10,16 +10,22 @@ const SHARE = 1 / 8
 const POOL_BYTES_MAX = 256 * 1024 * 1024
 
 export class MemoryBudget {
-  readonly output = new OutputBudget(0)
+  readonly output: OutputBudget
   readonly #clock: Clock
   readonly #nodeBytes: () => number
   readonly #pools: MemoryPool[] = []
 
   /** `nodeBytes` returns how much the process may use before the memory alarm applies backpressure. */
-  constructor(clock: Clock, nodeBytes: () => number, outputBytesMax: number) {
+  constructor(clock: Clock, nodeBytes: () => number, outputBytesMax: number, output = new OutputBudget(0)) {
+    this.output = output
     this.#clock = clock
     this.#nodeBytes = nodeBytes
     this.setOutputLimit(outputBytesMax)
+  }
+
+  /** Shares the output budget, but has pools of its own, so that one tenant's slow requests cannot stall another's. */
+  forTenant(): MemoryBudget {
+    return new MemoryBudget(this.#clock, this.#nodeBytes, this.output.bytesMax, this.output)
   }
 
   /** Infinity selects the default share. */

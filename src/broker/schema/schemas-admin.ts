@@ -7,7 +7,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { decodePayload, PAYLOAD_INPUT } from '#contract/http/payload-input'
-import { type ApiRoute, COUNT_PARAM, firstOf, LIMIT_QUERY, listOf, route, TIME, withField } from '#contract/http/route'
+import { type ApiRoute, COUNT_PARAM, firstOf, LIMIT_QUERY, listOf, TIME, tenantRoute, withField } from '#contract/http/route'
 import { SCHEMA_TYPES } from '#schema'
 import type { SchemaGuards } from './schema-guards.ts'
 import { SUBJECT_NAME, SUBJECT_NAME_RULE } from './schema-identity.ts'
@@ -62,7 +62,7 @@ export function schemaRoutes(registry: SchemaRegistry, guards: SchemaGuards, sha
 function readRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly ApiRoute[] {
   const common = { method: 'get', tag: 'Schemas', role: 'viewer' } as const
   return [
-    route(
+    tenantRoute(
       { ...common, path: '/schemas', summary: 'List schemas of payloads', query: z.object(LIMIT_QUERY), reply: listOf(SUMMARY) },
       async ({ query: { limit } }) =>
         firstOf(
@@ -71,7 +71,7 @@ function readRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly Ap
           (subject) => summaryOf(subject, registry, guards),
         ),
     ),
-    route(
+    tenantRoute(
       {
         ...common,
         path: '/schemas/{name}',
@@ -98,7 +98,7 @@ const OF_CHANGES = { tag: 'Schemas', role: 'admin', params: z.object({ name: NAM
 
 function changeRoutes(registry: SchemaRegistry): readonly ApiRoute[] {
   return [
-    route(
+    tenantRoute(
       {
         ...OF_CHANGES,
         method: 'post',
@@ -120,7 +120,7 @@ function changeRoutes(registry: SchemaRegistry): readonly ApiRoute[] {
       async ({ params: { name }, body: { type, schema } }) =>
         shownOf(await withField('body.schema', () => registry.add(name, { type, schema, references: [] }))),
     ),
-    route(
+    tenantRoute(
       {
         ...OF_CHANGES,
         method: 'put',
@@ -140,7 +140,7 @@ function changeRoutes(registry: SchemaRegistry): readonly ApiRoute[] {
 
 function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly ApiRoute[] {
   return [
-    route(
+    tenantRoute(
       {
         ...OF_CHANGES,
         method: 'delete',
@@ -155,7 +155,7 @@ function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly 
         await registry.remove(name, versions, 'erase')
       },
     ),
-    route(
+    tenantRoute(
       {
         ...OF_CHANGES,
         method: 'delete',
@@ -175,7 +175,7 @@ function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly 
 }
 
 const checkRoute = (registry: SchemaRegistry, share: LoopShare): ApiRoute =>
-  route(
+  tenantRoute(
     {
       method: 'post',
       path: '/schemas/{name}/check',

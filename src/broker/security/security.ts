@@ -294,6 +294,10 @@ export class Security {
     return this.#currentAccount(userName, source, this.#certifiesAnywhere) !== undefined
   }
 
+  hasUserWithPrefix(prefix: string): boolean {
+    return this.#settings.users.some(({ userName }) => userName.startsWith(prefix))
+  }
+
   /** Whether a certificate or an external source can authenticate a name that is no built-in user. */
   get hasOtherLogins(): boolean {
     return this.#certifiesAnywhere || this.#sources.size > 0

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The route that lists connector types with their settings schemas, from which the console builds forms.
 import { z } from 'zod'
-import { type ApiRoute, JSON_VALUE, route } from '#contract/http/route'
+import { type ApiRoute, JSON_VALUE, tenantRoute } from '#contract/http/route'
 import { CONNECTOR_TYPES } from './connector-types.ts'
 
 const TYPE = z
@@ -16,7 +16,7 @@ const TYPE = z
   .meta({ id: 'ConnectorType' })
 
 export const connectorTypeRoutes = (): readonly ApiRoute[] => [
-  route(
+  tenantRoute(
     {
       method: 'get',
       path: '/connector-types',

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { type ApiRoute, JSON_VALUE, MISSING_NODES, missingIn, route, TIME, withField } from '#contract/http/route'
+import { type ApiRoute, JSON_VALUE, MISSING_NODES, missingIn, TIME, tenantRoute, withField } from '#contract/http/route'
 import { NAME } from './connector-name.ts'
 import type { ConnectorService, ConnectorState } from './connector-service.ts'
 import { deadLetterRoutes } from './dead-letters-admin.ts'
@@ -67,7 +67,7 @@ export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] 
     return toResponse(connector)
   }
   const change = (verb: 'pause' | 'resume', summary: string): ApiRoute =>
-    route(
+    tenantRoute(
       { ...common, method: 'post', path: `/connectors/{name}/${verb}`, summary, role: 'operator', reply: CONNECTOR },
       async ({ params: { name } }) => {
         if (!(await service.setPaused(name, verb === 'pause'))) throw unknown(name)
@@ -75,7 +75,7 @@ export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] 
       },
     )
   return [
-    route(
+    tenantRoute(
       {
         method: 'get',
         path: '/connectors',
@@ -89,11 +89,11 @@ export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] 
         return { data: connectors.map(toResponse), meta: missingIn(missing) }
       },
     ),
-    route(
+    tenantRoute(
       { ...common, method: 'get', path: '/connectors/{name}', summary: 'Show a connector', role: 'viewer', reply: CONNECTOR },
       ({ params: { name } }) => found(name),
     ),
-    route(
+    tenantRoute(
       {
         method: 'put',
         path: '/connectors/{name}',
@@ -111,7 +111,7 @@ export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] 
     ),
     change('pause', 'Pause a connector; messages wait for it in the logs'),
     change('resume', 'Resume a connector, or retry immediately'),
-    route(
+    tenantRoute(
       { ...common, method: 'delete', path: '/connectors/{name}', summary: 'Delete a connector', role: 'admin' },
       async ({ params: { name } }) => {
         if (!(await service.remove(name))) throw unknown(name)
@@ -123,7 +123,7 @@ export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] 
 }
 
 const previewRoute = (service: ConnectorService): ApiRoute =>
-  route(
+  tenantRoute(
     {
       method: 'post',
       path: '/connector-preview',

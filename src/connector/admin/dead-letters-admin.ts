@@ -5,7 +5,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { decodeUtf8Start } from '#base/text/utf8'
-import { type ApiRoute, route, TIME } from '#contract/http/route'
+import { type ApiRoute, TIME, tenantRoute } from '#contract/http/route'
 import type { DeadLetter } from '../run/dead-letter-reader.ts'
 import { NAME } from './connector-name.ts'
 import type { ConnectorService } from './connector-service.ts'
@@ -29,7 +29,7 @@ const DEAD_LETTER = z
 export const deadLetterRoutes = (service: ConnectorService): readonly ApiRoute[] => {
   const common = { tag: 'Connectors', params: z.object({ name: NAME }) } as const
   return [
-    route(
+    tenantRoute(
       {
         ...common,
         method: 'get',
@@ -46,7 +46,7 @@ export const deadLetterRoutes = (service: ConnectorService): readonly ApiRoute[]
         return { data: [...letters] }
       },
     ),
-    route(
+    tenantRoute(
       {
         ...common,
         method: 'post',

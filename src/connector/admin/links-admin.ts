@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
+import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, TIME, tenantRoute } from '#contract/http/route'
 import type { DirectionStatus, LinkService, LinkStatus } from './link-service.ts'
 
 const DIRECTION = z
@@ -33,7 +33,7 @@ const LINK = z
   .meta({ id: 'Link' })
 
 export const linkRoutes = (service: LinkService): readonly ApiRoute[] => [
-  route(
+  tenantRoute(
     {
       method: 'get',
       path: '/links',
@@ -48,7 +48,7 @@ export const linkRoutes = (service: LinkService): readonly ApiRoute[] => [
       return { data: links.map(toResponse), meta: { total, next, ...missingIn(missing) } }
     },
   ),
-  route(
+  tenantRoute(
     {
       method: 'delete',
       path: '/links/sites/{name}',

@@ -28,6 +28,8 @@ export interface Caller {
   readonly address: string
   /** How the caller authenticated. 'local' is a node's local token, and 'none' an anonymous call of a route that needs no login. */
   readonly login: 'password' | 'api-key' | 'sso' | 'local' | 'none'
+  /** The only tenant that the caller may see. Undefined for an operator of the cluster. */
+  readonly tenant?: string | undefined
 }
 
 export interface RouteRequest<P, Q, B> {
@@ -70,6 +72,11 @@ interface Description {
   readonly hasRawBody?: boolean
   /** Path and query may contain U+0000, because the route names objects whose protocol lets clients put it in a name. */
   readonly allowsNul?: boolean
+  /**
+   * Opens the route to the operators of tenants, who are refused otherwise. 'per-tenant': every tenant has its own instance of the route.
+   * 'aware': the one handler restricts itself to `caller.tenant`.
+   */
+  readonly tenancy?: 'per-tenant' | 'aware'
   /** The route concerns one node: the receiving one, or the one selected by `?node=`. */
   readonly isNodeScoped?: boolean
   /** The route also answers while the node waits for a quorum at its start, to a caller with the node's local token. */
@@ -90,6 +97,9 @@ export interface ApiRoute extends Description {
   /** Validates and executes the request. Rejects with RequestProblem if it is invalid. */
   handle(request: RawRequest): Promise<unknown>
 }
+
+/** 'GET /clients/{clientId}' */
+export const routeName = ({ method, path }: Pick<ApiRoute, 'method' | 'path'>): string => `${method.toUpperCase()} ${path}`
 
 /** A validation error in one field, such as 'body.qos' or 'query.limit'. */
 export interface FieldProblem {
@@ -156,6 +166,11 @@ export function eventRoute<
 >(options: RouteOptions<P, Q, B, R>, handle: Handler<P, Q, B, AsyncIterable<z.input<R>>>): ApiRoute {
   return { ...complete(options), form: 'events', handle: async (request) => handle(check(options, request)) }
 }
+
+/** A `route` of the messaging stack, of which every tenant has an instance. */
+export const tenantRoute: typeof route = (options, handle) => route({ ...options, tenancy: 'per-tenant' }, handle)
+
+export const tenantEventRoute: typeof eventRoute = (options, handle) => eventRoute({ ...options, tenancy: 'per-tenant' }, handle)
 
 /** A file download. */
 export interface FileReply {

@@ -7,7 +7,7 @@ import { isValidFilter } from '#base/topic-filter'
 import { groupOfLog } from '#contract/client/cluster/replica-directory'
 import type { StoredTopic, TopicDirectory } from '#contract/client/directory/topic-directory'
 import { GROUP_ID } from '#contract/http/replicas'
-import { type ApiRoute, PAGE_QUERY, pageOf, route, withField } from '#contract/http/route'
+import { type ApiRoute, PAGE_QUERY, pageOf, tenantRoute, withField } from '#contract/http/route'
 
 const TOPIC = z
   .object({
@@ -34,7 +34,7 @@ const MEASURED_TOPIC = TOPIC.extend({
 export function topicRoutes(topics: TopicDirectory): readonly ApiRoute[] {
   const common = { tag: 'Topics', params: z.object({ topic: z.string() }), failures: [ERROR_CODES.notFound] } as const
   return [
-    route(
+    tenantRoute(
       {
         method: 'get',
         path: '/topics',
@@ -52,7 +52,7 @@ export function topicRoutes(topics: TopicDirectory): readonly ApiRoute[] {
         return { data: page.topics.map(toResponse), meta: { next: page.next } }
       },
     ),
-    route(
+    tenantRoute(
       {
         ...common,
         method: 'get',
@@ -67,7 +67,7 @@ export function topicRoutes(topics: TopicDirectory): readonly ApiRoute[] {
         return { data: found.map(({ size, ...location }) => ({ ...toResponse(location), stored: { ...size } })) }
       },
     ),
-    route(
+    tenantRoute(
       {
         ...common,
         method: 'delete',

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { TopicEntry, TopicSettingsClient } from '#contract/client/topic-settings-client'
-import { type ApiRoute, JSON_VALUE, route, withField } from '#contract/http/route'
+import { type ApiRoute, JSON_VALUE, tenantRoute, withField } from '#contract/http/route'
 
 const NAME = z
   .string()
@@ -24,7 +24,7 @@ const ENTRY = BODY.extend({ name: NAME }).meta({ id: 'TopicSettings' })
 export function topicSettingsRoutes(topicSettings: TopicSettingsClient): readonly ApiRoute[] {
   const common = { tag: 'Topic settings', params: z.object({ name: NAME }) } as const
   return [
-    route(
+    tenantRoute(
       {
         method: 'get',
         path: '/topic-settings',
@@ -35,7 +35,7 @@ export function topicSettingsRoutes(topicSettings: TopicSettingsClient): readonl
       },
       async () => ({ data: (await topicSettings.list()).map(toResponse) }),
     ),
-    route(
+    tenantRoute(
       {
         ...common,
         method: 'put',
@@ -50,7 +50,7 @@ export function topicSettingsRoutes(topicSettings: TopicSettingsClient): readonl
         return { name, order, settings }
       },
     ),
-    route(
+    tenantRoute(
       {
         ...common,
         method: 'delete',

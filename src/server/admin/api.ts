@@ -149,17 +149,19 @@ class ApiRoutes {
     }
   }
 
-  #authorize({ role }: ApiRoute, context: Context, caller: Caller | undefined): Problem | undefined {
+  #authorize({ role, tenancy }: ApiRoute, context: Context, caller: Caller | undefined): Problem | undefined {
     if (role === 'anyone') return undefined
     if (caller === undefined)
       return problemOf(ERROR_CODES.notAuthenticated, `log in with POST ${API_PATH}/login, or use an API key; the login may have expired`)
-    if (hasRole(caller.role, role)) return undefined
+    const isClosed = caller.tenant !== undefined && tenancy === undefined
+    if (hasRole(caller.role, role) && !isClosed) return undefined
     this.#audit.log('warn', 'refused', {
       operator: caller.name,
       address: caller.address,
       method: context.req.method,
       path: context.req.path,
     })
+    if (isClosed) return problemOf(ERROR_CODES.notPermitted, 'this is for operators of the cluster, not of a tenant')
     return problemOf(ERROR_CODES.notPermitted, `this requires the role ${role}, and ${caller.name} has the role ${caller.role}`)
   }
 

@@ -5,7 +5,7 @@ import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
-import { type ApiRoute, COUNT_PARAM, type RawRequest, RequestProblem } from '#contract/http/route'
+import { type ApiRoute, COUNT_PARAM, type RawRequest, RequestProblem, routeName } from '#contract/http/route'
 
 /** A change may have to wait for the remote node's disk. */
 const TIMEOUT_MS = 10_000
@@ -13,7 +13,7 @@ const NODE = { node: COUNT_PARAM.optional().describe('Target node. Defaults to t
 
 /** `routes` must be all of this node's routes, because other nodes call them by name. */
 export function withNodeSelector(routes: readonly ApiRoute[], nodes: ClusterQueries): readonly ApiRoute[] {
-  const localRoutes = new Map(routes.filter(({ isNodeScoped }) => isNodeScoped).map((route) => [nameOf(route), route]))
+  const localRoutes = new Map(routes.filter(({ isNodeScoped }) => isNodeScoped).map((route) => [routeName(route), route]))
   const service = nodes.share('routes', {
     answer: async (name: string, request: RawRequest) => {
       const route = localRoutes.get(name)
@@ -32,7 +32,7 @@ export function withNodeSelector(routes: readonly ApiRoute[], nodes: ClusterQuer
         const { success, data: node } = COUNT_PARAM.safeParse(given)
         if (!success) throw new RequestProblem([{ field: 'query.node', message: 'expected a number' }])
         const { params, body, caller } = request
-        const { answers, missing } = await service.all('answer', [nameOf(route), { params, query, body, caller }], {
+        const { answers, missing } = await service.all('answer', [routeName(route), { params, query, body, caller }], {
           node,
           withinMs: TIMEOUT_MS,
         })
@@ -42,5 +42,3 @@ export function withNodeSelector(routes: readonly ApiRoute[], nodes: ClusterQuer
     }
   })
 }
-
-const nameOf = ({ method, path }: ApiRoute): string => `${method.toUpperCase()} ${path}`

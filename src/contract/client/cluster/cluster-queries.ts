@@ -60,6 +60,7 @@ export const QUERY_SERVICES = Object.freeze([
   'kafkaTransactions',
   'kafkaTransactionBarrier',
   'rocketmqConsumers',
+  'tenants',
   'archives',
   'archiveSeries',
 ] as const)

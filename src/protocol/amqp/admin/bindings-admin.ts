@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { type ApiRoute, pageOf, route } from '#contract/http/route'
+import { type ApiRoute, pageOf, tenantRoute } from '#contract/http/route'
 import { tableFromJson, tableToJson } from '../codec/field-json.ts'
 import { areTablesEquivalent } from '../codec/field-table.ts'
 import type { Binding, BindingDeclaration } from '../topology/model.ts'
@@ -53,16 +53,16 @@ export function bindingRoutes(deps: AdminDeps): readonly ApiRoute[] {
   const path = '/amqp/bindings'
   const change = { ...CHANGE, method: 'post', query: VHOST_QUERY, body: BODY } as const
   return [
-    route({ ...READ, path, summary: 'List bindings', query: QUERY, reply: pageOf(BINDING) }, async ({ query }) => {
+    tenantRoute({ ...READ, path, summary: 'List bindings', query: QUERY, reply: pageOf(BINDING) }, async ({ query }) => {
       const page = await scanPage(deps.share, selectBindings(deps, query), query, ({ source, destination, routingKey, key }) =>
         (query.source ?? source.name) === source.name ? sortKey(source.vhost, source.name, destination.name, routingKey, key) : undefined,
       )
       return { data: itemsOf(page).map(bindingJson), meta: metaOf(page) }
     }),
-    route({ ...change, path, summary: 'Bind a queue or an exchange to an exchange' }, ({ query, body }) =>
+    tenantRoute({ ...change, path, summary: 'Bind a queue or an exchange to an exchange' }, ({ query, body }) =>
       deps.topology.bind(declarationOf(query.vhost, body), undefined),
     ),
-    route({ ...change, path: `${path}/delete`, summary: 'Delete a binding' }, ({ query, body }) =>
+    tenantRoute({ ...change, path: `${path}/delete`, summary: 'Delete a binding' }, ({ query, body }) =>
       unbind(deps, declarationOf(query.vhost, body)),
     ),
   ]

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that lists the consumers of all brokers.
 import { z } from 'zod'
-import { type ApiRoute, pageOf, route } from '#contract/http/route'
+import { type ApiRoute, pageOf, tenantRoute } from '#contract/http/route'
 import { AmqpConnection } from '../connection/connection.ts'
 import { type AdminDeps, COUNT, LIST_QUERY, READ } from './common-admin.ts'
 import { itemsOf, mergeNodePages, metaOf, scanPage, sortKey } from './page.ts'
@@ -33,7 +33,7 @@ export function consumerRoute(deps: AdminDeps): ApiRoute {
         (query.vhost ?? vhost) === vhost && (query.queue ?? queue) === queue ? sortKey(vhost, queue, connection, channel, tag) : undefined,
       ),
   })
-  return route(
+  return tenantRoute(
     { ...READ, path: '/amqp/consumers', summary: 'List consumers', query: QUERY, reply: pageOf(CONSUMER) },
     async ({ query }) => {
       const page = mergeNodePages(await brokers.all('page', [query], { withinMs: PAGE_MS_MAX }), query.limit)

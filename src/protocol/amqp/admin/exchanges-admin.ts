@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that list, declare and delete exchanges.
 import { z } from 'zod'
-import { type ApiRoute, FLAG_PARAM, pageOf, route } from '#contract/http/route'
+import { type ApiRoute, FLAG_PARAM, pageOf, tenantRoute } from '#contract/http/route'
 import { tableFromJson } from '../codec/field-json.ts'
 import { DELAYED_EXCHANGE_TYPE, type Exchange, ROUTING_TYPES } from '../topology/model.ts'
 import { checkNotReserved, validateExchange } from '../topology/validation.ts'
@@ -33,17 +33,17 @@ export function exchangeRoutes(deps: AdminDeps): readonly ApiRoute[] {
   const path = '/amqp/exchanges'
   const one = { path: `${path}/{name}`, params: NAME_PARAMS }
   return [
-    route(
+    tenantRoute(
       { ...READ, path, summary: 'List exchanges, except the nameless default exchange', query: NAME_QUERY, reply: pageOf(EXCHANGE) },
       async ({ query }) => {
         const page = await scanPage(share, namedExchanges(deps, query.vhost), query, (exchange) => nameKey(exchange, query))
         return { data: itemsOf(page).map(exchangeJson), meta: metaOf(page) }
       },
     ),
-    route({ ...READ, ...one, summary: 'Show an exchange', query: VHOST_QUERY, reply: EXCHANGE }, async ({ params, query }) =>
+    tenantRoute({ ...READ, ...one, summary: 'Show an exchange', query: VHOST_QUERY, reply: EXCHANGE }, async ({ params, query }) =>
       exchangeJson(topology.exchangeFor(query.vhost, params.name)),
     ),
-    route(
+    tenantRoute(
       {
         ...CHANGE,
         method: 'post',
@@ -62,7 +62,7 @@ export function exchangeRoutes(deps: AdminDeps): readonly ApiRoute[] {
         return exchangeJson(topology.exchangeFor(vhost, name))
       },
     ),
-    route(
+    tenantRoute(
       {
         ...CHANGE,
         ...one,

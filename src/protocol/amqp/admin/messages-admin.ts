@@ -6,7 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { PAYLOAD, PAYLOAD_FORM, payloadIn } from '#broker'
 import { type QueueMessage, UNROUTABLE } from '#contract/client/queue-client'
-import { type ApiRoute, FLAG_PARAM, route, TIME } from '#contract/http/route'
+import { type ApiRoute, FLAG_PARAM, TIME, tenantRoute } from '#contract/http/route'
 import { tableToJson } from '../codec/field-json.ts'
 import { decodeProperties } from '../codec/properties.ts'
 import { decodeMessage } from '../message.ts'
@@ -47,7 +47,7 @@ const PEEK_QUERY = VHOST_QUERY.extend({
 export function messageRoutes({ topology, engine }: AdminDeps): readonly ApiRoute[] {
   const common = { path: '/amqp/queues/{name}/messages', params: NAME_PARAMS, failures: CHANGE.failures }
   return [
-    route(
+    tenantRoute(
       {
         ...READ,
         ...common,
@@ -63,7 +63,7 @@ export function messageRoutes({ topology, engine }: AdminDeps): readonly ApiRout
         return { data: messages.map((message) => ({ ...envelopeJson(message), ...payloadIn(payload, message.payload) })) }
       },
     ),
-    route(
+    tenantRoute(
       {
         ...CHANGE,
         ...common,
@@ -85,7 +85,7 @@ export function deadLetterRoutes({ topology, engine }: AdminDeps): readonly ApiR
     return queue
   }
   return [
-    route(
+    tenantRoute(
       {
         ...READ,
         ...common,
@@ -109,7 +109,7 @@ export function deadLetterRoutes({ topology, engine }: AdminDeps): readonly ApiR
         return { data }
       },
     ),
-    route(
+    tenantRoute(
       {
         ...CHANGE,
         ...common,

@@ -5,7 +5,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { MovePlan } from '#contract/client/move'
 import { MOVE, MOVE_COUNT, moveJson } from '#contract/http/move'
-import { type ApiRoute, RequestProblem, route } from '#contract/http/route'
+import { type ApiRoute, RequestProblem, tenantRoute } from '#contract/http/route'
 import { describeResource } from '../codec/amqp-error.ts'
 import { beforeLastDeath } from '../routing/death-history.ts'
 import type { Queue } from '../topology/model.ts'
@@ -27,7 +27,7 @@ export function moveRoutes(deps: AdminDeps): readonly ApiRoute[] {
   const failures = [...CHANGE.failures, ERROR_CODES.quotaExceeded]
   const common = { ...CHANGE, method: 'post', params: NAME_PARAMS, query: VHOST_QUERY, reply: MOVE, failures } as const
   return [
-    route(
+    tenantRoute(
       { ...common, path: '/amqp/queues/{name}/move', summary: 'Move the ready messages of a queue to another queue', body: MOVE_REQUEST },
       async ({ params, query: { vhost }, body: { to, toVhost = vhost, count }, caller }) => {
         await topology.upToDate()
@@ -37,7 +37,7 @@ export function moveRoutes(deps: AdminDeps): readonly ApiRoute[] {
         return await start(deps, source, count, { kind: 'amqp-queue', to, startedBy: caller.name }, (message) => ({ target, message }))
       },
     ),
-    route(
+    tenantRoute(
       {
         ...common,
         path: '/amqp/queues/{name}/redrive',

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { userNameOf } from '#base/text/saslprep'
-import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, route } from '#contract/http/route'
+import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, tenantRoute } from '#contract/http/route'
 import { type AdminDeps, CHANGE, NAME, READ, VHOST_FILTER, VHOST_QUERY } from './common-admin.ts'
 
 const USER = z.object({ username: z.string().min(1).max(1024) })
@@ -40,13 +40,16 @@ export function permissionRoutes(deps: AdminDeps): readonly ApiRoute[] {
   const { permissions } = deps
   const path = '/amqp/permissions/{username}'
   return [
-    route({ ...LIST, path: '/amqp/permissions', summary: 'List RabbitMQ permissions', reply: listOf(PERMISSION) }, async ({ query }) => {
-      const all = selectRecords(deps, query.contains).flatMap(({ userName: username, permissions: own, isLoopbackOnly: loopbackOnly }) =>
-        own.filter(({ vhost }) => (query.vhost ?? vhost) === vhost).map((one) => ({ username, ...one, loopbackOnly })),
-      )
-      return firstOf(all, query.limit, (one) => one)
-    }),
-    route(
+    tenantRoute(
+      { ...LIST, path: '/amqp/permissions', summary: 'List RabbitMQ permissions', reply: listOf(PERMISSION) },
+      async ({ query }) => {
+        const all = selectRecords(deps, query.contains).flatMap(({ userName: username, permissions: own, isLoopbackOnly: loopbackOnly }) =>
+          own.filter(({ vhost }) => (query.vhost ?? vhost) === vhost).map((one) => ({ username, ...one, loopbackOnly })),
+        )
+        return firstOf(all, query.limit, (one) => one)
+      },
+    ),
+    tenantRoute(
       {
         ...WRITE,
         method: 'put',
@@ -56,13 +59,15 @@ export function permissionRoutes(deps: AdminDeps): readonly ApiRoute[] {
       },
       async ({ params: { username }, query, body }) => void (await permissions.put(query.vhost, requireUser(deps, username), body)),
     ),
-    route({ ...WRITE, method: 'delete', path, summary: 'Delete the permissions of a user in a virtual host' }, async ({ params, query }) =>
-      requireFound(
-        await permissions.delete(query.vhost, params.username),
-        `'${params.username}' has no permissions in vhost '${query.vhost}'`,
-      ),
+    tenantRoute(
+      { ...WRITE, method: 'delete', path, summary: 'Delete the permissions of a user in a virtual host' },
+      async ({ params, query }) =>
+        requireFound(
+          await permissions.delete(query.vhost, params.username),
+          `'${params.username}' has no permissions in vhost '${query.vhost}'`,
+        ),
     ),
-    route(
+    tenantRoute(
       {
         ...WRITE,
         method: 'post',
@@ -79,7 +84,7 @@ export function topicPermissionRoutes(deps: AdminDeps): readonly ApiRoute[] {
   const { permissions } = deps
   const one = { ...WRITE, path: '/amqp/topic-permissions/{username}/{exchange}', params: USER.extend({ exchange: NAME }) }
   return [
-    route(
+    tenantRoute(
       { ...LIST, path: '/amqp/topic-permissions', summary: 'List RabbitMQ topic permissions', reply: listOf(TOPIC_PERMISSION) },
       async ({ query }) => {
         const all = selectRecords(deps, query.contains).flatMap(({ userName: username, topicPermissions }) =>
@@ -88,7 +93,7 @@ export function topicPermissionRoutes(deps: AdminDeps): readonly ApiRoute[] {
         return firstOf(all, query.limit, (topic) => topic)
       },
     ),
-    route(
+    tenantRoute(
       {
         ...one,
         method: 'put',
@@ -98,11 +103,13 @@ export function topicPermissionRoutes(deps: AdminDeps): readonly ApiRoute[] {
       ({ params: { username, exchange }, query, body }) =>
         permissions.putTopic(query.vhost, requireUser(deps, username), { exchange, ...body }),
     ),
-    route({ ...one, method: 'delete', summary: 'Delete a topic permission, which allows all routing keys' }, async ({ params, query }) =>
-      requireFound(
-        await permissions.deleteTopic(query.vhost, params.username, params.exchange),
-        `'${params.username}' has no topic permission on '${params.exchange}' in vhost '${query.vhost}'`,
-      ),
+    tenantRoute(
+      { ...one, method: 'delete', summary: 'Delete a topic permission, which allows all routing keys' },
+      async ({ params, query }) =>
+        requireFound(
+          await permissions.deleteTopic(query.vhost, params.username, params.exchange),
+          `'${params.username}' has no topic permission on '${params.exchange}' in vhost '${query.vhost}'`,
+        ),
     ),
   ]
 }

@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { type ApiRoute, FLAG_PARAM, pageOf, route } from '#contract/http/route'
+import { type ApiRoute, FLAG_PARAM, pageOf, tenantRoute } from '#contract/http/route'
 import { type Policies, policyRowOf } from '../topology/policies.ts'
 import { APPLY_TO, KIND_NAMES, type Policy } from '../topology/policy-model.ts'
 import { checkLabel } from '../topology/validation.ts'
@@ -41,7 +41,7 @@ export function policyRoutes({ topology, share }: AdminDeps): readonly ApiRoute[
     return policyJson(policy)
   }
   return [
-    route(
+    tenantRoute(
       { ...READ, path, summary: 'List policies and operator policies', query: LIST_QUERY, reply: pageOf(POLICY) },
       async ({ query }) => {
         const page = await scanPage(share, topology.catalog.allPolicies(), query, ({ vhost, name, kind }) =>
@@ -50,10 +50,10 @@ export function policyRoutes({ topology, share }: AdminDeps): readonly ApiRoute[
         return { data: itemsOf(page).map(policyJson), meta: metaOf(page) }
       },
     ),
-    route({ ...READ, ...one, summary: 'Show a policy', reply: POLICY }, async ({ params, query }) =>
+    tenantRoute({ ...READ, ...one, summary: 'Show a policy', reply: POLICY }, async ({ params, query }) =>
       show(policiesOf(query.operator), query.vhost, params.name),
     ),
-    route(
+    tenantRoute(
       {
         ...CHANGE,
         ...one,
@@ -71,9 +71,12 @@ export function policyRoutes({ topology, share }: AdminDeps): readonly ApiRoute[
         return show(policies, vhost, name)
       },
     ),
-    route({ ...CHANGE, ...one, method: 'delete', summary: 'Delete a policy' }, async ({ params: { name }, query: { vhost, operator } }) => {
-      if (!(await policiesOf(operator).delete(vhost, name))) throw missing(policiesOf(operator), vhost, name)
-    }),
+    tenantRoute(
+      { ...CHANGE, ...one, method: 'delete', summary: 'Delete a policy' },
+      async ({ params: { name }, query: { vhost, operator } }) => {
+        if (!(await policiesOf(operator).delete(vhost, name))) throw missing(policiesOf(operator), vhost, name)
+      },
+    ),
   ]
 }
 

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { decodePayload, PAYLOAD_INPUT } from '#contract/http/payload-input'
-import { type ApiRoute, route } from '#contract/http/route'
+import { type ApiRoute, tenantRoute } from '#contract/http/route'
 import { tableFromJson } from '../codec/field-json.ts'
 import type { AmqpMessage } from '../message.ts'
 import { type AdminDeps, CHANGE, checkField, NAME_PARAMS, SHORT_STRING, TABLE, VHOST_QUERY } from './common-admin.ts'
@@ -43,11 +43,11 @@ export function publishRoutes(deps: AdminDeps): readonly ApiRoute[] {
     examples: [{ routingKey: 'order.new', payload: 'hello' }],
   })
   return [
-    route(
+    tenantRoute(
       { ...common, path: '/amqp/exchanges/{name}/messages', summary: 'Publish a message to an exchange', body: routable },
       async ({ params, query, body }) => respond(deps, query.vhost, await messageOf(deps, params.name, body.routingKey, body)),
     ),
-    route(
+    tenantRoute(
       {
         ...common,
         path: '/amqp/queues/{name}/messages',

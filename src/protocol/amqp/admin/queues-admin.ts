@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { groupOfLog } from '#contract/client/cluster/replica-directory'
 import type { QueueStats } from '#contract/client/queue-client'
 import { GROUP_ID } from '#contract/http/replicas'
-import { type ApiRoute, FLAG_PARAM, pageOf, route } from '#contract/http/route'
+import { type ApiRoute, FLAG_PARAM, pageOf, tenantRoute } from '#contract/http/route'
 import { tableFromJson } from '../codec/field-json.ts'
 import { PROTOCOL_NAME } from '../context.ts'
 import { QUEUE_TYPES, type Queue } from '../topology/model.ts'
@@ -50,10 +50,10 @@ export function queueRoutes(deps: AdminDeps): readonly ApiRoute[] {
   const one = { path: '/amqp/queues/{name}', params: NAME_PARAMS }
   return [
     listRoute(deps),
-    route({ ...READ, ...one, summary: 'Show a queue', query: VHOST_QUERY, reply: QUEUE }, ({ params, query }) =>
+    tenantRoute({ ...READ, ...one, summary: 'Show a queue', query: VHOST_QUERY, reply: QUEUE }, ({ params, query }) =>
       describe(deps, topology.queueFor(query.vhost, params.name, undefined)),
     ),
-    route(
+    tenantRoute(
       {
         ...CHANGE,
         method: 'post',
@@ -78,7 +78,7 @@ export function queueRoutes(deps: AdminDeps): readonly ApiRoute[] {
         return await describe(deps, (await topology.declareQueue(declaration, undefined)).queue)
       },
     ),
-    route(
+    tenantRoute(
       {
         ...CHANGE,
         ...one,
@@ -110,7 +110,7 @@ function listRoute(deps: AdminDeps): ApiRoute {
     .enum(['name', 'depth'])
     .default('name')
     .describe('"depth" lists the queues that hold messages, deepest first, without streams. A busy queue can move between pages.')
-  return route(
+  return tenantRoute(
     { ...READ, path: '/amqp/queues', summary: 'List queues and their depth', query: NAME_QUERY.extend({ sort }), reply: pageOf(QUEUE) },
     async ({ query }) => {
       if (query.sort === 'name') {

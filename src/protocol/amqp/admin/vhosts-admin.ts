@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, route } from '#contract/http/route'
+import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, tenantRoute } from '#contract/http/route'
 import { QUEUE_TYPES } from '../topology/model.ts'
 import { validateVhost } from '../topology/virtual-hosts.ts'
 import { type AdminDeps, CHANGE, COUNT, checkField, knownVhosts, NAME_PARAMS, READ, selectVhosts } from './common-admin.ts'
@@ -31,14 +31,14 @@ export function vhostRoutes(deps: AdminDeps): readonly ApiRoute[] {
   const path = '/amqp/vhosts'
   const one = { path: `${path}/{name}`, params: NAME_PARAMS }
   return [
-    route({ ...READ, path, summary: 'List virtual hosts', query: z.object(LIMIT_QUERY), reply: listOf(VHOST) }, async ({ query }) =>
+    tenantRoute({ ...READ, path, summary: 'List virtual hosts', query: z.object(LIMIT_QUERY), reply: listOf(VHOST) }, async ({ query }) =>
       firstOf(knownVhosts(deps), query.limit, (name) => vhostJson(deps, name)),
     ),
-    route({ ...READ, ...one, summary: 'Show a virtual host', reply: VHOST }, async ({ params: { name } }) => {
+    tenantRoute({ ...READ, ...one, summary: 'Show a virtual host', reply: VHOST }, async ({ params: { name } }) => {
       selectVhosts(deps, name)
       return vhostJson(deps, name)
     }),
-    route(
+    tenantRoute(
       {
         ...CHANGE,
         ...one,
@@ -55,7 +55,7 @@ export function vhostRoutes(deps: AdminDeps): readonly ApiRoute[] {
         return vhostJson(deps, name)
       },
     ),
-    route(
+    tenantRoute(
       {
         ...CHANGE,
         ...one,

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { CONNECTION_FIELDS, CONNECTION_QUERY, ConnectionDirectory, type ConnectionRegistry } from '#broker'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
-import { type ApiRoute, pageOf, route } from '#contract/http/route'
+import { type ApiRoute, pageOf, tenantRoute } from '#contract/http/route'
 import { KAFKA_TAG } from './kafka-topics-admin.ts'
 
 const CONNECTION = z.object(CONNECTION_FIELDS).meta({ id: 'KafkaConnection' })
@@ -12,7 +12,7 @@ const CONNECTION = z.object(CONNECTION_FIELDS).meta({ id: 'KafkaConnection' })
 export function kafkaConnectionRoutes(nodes: ClusterQueries, registry: ConnectionRegistry, protocol: string): readonly ApiRoute[] {
   const directory = new ConnectionDirectory(nodes, 'kafkaConnections', registry, [protocol])
   return [
-    route(
+    tenantRoute(
       {
         method: 'get',
         path: '/kafka/connections',
@@ -27,7 +27,7 @@ export function kafkaConnectionRoutes(nodes: ClusterQueries, registry: Connectio
         return { data: data.map(({ protocol: _, ...row }) => row), meta }
       },
     ),
-    route(
+    tenantRoute(
       {
         method: 'delete',
         path: '/kafka/connections/{id}',

@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { type ApiRoute, COUNT_PARAM, missingIn, PAGE_QUERY, pageOf, route, TIME, TIME_PARAM } from '#contract/http/route'
+import { type ApiRoute, COUNT_PARAM, missingIn, PAGE_QUERY, pageOf, TIME, TIME_PARAM, tenantRoute } from '#contract/http/route'
 import type { GroupDescription, GroupDirectory, GroupOffset, GroupSummary, ResetTarget } from '../group/group-directory.ts'
 import { KAFKA_TAG } from './kafka-topics-admin.ts'
 
@@ -58,7 +58,7 @@ const ONE = { path: '/kafka/groups/{name}', allowsNul: true, tag: KAFKA_TAG, par
 const CHANGE = { role: 'operator', failures: [ERROR_CODES.notFound, ERROR_CODES.conflict] } as const
 
 export const kafkaGroupRoutes = (groups: GroupDirectory): readonly ApiRoute[] => [
-  route(
+  tenantRoute(
     {
       method: 'get',
       path: '/kafka/groups',
@@ -74,13 +74,14 @@ export const kafkaGroupRoutes = (groups: GroupDirectory): readonly ApiRoute[] =>
       return { data: found.map(summaryOf), meta: { next, total, ...missingIn(missing) } }
     },
   ),
-  route({ ...ONE, method: 'get', summary: 'Show a consumer group and its members', role: 'viewer', reply: GROUP }, async ({ params }) =>
-    groupOf(await groups.describe(params.name)),
+  tenantRoute(
+    { ...ONE, method: 'get', summary: 'Show a consumer group and its members', role: 'viewer', reply: GROUP },
+    async ({ params }) => groupOf(await groups.describe(params.name)),
   ),
-  route({ ...ONE, ...CHANGE, method: 'delete', summary: 'Delete a consumer group without members, and its offsets' }, ({ params }) =>
+  tenantRoute({ ...ONE, ...CHANGE, method: 'delete', summary: 'Delete a consumer group without members, and its offsets' }, ({ params }) =>
     groups.delete(params.name),
   ),
-  route(
+  tenantRoute(
     {
       ...ONE,
       method: 'get',
@@ -113,7 +114,7 @@ function resetRoute(groups: GroupDirectory): ApiRoute {
       message: 'needed with partitions',
     })
     .meta({ examples: [{ to: 'earliest', topic: 'orders' }] })
-  return route(
+  return tenantRoute(
     {
       ...ONE,
       ...CHANGE,

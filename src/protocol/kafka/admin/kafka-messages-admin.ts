@@ -6,7 +6,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ClientScope } from '#broker'
 import { decodePayload, PAYLOAD_INPUT } from '#contract/http/payload-input'
-import { type ApiRoute, RequestProblem, route } from '#contract/http/route'
+import { type ApiRoute, RequestProblem, tenantRoute } from '#contract/http/route'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import type { KafkaContext } from '../context.ts'
 import { PRODUCE } from '../produce/produce-api.ts'
@@ -34,7 +34,7 @@ const RECORD = z
 
 export function kafkaProduceRoute({ ports: { clock }, shared }: KafkaContext, topics: KafkaTopics, produce: ProduceService): ApiRoute {
   const share = new LoopShare(clock)
-  return route(
+  return tenantRoute(
     {
       method: 'post',
       path: '/kafka/topics/{name}/messages',

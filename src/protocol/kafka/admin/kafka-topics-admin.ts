@@ -5,7 +5,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { groupOfLog } from '#contract/client/cluster/replica-directory'
 import { GROUP_ID } from '#contract/http/replicas'
-import { type ApiRoute, MISSING_NODES, missingIn, PAGE_QUERY, pageOf, RequestProblem, route } from '#contract/http/route'
+import { type ApiRoute, MISSING_NODES, missingIn, PAGE_QUERY, pageOf, RequestProblem, tenantRoute } from '#contract/http/route'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import { orTimeout, Refusal, unknownTopic } from '../topic/refusal.ts'
 import { SOURCE } from '../topic/setting/setting-describer.ts'
@@ -76,12 +76,12 @@ export function kafkaTopicRoutes(deps: TopicDeps): readonly ApiRoute[] {
   return [
     listRoute(deps, stats),
     createRoute(deps, show),
-    route(
+    tenantRoute(
       { ...one, method: 'get', summary: 'Show a Kafka topic', role: 'viewer', reply: TOPIC, failures: [ERROR_CODES.notFound] },
       ({ params: { name } }) => show(name),
     ),
     changeRoute(deps, show),
-    route(
+    tenantRoute(
       {
         ...one,
         method: 'delete',
@@ -97,7 +97,7 @@ export function kafkaTopicRoutes(deps: TopicDeps): readonly ApiRoute[] {
 }
 
 const listRoute = (deps: TopicDeps, stats: PartitionStatsCollector): ApiRoute =>
-  route(
+  tenantRoute(
     {
       method: 'get',
       path: '/kafka/topics',
@@ -121,7 +121,7 @@ const listRoute = (deps: TopicDeps, stats: PartitionStatsCollector): ApiRoute =>
 type Show = (name: string) => Promise<z.input<typeof TOPIC>>
 
 const createRoute = ({ topics }: TopicDeps, show: Show): ApiRoute =>
-  route(
+  tenantRoute(
     {
       method: 'post',
       path: '/kafka/topics',
@@ -148,7 +148,7 @@ const createRoute = ({ topics }: TopicDeps, show: Show): ApiRoute =>
   )
 
 const changeRoute = ({ topics: { changes } }: TopicDeps, show: Show): ApiRoute =>
-  route(
+  tenantRoute(
     {
       method: 'patch',
       path: '/kafka/topics/{name}',
@@ -180,7 +180,7 @@ const changeRoute = ({ topics: { changes } }: TopicDeps, show: Show): ApiRoute =
   )
 
 const partitionsRoute = (deps: TopicDeps, stats: PartitionStatsCollector): ApiRoute =>
-  route(
+  tenantRoute(
     {
       method: 'get',
       path: '/kafka/topics/{name}/partitions',
@@ -210,7 +210,7 @@ const partitionsRoute = (deps: TopicDeps, stats: PartitionStatsCollector): ApiRo
   )
 
 const settingsRoute = (deps: TopicDeps): ApiRoute =>
-  route(
+  tenantRoute(
     {
       method: 'get',
       path: '/kafka/topics/{name}/settings',

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
+import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, TIME, tenantRoute } from '#contract/http/route'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { ClusterTransactions } from '../transaction/cluster-transactions.ts'
 import { STATUSES } from '../transaction/transaction-state.ts'
@@ -31,7 +31,7 @@ const TRANSACTION = z
 const ONE = { tag: KAFKA_TAG, params: z.object({ id: z.string() }), failures: [ERROR_CODES.notFound] }
 
 export const kafkaTransactionRoutes = (transactions: ClusterTransactions): readonly ApiRoute[] => [
-  route(
+  tenantRoute(
     {
       method: 'get',
       path: '/kafka/transactions',
@@ -47,7 +47,7 @@ export const kafkaTransactionRoutes = (transactions: ClusterTransactions): reado
       return { data: entries.map(rowOf), meta: { next, total, ...missingIn(missing) } }
     },
   ),
-  route(
+  tenantRoute(
     {
       ...ONE,
       method: 'get',
@@ -63,7 +63,7 @@ export const kafkaTransactionRoutes = (transactions: ClusterTransactions): reado
       return rowOf(summary)
     },
   ),
-  route(
+  tenantRoute(
     {
       ...ONE,
       method: 'post',

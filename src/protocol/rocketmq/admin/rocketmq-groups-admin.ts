@@ -8,7 +8,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { parseRfc3339 } from '#base/text/rfc3339'
 import { MOVE, MOVE_COUNT, moveJson } from '#contract/http/move'
-import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, RequestProblem, route } from '#contract/http/route'
+import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, RequestProblem, tenantRoute } from '#contract/http/route'
 import { ScanBudget } from '#messaging'
 import type { RocketmqContext } from '../context.ts'
 import type { Groups } from '../group/compose-groups.ts'
@@ -91,7 +91,7 @@ export const rocketmqGroupRoutes = (context: RocketmqContext, groups: Groups): r
 ]
 
 const groupRoutes = ({ config, ports }: RocketmqContext, groups: Groups): readonly ApiRoute[] => [
-  route(
+  tenantRoute(
     {
       ...ALL,
       method: 'get',
@@ -110,17 +110,17 @@ const groupRoutes = ({ config, ports }: RocketmqContext, groups: Groups): readon
       return { data, meta: { next: rest.length > limit ? names.at(-1) : undefined, total: all.size, ...missingIn(members.missing) } }
     },
   ),
-  route({ ...ONE, method: 'get', summary: 'Show a RocketMQ group', role: 'viewer', reply: GROUP }, async ({ params: { name } }) => {
+  tenantRoute({ ...ONE, method: 'get', summary: 'Show a RocketMQ group', role: 'viewer', reply: GROUP }, async ({ params: { name } }) => {
     await requireGroup(groups, name)
     const budget = new ScanBudget(ports.clock)
     const group = await describe(groups, name, await groups.members.inCluster([name]), budget)
     return { ...group, deadLetters: (await groups.progress.lagOf(redriveSubscriptionOf(name), budget)).lag }
   }),
-  route(
+  tenantRoute(
     { ...CHANGE, method: 'patch', summary: 'Create a RocketMQ group or change its settings', body: SETTINGS },
     async ({ params, body }) => groups.store.configure(params.name, (settings) => applySettings(settings, body)),
   ),
-  route(
+  tenantRoute(
     { ...CHANGE, method: 'post', path: '/rocketmq/groups/{name}/reset', summary: 'Set the position of a RocketMQ group', body: RESET },
     async ({ params: { name }, body }) => {
       const group = body.topic === undefined ? await requireGroup(groups, name) : (await groups.store.current()).get(name)
@@ -131,7 +131,7 @@ const groupRoutes = ({ config, ports }: RocketmqContext, groups: Groups): readon
       for (const topic of topics) await groups.store.reset({ group: name, topic }, body.to)
     },
   ),
-  route({ ...CHANGE, method: 'delete', summary: 'Delete a RocketMQ group without consumers' }, async ({ params: { name } }) => {
+  tenantRoute({ ...CHANGE, method: 'delete', summary: 'Delete a RocketMQ group without consumers' }, async ({ params: { name } }) => {
     await requireGroup(groups, name)
     if ((await groups.members.inCluster([name])).answers.some(({ value }) => value.length > 0))
       throw new PlatformError(ERROR_CODES.conflict, `the group '${name}' has consumers; stop them first`)
@@ -142,7 +142,7 @@ const groupRoutes = ({ config, ports }: RocketmqContext, groups: Groups): readon
 function redriveRoute(context: RocketmqContext, groups: Groups): ApiRoute {
   const writer = new TopicWriter(context)
   const summary = 'Send the dead letters of a RocketMQ group back to that group'
-  return route(
+  return tenantRoute(
     { ...CHANGE, method: 'post', path: '/rocketmq/groups/{name}/redrive', summary, body: REDRIVE, reply: MOVE },
     async ({ params: { name }, body: { count }, caller }) => {
       await requireGroup(groups, name)

@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { escapePattern } from '#base/text/name-pattern'
 import { RawJson, stringifyValue } from '#base/value/json'
-import { type ApiRoute, FLAG_PARAM, route } from '#contract/http/route'
+import { type ApiRoute, FLAG_PARAM, tenantRoute } from '#contract/http/route'
 import { exactTable } from '../../codec/field-json.ts'
 import { EMPTY_TABLE, type FieldTable, stringField } from '../../codec/field-table.ts'
 import type { Exchange, Queue } from '../../topology/model.ts'
@@ -21,7 +21,7 @@ import { exportUsers } from './user-export.ts'
 const PATTERN_LENGTH_TARGET = 2000
 
 export const exportRoute = (deps: AdminDeps): ApiRoute =>
-  route(
+  tenantRoute(
     {
       ...READ,
       path: '/amqp/definitions',

@@ -4,7 +4,7 @@
 import { z } from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { type ApiRoute, FLAG_PARAM, route } from '#contract/http/route'
+import { type ApiRoute, FLAG_PARAM, tenantRoute } from '#contract/http/route'
 import { AmqpError } from '../../codec/amqp-error.ts'
 import { validateVhost } from '../../topology/virtual-hosts.ts'
 import { type AdminDeps, CHANGE, COUNT, checkField } from '../common-admin.ts'
@@ -33,7 +33,7 @@ const REPORT = z.object({
 })
 
 export function importRoute(deps: AdminDeps): ApiRoute {
-  return route(
+  return tenantRoute(
     {
       ...CHANGE,
       role: 'admin',

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { engineRoutes } from '#engine'
-import { NodeClock } from '#runtime'
-import { AllNodes } from '#server'
+import { topicRoutes } from '#engine'
 import { isRunKey } from '../../../../../src/engine/log/store/key-layout.ts'
 import { EngineNode, STORED_LOGS } from '../../engine-node.ts'
 
@@ -11,7 +9,7 @@ const NOBODY = { name: '', role: 'viewer', address: '', login: 'none' } as const
 
 /** What the admin API says of a topic. */
 async function stored(node: EngineNode, topic: string) {
-  const routes = engineRoutes(new AllNodes(1, new NodeClock()), node.engine.topics, node.engine)
+  const routes = topicRoutes(node.engine.topics)
   const route = routes.find(({ method, path }) => method === 'get' && path === '/topics/{topic}')
   const reply = await route?.handle({ params: { topic }, query: {}, body: undefined, caller: NOBODY })
   const { data } = reply as {

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+// Composes one tenant's messaging stack: the broker, protocols, connectors and searches, over that tenant's view of the cluster.
+import type { Component } from '#base/component'
+import type { Config } from '#base/config/schema'
+import type { TopicRow } from '#base/config/topic-table'
+import { Broker, type BrokerDeps, type ProtocolFactory, registryRoutes } from '#broker'
+import type { AuditFeed } from '#contract/client/audit'
+import type { TransactionBarrier } from '#contract/client/transaction-barrier'
+import type { ApiRoute } from '#contract/http/route'
+import { decodeMessageProperties } from '#contract/record/message-properties'
+import { clusterTopicDirectory, type MessagingEngine, topicRoutes } from '#engine'
+import { TopicSettings } from '#messaging'
+import type { TenantMeta } from '#meta'
+import { Searches } from '#search'
+import type { OtherApis } from '../wiring/admin.ts'
+import { composeConnectors } from './connectors.ts'
+
+export interface StackDeps extends Omit<BrokerDeps, 'meta' | 'engine' | 'topics' | 'searches'> {
+  readonly meta: TenantMeta
+  readonly engine: MessagingEngine
+  readonly protocols: readonly ProtocolFactory[]
+  readonly auditFeed: AuditFeed
+  /** Passes the topic settings to the storage. The broker gets them afterwards, and then places its topics again. */
+  readonly setTopics: (topics: readonly TopicRow[]) => void
+  /** Says why the storage cannot apply run-time topic settings. */
+  readonly storageProblem: (row: TopicRow) => string | undefined
+}
+
+export interface Stack extends Pick<OtherApis, 'ingest' | 'registry' | 'management'> {
+  readonly broker: Broker
+  /** The settings that decide how messages are stored. They start before the engine. */
+  readonly settings: readonly Component[]
+  readonly components: readonly Component[]
+  readonly routes: readonly ApiRoute[]
+  readonly transactionBarrier: TransactionBarrier | undefined
+}
+
+export function composeStack(config: Config, { protocols, auditFeed, setTopics, storageProblem, ...deps }: StackDeps): Stack {
+  const { ports, meta, engine, nodes, cluster } = deps
+  const otherEngines = (): readonly number[] => (cluster?.roster.members('engine') ?? []).filter((node) => node !== config.nodeId)
+  const stored = clusterTopicDirectory(nodes, engine, otherEngines)
+  const searches: Searches = new Searches(ports, engine, { properties: decodeMessageProperties, schemas: () => broker.catalog })
+  const broker = new Broker({ ...deps, topics: stored, searches }, config, protocols)
+  const topics = new TopicSettings(meta.topicSettings, ports.logger, config.topic, [setTopics, (topics) => broker.setTopics(topics)])
+  meta.topicSettings.validateWith((row, earlier) => broker.validateTopic(row, earlier) ?? storageProblem(row))
+  const services = { meta, engine, broker, nodes, searches, audit: auditFeed }
+  const { connectors, sites, routes } = composeConnectors(ports, config, services, cluster)
+  const holds = retentionHolds(engine, [broker, connectors, sites])
+  return {
+    broker,
+    settings: [topics, connectors.definitions, sites.definitions],
+    components: [...broker.components, holds, connectors, sites, searches],
+    routes: [...broker.routes, ...topicRoutes(stored), ...routes],
+    transactionBarrier: broker.protocols.find((protocol) => protocol.transactionBarrier)?.transactionBarrier,
+    management: broker.protocols.find((protocol) => protocol.management)?.management,
+    ingest: connectors.ingest,
+    registry: registryRoutes(broker.schemas, broker.guards),
+  }
+}
+
+/** Starts after the broker, which must first load the shared subscriptions. */
+const retentionHolds = (engine: MessagingEngine, holders: readonly Pick<Broker, 'reportRetentionHolds'>[]): Component => ({
+  name: 'claims',
+  start: async () =>
+    engine.setHoldSource(async (sink) => {
+      for (const holder of holders) await holder.reportRetentionHolds(sink)
+    }),
+  stop: async () => {},
+})

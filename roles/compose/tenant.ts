@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: Apache-2.0
+// Composes the instance that serves one tenant in this process. Everything that the stack gets here is confined to the tenant, and is
+// released when the instance stops.
+import { Alarms } from '#base/alarms'
+import type { Config } from '#base/config/schema'
+import { tenantConfig } from '#base/config/tenant-config'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Ports } from '#base/port/ports'
+import type { Broker, ClusterDeps, TenantInstance } from '#broker'
+import type { AuditFeed, AuditRecorder } from '#contract/client/audit'
+import type { ClusterLiveness, LivenessListener } from '#contract/client/cluster/cluster-liveness'
+import type { Tenant, TenantDirectory } from '#contract/client/tenant-directory'
+import { routeName } from '#contract/http/route'
+import type { EngineService } from '#engine'
+import type { MetaService } from '#meta'
+import { AllNodes, type TenantRoutes, type TenantRpc, withNodeSelector } from '#server'
+import { Node } from '../node.ts'
+import { tenantPorts } from '../wiring/tenant-ports.ts'
+import { composeStack, type Stack, type StackDeps } from './stack.ts'
+
+/** What the node shares with its tenants. */
+export interface TenantHost extends Pick<StackDeps, 'protocols' | 'storageProblem' | 'audit'> {
+  readonly ports: Ports
+  readonly meta: MetaService
+  readonly engine: EngineService
+  readonly tenants: TenantDirectory
+  readonly node: Broker['node']
+  /** Undefined on a standalone node. */
+  readonly cluster: { readonly deps: ClusterDeps; readonly rpc: TenantRpc; readonly listeners: Set<LivenessListener> } | undefined
+}
+
+export interface RunningTenant extends TenantInstance, TenantRoutes {
+  readonly stack: Stack
+  /** The alarms of the tenant's own connectors and links. */
+  readonly alarms: Alarms
+}
+
+export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Config): RunningTenant {
+  const { id, name } = tenant
+  const { protocols, storageProblem } = host
+  const config = tenantConfig(nodeConfig)
+  const onStopped = new Set<() => void>()
+  let isClosed = false
+  const ports = tenantPorts(host.ports, name, () => isClosed)
+  const [meta, engine, rpc] = [host.meta.openTenant(id), host.engine.openTenant(id), host.cluster?.rpc.open(id)]
+  const cluster = host.cluster && rpc && { ...host.cluster.deps, ...rpc, liveness: livenessOf(host.cluster, onStopped) }
+  const nodes = new AllNodes(config.nodeId, ports.clock, cluster)
+  const alarms = new Alarms(ports.clock, ports.logger, ports.metrics)
+  const tenancy = { kind: 'tenant', tenant: () => host.tenants.numbered(id) ?? tenant, node: host.node } as const
+  const setTopics: StackDeps['setTopics'] = (topics) => engine.setTopics(topics)
+  const own = { ports, meta, engine, nodes, alarms, cluster, tenancy, setTopics, audit: auditOf(host.audit, name) }
+  const stack = composeStack(config, { ...own, protocols, storageProblem, auditFeed: NO_AUDIT_FEED })
+  const components = [...stack.settings, ...stack.components]
+  const routes = withNodeSelector([...stack.routes, ...meta.routes()], nodes)
+  const lifecycle = new Node(host.ports.clock, ports.logger)
+  let stopping: Promise<void> | undefined
+  const stop = async (): Promise<void> => {
+    const outcome = await lifecycle.stop()
+    if (outcome.kind === 'unclean') ports.logger.log('warn', 'a tenant did not stop cleanly', { problems: outcome.problems.join('; ') })
+    isClosed = true
+    for (const view of [rpc, engine, meta]) view?.close()
+    for (const stopped of onStopped) stopped()
+  }
+  return {
+    stack,
+    alarms,
+    routes: new Map(routes.map((route) => [routeName(route), route])),
+    start: async () => void (await lifecycle.start(components)),
+    stop: () => (stopping ??= stop()),
+    reload: (next) => lifecycle.reload(tenantConfig(next)),
+    checkAlarms: () => {
+      for (const component of components) component.reportAlarms?.(alarms)
+    },
+    whenStopped: (stopped) => {
+      if (isClosed) stopped()
+      else onStopped.add(stopped)
+      return () => onStopped.delete(stopped)
+    },
+  }
+}
+
+const auditOf = (audit: AuditRecorder, tenant: string): AuditRecorder => ({
+  begin: (input) => audit.begin({ ...input, tenant }),
+  record: (input, outcome) => audit.record({ ...input, tenant }, outcome),
+})
+
+const refuseExport = (): Promise<never> =>
+  Promise.reject(new PlatformError(ERROR_CODES.notPermitted, "only connectors of 'default' can export the audit log"))
+
+const NO_AUDIT_FEED: AuditFeed = Object.freeze({ streamCount: 0, extents: refuseExport, read: refuseExport })
+
+/** The node's liveness, with listeners that end with the instance. */
+const livenessOf = (
+  { deps: { liveness }, listeners }: NonNullable<TenantHost['cluster']>,
+  onStopped: Set<() => void>,
+): ClusterLiveness => ({
+  get hasMetadata() {
+    return liveness.hasMetadata
+  },
+  get isIsolated() {
+    return liveness.isIsolated
+  },
+  get incarnation() {
+    return liveness.incarnation
+  },
+  renew: () => liveness.renew(),
+  isFenced: (incarnation) => liveness.isFenced(incarnation),
+  watch: (listener) => {
+    listeners.add(listener)
+    onStopped.add(() => listeners.delete(listener))
+  },
+})

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+// Composes what runs, erases and backs up the tenants other than `default`.
+import type { Component } from '#base/component'
+import type { Config } from '#base/config/schema'
+import { ignoreFailure } from '#base/error'
+import { qualifiedName } from '#base/tenant-name'
+import { type Broker, type ClusterDeps, FileTenants, TenantEraser, TenantInstances, type TenantTable, tenantRoutes } from '#broker'
+import type { LivenessListener } from '#contract/client/cluster/cluster-liveness'
+import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
+import type { TransactionBarrier, TransactionPause } from '#contract/client/transaction-barrier'
+import type { ApiRoute } from '#contract/http/route'
+import { TenantRpc } from '#server'
+import { composeTenant, type RunningTenant, type TenantHost } from './tenant.ts'
+
+export interface TenantsDeps extends Omit<TenantHost, 'cluster' | 'tenants' | 'node'> {
+  /** That of `default`. */
+  readonly broker: Broker
+  readonly tenants: TenantTable
+  readonly nodes: ClusterQueries
+  readonly cluster: ClusterDeps | undefined
+}
+
+export interface ComposedTenants {
+  readonly instances: TenantInstances<RunningTenant>
+  /** They start after the stack of `default`. */
+  readonly components: readonly Component[]
+  readonly routes: readonly ApiRoute[]
+}
+
+export function composeTenants(config: Config, { nodes, cluster, broker, ...deps }: TenantsDeps): ComposedTenants {
+  const { ports, meta, tenants } = deps
+  const host = { ...deps, node: broker.node, cluster: cluster && sharedCluster(cluster) }
+  const instances = new TenantInstances(ports, config, tenants, (tenant, current) => composeTenant(host, tenant, current))
+  const eraser = new TenantEraser(ports, {
+    table: tenants,
+    nodes,
+    isResponsible: () => cluster === undefined || cluster.roster.serving('engine')[0] === nodes.self,
+    isDown: (node) => cluster?.roster.isDown(node) === true || cluster?.others().includes(node) === false,
+    runsHere: (id) => instances.has(id),
+    // The logs go first, because their leaders write retained messages to the metadata.
+    steps: [(id) => meta.eraseTenant(id)],
+  })
+  const conflictOf = (name: string): string | undefined =>
+    broker.shared.scopes.security.hasUserWithPrefix(qualifiedName(name, ''))
+      ? `a user of 'default' has a name that begins with '${name}+', and could no longer log in`
+      : undefined
+  const file = new FileTenants(ports, config, tenants, conflictOf)
+  const routes = tenantRoutes({ table: tenants, conflictOf, isInFile: (name) => file.has(name) })
+  return { instances, routes, components: [file, eraser, instances] }
+}
+
+function sharedCluster(deps: ClusterDeps): TenantHost['cluster'] {
+  const listeners = new Set<LivenessListener>()
+  const tell = (event: keyof LivenessListener) => (): void => {
+    for (const listener of listeners) listener[event]()
+  }
+  deps.liveness.watch({ fenced: tell('fenced'), cutOff: tell('cutOff') })
+  return { deps, listeners, rpc: new TenantRpc(deps.server, deps.client) }
+}
+
+/** Pauses the transactions of `default` and of every tenant that runs on any node. */
+export const barrierOfAll = (own: TransactionBarrier, tenants: TenantTable, { instances }: ComposedTenants): TransactionBarrier => ({
+  async pause() {
+    const activeNow = () => [...tenants.all()].filter(({ state, isUsed }) => state === 'active' && isUsed)
+    await tenants.upToDate()
+    const active = activeNow()
+    const running = await Promise.all(active.map(({ name }) => instances.open(name)))
+    const barriers = [own, ...running.flatMap(({ stack }) => stack.transactionBarrier ?? [])]
+    const results = await Promise.allSettled(barriers.map((barrier) => barrier.pause()))
+    const pauses = results.flatMap((result): TransactionPause[] => (result.status === 'fulfilled' ? [result.value] : []))
+    const resume = async (): Promise<void> => void (await Promise.all(pauses.map((pause) => pause.resume())))
+    const failure = results.find((result) => result.status === 'rejected')
+    const isUnchanged = async (): Promise<boolean> => {
+      const [verdicts] = await Promise.all([Promise.all(pauses.map((pause) => pause.isUnchanged())), tenants.upToDate()])
+      const paused = new Set(active.map(({ id }) => id))
+      return verdicts.every(Boolean) && activeNow().every(({ id }) => paused.has(id))
+    }
+    if (failure === undefined) return { resume, isUnchanged }
+    await resume().catch(ignoreFailure)
+    throw failure.reason
+  },
+})

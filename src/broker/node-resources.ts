@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the brokers of all tenants share in one process: the incarnation, the alarms that protect the node, and its memory.
+import type { Alarms } from '#base/alarms'
+import { must } from '#base/assert'
+import type { Config } from '#base/config/schema'
+import type { Logger } from '#base/port/logger'
+import type { Ports } from '#base/port/ports'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
+import type { MetaClient } from '#contract/client/meta-client'
+import type { BrokerIdentity } from '#contract/record/session'
+import { DiskAlarm } from './alarm/disk-alarm.ts'
+import { HeapBudget } from './alarm/heap-budget.ts'
+import { MemoryAlarm } from './alarm/memory-alarm.ts'
+import { Membership } from './membership.ts'
+import { MemoryBudget } from './network/memory-budget.ts'
+import { WriteStalls } from './network/write-stall.ts'
+import { MessageSpans } from './telemetry/message-spans.ts'
+import { SpanExporter } from './telemetry/span-exporter.ts'
+
+export interface NodeResourcesDeps {
+  readonly ports: Ports
+  readonly meta: Pick<MetaClient, 'registerNode'>
+  readonly engine: { abandonAppends(): void }
+  readonly alarms: Alarms
+  /** Undefined on a single node. */
+  readonly liveness: ClusterLiveness | undefined
+}
+
+interface Telemetry {
+  readonly spans: MessageSpans
+  readonly exporter: SpanExporter
+}
+
+export class NodeResources {
+  readonly diskAlarm: DiskAlarm
+  readonly memoryAlarm: MemoryAlarm
+  readonly heapBudget: HeapBudget
+  readonly memoryBudget: MemoryBudget
+  readonly stalls: WriteStalls
+  /** Undefined while messages are not traced. */
+  readonly telemetry: Telemetry | undefined
+  /** Undefined on a single node. */
+  readonly membership: Membership | undefined
+  /** Each running broker adds the function that disconnects its clients for a failover. */
+  readonly evictors = new Set<() => Promise<void>>()
+  readonly #deps: NodeResourcesDeps
+  #config: Config
+  /** The incarnation of a single node. In a cluster, `Membership` tracks the incarnation. */
+  #identity: BrokerIdentity | undefined
+
+  constructor(deps: NodeResourcesDeps, config: Config) {
+    const { ports, alarms, liveness } = deps
+    const { clock, disk, memory } = ports
+    const { mqtt, limits } = config
+    const logger = ports.logger.scope('broker')
+    this.#deps = deps
+    this.#config = config
+    this.telemetry = openTelemetry(ports, logger, config)
+    const hasCopies = config.metaAddrs.length > 1 && config.roles.includes('engine')
+    this.diskAlarm = new DiskAlarm(clock, disk, logger, alarms, limits.diskFreeMin, hasCopies, () => ports.kv.tableBytes?.() ?? 0)
+    this.heapBudget = new HeapBudget(clock, memory)
+    const queuedBytes = (): number => this.memoryBudget.output.queuedBytes
+    this.memoryAlarm = new MemoryAlarm(clock, memory, this.heapBudget, logger, alarms, limits.memoryHigh, queuedBytes)
+    this.memoryBudget = new MemoryBudget(clock, () => this.memoryAlarm.budgetBytes, mqtt.writeQueueTotal)
+    this.stalls = new WriteStalls(clock, () => this.#config.mqtt.writeStallTimeout)
+    this.membership = liveness && new Membership(liveness, () => this.#failOver(), logger, ports.crash)
+  }
+
+  /** This process's current incarnation. */
+  readonly identity = (): BrokerIdentity =>
+    this.membership?.incarnation ?? must(this.#identity, 'the broker accepts connections after it has registered')
+
+  async register(): Promise<void> {
+    const { meta, ports } = this.#deps
+    if (this.membership === undefined) this.#identity = await meta.registerNode(this.#config.nodeId, ports.clock.realtime())
+    else this.membership.start()
+  }
+
+  async startAlarms(): Promise<void> {
+    await this.diskAlarm.start()
+    this.memoryAlarm.start()
+  }
+
+  reload(config: Config): void {
+    this.#config = config
+    this.diskAlarm.freeMinBytes = config.limits.diskFreeMin
+    this.memoryAlarm.highBytes = config.limits.memoryHigh
+    this.memoryBudget.setOutputLimit(config.mqtt.writeQueueTotal)
+  }
+
+  stop(): void {
+    this.diskAlarm.stop()
+    this.memoryAlarm.stop()
+    this.stalls.stop()
+    this.memoryBudget.stop()
+  }
+
+  async #failOver(): Promise<void> {
+    await Promise.all([...this.evictors].map((evict) => evict()))
+    this.#deps.engine.abandonAppends()
+  }
+}
+
+function openTelemetry(
+  { clock, http, metrics, random }: Ports,
+  logger: Logger,
+  { clusterName, nodeId, tracing }: Config,
+): Telemetry | undefined {
+  if (tracing.endpoint === '' || http === undefined) return undefined
+  const exporter = new SpanExporter({ clock, http, metrics }, logger, tracing.endpoint, { cluster: clusterName, node: nodeId })
+  return { exporter, spans: new MessageSpans(clock, random.stream('traces'), exporter, tracing) }
+}

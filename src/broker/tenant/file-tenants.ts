@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+// Stores the [[tenant]] tables of the configuration file in the cluster, at startup and on reload. Removing a table deletes nothing: the
+// tenant then belongs to the admin API.
+import { PeriodicTask } from '#base/async/periodic-task'
+import type { Component } from '#base/component'
+import { isSame } from '#base/config/reload'
+import type { Config } from '#base/config/schema'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Ports } from '#base/port/ports'
+import { settingsOfRow } from './tenant-settings.ts'
+import type { TenantTable } from './tenant-table.ts'
+
+const RETRY_MS = 2_000
+
+export class FileTenants implements Component {
+  readonly name = 'configured tenants'
+  readonly #table: TenantTable
+  readonly #conflictOf: (name: string) => string | undefined
+  readonly #retries: PeriodicTask
+  /** The tables that are not stored yet, with the reason. */
+  readonly #pending = new Map<Config['tenant'][number], string>()
+  #rows: Config['tenant']
+
+  constructor(
+    { clock, crash }: Pick<Ports, 'clock' | 'crash'>,
+    config: Config,
+    table: TenantTable,
+    conflictOf: (name: string) => string | undefined,
+  ) {
+    this.#rows = config.tenant
+    this.#table = table
+    this.#conflictOf = conflictOf
+    this.#retries = new PeriodicTask(clock, RETRY_MS, () => this.#store().catch(crash))
+  }
+
+  has(name: string): boolean {
+    return this.#rows.some((row) => row.name === name)
+  }
+
+  async start(): Promise<void> {
+    this.#pending.clear()
+    for (const row of this.#rows) this.#pending.set(row, 'in progress')
+    await this.#store()
+    if (this.#pending.size > 0 && !this.#retries.isRunning) this.#retries.start()
+  }
+
+  async reload({ tenant: rows }: Config): Promise<void> {
+    if (isSame(rows, this.#rows)) return
+    this.#rows = rows
+    await this.start()
+  }
+
+  async stop(): Promise<void> {
+    this.#retries.stop()
+  }
+
+  warnings(): readonly string[] {
+    return [...this.#pending].map(([row, reason]) => `[[tenant]] ${this.#rows.indexOf(row) + 1} is not applied: ${reason}`)
+  }
+
+  async #store(): Promise<void> {
+    for (const row of [...this.#pending.keys()]) {
+      const settings = settingsOfRow(row)
+      try {
+        if (!isSame(this.#table.named(row.name)?.settings, settings))
+          await this.#table.set(row.name, (current) => {
+            const conflict = current === undefined ? this.#conflictOf(row.name) : undefined
+            if (conflict !== undefined) throw new PlatformError(ERROR_CODES.conflict, conflict)
+            return settings
+          })
+        this.#pending.delete(row)
+      } catch (error) {
+        if (!isPlatformError(error)) throw error
+        if (this.#pending.has(row)) this.#pending.set(row, error.message)
+      }
+    }
+    if (this.#pending.size === 0) this.#retries.stop()
+  }
+}

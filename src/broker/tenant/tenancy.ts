@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+// Relates a broker to the other tenants' brokers in its process.
+import type { Tenant, TenantDirectory } from '#contract/client/tenant-directory'
+import type { Broker } from '../broker.ts'
+import type { NodeResources } from '../node-resources.ts'
+
+/** The broker of `default` accepts every connection, and passes on those of other tenants. */
+export interface DefaultTenancy {
+  readonly kind: 'default'
+  readonly tenants: TenantDirectory
+  /** Resolves with a tenant's broker once it runs. Rejects with notFound, with conflict if it is suspended, or with a retriable code. */
+  brokerOf(name: string): Promise<Broker>
+}
+
+export interface OwnTenancy {
+  readonly kind: 'tenant'
+  /** The tenant's current row. */
+  readonly tenant: () => Tenant
+  readonly node: NodeResources
+}
+
+export type BrokerTenancy = DefaultTenancy | OwnTenancy

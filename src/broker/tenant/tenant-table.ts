@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: Apache-2.0
+// Stores the tenants in the root group. A deleted tenant's row moves to a key that is no valid name, so the name is free at once, and
+// the row stays until the tenant's data is erased.
+import type { Component } from '#base/component'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
+import { isJsonObject } from '#base/text/json'
+import { isBoolean, isCount, isString, objectOf } from '#base/text/json-shape'
+import type { ClusterTables, VersionedTable } from '#contract/client/cluster/cluster-table'
+import type { Tenant, TenantDirectory, TenantSettings } from '#contract/client/tenant-directory'
+import { DEFAULT_TENANT, DEFAULT_TENANT_NAME, TENANT_ID_MAX, type TenantId } from '#contract/record/tenant'
+
+const STATES: readonly unknown[] = ['active', 'suspended', 'deleting'] satisfies readonly Tenant['state'][]
+const isTenant = objectOf({
+  id: isCount,
+  name: isString,
+  state: (state) => STATES.includes(state),
+  isUsed: isBoolean,
+  createdAtMs: isCount,
+  settings: isJsonObject,
+})
+
+/** The key of the highest id that was ever assigned. */
+const LAST_ID = '#last'
+const deletedKey = (id: TenantId): string => `#${id}`
+const READ_MS_MAX = 5_000
+
+type Entry = Tenant | TenantId
+
+export const noSuchTenant = (name: string): PlatformError => new PlatformError(ERROR_CODES.notFound, `there is no tenant '${name}'`)
+
+export class TenantTable implements TenantDirectory, Component {
+  readonly name = 'tenant table'
+  readonly #clock: Clock
+  readonly #table: VersionedTable<Entry>
+  readonly #isUpgraded: () => boolean
+  readonly #byId = new Map<TenantId, Tenant>()
+  /** As of the last update, to find the id of a row that is gone. */
+  readonly #byKey = new Map<string, Tenant>()
+  readonly #listeners: ((id: TenantId) => void)[] = []
+
+  constructor(clock: Clock, tables: ClusterTables, isUpgraded: () => boolean) {
+    this.#clock = clock
+    this.#isUpgraded = isUpgraded
+    this.#table = tables.versionedTable('tenants', (value) => (isCount(value) || isTenant(value) ? (value as Entry) : undefined))
+  }
+
+  start(): Promise<void> {
+    return this.#table.watch((keys) => this.#index(keys))
+  }
+
+  async stop(): Promise<void> {}
+
+  get size(): number {
+    return this.#byId.size
+  }
+
+  named(name: string): Tenant | undefined {
+    const tenant = this.#byKey.get(name)
+    return tenant?.state === 'deleting' ? undefined : tenant
+  }
+
+  numbered(id: TenantId): Tenant | undefined {
+    return this.#byId.get(id)
+  }
+
+  all(): Iterable<Tenant> {
+    return this.#byId.values()
+  }
+
+  watch(changed: (id: TenantId) => void): void {
+    this.#listeners.push(changed)
+  }
+
+  /** Resolves when this node knows every change that was committed before the call. */
+  upToDate(): Promise<void> {
+    return this.#table.upToDate(READ_MS_MAX)
+  }
+
+  /** Creates the tenant if necessary. `change` gets its current settings, and may be called again after a conflict. */
+  async set(name: string, change: (current: TenantSettings | undefined) => TenantSettings): Promise<Tenant> {
+    if (name === DEFAULT_TENANT_NAME) throw new PlatformError(ERROR_CODES.invalid, "the tenant 'default' has no settings")
+    if (!this.#isUpgraded()) throw new PlatformError(ERROR_CODES.notReady, 'tenants need every member of the cluster to be upgraded')
+    for (;;) {
+      const current = this.named(name)
+      const tenant = { ...(current ?? this.#newTenant(name)), settings: change(current?.settings) }
+      const changes = new Map<string, Entry>([[name, tenant]])
+      if (current === undefined) changes.set(LAST_ID, tenant.id)
+      if (await this.#commit(changes)) return tenant
+    }
+  }
+
+  setSuspended(name: string, isSuspended: boolean): Promise<Tenant> {
+    return this.#update(name, (tenant) => new Map([[name, { ...tenant, state: isSuspended ? 'suspended' : 'active' }]]))
+  }
+
+  /** Makes every node run the tenant, unless it is suspended. */
+  async markUsed(name: string): Promise<void> {
+    await this.#update(name, (tenant) => new Map(tenant.isUsed ? [] : [[name, { ...tenant, isUsed: true }]]))
+  }
+
+  /** Resolves with the tenant as it was. */
+  beginDeletion(name: string): Promise<Tenant> {
+    return this.#update(
+      name,
+      (tenant) =>
+        new Map<string, Tenant | undefined>([
+          [name, undefined],
+          [deletedKey(tenant.id), { ...tenant, state: 'deleting' }],
+        ]),
+    )
+  }
+
+  /** Forgets a tenant whose data is erased. False if that must be repeated. */
+  finishDeletion(id: TenantId): Promise<boolean> {
+    return this.#commit(new Map([[deletedKey(id), undefined]]))
+  }
+
+  #newTenant(name: string): Omit<Tenant, 'settings'> {
+    const last = this.#table.entries.get(LAST_ID)
+    const id = (typeof last === 'number' ? last : DEFAULT_TENANT) + 1
+    if (id > TENANT_ID_MAX) throw new PlatformError(ERROR_CODES.quotaExceeded, `a cluster can create ${TENANT_ID_MAX} tenants in all`)
+    return { id, name, state: 'active', isUsed: false, createdAtMs: Math.floor(this.#clock.realtime()) }
+  }
+
+  async #update(name: string, changesOf: (tenant: Tenant) => ReadonlyMap<string, Tenant | undefined>): Promise<Tenant> {
+    await this.upToDate()
+    for (;;) {
+      const tenant = this.named(name)
+      if (tenant === undefined) throw noSuchTenant(name)
+      const changes = changesOf(tenant)
+      if (changes.size === 0 || (await this.#commit(changes))) return changes.get(name) ?? tenant
+    }
+  }
+
+  /** Fails if one of the changed rows was stale. */
+  #commit(changes: ReadonlyMap<string, Entry | undefined>): Promise<boolean> {
+    return this.#table.commitIf(new Map([...changes.keys()].map((key) => [key, this.#table.revisionOf(key)])), changes)
+  }
+
+  #index(keys: readonly string[]): void {
+    const changed = new Set<TenantId>()
+    for (const key of keys) {
+      const before = this.#byKey.get(key)
+      if (before === undefined) continue
+      this.#byKey.delete(key)
+      if (this.#byId.get(before.id) === before) this.#byId.delete(before.id)
+      changed.add(before.id)
+    }
+    for (const key of keys) {
+      const tenant = this.#table.entries.get(key)
+      if (typeof tenant !== 'object') continue
+      this.#byKey.set(key, tenant)
+      this.#byId.set(tenant.id, tenant)
+      changed.add(tenant.id)
+    }
+    for (const id of changed) for (const listener of this.#listeners) listener(id)
+  }
+}
