@@ -3,18 +3,19 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { readUint64, uint64Bytes } from '#base/binary/bytes'
 import type { KvPair } from '#base/port/kv'
-import { RestoredMeta } from '#meta'
+import { MetaObjectCounter, RestoredMeta } from '#meta'
 import { encodeApplied } from '../../../src/meta/codec/applied-codec.ts'
 import { GroupKeys } from '../../../src/meta/codec/key.ts'
 import { decodePair, encodePair } from '../../../src/meta/codec/kv-codec.ts'
 import { decodeCatalogueLog, encodeCatalogueLog } from '../../../src/meta/codec/log-codec.ts'
+import { keyPrefixOf } from '../../../src/meta/codec/tenant-codec.ts'
 
 const FIRST = { metadata: 1, offset: 0x100, data: 0x200 }
 const KEYS = new GroupKeys(FIRST.metadata)
 const APPLIED = { key: KEYS.applied, value: encodeApplied({ kind: 'metadata', ordinal: 0, groupCount: 1 }, 42, 7) }
 
-const pairOf = (name: string, value: Buffer): KvPair => ({
-  key: KEYS.kvPair(Buffer.from(name)),
+const pairOf = (name: string, value: Buffer, tenant = 0): KvPair => ({
+  key: KEYS.kvPair(Buffer.concat([keyPrefixOf(tenant), Buffer.from(name)])),
   value: encodePair({ createRevision: 1, modRevision: 1, version: 1, value }),
 })
 const numberIn = (pair: KvPair | undefined): number | undefined => pair && readUint64(decodePair(pair.value).value, 0)
@@ -35,4 +36,28 @@ test('Kafka producer ids resume far beyond those in the snapshot, even if it has
   for (const meta of [some, none]) meta.take(APPLIED)
   assert.equal(numberIn(some.take(pairOf('kafka-producer-ids', uint64Bytes(2000)))), 2 ** 32 + 2000)
   assert.deepEqual([some.extraPairs(), none.extraPairs().map(numberIn)], [[], [2 ** 32]])
+})
+
+test('every tenant of a restored cluster gets new record ids and producer ids', () => {
+  const meta = new RestoredMeta(1, FIRST)
+  const producerIds = (tenant: number, next: number): KvPair => pairOf('kafka-producer-ids', uint64Bytes(next), tenant)
+  const user = pairOf('table/mqtt-users/ann', Buffer.from('{}'), 2)
+  meta.take(APPLIED)
+  assert.deepEqual(
+    [pairOf('connector-ids', Buffer.from('old'), 1), producerIds(1, 2000), user].map((pair) => meta.take(pair)),
+    [undefined, producerIds(1, 2 ** 32 + 2000), user],
+  )
+  assert.deepEqual(meta.extraPairs(), [producerIds(0, 2 ** 32), producerIds(2, 2 ** 32)])
+})
+
+test("a backup's summary counts the objects of all tenants, and no shared subscription as a session", () => {
+  const counter = new MetaObjectCounter()
+  const sessions = ['default', '$share', '~1:default', '~1:$share'].map((tenant) => KEYS.session({ tenant, clientId: 'c' }))
+  const others = [0, 1].flatMap((tenant) => [
+    KEYS.delayedHead(tenant, { dueMs: 1, id: 1 }),
+    pairOf('table/mqtt-users/a', APPLIED.value, tenant).key,
+  ])
+  for (const key of [...sessions, ...others]) counter.count({ key, value: Buffer.alloc(0) })
+  const counted = Object.entries(counter.result()).filter(([, count]) => count > 0)
+  assert.deepEqual(Object.fromEntries(counted), { sessions: 2, delayedMessages: 2, users: 2 })
 })

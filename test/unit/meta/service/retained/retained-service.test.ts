@@ -151,8 +151,8 @@ describe('Q14: the higher position of a log wins', () => {
     const before = await kv.scan({ gte: Buffer.alloc(0), lt: Buffer.of(255) })
     await service.retain(writes)
     const after = await kv.scan({ gte: Buffer.alloc(0), lt: Buffer.of(255) })
-    // Table 1 and the summary of the session index both record the applied index.
-    const isState = ({ key }: { key: Buffer }): boolean => key[5] !== 1 && key[5] !== 0x80
+    // Table 1, and the summary and header of the session index, record the applied index.
+    const isState = ({ key }: { key: Buffer }): boolean => key[5] !== 1 && key[5] !== 0x80 && key[5] !== 0x89
     assert.deepEqual(after.filter(isState), before.filter(isState))
   })
 
@@ -277,8 +277,8 @@ describe('collection of retained messages', () => {
     await collectAt(node, NOW_MS + 61 * MINUTE_MS)
     await collectAt(node, NOW_MS + 62 * MINUTE_MS)
     assert.equal(service.retainedCount(), 0)
-    // The applied index, the session index summary, the count and the bytes are all that is left of the group.
-    assert.equal(kv.size, empty + 4)
+    // The applied index, the session index's summary and header, the count and the bytes are all that is left of the group.
+    assert.equal(kv.size, empty + 5)
     await service.stop()
   })
 
