@@ -191,6 +191,10 @@ export interface MetaClient {
   retainedBytes(): number
   /** Updates both totals on a node that receives them periodically; undefined on other nodes. Never rejects. */
   refreshRetainedTotals?(): Promise<unknown> | undefined
+}
+
+/** The catalogue has the logs of all tenants, so a tenant's view does not offer it. */
+export interface LogCatalogueClient {
   /** Adds an independent log to the catalogue. Idempotent. */
   createLog(log: CataloguedLog): Promise<LogCreation>
   /** Removes a log permanently: its id is never reused and its data may be deleted. Idempotent. */

@@ -19,8 +19,8 @@ export interface TenantUsage {
 }
 
 /**
- * Session keys have the names `TENANT` and `SHARE_TENANT` in every tenant. Session uids, revisions, the timer clock, node registration
- * and the catalogue of logs belong to the whole cluster.
+ * Session keys have the names `TENANT` and `SHARE_TENANT` in every tenant. Session uids, revisions, the timer clock and node
+ * registration belong to the whole cluster.
  */
 export interface TenantMeta extends MetaClient {
   readonly tenant: TenantId

@@ -3,7 +3,7 @@
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { LogDescription } from '#contract/client/engine-client'
-import type { MetaClient } from '#contract/client/meta-client'
+import type { LogCatalogueClient, MetaClient } from '#contract/client/meta-client'
 import type { StateMachine } from '#raft'
 import type { ArchiveOptions } from '../archive/archiving.ts'
 import type { AppendReserve } from '../log/append/append.ts'
@@ -73,4 +73,4 @@ export interface EngineMachine extends LogDescription {
 }
 
 /** Without `tables`, the stripes cannot be split. */
-export type EngineMeta = Pick<MetaClient, 'retain' | 'createLog' | 'removeLog' | 'logs'> & { readonly tables?: SplitOptions['tables'] }
+export type EngineMeta = Pick<MetaClient, 'retain'> & LogCatalogueClient & { readonly tables?: SplitOptions['tables'] }

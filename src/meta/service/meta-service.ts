@@ -8,7 +8,8 @@ import { ERROR_CODES } from '#base/error-code'
 import { expiryTime, type Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
-import type { LogDirectory } from '#contract/client/cluster/log-catalogue'
+import type { CataloguedLog, LogCatalogue, LogCreation, LogDirectory } from '#contract/client/cluster/log-catalogue'
+import type { LogCatalogueClient } from '#contract/client/meta-client'
 import type { TenantMeta } from '#contract/client/tenant-meta'
 import { DEFAULT_TENANT, TENANT_ID_MAX, type TenantId } from '#contract/record/tenant'
 import type { MetaGroupKind } from '../codec/applied-codec.ts'
@@ -60,12 +61,13 @@ interface NodeServices extends SharedServices {
   readonly root: GroupClient
   readonly leaderTimeout: LeaderTimeout
   readonly shards: ShardGroups
+  readonly catalogue: LogCatalogueService
   /** The whole root store. */
   readonly kv: KvService
   readonly defaultStore: TenantStore
 }
 
-export class MetaService extends TenantClient implements Component {
+export class MetaService extends TenantClient implements LogCatalogueClient, Component {
   readonly name = 'meta'
   readonly members: MemberService
   readonly shards: ShardGroups
@@ -178,6 +180,18 @@ export class MetaService extends TenantClient implements Component {
   /** Makes a registration that is waiting for a leader reject. */
   interruptRegistration(): void {
     this.#services.nodes.interrupt()
+  }
+
+  createLog(log: CataloguedLog): Promise<LogCreation> {
+    return this.#services.catalogue.create(log)
+  }
+
+  removeLog(log: CataloguedLog): Promise<void> {
+    return this.#services.catalogue.remove(log)
+  }
+
+  logs(): Promise<LogCatalogue> {
+    return this.#services.catalogue.list()
   }
 
   #scheduleCollection(): void {

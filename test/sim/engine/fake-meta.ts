@@ -5,7 +5,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { CataloguedLog, LogCatalogue, LogCreation } from '#contract/client/cluster/log-catalogue'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
-import type { MetaClient, RetainedMessage, RetainedWrite } from '#contract/client/meta-client'
+import type { LogCatalogueClient, MetaClient, RetainedMessage, RetainedWrite } from '#contract/client/meta-client'
 import type { SimRandom } from '../world/random.ts'
 import type { World } from '../world/world.ts'
 import type { RetainConditions } from './engine-configuration.ts'
@@ -14,7 +14,7 @@ const SLOW_MS_MAX = 3_000
 const OUTAGE_MS_MAX = 2_000
 const REFUSALS = [ERROR_CODES.notReady, ERROR_CODES.proposalDropped, ERROR_CODES.outcomeUnknown]
 
-export type EngineMeta = Pick<MetaClient, 'retain' | 'createLog' | 'removeLog' | 'logs'>
+export type EngineMeta = Pick<MetaClient, 'retain'> & LogCatalogueClient
 
 export interface RetainedValue {
   readonly position: Position

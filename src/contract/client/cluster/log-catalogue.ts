@@ -62,7 +62,7 @@ export interface CatalogueListener {
 export interface LogDirectory {
   /** Adds a log unless the topic has one of that type. Resolves after the local listener was notified. */
   addLog(log: LogEntry): Promise<void>
-  /** Like `MetaClient.removeLog`, but resolves after the local listener was notified. */
+  /** Like `LogCatalogueClient.removeLog`, but resolves after the local listener was notified. */
   removeLog(log: CataloguedLog): Promise<void>
   /** Resolves with the current catalogue and reports later changes, to earlier listeners first. */
   watch(listener: CatalogueListener): Promise<LogCatalogue>

@@ -10,7 +10,7 @@ import type { Kv } from '#base/port/kv'
 import type { Probe } from '#base/port/probe'
 import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
 import type { LogId, PartitionName, StorageType } from '#contract/client/engine-client'
-import type { MetaClient } from '#contract/client/meta-client'
+import type { LogCatalogueClient } from '#contract/client/meta-client'
 import { STRIPE_REPLICAS, stripeSetKeyOf } from '#contract/client/stripe-set'
 import type { TenantId } from '#contract/record/tenant'
 import type { Stripe } from '../../log/stripe.ts'
@@ -41,7 +41,7 @@ interface StandaloneLog {
 
 export class StandaloneLogs implements DynamicLogs {
   readonly #ports: DynamicLogsPorts
-  readonly #meta: Pick<MetaClient, 'createLog' | 'removeLog' | 'logs'>
+  readonly #meta: LogCatalogueClient
   readonly #groups: LogGroups
   readonly #table: LogTable
   readonly #lifecycle: LogLifecycle
@@ -55,7 +55,7 @@ export class StandaloneLogs implements DynamicLogs {
 
   constructor(
     ports: DynamicLogsPorts,
-    meta: Pick<MetaClient, 'createLog' | 'removeLog' | 'logs'>,
+    meta: LogCatalogueClient,
     groups: LogGroups,
     table: LogTable,
     lifecycle: LogLifecycle,

@@ -3,7 +3,6 @@
 import type { LoopShare } from '#base/async/loop-share'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
-import type { CataloguedLog, LogCatalogue, LogCreation } from '#contract/client/cluster/log-catalogue'
 import type { ExclusiveClient } from '#contract/client/exclusive-client'
 import type { KvClient, KvShards } from '#contract/client/kv-client'
 import { EXTERNAL_NEEDS_UPGRADE } from '#contract/client/log-intake'
@@ -34,7 +33,6 @@ import type { DataIndexes } from '../duty/data-indexes.ts'
 import { DutyService } from '../duty/duty-service.ts'
 import type { ExclusiveService } from '../exclusive-service.ts'
 import type { KvTables } from '../kv/kv-table.ts'
-import type { LogCatalogueService } from '../log-catalogue-service.ts'
 import type { NodeService } from '../member/node-service.ts'
 import type { VersionGate } from '../member/version-gate.ts'
 import { RetainedService } from '../retained/retained-service.ts'
@@ -53,7 +51,6 @@ export interface SharedServices {
   readonly share: LoopShare
   readonly gate: VersionGate
   readonly nodes: NodeService
-  readonly catalogue: LogCatalogueService
   readonly data: GroupRouter
   readonly indexes: DataIndexes
   readonly sessions: SessionService
@@ -222,17 +219,5 @@ export class TenantClient implements TenantMeta {
 
   refreshRetainedTotals(): Promise<unknown> | undefined {
     return this.#totals.refresh()
-  }
-
-  createLog(log: CataloguedLog): Promise<LogCreation> {
-    return this.#shared.catalogue.create(log)
-  }
-
-  removeLog(log: CataloguedLog): Promise<void> {
-    return this.#shared.catalogue.remove(log)
-  }
-
-  logs(): Promise<LogCatalogue> {
-    return this.#shared.catalogue.list()
   }
 }

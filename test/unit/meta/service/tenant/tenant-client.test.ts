@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tenants with identical names: isolation, cost, splits, snapshots and erasure.
+
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { must } from '#base/assert'
@@ -10,7 +11,10 @@ import { KV_LIMITS } from '#contract/client/kv-client'
 import { SHARE_TENANT, TENANT } from '#contract/record/session'
 import { createMetaMachine, type MetaService, type TenantMeta } from '#meta'
 import { isTenantSummary } from '../../../../../src/meta/codec/index-codec.ts'
+import { GroupKeys } from '../../../../../src/meta/codec/key.ts'
 import { NOTICES_MAX } from '../../../../../src/meta/machine/apply/data-index.ts'
+import type { MuxStateMachine } from '../../../../../src/meta/machine/apply/mux.ts'
+import { takeSnapshot } from '../../../../../src/meta/machine/apply/snapshot.ts'
 import { ManualClock } from '../../../raft/log/manual-clock.ts'
 import type { MemoryKv } from '../../memory-kv.ts'
 import { A, B, client, createMetaNode, type MetaNode, NOW_MS, opening, retainedWrite, subscription, will } from '../../meta-node.ts'
@@ -54,6 +58,12 @@ function countReads(t: TestContext, kv: MemoryKv): () => number {
   return () => spies.reduce((sum, { mock }) => sum + mock.callCount(), 0)
 }
 
+/** Replaces the state of the first data group. */
+async function installSnapshot(from: MemoryKv, to: MemoryKv): Promise<void> {
+  const snapshot = await takeSnapshot(from, new GroupKeys(200))
+  await (createMetaMachine('data', 200, 0, 1, to) as MuxStateMachine).install(snapshot)
+}
+
 /** The rows of the replicated state, without counters, nodes and the history of the root store. */
 const rowsOf = (kv: MemoryKv): readonly string[] => kv.dumpState().filter((line) => !/^6d.{8}(0[1239cd]|1e|20)/.test(line))
 
@@ -71,11 +81,8 @@ test('a replica that installs a snapshot rebuilds the same index', async () => {
   const node = await createMetaNode()
   await node.service.registerNode(1, NOW_MS)
   await populateAll(node.service)
-  const source = createMetaMachine('data', 200, 0, 1, node.kv)
-  await source.open()
   const kv = node.kv.fork()
-  const snapshot = await source.snapshot()
-  await createMetaMachine('data', 200, 0, 1, kv).install({ ...snapshot, term: 1 })
+  await installSnapshot(node.kv, kv)
   assert.deepEqual(kv.dumpState(), node.kv.dumpState())
   await assertContents((await createMetaNode({ kv })).service)
 })
@@ -300,9 +307,7 @@ test('a polling node sees the counts of an erased tenant fall to zero after the 
   await view.duties.start()
   assert.equal(view.usage().sessions, 8)
   while (!(await node.service.eraseTenant(1)));
-  const source = createMetaMachine('data', 200, 0, 1, node.kv.fork())
-  await source.open()
-  await createMetaMachine('data', 200, 0, 1, node.kv).install({ ...(await source.snapshot()), term: 1 })
+  await installSnapshot(node.kv.fork(), node.kv)
   await poll()
   assert.deepEqual(
     [view.usage(), service.openTenant(12).usage().sessions],
