@@ -91,7 +91,10 @@ import { ResolvingReader } from './resolving-reader.ts'
 import { StripeSplits } from './split/stripe-splits.ts'
 import { type LogReport, reportLog } from './storage-report.ts'
 import { createStripeDeps, stripeDepsOf } from './stripe-deps.ts'
+import { StorageQuotas, type TenantStorage } from './tenant/storage-quotas.ts'
+import { StoredBytes } from './tenant/stored-bytes.ts'
 import type { MessagingEngine, TenantEngine } from './tenant/tenant-engine.ts'
+import { eraseLogs } from './tenant/tenant-erasure.ts'
 import type { TenantView } from './tenant/tenant-view.ts'
 import { TenantViews } from './tenant/tenant-views.ts'
 import { defineTopicQueries } from './topic-list.ts'
@@ -129,6 +132,8 @@ export class EngineService implements MessagingEngine, Component {
   readonly #dynamicLogs: DynamicLogs
   readonly #retention: RetentionPlans
   readonly #maintenance: Maintenance
+  readonly #bytes: StoredBytes
+  readonly #quotas: StorageQuotas
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
   /** Undefined if disk space is not monitored. */
   readonly #diskSpace: SpaceReclaimer | undefined
@@ -185,11 +190,21 @@ export class EngineService implements MessagingEngine, Component {
     this.#retention = new RetentionPlans({ maxAgeMs, maxBytes }, metricsOf, segments)
     this.setTopicLimits(topics)
     const { scrubbed = NO_SCRUB_TARGETS, topicCacheBytes } = options
-    this.#maintenance = new Maintenance([this.#retention], { ...ports, logger }, metricsOf, scrubbed, topicCacheBytes)
+    this.#maintenance = new Maintenance(this.#retention, { ...ports, logger }, metricsOf, scrubbed, topicCacheBytes)
     for (const { machine } of this.#table.all) {
       this.#retention.of(DEFAULT_TENANT).addStripe(machine)
       this.#maintenance.add(machine, undefined, () => this.#retention.topicLimitsOf(DEFAULT_TENANT))
     }
+    this.#bytes = new StoredBytes(this.#table)
+    this.#quotas = new StorageQuotas(ports, {
+      table: this.#table,
+      cluster: () => this.#cluster,
+      bytes: this.#bytes,
+      maintenance: this.#maintenance,
+      retention: this.#retention,
+      sharedPartitions: () => this.#sharedPartitions,
+      metricsOf,
+    })
     const isUpgraded = cluster?.supportsFormat9 ?? (() => true)
     this.#compactor = new Compactor({ ...ports, logger }, this.#partitionRegistry, this.#maintenance, this.#unpacker, isUpgraded)
     const wiring = { table: this.#table, meta, partitions: this.#partitionRegistry, unpacker: this.#unpacker, metricsOf }
@@ -232,6 +247,7 @@ export class EngineService implements MessagingEngine, Component {
         openRangeQueues: createRangeQueues(ports, { ...queueWiring, server: queues.server }),
         abandonAppends: (isAffected) => this.#abandonAppends(isAffected),
         setTopics: (tenant, rows) => this.#setTopics(tenant, rows),
+        onClosed: (tenant) => this.#forgetIfUnused(tenant),
         isStopping: () => this.#stopping,
       },
       create,
@@ -312,6 +328,32 @@ export class EngineService implements MessagingEngine, Component {
   /** Opens the view of a tenant other than the default one. Close it before opening the tenant's next view. */
   openTenant(tenant: TenantId): TenantEngine {
     return this.#views.open(tenant)
+  }
+
+  /**
+   * Removes some of a deleted tenant's logs from the whole cluster, and resolves with the number left. Call it once the tenant's views are
+   * closed on all nodes, and again until the result is 0. Errors are retriable.
+   */
+  eraseTenant(tenant: TenantId): Promise<number> {
+    return eraseLogs({ table: this.#table, logs: this.#dynamicLogs, cluster: this.#cluster }, tenant)
+  }
+
+  /** The sizes of this node's full replicas, as quotas count them. */
+  tenantBytes(): ReadonlyMap<TenantId, ReadonlyMap<LogId, number>> {
+    return this.#bytes.byTenant()
+  }
+
+  /** Call about once a second while tenants exist. The low-disk purger drops no unread message of a tenant that was never reported. */
+  setTenantStorage(limits: ReadonlyMap<TenantId, TenantStorage>): void {
+    this.#quotas.set(limits)
+  }
+
+  /** Frees the settings of a tenant that has neither logs nor a view. */
+  #forgetIfUnused(tenant: TenantId | undefined): void {
+    if (tenant === undefined || this.#table.descriptionsOf(tenant).length > 0) return
+    this.#retention.forget(tenant)
+    this.#quotas.forget(tenant)
+    this.#replicaCounts?.setTopics([], tenant)
   }
 
   setTopics(rows: readonly TopicRow[]): void {
@@ -604,6 +646,7 @@ export class EngineService implements MessagingEngine, Component {
         growth: this.#growth,
         archiving: this.archives,
         viewOf: (log) => this.#views.of(log),
+        onRemoved: (log) => this.#forgetIfUnused(this.#table.tenantOf(log)),
         diskSpace: this.#diskSpace,
         segments,
         metricsOf: this.#metricsOf,
@@ -691,6 +734,7 @@ export class EngineService implements MessagingEngine, Component {
       segments,
       metricsOf: this.#metricsOf,
       holdSources: () => new Map([...this.#views.all()].flatMap(({ tenant, holdSource }) => (holdSource ? [[tenant, holdSource]] : []))),
+      excessBytes: () => this.#quotas.excessBytes(),
       relieve: async (missingBytes) => (await this.archives?.relieveDiskPressure(missingBytes)) === true || this.queueLogs.mayFreeSpace,
       queueUsage: () => this.queueLogs.usage,
       mayDrop: (log) => this.#cluster?.isQuorumShortOfSpace(log) !== false || this.#table.get(log)?.machine.isPartial === true,

@@ -144,6 +144,11 @@ export class LogTable {
     return this.#descriptions
   }
 
+  /** The tenants that have logs, or an open view. */
+  tenants(): Iterable<TenantId> {
+    return this.#tenants.keys()
+  }
+
   /** A tenant's logs, by id. */
   descriptionsOf(tenant: TenantId): readonly LogDescription[] {
     const { lists, entries } = this.#logsOf(tenant)

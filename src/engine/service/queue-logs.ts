@@ -5,7 +5,7 @@
 import { PeriodicTask } from '#base/async/periodic-task'
 import { isPlatformError, messageOf } from '#base/error'
 import type { LogId } from '#contract/client/engine-client'
-import { DEFAULT_TENANT } from '#contract/record/tenant'
+import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { BlockingVoters } from '../cluster/blocking-voters.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { AppendReserve } from '../log/append/append.ts'
@@ -22,6 +22,8 @@ import { UNLIMITED } from './maintenance/retention-plan.ts'
 import type { SpaceReclaimer } from './maintenance/space-reclaimer.ts'
 
 const ROUND_MS = 1_000
+/** At the budget, a tenant's queues may still grow to this part of the average tenant's (D-2366). */
+const EXEMPT_PART = 1 / 2
 
 export interface QueueLogsDeps {
   readonly table: LogTable
@@ -61,6 +63,8 @@ export class QueueLogs {
   readonly #replicas = new Map<LogId, Replica>()
   readonly #listeners: QueueLogListener[] = []
   readonly #rounds: PeriodicTask
+  /** The tenants that the budget does not block, as of the last round. */
+  #exempt: ReadonlySet<TenantId | undefined> = new Set()
   #isStopping = false
 
   constructor(ports: EnginePorts, deps: QueueLogsDeps) {
@@ -96,15 +100,15 @@ export class QueueLogs {
   isOverBudget(log: LogId): boolean {
     const replica = this.#replicas.get(log)
     if (replica === undefined || this.#deps.cluster?.supportsQueueBudget === false) return false
-    return replica.blockers.overBudget.length > 0 || this.#budgetReason !== undefined
+    const isSpent = replica.blockers.overBudget.length > 0 || this.#budgetReason !== undefined
+    return isSpent && !this.#exempt.has(this.#deps.table.tenantOf(log))
   }
 
   /** The size of the stored messages, which includes settled ones until they are cleaned, and of the files. */
   get usage(): { readonly storedBytes: number; readonly fileBytes: number } {
     const usage = { storedBytes: 0, fileBytes: 0 }
     for (const { stripe, files } of this.#replicas.values()) {
-      const { storedBytes = 0, backlogBytes = 0 } = stripe.machine.stored?.writer ?? {}
-      usage.storedBytes += storedBytes + backlogBytes
+      usage.storedBytes += storedBytesOf(stripe)
       usage.fileBytes += files.pressure().bytes
     }
     return usage
@@ -143,6 +147,7 @@ export class QueueLogs {
     const cleaner = new QueueLogCleaner(machine, { ...this.#ports, files, diskState: this.#diskState, hasLaggingPeer })
     const blockers = this.#blockersOf(log)
     this.#replicas.set(log, { stripe, files, cleaner, cleaning: undefined, cleanedAt: 'normal', failure: undefined, blockers })
+    this.#exempt = this.#findExempt()
     if (!this.#rounds.isRunning && !this.#isStopping) this.#rounds.start()
     for (const listener of this.#listeners) listener.opened(stripe)
     // A partial replica drops its records as in any other log.
@@ -181,7 +186,19 @@ export class QueueLogs {
     return this.#deps.cluster?.blockingVotersOf(log) ?? { full: [], overBudget: [] }
   }
 
+  #findExempt(): ReadonlySet<TenantId | undefined> {
+    const sizes = new Map<TenantId | undefined, number>()
+    let total = 0
+    for (const [log, { stripe }] of this.#replicas) {
+      const tenant = this.#deps.table.tenantOf(log)
+      sizes.set(tenant, (sizes.get(tenant) ?? 0) + storedBytesOf(stripe))
+      total += storedBytesOf(stripe)
+    }
+    return new Set([...sizes].flatMap(([tenant, bytes]) => (bytes < (total / sizes.size) * EXEMPT_PART ? [tenant] : [])))
+  }
+
   #startRounds(): void {
+    this.#exempt = this.#findExempt()
     for (const [log, replica] of this.#replicas) {
       replica.blockers = this.#blockersOf(log)
       replica.cleaning ??= this.#clean(replica)
@@ -200,4 +217,9 @@ export class QueueLogs {
     replica.cleanedAt = state
     replica.cleaning = undefined
   }
+}
+
+function storedBytesOf({ machine }: Stripe): number {
+  const { storedBytes = 0, backlogBytes = 0 } = machine.stored?.writer ?? {}
+  return storedBytes + backlogBytes
 }

@@ -27,7 +27,8 @@ export class ReplicaCounts {
   }
 
   setTopics(topics: readonly TopicReplicas[], tenant = DEFAULT_TENANT): void {
-    this.#topics.set(tenant, new FilterList(topics))
+    if (topics.length === 0) this.#topics.delete(tenant)
+    else this.#topics.set(tenant, new FilterList(topics))
   }
 
   /** `chosen` is the replica count that a partition was created with. Internal topics, such as AMQP streams, never have one copy. */

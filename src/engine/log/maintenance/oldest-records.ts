@@ -11,10 +11,10 @@ const CHUNKS_STEP = 256
 
 /** A log that can lose its oldest records. */
 export interface DroppableLog {
-  /** The next chunks that may be dropped, or none at their end. Without `from`, the first ones. */
+  /** The next chunks, or none at their end. Without `from`, the first ones. */
   chunks(from?: Position): Promise<readonly Chunk[]>
-  /** Drops the records before the end of a chunk. */
-  dropBefore(position: Position, stopped: () => boolean): Promise<void>
+  /** Drops a chunk and all before it. */
+  dropThrough(chunk: Chunk, stopped: () => boolean): Promise<void>
 }
 
 export class OldestRecords implements DroppableLog {
@@ -34,31 +34,30 @@ export class OldestRecords implements DroppableLog {
     return this.#machine.isPartial ? 0 : this.#store.writer.storedBytes
   }
 
-  async chunks(from = this.#machine.start): Promise<readonly Chunk[]> {
-    const { isPartial, isAbandoned, tail, retainedUpTo, unarchivedFrom } = this.#machine
-    const bound = Math.min(tail.storedEnd, retainedUpTo, unarchivedFrom)
-    return isPartial || isAbandoned ? [] : (await this.#store.log.chunks(from, bound, CHUNKS_STEP)).filter(({ end }) => end <= bound)
+  async chunks(from = this.#machine.first): Promise<readonly Chunk[]> {
+    const { isPartial, isAbandoned, tail } = this.#machine
+    return isPartial || isAbandoned ? [] : await this.#store.log.chunks(from, tail.storedEnd, CHUNKS_STEP)
   }
 
-  async dropBefore(position: Position, stopped: () => boolean): Promise<void> {
-    this.#limits.before = position
+  async dropThrough({ end }: Chunk, stopped: () => boolean): Promise<void> {
+    this.#limits.before = end
     if (!this.#machine.isAbandoned) await this.#retention.run(0, () => stopped() || this.#machine.isAbandoned)
   }
 }
 
-/** Drops at least `bytes`, unless the logs have less. */
+/** Drops at least `bytes`. Records that cannot go yet count as dropped, so that newer ones do not go in their place. */
 export async function dropOldest(logs: readonly DroppableLog[], bytes: number, stopped: () => boolean): Promise<void> {
   if (bytes <= 0) return
-  const cursors: { readonly log: DroppableLog; chunks: readonly Chunk[]; at: number; dropTo: Position }[] = []
-  for (const log of logs) cursors.push({ log, chunks: await log.chunks(), at: 0, dropTo: 0 })
+  const cursors: { readonly log: DroppableLog; chunks: readonly Chunk[]; at: number; last?: Chunk }[] = []
+  for (const log of logs) cursors.push({ log, chunks: await log.chunks(), at: 0 })
   const timeOf = ({ chunks, at }: (typeof cursors)[number]): number => chunks[at]?.appendTimeMs ?? Number.POSITIVE_INFINITY
   for (let left = bytes; left > 0 && cursors.length > 0 && !stopped(); ) {
     const oldest = cursors.reduce((a, b) => (timeOf(b) < timeOf(a) ? b : a))
     const chunk = oldest.chunks[oldest.at++]
     if (chunk === undefined) break
     left -= chunk.bytes
-    oldest.dropTo = chunk.end
+    oldest.last = chunk
     if (oldest.at === oldest.chunks.length) Object.assign(oldest, { chunks: await oldest.log.chunks(chunk.end), at: 0 })
   }
-  for (const { log, dropTo } of cursors) if (dropTo > 0 && !stopped()) await log.dropBefore(dropTo, stopped)
+  for (const { log, last } of cursors) if (last !== undefined && !stopped()) await log.dropThrough(last, stopped)
 }

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Retention of shared partitions by age and size. The leader finds the partitions that are due in memory, and commits their new first
 // offsets, so that all replicas delete the same records. Partitions with nothing to delete cost no read.
+
 import type { LoopShare } from '#base/async/loop-share'
 import { slicesOf } from '#base/collection/slices'
 import type { Position } from '#contract/client/engine-client'
 import type { PartitionRetentionPolicy, RetentionLookup } from '#contract/client/partition-client'
+import { CHUNK_SPAN_MS_MAX } from '../store/chunk-builder.ts'
+import type { Chunk } from '../store/key-layout.ts'
 import type { Stripe } from '../stripe.ts'
 import { encodeTrims, type SharedTopic, type Trim } from './shared-partition-table.ts'
 import type { SharedReads } from './shared-reads.ts'
@@ -53,6 +56,22 @@ export class SharedRetention {
     }
     if (trims.length > 0) await commit()
     this.#checked = { limits, end }
+  }
+
+  /** Deletes the batches up to the end of a chunk from all partitions, whatever their policies. Rejects like `run`. */
+  async dropThrough({ end, appendTimeMs }: Chunk, stopped: () => boolean): Promise<void> {
+    const isKept = ({ position }: BatchRow): boolean => position >= end
+    const isDue = (state: PartitionState): boolean => state.first < state.end && state.oldestMs <= appendTimeMs + CHUNK_SPAN_MS_MAX
+    const due = [...this.#stripe.machine.tables.sharedPartitions.topics.values()].flatMap(({ id: topicId, partitions }) =>
+      [...partitions].flatMap(([index, state]) => (isDue(state) ? { topicId, index } : [])),
+    )
+    for (const partitions of slicesOf(due, CONCURRENT_SEARCHES)) {
+      await this.#deps.share.enter()
+      if (stopped()) return
+      const found = await Promise.all(partitions.map((partition) => this.#deps.reads.trimBefore(partition, isKept)))
+      const trims = found.filter((trim) => trim !== undefined)
+      if (trims.length > 0) await this.#stripe.executeAsLeader(encodeTrims(trims))
+    }
   }
 
   #dueOf(topic: SharedTopic, { maxAgeMs, maxBytes }: PartitionRetentionPolicy, nowMs: number): number[] {

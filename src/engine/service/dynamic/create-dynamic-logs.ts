@@ -35,6 +35,7 @@ export interface LifecycleDeps {
   readonly archiving: Archiving | undefined
   /** The open view of a log's tenant. */
   readonly viewOf: (log: LogId) => TenantView | undefined
+  readonly onRemoved: (log: LogId) => void
   /** Undefined if disk space is not monitored. */
   readonly diskSpace: SpaceReclaimer | undefined
   /** The files that the stripes of type segment share. */
@@ -118,6 +119,7 @@ function createLifecycle(table: LogTable, lifecycleDeps: LifecycleDeps): LogLife
       viewOf(log)?.feed.shares.exclude(log)
       lifecycleDeps.sharedPartitions().forget(log)
       growth.notify(log)
+      lifecycleDeps.onRemoved(log)
     },
     closed: async ({ machine }) => {
       retention.remove(machine.log)

@@ -41,6 +41,8 @@ export interface DynamicLogs {
   describePending?(log: LogId): LogDescription | undefined
   /** Rejects the batches that `wait` has queued for some logs. */
   abandonAppends?(isAffected: (log: LogId) => boolean): void
+  /** Gives up the provisional ids of a tenant that has stopped. Abandon their appends first. */
+  dropPending?(tenant: TenantId): void
   /** Removes a log and its data by catalogue name, rejecting concurrent appends. False if there is no such log. */
   remove(storage: StorageType, name: string): Promise<boolean>
   /** Lowering the limit does not remove existing logs. */

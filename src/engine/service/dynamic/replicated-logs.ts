@@ -176,6 +176,14 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
     for (const { id, appends } of this.#pending.values()) if (isAffected(id)) reject(appends, 'busy')
   }
 
+  dropPending(tenant: TenantId): void {
+    for (const [key, pending] of this.#pending) {
+      if (pending.tenant !== tenant) continue
+      this.#pending.delete(key)
+      this.#pendingById.delete(pending.id)
+    }
+  }
+
   async remove(storage: StorageType, name: string): Promise<boolean> {
     const log = this.#logs.get(this.#table.idOf(storage, name) ?? -1)
     if (log === undefined) return false

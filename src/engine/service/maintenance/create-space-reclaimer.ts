@@ -7,6 +7,7 @@ import type { EngineCluster } from '../../cluster/engine-cluster.ts'
 import { LogPurger } from '../../log/maintenance/log-purger.ts'
 import type { SegmentStore } from '../../log/maintenance/segment-retention.ts'
 import { keysOfLog } from '../../log/store/key-layout.ts'
+import type { Stripe } from '../../log/stripe.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
 import type { EnginePorts } from '../engine-options.ts'
@@ -14,7 +15,8 @@ import type { LogTable } from '../log-table.ts'
 import type { Maintenance } from './maintenance.ts'
 import { type DiskSpaceDeps, type DiskSpaceOptions, SpaceReclaimer } from './space-reclaimer.ts'
 
-export interface DiskSpaceWiring extends Pick<DiskSpaceDeps, 'pause' | 'resume' | 'relieve' | 'queueUsage' | 'mayDrop' | 'holdSources'> {
+export interface DiskSpaceWiring
+  extends Pick<DiskSpaceDeps, 'pause' | 'resume' | 'relieve' | 'queueUsage' | 'mayDrop' | 'holdSources' | 'excessBytes'> {
   readonly table: LogTable
   /** Undefined on a standalone node. */
   readonly cluster: () => Pick<EngineCluster, 'has' | 'retainedUpTo'> | undefined
@@ -33,11 +35,7 @@ export function createSpaceReclaimer({ kv, clock, logger }: EnginePorts, options
     runExclusive: (work) => maintenance.runExclusive(work),
     tenantOf: (log) => table.tenantOf(log),
     endsOf: (tenant) => new Map(table.replicasOf(tenant).flatMap(({ isHeld, machine }) => (isHeld ? [] : [[machine.log, machine.end]]))),
-    advanceMarks: () => {
-      const peers = cluster()
-      for (const { log, end, retained } of table.all.map(({ machine }) => machine))
-        if (peers?.has(log) === true) retained.advance(end, (position) => peers.retainedUpTo(log, position)).catch(ignoreFailure)
-    },
+    advanceMarks: () => advanceMarks(table.all, cluster()),
     tableBytes: () => kv.tableBytes?.() ?? 0,
     compact: async (log) => kv.compact?.(keysOfLog(log)),
     storedBytesOf: (log) => table.get(log)?.machine.stored?.writer.storedBytes ?? 0,
@@ -47,6 +45,12 @@ export function createSpaceReclaimer({ kv, clock, logger }: EnginePorts, options
   reclaimer.add({ purgers: purgersOf(ofType('segment'), metricsOf), segments })
   reclaimer.add({ purgers: purgersOf(ofType('rocksdb'), metricsOf) }, true)
   return reclaimer
+}
+
+/** Starts to advance the followers' retained marks, beyond which no record can be removed. */
+export function advanceMarks(stripes: readonly Stripe[], peers: ReturnType<DiskSpaceWiring['cluster']>): void {
+  for (const { log, end, retained } of stripes.map(({ machine }) => machine))
+    if (peers?.has(log) === true) retained.advance(end, (position) => peers.retainedUpTo(log, position)).catch(ignoreFailure)
 }
 
 export const purgersOf = (

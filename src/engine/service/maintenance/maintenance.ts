@@ -26,7 +26,7 @@ export const topicLimits = (topics: Config['topic']): readonly TopicLimits[] =>
     archive === undefined ? { filter, maxAgeMs: maxAge, maxBytes } : { filter, maxAgeMs: 0, maxBytes: 0 },
   )
 
-const NO_LIMITS = new FilterList<TopicLimits>([])
+export const NO_LIMITS = new FilterList<TopicLimits>([])
 
 /** Blocked readers listed in a warning. */
 const READERS_SHOWN = 10
@@ -55,7 +55,7 @@ interface MaintainedLog {
 
 export class Maintenance {
   readonly scrubber: Scrubber
-  readonly #rounds: readonly RetentionRound[]
+  readonly #stripes: RetentionRound
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
   /** Stored logs only. */
   readonly #logs = new Map<LogId, MaintainedLog>()
@@ -64,16 +64,16 @@ export class Maintenance {
   #last: Promise<unknown> = Promise.resolve()
   #stopping = false
 
-  /** `rounds` applies retention to all stripes. */
+  /** `stripes` applies retention to all stripes. */
   constructor(
-    rounds: readonly RetentionRound[],
+    stripes: RetentionRound,
     ports: MaintenancePorts,
     metricsOf: (storage: StorageType) => StripeMetrics,
     targets: ScrubTargets,
     topicCacheBytes: number,
   ) {
     this.#ledgers = new LedgerCache(topicCacheBytes)
-    this.#rounds = rounds
+    this.#stripes = stripes
     this.#metricsOf = metricsOf
     this.scrubber = new Scrubber(targets, ports, createScrubberMetrics(ports.metrics))
     this.#blocked = new BlockedReaders(ports.clock)
@@ -99,6 +99,12 @@ export class Maintenance {
     this.scrubber.add(machine)
   }
 
+  has(log: LogId): boolean {
+    return this.#logs.has(log)
+  }
+
+  readonly isStopping = (): boolean => this.#stopping
+
   /** Resolves when no maintenance is running on the log. */
   async remove(machine: StripeMachine): Promise<void> {
     if (!this.#logs.has(machine.log)) return
@@ -115,19 +121,29 @@ export class Maintenance {
   /** Runs retention on all logs. `copies` first evicts archived records. */
   retain(nowMs: number, copies?: RetentionRound): Promise<void> {
     return this.runExclusive(async () => {
-      const stopped = (): boolean => this.#stopping
-      await copies?.run(nowMs, stopped)
-      // Topics come first, so that files they empty are freed in the same round.
-      for (const { topics, round, limits } of [...this.#logs.values()]) if (round === undefined) await topics.run(limits(), nowMs, stopped)
-      const own = [...this.#logs.values()].flatMap(({ round }) => round ?? [])
-      for (let at = 0; at < own.length; at += CONCURRENT_ROUNDS) {
-        const rounds = own.slice(at, at + CONCURRENT_ROUNDS).map((round) => round.run(nowMs, stopped))
-        // A failure must not release the lock while other rounds run.
-        await Promise.allSettled(rounds)
-        await Promise.all(rounds)
-      }
-      for (const round of this.#rounds) await round.run(nowMs, stopped)
+      await copies?.run(nowMs, this.isStopping)
+      await this.#retain([...this.#logs.values()], this.#stripes, nowMs)
     })
+  }
+
+  /** Runs retention on some logs. `stripes` covers those that have no round of their own. */
+  async retainOnly(logs: readonly LogId[], stripes: RetentionRound, nowMs: number): Promise<void> {
+    const maintained = (): readonly MaintainedLog[] => logs.flatMap((log) => this.#logs.get(log) ?? [])
+    await this.step(() => this.#retain(maintained(), stripes, nowMs))
+  }
+
+  async #retain(logs: readonly MaintainedLog[], stripes: RetentionRound, nowMs: number): Promise<void> {
+    const stopped = this.isStopping
+    // Topics come first, so that files they empty are freed in the same round.
+    for (const { topics, round, limits } of logs) if (round === undefined) await topics.run(limits(), nowMs, stopped)
+    const own = logs.flatMap(({ round }) => round ?? [])
+    for (let at = 0; at < own.length; at += CONCURRENT_ROUNDS) {
+      const rounds = own.slice(at, at + CONCURRENT_ROUNDS).map((round) => round.run(nowMs, stopped))
+      // A failure must not release the lock while other rounds run.
+      await Promise.allSettled(rounds)
+      await Promise.all(rounds)
+    }
+    await stripes.run(nowMs, stopped)
   }
 
   /** False when the log does not know the topic, or is not stored. */

@@ -8,7 +8,7 @@ import type { RetentionLimits } from '../../log/maintenance/retention.ts'
 import type { SegmentStore } from '../../log/maintenance/segment-retention.ts'
 import type { TopicLimits } from '../../log/maintenance/topic-retention.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
-import type { RetentionRound } from './maintenance.ts'
+import { NO_LIMITS, type RetentionRound } from './maintenance.ts'
 import { RetentionPlan, UNLIMITED } from './retention-plan.ts'
 
 export class RetentionPlans implements RetentionRound {
@@ -35,7 +35,7 @@ export class RetentionPlans implements RetentionRound {
   }
 
   topicLimitsOf(tenant: TenantId): FilterList<TopicLimits> {
-    return this.of(tenant).topics
+    return this.#plans.get(tenant)?.topics ?? NO_LIMITS
   }
 
   setCluster(limits: RetentionLimits): void {
@@ -52,6 +52,12 @@ export class RetentionPlans implements RetentionRound {
 
   remove(log: LogId): void {
     for (const plan of this.#plans.values()) plan.remove(log)
+  }
+
+  /** For a tenant without logs. */
+  forget(tenant: TenantId): void {
+    this.#plans.delete(tenant)
+    this.#configured.delete(tenant)
   }
 
   async run(nowMs: number, stopped: () => boolean): Promise<void> {

@@ -4,12 +4,16 @@
 //
 // Unread messages give way only to logs that could be purged in turn, never to queues or other data that purging cannot reclaim
 // (D-1621). In a cluster, most of a log's voters must be short of space (D-1622).
+//
+// Among several tenants, those over their quota or share come first, and the others lose only messages that were read (D-2365).
+
 import { compactionHeadroom, diskLimits, purgeMargin, SPACE_AMPLIFICATION } from '#base/disk-limits'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
 import type { LogId } from '#contract/client/engine-client'
+import type { TenantId } from '#contract/record/tenant'
 import type { LogPurger, RetentionHolds } from '../../log/maintenance/log-purger.ts'
 import type { DiskState } from '../../log/maintenance/queue-log-cleaner.ts'
 import type { SegmentStore } from '../../log/maintenance/segment-retention.ts'
@@ -49,7 +53,16 @@ const GROWTH_FACTOR_MAX = 8
 const AMPLE_MARGINS = 2
 /** How long the loss warning stays active. Continued losses are logged only once. */
 const LOSS_WARNING_MS = 600_000
+/** How long the read messages of other tenants are spared while nothing can be dropped from those that have too much. */
+const SPARE_MS = 10_000
 const ALL = Number.POSITIVE_INFINITY
+
+/** How many bytes of the key-value store one step should free, and how many its tenant has too much. */
+interface DropBounds {
+  readonly wanted: number
+  readonly excess: number
+}
+const UNBOUNDED: DropBounds = { wanted: ALL, excess: ALL }
 
 export interface DiskSpaceOptions {
   readonly disk: Pick<Disk, 'space'>
@@ -96,6 +109,8 @@ export interface DiskSpaceDeps extends HoldSources {
   readonly queueUsage: () => { readonly storedBytes: number; readonly fileBytes: number }
   /** Whether the log's other replicas allow this one to drop unread messages. */
   readonly mayDrop: (log: LogId) => boolean
+  /** The tenants whose unread messages may be dropped, and by how much they exceed their part. Undefined if that goes for all. */
+  readonly excessBytes: () => ReadonlyMap<TenantId, number> | undefined
   /** Starts to advance the followers' retained marks, beyond which nothing can be purged. */
   readonly advanceMarks: () => void
   /** Compacts a log's key range to reclaim deleted records. */
@@ -112,7 +127,7 @@ export class SpaceReclaimer {
   readonly #deps: DiskSpaceDeps
   readonly #holds: RetentionHoldCache
   readonly #groups = new Set<PurgeGroup & { readonly purgers: Map<LogId, Purger> }>()
-  readonly #rocksdbStripes = { purgers: new Map<LogId, Purger>() }
+  readonly #rocksdbStripes = new Map<TenantId | undefined, { readonly purgers: Map<LogId, Purger> }>()
   readonly #partitions = new Map<LogId, Required<PurgeGroup>>()
   /** Each log's stored bytes when the disk last had enough space, or when it was opened. */
   readonly #levels = new Map<LogId, number>()
@@ -127,6 +142,8 @@ export class SpaceReclaimer {
   #stopping = false
   /** When unread messages were last removed. */
   #lostAtMs = Number.NEGATIVE_INFINITY
+  /** Since when the disk is low without anything being dropped. */
+  #stalledSinceMs: number | undefined
 
   constructor(options: DiskSpaceOptions, deps: DiskSpaceDeps) {
     this.#options = options
@@ -136,10 +153,13 @@ export class SpaceReclaimer {
     this.queueBudget = new QueueBudget(options.queueBytesMax, deps.logger)
   }
 
-  /** Logs that share segment files are merged into one group. */
+  /** Logs that share segment files are merged into one group, and so are a tenant's rocksdb stripes. */
   add({ purgers, segments }: PurgeGroup, areStripes = false): void {
     const shared = segments && [...this.#groups].find((group) => group.segments === segments)
-    const group = shared ?? (areStripes && !segments ? this.#rocksdbStripes : { purgers: new Map(), ...(segments && { segments }) })
+    const tenant = this.#tenantOf({ purgers })
+    const stripes = areStripes && !segments ? (this.#rocksdbStripes.get(tenant) ?? { purgers: new Map() }) : undefined
+    if (stripes !== undefined) this.#rocksdbStripes.set(tenant, stripes)
+    const group = shared ?? stripes ?? { purgers: new Map(), ...(segments && { segments }) }
     for (const [log, purger] of purgers) group.purgers.set(log, purger)
     if (group.purgers.size > 0) this.#groups.add(group)
     this.#recordLevels(purgers.keys())
@@ -154,6 +174,7 @@ export class SpaceReclaimer {
     this.#partitions.delete(log)
     this.#levels.delete(log)
     for (const group of this.#groups) if (group.purgers.delete(log) && group.purgers.size === 0) this.#groups.delete(group)
+    for (const [tenant, { purgers }] of this.#rocksdbStripes) if (purgers.size === 0) this.#rocksdbStripes.delete(tenant)
   }
 
   setLimits(freeMinBytes: number, queueBytesMax: number): void {
@@ -221,6 +242,7 @@ export class SpaceReclaimer {
     this.#updateBackpressure(freeBytes, appendsWaitBelow)
     const missing = this.#freeBytesWanted(this.#deps.tableBytes()) - freeBytes
     if (missing <= 0) this.#recordLevels(this.#levels.keys())
+    this.#stalledSinceMs = missing <= 0 ? undefined : (this.#stalledSinceMs ?? this.#deps.clock.monotonic())
     if (-missing > AMPLE_MARGINS * purgeMargin(sizeBytes)) this.#isShort = false
     const isContended = this.#isShort && (missing > 0 || this.#isLosing)
     const queueRoom = this.queueBudget.update(this.#deps.queueUsage().storedBytes, sizeBytes, isContended)
@@ -257,19 +279,31 @@ export class SpaceReclaimer {
     await this.#options.reclaimLog()
     const { holds, isNew } = await this.#holds.get()
     const groups = await byAge([...this.#groups, ...[...this.#partitions.values()].filter(({ partition }) => partition.isArchived)])
-    // Cached holds overstate what is unread, so they justify only the light level.
-    for (const effort of isNew ? [EFFORT.light, EFFORT.hard] : [EFFORT.light])
-      for (const group of groups) {
-        await this.#purge(group, holds, effort)
-        if (this.#stopping) return
-        if ((await this.#shortfall()) > 0) continue
-        this.#isShort &&= this.#isLosing
-        return
-      }
+    const excess = this.#deps.excessBytes()
+    const isOver = (group: PurgeGroup): boolean => this.#excessOf(group, excess) > 0
+    // The others wait only as long as dropping from the tenants with too much can still help.
+    const isStalled = this.#deps.clock.monotonic() - (this.#stalledSinceMs ?? ALL) >= SPARE_MS
+    const sparesOthers = !isStalled && this.#losableGroups().some(isOver)
+    const others = sparesOthers ? [] : groups.filter((group) => !isOver(group))
+    if ((await this.#purgeRead(groups.filter(isOver), holds, isNew)) || (await this.#purgeRead(others, holds, isNew))) return
     this.#isShort ||= isNew
     // If archiving will free the space, apply backpressure instead of dropping messages.
     const isBehind = await this.#deps.relieve(await this.#shortfall())
     if (isNew && !isBehind) await this.#dropOldest(holds)
+  }
+
+  /** Purges the messages that every subscriber has read. Resolves with whether nothing more is to be done. */
+  async #purgeRead(groups: readonly PurgeGroup[], holds: RetentionHolds, isNew: boolean): Promise<boolean> {
+    // Cached holds overstate what is unread, so they justify only the light level.
+    for (const effort of isNew ? [EFFORT.light, EFFORT.hard] : [EFFORT.light])
+      for (const group of groups) {
+        await this.#purge(group, holds, effort)
+        if (this.#stopping) return true
+        if ((await this.#shortfall()) > 0) continue
+        this.#isShort &&= this.#isLosing
+        return true
+      }
+    return false
   }
 
   /** Drops the oldest messages, but only if that can free enough: a disk filled by other programs is no reason to lose data. */
@@ -279,17 +313,35 @@ export class SpaceReclaimer {
     if (missing <= 0 || missing > droppableBytes) return
     // The budget exceeds the shortfall because messages keep arriving, and is finite because other programs may take the space.
     for (let left = causedBytes * DROP_FACTOR_MAX; left > 0 && !this.#stopping && (await this.#shortfall()) > 0; ) {
-      const [oldest] = await byAge(this.#droppableGroups())
-      const bytes = oldest === undefined ? 0 : await this.#purge(oldest, holds, EFFORT.last, left)
+      const excess = this.#deps.excessBytes()
+      const over = await byAge(this.#droppableGroups().filter((group) => this.#excessOf(group, excess) > 0))
+      // The oldest group of the tenant with the largest excess.
+      const most = over.reduce((bytes, group) => Math.max(bytes, this.#excessOf(group, excess)), 0)
+      const oldest = over.find((group) => this.#excessOf(group, excess) === most)
+      const bytes = oldest === undefined ? 0 : await this.#purge(oldest, holds, EFFORT.last, { wanted: left, excess: most })
       if (bytes === 0) return
+      this.#stalledSinceMs = undefined
       left -= bytes
     }
   }
 
+  #tenantOf({ purgers }: PurgeGroup): TenantId | undefined {
+    const [log] = purgers.keys()
+    return log === undefined ? undefined : this.#deps.tenantOf(log)
+  }
+
+  #excessOf(group: PurgeGroup, excess: ReadonlyMap<TenantId | undefined, number> | undefined): number {
+    return excess === undefined ? ALL : (excess.get(this.#tenantOf(group)) ?? 0)
+  }
+
+  /** Groups of a kind that may lose unread messages. */
+  #losableGroups(): readonly PurgeGroup[] {
+    return [...this.#groups, ...[...this.#partitions.values()].filter(({ partition }) => partition.mayLose)]
+  }
+
   /** Groups whose unread messages may be dropped. */
   #droppableGroups(): readonly PurgeGroup[] {
-    const groups = [...this.#groups, ...[...this.#partitions.values()].filter(({ partition }) => partition.mayLose)]
-    return groups.filter(({ purgers }) => [...purgers.keys()].every(this.#deps.mayDrop))
+    return this.#losableGroups().filter(({ purgers }) => [...purgers.keys()].every(this.#deps.mayDrop))
   }
 
   /**
@@ -327,8 +379,8 @@ export class SpaceReclaimer {
   }
 
   /** Purges until there is enough space or no progress; the last level takes a single step. Resolves with the bytes freed. */
-  #purge(group: PurgeGroup, holds: RetentionHolds, effort: Effort, bytesMax = ALL): Promise<number> {
-    if (group.segments === undefined || group.partition?.isOldestInline === true) return this.#purgeTables(group, holds, effort, bytesMax)
+  #purge(group: PurgeGroup, holds: RetentionHolds, effort: Effort, bounds = UNBOUNDED): Promise<number> {
+    if (group.segments === undefined || group.partition?.isOldestInline === true) return this.#purgeTables(group, holds, effort, bounds)
     return this.#purgeFiles(group, group.segments, holds, effort)
   }
 
@@ -352,13 +404,15 @@ export class SpaceReclaimer {
     return freed
   }
 
-  async #purgeTables({ purgers }: PurgeGroup, holds: RetentionHolds, effort: Effort, bytesMax: number): Promise<number> {
+  async #purgeTables({ purgers }: PurgeGroup, holds: RetentionHolds, effort: Effort, bounds: DropBounds): Promise<number> {
     const missing = await this.#shortfall()
     if (missing <= 0) return 0
-    const bytes = Math.max(Math.min(missing, bytesMax), this.#deps.tableBytes() * COMPACTED_FRACTION)
+    const bytes = Math.max(Math.min(missing, bounds.wanted), this.#deps.tableBytes() * COMPACTED_FRACTION)
     let freed = 0
     for (const [log, purger] of purgers) {
-      const removed = await purger.run(holds, { through: ALL, bytes, movedBytesMax: this.#movedBytesMax(), ...effort })
+      const goal = { through: ALL, bytes: Math.min(bytes, bounds.excess - freed), movedBytesMax: this.#movedBytesMax(), ...effort }
+      if (goal.bytes <= 0) break
+      const removed = await purger.run(holds, goal)
       this.#reportLoss(removed.lost)
       freed += removed.bytes
       if (removed.bytes > 0) await this.#deps.compact(log)

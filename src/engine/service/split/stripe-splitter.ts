@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Adds stripes one index at a time. The state of a split is the catalogue, the rows and the logs' own tables, and every step can be repeated.
+
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
 import type { SplitProgress } from '#contract/client/cluster/group-split'
 import type { LogId } from '#contract/client/engine-client'
 import { firstModulusOf } from '#contract/client/stripe-lineage'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
+import { unqualified } from '../../log/tenant-name.ts'
 import type { DynamicLogs } from '../dynamic/dynamic-logs.ts'
 import { nameOfStripe } from '../dynamic/dynamic-stripe.ts'
 import type { LogTable } from '../log-table.ts'
@@ -18,7 +21,7 @@ const DRIVING_LOG: LogId = 0
 
 export interface SplitterDeps {
   readonly table: Pick<LogTable, 'routes' | 'get'>
-  readonly logs: Pick<DynamicLogs, 'createStripe'>
+  readonly logs: Pick<DynamicLogs, 'createStripe' | 'remove'>
   readonly rows: SplitRows
   readonly handover: Handover
   /** The Raft group id of log 0. */
@@ -84,12 +87,17 @@ export class StripeSplitter {
 
   /** The moved topics are unavailable from the seal to the row, so all that can fail beforehand is done first. */
   async #split(parent: StoredStripe, index: number): Promise<void> {
-    const { table, rows, handover } = this.#deps
+    const { table, logs, rows, handover } = this.#deps
     const { probe, logger } = this.#ports
     const { initialCount, origins } = table.routes
     // On a standalone node, this retries a creation that has failed.
     if (parent.index >= initialCount || parent.set !== undefined) await this.#create(parent)
     const child = await this.#create({ ...parent, index })
+    if (table.routes.idOf(parent) === undefined && unqualified(parent.set ?? '').tenant !== DEFAULT_TENANT) {
+      // The tenant is being deleted, and its last log may have been counted before this one existed.
+      await logs.remove(parent.storage, nameOfStripe(parent.set, index))
+      return
+    }
     await handover.requireLeader(child)
     probe.reached('stripe-split.created')
     const sealed = await handover.seal(parent.id, { child: index, modulus: firstModulusOf(index, initialCount) })

@@ -84,6 +84,8 @@ export interface NodeLogs extends NodePartitions {
   /** Drops the appends that wait for these logs. */
   readonly abandonAppends: (isAffected: (log: LogId) => boolean) => void
   readonly setTopics: (tenant: TenantId, rows: readonly TopicRow[]) => void
+  /** Called when a view has been closed. */
+  readonly onClosed: (tenant: TenantId) => void
   readonly isStopping: () => boolean
 }
 
@@ -160,8 +162,10 @@ export class TenantView implements TenantEngine, TenantScope {
     this.feed.close()
     this.#interest?.close()
     this.rangeQueues.stop()
+    this.#node.logs.dropPending?.(this.tenant)
     this.#node.partitionRegistry.dropRetentionLookups(this.tenant)
     for (const undo of this.#registrations.splice(0)) undo()
+    this.#node.onClosed(this.tenant)
   }
 
   setTopics(rows: readonly TopicRow[]): void {

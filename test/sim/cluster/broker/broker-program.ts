@@ -35,7 +35,7 @@ export const portOf = (node: NodeId): number => (isBrokerNode(node) ? FIRST_BROK
 
 /** A node's replicated groups. Excludes in-memory logs, which are single-node groups. */
 export const sharedGroupsOf = (program: BrokerProgram): readonly GroupStatus[] =>
-  program.host.groups().filter(({ id }) => id < GROUP.log || program.engine.describe(id - GROUP.log)?.storage !== 'memory')
+  program.host.groups().filter(({ id }) => id < GROUP.log || program.engine.placement.describe(id - GROUP.log)?.storage !== 'memory')
 
 export function composeBrokerNode(
   incarnation: Incarnation,

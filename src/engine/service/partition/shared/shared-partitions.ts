@@ -25,6 +25,7 @@ import { deferCallback } from '../../../log/append/append.ts'
 import type { SharedRequest, SharedResult } from '../../../log/shared/shared-appends.ts'
 import { encodeTopicDeletion, encodeTrims } from '../../../log/shared/shared-partition-table.ts'
 import type { PartitionId } from '../../../log/shared/shared-rows.ts'
+import type { Chunk } from '../../../log/store/key-layout.ts'
 import type { Stripe } from '../../../log/stripe.ts'
 import type { StripeMetrics } from '../../../log/stripe-metrics.ts'
 import { qualified } from '../../../log/tenant-name.ts'
@@ -128,6 +129,10 @@ export class SharedPartitions {
     this.#cacheOf(log)?.seed(tables.sharedPartitions, end)
     this.#notifierOf(log)()
     await replica.stop()
+  }
+
+  dropThrough(log: LogId, chunk: Chunk): void {
+    this.#replicas.get(log)?.dropThrough(chunk)
   }
 
   /** Call when a log no longer exists. */

@@ -11,7 +11,7 @@ import { SharedAppends } from '../../../log/shared/shared-appends.ts'
 import { SharedCleaner } from '../../../log/shared/shared-cleaner.ts'
 import { SharedReads } from '../../../log/shared/shared-reads.ts'
 import { SharedRetention } from '../../../log/shared/shared-retention.ts'
-import { keysOfLog } from '../../../log/store/key-layout.ts'
+import { type Chunk, keysOfLog } from '../../../log/store/key-layout.ts'
 import type { Stripe } from '../../../log/stripe.ts'
 import type { StripeMetrics } from '../../../log/stripe-metrics.ts'
 import type { RetentionRound } from '../../maintenance/maintenance.ts'
@@ -40,6 +40,7 @@ export class SharedReplica implements RetentionRound {
   readonly #logRetention: Retention
   readonly #cleanings = new CoalescedCall(() => this.#inBackground(() => this.#clean()))
   #retaining: Promise<void> | undefined
+  #dropping: Promise<void> | undefined
   /** Expired producers are swept once per retention round. */
   #isSweepDue = false
   #isStopped = false
@@ -64,6 +65,14 @@ export class SharedReplica implements RetentionRound {
     this.#isSweepDue = true
     void this.#cleanings.join()
     await this.#logRetention.run(nowMs, stopped)
+  }
+
+  /** Starts to delete the oldest records, if this replica leads and is not doing so already. */
+  dropThrough(chunk: Chunk): void {
+    if (!this.stripe.leading) return
+    this.#dropping ??= this.#inBackground(() => this.#retention.dropThrough(chunk, this.#stopped)).then(() => {
+      this.#dropping = undefined
+    })
   }
 
   /** Resolves when nothing more is written to the store. */

@@ -54,6 +54,7 @@ class Node {
         runExclusive: (work) => work(),
         holdSources: () => new Map(),
         tenantOf: () => 0,
+        excessBytes: () => undefined,
         endsOf: () => new Map(),
         tableBytes: () => used.metadata * UNIT,
         storedBytesOf: (log) => (log === LOGS.topic ? used.topic : used.compacted) * UNIT,
