@@ -128,7 +128,10 @@ export function composeMember(
   const messaging =
     engine === undefined
       ? withoutLogs(ports, config, host)
-      : composeMessaging(ports, config, service, tenants, engine, stores.archives, nodes, { alarms, audit }, protocols, { clusterDeps, replicas })
+      : composeMessaging(ports, config, service, tenants, engine, stores.archives, nodes, { alarms, audit }, protocols, {
+          clusterDeps,
+          replicas,
+        })
   const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf: statusQuery(client), queries: nodes }
   const placed = { ...all, ...logViewOf(host, engine, replicas, service, () => settings.isSettled) }
   const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, cluster)

@@ -57,7 +57,13 @@ export function composeMessaging(
   const storageProblem = (row: TopicRow) => archives.conflictOf(row) ?? copiesProblem(row, config, meta, cluster?.replicas)
   const common = { ports, meta, engine, nodes, audit, protocols, storageProblem, cluster: cluster?.clusterDeps }
   const brokerOf = async (name: string): Promise<Broker> => (await openTenant(name)).stack.broker
-  const stack = composeStack(config, { ...common, alarms, auditFeed: audit.feed, setTopics, tenancy: { kind: 'default', tenants, brokerOf } })
+  const stack = composeStack(config, {
+    ...common,
+    alarms,
+    auditFeed: audit.feed,
+    setTopics,
+    tenancy: { kind: 'default', tenants, brokerOf },
+  })
   const { broker, transactionBarrier } = stack
   for (const { recordFormat } of broker.protocols) if (recordFormat !== undefined) engine.useFormat(recordFormat)
   const others = composeTenants(config, { ...common, tenants, broker })

@@ -28,7 +28,7 @@ export interface ComposedTenants {
 }
 
 export function composeTenants(config: Config, { nodes, cluster, broker, ...deps }: TenantsDeps): ComposedTenants {
-  const { ports, meta, tenants } = deps
+  const { ports, meta, engine, tenants } = deps
   const host = { ...deps, node: broker.node, cluster: cluster && sharedCluster(cluster) }
   const instances = new TenantInstances(ports, config, tenants, (tenant, current) => composeTenant(host, tenant, current))
   const eraser = new TenantEraser(ports, {
@@ -38,7 +38,7 @@ export function composeTenants(config: Config, { nodes, cluster, broker, ...deps
     isDown: (node) => cluster?.roster.isDown(node) === true || cluster?.others().includes(node) === false,
     runsHere: (id) => instances.has(id),
     // The logs go first, because their leaders write retained messages to the metadata.
-    steps: [(id) => meta.eraseTenant(id)],
+    steps: [async (id) => (await engine.eraseTenant(id)) === 0, (id) => meta.eraseTenant(id)],
   })
   const conflictOf = (name: string): string | undefined =>
     broker.shared.scopes.security.hasUserWithPrefix(qualifiedName(name, ''))
