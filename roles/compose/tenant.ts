@@ -39,7 +39,7 @@ export interface RunningTenant extends TenantInstance, TenantRoutes {
 export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Config): RunningTenant {
   const { id, name } = tenant
   const { protocols, storageProblem } = host
-  const config = tenantConfig(nodeConfig)
+  const config = tenantConfig(nodeConfig, name)
   const onStopped = new Set<() => void>()
   let isClosed = false
   const ports = tenantPorts(host.ports, name, () => isClosed)
@@ -68,7 +68,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
     routes: new Map(routes.map((route) => [routeName(route), route])),
     start: async () => void (await lifecycle.start(components)),
     stop: () => (stopping ??= stop()),
-    reload: (next) => lifecycle.reload(tenantConfig(next)),
+    reload: (next) => lifecycle.reload(tenantConfig(next, name)),
     checkAlarms: () => {
       for (const component of components) component.reportAlarms?.(alarms)
     },

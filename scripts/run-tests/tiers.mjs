@@ -39,6 +39,7 @@ export const AREAS = {
   connectors: ['cluster/sinks/', 'cluster/sources/'],
   transform: ['cluster/transform/', 'cluster/link/'],
   archives: ['cluster/archives/'],
+  tenants: ['cluster/tenants/'],
   packaging: ['cluster/install/'],
   operation: ['cluster/', 'soak/'],
   quick: [''],

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The names of tenants, and of their users as clients and operators type them: 'acme+ann'.
 
+export const DEFAULT_TENANT_NAME = 'default'
+
 export const TENANT_NAME = /^[a-z0-9][a-z0-9-]{0,62}$/
 export const TENANT_NAME_EXPECTED = 'up to 63 lower-case letters, digits or "-", the first a letter or digit'
 

@@ -25,6 +25,7 @@ import { securitySettings } from './security/security.ts'
 import { UserService } from './security/user-service.ts'
 import { brokerRoutes } from './service/admin-routes.ts'
 import type { Operation } from './service/operation.ts'
+import { HandOvers } from './tenant/hand-over.ts'
 
 export class Broker implements Component {
   readonly name = 'broker'
@@ -83,7 +84,15 @@ export class Broker implements Component {
     this.#operation = operation
     engine.attach(new Delivery(shared.messaging.table, shared.messaging.fanOut, ports.clock, new DeferredReads(ports, engine)))
 
-    const services = { ...deps, ...this.#securityServices(), shared, config: () => this.#config, linkServer: () => this.linkServer }
+    const handOvers = tenancy.kind === 'default' ? new HandOvers(tenancy.brokerOf, shared.network.connections) : undefined
+    const services = {
+      ...deps,
+      ...this.#securityServices(),
+      shared,
+      handOvers,
+      config: () => this.#config,
+      linkServer: () => this.linkServer,
+    }
     this.protocols = factories.map((create) => create(services))
     const componentsOf = (protocol: Protocol): readonly Component[] => {
       const { components, frontend } = protocol
@@ -194,7 +203,7 @@ export class Broker implements Component {
     const { connections } = this.shared.network
     const bans = [...this.#managedSecurity.bans.entries.values()]
     security.setBans(new BanList(bans))
-    const hasChanged = await security.reload(this.#managedSecurity.mergeInto(securitySettings(this.#config)))
+    const hasChanged = await security.reload(this.#managedSecurity.mergeInto(securitySettings(this.#config, security.claims.own)))
     if (hasChanged || bans.length > 0) await connections.reauthorizeAll()
   }
 

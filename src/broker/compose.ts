@@ -6,6 +6,7 @@ import { LoopShare } from '#base/async/loop-share'
 import type { Config } from '#base/config/schema'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
+import { DEFAULT_TENANT_NAME } from '#base/tenant-name'
 import type { AuditRecorder } from '#contract/client/audit'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
@@ -39,6 +40,7 @@ import { SchemaGuards } from './schema/schema-guards.ts'
 import { SchemaRegistry } from './schema/schema-registry.ts'
 import { DeferredPermissions } from './security/deferred-permissions.ts'
 import { Security, securitySettings } from './security/security.ts'
+import { TenantClaims } from './security/tenant-claims.ts'
 import { AllClients } from './service/all-clients.ts'
 import { AllTraffic } from './service/all-traffic.ts'
 import { type ExtraStats, Operation } from './service/operation.ts'
@@ -149,7 +151,8 @@ export function composeShared(
   const { logger, node, sessionCounts, producerSequences } = state
   const config = currentConfig()
   const refusals = new RefusalLog(clock, logger)
-  const security = new Security(ports, createSecurityMetrics(ports.metrics), securitySettings(config))
+  const claims = claimsOf(deps.tenancy, currentConfig)
+  const security = new Security(ports, createSecurityMetrics(ports.metrics), securitySettings(config, claims.own), claims)
   const deferredPermissions = new DeferredPermissions(security, refusals, nodes, config.roles.includes('broker'))
   const gauges = gaugesOf(
     sessionCounts,
@@ -203,6 +206,11 @@ export function composeShared(
   const moves = new Moves(ports, nodes)
   return { shared: { scopes, messaging: { ...messaging, producerSequences }, network, observers, moves }, operation, schemas, guards }
 }
+
+const claimsOf = (tenancy: BrokerTenancy, config: () => Config): TenantClaims =>
+  tenancy.kind === 'tenant'
+    ? new TenantClaims(tenancy.tenant().name)
+    : new TenantClaims(DEFAULT_TENANT_NAME, { tenants: tenancy.tenants, sources: () => config().authentication })
 
 function composeNetwork(
   { ports: { clock }, nodes, meta }: BrokerDeps,

@@ -2,6 +2,7 @@
 // One tenant's connections of one protocol: creates and registers them, and drains them when the tenant's broker stops.
 import { inTurns, spread } from '#base/async/turns'
 import type { Component } from '#base/component'
+import type { ListenerSettings } from '#base/config/listener'
 import type { Channel, ChannelHandler } from '#base/port/network'
 import { LINK_SUBPROTOCOL } from '#base/port/network'
 import type { ConnectionSource } from './connection/connection-registry.ts'
@@ -15,6 +16,7 @@ export class ProtocolConnections implements Component {
   readonly #services: BrokerServices
   readonly #frontend: Frontend
   readonly #hasSessions: boolean
+  #isOpen = true
 
   constructor(services: BrokerServices, { name: protocol, sessions }: Protocol, frontend: Frontend) {
     this.name = `${protocol} connections`
@@ -26,6 +28,16 @@ export class ProtocolConnections implements Component {
     services.shared.observers.metrics.traffic.of(protocol)
   }
 
+  /** False once a stop has begun, which would miss a connection that is handed over later. */
+  get isOpen(): boolean {
+    return this.#isOpen
+  }
+
+  /** This tenant's counterpart of a listener of `default`. */
+  endpointLike({ name, scheme }: ListenerSettings): Endpoint | undefined {
+    return this.#frontend.endpoints.find((endpoint) => endpoint.name === name && endpoint.scheme === scheme)
+  }
+
   async start(): Promise<void> {
     await this.#frontend.advertise?.(true)
   }
@@ -33,6 +45,7 @@ export class ProtocolConnections implements Component {
   /** `stopAccepting` runs once other brokers no longer send clients here. */
   async stop(stopAccepting?: () => Promise<void>): Promise<void> {
     const { ports, shared, cluster } = this.#services
+    this.#isOpen = false
     await this.#frontend.advertise?.(false)
     await stopAccepting?.()
     const hasOtherBrokers = cluster !== undefined && cluster.others().length > 0 && !cluster.isAlone()
@@ -45,23 +58,29 @@ export class ProtocolConnections implements Component {
     await shared.network.connections.cleanedUp()
   }
 
-  /** The channel counts against the limits of `source` until it closes. */
-  serve(channel: Channel, endpoint: Endpoint, source: ConnectionSource): ChannelHandler {
-    if (channel.subprotocol === LINK_SUBPROTOCOL) return this.#serveLink(channel, endpoint, () => source.release(channel, endpoint))
-    const connection = endpoint.accept(channel)
+  /** The channel counts against the limits of `source` until it closes, and against the rate limits of `traffic`. */
+  serve(channel: Channel, endpoint: Endpoint, source: ConnectionSource, traffic = endpoint.traffic): ChannelHandler {
+    if (channel.subprotocol === LINK_SUBPROTOCOL)
+      return this.#serveLink(channel, endpoint, traffic, () => source.release(channel, endpoint))
+    const connection = endpoint.accept(channel, traffic)
     this.#services.shared.network.connections.add(connection, source, endpoint, channel)
     return connection
   }
 
-  #serveLink(channel: Channel, endpoint: Endpoint, release: () => void): ChannelHandler {
-    const { shared, linkServer } = this.#services
+  #serveLink(channel: Channel, endpoint: Endpoint, traffic: Endpoint['traffic'], release: () => void): ChannelHandler {
+    const { shared, linkServer, handOvers } = this.#services
     const serve = linkServer?.()
     if (serve === undefined) {
       channel.destroy('tryLater')
       return { ...IGNORING_HANDLER, onClose: release }
     }
     const { connections } = shared.network
-    const client = new LinkClient(shared.scopes, connections, channel, endpoint, serve)
+    const client = new LinkClient(
+      { scopes: shared.scopes, connections, handOvers },
+      channel,
+      { admission: endpoint.admission, traffic },
+      serve,
+    )
     connections.add(client, { protocol: LINK_PROTOCOL, release }, endpoint, channel)
     return client
   }

@@ -26,6 +26,7 @@ import type { PermissionService } from './security/permission-service.ts'
 import type { UserService } from './security/user-service.ts'
 import type { SampledSessions } from './service/slow-deliveries.ts'
 import type { SessionExpiry } from './service/stored-sessions.ts'
+import type { HandOvers } from './tenant/hand-over.ts'
 import type { TracedConnection } from './trace/packet-traces.ts'
 
 /** What the broker supplies to each protocol. */
@@ -40,6 +41,8 @@ export interface BrokerServices extends BrokerDeps {
   readonly permissions: PermissionService
   /** Serves the edges that connect to a WebSocket listener. Undefined on a node that is no hub. */
   readonly linkServer?: () => LinkServer | undefined
+  /** Passes on the connections of other tenants. Only the broker of `default` has it. */
+  readonly handOvers?: HandOvers | undefined
 }
 
 /** Runs on every node that has logs, even one without listeners: stored state needs its protocol for expiry, retention and reading. */
@@ -111,6 +114,9 @@ export interface Endpoint extends ListenerSettings {
   readonly alpn: readonly string[]
   /** The rate limits that the listener's clients share. */
   readonly traffic?: ListenerTraffic
-  /** The broker registers the returned connection. The protocol calls `ConnectionRegistry.remove` when the connection has closed. */
-  accept(channel: Channel): ClientConnection & ChannelHandler
+  /**
+   * The broker registers the returned connection. The protocol calls `ConnectionRegistry.remove` when the connection has closed.
+   * `traffic` is that of the listener that has accepted the channel, which all tenants share.
+   */
+  accept(channel: Channel, traffic?: ListenerTraffic): ClientConnection & ChannelHandler
 }

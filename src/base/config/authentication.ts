@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Query order and validation of the [authentication] sources.
 
+import { DEFAULT_TENANT_NAME } from '../tenant-name.ts'
 import { SECURE_BASE_URL } from '../token/issuer-url.ts'
 import { findDuplicates } from './check/duplicates.ts'
 import type { Conflict } from './config-error.ts'
@@ -12,9 +13,33 @@ export type AuthenticationSettings = Config['authentication']
 /** The kinds of external source, in default query order. */
 export const SOURCE_LISTS = ['jwt', 'http', 'sql', 'redis', 'ldap'] as const
 
-/** Source names in query order. `own` is a listener's override. */
-export const orderOf = (authentication: AuthenticationSettings, own?: readonly string[]): readonly string[] =>
-  own ?? (authentication.sources.length > 0 ? authentication.sources : [BUILT_IN_USERS, ...namesOf(authentication)])
+/** Source names in query order. `own` is a listener's override, which may also name the sources of other tenants. */
+export function orderOf(authentication: AuthenticationSettings, own?: readonly string[]): readonly string[] {
+  if (own === undefined && authentication.sources.length > 0) return authentication.sources
+  const all = [BUILT_IN_USERS, ...namesOf(authentication)]
+  return own?.filter((name) => all.includes(name)) ?? all
+}
+
+/**
+ * The sources of one tenant. A source that serves several accepts only this tenant's tokens here. Leaving "users" out of `sources`
+ * turns off the built-in users of `default` alone.
+ */
+export function sourcesOfTenant(all: AuthenticationSettings, tenant: string): AuthenticationSettings {
+  const isOwn = (row: { readonly tenant?: string | undefined; readonly tenants?: readonly string[] | undefined }): boolean =>
+    row.tenants?.includes(tenant) ?? (row.tenant ?? DEFAULT_TENANT_NAME) === tenant
+  const own = {
+    sources: [],
+    jwt: all.jwt.filter(isOwn).map((row) => (row.tenants === undefined ? row : { ...row, tenants: [tenant] })),
+    http: all.http.filter(isOwn),
+    sql: all.sql.filter(isOwn),
+    redis: all.redis.filter(isOwn),
+    ldap: all.ldap.filter(isOwn),
+  }
+  if (all.sources.length === 0) return own
+  const listed = orderOf(own, all.sources)
+  const lacksUsers = tenant === DEFAULT_TENANT_NAME ? listed.length === 0 : !listed.includes(BUILT_IN_USERS)
+  return { ...own, sources: lacksUsers ? [BUILT_IN_USERS, ...listed] : listed }
+}
 
 export const hasExternalSources = (authentication: AuthenticationSettings): boolean =>
   SOURCE_LISTS.some((list) => authentication[list].length > 0)
@@ -25,6 +50,7 @@ const namesOf = (authentication: AuthenticationSettings): readonly string[] =>
 export const checkSources = ({ authentication }: Config): readonly Conflict[] => [
   ...checkNames(authentication),
   ...authentication.jwt.flatMap((row, index) => checkKeySource(row, rowPath('authentication.jwt', index))),
+  ...authentication.jwt.flatMap((row, index) => checkTenants(row, rowPath('authentication.jwt', index))),
   ...(['sql', 'redis'] as const).flatMap((list) =>
     authentication[list].flatMap(({ passwordFormat, iterations }, index) =>
       passwordFormat?.startsWith('pbkdf2') === (iterations !== undefined) || (passwordFormat === undefined && iterations === undefined)
@@ -47,6 +73,12 @@ function checkKeySource({ secret, publicKey, jwksUrl, issuer }: AuthenticationSe
   return SECURE_BASE_URL.pattern.test(issuer)
     ? []
     : [{ path: `${path}.issuer`, expected: `${SECURE_BASE_URL.expected}, to discover the keys` }]
+}
+
+function checkTenants({ tenant, tenantClaim, tenants }: AuthenticationSettings['jwt'][number], path: string): readonly Conflict[] {
+  if (tenant !== undefined && tenantClaim !== undefined) return [{ path, expected: 'either tenant or tenant_claim' }]
+  const isValid = tenantClaim === undefined ? tenants === undefined : tenants !== undefined && tenants.length > 0
+  return isValid ? [] : [{ path: `${path}.tenants`, expected: 'at least one tenant together with tenant_claim, and only then' }]
 }
 
 /** Every name in a `sources` list must refer to a configured source. */

@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Derives listener settings from [mqtt], [[listener]], [kafka], [amqp] and [rocketmq].
 import type { ProxyOptions, QuicOptions, Transport, VerifyClient } from '../port/network.ts'
+import { DEFAULT_TENANT_NAME } from '../tenant-name.ts'
 import { type Config, rowPath } from './schema.ts'
 
 /** A listener's authentication overrides. Undefined members fall back to the node's settings. */
 export interface ListenerAdmission {
   /** The name of a [[listener]], to which users and ACL rules can be restricted. */
   readonly name?: string
+  /** The tenant of all its clients. */
+  readonly tenant?: string | undefined
   readonly allowAnonymous: boolean | undefined
   /** The client certificate field that becomes the user name. */
   readonly identity: 'none' | 'cn' | 'dn' | undefined
@@ -191,13 +194,15 @@ export const adminTlsOf = ({ admin, tls }: Config): TlsSettings | undefined =>
 
 export const admissionOf = ({
   name,
+  tenant,
   allowAnonymous,
   identity,
   authenticators,
   sources,
 }: Config['listener'][number]): ListenerAdmission => ({
   name,
-  allowAnonymous,
+  ...(tenant !== undefined && { tenant }),
+  allowAnonymous: (tenant ?? DEFAULT_TENANT_NAME) === DEFAULT_TENANT_NAME ? allowAnonymous : (allowAnonymous ?? false),
   identity,
   authenticators,
   sources,

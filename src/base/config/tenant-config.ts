@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Derives a tenant's configuration from its node's. A tenant inherits the limits and protocol settings, and nothing that names a topic,
-// a user or an outside system: those parts of the file belong to `default`.
+// a user or an outside system: those parts of the file belong to `default`, unless they name the tenant.
+import { sourcesOfTenant } from './authentication.ts'
 import type { Config } from './schema.ts'
 
-export const tenantConfig = (node: Config): Config => ({
+export const tenantConfig = (node: Config, tenant: string): Config => ({
   ...node,
   topic: [],
   archive: [],
@@ -15,7 +16,9 @@ export const tenantConfig = (node: Config): Config => ({
   amqp: { ...node.amqp, virtualHosts: ['/'] },
   rocketmq: { ...node.rocketmq, topic: [] },
   tls: { ...node.tls, identity: 'none' },
-  listener: node.listener.map((row) => ({ ...row, allowAnonymous: false, identity: 'none' })),
+  listener: node.listener.map((row) =>
+    row.tenant === tenant ? { ...row, identity: row.identity ?? node.tls.identity } : { ...row, allowAnonymous: false, identity: 'none' },
+  ),
   security: { ...node.security, allowAnonymous: false, users: [], acl: [] },
-  authentication: { sources: [], jwt: [], http: [], sql: [], redis: [], ldap: [] },
+  authentication: sourcesOfTenant(node.authentication, tenant),
 })

@@ -58,6 +58,8 @@ export interface Channel {
   /** Stops reading, which applies backpressure. Data from the current chunk may still be delivered. */
   pause(): void
   resume(): void
+  /** Sends all further events to `handler`, which must not retain chunks if the first handler did not. Not during `accept`. */
+  setHandler(handler: ChannelHandler): void
   /** Sends what is queued, then closes. `graceMs` bounds the wait for a peer that does not read. */
   end(graceMs: number, reason?: CloseReason): void
   /** Closes now; what is queued is lost. */

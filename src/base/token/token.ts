@@ -26,6 +26,17 @@ export const TOKEN_QUEUE_MAX = 10_000
 export const looksLikeToken = (password: Buffer): boolean =>
   password.length <= TOKEN_BYTES_MAX && password.toString('latin1', 0, 3) === 'eyJ'
 
+/** A token's claims, without any check; undefined if the password is not a token. Only for choosing who verifies it. */
+export function unverifiedClaims(password: Buffer): Token['claims'] | undefined {
+  if (!looksLikeToken(password)) return undefined
+  try {
+    const claims: unknown = JSON.parse(Buffer.from(password.toString('latin1').split('.')[1] ?? '', 'base64url').toString())
+    return isJsonObject(claims) ? claims : undefined
+  } catch {
+    return undefined
+  }
+}
+
 export class TokenReader {
   #jose: Promise<typeof import('jose')> | undefined
 

@@ -5,13 +5,12 @@
 import { isLoopback } from '#base/address'
 import { DEFAULT_ADMISSION } from '#base/config/listener'
 import type { ClientCertificate } from '#base/port/network'
-import { userNameOf } from '#base/text/saslprep'
 import type { Credentials, Exchange } from '../security/authenticator.ts'
 import type { AccountStatus, LoginStep, LoginVerdict } from '../security/security.ts'
 import type { Account } from '../security/user-table.ts'
 import type { ClientScope, ScopeClient } from './client-scope.ts'
 import type { ClientScopes } from './client-scopes.ts'
-import { readBearer, readPlain, type Secret } from './sasl-message.ts'
+import { claimOfMessage, claimOfSecret, readBearer, readPlain, type Secret } from './sasl-message.ts'
 
 export interface SaslDeps {
   readonly scopes: ClientScopes
@@ -100,11 +99,34 @@ export class SaslLogin {
     return this.#scope?.expiresAtMs ?? Number.POSITIVE_INFINITY
   }
 
+  /** The tenant is not known yet, so these include what only other tenants take. */
   get mechanisms(): readonly string[] {
     const { security } = this.#deps.scopes
-    const scram = SCRAM.filter((mechanism) => security.begin(mechanism, DEFAULT_ADMISSION) !== undefined)
+    const scram = SCRAM.filter((mechanism) => security.claims.hasOtherTenants || security.begin(mechanism, DEFAULT_ADMISSION) !== undefined)
     if (!this.#isPrivate) return scram
-    return ['PLAIN', ...scram, ...(security.takesTokens(DEFAULT_ADMISSION) ? ['OAUTHBEARER'] : [])]
+    const takesTokens = security.takesTokens(DEFAULT_ADMISSION) || security.claims.othersTakeTokens(DEFAULT_ADMISSION)
+    return ['PLAIN', ...scram, ...(takesTokens ? ['OAUTHBEARER'] : [])]
+  }
+
+  /** Whether the next SASL message could name another tenant. Only a connection's first login can. */
+  get mayNameTenant(): boolean {
+    const choice = this.#choice
+    const isFirst = choice !== undefined && this.#scope === undefined && choice.exchange?.userName === undefined
+    return isFirst && this.#deps.scopes.security.claims.hasOtherTenants
+  }
+
+  /** The other tenant that the next SASL message names, if any. `respond` refuses such a message like a wrong password. */
+  otherTenantOf(message: Buffer): string | undefined {
+    const { claims } = this.#deps.scopes.security
+    if (this.#choice === undefined || !this.mayNameTenant) return undefined
+    const tenant = claims.tenantOf(claimOfMessage(this.#choice.mechanism, message), DEFAULT_ADMISSION)
+    return tenant === claims.own ? undefined : tenant
+  }
+
+  /** Takes over the mechanism that the client selected before it was handed over to this tenant. */
+  continueFrom(predecessor: SaslLogin): void {
+    const choice = predecessor.#choice
+    this.#choice = choice && { ...choice, exchange: this.#deps.scopes.security.begin(choice.mechanism, DEFAULT_ADMISSION) }
   }
 
   /** Called before each request that needs authentication. Returns undefined if the request may proceed. */
@@ -171,10 +193,13 @@ export class SaslLogin {
     // Blank credentials claim no name, and without any users a name cannot be verified.
     const isBlank = userName === '' && password.length === 0 && onBehalfOf === ''
     const isAnonymous = (isBlank || !security.hasUsers(DEFAULT_ADMISSION)) && security.allowsAnonymous(DEFAULT_ADMISSION)
-    if (isAnonymous) return this.#grant(this.#certified, clientId) ?? { kind: 'accepted', data: NOTHING }
+    if (isAnonymous && !security.claims.needsVerification(claimOfSecret(secret), DEFAULT_ADMISSION))
+      return this.#grant(this.#certified, clientId) ?? { kind: 'accepted', data: NOTHING }
+    if (userName === '' && security.claims.isForeign(claimOfSecret(secret), DEFAULT_ADMISSION)) return refusalOf({ kind: 'refused' })
     const verdict = await security.login({ userName, password, proves, clientId, address: this.#peer.address }, DEFAULT_ADMISSION)
     if (verdict.kind !== 'accepted') return refusalOf(verdict)
-    if (onBehalfOf !== '' && userNameOf(onBehalfOf) !== verdict.account.userName) return refused('its client wants to act for another user')
+    if (onBehalfOf !== '' && security.userNameOf(onBehalfOf) !== verdict.account.userName)
+      return refused('its client wants to act for another user')
     return this.#grant(verdict.account, clientId) ?? { kind: 'accepted', data: NOTHING }
   }
 

@@ -4,12 +4,32 @@
 //   plain  := [on behalf of] NUL user name NUL password
 //   bearer := ('n' | 'y') ',' ['a=' on behalf of] ',' 0x01 *(key '=' value 0x01) 0x01          one key is 'auth', with 'Bearer ' and the token
 
+import { looksLikeToken } from '#base/token/token'
+import { parseClientFirst } from '../security/scram/scram-message.ts'
+import type { Claim } from '../security/tenant-claims.ts'
+
 export interface Secret {
   /** Empty when the secret says who the client is. */
   readonly userName: string
   readonly password: Buffer
   /** The user for whom the client wants to act; empty for itself. */
   readonly onBehalfOf: string
+}
+
+const NO_CLAIM: Claim = Object.freeze({ userName: '' })
+
+/** A token has no user name, so the user for whom it acts may name the tenant. */
+export const claimOfSecret = ({ userName, password, onBehalfOf }: Secret): Claim => ({ userName: userName || onBehalfOf, password })
+
+/** Who the first message of a mechanism says that the client is. MQTT clients may send a bare token with OAUTHBEARER. */
+export function claimOfMessage(mechanism: string, message: Buffer): Claim {
+  if (mechanism.startsWith('SCRAM-')) {
+    const first = parseClientFirst(message)
+    return 'flaw' in first ? NO_CLAIM : { userName: first.userName }
+  }
+  if (looksLikeToken(message) && mechanism === 'OAUTHBEARER') return { userName: '', password: message }
+  const secret = mechanism === 'PLAIN' ? readPlain(message) : readBearer(message)
+  return secret === undefined ? NO_CLAIM : claimOfSecret(secret)
 }
 
 /** Undefined when the message does not follow the grammar. */

@@ -7,6 +7,7 @@ import type { ListenerSettings } from '#base/config/listener'
 import type { Clock } from '#base/port/clock'
 import type { Channel } from '#base/port/network'
 import type { ClientScope } from '../client/client-scope.ts'
+import type { ListenerTraffic } from '../listener/listener-traffic.ts'
 
 /** What the broker needs from a connection of any protocol. Every method may also be called after the connection has closed. */
 export interface ClientConnection {
@@ -37,7 +38,7 @@ export interface Registration {
   /** Counts up from the start of the process. */
   readonly number: number
   readonly source: ConnectionSource
-  readonly listener: ListenerSettings
+  readonly listener: ListenerSettings & { readonly traffic?: ListenerTraffic }
   readonly channel: Channel
   /** Wall-clock time. */
   readonly acceptedAtMs: number
@@ -70,7 +71,7 @@ export class ConnectionRegistry {
     return found
   }
 
-  add(connection: ClientConnection, source: ConnectionSource, listener: ListenerSettings, channel: Channel): void {
+  add(connection: ClientConnection, source: ConnectionSource, listener: Registration['listener'], channel: Channel): void {
     const registration = { number: ++this.#acceptedCount, source, listener, channel, acceptedAtMs: this.#clock.realtime() }
     this.#open.set(connection, registration)
     this.#adjustCounts(registration, 1)
@@ -78,13 +79,19 @@ export class ConnectionRegistry {
 
   /** Called once by the protocol, after the channel has closed. `cleanup` is remaining work that a shutdown must wait for. */
   remove(connection: ClientConnection, cleanup?: Promise<void>): void {
-    const registration = must(this.#open.get(connection), 'a connection is removed once')
-    this.#open.delete(connection)
-    this.#adjustCounts(registration, -1)
+    const registration = this.transfer(connection)
     registration.source.release(registration.channel, registration.listener)
     if (cleanup === undefined) return
     this.#cleanups.add(cleanup)
     void cleanup.then(() => this.#cleanups.delete(cleanup))
+  }
+
+  /** Removes a connection whose channel still counts against its source's limits, because another broker takes it over. */
+  transfer(connection: ClientConnection): Registration {
+    const registration = must(this.#open.get(connection), 'a connection is removed once')
+    this.#open.delete(connection)
+    this.#adjustCounts(registration, -1)
+    return registration
   }
 
   /** Resolves when the connections removed so far have finished their cleanup. */

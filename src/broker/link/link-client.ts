@@ -6,15 +6,18 @@ import type { ListenerAdmission } from '#base/config/listener'
 import type { Channel, ChannelHandler } from '#base/port/network'
 import type { ClientScope, ScopeClient } from '../client/client-scope.ts'
 import type { ClientScopes } from '../client/client-scopes.ts'
-import type { ClientConnection, ConnectionRegistry } from '../connection/connection-registry.ts'
+import type { ConnectionRegistry } from '../connection/connection-registry.ts'
 import type { ListenerTraffic } from '../listener/listener-traffic.ts'
 import type { Account } from '../security/user-table.ts'
+import { type Departing, type HandOvers, TENANT_UNAVAILABLE } from '../tenant/hand-over.ts'
 
 /** The value of `protocol` in metrics and in the admin API. */
 export const LINK_PROTOCOL = 'link'
 
 /** Subscriptions are authorized at the highest QoS, because a link keeps that of each message. */
 const QOS = 2
+/** Bounds the input that is kept for a hand-over. It exceeds the largest greeting. */
+const GREETING_BYTES_MAX = 256 * 1024
 
 export interface LinkRefusal {
   readonly reason: string
@@ -24,6 +27,8 @@ export interface LinkRefusal {
 export interface LinkHandler extends Pick<ChannelHandler, 'onData' | 'onDrain'> {
   /** Closes the connection, if it is still open. Resolves when the site's state is saved. */
   disconnect(refusal: LinkRefusal): Promise<void>
+  /** Stops serving a connection that has not logged in, and leaves its channel alone. */
+  detach(): void
 }
 
 export type LinkServer = (client: LinkClient) => LinkHandler
@@ -38,13 +43,20 @@ export interface LinkLogin {
 
 export interface LinkListener {
   readonly admission: ListenerAdmission
-  readonly traffic?: ListenerTraffic
+  readonly traffic?: ListenerTraffic | undefined
+}
+
+export interface LinkDeps {
+  readonly scopes: ClientScopes
+  readonly connections: ConnectionRegistry
+  readonly handOvers: HandOvers | undefined
 }
 
 const permanent = (reason: string): LinkRefusal => ({ reason, isRetriable: false })
 const transient = (reason: string): LinkRefusal => ({ reason, isRetriable: true })
+const WRONG_PASSWORD = permanent('wrong user name or password')
 
-export class LinkClient implements ClientConnection, ChannelHandler, ScopeClient {
+export class LinkClient implements Departing, ScopeClient {
   readonly channel: Channel
   readonly listenerTraffic?: ListenerTraffic
   clientId: string | undefined
@@ -53,12 +65,17 @@ export class LinkClient implements ClientConnection, ChannelHandler, ScopeClient
   readonly #connections: ConnectionRegistry
   readonly #admission: ListenerAdmission
   readonly #handler: LinkHandler
+  readonly #handOvers: HandOvers | undefined
+  /** The input before the login, which another tenant's broker would read again. Undefined if no hand-over is possible. */
+  #greeting: Buffer | undefined
   #filters: readonly string[] = []
   #isClosed = false
 
-  constructor(scopes: ClientScopes, connections: ConnectionRegistry, channel: Channel, listener: LinkListener, serve: LinkServer) {
+  constructor({ scopes, connections, handOvers }: LinkDeps, channel: Channel, listener: LinkListener, serve: LinkServer) {
     this.channel = channel
     this.#scopes = scopes
+    this.#handOvers = handOvers
+    if (scopes.security.claims.hasOtherTenants) this.#greeting = Buffer.alloc(0)
     this.#connections = connections
     this.#admission = listener.admission
     if (listener.traffic !== undefined) this.listenerTraffic = listener.traffic
@@ -72,6 +89,10 @@ export class LinkClient implements ClientConnection, ChannelHandler, ScopeClient
   /** On success, `scope` and `userName` are set. */
   async login({ link: clientId, username, password = '', filters }: LinkLogin): Promise<LinkRefusal | undefined> {
     const scopes = this.#scopes
+    const { claims } = scopes.security
+    const tenant = claims.tenantOf({ userName: username ?? '', password: Buffer.from(password) }, this.#admission)
+    if (tenant !== claims.own) return await this.#moveTo(tenant)
+    this.#greeting = undefined
     const claimed = { clientId, isIdLabel: true, userName: username, address: hostOf(this.channel.remote) }
     this.clientId = clientId
     this.#filters = filters
@@ -94,6 +115,17 @@ export class LinkClient implements ClientConnection, ChannelHandler, ScopeClient
     return access?.mayReceive(topic, QOS) === true && access.mayReadCopy(topic, headers, QOS)
   }
 
+  // ---- Departing
+
+  get canDepart(): boolean {
+    return this.#greeting !== undefined
+  }
+
+  passTo(successor: ChannelHandler): void {
+    this.#handler.detach()
+    if (this.#greeting !== undefined) successor.onData(this.#greeting)
+  }
+
   // ---- ClientConnection
 
   reauthorize(): void {
@@ -103,16 +135,20 @@ export class LinkClient implements ClientConnection, ChannelHandler, ScopeClient
   }
 
   evict(reason: 'operator' | 'failover'): void {
+    this.#greeting = undefined
     void this.#handler.disconnect(transient(reason === 'operator' ? 'an operator has closed the connection' : 'the node is failing over'))
   }
 
   shutDown(): Promise<void> {
+    this.#greeting = undefined
     return this.#handler.disconnect(transient('the node is stopping'))
   }
 
   // ---- ChannelHandler
 
   onData(chunk: Buffer): void {
+    const greeting = this.#greeting
+    if (greeting !== undefined) this.#greeting = greeting.length > GREETING_BYTES_MAX ? undefined : Buffer.concat([greeting, chunk])
     this.#handler.onData(chunk)
   }
 
@@ -126,8 +162,16 @@ export class LinkClient implements ClientConnection, ChannelHandler, ScopeClient
 
   onClose(error: Error | undefined): void {
     this.#isClosed = true
+    this.#greeting = undefined
     this.scope?.close()
     this.#connections.remove(this, this.#handler.disconnect(transient(error?.message ?? 'the connection was closed')))
+  }
+
+  /** After a hand-over the handler is detached, so the refusal reaches nobody. */
+  async #moveTo(tenant: string | undefined): Promise<LinkRefusal> {
+    const canMove = tenant !== undefined && this.#scopes.security.claims.hasOtherTenants
+    const failure = canMove ? await this.#handOvers?.move(this, tenant) : 'refused'
+    return failure === 'refused' ? WRONG_PASSWORD : transient(TENANT_UNAVAILABLE)
   }
 
   async #verify(
@@ -139,7 +183,7 @@ export class LinkClient implements ClientConnection, ChannelHandler, ScopeClient
     const verdict = await this.#scopes.security.login({ ...claimed, userName, password: Buffer.from(password) }, this.#admission)
     if (verdict.kind === 'accepted') return verdict.account
     const isWrong = verdict.kind === 'refused' || verdict.kind === 'distrusted'
-    return isWrong ? permanent('wrong user name or password') : transient('the password cannot be checked now')
+    return isWrong ? WRONG_PASSWORD : transient('the password cannot be checked now')
   }
 
   #denial(scope: ClientScope): LinkRefusal | undefined {

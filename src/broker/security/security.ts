@@ -2,7 +2,7 @@
 // Authenticates clients against the active users, sources and bans, and revalidates connected clients when these or the ACL change.
 
 import { inTurns } from '#base/async/turns'
-import { orderOf } from '#base/config/authentication'
+import { orderOf, sourcesOfTenant } from '#base/config/authentication'
 import { admissionOf, DEFAULT_ADMISSION, type ListenerAdmission } from '#base/config/listener'
 import { isSame } from '#base/config/reload'
 import type { Config } from '#base/config/schema'
@@ -13,6 +13,7 @@ import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { ClientCertificate } from '#base/port/network'
 import type { Ports } from '#base/port/ports'
+import { DEFAULT_TENANT_NAME } from '#base/tenant-name'
 import { userNameOf } from '#base/text/saslprep'
 import { looksLikeToken, TOKEN_QUEUE_MAX } from '#base/token/token'
 import type { SessionUser, WillAuthor } from '#contract/record/session'
@@ -30,6 +31,7 @@ import { type AttemptOutcome, LoginThrottle, type ThrottleSettings } from './log
 import { PasswordAuthenticator } from './password/password-authenticator.ts'
 import { startScram } from './scram/scram-exchange.ts'
 import { SourceSet } from './source/source-set.ts'
+import { TenantClaims } from './tenant-claims.ts'
 import { type Account, type ExternalAccount, UserTable } from './user-table.ts'
 
 export type SecuritySettings = Config['security'] &
@@ -41,11 +43,11 @@ export type SecuritySettings = Config['security'] &
     readonly authentication: Config['authentication']
   }
 
-export const securitySettings = ({ security, authentication, tls, listener }: Config): SecuritySettings => ({
+export const securitySettings = ({ security, authentication, tls, listener }: Config, tenant = DEFAULT_TENANT_NAME): SecuritySettings => ({
   ...security,
   certificateIdentity: tls.identity,
-  admissions: listener.map(admissionOf),
-  authentication,
+  admissions: listener.filter((row) => (row.tenant ?? tenant) === tenant).map(admissionOf),
+  authentication: sourcesOfTenant(authentication, tenant),
 })
 
 /** 'throttled': refused without a check because of earlier wrong passwords. */
@@ -78,6 +80,7 @@ const PREAUTHORIZED: ExternalAccount = Object.freeze({
 
 export class Security {
   readonly metrics: SecurityMetrics
+  readonly claims: TenantClaims
   readonly #ports: Pick<Ports, 'clock' | 'random' | 'hashing' | 'authorizer'>
   readonly #logger: Logger
   readonly #secret: Buffer
@@ -90,7 +93,8 @@ export class Security {
   #users: UserTable
   #bans = new BanList([])
 
-  constructor(ports: SecurityPorts, metrics: SecurityMetrics, settings: SecuritySettings) {
+  constructor(ports: SecurityPorts, metrics: SecurityMetrics, settings: SecuritySettings, claims = new TenantClaims()) {
+    this.claims = claims
     this.metrics = metrics
     this.#ports = ports
     this.#logger = ports.logger.scope('security')
@@ -205,9 +209,15 @@ export class Security {
     return userName === undefined || userName === '' ? undefined : this.#certified(userNameOf(userName))
   }
 
+  /** The name under which this tenant knows the user that a client has named. */
+  userNameOf(typed: string): string {
+    return userNameOf(this.claims.localName(typed))
+  }
+
   /** Checks user name and password, or a token. */
   async login(given: Credentials, admission: ListenerAdmission): Promise<LoginVerdict> {
-    const credentials = { ...given, userName: userNameOf(given.userName) }
+    if (this.claims.isForeign(given, admission)) return this.#count({ kind: 'refused' })
+    const credentials = { ...given, userName: this.userNameOf(given.userName) }
     const { userName, address } = credentials
     const order = this.#orderOf(admission).filter((name) => given.proves === undefined || name === BUILT_IN_USERS)
     const isToken = looksLikeToken(given.password) && this.takesTokens(admission)
@@ -230,7 +240,7 @@ export class Security {
     if (!this.#orderOf(admission).includes(BUILT_IN_USERS)) return undefined
     const { random, hashing } = this.#ports
     const deps = { random, hashing, users: this.#users, iterations: this.#settings.scramIterations, secret: this.#secret }
-    return startScram(method, deps)
+    return startScram(method, { ...deps, localName: (typed) => this.claims.localName(typed) })
   }
 
   /** One step of an exchange, under the same limits as passwords. */

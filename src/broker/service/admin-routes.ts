@@ -62,7 +62,7 @@ export function brokerRoutes(
   const { allClients } = shared.network
   const messages = new OperatorMessages(shared.scopes.http, store, clock, () => config().mqtt.topicLevelsMax)
   const readers = [sharedReaders(nodes, shares), ...protocols.flatMap(({ readers }) => readers ?? [])]
-  const file = () => securitySettings(config())
+  const file = () => securitySettings(config(), shared.scopes.security.claims.own)
   return [
     ...statsRoutes(new ClusterStats(nodes, systemValues.stats, () => metrics.traffic.split(shared.network.connections))),
     ...connectionRoutes(connections, [...names, LINK_PROTOCOL]),

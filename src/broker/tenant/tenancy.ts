@@ -7,7 +7,8 @@ import type { NodeResources } from '../node-resources.ts'
 /** The broker of `default` accepts every connection, and passes on those of other tenants. */
 export interface DefaultTenancy {
   readonly kind: 'default'
-  readonly tenants: TenantDirectory
+  /** `isInUse`: whether the cluster has ever had a tenant. */
+  readonly tenants: TenantDirectory & { readonly isInUse: boolean }
   /** Resolves with a tenant's broker once it runs. Rejects with notFound, with conflict if it is suspended, or with a retriable code. */
   brokerOf(name: string): Promise<Broker>
 }

@@ -56,6 +56,11 @@ export class TenantTable implements TenantDirectory, Component {
     return this.#byId.size
   }
 
+  /** Whether the cluster has ever had a tenant. */
+  get isInUse(): boolean {
+    return this.#table.entries.size > 0
+  }
+
   named(name: string): Tenant | undefined {
     const tenant = this.#byKey.get(name)
     return tenant?.state === 'deleting' ? undefined : tenant

@@ -107,15 +107,20 @@ export class Sites implements Component {
   /** Serves a new connection. */
   readonly accept = (client: EdgeClient) => {
     const { channel } = client
+    let isDetached = false
     const write = (bytes: Buffer): boolean => {
-      channel.write(bytes)
+      if (!isDetached) channel.write(bytes)
       return channel.queuedBytes() < QUEUED_BYTES_MAX
     }
-    const connection = new LinkConnection(this.#clock, { write, close: () => channel.end(CLOSE_MS_MAX) })
+    const connection = new LinkConnection(this.#clock, { write, close: () => isDetached || channel.end(CLOSE_MS_MAX) })
     const served = this.#serve(client, connection).catch((error: unknown) => refuseFor(connection, error))
     return {
       onData: (chunk: Buffer) => connection.received(chunk),
       onDrain: () => connection.drained(),
+      detach: (): void => {
+        isDetached = true
+        connection.close('another tenant serves the site')
+      },
       disconnect: ({ reason, isRetriable }: Refusal): Promise<void> => {
         connection.refuse(reason, isRetriable)
         return served

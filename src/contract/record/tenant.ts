@@ -6,7 +6,7 @@ export type TenantId = number
 
 /** Owns everything that was stored before tenants existed. Its stored names carry no tenant. */
 export const DEFAULT_TENANT: TenantId = 0
-export const DEFAULT_TENANT_NAME = 'default'
+export { DEFAULT_TENANT_NAME } from '#base/tenant-name'
 
 /** Leaves room to derive a log id from the number. */
 export const TENANT_ID_MAX: TenantId = 2 ** 28

@@ -43,8 +43,19 @@ import { composeTransactions } from './transaction/compose-transactions.ts'
 
 const NAME = 'kafka'
 
-export function kafkaProtocol(broker: BrokerServices): Protocol {
-  const { ports, config, shared, managedSecurity, users, meta, engine, nodes, audit, cluster } = broker
+export function kafkaProtocol({
+  ports,
+  config,
+  shared,
+  managedSecurity,
+  users,
+  meta,
+  engine,
+  nodes,
+  audit,
+  cluster,
+  handOvers,
+}: BrokerServices): Protocol {
   const context: KafkaContext = {
     ports: { ...ports, logger: ports.logger.scope(NAME) },
     config,
@@ -52,6 +63,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
     managedSecurity,
     users,
     audit,
+    handOvers,
     partitions: engine.partitions,
     rangeQueues: engine.rangeQueues,
     kv: meta.kv,
@@ -127,7 +139,7 @@ function produceService(
 }
 
 function createFrontend(
-  { ports, shared, config, liveness }: KafkaContext,
+  { ports, shared, config, liveness, handOvers }: KafkaContext,
   brokers: LiveBrokers,
   services: readonly Service[],
   quotas: ClientQuotas,
@@ -158,6 +170,7 @@ function createFrontend(
     clock,
     crash,
     scopes,
+    handOvers,
     protocol: NAME,
     security,
     resourceKinds: resourceKindsOf(security),

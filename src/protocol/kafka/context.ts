@@ -12,7 +12,7 @@ import type { KvClient, KvShards } from '#contract/client/kv-client'
 import type { PartitionClient } from '#contract/client/partition-client'
 import type { RangeQueueClient } from '#contract/client/range-queue-client'
 
-export interface KafkaContext extends Pick<BrokerServices, 'shared' | 'managedSecurity' | 'users' | 'audit'> {
+export interface KafkaContext extends Pick<BrokerServices, 'shared' | 'managedSecurity' | 'users' | 'audit' | 'handOvers'> {
   /** The logger is scoped to Kafka. */
   readonly ports: Ports
   /** The current configuration. */

@@ -5,6 +5,7 @@ import { BufferPool } from '#base/binary/buffer-pool'
 import type { Component } from '#base/component'
 import { closedListeners, type ListenerSettings, listenersOf } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
+import type { Logger } from '#base/port/logger'
 import {
   type BrokerEvents,
   type BrokerServices,
@@ -109,6 +110,7 @@ function createContext(services: BrokerServices, yields: SessionTakeovers | unde
     ...shared.observers,
     scopes,
     security,
+    handOvers: services.handOvers,
     meta,
     clock,
     logger,
@@ -155,9 +157,8 @@ function createMemorySessions(services: BrokerServices, sessions: SessionRegistr
   return memorySessions
 }
 
-function createFrontend({ ports, config }: BrokerServices, context: MqttContext): Frontend {
-  const { clock, logger, metrics, connections } = context
-  const { connectionsMax, maxPacketSize } = config().mqtt
+function logListenerProblems({ ports, config }: BrokerServices, logger: Logger): void {
+  const { connectionsMax } = config().mqtt
   const closed = closedListeners(config()).join(' ')
   if (closed !== '') logger.log('info', 'no certificate, no TLS: set tls.cert and tls.key', { closed })
   if (ports.network.channelsMax < connectionsMax) {
@@ -167,12 +168,21 @@ function createFrontend({ ports, config }: BrokerServices, context: MqttContext)
       advice: 'raise the limit on open files (ulimit -n)',
     })
   }
+}
+
+function createFrontend(services: BrokerServices, context: MqttContext): Frontend {
+  const { ports, config, tenancy } = services
+  const { clock, logger, metrics, connections } = context
+  const { connectionsMax, maxPacketSize } = config().mqtt
+  if (tenancy.kind === 'default') logListenerProblems(services, logger)
   const endpointOf = (settings: ListenerSettings): Endpoint => {
     const { name, admission } = settings
     const meters = createListenerMetrics(ports.metrics, name, () => connections.count(endpoint))
     const traffic = new ListenerTraffic(clock, settings, meters)
     const listener = { name, admission, traffic }
-    const endpoint: Endpoint = { ...settings, traffic, alpn: ['mqtt'], accept: (channel) => new Connection(context, channel, listener) }
+    const accept: Endpoint['accept'] = (channel, shared = traffic) =>
+      new Connection(context, channel, shared === traffic ? listener : { ...listener, traffic: shared })
+    const endpoint: Endpoint = { ...settings, traffic, alpn: ['mqtt'], accept }
     return endpoint
   }
   return {

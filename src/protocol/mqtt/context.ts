@@ -6,7 +6,7 @@ import type { Config } from '#base/config/schema'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Random } from '#base/port/random'
-import type { ClientScopes, MessagingServices, NetworkServices, Observers, Security } from '#broker'
+import type { ClientScopes, HandOvers, MessagingServices, NetworkServices, Observers, Security } from '#broker'
 import type { Displace, MetaClient } from '#contract/client/meta-client'
 import type { ExpirySeconds } from '#contract/record/session'
 import type { Draft, LogSet, OfflineLimit, ShardSequences } from '#messaging'
@@ -37,6 +37,8 @@ export interface MqttContext
     Omit<Observers, 'allTraffic'> {
   readonly scopes: ClientScopes
   readonly security: Security
+  /** Undefined in a tenant other than `default`. */
+  readonly handOvers?: HandOvers | undefined
   readonly meta: MetaClient
   readonly clock: Clock
   readonly logger: Logger

@@ -88,6 +88,10 @@ export class SocketChannel implements Channel {
     return this.#output.queuedBytes
   }
 
+  setHandler(handler: ChannelHandler): void {
+    this.#handler = handler
+  }
+
   pause(): void {
     if (!this.#ending) pauseSocket(this.#socket)
   }

@@ -78,6 +78,10 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
     return this.#inner.queuedBytes()
   }
 
+  setHandler(handler: ChannelHandler): void {
+    this.#handler = handler
+  }
+
   pause(): void {
     this.#inner.pause()
   }

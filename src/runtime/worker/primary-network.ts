@@ -152,6 +152,10 @@ export class DelegatedConnection implements Channel {
     return 0
   }
 
+  setHandler(handler: ChannelHandler): void {
+    this.#handler = handler
+  }
+
   pause(): void {
     this.#isHeld = true
   }

@@ -49,6 +49,11 @@ export interface EntryPoint {
   connect(node: MatrixNode, login: Login): Promise<Publisher>
 }
 
+/** What a driver needs of a node. */
+export interface DriverNode extends Pick<MatrixNode, 'scope' | 'process' | 'ports'> {
+  readonly api: Pick<MatrixNode['api'], 'ask'>
+}
+
 export interface Driver extends EntryPoint {
   /** Matches the protocol's refusal for lack of permission. */
   readonly denial: RegExp
@@ -56,7 +61,8 @@ export interface Driver extends EntryPoint {
   readonly authenticatesCalls?: boolean
   /** What an ACL rule must name to allow `join`. */
   groupResource(group: string, topic: string): string
-  connect(node: MatrixNode, login: Login): Promise<Client>
+  createTopic?(node: DriverNode, name: string): Promise<unknown>
+  connect(node: DriverNode, login: Login): Promise<Client>
 }
 
 const POLL_MS = 60_000

@@ -125,6 +125,10 @@ export class Endpoint implements Channel {
     return this.#queued.length
   }
 
+  setHandler(handler: ChannelHandler): void {
+    this.#handler = handler
+  }
+
   pause(): void {
     if (!this.#ending) this.#paused = true
   }

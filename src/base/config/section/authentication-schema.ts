@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of [authentication]: external sources that verify client credentials.
 
+import { TENANT_NAME, TENANT_NAME_EXPECTED } from '../../tenant-name.ts'
 import { boolean, choice, duration, integer, optional, section, tables, text, texts } from '../key.ts'
 import { secret } from '../secret-key.ts'
 import { FILE } from '../text/path-and-host.ts'
@@ -39,6 +40,12 @@ const QUOTED_PLACEHOLDER = /^[^']*('[^']*'[^']*)*'[^']*%[uca]/
 
 const name = (example: string) => text({ example, ...NAME, text: 'Name used in authentication.sources.' })
 
+const TENANT = { pattern: TENANT_NAME, expected: TENANT_NAME_EXPECTED } as const
+
+const tenant = optional(
+  text({ example: 'acme', ...TENANT, text: 'The only tenant whose clients the source verifies. Default: "default".' }),
+)
+
 const timeout = optional(
   duration({
     example: '5s',
@@ -50,6 +57,7 @@ const timeout = optional(
 
 /** Keys common to the sources that are queried per login. */
 const QUERY_KEYS = {
+  tenant,
   timeout,
   connections: optional(
     integer({ example: 4, min: 1, max: 256, text: 'Connection pool size, which also limits concurrent requests. Default: 4.' }),
@@ -144,6 +152,15 @@ const JWT = tables(
         text: 'Claim that lists the groups of the user, for the groups condition of ACL rules. Dots select nested claims.',
       }),
     ),
+    tenant,
+    tenantClaim: optional(
+      text({
+        example: 'org',
+        ...WORDS,
+        text: 'Claim that names the tenant, instead of the key tenant. A token without it names "default". Dots select nested claims.',
+      }),
+    ),
+    tenants: optional(texts({ example: ['acme'], ...TENANT, text: 'The tenants that tenant_claim may name; required with it.' })),
     expiryRequired: optional(
       boolean({
         example: true,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of listeners and of their certificates.
+import { TENANT_NAME, TENANT_NAME_EXPECTED } from '../../tenant-name.ts'
 import { boolean, choice, integer, optional, section, size, tables, text, texts } from '../key.ts'
 import { FILE, FILE_OR_NONE, HOST } from '../text/path-and-host.ts'
 
@@ -113,6 +114,14 @@ export const LISTENERS = tables('Additional MQTT listeners.', {
       min: 1,
       max: 10_000_000,
       text: 'Maximum connections on this listener. mqtt.connections_max still limits the node.',
+    }),
+  ),
+  tenant: optional(
+    text({
+      example: 'acme',
+      pattern: TENANT_NAME,
+      expected: TENANT_NAME_EXPECTED,
+      text: "Puts all clients of the listener into this tenant, including anonymous ones and those with a certificate. Another tenant's listener does not inherit security.allow_anonymous.",
     }),
   ),
   identity: optional(choice({ example: 'cn', values: IDENTITY, text: 'Overrides tls.identity.' })),

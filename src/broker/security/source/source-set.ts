@@ -170,6 +170,8 @@ export class SourceSet {
       groupsClaim,
       expiryRequired,
       leewayMs,
+      tenantClaim: row.tenantClaim,
+      tenants: row.tenants,
     }
     return new TokenSource(settings, this.#keysOf(row), this.#ports, accept)
   }

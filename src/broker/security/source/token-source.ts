@@ -2,6 +2,7 @@
 // Authenticates users by JWT.
 import type { Ports } from '#base/port/ports'
 import { RateLimitedLog } from '#base/rate-limited-log'
+import { DEFAULT_TENANT_NAME } from '#base/tenant-name'
 import { isJsonObject } from '#base/text/json'
 import { userNameOf } from '#base/text/saslprep'
 import {
@@ -35,6 +36,15 @@ export interface TokenSettings extends ClaimRequirements {
   readonly rightsRequired: boolean | undefined
   readonly groupsClaim: string | undefined
   readonly expiryRequired: boolean | undefined
+  readonly tenantClaim?: string | undefined
+  /** What `tenantClaim` may name. */
+  readonly tenants?: readonly string[] | undefined
+}
+
+/** The tenant that a token names under `tenantClaim`; undefined unless it is among `tenants`. */
+export function tenantOfToken(claims: Token['claims'], tenantClaim: string, tenants: readonly string[] = []): string | undefined {
+  const named = claimAt(claims, tenantClaim)
+  return tenants.find((tenant) => tenant === (named === undefined ? DEFAULT_TENANT_NAME : named))
 }
 
 /** Creates the account of a user whom a source has authenticated. */
@@ -73,7 +83,7 @@ export class TokenSource implements UserSource {
     const token = await this.#reader.read(password)
     if (token === undefined || (issuer !== undefined && token.claims['iss'] !== issuer)) return { kind: 'unknown' }
     if (!(await this.#isSigned(token))) return distrusted('is not signed by a key of its issuer')
-    const error = validateClaims(token.claims, this.#settings, this.#clock.realtime())
+    const error = this.#validate(token)
     if (error !== undefined) return distrusted(error)
     const userName = claimAt(token.claims, userClaim)
     if (typeof userName !== 'string' || userName === '' || userName.length > NAME_CHARACTERS_MAX) {
@@ -90,6 +100,13 @@ export class TokenSource implements UserSource {
       if (expiryRequired === undefined) this.#unlimitedLog.log({ source: name, user: userName })
     }
     return this.#accept(userNameOf(userName), permissions, { expiresAtMs, groups })
+  }
+
+  /** Returns why the token is refused, if it is. */
+  #validate({ claims }: Token): string | undefined {
+    const { tenantClaim, tenants } = this.#settings
+    if (tenantClaim !== undefined && tenantOfToken(claims, tenantClaim, tenants) === undefined) return 'is for another tenant'
+    return validateClaims(claims, this.#settings, this.#clock.realtime())
   }
 
   /** Returns the permissions, or why the token is refused (D-1861). */

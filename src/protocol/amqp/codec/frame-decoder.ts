@@ -24,6 +24,12 @@ export class FrameDecoder {
     this.#handler = handler
   }
 
+  /** Takes over the stream of another decoder. */
+  continueFrom(other: FrameDecoder): void {
+    this.#partial = other.#partial
+    this.#filled = other.#filled
+  }
+
   /** Throws FRAME_ERROR, after which the frame boundaries are lost and the decoder must not be used. */
   push(chunk: Buffer): void {
     for (let at = 0; at < chunk.length; ) {

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // An AMQP connection: runs the handshake on channel 0, passes other frames to their channels, and closes in an orderly way.
 
-import { must } from '#base/assert'
+import { assert, must } from '#base/assert'
 import { InputCadence } from '#base/async/coalescing'
 import { waitAtMost } from '#base/async/deadline'
 import { getUint32 } from '#base/binary/bytes'
 import { errorOf, isPlatformError } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import type { Channel, ChannelHandler } from '#base/port/network'
-import type { ClientConnection, ClientScope, ConnectionRegistry, Expiring, PacketSink } from '#broker'
+import type { ClientScope, ConnectionRegistry, Departing, Expiring, PacketSink } from '#broker'
 import { Authorizer } from '../channel/authorizer.ts'
 import { AmqpChannel } from '../channel/channel.ts'
 import type { ChannelHost } from '../channel/host.ts'
@@ -56,9 +56,7 @@ const EMPTY: Buffer = Buffer.alloc(0)
 export const amqpConnections = (registry: ConnectionRegistry): readonly AmqpConnection[] =>
   registry.list(PROTOCOL_NAME).filter((connection) => connection instanceof AmqpConnection)
 
-export class AmqpConnection
-  implements ChannelHandler, ClientConnection, ChannelHost, FrameHandler, InputListener, OutputListener, Expiring
-{
+export class AmqpConnection implements Departing, ChannelHost, FrameHandler, InputListener, OutputListener, Expiring {
   readonly borrowsChunks = true
   readonly deps: ConnectionDeps
   readonly id: ConnectionId
@@ -88,6 +86,8 @@ export class AmqpConnection
   #released: Promise<void> | undefined
   /** Runs once the server has sent connection.close or close-ok. */
   #closeTimer: Timer | undefined
+  /** The credentials that name another tenant, while the connection waits for that tenant's broker. */
+  #departing: { readonly mechanism: string; readonly response: Buffer } | undefined
   #closeRequests = 0
   #isEnded = false
   #isSocketClosed = false
@@ -264,6 +264,22 @@ export class AmqpConnection
     this.deps.shared.observers.refusals.refused({ clientId: this.clientId, address: this.#login.address }, what, fields)
   }
 
+  get canDepart(): boolean {
+    return this.#state === 'securing' && !this.#isEnded
+  }
+
+  passTo(successor: ChannelHandler): void {
+    assert(successor instanceof AmqpConnection, 'a connection keeps its protocol')
+    const { mechanism, response } = must(this.#departing, 'a connection departs with its credentials')
+    this.output.frames.flush()
+    this.output.close()
+    void this.#release()
+    successor.#decoder.continueFrom(this.#decoder)
+    successor.#state = 'securing'
+    successor.client = this.client
+    successor.#authenticate(mechanism, response).catch((error: unknown) => successor.fail(error, METHODS['connection.start-ok'].id))
+  }
+
   #traceSink(): PacketSink | undefined {
     const sink = this.deps.shared.observers.traces.sinkFor(PROTOCOL_NAME, this.#socket, this.clientId)
     this.#tracer = sink && (this.#tracer ?? new FrameTracer(this.#channels))
@@ -307,7 +323,10 @@ export class AmqpConnection
   }
 
   async #authenticate(mechanism: string, response: Buffer): Promise<void> {
-    await this.#login.authenticate(mechanism, response, this.clientId ?? '')
+    await this.#login.authenticate(mechanism, response, this.clientId ?? '', (tenant) => {
+      this.#departing = { mechanism, response }
+      return this.deps.handOvers?.move(this, tenant)
+    })
     if (this.#state !== 'securing') return
     this.#state = 'tuning'
     this.output.send(0, this.#offer)

@@ -3,12 +3,13 @@
 import { hostOf, unmapped } from '#base/address'
 import { DEFAULT_ADMISSION } from '#base/config/listener'
 import type { Channel, ClientCertificate } from '#base/port/network'
-import { SaslLogin, type SaslPeer, type ScopeClient, type Security } from '#broker'
+import { type HandOverFailure, SaslLogin, type SaslPeer, type ScopeClient, type Security, TENANT_UNAVAILABLE } from '#broker'
 import { AmqpError } from '../codec/amqp-error.ts'
 import { decodeTable, stringOf } from '../codec/field-table.ts'
 import { type AmqpContext, PROTOCOL_NAME } from '../context.ts'
 
 type LoginClient = Required<Pick<ScopeClient, 'reauthorize' | 'chargeValidation'>>
+type MoveTo = (tenant: string) => Promise<HandOverFailure | undefined> | undefined
 
 export class Login implements SaslPeer {
   readonly address: string
@@ -43,8 +44,11 @@ export class Login implements SaslPeer {
     this.#client.chargeValidation(elapsedMs)
   }
 
-  /** Rejects with ACCESS_REFUSED, or with CONNECTION_FORCED if the cause is temporary, since clients give up after a 403. */
-  async authenticate(mechanism: string, response: Buffer, clientId: string): Promise<void> {
+  /**
+   * Rejects with ACCESS_REFUSED, or with CONNECTION_FORCED if the cause is temporary, since clients give up after a 403. If the response
+   * names another tenant, `moveTo` hands the connection over instead.
+   */
+  async authenticate(mechanism: string, response: Buffer, clientId: string, moveTo: MoveTo): Promise<void> {
     const refuse = (why: string, isRetriable = false): AmqpError =>
       new AmqpError(
         isRetriable ? 'CONNECTION_FORCED' : 'ACCESS_REFUSED',
@@ -54,9 +58,14 @@ export class Login implements SaslPeer {
     if (!this.mechanisms.includes(mechanism))
       throw refuse(hasPassword ? 'passwords need TLS (amqp.plain_without_tls)' : `use one of ${this.mechanisms.join(', ')}`)
     if (hasPassword) this.sasl.select('PLAIN', clientId)
-    const outcome = hasPassword
-      ? await this.sasl.respond(mechanism === 'PLAIN' ? response : fromAmqPlain(response))
-      : this.sasl.admit(clientId)
+    const message = mechanism === 'AMQPLAIN' ? fromAmqPlain(response) : response
+    const tenant = this.sasl.otherTenantOf(message)
+    if (tenant !== undefined) {
+      const failure = await moveTo(tenant)
+      if (failure === undefined) return
+      if (failure === 'unavailable') throw refuse(TENANT_UNAVAILABLE, true)
+    }
+    const outcome = hasPassword ? await this.sasl.respond(message) : this.sasl.admit(clientId)
     if (outcome?.kind === 'refused') throw refuse(outcome.why, outcome.isRetriable)
   }
 

@@ -2,24 +2,27 @@
 // A Kafka client connection: starts requests in arrival order and sends responses in the same order.
 
 import { hostOf, unmapped } from '#base/address'
+import { assert, must } from '#base/assert'
 import { InputCadence } from '#base/async/coalescing'
 import type { LoopShare } from '#base/async/loop-share'
 import { errorOf, isPlatformError } from '#base/error'
 import type { Channel, ChannelHandler, ClientCertificate } from '#base/port/network'
 import { resemblesProxyHeader } from '#base/proxy/proxy-header'
 import {
-  type ClientConnection,
   type ClientScope,
   type DeadlineWheel,
+  type Departing,
   type Expiring,
+  type HandOvers,
   type RefusalLog,
   type SaslDeps,
   SaslLogin,
   type SaslPeer,
+  TENANT_UNAVAILABLE,
 } from '#broker'
 import { readHeader } from '../codec/api.ts'
 import { AclPermissions, type PermissionDeps } from '../security/acl-permissions.ts'
-import { respondRaw } from '../security/sasl.ts'
+import { respondRaw, saslMessageIn } from '../security/sasl.ts'
 import type { KafkaPermissions } from '../service.ts'
 import type { ConnectionMetrics } from './connection-metrics.ts'
 import type { Dispatcher, Response, TracedCaller } from './dispatcher.ts'
@@ -29,6 +32,8 @@ import { ResponseSender, type ResponseSenderDeps } from './response-sender.ts'
 /** Dependencies shared by all connections. */
 export interface KafkaConnectionDeps extends SaslDeps, PermissionDeps, RequestReceiverDeps, ResponseSenderDeps {
   readonly dispatcher: Dispatcher
+  /** Undefined in a tenant other than `default`. */
+  readonly handOvers?: HandOvers | undefined
   readonly trace: (channel: Channel, ...packet: Parameters<TracedCaller['trace']>) => void
   readonly refusals: RefusalLog
   readonly deadlines: DeadlineWheel
@@ -61,7 +66,7 @@ const FETCH_KEY = 1
 /** Limit on client-supplied strings in log lines. */
 const LOGGED_LENGTH_MAX = 256
 
-export class KafkaConnection implements ChannelHandler, ClientConnection, TracedCaller, SaslPeer, ConnectionControl, Expiring {
+export class KafkaConnection implements Departing, TracedCaller, SaslPeer, ConnectionControl, Expiring {
   readonly borrowsChunks = true
   readonly address: string
   readonly isTls: boolean
@@ -87,6 +92,8 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, Traced
   #watchedMs = Number.POSITIVE_INFINITY
   #clientId: string | undefined
   #onShutDown: (() => void) | undefined
+  /** The request that names another tenant, while the connection waits for that tenant's broker. */
+  #departing: Buffer | undefined
   #isSizeChecked = false
   #isYielding = false
   /** Set once no more requests will be started. */
@@ -313,7 +320,7 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, Traced
     }
     let response: Response | Promise<Response>
     try {
-      response = this.#respond(frame)
+      response = this.login.mayNameTenant ? this.#respondOrDepart(frame) : this.#respond(frame)
     } catch (error) {
       response = fail(error)
     }
@@ -324,6 +331,39 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, Traced
       }
       void response.then(answered, (error: unknown) => answered(fail(error)))
     } else this.#settle(turn, response)
+  }
+
+  async #respondOrDepart(frame: Buffer): Promise<Response> {
+    const message = saslMessageIn(this, frame)
+    const tenant = message && this.login.otherTenantOf(message)
+    if (tenant === undefined) return await this.#respond(frame)
+    this.#departing = frame
+    const failure = await this.#deps.handOvers?.move(this, tenant)
+    this.#departing = undefined
+    // This tenant's login then fails as it does for a wrong password.
+    if (failure === 'refused') return await this.#respond(frame)
+    // Clients treat an authentication error as fatal, but retry after a plain disconnect.
+    if (failure === 'unavailable') this.close(TENANT_UNAVAILABLE)
+    return []
+  }
+
+  get canDepart(): boolean {
+    return !this.#isEnding && !this.#isClosed
+  }
+
+  passTo(successor: ChannelHandler): void {
+    assert(successor instanceof KafkaConnection, 'a connection keeps its protocol')
+    const frame = must(this.#departing, 'a connection departs with a SASL message')
+    const input = Buffer.concat([Buffer.alloc(4), frame, this.#receiver.frames.rest()])
+    input.writeInt32BE(frame.length)
+    this.#sender.detach()
+    this.#stopReceiving()
+    this.#deps.deadlines.remove(this)
+    successor.login.continueFrom(this.login)
+    successor.usesRawSasl = this.usesRawSasl
+    successor.isLibrdkafka = this.isLibrdkafka
+    successor.#clientId = this.#clientId
+    successor.onData(input)
   }
 
   #respond(frame: Buffer): Response | Promise<Response> {

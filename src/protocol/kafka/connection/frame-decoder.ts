@@ -60,6 +60,11 @@ export class FrameDecoder {
     return first.subarray(SIZE_BYTES, length)
   }
 
+  /** A copy of the bytes that were not taken yet. */
+  rest(): Buffer {
+    return Buffer.concat([...this.#complete, this.#open.subarray(0, this.#openBytes)])
+  }
+
   clear(): void {
     this.#complete.length = 0
     this.#open = EMPTY

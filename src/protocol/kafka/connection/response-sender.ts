@@ -27,6 +27,7 @@ export class ResponseSender implements PoolUser {
   #queuedBytes = 0
   #progressMs = 0
   #isClosed = false
+  #isDetached = false
 
   constructor(deps: ResponseSenderDeps, channel: Channel, owner: ConnectionControl) {
     this.#deps = deps
@@ -78,8 +79,16 @@ export class ResponseSender implements PoolUser {
 
   /** Flushes, then closes the channel. */
   end(): void {
+    if (this.#isDetached) return
     this.#flush()
     this.#channel.end(CLOSE_GRACE_MS)
+  }
+
+  /** Flushes, and leaves the channel to another sender. */
+  detach(): void {
+    this.#isDetached = true
+    this.#flush()
+    this.close()
   }
 
   /** The channel is closed, or being destroyed. */

@@ -2,7 +2,7 @@
 // SaslHandshake and SaslAuthenticate. After version 0 of the handshake the messages of the mechanism come in frames of their own, without a header.
 import type { Clock } from '#base/port/clock'
 import type { SaslLogin } from '#broker'
-import { api } from '../codec/api.ts'
+import { api, readHeader, readRequest } from '../codec/api.ts'
 import { array, bytes, int16, int64, nullableString, string } from '../codec/field.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { type Caller, type Service, serve } from '../service.ts'
@@ -62,6 +62,15 @@ export function saslServices(clock: Clock): readonly Service[] {
     return { error: KAFKA_ERROR.none, message: outcome.data, lifetimeMs: Number.isFinite(leftMs) ? Math.max(1, Math.floor(leftMs)) : 0 }
   })
   return [handshake, authenticate]
+}
+
+/** The SASL message in a frame; undefined if the frame is another request. Throws invalid and tooLarge. */
+export function saslMessageIn({ usesRawSasl }: SaslCaller, frame: Buffer): Buffer | undefined {
+  if (usesRawSasl) return frame
+  const { header, reader } = readHeader(frame)
+  const [oldest, newest] = SASL_AUTHENTICATE.versions
+  const isServed = header.key === SASL_AUTHENTICATE.key && header.version >= oldest && header.version <= newest
+  return isServed ? readRequest(SASL_AUTHENTICATE, header.version, reader).message : undefined
 }
 
 /** Handles a headerless SASL message. Failure is signalled only by closing the connection. */

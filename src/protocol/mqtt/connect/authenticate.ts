@@ -4,11 +4,12 @@
 import { hostOf } from '#base/address'
 import type { ListenerAdmission } from '#base/config/listener'
 import type { Channel, ClientCertificate } from '#base/port/network'
-import { userNameOf } from '#base/text/saslprep'
 import { looksLikeToken } from '#base/token/token'
 import {
   type Access,
   type Account,
+  type Claim,
+  claimOfMessage,
   type Exchange,
   type LoginStep,
   type LoginVerdict,
@@ -26,6 +27,8 @@ export interface AuthChannel {
   awaitAuth(): void
   /** Pauses reading while an AUTH is verified. */
   pauseReading(): void
+  /** The client's first message has come in an AUTH packet. Returns true if it names another tenant, which ends this exchange. */
+  leavesForTenant(packet: ConnectPacket): boolean
   /** The client's account was replaced, and with it possibly its permissions and expiry. */
   onReauthenticated(access: Access): void
   /** Disconnects a client whose re-authentication failed. */
@@ -41,7 +44,13 @@ export interface ServerProof {
   readonly data: Buffer | undefined
 }
 
-export type Admission = { readonly kind: 'admitted'; readonly access: Access; readonly proof: ServerProof | undefined } | Refused
+export type Admission =
+  | { readonly kind: 'admitted'; readonly access: Access; readonly proof: ServerProof | undefined }
+  | Refused
+  | typeof LEFT
+
+/** The client has disconnected, or belongs to another tenant. */
+const LEFT = Object.freeze({ kind: 'left' })
 
 interface Refused {
   readonly kind: 'refused'
@@ -56,6 +65,10 @@ const BEARER = 'OAUTHBEARER'
 /** A round trip or two are all that any mechanism needs. */
 const ROUNDS_MAX = 4
 const NO_PASSWORD = Buffer.alloc(0)
+
+/** Who a CONNECT says that its client is. With a method of authentication, the user name and password fields do not count. */
+export const claimOf = ({ authenticationMethod: method, authenticationData, userName = '', password }: ConnectPacket): Claim =>
+  method === undefined ? { userName, password } : claimOfMessage(method, authenticationData ?? NO_PASSWORD)
 
 export class Authentication {
   readonly #security: Security
@@ -95,7 +108,8 @@ export class Authentication {
       method === undefined ? await this.#admitByPassword(packet, clientId) : await this.#admitByExchange(method, packet, clientId)
     if (admission.kind === 'admitted') this.#access = admission.access
     // A server-assigned id differs every time, so it is not logged.
-    else this.#logRefusal(admission, packet.clientId === '' ? undefined : clientId, this.#claimedUser ?? userName)
+    else if (admission.kind === 'refused')
+      this.#logRefusal(admission, packet.clientId === '' ? undefined : clientId, this.#claimedUser ?? userName)
     return admission
   }
 
@@ -131,7 +145,8 @@ export class Authentication {
     if (certified !== undefined) return this.#admitted(clientId, certified, undefined)
     // Firmware sends blank fields as empty strings. An unverified user name is ignored, so ACL rules never see it.
     const isAnonymous = userName === '' && (password.length === 0 || !security.takesTokens(this.#admission))
-    if (isAnonymous || !security.hasUsers(this.#admission)) {
+    const isUnverified = isAnonymous || !security.hasUsers(this.#admission)
+    if (isUnverified && !security.claims.needsVerification({ userName, password }, this.#admission)) {
       return security.allowsAnonymous(this.#admission) ? this.#admitted(clientId, undefined, undefined) : NO_USER
     }
     if (!this.#accepts('password')) return NO_PASSWORDS
@@ -142,7 +157,13 @@ export class Authentication {
 
   async #admitByExchange(method: string, packet: ConnectPacket, clientId: string): Promise<Admission> {
     this.#method = method
-    const outcome = await this.#authenticate(method, packet.authenticationData, clientId)
+    let data = packet.authenticationData
+    // Without an initial response, the client names its tenant in the answer to an empty challenge.
+    if (data === undefined && method.startsWith('SCRAM-') && this.#security.claims.hasOtherTenants && this.#accepts('scram')) {
+      data = (await this.#challenge(method, undefined))?.authenticationData ?? NO_PASSWORD
+      if (this.#ended || this.#channel.leavesForTenant({ ...packet, authenticationData: data })) return LEFT
+    }
+    const outcome = await this.#authenticate(method, data, clientId)
     return outcome.kind === 'accepted' ? this.#admitted(clientId, outcome.account, { method, data: outcome.data }) : outcome
   }
 
@@ -179,13 +200,14 @@ export class Authentication {
 
   /** `data` is the client's message of RFC 7628, or only the token. */
   async #checkToken(data: Buffer, clientId: string): Promise<Outcome> {
-    if (!this.#accepts('password') || !this.#security.takesTokens(this.#admission)) return UNKNOWN_METHOD
+    const takesTokens = this.#security.takesTokens(this.#admission) || this.#security.claims.othersTakeTokens(this.#admission)
+    if (!this.#accepts('password') || !takesTokens) return UNKNOWN_METHOD
     const secret = looksLikeToken(data) ? { password: Buffer.from(data), onBehalfOf: '' } : readBearer(data)
     if (secret === undefined) return NO_EXCHANGE
     const { password, onBehalfOf } = secret
     const verdict = await this.#security.login({ userName: '', password, clientId, address: this.#address }, this.#admission)
     if (verdict.kind !== 'accepted') return refusalOf(verdict)
-    return onBehalfOf === '' || userNameOf(onBehalfOf) === verdict.account.userName ? verdict : OTHER_USER
+    return onBehalfOf === '' || this.#security.userNameOf(onBehalfOf) === verdict.account.userName ? verdict : OTHER_USER
   }
 
   /** Runs challenge and response rounds until the exchange ends. */

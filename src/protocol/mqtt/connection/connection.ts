@@ -2,13 +2,23 @@
 // One MQTT connection: dispatches incoming packets to their handlers, and implements every way in which the connection can end.
 
 import { hostOf } from '#base/address'
+import { assert, must } from '#base/assert'
 import { InputCadence } from '#base/async/coalescing'
 import type { ListenerAdmission } from '#base/config/listener'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Channel, ChannelHandler } from '#base/port/network'
 import { resemblesProxyHeader, UNEXPECTED_PROXY_HEADER } from '#base/proxy/proxy-header'
-import type { Access, ClientConnection, ClientScope, DisconnectCause, ListenerTraffic, ScopeClient, TracedConnection } from '#broker'
+import {
+  type Access,
+  type ClientScope,
+  type Departing,
+  type DisconnectCause,
+  type ListenerTraffic,
+  type ScopeClient,
+  TENANT_UNAVAILABLE,
+  type TracedConnection,
+} from '#broker'
 import { PUBLISHER_NONE } from '#contract/record/record-batch'
 import {
   type AckType,
@@ -24,7 +34,7 @@ import {
   type SubscribePacket,
   type UnsubscribePacket,
 } from '../codec/index.ts'
-import { type Admission, type AuthChannel, Authentication, type ServerProof } from '../connect/authenticate.ts'
+import { type Admission, type AuthChannel, Authentication, claimOf, type ServerProof } from '../connect/authenticate.ts'
 import { type Accepted, checkConnect, clientIdOf, openScope, openSession } from '../connect/connect.ts'
 import { admitsToSession, refusedSession } from '../connect/session-ownership.ts'
 import type { MqttContext } from '../context.ts'
@@ -60,7 +70,7 @@ interface MqttListener {
   readonly traffic: ListenerTraffic
 }
 
-export class Connection implements ClientConnection, ChannelHandler, PacketHandler, KeepAliveClient, ScopeClient, AuthChannel {
+export class Connection implements Departing, PacketHandler, KeepAliveClient, ScopeClient, AuthChannel {
   scope: ClientScope | undefined
   readonly #context: MqttContext
   readonly #channel: Channel
@@ -90,6 +100,8 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   #opening: Promise<void> | undefined
   /** The client id, while this connection is queued behind others with the same id. */
   #waitsFor: string | undefined
+  /** Set while the connection waits for the broker of its tenant. */
+  #departing: ConnectPacket | undefined
 
   constructor(context: MqttContext, channel: Channel, listener: MqttListener) {
     this.#context = context
@@ -208,9 +220,10 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
 
   onConnect(packet: ConnectPacket): void {
     this.#clientId = packet.clientId || undefined
-    const refusal = checkConnect(this.#context, hostOf(this.#channel.remote), packet)
     this.#out.setVersion(packet.version, packet.maximumPacketSize, packet.requestProblemInformation)
     this.#out.setAliasMaximum(packet.topicAliasMaximum)
+    if (this.leavesForTenant(packet)) return
+    const refusal = checkConnect(this.#context, hostOf(this.#channel.remote), packet)
     if (refusal !== REASON.success) {
       this.#refuseConnect(refusal)
       return
@@ -307,6 +320,36 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   /** While it is being authenticated, a client sends nothing but AUTH and DISCONNECT [MQTT-3.1.2-30]. */
   #refuseBeforeConnack(): void {
     this.#refuseConnect(REASON.protocolError)
+  }
+
+  // ---- tenants
+
+  leavesForTenant(packet: ConnectPacket): boolean {
+    const { claims } = this.#context.security
+    const tenant = claims.tenantOf(claimOf(packet), this.#listener.admission)
+    if (tenant === claims.own) return false
+    this.#reader.pause()
+    this.#departing = packet
+    this.#opening = this.#moveTo(tenant)
+    return true
+  }
+
+  async #moveTo(tenant: string | undefined): Promise<void> {
+    const failure = tenant === undefined ? 'refused' : await this.#context.handOvers?.move(this, tenant)
+    if (failure === 'unavailable') this.#refuseConnect(REASON.serverUnavailable, `a client is refused: ${TENANT_UNAVAILABLE}`)
+    else if (failure === 'refused')
+      this.#refuseConnect(REASON.badUserNameOrPassword, 'a client is refused: its tenant is unknown, suspended or not allowed here')
+  }
+
+  get canDepart(): boolean {
+    return !this.#ended && !this.#isInputOver
+  }
+
+  passTo(successor: ChannelHandler): void {
+    assert(successor instanceof Connection, 'a connection keeps its protocol')
+    successor.#reader.continueFrom(this.#reader)
+    this.#end()
+    successor.onConnect(must(this.#departing, 'a connection departs after its CONNECT'))
   }
 
   // ---- authentication
@@ -452,7 +495,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     const authentication = new Authentication(this.#context, this, this.#channel, this.#listener.admission)
     this.#authentication = authentication
     const admission = await authentication.admit(packet, clientId)
-    if (this.#ended) return undefined
+    if (this.#ended || admission.kind === 'left') return undefined
     const opened = admission.kind === 'refused' ? admission.reasonCode : openScope(this.#context, packet, admission.access, this)
     if (typeof opened === 'number') this.#refuseConnect(opened)
     else this.scope = opened

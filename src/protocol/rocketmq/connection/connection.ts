@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // One HTTP/2 connection: authenticates its calls, dispatches them, and accounts for their memory.
 import { hostOf } from '#base/address'
-import { must } from '#base/assert'
+import { assert, must } from '#base/assert'
 import { InputCadence } from '#base/async/coalescing'
 import { waitAtMost } from '#base/async/deadline'
 import { errorOf } from '#base/error'
@@ -15,9 +15,10 @@ import { PROTOCOL_NAME, type RocketmqContext } from '../context.ts'
 import type { Method } from '../method.ts'
 import { CODE, StatusError, statusOf } from '../status.ts'
 import { summarize } from './call-summary.ts'
-import { type Credentials, credentialsOf, Login } from './login.ts'
+import { type Credentials, credentialsOf, Login, tenantOf } from './login.ts'
 import { OpenCall } from './open-call.ts'
 import type { Telemetry } from './telemetry.ts'
+import { ChannelView, TenantViews } from './tenant-views.ts'
 
 export interface ConnectionDeps extends RocketmqContext {
   readonly serve: (channel: Channel, handler: GrpcHandler) => GrpcSession
@@ -27,6 +28,9 @@ export interface ConnectionDeps extends RocketmqContext {
   readonly pool: MemoryPool
   readonly failedCalls: Counter
 }
+
+/** `deps` are those of the caller's tenant. */
+type CallHandler = (caller: OpenCall, deps: ConnectionDeps) => Promise<void>
 
 const LOGIN_TIMEOUT_MS = 30_000
 const SHUTDOWN_GRACE_MS = 5_000
@@ -59,13 +63,17 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
   /** The part of `#requestBytes` that streams hold, and since when it has exceeded its limit. */
   #streamBytes = 0
   #streamsOverSinceMs = Number.POSITIVE_INFINITY
+  /** Created by the first call of another tenant. */
+  #views: TenantViews | undefined
+  /** For a tenant's view: the connection that has the channel. */
+  #host: RocketmqConnection | undefined
   #isClosed = false
   #onClosed: (() => void) | undefined
 
   constructor(deps: ConnectionDeps, channel: Channel) {
     this.#deps = deps
     this.#channel = channel
-    this.#session = deps.serve(channel, this)
+    this.#session = channel instanceof ChannelView ? channel : deps.serve(channel, this)
     this.#loginTimer = deps.ports.clock.after(LOGIN_TIMEOUT_MS, () => channel.destroy())
     deps.pool.register(this)
   }
@@ -93,20 +101,20 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
     this.#session.onClose(error)
     for (const call of this.#calls) call.close()
     this.#retireLogins()
+    this.#views?.close()
     this.#deps.pool.unregister(this)
     this.#deps.shared.network.connections.remove(this)
     this.#onClosed?.()
   }
 
   onCall(method: string, call: GrpcCall, request: Buffer): void {
-    const { methods } = this.#deps
-    this.#dispatch(method, call, request, async (caller) => {
+    this.#dispatch(method, call, request, async (caller, { methods }) => {
       for (const response of await must(methods.get(method), 'only these methods are served').handle(request, caller)) call.write(response)
     })
   }
 
   onStream(method: string, call: GrpcCall, requests: AsyncIterable<Buffer>): void {
-    this.#dispatch(method, call, undefined, (caller) => this.#deps.telemetry.serve(call, requests, caller))
+    this.#dispatch(method, call, undefined, (caller, { telemetry }) => telemetry.serve(call, requests, caller))
   }
 
   onBuffered(change: number): void {
@@ -149,16 +157,17 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
     })
     this.#session.drain()
     for (const call of this.#calls) call.close()
+    this.#closeDrainedView()
     await waitAtMost(this.#deps.ports.clock, SHUTDOWN_GRACE_MS, closed)
     this.evict()
   }
 
   /** `request` is undefined for a stream. A bug must stop the process, where grpc-js would only fail the call. */
-  #dispatch(method: string, call: GrpcCall, request: Buffer | undefined, handle: (caller: OpenCall) => Promise<void>): void {
+  #dispatch(method: string, call: GrpcCall, request: Buffer | undefined, handle: CallHandler): void {
     this.#run(method, call, request, handle).catch((error: unknown) => this.#deps.ports.crash(errorOf(error)))
   }
 
-  async #run(method: string, call: GrpcCall, request: Buffer | undefined, handle: (caller: OpenCall) => Promise<void>): Promise<void> {
+  async #run(method: string, call: GrpcCall, request: Buffer | undefined, handle: CallHandler): Promise<void> {
     let caller: OpenCall | undefined
     let heldBytes = 0
     const charge = (bytes: number): void => {
@@ -173,15 +182,22 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
     try {
       charge(CALL_BYTES + call.headerBytes + (request?.length ?? 0))
       const credentials = credentialsOf(call)
+      const { claims } = this.#deps.shared.scopes.security
+      const tenant = tenantOf(claims, credentials)
+      if (tenant !== claims.own) {
+        const guest = await this.#connectionOf(tenant)
+        charge(-heldBytes)
+        return await guest.#run(method, call, request, handle)
+      }
       caller = new OpenCall(call, credentials.clientId, this.#loginFor(credentials), this, { charge, trace })
       this.#calls.add(caller)
       caller.login.addCall(caller)
       await caller.login.verified
-      if (this.clientId === undefined) this.#loginTimer.cancel()
+      if (this.clientId === undefined) this.#onFirstLogin()
       this.clientId = caller.clientId
       this.scope = caller.scope
       this.userName = this.scope.principal.userName
-      await handle(caller)
+      await handle(caller, this.#deps)
     } catch (error) {
       const status = statusOf(error)
       call.write(StatusResponse.encode(trace('out', { status })))
@@ -197,7 +213,32 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
       caller?.login.removeCall(caller)
       charge(-heldBytes)
       call.end()
+      this.#closeDrainedView()
     }
+  }
+
+  #onFirstLogin(): void {
+    this.#loginTimer.cancel()
+    if (this.#host !== undefined) this.#host.#loginTimer.cancel()
+  }
+
+  async #connectionOf(tenant: string): Promise<RocketmqConnection> {
+    this.#views ??= new TenantViews({
+      channel: this.#channel,
+      share: (name, view) => (this.#isClosed ? undefined : this.#deps.handOvers?.share(this, name, view)),
+      onUnused: () => {
+        if (this.clientId === undefined && !this.#isClosed) this.#session.drain()
+      },
+    })
+    const guest = await this.#views.connectionOf(tenant)
+    assert(guest instanceof RocketmqConnection, 'a connection keeps its protocol')
+    guest.#host = this
+    return guest
+  }
+
+  /** A view has no HTTP/2 session that would close it after its last call. */
+  #closeDrainedView(): void {
+    if (this.#channel instanceof ChannelView && !this.#channel.isOpen && this.#calls.size === 0) this.#channel.destroy()
   }
 
   #loginFor(credentials: Credentials): Login {

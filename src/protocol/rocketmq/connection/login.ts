@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Authenticates calls. Every call carries credentials, and one connection may serve several clients with different users (D-1502).
 import { hostOf, unmapped } from '#base/address'
+import { DEFAULT_ADMISSION } from '#base/config/listener'
 import type { GrpcCall } from '#base/port/grpc'
 import type { Channel, ClientCertificate } from '#base/port/network'
 import { signWith } from '#base/secret/signing-key'
 import { parseRfc3339 } from '#base/text/rfc3339'
-import { SaslLogin, type SaslPeer, signingKeyOfAccount } from '#broker'
+import { SaslLogin, type SaslPeer, signingKeyOfAccount, type TenantClaims } from '#broker'
 import { PROTOCOL_NAME, type RocketmqContext } from '../context.ts'
 import { StatusError } from '../status.ts'
 
@@ -19,6 +20,8 @@ const HASHED_PASSWORD_HINT = 'if the user has no signing key, set its password a
 
 export interface Credentials {
   readonly clientId: string
+  /** Empty, or the name of the client's tenant. */
+  readonly namespace: string
   /** The access key; undefined if the call is not signed. */
   readonly userName: string | undefined
   /** The HMAC-SHA1 of `dateTime` under the password, in hex. */
@@ -32,19 +35,29 @@ export function credentialsOf(call: GrpcCall): Credentials {
   const clientId = call.header('x-mq-client-id') ?? ''
   if (clientId === '' || clientId.length > CLIENT_ID_LENGTH_MAX)
     throw new StatusError('CLIENT_ID_REQUIRED', `x-mq-client-id must have 1 to ${CLIENT_ID_LENGTH_MAX} characters`)
-  if (call.header('x-mq-namespace'))
-    throw new StatusError('UNSUPPORTED', "namespaces are not supported; leave the client's namespace empty")
   const authorization = call.header('authorization')
   const fields = authorization ? AUTHORIZATION.exec(authorization) : []
   if (fields === null) throw new StatusError('UNAUTHORIZED', 'the authorization header is not a MQv2-HMAC-SHA1 signature')
   const [, userName, signature = ''] = fields
   return {
     clientId,
+    namespace: call.header('x-mq-namespace') ?? '',
     userName,
     signature,
     dateTime: call.header('x-mq-date-time') ?? '',
     token: call.header('x-mq-session-token') || undefined,
   }
+}
+
+/** The tenant that the credentials name. Throws a StatusError if they name none, or if the namespace is that of another. */
+export function tenantOf(claims: TenantClaims, { userName = '', token, namespace }: Credentials): string {
+  const isShared = claims.hasOtherTenants
+  const tenant = isShared
+    ? claims.tenantOf({ userName, password: token === undefined ? undefined : Buffer.from(token) }, DEFAULT_ADMISSION)
+    : claims.own
+  if (tenant !== undefined && (namespace === '' || namespace === tenant)) return tenant
+  if (isShared) throw wrongPassword(namespace === '' ? '' : " (the namespace must be empty or the name of the user's tenant)")
+  throw new StatusError('UNSUPPORTED', "namespaces are not supported; leave the client's namespace empty")
 }
 
 /** One client's authentication on one connection. */
@@ -134,3 +147,5 @@ export class Login implements SaslPeer {
 }
 
 const refusal = (why: string): StatusError => new StatusError('UNAUTHORIZED', `login refused: ${why}`)
+
+export const wrongPassword = (hint = ''): StatusError => refusal(`wrong user name or password${hint}`)

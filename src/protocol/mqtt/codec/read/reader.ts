@@ -176,6 +176,18 @@ export class PacketReader {
     if (this.#isAtPublish) this.resume()
   }
 
+  /** Takes over the stream of a reader that is paused after CONNECT, with the input that it has kept. This reader is then paused. */
+  continueFrom(other: PacketReader): void {
+    this.#version = other.#version
+    this.#isConnected = other.#isConnected
+    this.#isBridge = other.#isBridge
+    this.#sizeMax = other.#sizeMax
+    this.#packetCount = other.#packetCount
+    this.#state = PAUSED
+    this.#keptSize = other.#keptSize
+    this.#append(other.#carry, other.#carryStart, other.#carryEnd)
+  }
+
   /** Stops permanently and discards any remaining input. */
   stop(): void {
     this.#state = STOPPED

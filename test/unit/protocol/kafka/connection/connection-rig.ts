@@ -206,6 +206,10 @@ export class RigClient implements Channel {
     return this.#unreadBytes
   }
 
+  setHandler(): void {
+    throw new Error('the rig has no tenants')
+  }
+
   pause(): void {
     this.isPaused = true
   }
