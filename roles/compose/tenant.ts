@@ -42,7 +42,8 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
   const config = tenantConfig(nodeConfig, name)
   const onStopped = new Set<() => void>()
   let isClosed = false
-  const ports = tenantPorts(host.ports, name, () => isClosed)
+  const hosts = (): readonly string[] => host.tenants.numbered(id)?.settings.connectorHosts ?? []
+  const ports = tenantPorts(host.ports, name, () => isClosed, hosts)
   const [meta, engine, rpc] = [host.meta.openTenant(id), host.engine.openTenant(id), host.cluster?.rpc.open(id)]
   const cluster = host.cluster && rpc && { ...host.cluster.deps, ...rpc, liveness: livenessOf(host.cluster, onStopped) }
   const nodes = new AllNodes(config.nodeId, ports.clock, cluster)

@@ -1,6 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The ports of a tenant's instance. Its components expect to live as long as the process, so closing also silences their timers.
+
+import { AllowedHosts } from '#base/allowed-hosts'
+import { must } from '#base/assert'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Backends } from '#base/port/backends'
 import type { Clock } from '#base/port/clock'
+import type { Dialer } from '#base/port/dialer'
 import type { Logger } from '#base/port/logger'
 import type { Metrics } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
@@ -12,14 +19,47 @@ const NO_METRICS: Metrics = Object.freeze({
   histogram: () => ({ observe: () => {} }),
 })
 
-export const tenantPorts = (ports: Ports, tenant: string, isClosed: () => boolean): Ports => ({
+export const tenantPorts = (ports: Ports, tenant: string, isClosed: () => boolean, hosts: () => readonly string[]): Ports => ({
   ...ports,
+  ...confinedPorts(ports, hosts),
+  authenticationSources: ports.sources,
   clock: closableClock(ports.clock, isClosed),
   logger: loggerOf(ports.logger, tenant),
   metrics: NO_METRICS,
   // Both belong to whoever runs the node.
   environment: {},
   authorizer: undefined,
+})
+
+function confinedPorts({ sources, backends }: Ports, hosts: () => readonly string[]): Pick<Ports, 'allowedHosts' | 'sources' | 'backends'> {
+  let entries = hosts()
+  let allowed = new AllowedHosts(entries)
+  const allowedHosts = (): AllowedHosts => {
+    const current = hosts()
+    // A new object restarts the connectors, which a change of another setting must not do.
+    if (current !== entries && current.join() !== entries.join()) allowed = new AllowedHosts(current)
+    entries = current
+    return allowed
+  }
+  const confined = sources.confinedTo(allowedHosts)
+  return {
+    allowedHosts,
+    sources: confined,
+    ...(backends && { backends: confinedBackends(backends, must(confined.dialer, 'real sockets have a dialer')) }),
+  }
+}
+
+const refuse = (): never => {
+  throw new PlatformError(ERROR_CODES.notPermitted, "a tenant cannot use the cluster's archives")
+}
+
+/** What the S3 sink needs. */
+const confinedBackends = (backends: Backends, dialer: Dialer): Backends => ({
+  web: (authority) => backends.web(authority, dialer),
+  digest: (algorithm, parts) => backends.digest(algorithm, parts),
+  sql: refuse,
+  redis: refuse,
+  directory: refuse,
 })
 
 const loggerOf = (logger: Logger, tenant: string): Logger => ({

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // A keep-alive HTTP client for external services.
+
 import { Agent as PlainAgent, request as requestPlain } from 'node:http'
 import { request as requestTls, Agent as TlsAgent } from 'node:https'
+import { isPlatformError } from '#base/error'
+import type { Dialer } from '#base/port/dialer'
 import type { HttpClient, HttpOutcome, HttpRequest } from '#base/port/http'
 
 /** Limits per server. */
@@ -17,13 +20,17 @@ const LIMITS: HttpLimits = Object.freeze({ connectionsMax: 4, answerBytesMax: 64
 /** Idle connections are closed before a NAT or load balancer drops them silently, or earlier if the server's Keep-Alive header says so. */
 const IDLE_MS = 30_000
 
+const codeOf = (error: NodeJS.ErrnoException): string => (typeof error.code === 'string' ? error.code : error.message)
+
 export class NodeHttp implements HttpClient {
   readonly #answerBytesMax: number
   readonly #plain: PlainAgent
   readonly #tls: TlsAgent
+  readonly #dialer: Dialer | undefined
   #isClosed = false
 
-  constructor({ connectionsMax, answerBytesMax, ca }: HttpLimits = LIMITS) {
+  constructor({ connectionsMax, answerBytesMax, ca }: HttpLimits = LIMITS, dialer?: Dialer) {
+    this.#dialer = dialer
     const pool = { keepAlive: true, maxSockets: connectionsMax, timeout: IDLE_MS }
     this.#answerBytesMax = answerBytesMax
     this.#plain = new PlainAgent(pool)
@@ -38,6 +45,7 @@ export class NodeHttp implements HttpClient {
       while (outcome === 'stale') outcome = await this.#attempt(request, signal)
       return outcome
     } catch (error) {
+      if (isPlatformError(error)) return { kind: 'failed', reason: error.message }
       // A malformed URL or header. The message would quote it, with its secrets.
       return { kind: 'failed', reason: (error as NodeJS.ErrnoException).code ?? 'ERR_INVALID_URL' }
     }
@@ -47,12 +55,12 @@ export class NodeHttp implements HttpClient {
   #attempt({ method, url, headers, body, timeoutMs }: HttpRequest, signal: AbortSignal): Promise<HttpOutcome | 'stale'> {
     const isTls = url.startsWith('https:')
     const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) }
-    const options = { method, headers: { ...headers, ...length }, signal }
+    const options = { method, headers: { ...headers, ...length }, signal, ...this.#dialer?.options(new URL(url).hostname) }
     return new Promise((resolve) => {
       const fail = (error: NodeJS.ErrnoException): void =>
         resolve({
           kind: 'failed',
-          reason: error.name === 'AbortError' ? `no answer within ${timeoutMs} ms` : (error.code ?? error.message),
+          reason: error.name === 'AbortError' ? `no answer within ${timeoutMs} ms` : codeOf(error),
         })
       const request = isTls ? requestTls(url, { ...options, agent: this.#tls }) : requestPlain(url, { ...options, agent: this.#plain })
       let isAnswered = false

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // I/O for archive backends: directories, HTTP servers and databases. Aborted calls end as soon as the system allows.
+import type { Dialer } from './dialer.ts'
 
 export interface DirectoryEntry {
   readonly name: string
@@ -98,7 +99,7 @@ export interface Backends {
   sql(address: DatabaseAddress, lifetime: AbortSignal): Promise<SqlConnection>
   redis(address: DatabaseAddress, lifetime: AbortSignal): Promise<RedisConnection>
   /** `authority` is a CA certificate in PEM; undefined uses the Node.js defaults. */
-  web(authority: string | undefined): WebClient
+  web(authority: string | undefined, dialer?: Dialer): WebClient
   /** Hashes input of any size without blocking the event loop. */
   digest(algorithm: 'md5' | 'sha256', parts: readonly Buffer[]): Promise<Buffer>
   /** Performs no I/O. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // All of a node's I/O dependencies. Created once by roles/ports.ts or by the simulator.
+import type { AllowedHosts } from '../allowed-hosts.ts'
 import type { Authorizer } from './authorizer.ts'
 import type { Backends } from './backends.ts'
 import type { Clock } from './clock.ts'
@@ -36,6 +37,10 @@ export interface Ports {
   /** Absent in the simulator. */
   readonly loadGrpc?: () => Promise<ServeGrpc>
   readonly sources: SourceClients
+  /** Replaces a tenant's confined `sources` for authentication, whose servers only the node's configuration can name. */
+  readonly authenticationSources?: SourceClients
+  /** Present only for a tenant. The result is the same object until the tenant's list changes. */
+  readonly allowedHosts?: () => AllowedHosts
   /** Absent in the simulator. */
   readonly threads?: Threads
   /** Absent in the simulator. */

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Clients for external servers, used by authentication sources and connectors. Calls end within the client's timeout. Error messages
 // name the server and contain no secrets.
+
+import type { AllowedHosts } from '../allowed-hosts.ts'
 import type { DatabaseAddress, SqlConnection } from './backends.ts'
+import type { Dialer } from './dialer.ts'
 import type { HttpClient } from './http.ts'
 
 /** A user's record, by column or field name. */
@@ -94,6 +97,10 @@ export interface OutgoingSocket {
 
 /** Clients connect lazily, on their first request. */
 export interface SourceClients {
+  /** Set on the result of `confinedTo`. */
+  readonly dialer?: Dialer | undefined
+  /** Clients whose `sqlWriter`, `http`, `socket` and `webSocket` reach only these hosts, and whose other clients refuse. */
+  confinedTo(hosts: () => AllowedHosts): SourceClients
   /** `statement` uses the server's parameter markers: '$1' or '?'. */
   sql(url: string, statement: string, limits: SourceLimits): RecordClient
   /** Connections to the first host of the address that accepts writes. */

@@ -114,6 +114,7 @@ export class ConnectorService {
     const definition = await readDefinition(name, table, secrets, new LoopShare(this.#clock))
     // Tools that apply an existing definition again keep working.
     if (JSON.stringify(table) !== JSON.stringify(before?.table)) this.#refuseDefects(definition)
+    await this.#connectors.checkHosts(table)
     if (before === undefined) await this.#connectors.begin(definition)
     await entries.put(name, { table, isPaused: before?.isPaused ?? false })
   }

@@ -19,6 +19,7 @@ import { SINK_TYPES, sinkTypeOf } from '../sink/sink-types.ts'
 import { hasAuthorPlaceholder, parseTemplate, TEMPLATE, type Template } from '../sink/template.ts'
 import type { SourceType } from '../source/source.ts'
 import { SOURCE_TYPES, sourceTypeOf } from '../source/source-types.ts'
+import { checkConfinement } from './confinement.ts'
 import { compileExpressions, type Expressions } from './expressions.ts'
 import { resolveTable, type SecretStores, stringsIn } from './secrets.ts'
 import { formatSettingError, settingErrorsIn } from './setting-error.ts'
@@ -150,6 +151,7 @@ export async function readDefinition(name: string, table: ConnectorTable, places
   const [sink, source, schema] = [sinkTypeOf(type), sourceTypeOf(type), schemaOf(table)]
   const kind = source ?? sink ?? twoWayTypeOf(type)
   if (schema === undefined || kind === undefined) throw new PlatformError(ERROR_CODES.configInvalid, `type: expected one of ${TYPES}`)
+  if (places.allowedHosts !== undefined) checkConfinement(table, places.allowedHosts())
   const { resolved, redact } = await resolveTable(table, kind.secrets, places)
   const { success, data, error } = schema.safeParse(resolved)
   if (!success)

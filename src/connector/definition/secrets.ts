@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Secrets of connectors. Connectors can be defined through the API, so their references are restricted: to variables that begin with
 // CONNECTOR_, and to files directly in the directory 'secrets' of the data. Nothing else on the machine can be read through them.
+import type { AllowedHosts } from '#base/allowed-hosts'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Disk } from '#base/port/disk'
@@ -27,6 +28,8 @@ type Table = Readonly<Record<string, unknown>>
 export interface SecretStores {
   readonly disk: Pick<Disk, 'open'>
   readonly environment: Environment
+  /** Set for a tenant, whose connectors are confined. */
+  readonly allowedHosts?: (() => AllowedHosts) | undefined
 }
 
 /** A value of a definition with its references resolved. Rejects with configInvalid when a secret is missing. */

@@ -2,6 +2,7 @@
 // Keeps one connector running on one node at a time, with its latest definition and from its saved offsets. Every node has a
 // supervisor per connector; the first to write itself into the progress record becomes the owner.
 
+import type { AllowedHosts } from '#base/allowed-hosts'
 import { LoopShare } from '#base/async/loop-share'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -60,6 +61,8 @@ interface Ownership {
   readonly run: Run
   readonly table: ConnectorTable
   readonly incarnation: BrokerIdentity
+  /** A tenant's hosts when the run started. Its open connections were checked against them. */
+  readonly allowedHosts: AllowedHosts | undefined
   /** The totals when this node acquired the connector. */
   readonly before: Totals
   revision: KvRevision
@@ -170,7 +173,8 @@ export class ConnectorSupervisor {
     }
   }
 
-  #isOutdated({ table, incarnation }: Ownership): boolean {
+  #isOutdated({ table, incarnation, allowedHosts }: Ownership): boolean {
+    if (allowedHosts !== this.#deps.secrets.allowedHosts?.()) return true
     return table !== this.#table || !isSameIncarnation(incarnation, this.#deps.incarnation())
   }
 
@@ -249,6 +253,7 @@ export class ConnectorSupervisor {
       run,
       table,
       incarnation,
+      allowedHosts: this.#deps.secrets.allowedHosts?.(),
       before: saved.totals,
       revision,
       saved,

@@ -21,6 +21,7 @@ import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { Ingest, IngestRequest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
 import { type IdHistory, inheritedPrefix, loadIdHistory, loadIdPrefix, type ShardStore } from '#messaging'
+import { checkResolvedHosts } from '../definition/confinement.ts'
 import { type ConnectorTable, type Definition, exportsAudit, fileConnectors, filtersOf, needsAuthor } from '../definition/definition.ts'
 import type { SecretStores } from '../definition/secrets.ts'
 import { sinkTypeOf } from '../sink/sink-types.ts'
@@ -133,7 +134,7 @@ export class Connectors implements Component {
     metrics.gauge('robustmq_connector_lag_seconds', 'Age of the oldest message that a connector on this node has yet to forward.', () =>
       this.#lagSeconds(),
     )
-    this.secrets = { disk: this.#ports.disk, environment: ports.environment ?? {} }
+    this.secrets = { disk: this.#ports.disk, environment: ports.environment ?? {}, allowedHosts: ports.allowedHosts }
   }
 
   /** Starts before clients are served: from then on messages of QoS 0 have to be stored for connectors. */
@@ -204,6 +205,12 @@ export class Connectors implements Component {
       const saved = await this.progress.readStale(name)
       for (const { filter, places } of saved === undefined ? [] : cursorsOf(saved.progress)) sink.offline(filter, new Map(places))
     }
+  }
+
+  /** Rejects with configInvalid if the connector is a tenant's, and one of its hosts resolves to an address that it may not reach. */
+  async checkHosts(table: ConnectorTable): Promise<void> {
+    const { dialer } = this.#ports.sources
+    if (dialer !== undefined) await checkResolvedHosts(table, dialer)
   }
 
   /** Saves a new connector's start offsets before its definition is visible, so that it misses nothing published afterwards. */

@@ -126,6 +126,7 @@ export class SinkRun implements Run, ReaderOwner {
       disk: ports.disk,
       fileAppends: services.fileAppends,
       backends: ports.backends,
+      dialer: ports.sources.dialer,
       local: {
         scope: services.scopes.connector,
         publisher: services.publisher,

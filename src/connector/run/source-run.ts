@@ -60,6 +60,7 @@ export class SourceRun implements Run {
       clock,
       hashing: ports.hashing,
       socket: (address, handler) => sources.socket(address, handler),
+      dialer: sources.dialer,
       decompress: services.decompress,
       drain: services.amqp && this.#drainServicesOf(services.amqp),
       messageBytesMax,

@@ -12,6 +12,7 @@ import type { z } from 'zod'
 import type { Semaphore } from '#base/async/semaphore'
 import type { Backends } from '#base/port/backends'
 import type { Clock } from '#base/port/clock'
+import type { Dialer } from '#base/port/dialer'
 import type { Disk } from '#base/port/disk'
 import type { Hashing } from '#base/port/hashing'
 import type { Logger } from '#base/port/logger'
@@ -150,6 +151,8 @@ export interface SinkServices {
   readonly fileAppends: Semaphore
   /** Clients of object storage. The simulator has none. */
   readonly backends: Backends | undefined
+  /** Set for a tenant. A sink whose client library opens its own sockets must connect through it. */
+  readonly dialer?: Dialer | undefined
   readonly local: LocalTopics
   readonly sql: SourceClients['sqlWriter']
   /** Creates an HTTP client with its own connection pool. */

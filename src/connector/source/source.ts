@@ -4,9 +4,11 @@
 // The runtime promises:
 //   - One node of the cluster receives at a time, except for a few seconds during failover. HTTP sources run at all nodes.
 //   - A message reported as safe is stored, filtered out or permanently rejected. Only then may the source acknowledge it.
+
 import type { z } from 'zod'
 import type { PlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
+import type { Dialer } from '#base/port/dialer'
 import type { Hashing } from '#base/port/hashing'
 import type { SourceClients } from '#base/port/source-client'
 import type { AmqpGateway } from '#contract/client/amqp-gateway'
@@ -85,6 +87,8 @@ export interface SourceServices {
   readonly clock: Clock
   readonly hashing: Pick<Hashing, 'hmac' | 'isEqual'>
   readonly socket: SourceClients['socket']
+  /** Set for a tenant. A source whose client library opens its own sockets must connect through it. */
+  readonly dialer?: Dialer | undefined
   /** The records of a Kafka batch, by the number of its codec. Throws invalid and tooLarge. */
   readonly decompress: (codec: number, bytes: Buffer) => Buffer | Promise<Buffer>
   /** Absent on a node that runs without AMQP. */

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Archive backends on Node.js and optional npm drivers.
+
 import { createHash } from 'node:crypto'
 import { Socket } from 'node:net'
 import { resolve } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { Semaphore } from '#base/async/semaphore'
 import type { Backends, DatabaseAddress, ExternalDirectory, SqlConnection, WebClient } from '#base/port/backends'
+import type { Dialer } from '#base/port/dialer'
 import { connectSql } from '../sql/connect-sql.ts'
 import { NodeDirectory } from './node-directory.ts'
 import { NodeWebClient } from './node-web-client.ts'
@@ -29,8 +31,8 @@ export class NodeBackends implements Backends {
     return connectSql(address, lifetime, { isWriter: true, createSocket: () => new Socket() })
   }
 
-  web(authority: string | undefined): WebClient {
-    return new NodeWebClient(authority)
+  web(authority: string | undefined, dialer?: Dialer): WebClient {
+    return new NodeWebClient(authority, dialer)
   }
 
   async digest(algorithm: 'md5' | 'sha256', parts: readonly Buffer[]): Promise<Buffer> {

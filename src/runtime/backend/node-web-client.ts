@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // An HTTP client for large binary bodies.
+
 import { type IncomingMessage, Agent as PlainAgent, request as requestPlain } from 'node:http'
 import { request as requestTls, Agent as TlsAgent } from 'node:https'
 import type { WebClient, WebRequest, WebResponse } from '#base/port/backends'
+import type { Dialer } from '#base/port/dialer'
 
 /** Close idle connections before S3 does, at about 20 s. */
 const POOL = Object.freeze({ keepAlive: true, timeout: 15_000 })
@@ -10,15 +12,17 @@ const POOL = Object.freeze({ keepAlive: true, timeout: 15_000 })
 export class NodeWebClient implements WebClient {
   readonly #plain = new PlainAgent(POOL)
   readonly #tls: TlsAgent
+  readonly #dialer: Dialer | undefined
 
-  constructor(authority: string | undefined) {
+  constructor(authority: string | undefined, dialer?: Dialer) {
+    this.#dialer = dialer
     this.#tls = new TlsAgent({ ...POOL, ...(authority !== undefined && { ca: authority }) })
   }
 
   send({ method, url, headers, body, answerBytesMax }: WebRequest, signal: AbortSignal): Promise<WebResponse> {
     const length = method === 'PUT' ? { 'content-length': body.reduce((sum, part) => sum + part.length, 0) } : {}
-    const options = { method, headers: { ...headers, ...length }, signal }
     return new Promise((resolve, reject) => {
+      const options = { method, headers: { ...headers, ...length }, signal, ...this.#dialer?.options(url.hostname) }
       const request =
         url.protocol === 'https:'
           ? requestTls(url, { ...options, agent: this.#tls })

@@ -1,18 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 // Outbound TCP and TLS connections for the CLI and connectors.
+
 import { connect as connectPlain, isIP, type Socket } from 'node:net'
-import { connect as connectTls } from 'node:tls'
+import { type ConnectionOptions, connect as connectTls } from 'node:tls'
+import { isPlatformError } from '#base/error'
 import type { OutgoingSocket, SocketAddress, SocketHandler } from '#base/port/source-client'
+import type { NodeDialer } from './node-dialer.ts'
 
 /** The handler is never called before this returns. */
-export function openSocket({ host, port, tls }: SocketAddress, handler: SocketHandler): OutgoingSocket {
+export function openSocket({ host, port, tls }: SocketAddress, handler: SocketHandler, dialer?: NodeDialer): OutgoingSocket {
   let reason: string | undefined
-  const socket = tls === undefined ? connectPlain({ host, port, noDelay: true }) : openTls(host, port, tls)
+  const options = tls && tlsOptionsOf(tls)
+  const socket = (dialer?.connect(host, port, options) ?? connectFreely(host, port, options)).setNoDelay(true)
   socket.once(tls === undefined ? 'connect' : 'secureConnect', () => handler.opened())
   socket.on('data', (chunk: Buffer) => handler.received(chunk))
   socket.on('drain', () => handler.drained())
   socket.on('error', (error: NodeJS.ErrnoException) => {
-    reason = error.code ?? error.message
+    reason = isPlatformError(error) ? error.message : (error.code ?? error.message)
   })
   socket.once('close', () => handler.closed(reason))
   return {
@@ -24,14 +28,12 @@ export function openSocket({ host, port, tls }: SocketAddress, handler: SocketHa
   }
 }
 
-function openTls(host: string, port: number, { ca, cert, key, isVerified }: NonNullable<SocketAddress['tls']>): Socket {
-  return connectTls({
-    host,
-    port,
-    rejectUnauthorized: isVerified,
-    ...(isIP(host) === 0 && { servername: host }),
-    ...(ca !== undefined && { ca }),
-    ...(cert !== undefined && { cert }),
-    ...(key !== undefined && { key }),
-  }).setNoDelay(true)
-}
+const tlsOptionsOf = ({ ca, cert, key, isVerified }: NonNullable<SocketAddress['tls']>): ConnectionOptions => ({
+  rejectUnauthorized: isVerified,
+  ...(ca !== undefined && { ca }),
+  ...(cert !== undefined && { cert }),
+  ...(key !== undefined && { key }),
+})
+
+const connectFreely = (host: string, port: number, tls: ConnectionOptions | undefined): Socket =>
+  tls === undefined ? connectPlain({ host, port }) : connectTls({ host, port, ...(isIP(host) === 0 && { servername: host }), ...tls })

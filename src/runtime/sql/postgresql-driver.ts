@@ -98,7 +98,13 @@ function cancelAndClose(client: Client, socket: Socket): void {
   const request = Buffer.alloc(16)
   for (const [at, field] of [request.length, CANCEL_REQUEST_CODE, processID, secretKey].entries()) request.writeInt32BE(field | 0, 4 * at)
   const { host, port } = client
-  const canceller = host.startsWith('/') ? connect(`${host}/.s.PGSQL.${port}`) : connect(port, socket.remoteAddress ?? host)
+  const address = host.startsWith('/') ? { path: `${host}/.s.PGSQL.${port}` } : socket.remoteAddress && { host: socket.remoteAddress, port }
+  // The connection is lost already, and the name could resolve to another server by now.
+  if (!address) {
+    socket.destroy()
+    return
+  }
+  const canceller = connect(address)
   const close = (): void => {
     canceller.destroy()
     socket.destroy()

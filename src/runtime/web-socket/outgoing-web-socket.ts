@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // An outbound WebSocket, as a byte stream.
+
 import { WebSocket } from 'ws'
 import { messageOf } from '#base/error'
+import type { Dialer } from '#base/port/dialer'
 import type { OutgoingSocket, SocketHandler, WebSocketAddress } from '#base/port/source-client'
 
 const HANDSHAKE_MS_MAX = 20_000
@@ -11,14 +13,18 @@ const MESSAGE_BYTES_MAX = 1024 * 1024
 const QUEUED_BYTES_MAX = 32 * 1024
 
 /** The handler is never called before this returns. Writes before `opened` are dropped. */
-export function openWebSocket({ url, subprotocol, ca, cert, key }: WebSocketAddress, handler: SocketHandler): OutgoingSocket {
+export function openWebSocket(
+  { url, subprotocol, ca, cert, key }: WebSocketAddress,
+  handler: SocketHandler,
+  dialer?: Dialer,
+): OutgoingSocket {
   let socket: WebSocket | undefined
   let reason: string | undefined
   try {
     const options = { ca, cert, key, handshakeTimeout: HANDSHAKE_MS_MAX, maxPayload: MESSAGE_BYTES_MAX, perMessageDeflate: false }
-    socket = new WebSocket(url, subprotocol, options)
+    socket = new WebSocket(url, subprotocol, { ...options, ...dialer?.options(new URL(url).hostname) })
   } catch (error) {
-    // A malformed URL or key.
+    // A malformed URL or key, or a refused host.
     queueMicrotask(() => handler.closed(messageOf(error)))
   }
   socket?.on('open', () => handler.opened())

@@ -7,6 +7,7 @@ const refuse = (): never => {
 }
 
 export const NO_SOURCES: SourceClients = Object.freeze({
+  confinedTo: () => NO_SOURCES,
   sql: refuse,
   sqlWriter: refuse,
   redis: refuse,

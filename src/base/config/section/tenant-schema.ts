@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of [[tenant]], which the admin API accepts too.
+import { isHostEntry } from '../../allowed-hosts.ts'
 import { TENANT_NAME, TENANT_NAME_EXPECTED } from '../../tenant-name.ts'
 import { choice, integer, optional, size, tables, text, texts } from '../key.ts'
 
@@ -40,7 +41,7 @@ export const TENANTS = tables(
     connectorHosts: optional(
       texts({
         example: ['db.acme.example', '10.1.0.0/16'],
-        pattern: /^[^\s,]{1,255}$/,
+        pattern: { test: (text) => text.length <= 255 && isHostEntry(text) },
         expected: 'a host name, an IP address or a CIDR range',
         text: 'The hosts that connectors and links of the tenant may reach. Default: none.',
       }),

@@ -18,7 +18,7 @@ import { type AccountFactory, TokenSource } from './token-source.ts'
 import type { UserSource } from './user-source.ts'
 import { WebSource } from './web-source.ts'
 
-export type SourcePorts = Pick<Ports, 'clock' | 'random' | 'hashing' | 'logger' | 'files' | 'sources'>
+export type SourcePorts = Pick<Ports, 'clock' | 'random' | 'hashing' | 'logger' | 'files' | 'sources' | 'authenticationSources'>
 
 type Row<L extends (typeof SOURCE_LISTS)[number]> = AuthenticationSettings[L][number]
 
@@ -101,7 +101,7 @@ export class SourceSet {
     index: number,
     accept: AccountFactory,
   ): { readonly source: UserSource; readonly bounds: SourceBounds } {
-    const { sources } = this.#ports
+    const { authenticationSources: sources = this.#ports.sources } = this.#ports
     const rowOf = <L extends typeof list>(name: L): Row<L> => settings[name][index] as Row<L>
     switch (list) {
       case 'jwt': {
@@ -177,7 +177,7 @@ export class SourceSet {
   }
 
   #keysOf({ secret, publicKey, jwksUrl, issuer = '', ...row }: Row<'jwt'>): TokenKeys {
-    const { sources } = this.#ports
+    const { authenticationSources: sources = this.#ports.sources } = this.#ports
     if (secret !== undefined) return new SecretKey(Buffer.from(secret))
     if (publicKey !== undefined) return new FileKey(publicKey, this.#ports)
     const limits = { ...limitsOf(row), connectionsMax: 1, answerBytesMax: KEY_SET_BYTES_MAX }

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Connection settings, client construction and error classification, shared by the Kafka sink and source.
+
 import type kafkajs from 'kafkajs'
-import type { Kafka, SASLOptions } from 'kafkajs'
+import type { ISocketFactory, Kafka, SASLOptions } from 'kafkajs'
 import { z } from 'zod'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import { messageOf } from '#base/error'
 import { isLinkLocal } from '#base/ip-network'
 import { loadOptional } from '#base/optional-package'
+import type { Dialer } from '#base/port/dialer'
 import type { BridgeRoute } from '../loop-detection.ts'
 import { CA_CERTIFICATE, connectionOutcome } from '../server.ts'
 import { DURATION } from '../setting.ts'
@@ -56,7 +58,7 @@ export interface KafkaClient {
 }
 
 /** Connects to nothing. Rejects with platformUnsupported when the package is missing. */
-export async function openClient(settings: ClusterSettings, name: string): Promise<KafkaClient> {
+export async function openClient(settings: ClusterSettings, name: string, dialer: Dialer | undefined): Promise<KafkaClient> {
   const { brokers, username, password = '', mechanism, tls, ca, client_cert: cert, client_key: key, timeout } = settings
   const { default: library } = await loadOptional('kafkajs', () => import('kafkajs'))
   await disableIdlePolling()
@@ -65,6 +67,7 @@ export async function openClient(settings: ClusterSettings, name: string): Promi
     brokers: [...brokers],
     ssl: (tls || ca !== undefined || cert !== undefined) && { ca, cert, key },
     ...(username !== undefined && { sasl: { mechanism, username, password } as SASLOptions }),
+    ...(dialer !== undefined && { socketFactory: socketFactoryOf(dialer) }),
     connectionTimeout: Math.min(timeout, 10_000),
     requestTimeout: timeout,
     // Enough to try each broker. The runtime does the waiting, and shows why.
@@ -73,6 +76,14 @@ export async function openClient(settings: ClusterSettings, name: string): Promi
   })
   return { library, kafka }
 }
+
+const KEEP_ALIVE_MS = 60_000
+
+/** Also checks the brokers that the cluster advertises. */
+const socketFactoryOf =
+  (dialer: Dialer): ISocketFactory =>
+  ({ host, port, ssl, onConnect }) =>
+    (dialer.connect(host, port, ssl || undefined, onConnect) as ReturnType<ISocketFactory>).setKeepAlive(true, KEEP_ALIVE_MS)
 
 /**
  * kafkajs 2.2.4 polls each connection's queue every millisecond, even when it is empty. This patch runs the timer only while requests

@@ -90,7 +90,7 @@ class KafkaSink implements Sink {
 
   async #send(records: readonly KafkaRecord[]): Promise<WriteOutcome> {
     const { timeout, compression } = this.#settings
-    this.#producer ??= connectProducer(this.#settings, this.#services.name)
+    this.#producer ??= connectProducer(this.#settings, this.#services)
     const producer = this.#producer
     const topicMessages = byTopic(records)
     try {
@@ -141,8 +141,8 @@ class KafkaSink implements Sink {
   }
 }
 
-async function connectProducer(settings: Settings, name: string): Promise<Producer> {
-  const { library, kafka } = await openClient(settings, name)
+async function connectProducer(settings: Settings, { name, dialer }: SinkServices): Promise<Producer> {
+  const { library, kafka } = await openClient(settings, name, dialer)
   // When this client repeats a request, it leaves out partitions that have moved to a broker which has answered already, and reports success.
   const producer = kafka.producer({ createPartitioner: library.Partitioners.DefaultPartitioner, retry: { retries: 0 } })
   try {

@@ -3,6 +3,7 @@
 
 import { z } from 'zod'
 import { loadOptional } from '#base/optional-package'
+import type { Dialer } from '#base/port/dialer'
 import { type Encoded, encodeEach } from '../record-error.ts'
 import { recordJson } from '../record-json.ts'
 import { CA_CERTIFICATE, connectionOutcome, serverUrl } from '../server.ts'
@@ -43,10 +44,12 @@ type Connection = Awaited<ReturnType<typeof connect>>
 
 class MongodbSink implements Sink {
   readonly #settings: Settings
+  readonly #dialer: Dialer | undefined
   #connection: Promise<Connection> | undefined
   #options: CollectionOptions | undefined
 
-  constructor(settings: Settings) {
+  constructor(settings: Settings, dialer: Dialer | undefined) {
+    this.#dialer = dialer
     this.#settings = settings
   }
 
@@ -56,7 +59,7 @@ class MongodbSink implements Sink {
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
     const { collection, timeout } = this.#settings
-    this.#connection ??= connect(this.#settings).catch((error: unknown) => {
+    this.#connection ??= connect(this.#settings, this.#dialer).catch((error: unknown) => {
       this.#connection = undefined
       throw error
     })
@@ -92,7 +95,7 @@ class MongodbSink implements Sink {
   }
 }
 
-async function connect({ url, ca, timeout }: Settings) {
+async function connect({ url, ca, timeout }: Settings, dialer: Dialer | undefined) {
   const { MongoClient, BSON } = await loadOptional('mongodb', () => import('mongodb'))
   const client = new MongoClient(url, {
     appName: 'robustmq',
@@ -100,6 +103,8 @@ async function connect({ url, ca, timeout }: Settings) {
     connectTimeoutMS: timeout,
     socketTimeoutMS: 2 * timeout,
     ...(ca !== undefined && { tls: true, ca }),
+    // The driver offers no way to check the addresses that a replica set advertises.
+    ...(dialer && { directConnection: true, ...dialer.options(new URL(url).hostname) }),
   })
   // Pending operations reject with the same error.
   client.on('error', () => undefined)
@@ -151,7 +156,7 @@ export const MONGODB_SINK = sinkType({
   schema: SCHEMA,
   secrets: [],
   batch: () => ({ records: 500, waitMs: 1000 }),
-  open: (settings) => new MongodbSink(settings),
+  open: (settings, { dialer }) => new MongodbSink(settings, dialer),
   preview: (_, record) => {
     const { id, ...others } = recordJson(record)
     return { _id: id, ...others }

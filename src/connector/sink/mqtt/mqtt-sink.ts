@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Publishes messages to a remote MQTT broker. A hop count prevents loops between bridged brokers.
-import type { IClientPublishOptions, IConnackPacket, MqttClient } from 'mqtt'
+
+import type { IClientOptions, IClientPublishOptions, IConnackPacket, MqttClient } from 'mqtt'
 import { z } from 'zod'
+import { withoutBrackets } from '#base/allowed-hosts'
 import { PlatformError } from '#base/error'
+import { parseIpAddress } from '#base/ip-network'
 import { loadOptional } from '#base/optional-package'
+import type { Dialer } from '#base/port/dialer'
 import { byName } from '../headers.ts'
 import { type BridgeRoute, markLeaving, mayLeave } from '../loop-detection.ts'
 import { encodeEach } from '../record-error.ts'
@@ -76,14 +80,14 @@ const RECEIVE_MAXIMUM = 65_535
 
 class MqttSink implements Sink {
   readonly #settings: Settings
-  readonly #services: Pick<SinkServices, 'name' | 'cluster' | 'clock'>
+  readonly #services: Pick<SinkServices, 'name' | 'cluster' | 'clock' | 'dialer'>
   readonly #route: BridgeRoute
   #connection: Promise<Connection> | undefined
   readonly #lock = new ConnectionLock()
   /** The smallest payload size that has caused a disconnect. */
   #refusedBytes = Number.POSITIVE_INFINITY
 
-  constructor(settings: Settings, services: Pick<SinkServices, 'name' | 'cluster' | 'clock'>) {
+  constructor(settings: Settings, services: Pick<SinkServices, 'name' | 'cluster' | 'clock' | 'dialer'>) {
     this.#settings = settings
     this.#services = services
     this.#route = { cluster: services.cluster, url: settings.url, hopsMax: settings.hops_max }
@@ -212,7 +216,7 @@ class MqttSink implements Sink {
   async #connect(lost: () => void): Promise<Connection> {
     // A CommonJS package's exports are under `default`, in the bundle too.
     const { default: mqtt } = await loadOptional('mqtt', () => import('mqtt'))
-    const { name, cluster } = this.#services
+    const { name, cluster, dialer } = this.#services
     const {
       url,
       username,
@@ -226,6 +230,7 @@ class MqttSink implements Sink {
     const options = { clientId, protocolVersion: 5, clean: true, reconnectPeriod: 0, connectTimeout: timeout } as const
     const client = mqtt.connect(url, {
       ...options,
+      ...(dialer && (await confinedOptions(new URL(url), dialer))),
       ...(ca !== undefined && { ca }),
       ...(cert !== undefined && { cert }),
       ...(key !== undefined && { key }),
@@ -246,6 +251,13 @@ class MqttSink implements Sink {
       throw error
     }
   }
+}
+
+/** MQTT.js passes socket options on only for a WebSocket, so other transports are given the address itself. */
+async function confinedOptions({ protocol, hostname }: URL, dialer: Dialer): Promise<IClientOptions> {
+  if (protocol.startsWith('ws')) return { hostname, wsOptions: dialer.options(hostname) }
+  const address = await dialer.resolve(hostname)
+  return { host: address, hostname: address, ...(parseIpAddress(withoutBrackets(hostname)) === undefined && { servername: hostname }) }
 }
 
 /** The rejections among the first `count` records. */

@@ -70,7 +70,7 @@ class RabbitmqSink implements Sink {
     const forget = (): void => {
       if (this.#connection === opening) this.#connection = undefined
     }
-    this.#connection ??= openConnection(this.#settings, forget)
+    this.#connection ??= openConnection(this.#settings, this.#services, forget)
     const opening = this.#connection
     let connection: Connection | undefined
     try {
@@ -141,9 +141,13 @@ const messageOf = (settings: Settings, record: SinkRecord): Message => ({
   properties: propertiesOf(record),
 })
 
-async function openConnection({ url, queue, exchange, ca, timeout }: Settings, lost: () => void): Promise<Connection> {
+async function openConnection(
+  { url, queue, exchange, ca, timeout }: Settings,
+  { dialer }: SinkServices,
+  lost: () => void,
+): Promise<Connection> {
   const { connect } = await loadOptional('amqplib', () => import('amqplib'))
-  const model = await connect(url, { timeout, ...(ca !== undefined && { ca: [ca] }) })
+  const model = await connect(url, { timeout, ...(ca !== undefined && { ca: [ca] }), ...dialer?.options(new URL(url).hostname) })
   const connection: Connection = { model, idle: [], blockedBy: undefined }
   model.on('error', lost).on('close', lost)
   model.on('blocked', (reason: string) => {

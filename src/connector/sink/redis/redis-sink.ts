@@ -3,7 +3,6 @@
 // retries.
 import { z } from 'zod'
 import { loadOptional } from '#base/optional-package'
-import type { Clock } from '#base/port/clock'
 import { payloadOf } from '#contract/record/payload'
 import { encodeEach } from '../record-error.ts'
 import { answerWithin, CA_CERTIFICATE, connectionOutcome, serverUrl } from '../server.ts'
@@ -61,7 +60,7 @@ class RedisSink implements Sink {
     const forget = (): void => {
       if (this.#client === opening) this.#client = undefined
     }
-    this.#client ??= connect(this.#settings, this.#services.clock, forget)
+    this.#client ??= connect(this.#settings, this.#services, forget)
     const opening = this.#client
     try {
       return await this.#run(await opening, records)
@@ -119,11 +118,13 @@ function commandOf({ stream, max_length, command }: Settings, record: SinkRecord
   return ['XADD', fillTemplate(stream, record, requiredText), ...trim, '*', ...fields]
 }
 
-async function connect({ url, ca, timeout }: Settings, clock: Clock, lost: () => void) {
+async function connect({ url, ca, timeout }: Settings, { clock, dialer }: SinkServices, lost: () => void) {
   const { createClient } = await loadOptional('redis', () => import('redis'))
-  const socket = { connectTimeout: timeout, reconnectStrategy: false as const }
+  const socket = { connectTimeout: timeout, reconnectStrategy: false as const, ...dialer?.options(new URL(url).hostname) }
   const trust = ca === undefined ? {} : { tls: true as const, ca }
-  const client = createClient({ url, disableOfflineQueue: true, socket: { ...socket, ...trust } })
+  // A maintenance notification would move the client to an address of the server's choice.
+  const pinned = dialer && { maintNotifications: 'disabled' as const }
+  const client = createClient({ url, ...pinned, disableOfflineQueue: true, socket: { ...socket, ...trust } })
   client.on('error', () => client.isReady || lost())
   try {
     // `connectTimeout` does not cover the login.

@@ -64,9 +64,9 @@ export class Membership {
   }
 
   async #join(): Promise<void> {
-    const { name, cluster } = this.#services
+    const { name, cluster, dialer } = this.#services
     const { group: groupId = `robustmq-${cluster}-${name}`, start } = this.#settings
-    const client = await openClient(this.#settings, name)
+    const client = await openClient(this.#settings, name, dialer)
     provideCodecs(client, this.#services.decompress)
     const consumer = client.kafka.consumer({
       groupId,
