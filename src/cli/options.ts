@@ -24,6 +24,8 @@ export type ValueType =
   | 'properties'
   /** KEY=VALUE, as an object. */
   | 'table'
+  /** Like 'table', but 'unlimited' and 'none' are null, and commas make a list. */
+  | 'changes'
   /** Keys to unset, as an object of nulls. */
   | 'absent'
   | { readonly from: number; readonly to: number }
@@ -179,9 +181,11 @@ function convert(type: ValueType, text: string, previous: unknown): { readonly v
       return assign(text, null)
     case 'pairs':
     case 'properties':
+    case 'changes':
     case 'table': {
       const [, name, value = ''] = (type === 'properties' ? /^(.+?)(?:=|: )(.*)$/su : /^([^=]+)=(.*)$/su).exec(text) ?? []
       if (name === undefined) return { expected: 'NAME=VALUE' }
+      if (type === 'changes') return assign(name, parseChange(value))
       return type === 'table' ? assign(name, parseSetting(value)) : append([name, value])
     }
   }
@@ -191,6 +195,12 @@ function convert(type: ValueType, text: string, previous: unknown): { readonly v
 function parseSetting(text: string): unknown {
   const looksLikeJson = /^(true|false|-?\d{1,15}|\[.*\]|".*")$/su.test(text)
   return looksLikeJson ? (parseJson(text) ?? text) : text
+}
+
+function parseChange(text: string): unknown {
+  if (text === 'unlimited' || text === 'none') return null
+  const value = parseSetting(text)
+  return typeof value === 'string' && value.includes(',') ? value.split(',').map((member) => member.trim()) : value
 }
 
 export const longNames = (options: readonly Option[]): readonly string[] =>

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Calls the admin API and turns its failures into actionable messages.
 
+import { ERROR_CODES } from '#base/error-code'
 import type { HttpOutcome } from '#base/port/http'
 import { valueOrUndefined } from '#base/value/json'
 import { longNames } from '../options.ts'
@@ -16,6 +17,8 @@ export interface Target {
   readonly token: string | undefined
   /** The message to show if the token is rejected. */
   readonly advice: string
+  /** The value of --tenant, which every request names. */
+  readonly tenant?: string | undefined
 }
 
 export type ApiResult =
@@ -50,7 +53,7 @@ interface Problem {
 
 /** `command` maps the fields of validation errors to their command-line names. */
 export async function callAdmin(shell: Pick<Shell, 'send'>, target: Target, command: Command, call: Call): Promise<ApiResult> {
-  const query = Object.entries(call.query).flatMap(([name, value]) =>
+  const query = Object.entries({ ...call.query, ...(target.tenant !== undefined && { tenant: target.tenant }) }).flatMap(([name, value]) =>
     [value].flat().map((one) => `${encodeURIComponent(name)}=${encodeURIComponent(String(one))}`),
   )
   let isStreaming = false
@@ -96,6 +99,8 @@ function eventReader(onEvent: (event: unknown) => void): (text: string) => void 
 function explain(target: Target, command: Command, status: number, { code = '', detail = '', errors = [] }: Problem): ApiResult {
   const isLogin = command.words === 'login'
   if (status === 401 && !isLogin) return failed(target.advice, code)
+  if (status === 400 && target.tenant !== undefined && errors.some(({ field, message }) => field === 'query' && /\btenant\b/.test(message)))
+    return { kind: 'failed', problem: `ctl ${command.words} does not act inside a tenant: leave --tenant out`, isUsage: true, code }
   if (status === 400 && errors.length > 0) {
     const each = errors.map(({ field, message }) => `${nameOf(command, field)}: ${printable(message)}`)
     return { kind: 'failed', problem: each.join('\n'), isUsage: true, code }
@@ -133,5 +138,9 @@ function unreachable(url: string, reason: string): string {
 function jsonOf({ contentType, body }: Extract<HttpOutcome, { kind: 'answered' }>): unknown {
   return /\bjson\b/.test(contentType) ? valueOrUndefined(body, Number.POSITIVE_INFINITY) : undefined
 }
+
+/** Whether a failure with this code may pass by itself. */
+export const isTransient = (code: string): boolean =>
+  Object.values(ERROR_CODES).some(({ name, retry }) => name === code && retry !== 'never')
 
 const failed = (problem: string, code: string): ApiResult => ({ kind: 'failed', problem, isUsage: false, code })

@@ -22,6 +22,7 @@ import { SeriesMerger, type SeriesRow } from './series-merger.ts'
 import type { Shell } from './shell.ts'
 import { countText, followSplit } from './split-progress.ts'
 import { logInBySso } from './sso-login.ts'
+import { deleteTenant, previewDeletion } from './tenant-deletion.ts'
 
 /** 0 success, 1 failure, 2 invalid usage or configuration. */
 export type ExitCode = 0 | 1 | 2
@@ -76,10 +77,11 @@ async function execute(invocation: Invocation, shell: Shell): Promise<ExitCode> 
   await readFiles(shell, command, values)
   const found = await findTarget(shell, common)
   if (found.kind === 'failed') return fail(shell, found)
-  if (common.watchSeconds === undefined) return executeOnce(shell, found.target, command, values, common)
+  const target = { ...found.target, tenant: common.tenant }
+  if (common.watchSeconds === undefined) return executeOnce(shell, target, command, values, common)
   for (;;) {
     if (shell.columns !== undefined) shell.out(CLEAR)
-    const code = await executeOnce(shell, found.target, command, values, common)
+    const code = await executeOnce(shell, target, command, values, common)
     if (code !== 0) return code
     await pause(shell.clock, common.watchSeconds * 1000)
   }
@@ -100,6 +102,7 @@ async function executeOnce(shell: Shell, target: Target, command: Command, value
   if (command.shows === 'series') return showSeries(shell, target, command, values, common)
   if (command.shows === 'move') return showMove(shell, target, command, values, common)
   if (command.shows === 'split') return showSplit(shell, target, command, values, common)
+  if (command.shows === 'erasure') return showErasure(shell, target, command, values, common)
   const isStream = command.shows === 'events'
   const onEvent = (event: unknown): void => shell.out(`${common.isJson ? printableJson(event) : eventText(command, event, shell)}\n`)
   const saving = { send: (request: AdminRequest) => shell.saveBackup(request, String(values.get('local.file'))) }
@@ -143,6 +146,20 @@ async function showSplit(shell: Shell, target: Target, command: Command, values:
   const result = await followSplit(shell, target, command, kind, await callAdmin(shell, target, command, callOf(command, values)))
   if (result.kind === 'failed') return fail(shell, result)
   shell.out(common.isJson ? `${printableJson(result.reply)}\n` : `the cluster has ${countText(kind, values.get('body.to'))}\n`)
+  return 0
+}
+
+async function showErasure(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {
+  const isDryRun = values.has('local.dryRun')
+  const result = await (isDryRun ? previewDeletion : deleteTenant)(shell, target, command, callOf(command, values))
+  if (result.kind === 'failed') return fail(shell, result)
+  const name = printable(String(values.get('path.name')))
+  if (common.isJson) shell.out(`${printableJson(result.reply ?? { done: true })}\n`)
+  else if (!isDryRun) shell.out(`tenant ${name} is erased\n`)
+  else {
+    shell.out(recordText(result.reply, shell.clock.realtime()))
+    shell.out(`dry run: all this would be erased, with the users, operators and settings of ${name}\n`)
+  }
   return 0
 }
 

@@ -14,6 +14,7 @@ export interface CommonOptions {
   /** 'section.key=value', in order. */
   readonly settings: readonly string[]
   readonly url: string | undefined
+  readonly tenant: string | undefined
   readonly isJson: boolean
   /** The refresh interval; undefined to run once. */
   readonly watchSeconds: number | undefined
@@ -42,6 +43,7 @@ const COMMON_OPTIONS: readonly Option[] = [
   option('url URL', 'url', 'Admin API address (default: ROBUSTMQ_URL, or that of the last login)'),
   option('config FILE', 'config', 'Take the address and password from the configuration of a local node'),
   option('set section.key=value', 'set', 'Override a key of --config', 'list'),
+  option('tenant NAME', 'tenant', "Act in this tenant (default: the operator's own, or default)"),
   option('output FORMAT', 'output', 'table (default) or json', ['table', 'json']),
   option('escaped', 'escaped', 'Read escapes in names as ctl prints them, such as \\x00'),
   option('help', 'help', 'Show this help'),
@@ -125,6 +127,7 @@ function parseCommand(command: Command, words: readonly string[]): CommandLine {
       file: args.text('config'),
       settings: args.texts('set'),
       url: args.text('url'),
+      tenant: args.text('tenant'),
       isJson: args.text('output') === 'json',
       watchSeconds: args.has('watch') ? seconds : undefined,
       limit: args.has('all') ? Number.POSITIVE_INFINITY : args.number('limit'),
@@ -135,7 +138,7 @@ function parseCommand(command: Command, words: readonly string[]): CommandLine {
 /** Stores the positional arguments under the keys of the command's operands. Returns the first error. */
 function addOperands({ operands, words }: Command, args: ParsedArgs): string | undefined {
   const count = args.positionals.length
-  const isVariadic = ['table', 'absent', 'list', 'pairs'].includes(String(operands.at(-1)?.type))
+  const isVariadic = ['table', 'changes', 'absent', 'list', 'pairs'].includes(String(operands.at(-1)?.type))
   if (count < operands.filter(({ isOptional }) => !isOptional).length || (count > operands.length && !isVariadic)) {
     const usage = operands.map(({ name, isOptional }) => (isOptional ? `[${name}]` : name)).join(' ')
     const advice = count > operands.length && operands.length > 0 ? '; quote values that contain spaces' : ''

@@ -47,6 +47,7 @@ export interface Command {
    * - 'bulk': the count after the `done` participle; a dry run also lists its sample
    * - 'move': the progress of the move that the request has started, until it ends
    * - 'split': the progress of the split that the request has started, until it ends
+   * - 'erasure': the progress of a tenant's deletion, until it ends; a dry run shows the tenant's usage
    * - 'nothing': the `done` message
    * - 'backup': a summary, after saving the body to `local.file`
    */
@@ -62,6 +63,7 @@ export interface Command {
     | 'bulk'
     | 'move'
     | 'split'
+    | 'erasure'
     | 'nothing'
     | 'backup'
   readonly columns: readonly Column[]

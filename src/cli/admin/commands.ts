@@ -21,6 +21,7 @@ import { NODE_COMMANDS, OPERATOR_COMMANDS, STORAGE_COMMANDS } from './noun/node-
 import { ROCKETMQ_COMMANDS } from './noun/rocketmq-commands.ts'
 import { SCHEMA_COMMANDS } from './noun/schema-commands.ts'
 import { SPLIT_COMMANDS } from './noun/split-commands.ts'
+import { TENANT_COMMANDS } from './noun/tenant-commands.ts'
 
 export const SHELLS = ['bash', 'zsh'] as const
 
@@ -54,6 +55,7 @@ export const COMMANDS: readonly Command[] = [
   ...CONNECTOR_COMMANDS,
   ...NODE_COMMANDS,
   ...SPLIT_COMMANDS,
+  ...TENANT_COMMANDS,
   ...OPERATOR_COMMANDS,
   ...AUDIT_COMMANDS,
   ...LOGIN_COMMANDS,

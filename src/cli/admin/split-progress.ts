@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Follows a split until it ends. The cluster carries it out, so interrupting the command does not cancel it.
 import { sleep } from '#base/async/sleep'
-import { ERROR_CODES } from '#base/error-code'
 import type { SplitKind, SplitStep } from '#contract/client/cluster/group-split'
 import { printable } from '../text/terminal-text.ts'
-import { type ApiResult, callAdmin, type Target } from './admin-client.ts'
+import { type ApiResult, callAdmin, isTransient, type Target } from './admin-client.ts'
 import type { Command } from './command.ts'
 import type { Shell } from './shell.ts'
 
@@ -19,7 +18,6 @@ interface SplitReply {
 const POLL_MS = 500
 /** Polls may fail for this long, as they do while the node restarts or a leader is elected. */
 const OUTAGE_MS_MAX = 60_000
-const TRANSIENT = Object.values(ERROR_CODES).flatMap(({ name, retry }) => (retry === 'never' ? [] : [name]))
 const ADVICE = 'robustmq ctl cluster splits shows its progress'
 
 /** Reports progress on standard error. Resolves with the kind's final `SplitReply`, or with a failure. */
@@ -31,7 +29,7 @@ export async function followSplit(shell: Shell, target: Target, command: Command
   for (;;) {
     let line: string
     if (result.kind === 'failed') {
-      if (!TRANSIENT.includes(result.code) || shell.clock.monotonic() - answeredMs > OUTAGE_MS_MAX)
+      if (!isTransient(result.code) || shell.clock.monotonic() - answeredMs > OUTAGE_MS_MAX)
         return { ...result, problem: `${result.problem}\nthe split continues; ${ADVICE}` }
       line = `progress is unknown: ${result.problem}`
     } else {

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+// Commands that manage tenants. Other commands act inside a tenant with --tenant.
+import { type Command, columns, command, operand, option } from '../command.ts'
+
+const NAME = operand('NAME', 'path.name', 'Name of the tenant: lower-case letters, digits and "-"')
+
+export const TENANT_COMMANDS: readonly Command[] = [
+  command('tenants list', 'GET /tenants', 'List the tenants other than default', {
+    shows: 'pages',
+    columns: columns('NAME name', 'STATE state', 'CREATED createdAt time', 'SETTINGS settings'),
+  }),
+  command('tenants show', 'GET /tenants/{name}', 'Show a tenant', { operands: [NAME] }),
+  command('tenants set', 'PATCH /tenants/{name}', 'Create a tenant or change its settings: tenants set acme connections=5000', {
+    operands: [
+      NAME,
+      {
+        ...operand('KEY=VALUE...', 'body.settings', 'Keys of a [[tenant]] table; unlimited or none removes a key', 'changes'),
+        isOptional: true,
+      },
+    ],
+  }),
+  command('tenants replace', 'PUT /tenants/{name}', 'Create a tenant or replace all its settings', {
+    operands: [NAME, { ...operand('KEY=VALUE...', 'body.settings', 'Keys of a [[tenant]] table', 'changes'), isOptional: true }],
+  }),
+  command('tenants suspend', 'PUT /tenants/{name}/suspend', "Disconnect a tenant's clients and pause its connectors; its data is kept", {
+    operands: [NAME],
+    done: 'tenant {name} is suspended',
+  }),
+  command('tenants resume', 'DELETE /tenants/{name}/suspend', 'Resume a suspended tenant', {
+    operands: [NAME],
+    done: 'tenant {name} is resumed',
+  }),
+  command('tenants delete', 'DELETE /tenants/{name}', 'Delete a tenant, and wait until all its data is erased', {
+    operands: [NAME],
+    options: [
+      option('confirm NAME', 'query.confirm', "The tenant's name again; required unless --dry-run is given"),
+      option('dry-run', 'local.dryRun', 'Only show what would be erased'),
+    ],
+    shows: 'erasure',
+  }),
+]
