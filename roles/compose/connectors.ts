@@ -61,6 +61,7 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
     schemas: host.schemas,
     supportsFormat9: host.supportsFormat9,
     searches,
+    quota: broker.shared.quota,
   })
   const links = new LinkService(connectors, sites, engine, ports.clock, nodes)
   return { connectors, sites, routes: [...connectorRoutes(service), ...connectorTypeRoutes(), ...linkRoutes(links)] }

@@ -39,7 +39,14 @@ export function composeStack(config: Config, { protocols, auditFeed, setTopics, 
   const { ports, meta, engine, nodes, cluster } = deps
   const otherEngines = (): readonly number[] => (cluster?.roster.members('engine') ?? []).filter((node) => node !== config.nodeId)
   const stored = clusterTopicDirectory(nodes, engine, otherEngines)
-  const searches: Searches = new Searches(ports, engine, { properties: decodeMessageProperties, schemas: () => broker.catalog })
+  const quota = deps.tenancy.kind === 'tenant' ? deps.tenancy.quota : undefined
+  for (const key of ['sessions', 'subscriptions'] as const)
+    quota?.countStored(
+      key,
+      () => meta.usage()[key],
+      () => meta.catchUpUsage(),
+    )
+  const searches: Searches = new Searches(ports, engine, { properties: decodeMessageProperties, schemas: () => broker.catalog, quota })
   const broker = new Broker({ ...deps, topics: stored, searches }, config, protocols)
   const topics = new TopicSettings(meta.topicSettings, ports.logger, config.topic, [setTopics, (topics) => broker.setTopics(topics)])
   meta.topicSettings.validateWith((row, earlier) => broker.validateTopic(row, earlier) ?? storageProblem(row))

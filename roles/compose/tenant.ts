@@ -7,7 +7,7 @@ import { tenantConfig } from '#base/config/tenant-config'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
-import type { Broker, ClusterDeps, TenantInstance } from '#broker'
+import { type Broker, type ClusterDeps, type QuotaExchange, quotaProblem, type TenantInstance, type TenantQuota } from '#broker'
 import type { AuditFeed, AuditRecorder } from '#contract/client/audit'
 import type { ClusterLiveness, LivenessListener } from '#contract/client/cluster/cluster-liveness'
 import type { Tenant, TenantDirectory } from '#contract/client/tenant-directory'
@@ -26,13 +26,15 @@ export interface TenantHost extends Pick<StackDeps, 'protocols' | 'storageProble
   readonly engine: EngineService
   readonly tenants: TenantDirectory
   readonly node: Broker['node']
+  readonly quotas: QuotaExchange
   /** Undefined on a standalone node. */
   readonly cluster: { readonly deps: ClusterDeps; readonly rpc: TenantRpc; readonly listeners: Set<LivenessListener> } | undefined
 }
 
 export interface RunningTenant extends TenantInstance, TenantRoutes {
   readonly stack: Stack
-  /** The alarms of the tenant's own connectors and links. */
+  readonly quota: TenantQuota
+  /** The alarms of the tenant's own quotas, connectors and links. */
   readonly alarms: Alarms
 }
 
@@ -48,7 +50,8 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
   const cluster = host.cluster && rpc && { ...host.cluster.deps, ...rpc, liveness: livenessOf(host.cluster, onStopped) }
   const nodes = new AllNodes(config.nodeId, ports.clock, cluster)
   const alarms = new Alarms(ports.clock, ports.logger, ports.metrics)
-  const tenancy = { kind: 'tenant', tenant: () => host.tenants.numbered(id) ?? tenant, node: host.node } as const
+  const quota = host.quotas.open(id)
+  const tenancy = { kind: 'tenant', tenant: () => host.tenants.numbered(id) ?? tenant, node: host.node, quota } as const
   const setTopics: StackDeps['setTopics'] = (topics) => engine.setTopics(topics)
   const own = { ports, meta, engine, nodes, alarms, cluster, tenancy, setTopics, audit: auditOf(host.audit, name) }
   const stack = composeStack(config, { ...own, protocols, storageProblem, auditFeed: NO_AUDIT_FEED })
@@ -60,11 +63,13 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
     const outcome = await lifecycle.stop()
     if (outcome.kind === 'unclean') ports.logger.log('warn', 'a tenant did not stop cleanly', { problems: outcome.problems.join('; ') })
     isClosed = true
+    host.quotas.close(id)
     for (const view of [rpc, engine, meta]) view?.close()
     for (const stopped of onStopped) stopped()
   }
   return {
     stack,
+    quota,
     alarms,
     routes: new Map(routes.map((route) => [routeName(route), route])),
     start: async () => void (await lifecycle.start(components)),
@@ -72,6 +77,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
     reload: (next) => lifecycle.reload(tenantConfig(next, name)),
     checkAlarms: () => {
       for (const component of components) component.reportAlarms?.(alarms)
+      alarms.report('tenant_quota', quotaProblem(quota))
     },
     whenStopped: (stopped) => {
       if (isClosed) stopped()

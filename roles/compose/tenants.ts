@@ -4,15 +4,25 @@ import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure } from '#base/error'
 import { qualifiedName } from '#base/tenant-name'
-import { type Broker, type ClusterDeps, FileTenants, TenantEraser, TenantInstances, type TenantTable, tenantRoutes } from '#broker'
+import {
+  type Broker,
+  type ClusterDeps,
+  FileTenants,
+  TenantEraser,
+  TenantInstances,
+  type TenantTable,
+  tenantRoutes,
+  usageRoute,
+} from '#broker'
 import type { LivenessListener } from '#contract/client/cluster/cluster-liveness'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { TransactionBarrier, TransactionPause } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
 import { TenantRpc } from '#server'
+import { composeQuotas } from './quotas.ts'
 import { composeTenant, type RunningTenant, type TenantHost } from './tenant.ts'
 
-export interface TenantsDeps extends Omit<TenantHost, 'cluster' | 'tenants' | 'node'> {
+export interface TenantsDeps extends Omit<TenantHost, 'cluster' | 'tenants' | 'node' | 'quotas'> {
   /** That of `default`. */
   readonly broker: Broker
   readonly tenants: TenantTable
@@ -29,7 +39,8 @@ export interface ComposedTenants {
 
 export function composeTenants(config: Config, { nodes, cluster, broker, ...deps }: TenantsDeps): ComposedTenants {
   const { ports, meta, engine, tenants } = deps
-  const host = { ...deps, node: broker.node, cluster: cluster && sharedCluster(cluster) }
+  const { exchange, monitor, logSizes } = composeQuotas(config, { ...deps, nodes, cluster })
+  const host = { ...deps, node: broker.node, quotas: exchange, cluster: cluster && sharedCluster(cluster) }
   const instances = new TenantInstances(ports, config, tenants, (tenant, current) => composeTenant(host, tenant, current))
   const eraser = new TenantEraser(ports, {
     table: tenants,
@@ -46,7 +57,8 @@ export function composeTenants(config: Config, { nodes, cluster, broker, ...deps
       : undefined
   const file = new FileTenants(ports, config, tenants, conflictOf)
   const routes = tenantRoutes({ table: tenants, conflictOf, isInFile: (name) => file.has(name) })
-  return { instances, routes, components: [file, eraser, instances] }
+  const usage = usageRoute({ tenants, nodes, logSizes, instanceOf: (id) => instances.ifRunning(id) })
+  return { instances, routes: [...routes, usage], components: [file, eraser, exchange, monitor, instances] }
 }
 
 function sharedCluster(deps: ClusterDeps): TenantHost['cluster'] {

@@ -16,6 +16,7 @@ import type { KvClient, KvShards } from '#contract/client/kv-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { PartitionClient } from '#contract/client/partition-client'
 import type { QueueClient } from '#contract/client/queue-client'
+import type { QuotaGuard } from '#contract/client/quota-guard'
 import type { RangeQueueClient } from '#contract/client/range-queue-client'
 import type { SearchClient } from '#contract/client/search-client'
 import type { ShareClient } from '#contract/client/share-client'
@@ -132,6 +133,8 @@ export interface SharedServices {
   readonly network: NetworkServices
   readonly observers: Observers
   readonly moves: Moves
+  /** The tenant's quotas on numbers of objects; undefined for `default`. Scopes apply those on clients and messages. */
+  readonly quota?: QuotaGuard | undefined
 }
 
 /** Protocols reach schemas only through their scopes. */
@@ -161,12 +164,14 @@ export function composeShared(
     () => operation,
   )
   const metrics = createBrokerMetrics(clock, ports.metrics, gauges)
-  const schemas = new SchemaRegistry(meta.tables, clock)
+  const quota = deps.tenancy.kind === 'tenant' ? deps.tenancy.quota : undefined
+  const schemas = new SchemaRegistry(meta.tables, clock, quota)
   const shard = (topic: string): Shard => messaging.router.shard(topic)
   const guards = new SchemaGuards(schemas, { refusals, metrics: ports.metrics, shard })
   const messaging: Messaging = composeMessaging(ports, config, meta, store, {
     sequences: producerSequences,
     shareDeps: cluster,
+    quota,
     settings: () => currentConfig().mqtt,
     retentionMs: () => currentConfig().engine.retention.maxAge,
     logger,
@@ -202,9 +207,14 @@ export function composeShared(
     limits: metrics.limits,
     traffic: metrics.traffic,
   }
-  const scopes = new ClientScopes({ clock, router, publisher, deadlines: network.deadlines, ...rules, ...reporting }, config)
+  const scopes = new ClientScopes({ clock, router, publisher, quota, deadlines: network.deadlines, ...rules, ...reporting }, config)
   const moves = new Moves(ports, nodes)
-  return { shared: { scopes, messaging: { ...messaging, producerSequences }, network, observers, moves }, operation, schemas, guards }
+  return {
+    shared: { scopes, messaging: { ...messaging, producerSequences }, network, observers, moves, quota },
+    operation,
+    schemas,
+    guards,
+  }
 }
 
 const claimsOf = (tenancy: BrokerTenancy, config: () => Config): TenantClaims =>

@@ -6,6 +6,7 @@ import { expiryTime } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { MetaClient } from '#contract/client/meta-client'
+import type { QuotaGuard } from '#contract/client/quota-guard'
 import type { ShareClient } from '#contract/client/share-client'
 import { CursorSaver } from './consumer/cursor-saver.ts'
 import { RetryingReads } from './consumer/retrying-reads.ts'
@@ -62,6 +63,7 @@ export interface MessagingHost {
   readonly mayPublishDelayed: DelayedPermission
   readonly submitDelayed: SubmitMessage
   readonly guardOf: GuardOf
+  readonly quota?: QuotaGuard | undefined
   /** Flushes buffered output to subscribers. */
   flush(): void
   /** Cluster services for shared subscriptions. Absent on a single node. */
@@ -86,11 +88,12 @@ export function composeMessaging(
     settings,
     () => metrics.unretained,
     () => expiryTime(clock),
+    host.quota,
   )
   const lagTracker = new LagTracker(config.metaAddrs.length > 0)
   const publisher = new Publisher(store, clock, () => router.invalidate(), retainedQuota, lagTracker, metrics.answered, ports.memory)
   const { mqtt } = config
-  const delayed = new DelayedMessages(meta, host.submitDelayed, sequences, ports, logger, mqtt, mayPublishDelayed)
+  const delayed = new DelayedMessages(meta, host.submitDelayed, sequences, ports, logger, mqtt, mayPublishDelayed, host.quota)
   const durableLogs = durableLogsOf(store)
   const saver = new CursorSaver(meta, clock, logger)
   const services = { clock, logger, metrics, events, saver, durableLogs }

@@ -5,6 +5,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
 import type { MessageProperties } from '#contract/client/message-client'
+import type { QuotaGuard } from '#contract/client/quota-guard'
 import type {
   FoundMessages,
   InvalidQuery,
@@ -37,25 +38,33 @@ const BUDGETS: Budgets = {
 }
 const INVALID_TOKEN: InvalidQuery = { mistakeIn: 'after', message: 'expected the `next` of an earlier response to the same query' }
 
+interface SearchDeps extends Pick<ScanDeps, 'schemas'> {
+  readonly properties: (headers: Buffer) => MessageProperties
+  readonly quota?: QuotaGuard | undefined
+}
+
 export class Searches implements SearchClient, Component {
   readonly name = 'searches'
   readonly #deps: ScanDeps
   readonly #thread: SearchWorker
   readonly #decode: (headers: Buffer) => MessageProperties
   readonly #budgets: Budgets
+  readonly #quota: QuotaGuard | undefined
   #requests = 0
   #isStopped = false
 
   constructor(
     { clock, threads }: Pick<Ports, 'clock' | 'threads'>,
     store: ScanDeps['store'],
-    { properties, schemas }: Pick<ScanDeps, 'schemas'> & { readonly properties: (headers: Buffer) => MessageProperties },
+    { properties, schemas, quota }: SearchDeps,
     budgets = BUDGETS,
   ) {
     this.#thread = new SearchWorker(clock, threads)
     this.#deps = { clock, store, thread: this.#thread, schemas }
     this.#decode = properties
     this.#budgets = budgets
+    this.#quota = quota
+    quota?.countLocal('searches', () => this.#requests)
   }
 
   async start(): Promise<void> {}
@@ -81,6 +90,7 @@ export class Searches implements SearchClient, Component {
     if (query.after !== undefined && bookmark === undefined) return INVALID_TOKEN
     if (this.#requests === REQUESTS_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `this node is busy with ${REQUESTS_MAX} searches: try again in a moment`)
+    if (this.#quota?.admits('searches') === false) throw new PlatformError(ERROR_CODES.quotaExceeded, this.#quota.refuse('searches'))
     this.#requests++
     try {
       const isAbandoned = (): boolean => this.#isStopped || query.isAbandoned()
@@ -89,6 +99,7 @@ export class Searches implements SearchClient, Component {
       return (await scan.check()) ?? (await work(scan))
     } finally {
       this.#requests--
+      this.#quota?.released('searches')
     }
   }
 }

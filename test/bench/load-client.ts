@@ -15,6 +15,7 @@ export interface LoadMessage {
 
 export interface LoadSession {
   readonly clean: boolean
+  readonly login?: { readonly username: string; readonly password: string }
   /** The topic of a will of QoS 1. */
   readonly will?: string | undefined
   /** Called with the payload offset of each QoS 1 message. */
@@ -55,14 +56,15 @@ export class LoadClient {
     })
   }
 
-  static async connect(port: number, clientId: string, { clean, will, onPayload }: LoadSession): Promise<LoadClient> {
+  static async connect(port: number, clientId: string, { clean, login, will, onPayload }: LoadSession): Promise<LoadClient> {
     const socket = connect({ port, host: '127.0.0.1', noDelay: true })
     await once(socket, 'connect')
     const client = new LoadClient(socket)
     client.#onPayload = onPayload
-    const flags = (clean ? 0x02 : 0) | (will === undefined ? 0 : 0x0c)
+    const flags = (clean ? 0x02 : 0) | (will === undefined ? 0 : 0x0c) | (login === undefined ? 0 : 0xc0)
     const variable = Buffer.from([0, 4, 0x4d, 0x51, 0x54, 0x54, 4, flags, 0, 0])
     const words = will === undefined ? [clientId] : [clientId, will, 'gone']
+    if (login !== undefined) words.push(login.username, login.password)
     socket.write(packet(0x10, Buffer.concat([variable, ...words.map(text)])))
     await client.until(() => client.#connacks > 0)
     return client

@@ -3,24 +3,27 @@
 // translates the verdict or pause into its own reply (D-1780). Calls are synchronous, and `admit` and `publish` allocate nothing for a
 // valid message.
 import { must } from '#base/assert'
+import { sleep } from '#base/async/sleep'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import { Draft, type Messaging, type OnInvalid, type OutgoingMessage, type PayloadGuard, type PublishOwner, type Shard } from '#messaging'
 import type { ClientHistory } from '../metric/client-history.ts'
 import type { RefusalLog } from '../metric/refusal-log.ts'
 import type { DeadlineWheel, Expiring } from '../network/deadline-wheel.ts'
+import { QUOTA_REASONS } from '../quota/quota-keys.ts'
+import type { TenantQuota } from '../quota/tenant-quota.ts'
 import type { Access } from '../security/access.ts'
 import type { Principal } from '../security/access-rule.ts'
 import type { AccountStatus, Security } from '../security/security.ts'
 import type { MessageSpans } from '../telemetry/message-spans.ts'
 import type { EntryPoint } from './entry-point.ts'
-import { type FlowClient, FlowControl, type FlowDeps, type Pause } from './flow-control.ts'
+import { type FlowClient, FlowControl, type FlowDeps, type Pause, RECHECK_MS } from './flow-control.ts'
 import { PermissionCache, type ResourceKind } from './permission-cache.ts'
 
 /** The schema's action for an invalid payload. After 'dead-letter', the draft is the dead letter, and the caller publishes it. */
 export type PayloadVerdict = 'accept' | 'too-large' | Exclude<OnInvalid, 'count'>
 
-/** After 'quota', the draft has lost its retain flag and may still be published. */
-export type Verdict = PayloadVerdict | 'denied' | 'quota'
+/** After 'quota', the draft has lost its retain flag and may still be published. 'full': the tenant has used up its `stored_bytes`. */
+export type Verdict = PayloadVerdict | 'denied' | 'quota' | 'full'
 
 /** What a scope needs from the connection that it serves. */
 export interface ScopeClient extends FlowClient {
@@ -31,7 +34,7 @@ export interface ScopeClient extends FlowClient {
 }
 
 export interface ScopeDeps extends FlowDeps, Pick<Messaging, 'router' | 'publisher'> {
-  readonly retainedQuota: Pick<Messaging['retainedQuota'], 'admits'>
+  readonly retainedQuota: Pick<Messaging['retainedQuota'], 'admits'> & Partial<Pick<Messaging['retainedQuota'], 'lookUp'>>
   readonly security: Security
   readonly refusals: RefusalLog
   readonly history: ClientHistory
@@ -45,8 +48,13 @@ const BUSY: AppendOutcome = Object.freeze({ kind: 'rejected', reason: 'busy' })
 const REFUSALS: Readonly<Partial<Record<Pause, string>>> = Object.freeze({
   disk: 'the broker is low on disk space',
   memory: 'the broker is low on memory',
+  quota: QUOTA_REASONS.storedBytes,
   rate: 'the client exceeds limits.client_message_rate or limits.client_byte_rate',
 })
+
+/** A message that deletes a retained one frees storage. */
+const takesStorage = (target: Shard, draft: Draft): boolean =>
+  draft.retain ? draft.end > draft.start : draft.logIn(target) !== target.transient
 
 export class ClientScope implements Expiring {
   /** Totals since the login. Bytes are packets for MQTT, batches for Kafka, and payloads otherwise. */
@@ -54,10 +62,16 @@ export class ClientScope implements Expiring {
   bytesIn = 0
   messagesOut = 0
   bytesOut = 0
+  /** Set by `ClientScopes` for a connection that counts towards a quota. */
+  onClosed: (() => void) | undefined
   readonly #deps: ScopeDeps
   readonly #entry: EntryPoint
   readonly #client: ScopeClient
   readonly #flow: FlowControl
+  /** Undefined for `default`, and for messages that were acknowledged earlier. */
+  readonly #quota: TenantQuota | undefined
+  /** The client's place in the queue of its tenant's delivery rate; 0 for none. */
+  #deliveryTicket = 0
   /** Undefined for operators, connectors and deferred messages, to which client ACLs do not apply. */
   #access: Access | undefined
   #permissions: PermissionCache | undefined
@@ -68,6 +82,7 @@ export class ClientScope implements Expiring {
     this.#entry = entry
     this.#client = client
     this.#flow = new FlowControl(deps, client)
+    this.#quota = entry.kind === 'deferred' ? undefined : deps.quota
     this.#access = access
     if (Number.isFinite(this.expiresAtMs)) deps.deadlines.add(this)
   }
@@ -136,6 +151,7 @@ export class ClientScope implements Expiring {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#flow.close()
+    this.onClosed?.()
     this.#watchExpiry()
     const { clientId, isIdLabel } = this.principal
     if (isIdLabel === true && clientId !== '')
@@ -149,16 +165,25 @@ export class ClientScope implements Expiring {
     return this.#deps.router.shard(topic)
   }
 
-  /** Applies the ACL, the size limit, the schema and the retained quota. `delayedName` is the '$delayed/…' name of a delayed publish. */
+  /** Applies the ACL, the size limit, the schema and the quotas. `delayedName` is the '$delayed/…' name of a delayed publish. */
   admit(target: Shard, draft: Draft, delayedName?: string): Verdict {
     if (this.#access?.mayPublish(target.topic, draft.qos, draft.retain, delayedName) === false) return this.#deny(target, draft)
+    if (this.#quota?.isFull === true && (delayedName !== undefined || takesStorage(target, draft))) return this.#refuseAsFull(target, draft)
     // When a delayed message is due, it is counted if invalid, and checked against the quota.
     if (delayedName !== undefined) return this.#validate(target, draft, target.guard?.onInvalid === 'count' ? undefined : target.guard)
     const verdict = this.validate(target, draft)
     if (verdict !== 'accept' || !draft.retain || this.#deps.retainedQuota.admits(target, draft.end - draft.start)) return verdict
     draft.retain = false
-    this.logRefusal('a message is not retained: a limit on retained messages (mqtt.retained_max_…) is reached', target.topic)
+    this.logRefusal('a message is not retained: a limit on retained messages (mqtt.retained_max_…, or a quota) is reached', target.topic)
     return 'quota'
+  }
+
+  /**
+   * At the tenant's quota, a retained message may only replace another. Resolves when `admit` knows whether the topic has one; undefined
+   * if there is nothing to wait for.
+   */
+  prepareRetained(target: Shard): Promise<void> | undefined {
+    return this.#quota && this.#deps.retainedQuota.lookUp?.(target)
   }
 
   /** The part of `admit` that reads the payload, for a protocol that authorizes a whole batch with `may`. */
@@ -216,7 +241,7 @@ export class ClientScope implements Expiring {
     if (isAdmitted && !this.#deps.publisher.isStoreFailing(draft.deadLetterShard ?? target, draft))
       return this.publish(target, draft, owner, tag)
     const invalid: AppendOutcome = this.#reports(verdict) ? { kind: 'rejected', reason: 'invalid', problem: draft.problem } : DROPPED
-    const outcome = isAdmitted ? BUSY : invalid
+    const outcome = isAdmitted || verdict === 'full' ? BUSY : invalid
     queueMicrotask(() => owner?.published(tag, outcome))
     return target.transient
   }
@@ -260,26 +285,39 @@ export class ClientScope implements Expiring {
     return this.#flow.throttleMs
   }
 
-  /** Accounts for a chunk or request that has been received, and returns whether the next one must wait. */
-  charge(messages: number, bytes: number): Pause {
+  /** Whether this much input would exceed a rate of the tenant. A protocol that charges whole chunks then charges at once. */
+  exceedsQuota(messages: number, bytes: number): boolean {
+    const rates = this.#quota?.rates
+    return rates !== undefined && (messages > rates.messageRate.credit || bytes > rates.byteRate.credit)
+  }
+
+  /**
+   * Accounts for a chunk or request that has been received, and returns whether the next one must wait. The tenant's rates count only
+   * `messageBytes`, so that they do not pause a consumer for its acknowledgements.
+   */
+  charge(messages: number, bytes: number, messageBytes = bytes): Pause {
+    if (this.#quota !== undefined && messages > 0) this.#flow.takeQuota(this.#quota, messages, messageBytes)
     this.messagesIn += messages
     this.bytesIn += bytes
     this.#entry.traffic.received(messages, bytes)
     if (this.#flow.take(this.#entry, messages, bytes))
       this.#deps.refusals.log(this.principal, 'a client is throttled by a limit on its message rate or byte rate')
-    return this.#flow.check(messages > 0, false)
+    return this.#flow.check(messages > 0)
   }
 
-  /** Whether a new message must wait. `isStorageFull`: the protocol's own store, such as the queues, has used up its disk budget. */
-  gate(isStorageFull = false): Pause {
-    return this.#flow.check(true, isStorageFull)
+  /** Whether a new message must wait. Only a publisher to queues passes `areQueuesFull`: whether they have used up their disk budget. */
+  gate(areQueuesFull?: boolean): Pause {
+    const isOverQuota = areQueuesFull === undefined ? this.#quota?.isFull : this.#quota?.areQueuesFull
+    return this.#flow.check(true, areQueuesFull === true ? 'disk' : isOverQuota === true ? 'quota' : undefined)
   }
 
   /** `gate` for a request that is refused instead of paused. Such a caller bounds its own backlog. Returns the reason, if any. */
-  refusal(isStorageFull = false): string | undefined {
+  refusal(areQueuesFull?: boolean): string | undefined {
     // Each refused request counts as a limit reached.
     this.#flow.pause = 'none'
-    return REFUSALS[this.gate(isStorageFull)]
+    const pause = this.gate(areQueuesFull)
+    const rate = pause === 'rate' ? this.#flow.exceededRate : undefined
+    return rate === undefined ? REFUSALS[pause] : QUOTA_REASONS[rate]
   }
 
   /** Resolves when the pause has ended, or the scope is closed. */
@@ -287,11 +325,38 @@ export class ClientScope implements Expiring {
     return this.#flow.resumed()
   }
 
-  /** Accounts for deliveries to the client. */
-  sent(messages: number, bytes: number): void {
+  /** Accounts for deliveries to the client. Returns whether the next ones must wait for the tenant's delivery rate. */
+  sent(messages: number, bytes: number): boolean {
     this.messagesOut += messages
     this.bytesOut += bytes
     this.#entry.traffic.sent(messages, bytes)
+    if (this.#quota === undefined) return false
+    this.#quota.messagesOut += messages
+    this.#deliveryTicket = this.#quota.take('deliveryByteRate', bytes)
+    return this.#deliveryTicket !== 0
+  }
+
+  /** How much longer deliveries must wait. */
+  get deliveryWaitMs(): number {
+    return this.#quota?.rates.deliveryByteRate.waitMs(this.#deliveryTicket) ?? 0
+  }
+
+  /** The most that one response should deliver: a second's worth of the tenant's rate. */
+  get deliveryBytesMax(): number {
+    return this.#quota?.limitOf('deliveryByteRate') ?? Number.POSITIVE_INFINITY
+  }
+
+  /** Resolves when the deliveries so far are within the rate, or the scope is closed. */
+  async deliveriesResumed(): Promise<void> {
+    const [rate, ticket] = [this.#quota?.rates.deliveryByteRate, this.#deliveryTicket]
+    for (let waitMs = rate?.waitMs(ticket) ?? 0; waitMs > 0 && !this.#isClosed; waitMs = rate?.waitMs(ticket) ?? 0)
+      await sleep(this.#deps.clock, Math.min(waitMs, RECHECK_MS))
+  }
+
+  #refuseAsFull({ topic }: Shard, draft: Draft): Verdict {
+    draft.problem = must(this.#quota, 'only a quota makes a scope full').refuse('storedBytes')
+    this.logRefusal(`a message is refused: ${draft.problem}`, topic)
+    return 'full'
   }
 
   #deny({ topic }: Shard, draft: Draft): Verdict {

@@ -26,6 +26,10 @@ export type Opened =
   | { readonly kind: 'opened'; readonly scope: ClientScope }
   | { readonly kind: 'banned'; readonly ban: Ban }
   | { readonly kind: 'flapping' }
+  | { readonly kind: 'quota'; readonly reason: string; readonly isRate: boolean }
+
+/** How a login counts towards its tenant's connections: as one more, in place of the client's previous one, or, over HTTP, not at all. */
+export type Occupancy = 'adds' | 'replaces' | 'none'
 
 const NO_CLIENT: ScopeClient = Object.freeze({ reauthorize: () => {} })
 
@@ -72,18 +76,24 @@ export class ClientScopes {
    * Admits an authenticated client. The caller closes the scope when the client leaves. An id that the broker has assigned never
    * returns, so it is not counted for flapping.
    */
-  open(protocol: string, access: Access, client: ScopeClient, isIdAssigned = false): Opened {
+  open(protocol: string, access: Access, client: ScopeClient, isIdAssigned = false, occupancy: Occupancy = 'adds'): Opened {
     const { security, flapping, limits } = this.#deps
     const { principal } = access
     const entry = this.#entryOf(protocol)
     const ban = security.banOf(principal)
     if (ban !== undefined) return { kind: 'banned', ban }
-    if (!entry.detectsFlapping || isIdAssigned || flapping.admit(flappingIdOf(protocol, principal), principal.userName)) {
-      if (this.#config.audit.clientLogins) this.#deps.audit.record(loginEntry(protocol, principal), OUTCOME.done)
-      return { kind: 'opened', scope: new ClientScope(this.#deps, entry, client, access) }
+    if (entry.detectsFlapping && !isIdAssigned && !flapping.admit(flappingIdOf(protocol, principal), principal.userName)) {
+      limits.flapping.add(1)
+      return { kind: 'flapping' }
     }
-    limits.flapping.add(1)
-    return { kind: 'flapping' }
+    const quota = occupancy === 'none' ? undefined : this.#deps.quota
+    const exceeded = quota?.connect(occupancy === 'replaces')
+    if (quota !== undefined && exceeded !== undefined)
+      return { kind: 'quota', reason: quota.refuse(exceeded), isRate: exceeded === 'connectRate' }
+    if (this.#config.audit.clientLogins) this.#deps.audit.record(loginEntry(protocol, principal), OUTCOME.done)
+    const scope = new ClientScope(this.#deps, entry, client, access)
+    if (quota !== undefined) scope.onClosed = () => quota.disconnect()
+    return { kind: 'opened', scope }
   }
 
   /** Logs each configured rule that misses one of the open `protocols`, once. */

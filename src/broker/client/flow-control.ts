@@ -7,9 +7,11 @@ import type { PublisherHold } from '../alarm/publisher-hold.ts'
 import type { ListenerTraffic } from '../listener/listener-traffic.ts'
 import type { OperationMetrics } from '../metric/operation-metrics.ts'
 import type { Backpressure } from '../network/backpressure.ts'
+import type { TenantQuota } from '../quota/tenant-quota.ts'
 import type { EntryPoint } from './entry-point.ts'
 
-export type Pause = 'none' | 'disk' | 'memory' | 'rate' | 'backlog'
+/** 'quota': the tenant has used up its `stored_bytes`. */
+export type Pause = 'none' | 'disk' | 'memory' | 'quota' | 'rate' | 'backlog'
 
 type Alarm = Pick<PublisherHold, 'raised' | 'wait' | 'forget'>
 
@@ -18,6 +20,8 @@ export interface FlowDeps {
   readonly alarms: Readonly<Record<'disk' | 'memory', Alarm>>
   readonly backpressure: Backpressure
   readonly limits: OperationMetrics['limits']
+  /** Undefined for `default`. */
+  readonly quota?: TenantQuota | undefined
 }
 
 /** What a protocol may add to the node's reasons for a pause. */
@@ -31,6 +35,8 @@ export interface FlowClient {
 }
 
 const NO_SESSION = -1
+/** A tenant's quota may be raised during a pause. */
+export const RECHECK_MS = 1_000
 
 export class FlowControl {
   /** The result of the last check. */
@@ -44,6 +50,9 @@ export class FlowControl {
   #byteRate: RateLimit | undefined
   /** When the debt of the rate limits is repaid, on the monotonic clock. */
   #throttledUntilMs: number | undefined
+  /** The client's places in the queues of its tenant's rates; 0 for none. */
+  #messageTicket = 0
+  #byteTicket = 0
   /** Alarms pause only publishers, because consumers free the resources. */
   #isPublishing = false
   #resumed: Promise<void> | undefined
@@ -57,6 +66,16 @@ export class FlowControl {
 
   /** How much longer the rate limits pause the client. */
   get throttleMs(): number {
+    return Math.max(this.#ownThrottleMs, this.#waitMs('messageRate', this.#messageTicket), this.#waitMs('byteRate', this.#byteTicket))
+  }
+
+  /** The rate quota of the tenant that pauses the client, if any. */
+  get exceededRate(): 'messageRate' | 'byteRate' | undefined {
+    if (this.#waitMs('messageRate', this.#messageTicket) > 0) return 'messageRate'
+    return this.#waitMs('byteRate', this.#byteTicket) > 0 ? 'byteRate' : undefined
+  }
+
+  get #ownThrottleMs(): number {
     if (this.#throttledUntilMs === undefined) return 0
     const leftMs = Math.ceil(this.#throttledUntilMs - this.#deps.clock.monotonic())
     if (leftMs <= 0) this.#throttledUntilMs = undefined
@@ -78,15 +97,23 @@ export class FlowControl {
     return isOver
   }
 
+  /** Takes published messages from the tenant's rates. */
+  takeQuota(quota: TenantQuota, messages: number, bytes: number): void {
+    this.#messageTicket = quota.take('messageRate', messages)
+    this.#byteTicket = quota.take('byteRate', bytes)
+  }
+
   noteExternal(intake: LogIntake): void {
     if (this.#intake?.isFull !== true) this.#intake = intake
   }
 
-  check(isPublishing: boolean, isStorageFull: boolean): Pause {
+  /** `storage` is the reason why the client's messages cannot be stored, if there is one. */
+  check(isPublishing: boolean, storage?: 'disk' | 'quota'): Pause {
     this.#isPublishing = isPublishing || (this.#resumed !== undefined && this.#isPublishing)
-    const pause = isStorageFull ? 'disk' : this.#reason()
+    const pause = storage ?? this.#reason()
     if (pause === this.pause) return pause
     if (pause === 'disk' || pause === 'memory') this.#deps.limits[pause === 'disk' ? 'disk_free' : 'memory_high'].add(1)
+    if (pause === 'quota') this.#deps.quota?.refuse('storedBytes')
     this.pause = pause
     return pause
   }
@@ -101,6 +128,10 @@ export class FlowControl {
   close(): void {
     this.#isClosed = true
     this.#cancelWait?.()
+  }
+
+  #waitMs(key: 'messageRate' | 'byteRate', ticket: number): number {
+    return ticket === 0 ? 0 : (this.#deps.quota?.rates[key].waitMs(ticket) ?? 0)
   }
 
   #throttle(limit: keyof FlowDeps['limits'], waitMs: number): boolean {
@@ -132,7 +163,7 @@ export class FlowControl {
           resolve()
         }
       })
-    } while (!this.#isClosed && this.check(false, false) !== 'none')
+    } while (!this.#isClosed && this.check(false) !== 'none')
     this.#resumed = this.#cancelWait = undefined
   }
 
@@ -147,8 +178,8 @@ export class FlowControl {
         return isRelieved()
       },
     }
-    if (reason === 'none' || reason === 'rate') {
-      const timer = clock.after(this.throttleMs, resumeReading)
+    if (reason === 'none' || reason === 'rate' || reason === 'quota') {
+      const timer = clock.after(Math.max(this.#ownThrottleMs, Math.min(this.throttleMs, RECHECK_MS)), resumeReading)
       return () => timer.cancel()
     }
     if (reason === 'backlog') return backpressure.wait(waiter)

@@ -35,6 +35,8 @@ export interface LoginRefusal {
   readonly why: string
   /** The failure is on the server's side, so another attempt may succeed. */
   readonly isRetriable?: boolean
+  /** The credentials are good, but a quota of the tenant is reached. */
+  readonly isOverQuota?: boolean
 }
 
 export type SaslOutcome = { readonly kind: 'challenge' | 'accepted'; readonly data: Buffer } | LoginRefusal
@@ -220,7 +222,9 @@ export class SaslLogin {
       this.#scope.renew(access)
       return this.reauthorize()
     }
-    const opened = isPerRequest || scopes.screen(protocol, principal) ? scopes.open(protocol, access, this.#peer, isPerRequest) : undefined
+    const isScreened = isPerRequest || scopes.screen(protocol, principal)
+    const opened = isScreened ? scopes.open(protocol, access, this.#peer, isPerRequest, isPerRequest ? 'none' : 'adds') : undefined
+    if (opened?.kind === 'quota') return { ...refused(opened.reason), isRetriable: opened.isRate, isOverQuota: true }
     if (opened?.kind === 'banned') return refused(REVOCATIONS.banned)
     if (opened?.kind !== 'opened') return { ...refused('its client has connected too often (security.flapping)'), isRetriable: true }
     this.#scope = opened.scope

@@ -20,7 +20,7 @@ export const CONNECTION_FIELDS = {
   connectedAt: TIME,
   messages: TOTAL,
   bytes: TOTAL,
-  paused: z.enum(['rate', 'disk', 'memory', 'backlog']).optional().describe("Why the client's publishes must wait, if they must."),
+  paused: z.enum(['rate', 'disk', 'memory', 'quota', 'backlog']).optional().describe("Why the client's publishes must wait, if they must."),
 }
 
 export const CONNECTION_QUERY = {

@@ -97,7 +97,8 @@ export class ClientDiagnosis {
     if (alarm !== undefined) {
       const text = `The client's publishes are blocked, because node ${alarm.node} is low on ${alarm.paused === 'disk' ? 'disk space' : 'memory'}.`
       findings.push(hint('paused', text, 'Acknowledgements on the same connection may wait behind them. Check the alarms.'))
-    }
+    } else if (rows.some(({ paused }) => paused === 'quota'))
+      findings.push(hint('paused', "The client's publishes are blocked by its tenant's quota stored_bytes.", 'Free space, or raise it.'))
     return findings
   }
 }

@@ -101,6 +101,7 @@ export class LinkClient implements Departing, ScopeClient {
     const access = scopes.security.accessOf({ ...claimed, userName: account.userName }, account, this.#admission)
     // Reconnecting often is what a link on a bad line does, so it never counts as flapping.
     const opened = scopes.open(LINK_PROTOCOL, access, this, true)
+    if (opened.kind === 'quota') return transient(opened.reason)
     if (opened.kind !== 'opened') return permanent('an operator has banned the site')
     this.scope = opened.scope
     if (this.#isClosed) opened.scope.close()

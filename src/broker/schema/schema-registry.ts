@@ -7,6 +7,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
+import type { QuotaGuard } from '#contract/client/quota-guard'
 import {
   type CompiledSchema,
   FRAME_BYTES,
@@ -44,6 +45,7 @@ export class SchemaRegistry {
   readonly mode: SchemaSetting<Mode>
   readonly compiled: CompiledSchemas
   readonly #share: LoopShare
+  readonly #quota: QuotaGuard | undefined
   readonly #subjects = new Map<string, Subject>()
   #inUse: ReadonlySet<string> = new Set()
   /** Compiles the subjects in use before their payloads arrive. */
@@ -52,7 +54,9 @@ export class SchemaRegistry {
   })
   #isStarted = false
 
-  constructor(tables: ClusterTables, clock: Clock) {
+  constructor(tables: ClusterTables, clock: Clock, quota?: QuotaGuard) {
+    this.#quota = quota
+    quota?.countStored('schemas', () => this.#subjects.size)
     this.versions = new SchemaVersions(tables, clock)
     this.compatibility = new SchemaSetting<Compatibility>(tables, 'compatibility', COMPATIBILITIES)
     this.mode = new SchemaSetting<Mode>(tables, 'mode', MODES)
@@ -156,6 +160,8 @@ export class SchemaRegistry {
       if (same !== undefined && (options.id ?? same.id) === same.id) return same
       this.demandWritable(name)
       this.#demandFree(name, source, options)
+      if (!this.#subjects.has(name) && this.#quota?.admits('schemas') === false)
+        throw new PlatformError(ERROR_CODES.quotaExceeded, this.#quota.refuse('schemas'))
       const obstacle = this.mode.of(name) === 'import' ? undefined : await this.#obstacleAmong(name, source, compiled)
       if (obstacle !== undefined) throw new PlatformError(ERROR_CODES.conflict, obstacle)
       const added = await this.versions.add(serial, name, source, options)

@@ -56,6 +56,7 @@ export class OperatorMessages implements MessageClient {
     const refusal = retain && payload.length === 0 ? undefined : this.#scope.refusal()
     if (refusal !== undefined) throw new PlatformError(ERROR_CODES.quotaExceeded, `the message was not stored: ${refusal}; try again`)
     this.#scope.charge(1, payload.length)
+    if (retain) await this.#scope.prepareRetained(this.#scope.target(message.topic))
     const outcome = await new Promise<AppendOutcome>((resolve) => {
       this.#scope.submit(this.#outgoing(message), { published: (_tag, how) => resolve(how) }, 0)
     })

@@ -3,6 +3,7 @@
 import type { Tenant, TenantDirectory } from '#contract/client/tenant-directory'
 import type { Broker } from '../broker.ts'
 import type { NodeResources } from '../node-resources.ts'
+import type { TenantQuota } from '../quota/tenant-quota.ts'
 
 /** The broker of `default` accepts every connection, and passes on those of other tenants. */
 export interface DefaultTenancy {
@@ -18,6 +19,7 @@ export interface OwnTenancy {
   /** The tenant's current row. */
   readonly tenant: () => Tenant
   readonly node: NodeResources
+  readonly quota: TenantQuota
 }
 
 export type BrokerTenancy = DefaultTenancy | OwnTenancy

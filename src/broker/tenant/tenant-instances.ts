@@ -95,6 +95,12 @@ export class TenantInstances<Instance extends TenantInstance> implements Compone
     for (const [id, { instance, isRunning }] of this.#slots) if (isRunning && instance !== undefined) yield [id, instance]
   }
 
+  /** Starts nothing. */
+  ifRunning(id: TenantId): Instance | undefined {
+    const slot = this.#slots.get(id)
+    return slot?.isRunning === true ? slot.instance : undefined
+  }
+
   /** Whether an instance of the tenant exists in this process, even one that is starting or stopping. */
   has(id: TenantId): boolean {
     return this.#slots.get(id)?.instance !== undefined

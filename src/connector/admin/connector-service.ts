@@ -7,6 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { AUDIT_FILTER } from '#contract/client/audit'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
+import type { QuotaGuard } from '#contract/client/quota-guard'
 import { roundRate } from '#contract/http/route'
 import { type ConnectorTable, type Definition, exportsAudit, needsFormat9, readDefinition } from '../definition/definition.ts'
 import { keepSecrets, withoutSecrets, withReferences } from '../definition/secrets.ts'
@@ -34,6 +35,7 @@ export interface ConnectorState extends Totals {
 
 export interface ConnectorServiceDeps extends Omit<PreviewDeps, 'share'> {
   readonly supportsFormat9: () => boolean
+  readonly quota?: QuotaGuard | undefined
 }
 
 /** The connector status that one node reports. */
@@ -64,6 +66,7 @@ export class ConnectorService {
     this.#cluster = cluster
     this.#connectors = connectors
     this.#clock = clock
+    cluster.quota?.countStored('connectors', () => connectors.known.size)
     this.#nodes = nodes.share<ConnectorRequests>('connectors', {
       wake: async (name) => this.#connectors.supervisors.get(name)?.wake(),
       state: async () => this.#localState(),
@@ -115,8 +118,15 @@ export class ConnectorService {
     // Tools that apply an existing definition again keep working.
     if (JSON.stringify(table) !== JSON.stringify(before?.table)) this.#refuseDefects(definition)
     await this.#connectors.checkHosts(table)
-    if (before === undefined) await this.#connectors.begin(definition)
-    await entries.put(name, { table, isPaused: before?.isPaused ?? false })
+    const { quota } = this.#cluster
+    const reservation = before === undefined ? await quota?.reserve('connectors') : undefined
+    if (quota !== undefined && reservation?.count === 0) throw new PlatformError(ERROR_CODES.quotaExceeded, quota.refuse('connectors'))
+    try {
+      if (before === undefined) await this.#connectors.begin(definition)
+      await entries.put(name, { table, isPaused: before?.isPaused ?? false })
+    } finally {
+      reservation?.release()
+    }
   }
 
   /** Returns false when the connector does not exist. */

@@ -112,7 +112,8 @@ export class Sites implements Component {
       if (!isDetached) channel.write(bytes)
       return channel.queuedBytes() < QUEUED_BYTES_MAX
     }
-    const connection = new LinkConnection(this.#clock, { write, close: () => isDetached || channel.end(CLOSE_MS_MAX) })
+    const close = (): void => void (isDetached || channel.end(CLOSE_MS_MAX))
+    const connection = new LinkConnection(this.#clock, { write, close, scope: () => client.scope })
     const served = this.#serve(client, connection).catch((error: unknown) => refuseFor(connection, error))
     return {
       onData: (chunk: Buffer) => connection.received(chunk),

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // One connection of a link, on either side: framing, the reassembly and acknowledgement of batches, and liveness.
+
 import { isPlatformError } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
+import type { MarkedScope } from '../sink/sink.ts'
 import { BATCH_BYTES_MAX } from './batch-compression.ts'
 import {
   type ControlFrame,
@@ -27,6 +29,8 @@ const PARTIAL_BYTES_MAX = 2 * BATCH_BYTES_MAX
 
 /** The WebSocket, as a byte stream. */
 export interface Wire {
+  /** Applies the tenant's delivery rate. */
+  scope?(): Pick<MarkedScope, 'sent' | 'deliveryWaitMs'> | undefined
   /** False signals backpressure. */
   write(bytes: Buffer): boolean
   /** Sends what was written, if the other side still reads. */
@@ -72,9 +76,13 @@ export class LinkConnection {
   constructor(clock: Clock, wire: Wire) {
     this.#clock = clock
     this.#wire = wire
-    this.#outbox = new Outbox(clock, (bytes) => {
+    const write = (bytes: Buffer): boolean => {
       this.#quietTicks = 0
       return wire.write(bytes)
+    }
+    this.#outbox = new Outbox(clock, write, (bytes) => {
+      const scope = wire.scope?.()
+      return scope?.sent(0, bytes) === true ? scope.deliveryWaitMs : 0
     })
     this.#timer = clock.after(TICK_MS, () => this.#tick())
   }

@@ -4,7 +4,7 @@
 import type { Clock } from '#base/port/clock'
 import type { Random } from '#base/port/random'
 import { RecordError } from '../sink/record-error.ts'
-import type { Refusal, Sink, WriteOutcome } from '../sink/sink.ts'
+import type { MarkedScope, Refusal, Sink, WriteOutcome } from '../sink/sink.ts'
 import type { ConnectorStatus } from './connector-status.ts'
 import type { DeadLetters } from './dead-letters.ts'
 import { PoisonEvidence } from './poison-evidence.ts'
@@ -13,6 +13,8 @@ import type { StoredRecord } from './stored-record.ts'
 
 /** After this many consecutive rejections, the configuration is presumed wrong rather than the records. */
 const REFUSED_MAX = 100
+/** A quota may be raised during a pause. */
+const QUOTA_RECHECK_MS = 1_000
 /** A suspect record is retried this often before other records are compared with it, so that brief errors reorder nothing. */
 const GRACE_RETRIES = 3
 /** New probes between two attempts of a suspect record. Limits the load on a failing target. */
@@ -43,6 +45,8 @@ export interface DeliveryDeps {
   readonly mayWrite: () => boolean
   /** Records in a second; Infinity for no limit. */
   readonly rate: number
+  /** Applies the tenant's delivery rate. */
+  readonly scope?: Pick<MarkedScope, 'sent' | 'deliveryWaitMs'> | undefined
   /** Called once the records are written or dead-lettered. */
   readonly finished: (records: readonly StoredRecord[]) => void
 }
@@ -123,7 +127,7 @@ export class Delivery {
   async #send(batch: readonly StoredRecord[], backlog: Backlog): Promise<void> {
     let records = batch
     let isolation: Isolation | undefined
-    for (let attempt = 0; await this.#admitted(records.length); attempt++) {
+    for (let attempt = 0; await this.#admitted(records); attempt++) {
       const outcome = await this.#write(records, this.#writtenAhead)
       switch (outcome.kind) {
         case 'stopped':
@@ -192,7 +196,7 @@ export class Delivery {
     if (unwritten.every((record) => tried.has(record))) tried.clear()
     const probes = probeOrder(suspect, unwritten).filter((record) => !tried.has(record))
     for (const probe of probes.slice(0, isolation.probesMax)) {
-      if (!(await this.#admitted(1))) return false
+      if (!(await this.#admitted([probe]))) return false
       const outcome = await this.#write([probe], backlog.slice(backlog.indexOf(probe)))
       if (outcome.kind === 'retry') return false
       if (writtenOf([probe], outcome).length > 0) {
@@ -219,8 +223,15 @@ export class Delivery {
   }
 
   /** False when it was stopped before the records could be written. */
-  async #admitted(count: number): Promise<boolean> {
-    const { clock, mayWrite, rate } = this.#deps
+  async #admitted(records: readonly StoredRecord[]): Promise<boolean> {
+    const { clock, mayWrite, rate, scope } = this.#deps
+    const count = records.length
+    while (!this.#isStopped && scope !== undefined && scope.deliveryWaitMs > 0)
+      await this.#waits.sleep(Math.min(scope.deliveryWaitMs, QUOTA_RECHECK_MS))
+    scope?.sent(
+      count,
+      records.reduce((sum, { payload }) => sum + payload.length, 0),
+    )
     if (rate !== Number.POSITIVE_INFINITY) {
       const nowMs = clock.monotonic()
       const atMs = Math.max(nowMs, this.#nextMs)

@@ -132,6 +132,7 @@ export class LinkRun implements Run {
     const connection: LinkConnection = new LinkConnection(ports.clock, {
       write: (bytes) => socket.write(bytes),
       close: () => socket.destroy(),
+      scope: () => this.#services.scopes.connector,
     })
     return connection
   }

@@ -149,6 +149,7 @@ export class SinkRun implements Run, ReaderOwner {
       status: this.#status,
       mayWrite,
       rate,
+      scope: services.scopes.connector,
       finished: (records) => this.#finished(records),
     })
     this.#lanes = [

@@ -116,10 +116,16 @@ export class SourceRun implements Run {
 
   /** Stays disconnected during an alarm, so that the remote system keeps the backlog. Returns false if the run has stopped. */
   async #waitOutAlarm(): Promise<boolean> {
-    const refusal = this.#scope.refusal()
+    const refusal = this.#alarm()
     if (refusal === undefined) return true
     this.#status.failed('retrying', refusal)
-    return await this.#waits.until(() => this.#scope.refusal() === undefined && this.#services.mayWrite())
+    return await this.#waits.until(() => this.#alarm() === undefined && this.#services.mayWrite())
+  }
+
+  /** Why nothing can be stored. A rate only slows the source down. */
+  #alarm(): string | undefined {
+    const refusal = this.#scope.refusal()
+    return refusal !== undefined && this.#scope.gate() === 'rate' ? undefined : refusal
   }
 
   #succeed(): void {
@@ -157,6 +163,8 @@ export class SourceRun implements Run {
         const log = this.#take(message, sequence, receiver, owner, tag)
         if (sequence >= 0 && log !== undefined) logs.set(sequence, log)
       },
+      throttled: () => (this.#scope.gate() === 'rate' ? this.#scope.resumed() : undefined),
+      quotaRefusal: () => (['rate', 'quota'].includes(this.#scope.gate()) ? this.#scope.refusal() : undefined),
       sequences: async () => new Set((await store.unreleased(publisher)).map(({ sequence }) => sequence)),
       release: async (sequence) => {
         const log = logs.get(sequence)
@@ -189,7 +197,7 @@ export class SourceRun implements Run {
   #take(message: ReceivedMessage, sequence: number, receiver: Receiver, owner: PublishOwner, tag: number): LogId | undefined {
     const { ports, mayWrite, frame, messageBytesMax } = this.#services
     const { source, settings, accepts, compute } = this.#definition
-    const refusal = this.#scope.refusal()
+    const refusal = this.#alarm()
     if (refusal !== undefined || !mayWrite()) {
       receiver.settled(tag, false, refusal)
       return undefined

@@ -123,6 +123,9 @@ export interface MarkedScope {
   /** Why a publisher must pause, or 'none'. */
   gate(): string
   resumed(): Promise<void>
+  /** Accounts for deliveries, and returns whether the next ones must wait for the tenant's rate. */
+  sent(messages: number, bytes: number): boolean
+  readonly deliveryWaitMs: number
   charge(messages: number, bytes: number): void
   precheck(message: OutgoingMessage): string | undefined
   submitAll(messages: readonly OutgoingMessage[]): Promise<readonly AppendOutcome[]>

@@ -32,6 +32,10 @@ export interface Ingress {
    * it is released.
    */
   take(message: ReceivedMessage, sequence: number, tag: number): void
+  /** Set while the tenant's rates are exceeded, which `take` ignores. Resolves when the source may take more. */
+  throttled(): Promise<void> | undefined
+  /** The tenant's quota that refuses a new request, if any. */
+  quotaRefusal(): string | undefined
   /** Unreleased sequences, including those of previous owners. */
   sequences(): Promise<ReadonlySet<number>>
   /** Resolves when the sequence can be reused. */

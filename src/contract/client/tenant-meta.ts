@@ -34,6 +34,8 @@ export interface TenantMeta extends MetaClient {
   routes(): readonly ApiRoute[]
   /** Valid once `duties.start` has resolved, and lags as DutyClient does. */
   usage(): TenantUsage
+  /** Resolves when the sessions and subscriptions of `usage` include all that was committed before the call. */
+  catchUpUsage(): Promise<void>
   /** Ends the view's watches, tables and notices, and keeps its data. Idempotent. The client of `default` ends only with the node. */
   close(): void
 }

@@ -343,6 +343,11 @@ export class EngineService implements MessagingEngine, Component {
     return this.#bytes.byTenant()
   }
 
+  /** For a log of any tenant. */
+  holdsQueues(log: LogId): boolean {
+    return this.#table.holdsQueues(log)
+  }
+
   /** Call about once a second while tenants exist. The low-disk purger drops no unread message of a tenant that was never reported. */
   setTenantStorage(limits: ReadonlyMap<TenantId, TenantStorage>): void {
     this.#quotas.set(limits)

@@ -19,6 +19,7 @@ import type { DelayedClient, DelayedEntry, DelayedKey, DelayedMessage } from '#c
 import type { DutyClient } from '#contract/client/duty-client'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
+import type { QuotaGuard } from '#contract/client/quota-guard'
 import type { ShardStore } from '../directory/shard-store.ts'
 import { Duty } from '../nodes/duty.ts'
 import type { PublishOwner } from '../producer/batch-owners.ts'
@@ -52,6 +53,7 @@ export const DELAYED_LOG: LogId = -1
 /** Above all packet ids and all will message sequences, which are session epochs. */
 const SEQUENCE_FIRST = 0x8000_0000
 const BATCH_BYTES = 1 << 20
+const TENANT_QUOTA = "the tenant's quota delayed"
 
 const APPENDED: AppendOutcome = Object.freeze({ kind: 'appended', basePosition: 0 })
 const UNKNOWN: ScheduleOutcome = Object.freeze({ kind: 'unknown' })
@@ -68,6 +70,7 @@ export class DelayedMessages {
   readonly #mayPublish: DelayedPermission
   readonly #duties: DutyClient
   readonly #duty: Duty
+  readonly #quota: QuotaGuard | undefined
   /** Ids of the messages being published or cancelled here. */
   readonly #inFlight = new Set<number>()
   #limits: DelayedLimits
@@ -84,7 +87,10 @@ export class DelayedMessages {
     logger: Logger,
     limits: DelayedLimits,
     mayPublish: DelayedPermission,
+    quota?: QuotaGuard,
   ) {
+    this.#quota = quota
+    quota?.countStored('delayed', () => this.count)
     this.#meta = meta
     this.#submit = submit
     this.#store = store
@@ -132,6 +138,7 @@ export class DelayedMessages {
   /** The config key of the limit that a new message would exceed, if any. */
   limitReached(delaySeconds: number): string | undefined {
     if (delaySeconds * 1000 > this.#limits.delayedMax) return 'mqtt.delayed_max'
+    if (this.#quota?.admits('delayed') === false) return TENANT_QUOTA
     return this.count >= this.#limits.delayedMessagesMax ? 'mqtt.delayed_messages_max' : undefined
   }
 
@@ -181,7 +188,9 @@ export class DelayedMessages {
     const { delaySeconds, packetId, epoch, publisher, headers, payload } = message
     const sizeBytes = headers.length + payload.length
     if (this.#stopped) return rejected('stopping')
-    if (this.limitReached(delaySeconds) !== undefined) return rejected('limit')
+    const limit = this.limitReached(delaySeconds)
+    if (limit === TENANT_QUOTA) this.#quota?.refuse('delayed')
+    if (limit !== undefined) return rejected('limit')
     this.#arriving++
     this.#pendingBytes += sizeBytes
     try {

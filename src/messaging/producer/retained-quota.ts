@@ -6,6 +6,7 @@
 // attempt succeeds. The publish path never waits for a read, which would reorder messages.
 import type { Counter } from '#base/port/metrics'
 import type { MetaClient } from '#contract/client/meta-client'
+import type { QuotaGuard } from '#contract/client/quota-guard'
 import type { Shard } from '../directory/shard.ts'
 
 export interface RetainedLimits {
@@ -30,6 +31,7 @@ export class RetainedQuota {
   readonly #limits: () => RetainedLimits
   readonly #counters: () => RetainedQuotaCounters
   readonly #nowMs: () => number
+  readonly #tenant: QuotaGuard | undefined
   /** Shards known to have a retained message. */
   readonly #holders = new WeakSet<Shard>()
   readonly #lookups = new Set<Shard>()
@@ -37,7 +39,15 @@ export class RetainedQuota {
   #inFlight = 0
   #inFlightBytes = 0
 
-  constructor(meta: QuotaMeta, limits: () => RetainedLimits, counters: () => RetainedQuotaCounters, nowMs: () => number) {
+  constructor(
+    meta: QuotaMeta,
+    limits: () => RetainedLimits,
+    counters: () => RetainedQuotaCounters,
+    nowMs: () => number,
+    tenant?: QuotaGuard,
+  ) {
+    this.#tenant = tenant
+    tenant?.countStored('retained', () => meta.retainedCount())
     this.#meta = meta
     this.#limits = limits
     this.#counters = counters
@@ -53,11 +63,20 @@ export class RetainedQuota {
     const { retainedMaxPayload, retainedMaxMessages, retainedMaxBytes } = this.#limits()
     if (payloadBytes > retainedMaxPayload) return this.#refuse(this.#counters().payload)
     if (this.#holders.has(shard)) return true
+    if (this.#isAtTenantQuota) {
+      this.#tenant?.refuse('retained')
+      return this.#refuse(this.#counters().messages, shard)
+    }
     if (this.#meta.retainedCount() + this.#inFlight >= retainedMaxMessages) return this.#refuse(this.#counters().messages, shard)
     if (this.#meta.retainedBytes() + this.#inFlightBytes + payloadBytes > retainedMaxBytes)
       return this.#refuse(this.#counters().bytes, shard)
     this.#holders.add(shard)
     return true
+  }
+
+  /** Undefined unless `admits` would refuse the shard for the tenant's quota. Resolves when it is known whether it has a message. */
+  lookUp(shard: Shard): Promise<void> | undefined {
+    return this.#isAtTenantQuota && !this.#holders.has(shard) ? this.#lookUp(shard) : undefined
   }
 
   /** Counts a retained message as in flight. */
@@ -75,6 +94,11 @@ export class RetainedQuota {
     const refreshed = this.#meta.refreshRetainedTotals?.()
     if (refreshed === undefined) release()
     else void refreshed.then(release)
+  }
+
+  get #isAtTenantQuota(): boolean {
+    const limit = this.#tenant?.limitOf('retained')
+    return limit !== undefined && this.#meta.retainedCount() + this.#inFlight >= limit
   }
 
   #refuse(counter: Counter, shard?: Shard): false {

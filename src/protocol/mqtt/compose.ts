@@ -30,6 +30,7 @@ import { WillPublisher } from './presence/will.ts'
 import { FeedScheduler } from './retained/feed-scheduler.ts'
 import { reportLeftBehind } from './session/dropped-messages.ts'
 import { reportSessionHolds } from './session/retention-holds.ts'
+import { unstoredSubscriptionsOf } from './subscribe/subscription-limits.ts'
 import { AutoSubscriber } from './topic/auto-subscribe.ts'
 import { TopicRewriter } from './topic/rewrite.ts'
 
@@ -46,6 +47,7 @@ export function mqttProtocol(services: BrokerServices): Protocol {
     SESSION_SERVICE,
     takeoverService(({ clientId }, epoch) => sessions.displace(clientId, epoch)),
   )
+  context.quota?.countLocal('subscriptions', unstoredSubscriptionsOf(context))
   ports.metrics.gauge('robustmq_connections', 'Open MQTT connections.', () => connections.count(PROTOCOL_NAME))
 
   const lifecycle: Component = {
@@ -111,6 +113,7 @@ function createContext(services: BrokerServices, yields: SessionTakeovers | unde
     scopes,
     security,
     handOvers: services.handOvers,
+    quota: shared.quota,
     meta,
     clock,
     logger,

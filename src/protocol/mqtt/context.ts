@@ -8,6 +8,7 @@ import type { Logger } from '#base/port/logger'
 import type { Random } from '#base/port/random'
 import type { ClientScopes, HandOvers, MessagingServices, NetworkServices, Observers, Security } from '#broker'
 import type { Displace, MetaClient } from '#contract/client/meta-client'
+import type { QuotaGuard } from '#contract/client/quota-guard'
 import type { ExpirySeconds } from '#contract/record/session'
 import type { Draft, LogSet, OfflineLimit, ShardSequences } from '#messaging'
 import type { LargePayloads, OutgoingPublish, PropertyCursor, ReaderLimits } from './codec/index.ts'
@@ -35,6 +36,8 @@ export interface MqttContext
   extends Omit<MessagingServices, 'producerSequences'>,
     Omit<NetworkServices, 'allClients' | 'memoryBudget'>,
     Omit<Observers, 'allTraffic'> {
+  /** Undefined for `default`. */
+  readonly quota?: QuotaGuard | undefined
   readonly scopes: ClientScopes
   readonly security: Security
   /** Undefined in a tenant other than `default`. */

@@ -53,11 +53,15 @@ export class PrometheusMetrics implements Metrics {
   }
 
   gauges(name: string, help: string, labelNames: readonly string[], read: () => readonly LabelledValue[]): void {
-    function collect(this: prometheus.Gauge): void {
+    function collect(this: prometheus.Gauge | prometheus.Counter): void {
       this.reset()
-      for (const { labels, value } of read()) this.set(printableLabels(labels), value)
+      for (const { labels, value } of read())
+        if (this instanceof prometheus.Gauge) this.set(printableLabels(labels), value)
+        else this.inc(printableLabels(labels), value)
     }
-    new prometheus.Gauge({ name, help, labelNames, registers: [this.#registry], collect })
+    const options = { name, help, labelNames, registers: [this.#registry], collect }
+    if (name.endsWith('_total')) new prometheus.Counter(options)
+    else new prometheus.Gauge(options)
   }
 
   histogram(name: string, help: string, buckets: readonly number[], labels: Labels = NO_LABELS): Histogram {

@@ -13,6 +13,9 @@ export interface FixtureOptions {
   /** 1, the default, starts a standalone node. */
   readonly nodes?: number
   readonly settings?: readonly string[]
+  /** These two are for a standalone node. */
+  readonly directory?: string
+  readonly environment?: Readonly<Record<string, string>>
   /** The tables of the configuration file. */
   readonly config?: Readonly<Record<string, unknown>>
 }
@@ -32,7 +35,10 @@ export class TenantFixture {
     this.#processOf = (node) => (started instanceof MetaCluster ? started.process(node) : started)
   }
 
-  static async start(scope: TestScope, { nodes = 1, settings = [], config: tables = {} }: FixtureOptions = {}): Promise<TenantFixture> {
+  static async start(
+    scope: TestScope,
+    { nodes = 1, settings = [], config: tables = {}, ...rest }: FixtureOptions = {},
+  ): Promise<TenantFixture> {
     const listeners: Listeners[] = []
     while (listeners.length < nodes) listeners.push(await chooseListeners())
     const common = [`admin.password=${PASSWORD}`, 'engine.stripes=1', ...settings]
@@ -42,7 +48,8 @@ export class TenantFixture {
       nodes > 1
         ? await MetaCluster.start(scope, { nodes, settings: common, settingsOf, config })
         : await ServerProcess.start({
-            directory: temporaryDirectory(scope),
+            ...rest,
+            directory: rest.directory ?? temporaryDirectory(scope),
             context: scope,
             settings: [...common, ...settingsOf(1)],
             config,

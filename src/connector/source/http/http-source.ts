@@ -118,6 +118,8 @@ class HttpSource implements Source, Ingest, Receiver {
 
   async #publish(request: IngestRequest, body: Buffer): Promise<void> {
     const parts = await partsOf(body, request.header('content-type'), this.#settings.array, this.#share)
+    const overQuota = this.#ingress?.quotaRefusal()
+    if (overQuota !== undefined) throw new PlatformError(ERROR_CODES.quotaExceeded, overQuota)
     this.#keepToRate(parts.length)
     const userProperties = this.#settings.headers.flatMap((name) => {
       const value = request.header(name)

@@ -107,7 +107,7 @@ export class Membership {
       this.#window = { waiting: messages.length, settled }
     })
     for (const message of messages) {
-      await this.#share.enter()
+      await (this.#ingress.throttled() ?? this.#share.enter())
       if (this.#isEnded) return false
       if (mayEnter(message.properties, passage)) this.#ingress.take(message, -1, 0)
       else this.#settled(true)

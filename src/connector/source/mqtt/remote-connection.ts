@@ -298,6 +298,8 @@ export class RemoteConnection implements SocketHandler, Receiver {
         storedQos === 2 ? messageId : -1,
         tag,
       )
+    const throttled = this.#ingress?.throttled()
+    if (throttled !== undefined) this.#holdFor(throttled, () => {})
     if (this.#replies.size < WAITING_MAX || this.#isPaused) return
     this.#isPaused = true
     this.#socket?.pause()

@@ -21,6 +21,7 @@ const PAUSES = {
   rate: 'it exceeds a rate limit',
   disk: 'the node is low on disk space',
   memory: 'the node is low on memory',
+  quota: 'its tenant has used up its storage quota',
   backlog: 'earlier messages are still being stored',
 } as const
 

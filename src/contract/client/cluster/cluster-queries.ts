@@ -61,6 +61,9 @@ export const QUERY_SERVICES = Object.freeze([
   'kafkaTransactionBarrier',
   'rocketmqConsumers',
   'tenants',
+  'tenantQuotas',
+  'tenantUsage',
+  'tenantCapacity',
   'archives',
   'archiveSeries',
 ] as const)

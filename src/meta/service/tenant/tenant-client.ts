@@ -117,6 +117,10 @@ export class TenantClient implements TenantMeta {
     }
   }
 
+  catchUpUsage(): Promise<void> {
+    return this.#shared.indexes.catchUp()
+  }
+
   close(): void {
     // The node keeps its own tables among those of `default`.
     if (this.tenant !== DEFAULT_TENANT) this.endWatches()

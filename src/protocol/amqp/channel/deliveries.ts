@@ -128,7 +128,9 @@ export class Deliveries implements ConsumerOwner {
   }
 
   async get(queueName: string, noAck: boolean): Promise<void> {
-    const { deps, output, vhost } = this.#host
+    const { deps, output, vhost, authorizer } = this.#host
+    if (authorizer.scope.deliveryWaitMs > 0) await authorizer.scope.deliveriesResumed()
+    if (this.#closing !== undefined) return
     const queue = this.#readableQueue(queueName)
     if (queue.type === 'stream')
       throw new AmqpError('NOT_IMPLEMENTED', `basic.get not supported by stream queues ${describeResource('queue', vhost, queueName)}`)
@@ -326,7 +328,8 @@ export class Deliveries implements ConsumerOwner {
       this.#ackTimeout.start()
     }
     metrics.sent.add(1)
-    this.#host.authorizer.scope.sent(1, message.payload.length)
+    const { scope } = this.#host.authorizer
+    if (scope.sent(1, message.payload.length)) this.#host.output.throttle(scope)
     if (attempt > 1) metrics.redelivered.add(1)
     return tag
   }

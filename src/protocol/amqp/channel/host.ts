@@ -2,7 +2,7 @@
 // What a channel needs from its connection and from the node.
 
 import type { Counter } from '#base/port/metrics'
-import type { Flushable } from '#broker'
+import type { ClientScope, Flushable } from '#broker'
 import type { AmqpError } from '../codec/amqp-error.ts'
 import type { FrameWriter } from '../codec/frame-writer.ts'
 import type { Method } from '../codec/methods.ts'
@@ -44,6 +44,8 @@ export interface ChannelOutput {
   readonly frames: FrameWriter
   /** Consumers must pause. */
   readonly congested: boolean
+  /** Pauses the consumers until the tenant's delivery rate allows more. */
+  throttle(scope: Pick<ClientScope, 'deliveriesResumed'>): void
   /** So many replies are unread that no further request may run. */
   readonly isFull: boolean
   send(channel: number, method: Method): void

@@ -33,6 +33,9 @@ const LOGGED_WAIT_MS = 1_000
 /** Schema validation yields to other connections after this long. */
 const VALIDATION_SLICE_MS = 10
 
+const blockedReasonOf = (pause: ClientScope['pause']): string =>
+  pause === 'quota' ? "the tenant's quota stored_bytes is reached" : `low on ${pause}`
+
 export class Input implements ChannelInput, PoolUser {
   backlogBytes = 0
   incompleteBytes = 0
@@ -132,10 +135,10 @@ export class Input implements ChannelInput, PoolUser {
     const { engine, streams, ports } = this.#deps
     const { scope } = this.#listener.authorizer
     const pause = scope.gate(engine.queues.isBlocked)
-    const isBlocked = pause === 'disk' || pause === 'memory'
+    const isBlocked = pause === 'disk' || pause === 'memory' || pause === 'quota'
     if (isBlocked !== this.#isBlocked) {
       this.#isBlocked = isBlocked
-      this.#listener.onBlocked(isBlocked ? `low on ${pause}` : undefined)
+      this.#listener.onBlocked(isBlocked ? blockedReasonOf(pause) : undefined)
     }
     const isBusy =
       pause === 'backlog' ||

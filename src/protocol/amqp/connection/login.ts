@@ -66,7 +66,8 @@ export class Login implements SaslPeer {
       if (failure === 'unavailable') throw refuse(TENANT_UNAVAILABLE, true)
     }
     const outcome = hasPassword ? await this.sasl.respond(message) : this.sasl.admit(clientId)
-    if (outcome?.kind === 'refused') throw refuse(outcome.why, outcome.isRetriable)
+    if (outcome?.kind !== 'refused') return
+    throw outcome.isOverQuota === true ? new AmqpError('NOT_ALLOWED', outcome.why) : refuse(outcome.why, outcome.isRetriable)
   }
 
   /** Renews a login that expires, such as a token. Other logins ignore the secret, as in RabbitMQ. */

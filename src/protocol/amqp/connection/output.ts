@@ -2,7 +2,7 @@
 // The sending half of a connection. A socket queue that grows pauses the consumers. Only unread replies hold back requests, because a
 // blocking client does not read its deliveries while it publishes, and would deadlock.
 import type { Channel } from '#base/port/network'
-import type { Flushable, Stallable } from '#broker'
+import type { ClientScope, Flushable, Stallable } from '#broker'
 import type { ChannelOutput } from '../channel/host.ts'
 import { type FrameSink, FrameWriter } from '../codec/frame-writer.ts'
 import type { Method } from '../codec/methods.ts'
@@ -34,6 +34,8 @@ export class Output implements ChannelOutput, FrameSink, Flushable, Stallable {
   /** Replies since the congestion began. */
   #replyBytes = 0
   #isCongested = false
+  /** Deliveries wait for the tenant's rate. */
+  #isThrottled = false
   #isScheduled = false
   #isClosed = false
 
@@ -45,7 +47,7 @@ export class Output implements ChannelOutput, FrameSink, Flushable, Stallable {
   }
 
   get congested(): boolean {
-    return this.#isCongested
+    return this.#isCongested || this.#isThrottled
   }
 
   get isFull(): boolean {
@@ -71,6 +73,16 @@ export class Output implements ChannelOutput, FrameSink, Flushable, Stallable {
 
   countReply(bytes: number): void {
     if (this.#isCongested) this.#replyBytes += bytes
+  }
+
+  throttle(scope: Pick<ClientScope, 'deliveriesResumed'>): void {
+    if (this.#isThrottled) return
+    this.#isThrottled = true
+    this.#listener.onCongestion(true)
+    void scope.deliveriesResumed().then(() => {
+      this.#isThrottled = false
+      if (!this.#isClosed && !this.#isCongested) this.#listener.onCongestion(false)
+    })
   }
 
   beforeFlush(source: Flushable): void {
@@ -116,7 +128,7 @@ export class Output implements ChannelOutput, FrameSink, Flushable, Stallable {
     if (!this.#isCongested) return
     this.#isCongested = false
     this.#replyBytes = 0
-    this.#listener.onCongestion(false)
+    if (!this.#isThrottled) this.#listener.onCongestion(false)
   }
 
   stalled(): void {

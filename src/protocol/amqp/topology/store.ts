@@ -51,6 +51,7 @@ export class TopologyStore {
     const table = meta.tables.versionedTable(TABLE_NAME, readRow)
     const peers = nodes.share('amqpTopology', { reached: (revision: number) => table.reached(revision) })
     this.catalog = new Catalog(table)
+    context.shared.quota?.countStored('queues', () => this.catalog.counts.queue)
     this.#context = context
     this.#table = table
     this.#refresh = new CoalescedCall(() => table.upToDate(READ_DEADLINE_MS))
@@ -137,6 +138,19 @@ export class TopologyStore {
       throw new AmqpError('PRECONDITION_FAILED', `cannot declare ${kind}: ${kind} limit in cluster (${limit}) is reached`)
     if (!this.#context.shared.network.heapBudget.take(OBJECT_BYTES))
       throw new AmqpError('PRECONDITION_FAILED', `cannot declare ${kind}: the broker is low on memory`)
+  }
+
+  /** Runs `create`, which adds one queue, unless the tenant's quota is reached. Undefined if another client has created the queue meanwhile. */
+  async withinQueueQuota(
+    { vhost, name }: Pick<Queue, 'vhost' | 'name'>,
+    create: () => Promise<Queue | undefined>,
+  ): Promise<Queue | undefined> {
+    const { quota } = this.#context.shared
+    if (quota === undefined) return await create()
+    const reservation = await quota.reserve('queues')
+    if (reservation.count === 0 && this.catalog.queue(vhost, name) !== undefined) return undefined
+    if (reservation.count === 0) throw new AmqpError('PRECONDITION_FAILED', `cannot declare queue: ${quota.refuse('queues')}`)
+    return await create().finally(reservation.release)
   }
 
   /** Commits the change that `decide` returns, if any, and calls it again after a conflict. Resolves with whether it committed. */

@@ -316,7 +316,7 @@ export class Topology implements Component {
     const abandoned = this.catalog.queue(declaration.vhost, declaration.name)
     if (abandoned !== undefined) await this.#lifecycle.delete(abandoned, {})
     this.#store.checkCapacity('queue')
-    const queue = await this.#lifecycle.create(declaration, owner)
+    const queue = await this.#store.withinQueueQuota(declaration, () => this.#lifecycle.create(declaration, owner))
     // The connection may have closed meanwhile.
     if (queue !== undefined && this.#exclusive.isAbandoned(queue)) await this.#sweeper.deleteAbandoned([queue])
     return queue && { queue, messages: 0, consumers: 0 }

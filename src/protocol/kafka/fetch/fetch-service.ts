@@ -87,11 +87,16 @@ export class FetchService {
     const fetches = all.filter((one) => one instanceof PartitionFetch)
     const isRedirected = this.#route(fetches, request, call)
     this.#reportBrokerLoss(fetches, call)
+    const { scope } = call.caller
     const budget: ResponseBudget = { takenBytes: 0, bytesMax: 0 }
     try {
       await this.#refresh(fetches, call.caller)
       await this.#catchUp(fetches, call.caller)
-      const bytesMax = Math.min(request.bytesMax, call.quota?.fetchBytesMax ?? request.bytesMax)
+      const bytesMax = Math.min(
+        request.bytesMax,
+        call.quota?.fetchBytesMax ?? request.bytesMax,
+        scope?.deliveryBytesMax ?? request.bytesMax,
+      )
       // Errors and redirections are returned without waiting.
       await this.#gather(
         fetches,
@@ -110,7 +115,7 @@ export class FetchService {
         }
         topics.push({ name, id, partitions })
       }
-      return { topics }
+      return { topics, throttleMs: call.caller.throttle(scope?.deliveryWaitMs ?? 0) }
     } finally {
       this.#heldBytes -= budget.takenBytes
       this.#deps.memory.noteBulk?.(budget.takenBytes)
@@ -118,8 +123,8 @@ export class FetchService {
   }
 
   /** Counts records for a consumer of any kind. */
-  readonly onSent = ({ scope }: Caller, messages: number, bytes: number): void => {
-    scope?.sent(messages, bytes)
+  readonly onSent = (caller: Caller, messages: number, bytes: number): void => {
+    if (caller.scope?.sent(messages, bytes) === true) caller.throttle(caller.scope.deliveryWaitMs)
     this.#messages.add(messages)
     this.#bytes.add(bytes)
   }

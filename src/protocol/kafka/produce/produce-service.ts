@@ -39,6 +39,7 @@ import {
   refusalOfIntake,
   SHARED_EXTERNAL,
   SHARED_TRANSACTION,
+  STORAGE_QUOTA,
   transientRefusal,
   UNKNOWN_PARTITION,
   VIEW,
@@ -241,6 +242,7 @@ export class ProduceService {
     if (topic?.shared !== undefined && isTransactional(entry.batch)) return SHARED_TRANSACTION
     if (topic?.shared !== undefined && this.#deps.topics.isExternal(topic.name)) return SHARED_EXTERNAL
     if (isBlocked(call.caller)) return RESOURCE_ALARM
+    if (scopeOf(call.caller).pause === 'quota') return STORAGE_QUOTA
     return topic === undefined ? NO_LOG : this.#slicer.run(this.#admit(entry, topic, call))
   }
 

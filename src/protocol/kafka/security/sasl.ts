@@ -55,7 +55,11 @@ export function saslServices(clock: Clock): readonly Service[] {
       // Clients treat an authentication error as fatal, but retry after a plain disconnect.
       return outcome.isRetriable === true
         ? undefined
-        : { error, errorMessage: `the connection is closed: ${outcome.why}`, message: NOTHING }
+        : {
+            error: outcome.isOverQuota === true ? KAFKA_ERROR.policyViolation : error,
+            errorMessage: `the connection is closed: ${outcome.why}`,
+            message: NOTHING,
+          }
     }
     // With a lifetime, clients log in again on the same connection before it is over (KIP-368).
     const leftMs = outcome.kind === 'accepted' ? login.expiresAtMs - clock.realtime() : Number.POSITIVE_INFINITY

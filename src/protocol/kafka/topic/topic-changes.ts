@@ -7,6 +7,7 @@ import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { Random } from '#base/port/random'
 import { RateLimitedLog } from '#base/rate-limited-log'
+import type { QuotaGuard } from '#contract/client/quota-guard'
 import type { SharedLayout } from '#contract/client/shared-partition-client'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import type { RequestQuota } from '../service.ts'
@@ -39,6 +40,7 @@ export interface ChangeOptions {
 }
 
 export interface ChangesHost {
+  readonly quota?: QuotaGuard | undefined
   isView(name: string): boolean
   /** Whether the topic's [[topic]] table has `storage = "external"`. */
   isExternal(name: string): boolean
@@ -233,9 +235,17 @@ export class TopicChanges {
     const overQuota = hasQuota ? checkQuota(ofTopic, count + added, partitionsMax, key) : undefined
     const message = `The cluster has ${count} ${noun}, and ${added} more would be above ${key} (${partitionsMax}).`
     const refusal =
-      count + added > partitionsMax ? new Refusal(KAFKA_ERROR.policyViolation, message) : (overQuota ?? checkTopicSize(ofTopic))
+      this.#checkTenantQuota(entries.partitionCount('independent') + entries.partitionCount('shared'), added) ??
+      (count + added > partitionsMax ? new Refusal(KAFKA_ERROR.policyViolation, message) : (overQuota ?? checkTopicSize(ofTopic)))
     if (refusal !== undefined) this.#limitLog.log({ reason: refusal.message })
     return refusal
+  }
+
+  #checkTenantQuota(count: number, added: number): Refusal | undefined {
+    const { quota } = this.#host
+    const limit = quota?.limitOf('partitions')
+    if (quota === undefined || limit === undefined || count + added <= limit) return undefined
+    return new Refusal(KAFKA_ERROR.policyViolation, `With ${count} of ${limit} in use and ${added} more, ${quota.refuse('partitions')}.`)
   }
 }
 

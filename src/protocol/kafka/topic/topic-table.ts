@@ -42,6 +42,10 @@ export class TopicTable {
     this.#table = tables.serialTable('kafka-topics', readEntry)
   }
 
+  get partitionCount(): number {
+    return this.#index.partitionCount('independent') + this.#index.partitionCount('shared')
+  }
+
   get entries(): ReadonlyMap<string, TopicEntry> {
     return this.#table.entries
   }

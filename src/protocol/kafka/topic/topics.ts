@@ -52,10 +52,12 @@ export class Topics implements KafkaTopics, Component {
     const { ports, shared, partitions, tables, config } = context
     this.#context = context
     this.#table = new TopicTable(tables)
+    shared.quota?.countStored('partitions', () => this.#table.partitionCount)
     this.epochs = new LeaderEpochs(context)
     this.#orphans = new OrphanLogs(ports.logger, this.#table, () => shared.messaging.store.logs(), partitions)
     this.#sweeps = new PeriodicTask(ports.clock, SWEEP_PAUSE_MS, () => this.#orphans.sweep())
     this.changes = new TopicChanges(ports, config, this.#table, {
+      quota: shared.quota,
       isView: (name) => this.#views.has(name),
       isExternal: (name) => this.isExternal(name),
       unsharedFeatureOf: (name) => unsharedFeatureOf(this.#tables.first(name)),

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Handles CONNECT (MQTT 5 section 3.1): checks the packet, then opens or takes over the session in the meta service and resumes it.
 
-import type { Access, ClientScope, ScopeClient } from '#broker'
+import type { Access, ClientScope, Principal, ScopeClient } from '#broker'
 import type { OpenedSession } from '#contract/client/meta-client'
-import { type ExpirySeconds, type SessionKey, TENANT, type Will } from '#contract/record/session'
+import { type ExpirySeconds, type Session, TENANT, type Will } from '#contract/record/session'
 import { type ConnectPacket, REASON } from '../codec/index.ts'
 import { type MqttContext, PROTOCOL_NAME } from '../context.ts'
 import { willTopicOf } from '../session/destination.ts'
@@ -61,10 +61,29 @@ function refuseFlapping({ refusals }: MqttContext, address: string, { clientId, 
   return REASON.banned
 }
 
+function refuseForQuota({ refusals }: MqttContext, principal: Principal, reason: string): number {
+  // Without the client id, so that these refusals share one rate-limited log line.
+  refusals.refused({ clientId: undefined, address: principal.address }, `a client is refused: ${reason}`, { user: principal.userName })
+  return REASON.quotaExceeded
+}
+
+/** Whether the client's previous connection, perhaps a dead one, still counts. Undefined unless that matters for the tenant's quota. */
+export function findTakeover({ quota, meta }: MqttContext, clientId: string): Promise<boolean> | undefined {
+  if (quota?.admits('connections') !== false) return undefined
+  return meta.sessionRecord({ tenant: TENANT, clientId }).then((stored) => stored?.owner !== undefined)
+}
+
 /** The checks after authentication: bans, flapping and the will message. Returns the client's scope, or the reason for refusal. */
-export function openScope(context: MqttContext, packet: ConnectPacket, access: Access, client: ScopeClient): ClientScope | number {
+export function openScope(
+  context: MqttContext,
+  packet: ConnectPacket,
+  access: Access,
+  client: ScopeClient,
+  isTakeover = false,
+): ClientScope | number {
   const { principal } = access
-  const opened = context.scopes.open(PROTOCOL_NAME, access, client, packet.clientId === '')
+  const opened = context.scopes.open(PROTOCOL_NAME, access, client, packet.clientId === '', isTakeover ? 'replaces' : 'adds')
+  if (opened.kind === 'quota') return refuseForQuota(context, principal, opened.reason)
   if (opened.kind === 'flapping') return refuseFlapping(context, principal.address, packet)
   if (opened.kind === 'banned') {
     const { kind, reason } = opened.ban
@@ -105,11 +124,28 @@ function willToStore(context: MqttContext, { will }: ConnectPacket, access: Acce
 export const clientIdOf = (context: MqttContext, packet: ConnectPacket): string =>
   packet.clientId === '' ? `auto-${context.random.bytes(CLIENT_ID_RANDOM_BYTES).toString('hex')}` : packet.clientId
 
-/**
- * Returns undefined if the session belongs to another user. The session registry serializes opens and closes of one session on this
- * node.
- */
+/** Returns the reason code if the client is refused. The session registry serializes opens and closes of one session on this node. */
 export async function openSession(
+  context: MqttContext,
+  link: Link,
+  packet: ConnectPacket,
+  scope: ClientScope,
+  listener: string,
+): Promise<Accepted | number> {
+  const { meta, quota } = context
+  const stored = await meta.sessionRecord({ tenant: TENANT, clientId: scope.principal.clientId })
+  const reservation = stored === undefined && quota !== undefined ? await quota.reserve('sessions') : undefined
+  if (quota !== undefined && reservation?.count === 0) return refuseForQuota(context, scope.principal, quota.refuse('sessions'))
+  try {
+    return (await openOver(stored, context, link, packet, scope, listener)) ?? REASON.clientIdentifierNotValid
+  } finally {
+    reservation?.release()
+  }
+}
+
+/** Returns undefined if the stored session belongs to another user. */
+async function openOver(
+  stored: Session | undefined,
   context: MqttContext,
   link: Link,
   packet: ConnectPacket,
@@ -119,9 +155,7 @@ export async function openSession(
   const { access } = scope
   const { config, memorySessions } = context
   const { clientId, userName, address } = access.principal
-  const key: SessionKey = { tenant: TENANT, clientId }
   const expirySeconds = Math.min(packet.sessionExpirySeconds, config.sessionExpiryMaxSeconds)
-  const stored = await context.meta.sessionRecord(key)
   if (stored?.user !== undefined && !mayTakeOver(context, access, stored.user)) return undefined
   const inMemory = expirySeconds > 0 && wantsMemory(context, { clientId, userName, listener }, address)
   const plan =

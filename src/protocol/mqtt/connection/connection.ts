@@ -35,11 +35,11 @@ import {
   type UnsubscribePacket,
 } from '../codec/index.ts'
 import { type Admission, type AuthChannel, Authentication, claimOf, type ServerProof } from '../connect/authenticate.ts'
-import { type Accepted, checkConnect, clientIdOf, openScope, openSession } from '../connect/connect.ts'
+import { type Accepted, checkConnect, clientIdOf, findTakeover, openScope, openSession } from '../connect/connect.ts'
 import { admitsToSession, refusedSession } from '../connect/session-ownership.ts'
 import type { MqttContext } from '../context.ts'
 import { handleAcknowledgement } from '../publish/acknowledge.ts'
-import { handlePublish } from '../publish/publish.ts'
+import { copyOfPublish, handlePublish, prepareRetained } from '../publish/publish.ts'
 import { reportTooLarge } from '../session/dropped-messages.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import { reauthorizeSession } from '../subscribe/reauthorize.ts'
@@ -92,6 +92,10 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
   #pacer: ValidationPacer | undefined
   #ended = false
   #closed = false
+  resumeDeliveries(): void {
+    if (!this.#ended) this.#session?.resume()
+  }
+
   /** The client has closed its side. Input received earlier is still processed. */
   #isInputOver = false
   #cause: DisconnectCause = 'lost'
@@ -239,21 +243,36 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
       this.#refuseBeforeConnack()
       return
     }
-    this.#inbound.published()
+    const lookup = publish.retain ? prepareRetained(session, publish) : undefined
+    if (lookup === undefined) this.#publish(session, publish)
+    else this.#publishAfter(lookup, session, copyOfPublish(publish))
+  }
+
+  #publish(session: SessionCore, publish: PublishView): void {
+    const isOverQuota = this.#inbound.published(session.scope, publish.payloadEnd - publish.topicStart)
     const reasonCode = handlePublish(session, publish)
-    if (reasonCode === REASON.success) return
     if (reasonCode === REASON.protocolError) this.#context.metrics.malformedPackets.add(1)
-    this.disconnect(reasonCode)
+    if (reasonCode !== REASON.success) this.disconnect(reasonCode)
+    // A chunk may hold many seconds' worth of a tenant's rate.
+    else if (isOverQuota && this.#inbound.charge(session.scope, 0) === 'rate') this.#pacing.suspendFor(session.scope.resumed())
+  }
+
+  #publishAfter(lookup: Promise<void>, session: SessionCore, publish: PublishView): void {
+    this.#pacing.suspendFor(lookup.then(() => (this.#ended ? undefined : this.#publish(session, publish))))
   }
 
   chargeValidation(elapsedMs: number): void {
+    this.#pacing.charge(elapsedMs)
+  }
+
+  get #pacing(): ValidationPacer {
     this.#pacer ??= new ValidationPacer(this.#context, this.#reader, this.#inbound, () => {
       if (this.#ended) return
       this.#keepAlive.extend()
       this.#charge(0)
       this.#finishInput()
     })
-    this.#pacer.charge(elapsedMs)
+    return this.#pacer
   }
 
   onAck(type: AckType, packetId: number, reasonCode: number): void {
@@ -473,9 +492,9 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
         this.#waitsFor = undefined
         if (this.#ended) return undefined
         const accepted = await openSession(context, this.#out, packet, scope, this.#listener.name)
-        if (accepted === undefined) this.#refuseConnect(REASON.clientIdentifierNotValid)
-        else this.#accept(accepted, packet, clientId, admission.proof)
-        return accepted?.session
+        if (typeof accepted === 'number') return void this.#refuseConnect(accepted)
+        this.#accept(accepted, packet, clientId, admission.proof)
+        return accepted.session
       }
       const entered = await context.sessions.enter(clientId, this, open, (held) => admitsToSession(context, admission.access, held))
       if (entered === 'busy') this.#refuseConnect(REASON.serverBusy)
@@ -495,8 +514,11 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
     const authentication = new Authentication(this.#context, this, this.#channel, this.#listener.admission)
     this.#authentication = authentication
     const admission = await authentication.admit(packet, clientId)
+    const takeover = admission.kind === 'admitted' ? findTakeover(this.#context, clientId) : undefined
+    const isTakeover = takeover !== undefined && (await takeover)
     if (this.#ended || admission.kind === 'left') return undefined
-    const opened = admission.kind === 'refused' ? admission.reasonCode : openScope(this.#context, packet, admission.access, this)
+    const opened =
+      admission.kind === 'refused' ? admission.reasonCode : openScope(this.#context, packet, admission.access, this, isTakeover)
     if (typeof opened === 'number') this.#refuseConnect(opened)
     else this.scope = opened
     if (admission.kind === 'refused' || this.#ended) return undefined

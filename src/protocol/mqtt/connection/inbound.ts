@@ -8,6 +8,7 @@ export class Inbound {
   readonly #connection: { resumeReading(): void }
   /** PUBLISH packets that are not charged yet. */
   #messages = 0
+  #messageBytes = 0
   #held = false
   #isSuspended = false
   #ended = false
@@ -22,19 +23,21 @@ export class Inbound {
     return this.#held || this.#isSuspended
   }
 
-  /** Counts an incoming PUBLISH. */
-  published(): void {
-    this.#messages++
+  /** Counts an incoming PUBLISH. Returns whether it must be charged before the rest of its chunk is handled. */
+  published(scope: ClientScope, bytes: number): boolean {
+    this.#messageBytes += bytes
+    return scope.exceedsQuota(++this.#messages, this.#messageBytes)
   }
 
-  charge(scope: ClientScope, bytes: number): void {
-    const pause = scope.charge(this.#messages, bytes)
-    this.#messages = 0
+  charge(scope: ClientScope, bytes: number): ClientScope['pause'] {
+    const pause = scope.charge(this.#messages, bytes, this.#messageBytes)
+    this.#messages = this.#messageBytes = 0
     // Chunks that the transport had already read still arrive during a pause.
-    if (pause === 'none' || this.#held || this.#ended) return
+    if (pause === 'none' || this.#held || this.#ended) return pause
     this.#held = true
     this.#channel.pause()
     void scope.resumed().then(() => this.#connection.resumeReading())
+    return pause
   }
 
   /** Resumes reading. */

@@ -37,6 +37,8 @@ interface ConnectionCallbacks {
   pauseReading(): void
   /** A message was larger than the client accepts. */
   tooLarge(): void
+  /** The tenant's delivery rate allows more. */
+  resumeDeliveries(): void
   /** The client has stopped reading. */
   stalled(): void
   fail(error: unknown): void
@@ -86,6 +88,8 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   tap: ((packets: Buffer) => void) | undefined
   /** The client is too slow to exert backpressure on publishers any longer. */
   #slow = false
+  /** Deliveries wait for the tenant's rate. */
+  #isThrottled = false
 
   constructor(context: MqttContext, channel: Channel, traffic: Pick<ListenerTraffic, 'sent'>, connection: ConnectionCallbacks) {
     this.#context = context
@@ -119,8 +123,9 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     return !this.#finished && this.#hasCapacity(HIGH_WATER_BYTES)
   }
 
-  /** Returns false only while output is queued, so a drain event will follow. The client is then watched for a stall. */
+  /** Returns false only while output is throttled or queued, so an event will follow. In a queue, the client is watched for a stall. */
   #hasCapacity(bytesMax: number): boolean {
+    if (this.#isThrottled) return false
     if (this.#queuedBytes === 0) return true
     if (this.#queuedBytes + this.#writer.size < Math.min(bytesMax, this.#context.output.queueBytesMax)) return true
     this.#context.stalls.watch(this)
@@ -381,10 +386,17 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     this.#context.metrics.bytesSent.add(bytes)
     this.#traffic.sent(bytes)
     const { scope } = this.#connection
-    scope?.sent(this.#messages - scope.messagesOut, bytes)
+    if (scope?.sent(this.#messages - scope.messagesOut, bytes) === true && !this.#isThrottled) void this.#throttle(scope)
     this.#writtenBytes += bytes
     this.#setQueued(this.#channel.queuedBytes())
     if (this.#queuedBytes > HIGH_WATER_BYTES) this.#context.stalls.watch(this)
+  }
+
+  async #throttle(scope: ClientScope): Promise<void> {
+    this.#isThrottled = true
+    await scope.deliveriesResumed()
+    this.#isThrottled = false
+    this.#connection.resumeDeliveries()
   }
 
   /** A finished connection's queue is not counted, because it is gone within the close grace period. */

@@ -13,6 +13,8 @@ export class ValidationPacer {
   readonly #afterSlice: () => void
   /** Since the connection last yielded. */
   #spentMs = 0
+  /** Calls of `suspendFor` whose work has not ended. */
+  #waits = 0
 
   constructor(context: MqttContext, reader: PacketReader, inbound: Inbound, afterSlice: () => void) {
     this.#context = context
@@ -32,11 +34,23 @@ export class ValidationPacer {
     clock.endOfTurn(() => clock.endOfTurn(() => changes.run(() => this.runSlice())))
   }
 
+  /** Suspends input after the current packet until `work` has ended. */
+  suspendFor(work: Promise<void>): void {
+    this.#waits++
+    this.#reader.suspend()
+    this.#inbound.suspend()
+    void work.then(() => {
+      this.#waits--
+      this.runSlice()
+    })
+  }
+
   /** Handles buffered packets for one slice, and resumes the channel if none is left. */
   runSlice(): void {
+    if (this.#waits > 0) return
     this.#spentMs = 0
     this.#reader.unsuspend()
     this.#afterSlice()
-    if (this.#spentMs < SLICE_MS) this.#inbound.unsuspend()
+    if (this.#spentMs < SLICE_MS && this.#waits === 0) this.#inbound.unsuspend()
   }
 }

@@ -19,6 +19,7 @@ export interface HeldState extends SessionEpoch {
 
 interface OfflineEntry extends HeldState {
   readonly sizeBytes: number
+  readonly subscriptionCount: number
   /** A portable state has registered nothing here. */
   readonly isRegistered: boolean
 }
@@ -44,6 +45,7 @@ export class HeldSessions {
   /** The keys of both maps. */
   readonly #ids = new SortedKeys()
   #sizeBytes = 0
+  #subscriptionCount = 0
 
   constructor(store: Pick<ShardStore, 'deregister'>, share: Pick<LoopShare, 'each'>) {
     this.#store = store
@@ -57,6 +59,11 @@ export class HeldSessions {
   /** The estimated heap of the offline sessions. */
   get sizeBytes(): number {
     return this.#sizeBytes
+  }
+
+  /** Those of the offline sessions. */
+  get subscriptionCount(): number {
+    return this.#subscriptionCount
   }
 
   offline(clientId: string): HeldState | undefined {
@@ -102,7 +109,9 @@ export class HeldSessions {
     const filters = kept.subscriptions.filter(staysRegistered)
     const filterBytes = filters.reduce((sum, { filter }) => sum + FILTER_BYTES + filter.length, 0)
     const sizeBytes = SESSION_BYTES + clientId.length + Buffer.byteLength(state) + filterBytes
-    this.#offline.set(clientId, { clientId, uid, epoch, state, sizeBytes, isRegistered: !kept.isPortable })
+    const subscriptionCount = kept.subscriptions.length
+    this.#subscriptionCount += subscriptionCount
+    this.#offline.set(clientId, { clientId, uid, epoch, state, sizeBytes, subscriptionCount, isRegistered: !kept.isPortable })
     this.#ids.add(clientId)
     this.#sizeBytes += sizeBytes
   }
@@ -123,6 +132,7 @@ export class HeldSessions {
     this.#offline.delete(clientId)
     if (!this.#connected.has(clientId)) this.#ids.delete(clientId)
     this.#sizeBytes -= entry.sizeBytes
+    this.#subscriptionCount -= entry.subscriptionCount
     if (!entry.isRegistered) return
     void this.#share.each(decodeState(entry.state).subscriptions.filter(staysRegistered), ({ filter }) => this.#store.deregister(filter))
   }

@@ -17,6 +17,8 @@ export interface RegisteredSession {
   reportRetentionHolds(sink: RetentionHoldSink): boolean
   /** The user that the session is bound to, if any. */
   readonly user?: SessionUser | undefined
+  /** Its subscriptions, unless the metadata has them. */
+  readonly unstoredSubscriptions?: number
   /** The delivery latency sample. */
   readonly sample?: Pick<DeliverySample, 'open'>
 }
@@ -46,6 +48,13 @@ export class SessionRegistry {
 
   get connected(): number {
     return this.#connected
+  }
+
+  /** Takes a pass over the sessions. */
+  countUnstoredSubscriptions(): number {
+    let count = 0
+    for (const { session } of this.#slots.values()) count += session?.unstoredSubscriptions ?? 0
+    return count
   }
 
   /** Whether no client is connected or connecting. */

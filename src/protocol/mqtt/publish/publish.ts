@@ -35,6 +35,30 @@ export function handlePublish(session: SessionCore, publish: PublishView): numbe
   return store(session, publish, destination, draft)
 }
 
+/** Resolves when a retained PUBLISH can be handled; undefined if it can be now. */
+export function prepareRetained(session: SessionCore, publish: PublishView): Promise<void> | undefined {
+  const { context, scope } = session
+  if (context.quota === undefined || publish.payloadEnd === publish.payloadStart || publish.topicAlias > context.config.topicAliasMaximum)
+    return undefined
+  const destination = destinationOf(session, publish)
+  return destination?.refusal === REASON.success ? scope.prepareRetained(destination.shard) : undefined
+}
+
+/** A view that outlives the handler call. */
+export function copyOfPublish(publish: PublishView): PublishView {
+  const { bytes, dup, qos, retain, topic, packetId, topicAlias, messageExpirySeconds, headers, topicStart: start } = publish
+  const offsets = {
+    topicStart: 0,
+    topicEnd: publish.topicEnd - start,
+    propertiesStart: publish.propertiesStart - start,
+    propertiesEnd: publish.propertiesEnd - start,
+    payloadStart: publish.payloadStart - start,
+    payloadEnd: publish.payloadEnd - start,
+  }
+  const copy = Buffer.from(bytes.subarray(start, publish.payloadEnd))
+  return { bytes: copy, dup, qos, retain, topic, packetId, topicAlias, messageExpirySeconds, headers, ...offsets }
+}
+
 function draftOf(session: SessionCore, publish: PublishView, destination: Destination): Draft {
   const { draft, clock } = session.context
   const { qos, messageExpirySeconds } = publish
@@ -90,6 +114,10 @@ function answerVerdict(session: SessionCore, publish: PublishView, verdict: Excl
     case 'quota':
       // Without a way to report the error, the message is delivered but not retained.
       return hasReasonCodes && publish.qos > 0 ? refusePublish(session, publish, REASON.quotaExceeded) : undefined
+    case 'full':
+      // An MQTT 3.x client is disconnected, and resends the message. Later ones must not be stored before it.
+      if (!hasReasonCodes && publish.qos > 0) session.link.pauseReading()
+      return refusePublish(session, publish, REASON.quotaExceeded)
     case 'dead-letter':
       return undefined
   }

@@ -140,6 +140,14 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     return this.#record.expirySeconds > 0 && this.memory === undefined
   }
 
+  get subscriptionCount(): number {
+    return this.subscriptions.size + this.shared.size + this.replays.size
+  }
+
+  get unstoredSubscriptions(): number {
+    return this.isOnDisk || this.closed ? 0 : this.subscriptionCount
+  }
+
   /** The logs in which the session keeps its position while it is offline. */
   get resumableLogs(): LogSet {
     return this.memory === undefined ? this.context.durableLogs : this.context.allLogs

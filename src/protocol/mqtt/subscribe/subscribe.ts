@@ -17,7 +17,7 @@ import { hasPrefix } from '../topic/filter-name.ts'
 import { logDeniedSubscription, reauthorizeSession } from './reauthorize.ts'
 import { type ReplayRequest, readReplay } from './replay-request.ts'
 import { emitSubscribed } from './subscription-events.ts'
-import { isNodeFull, requestsOf } from './subscription-limits.ts'
+import { isNodeFull, refuseForQuota, requestsOf } from './subscription-limits.ts'
 import type { ResolvedRequest } from './subscription-name.ts'
 import { removeSubscription } from './unsubscribe.ts'
 
@@ -128,22 +128,44 @@ export async function prepareSubscriptions(
   requests: readonly ResolvedRequest[],
   replay?: ReplayStart,
 ): Promise<Prepared> {
+  const { quota } = session.context
+  if (quota === undefined) return await prepareUpTo(Number.POSITIVE_INFINITY, session, requests, replay)
+  const reservation = await quota.reserve('subscriptions', requests.filter(({ request }) => !hasFilter(session, request.filter)).length)
+  try {
+    return await prepareUpTo(reservation.count, session, requests, replay)
+  } finally {
+    reservation.release()
+  }
+}
+
+const hasFilter = ({ subscriptions, shared, replays }: SessionCore, filter: string): boolean =>
+  subscriptions.has(filter) || shared.has(filter) || replays.has(filter)
+
+/** `addedMax` is the number of new subscriptions that the tenant's quota allows. */
+async function prepareUpTo(
+  addedMax: number,
+  session: SessionCore,
+  requests: readonly ResolvedRequest[],
+  replay: ReplayStart | undefined,
+): Promise<Prepared> {
   const { context } = session
   const rulesVersion = context.security.version
   const concerned = new MatchingLogs(context.store)
   const reasonCodes: number[] = []
   const grants: Promise<Granted | undefined>[] = []
   const names = new Set<string>()
-  let count = session.subscriptions.size + session.shared.size + session.replays.size
+  let count = session.subscriptionCount
+  const countMax = count + addedMax
   for (const [at, requested] of requests.entries()) {
     if (at > 0 && at % TURN_FILTERS === 0) await context.changes.enter()
     const named = withGrantedQos(session, requested)
     const { filter } = named.request
-    const known = session.subscriptions.has(filter) || session.shared.has(filter) || session.replays.has(filter) || names.has(filter)
+    const known = hasFilter(session, filter) || names.has(filter)
     const unable = replay !== undefined && isShared(filter) ? REASON.implementationSpecificError : REASON.success
     const refusal =
       unable ||
       refuse(session, named, known ? 0 : count, replay !== undefined || session.replays.has(filter)) ||
+      (!known && count >= countMax ? refuseForQuota(session) : REASON.success) ||
       (!known && isNodeFull(session, filter) ? REASON.quotaExceeded : REASON.success) ||
       (named.exclusive ? await claimExclusive(session, filter) : REASON.success)
     if (refusal !== REASON.success) {

@@ -2,6 +2,7 @@
 // Limits on the filters of one SUBSCRIBE and on the subscriptions of a node.
 import { countLevels } from '#base/topic-filter'
 import { REASON, type SubscribePacket } from '../codec/index.ts'
+import type { MqttContext } from '../context.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import { type ResolvedRequest, resolveRequest } from './subscription-name.ts'
 
@@ -37,6 +38,26 @@ function excessOf(hasTooManyFilters: boolean, extraLevels: number): string | und
   return extraLevels > EXTRA_LEVELS_MAX
     ? `more than ${EXTRA_LEVELS_MAX} levels beyond the first ${ORDINARY_LEVELS} of each filter`
     : undefined
+}
+
+/** A count is reused for 1 ms per this many sessions, which bounds the CPU time of counting. */
+const SESSIONS_PER_MS = 1_000
+
+/** Counts the subscriptions that exist only in this process, for the tenant's quota. */
+export function unstoredSubscriptionsOf({ clock, sessions, memorySessions }: MqttContext): () => number {
+  let [connected, validUntilMs] = [0, 0]
+  return () => {
+    if (clock.monotonic() >= validUntilMs) {
+      connected = sessions.countUnstoredSubscriptions()
+      validUntilMs = clock.monotonic() + Math.floor(sessions.connected / SESSIONS_PER_MS)
+    }
+    return connected + memorySessions.held.subscriptionCount
+  }
+}
+
+export function refuseForQuota({ context, access }: SessionCore): number {
+  context.refusals.refused(access.principal, `a subscription is refused: ${context.quota?.refuse('subscriptions')}`)
+  return REASON.quotaExceeded
 }
 
 /** Upper bound on the heap per subscription with an ordinary filter. */

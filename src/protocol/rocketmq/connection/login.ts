@@ -132,7 +132,7 @@ export class Login implements SaslPeer {
         ? await this.sasl.check({ userName, password: Buffer.from(token ?? ''), onBehalfOf: '', proves }, clientId)
         : this.sasl.admit(clientId)
     if (outcome?.kind !== 'refused') return
-    if (outcome.isRetriable === true) throw new StatusError('TOO_MANY_REQUESTS', outcome.why)
+    if (outcome.isRetriable === true || outcome.isOverQuota === true) throw new StatusError('TOO_MANY_REQUESTS', outcome.why)
     throw refusal(isSigned ? `${outcome.why} (${HASHED_PASSWORD_HINT})` : outcome.why)
   }
 

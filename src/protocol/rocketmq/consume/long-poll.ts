@@ -79,7 +79,7 @@ export class LongPoll {
       owner: member?.owner ?? deps.ports.random.uint32().toString(36),
       count: Math.min(batchSize, BATCH_SIZE_MAX),
       isBatchAligned: false,
-      bytesMax: RESPONSE_BYTES_MAX,
+      bytesMax: Math.min(RESPONSE_BYTES_MAX, caller.scope.deliveryBytesMax),
       tags: tagsOf(request.filterExpression),
       isDetached: member === undefined,
     }
@@ -134,11 +134,12 @@ export class LongPoll {
     const { filter } = this.#subscription.topic
     while (this.#isOpen && this.#authorize().topic.filter === filter) {
       const sources = this.#sources()
-      const ready = this.#isPaused ? [] : sources.filter((source) => this.#isReady(source))
+      const throttleMs = this.#caller.scope.deliveryWaitMs
+      const ready = this.#isPaused || throttleMs > 0 ? [] : sources.filter((source) => this.#isReady(source))
       const isBusy = ready.length > 0 || this.#pulling.size > 0
       const leftMs = Math.ceil((isBusy ? busyUntilMs : idleUntilMs) - clock.monotonic())
       if (leftMs <= 0 || (!isBusy && this.#failures.size > 0)) return
-      if (ready.length === 0) await this.#sleep(sources, Math.min(leftMs, RECHECK_MS))
+      if (ready.length === 0) await this.#sleep(sources, Math.min(leftMs, RECHECK_MS, throttleMs || RECHECK_MS))
       else {
         const pull = this.#pullFrom(ready[random.range(0, ready.length - 1)] as Source).catch((error: unknown) => crash(errorOf(error)))
         await waitAtMost(clock, STRAGGLER_MS, pull)

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates the exchanges, queues and bindings of a definitions file against each other and the catalog, and then creates the new ones.
+
 import { slicesOf } from '#base/collection/slices'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { describeResource } from '../../codec/amqp-error.ts'
 import { tableFromJson } from '../../codec/field-json.ts'
 import { withDefaultType } from '../../topology/arguments.ts'
@@ -58,6 +61,9 @@ export class TopologyPlan {
     })
     await this.#validateAll('exchange', this.#file.exchanges, (entry) => this.#addExchange(entry))
     await this.#validateAll('queue', this.#file.queues, (entry) => this.#addQueue(entry))
+    const { quota } = this.#deps.shared
+    if (this.#queues.size > 0 && topology.catalog.counts.queue + this.#queues.size > (quota?.limitOf('queues') ?? Number.POSITIVE_INFINITY))
+      throw new PlatformError(ERROR_CODES.quotaExceeded, `${this.#queues.size} new queues do not fit: ${quota?.refuse('queues')}`)
     await this.#validateAll('binding', this.#file.bindings, (entry) => this.#addBinding(entry))
   }
 

@@ -46,6 +46,8 @@ function setUp(settings: object = {}, outcome: boolean | 'open' = true) {
     sequences: async () => new Set(),
     release: async () => {},
     forget: async () => {},
+    throttled: () => undefined,
+    quotaRefusal: () => undefined,
     reportHealthy: () => {},
   }
   void source.receive((given) => {

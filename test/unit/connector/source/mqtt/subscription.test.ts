@@ -56,6 +56,8 @@ async function connected({ publishMs = 0, settings = {}, sequences = [], filters
     sequences: async () => new Set(sequences),
     release: async (sequence) => void calls.push(`release ${sequence}`),
     forget: async () => void calls.push('forget'),
+    throttled: () => undefined,
+    quotaRefusal: () => undefined,
     reportHealthy: () => calls.push('worked'),
   }
   const parsed = MQTT_SETTINGS.parse({ url: 'mqtt://other:1884', ...settings })

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+// Connects the tenants' quotas to this node's engine, disk and peers.
+import type { Config } from '#base/config/schema'
+import type { Ports } from '#base/port/ports'
+import { type ClusterDeps, type LogSize, QuotaExchange, QuotaMonitor } from '#broker'
+import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
+import type { TenantDirectory } from '#contract/client/tenant-directory'
+import type { TenantId } from '#contract/record/tenant'
+import type { EngineService } from '#engine'
+
+interface QuotasDeps {
+  readonly ports: Ports
+  readonly engine: EngineService
+  readonly tenants: TenantDirectory
+  readonly nodes: ClusterQueries
+  readonly cluster: ClusterDeps | undefined
+}
+
+export function composeQuotas(config: Config, { ports, engine, tenants, nodes, cluster }: QuotasDeps) {
+  const logSizes = (): ReadonlyMap<TenantId, readonly LogSize[]> =>
+    new Map(
+      Array.from(engine.tenantBytes(), ([tenant, logs]) => [
+        tenant,
+        [...logs].flatMap(([log, bytes]): LogSize[] => (bytes === 0 ? [] : [[log, bytes, engine.holdsQueues(log)]])),
+      ]),
+    )
+  const peers = (): readonly number[] =>
+    [...(cluster?.roster.serving('broker') ?? []), ...(cluster?.roster.serving('engine') ?? [])].filter((node) => node !== nodes.self)
+  const exchange = new QuotaExchange(ports, { tenants, nodes, peers, logSizes, setStorage: (use) => engine.setTenantStorage(use) })
+  const isEngine = config.roles.includes('engine')
+  const disks = nodes.share('tenantCapacity', { sizeBytes: async () => (isEngine ? (await ports.disk.space()).sizeBytes : 0) })
+  const capacityBytes = async (): Promise<number | undefined> => {
+    if (!isEngine) return undefined
+    const { answers, missing } = await disks.all('sizeBytes', [])
+    const sizes = answers.map(({ value }) => value).filter((bytes) => bytes > 0)
+    return missing.length > 0
+      ? undefined
+      : sizes.reduce((sum, bytes) => sum + bytes, 0) / Math.min(config.engine.defaultReplicas, sizes.length)
+  }
+  return { exchange, logSizes, monitor: new QuotaMonitor(ports, { tenants, exchange, capacityBytes }) }
+}

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+// How a component keeps to its tenant's quota on a number of objects. The components of `default` get no guard.
+import type { TenantQuotas } from './tenant-directory.ts'
+
+export type QuotaKey = keyof TenantQuotas
+export type RateKey = 'connectRate' | 'messageRate' | 'byteRate' | 'deliveryByteRate'
+export type CountKey = Exclude<QuotaKey, RateKey | 'storedBytes'>
+/** Objects that exist only in the process that serves them. */
+export type LocalKey = 'connections' | 'searches' | 'subscriptions'
+
+/** Capacity for objects that are being created, and that no count includes yet. */
+export interface Reservation {
+  /** May be less than was asked for, or 0. */
+  readonly count: number
+  /** Call once, when the objects exist or their creation has failed. */
+  release(): void
+}
+
+export interface QuotaGuard {
+  /** Undefined without such a quota. */
+  limitOf(key: QuotaKey): number | undefined
+  /** Registers the cluster-wide count of objects that are stored in the metadata. `catchUp` makes it include earlier commits. */
+  countStored(key: CountKey, read: () => number, catchUp?: () => Promise<unknown>): void
+  /** Registers the count of this process, which is added to those of the others and to the stored one. */
+  countLocal(key: LocalKey, read: () => number): void
+  /** Whether one more object fits. The caller makes a registered count include it before it yields. */
+  admits(key: CountKey): boolean
+  /** Reports that a local count has fallen. */
+  released(key: LocalKey): void
+  /** Near the quota, waits for the other reservations, so a caller must not hold one. */
+  reserve(key: CountKey, count?: number): Promise<Reservation>
+  /** Counts a refusal, and returns its reason for the client. */
+  refuse(key: QuotaKey): string
+}
