@@ -46,7 +46,7 @@ export class TenantFixture {
     const config = stringify(tables)
     const started =
       nodes > 1
-        ? await MetaCluster.start(scope, { nodes, settings: common, settingsOf, config })
+        ? await MetaCluster.start(scope, { nodes, settings: ['roles=meta,engine,broker', ...common], settingsOf, config })
         : await ServerProcess.start({
             ...rest,
             directory: rest.directory ?? temporaryDirectory(scope),
