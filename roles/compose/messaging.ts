@@ -12,7 +12,7 @@ import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { COPIES_NOT_UPGRADED } from '#contract/client/stripe-set'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
-import { type EngineService, type ReplicaCounts, storageRoutes, topicLimits } from '#engine'
+import { type EngineService, type ReplicaCounts, storageRoutes } from '#engine'
 import type { MetaService } from '#meta'
 import { amqpProtocol, kafkaProtocol, mqttProtocol, rocketmqProtocol } from '#protocol'
 import type { RaftHost } from '#raft'
@@ -48,12 +48,6 @@ export function composeMessaging(
   protocols: readonly ProtocolFactory[],
   cluster?: { readonly clusterDeps: ClusterDeps; readonly replicas: ReplicaCounts },
 ): MessagingComponents {
-  const setTopics = (topics: readonly TopicRow[]): void => {
-    engine.setTopicLimits(topicLimits(topics))
-    engine.archives?.setTopics(topics)
-    engine.externalTopics.setTopics(topics)
-    cluster?.replicas.setTopics(topics)
-  }
   const storageProblem = (row: TopicRow) => archives.conflictOf(row) ?? copiesProblem(row, config, meta, cluster?.replicas)
   const common = { ports, meta, engine, nodes, audit, protocols, storageProblem, cluster: cluster?.clusterDeps }
   const brokerOf = async (name: string): Promise<Broker> => (await openTenant(name)).stack.broker
@@ -61,7 +55,6 @@ export function composeMessaging(
     ...common,
     alarms,
     auditFeed: audit.feed,
-    setTopics,
     tenancy: { kind: 'default', tenants, brokerOf },
   })
   const { broker, transactionBarrier } = stack

@@ -20,8 +20,6 @@ export interface StackDeps extends Omit<BrokerDeps, 'meta' | 'engine' | 'topics'
   readonly engine: MessagingEngine
   readonly protocols: readonly ProtocolFactory[]
   readonly auditFeed: AuditFeed
-  /** Passes the topic settings to the storage. The broker gets them afterwards, and then places its topics again. */
-  readonly setTopics: (topics: readonly TopicRow[]) => void
   /** Says why the storage cannot apply run-time topic settings. */
   readonly storageProblem: (row: TopicRow) => string | undefined
 }
@@ -35,7 +33,7 @@ export interface Stack extends Pick<OtherApis, 'ingest' | 'registry' | 'manageme
   readonly transactionBarrier: TransactionBarrier | undefined
 }
 
-export function composeStack(config: Config, { protocols, auditFeed, setTopics, storageProblem, ...deps }: StackDeps): Stack {
+export function composeStack(config: Config, { protocols, auditFeed, storageProblem, ...deps }: StackDeps): Stack {
   const { ports, meta, engine, nodes, cluster } = deps
   const otherEngines = (): readonly number[] => (cluster?.roster.members('engine') ?? []).filter((node) => node !== config.nodeId)
   const stored = clusterTopicDirectory(nodes, engine, otherEngines)
@@ -48,7 +46,11 @@ export function composeStack(config: Config, { protocols, auditFeed, setTopics, 
     )
   const searches: Searches = new Searches(ports, engine, { properties: decodeMessageProperties, schemas: () => broker.catalog, quota })
   const broker = new Broker({ ...deps, topics: stored, searches }, config, protocols)
-  const topics = new TopicSettings(meta.topicSettings, ports.logger, config.topic, [setTopics, (topics) => broker.setTopics(topics)])
+  const topics = new TopicSettings(meta.topicSettings, ports.logger, config.topic, [
+    // The engine comes first, because the broker then places its topics again.
+    (topics) => engine.setTopics(topics),
+    (topics) => broker.setTopics(topics),
+  ])
   meta.topicSettings.validateWith((row, earlier) => broker.validateTopic(row, earlier) ?? storageProblem(row))
   const services = { meta, engine, broker, nodes, searches, audit: auditFeed }
   const { connectors, sites, routes } = composeConnectors(ports, config, services, cluster)

@@ -52,8 +52,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
   const alarms = new Alarms(ports.clock, ports.logger, ports.metrics)
   const quota = host.quotas.open(id)
   const tenancy = { kind: 'tenant', tenant: () => host.tenants.numbered(id) ?? tenant, node: host.node, quota } as const
-  const setTopics: StackDeps['setTopics'] = (topics) => engine.setTopics(topics)
-  const own = { ports, meta, engine, nodes, alarms, cluster, tenancy, setTopics, audit: auditOf(host.audit, name) }
+  const own = { ports, meta, engine, nodes, alarms, cluster, tenancy, audit: auditOf(host.audit, name) }
   const stack = composeStack(config, { ...own, protocols, storageProblem, auditFeed: NO_AUDIT_FEED })
   const components = [...stack.settings, ...stack.components]
   const routes = withNodeSelector([...stack.routes, ...meta.routes()], nodes)

@@ -5,6 +5,7 @@
 import { inTurns } from '#base/async/turns'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
+import { defaultTenantConfig } from '#base/config/tenant-config'
 import type { TopicRow } from '#base/config/topic-table'
 import type { ReaderSource } from '#contract/client/message-readers'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
@@ -58,7 +59,7 @@ export class Broker implements Component {
     const { ports, meta, engine, cluster, tenancy } = deps
     const logger = ports.logger.scope('broker')
     this.#deps = deps
-    this.#config = config
+    this.#config = this.#ownPartOf(config)
     if (cluster !== undefined) {
       const sequences = new DeferredReleases(engine, new SequenceTransfer(cluster), ports.clock, logger)
       cluster.server.register(
@@ -179,6 +180,11 @@ export class Broker implements Component {
     for (const protocol of this.protocols) await protocol.reportRetentionHolds?.(sink)
   }
 
+  /** Another tenant's broker is given only its own part. */
+  #ownPartOf(config: Config): Config {
+    return this.#deps.tenancy.kind === 'default' ? defaultTenantConfig(config) : config
+  }
+
   #securityServices(): Pick<BrokerServices, 'managedSecurity' | 'users' | 'permissions'> {
     const { ports, meta } = this.#deps
     const managed = this.#managedSecurity
@@ -191,7 +197,7 @@ export class Broker implements Component {
   /** A component of its own, so that a cluster's settings are in place when the broker starts and recovers shared subscriptions. */
   #configuration(): Component {
     const reload = (config: Config): void => {
-      this.#config = config
+      this.#config = this.#ownPartOf(config)
       this.shared.scopes.reload(config)
     }
     return { name: 'broker configuration', start: async () => {}, stop: async () => {}, reload }

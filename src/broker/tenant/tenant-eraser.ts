@@ -27,6 +27,8 @@ type Queries = { readonly runs: (id: TenantId) => Promise<boolean> }
 const POLL_MS = 1_000
 /** Bounds one tenant's share of a round. */
 const ROUND_MS = 5_000
+/** A write that was in flight when an instance stopped can still land, so erasing is repeated for this long. */
+const SETTLE_MS = 5_000
 
 export class TenantEraser implements Component {
   readonly name = 'tenant eraser'
@@ -35,6 +37,8 @@ export class TenantEraser implements Component {
   readonly #deps: EraserDeps
   readonly #query: ClusterQueryClient<Queries>
   readonly #deleting = new Set<TenantId>()
+  /** When each was first found empty. */
+  readonly #emptySinceMs = new Map<TenantId, number>()
   readonly #rounds: PeriodicTask
   #isStarted = false
 
@@ -65,7 +69,7 @@ export class TenantEraser implements Component {
 
   #note(id: TenantId): void {
     if (this.#deps.table.numbered(id)?.state === 'deleting') this.#deleting.add(id)
-    else this.#deleting.delete(id)
+    else for (const known of [this.#deleting, this.#emptySinceMs]) known.delete(id)
     if (this.#isStarted && this.#deleting.size > 0 && !this.#rounds.isRunning) this.#rounds.start()
   }
 
@@ -89,8 +93,12 @@ export class TenantEraser implements Component {
     const { clock } = this.#ports
     const { answers, missing } = await this.#query.all('runs', [id])
     if (answers.some(({ value }) => value) || !missing.every(isDown)) return
-    const deadlineMs = clock.monotonic() + ROUND_MS
+    const startMs = clock.monotonic()
+    const deadlineMs = startMs + ROUND_MS
     for (const step of steps) while (!(await step(id))) if (!this.#isStarted || clock.monotonic() >= deadlineMs) return
-    if (missing.length === 0 && (await table.finishDeletion(id))) this.#logger.log('info', 'erased a deleted tenant', { tenant: name })
+    const emptySinceMs = this.#emptySinceMs.get(id) ?? clock.monotonic()
+    this.#emptySinceMs.set(id, emptySinceMs)
+    if (missing.length === 0 && startMs - emptySinceMs >= SETTLE_MS && (await table.finishDeletion(id)))
+      this.#logger.log('info', 'erased a deleted tenant', { tenant: name })
   }
 }

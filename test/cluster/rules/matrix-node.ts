@@ -34,6 +34,11 @@ const TOKENS = {
 let names = 0
 export const uniqueName = (prefix: string): string => `${prefix}${++names}`
 
+/** Makes `uniqueName` repeat the names that follow `count`, so that several tenants can use the same ones. */
+export function repeatNamesAfter(count: number): void {
+  names = count
+}
+
 /** A single round, because the matrix creates hundreds of users. */
 export const cheapHash = (password: string): string => `sha256$prefix$$${createHash('sha256').update(password).digest('base64')}`
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Cross-key validation. Each conflict names the key that the operator should change.
 
+import { DEFAULT_TENANT_NAME, qualifiedName } from '../../tenant-name.ts'
 import { LinearRegex } from '../../text/linear-regex.ts'
 import { hasWildcard } from '../../topic-filter.ts'
 import { checkOrders, checkSources } from '../authentication.ts'
@@ -66,10 +67,12 @@ function checkSizes({ mqtt, engine }: Config, isSet: (path: string) => boolean):
 
 const checkViews = (config: Config): readonly Conflict[] =>
   (['kafka', 'rocketmq'] as const).flatMap((section) =>
-    findDuplicates(config[section].topic.map(({ name }) => name)).map(({ index, first }) => ({
-      path: `${rowPath(`${section}.topic`, index)}.name`,
-      expected: `a name that ${rowPath(`${section}.topic`, first)} does not have already`,
-    })),
+    findDuplicates(config[section].topic.map(({ name, tenant = DEFAULT_TENANT_NAME }) => qualifiedName(tenant, name))).map(
+      ({ index, first }) => ({
+        path: `${rowPath(`${section}.topic`, index)}.name`,
+        expected: `a name that ${rowPath(`${section}.topic`, first)} does not have already`,
+      }),
+    ),
   )
 
 const checkTopics = ({ topic }: Config): readonly Conflict[] =>

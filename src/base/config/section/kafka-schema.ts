@@ -3,6 +3,7 @@
 import { isValidFilter } from '../../topic-filter.ts'
 import { boolean, choice, duration, integer, section, size, tables, text, texts } from '../key.ts'
 import { ADVERTISED, HOST } from '../text/path-and-host.ts'
+import { OWNING_TENANT } from './tenant-schema.ts'
 
 export const KAFKA_TOPIC_NAME = /^(?!\.\.?$)[\w.-]{1,249}$/
 
@@ -198,6 +199,7 @@ export const KAFKA = section('Kafka protocol access to the stored messages. Off 
         expected: 'a topic filter: "+" and "#" alone in their level, "#" in the last',
         text: 'MQTT topics in the view. Their messages are stored regardless of QoS.',
       }),
+      tenant: OWNING_TENANT,
     },
     { reload: true },
   ),

@@ -3,6 +3,7 @@
 import { isValidFilter } from '../../topic-filter.ts'
 import { boolean, duration, integer, section, size, tables, text } from '../key.ts'
 import { HOST } from '../text/path-and-host.ts'
+import { OWNING_TENANT } from './tenant-schema.ts'
 
 /** Long enough for '%DLQ%' and a group name. */
 export const ROCKETMQ_TOPIC_NAME = Object.freeze({
@@ -54,6 +55,7 @@ export const ROCKETMQ = section('Access for RocketMQ 5 clients (gRPC). Off until
         expected: 'a topic filter: "+" and "#" alone in their level, "#" in the last',
         text: 'MQTT topics behind the name, which are stored regardless of QoS. With wildcards, the RocketMQ topic is read-only.',
       }),
+      tenant: OWNING_TENANT,
     },
     { reload: true },
   ),

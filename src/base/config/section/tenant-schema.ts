@@ -8,7 +8,12 @@ const count = (example: number, text: string) => optional(integer({ example, min
 const rate = (example: number, text: string) => optional(integer({ example, min: 1, max: 1_000_000_000, text }))
 const byteRate = (example: string, text: string) => optional(size({ example, min: '1KiB', max: '1024GiB', text }))
 
-export const TENANT_NAME_KEY = { pattern: TENANT_NAME, expected: TENANT_NAME_EXPECTED } as const
+const TENANT_NAME_KEY = { pattern: TENANT_NAME, expected: TENANT_NAME_EXPECTED } as const
+
+/** The column by which a table of the file belongs to a tenant. */
+export const OWNING_TENANT = optional(
+  text({ example: 'default', ...TENANT_NAME_KEY, text: 'The tenant that has this topic. Default: default.' }),
+)
 
 export const TENANTS = tables(
   'Tenants are separate namespaces with their own users and data. Quotas apply to the whole cluster and to all protocols together, and are unlimited by default. Tenants can also be created at run time: robustmq ctl tenants.',
