@@ -172,7 +172,7 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
     { part: 'admin/', mayImport: ['diagnosis/', 'connection/', 'topic-tree/', 'trace/', 'system/', 'security/', 'network/', 'metric/'] },
     { part: 'diagnosis/', mayImport: ['connection/', 'security/', 'network/', 'metric/'] },
     { part: 'link/', mayImport: ['connection/', 'client/', 'listener/', 'security/'] },
-    { part: 'connection/', mayImport: ['client/', 'metric/', 'service/merged-page.ts'] },
+    { part: 'connection/', mayImport: ['client/', 'listener/', 'metric/', 'service/merged-page.ts'] },
     { part: 'quota/', mayImport: [] },
     { part: 'client/', mayImport: ['alarm/', 'quota/', 'listener/', 'security/', 'telemetry/', 'network/', 'metric/'] },
     { part: 'service/merged-page.ts', mayImport: [] },

@@ -13,6 +13,7 @@ import type { ApiRoute } from '#contract/http/route'
 import { DeferredReads, DeferredReleases, Delivery, SEQUENCE_SERVICE, SequenceTransfer, sequenceTransferService } from '#messaging'
 import type { SchemaCatalog } from '#schema'
 import { type BrokerDeps, composeShared, type SchemaServices, type SessionCounts, type SharedServices } from './compose.ts'
+import { type Destinations, HandOvers } from './connection/hand-over.ts'
 import { LINK_PROTOCOL, type LinkServer } from './link/link-client.ts'
 import { NodeResources } from './node-resources.ts'
 import type { BrokerServices, Protocol, ProtocolFactory } from './protocol.ts'
@@ -26,7 +27,12 @@ import { securitySettings } from './security/security.ts'
 import { UserService } from './security/user-service.ts'
 import { brokerRoutes } from './service/admin-routes.ts'
 import type { Operation } from './service/operation.ts'
-import { HandOvers } from './tenant/hand-over.ts'
+import type { DefaultTenancy } from './tenant/tenancy.ts'
+
+const destinationsOf =
+  ({ brokerOf }: DefaultTenancy): Destinations =>
+  async (tenant, listener) =>
+    [...(await brokerOf(tenant)).connectionsOf.values()].map((protocol) => protocol.destinationOf(listener)).find(Boolean)
 
 export class Broker implements Component {
   readonly name = 'broker'
@@ -71,6 +77,7 @@ export class Broker implements Component {
     this.node = tenancy.kind === 'default' ? new NodeResources({ ...deps, liveness: cluster?.liveness }, config) : tenancy.node
     this.#ownNode = tenancy.kind === 'default' ? this.node : undefined
     this.#managedSecurity = new ManagedSecurity(meta.tables, ports.clock, () => this.#applySecurity())
+    if (this.#ownNode !== undefined) this.node.security.hasSignatureLogins = () => this.#managedSecurity.hasSignatureLogins
     const { shared, operation, schemas, guards } = composeShared(deps, () => this.#config, {
       logger,
       node: this.node,
@@ -85,7 +92,7 @@ export class Broker implements Component {
     this.#operation = operation
     engine.attach(new Delivery(shared.messaging.table, shared.messaging.fanOut, ports.clock, new DeferredReads(ports, engine)))
 
-    const handOvers = tenancy.kind === 'default' ? new HandOvers(tenancy.brokerOf, shared.network.connections) : undefined
+    const handOvers = tenancy.kind === 'default' ? new HandOvers(destinationsOf(tenancy), shared.network.connections) : undefined
     const services = {
       ...deps,
       ...this.#securityServices(),
@@ -114,6 +121,7 @@ export class Broker implements Component {
     await this.#ownNode?.register()
     // Delayed messages that are already due are authorized against these users and rules.
     await this.#managedSecurity.start()
+    if (this.#ownNode === undefined) this.node.security.watchers.add(this.#managedSecurity.scheduleApply)
     await this.#managedSecurity.applyNow()
     this.shared.scopes.deferredPermissions.start()
     await meta.duties.start()
@@ -141,6 +149,7 @@ export class Broker implements Component {
       memoryBudget.stop()
     } else this.#ownNode.stop()
     this.#operation.stop()
+    this.node.security.watchers.delete(this.#managedSecurity.scheduleApply)
     this.#managedSecurity.stop()
     deadlines.stop()
     await delayed.stop()
@@ -150,9 +159,13 @@ export class Broker implements Component {
     security.close()
   }
 
-  /** Names the topics whose messages cannot be validated. */
+  /** Names the topics whose messages cannot be validated, and a user of the file who cannot log in. */
   warnings(): readonly string[] {
-    return this.guards.warnings()
+    const { claims } = this.shared.scopes.security
+    const users = claims.hasOtherTenants ? this.#config.security.users : []
+    const shadowed = users.find(({ userName }) => claims.shadowingTenant(userName) !== undefined)
+    const ofUsers = shadowed && `the user '${shadowed.userName}' of [[security.users]] cannot log in: the name begins with that of a tenant`
+    return ofUsers === undefined ? this.guards.warnings() : [...this.guards.warnings(), ofUsers]
   }
 
   /** Applies topic settings to everything that is published from now on. */
@@ -191,7 +204,10 @@ export class Broker implements Component {
     const permissions = new PermissionService(managed, () => meta.supportsFormat9)
     const fileUsers = () => this.#config.security.users
     const hasOtherLogins = () => this.shared.scopes.security.hasOtherLogins
-    return { managedSecurity: managed, permissions, users: new UserService({ ports, managed, permissions, fileUsers, hasOtherLogins }) }
+    const { claims } = this.shared.scopes.security
+    const { hasSignatureLogins } = this.node.security
+    const users = new UserService({ ports, managed, permissions, fileUsers, hasOtherLogins, hasSignatureLogins, claims })
+    return { managedSecurity: managed, permissions, users }
   }
 
   /** A component of its own, so that a cluster's settings are in place when the broker starts and recovers shared subscriptions. */
@@ -207,7 +223,9 @@ export class Broker implements Component {
   async #applySecurity(): Promise<void> {
     const { security } = this.shared.scopes
     const { connections } = this.shared.network
-    const bans = [...this.#managedSecurity.bans.entries.values()]
+    const own = [...this.#managedSecurity.bans.entries.values()]
+    this.#ownNode?.security.setBans(own)
+    const bans = this.#ownNode === undefined ? [...own, ...this.node.security.addressBans] : own
     security.setBans(new BanList(bans))
     const hasChanged = await security.reload(this.#managedSecurity.mergeInto(securitySettings(this.#config, security.claims.own)))
     if (hasChanged || bans.length > 0) await connections.reauthorizeAll()

@@ -16,6 +16,7 @@ import { MemoryBudget } from './network/memory-budget.ts'
 import { WriteStalls } from './network/write-stall.ts'
 import { MessageSpans } from './telemetry/message-spans.ts'
 import { SpanExporter } from './telemetry/span-exporter.ts'
+import { ClusterSecurity } from './tenant/cluster-security.ts'
 
 export interface NodeResourcesDeps {
   readonly ports: Ports
@@ -43,6 +44,7 @@ export class NodeResources {
   readonly membership: Membership | undefined
   /** Each running broker adds the function that disconnects its clients for a failover. */
   readonly evictors = new Set<() => Promise<void>>()
+  readonly security = new ClusterSecurity()
   readonly #deps: NodeResourcesDeps
   #config: Config
   /** The incarnation of a single node. In a cluster, `Membership` tracks the incarnation. */

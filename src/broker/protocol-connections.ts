@@ -6,6 +6,7 @@ import type { ListenerSettings } from '#base/config/listener'
 import type { Channel, ChannelHandler } from '#base/port/network'
 import { LINK_SUBPROTOCOL } from '#base/port/network'
 import type { ConnectionSource } from './connection/connection-registry.ts'
+import type { Destination } from './connection/hand-over.ts'
 import { LINK_PROTOCOL, LinkClient } from './link/link-client.ts'
 import { IGNORING_HANDLER } from './listener/acceptor.ts'
 import type { BrokerServices, Endpoint, Frontend, Protocol } from './protocol.ts'
@@ -28,14 +29,10 @@ export class ProtocolConnections implements Component {
     services.shared.observers.metrics.traffic.of(protocol)
   }
 
-  /** False once a stop has begun, which would miss a connection that is handed over later. */
-  get isOpen(): boolean {
-    return this.#isOpen
-  }
-
-  /** This tenant's counterpart of a listener of `default`. */
-  endpointLike({ name, scheme }: ListenerSettings): Endpoint | undefined {
-    return this.#frontend.endpoints.find((endpoint) => endpoint.name === name && endpoint.scheme === scheme)
+  /** Undefined if the listener of `default` is not of this protocol. */
+  destinationOf({ name, scheme }: ListenerSettings): Destination | undefined {
+    const endpoint = this.#frontend.endpoints.find((own) => own.name === name && own.scheme === scheme)
+    return endpoint && { isOpen: () => this.#isOpen, serve: (channel, source, traffic) => this.serve(channel, endpoint, source, traffic) }
   }
 
   async start(): Promise<void> {

@@ -33,7 +33,12 @@ export class ProtocolListeners implements Component, ConnectionSource {
 
     const { metrics } = ports
     const labels = { protocol }
-    metrics.gauge('robustmq_protocol_connections', 'Open client connections, by protocol.', () => connections.count(protocol), labels)
+    metrics.gauge(
+      'robustmq_protocol_connections',
+      'Open client connections, by protocol.',
+      () => connections.countAccepted(protocol),
+      labels,
+    )
     this.#opened = metrics.counter('robustmq_protocol_connections_opened_total', 'Client connections opened, by protocol.', labels)
     const rejected = metrics.counter('robustmq_protocol_connections_rejected_total', 'Connections over a limit, by protocol.', labels)
 

@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Derives a tenant's configuration from its node's. A tenant inherits the limits and protocol settings, and nothing that names a topic,
 // a user or an outside system: those parts of the file belong to `default`, unless they name the tenant.
-import { DEFAULT_TENANT_NAME } from '../tenant-name.ts'
+import { DEFAULT_TENANT_NAME, splitQualifiedName } from '../tenant-name.ts'
 import { sourcesOfTenant } from './authentication.ts'
 import type { Config } from './schema.ts'
+
+/** 'acme+ann' becomes 'ann' in acme, and is left out elsewhere. */
+const usersOf = (tenant: string, names: readonly string[]): string[] =>
+  names.map(splitQualifiedName).flatMap((user) => (user?.tenant === tenant ? user.name : []))
 
 export const tenantConfig = (node: Config, tenant: string): Config => ({
   ...node,
@@ -13,7 +17,7 @@ export const tenantConfig = (node: Config, tenant: string): Config => ({
   link: [],
   tenant: [],
   mqtt: { ...node.mqtt, rewrite: [], autoSubscribe: [], session: [] },
-  kafka: { ...node.kafka, clusterAdmins: [], topic: rowsOf(node.kafka.topic, tenant) },
+  kafka: { ...node.kafka, clusterAdmins: usersOf(tenant, node.kafka.clusterAdmins), topic: rowsOf(node.kafka.topic, tenant) },
   amqp: { ...node.amqp, virtualHosts: ['/'] },
   rocketmq: { ...node.rocketmq, topic: rowsOf(node.rocketmq.topic, tenant) },
   tls: { ...node.tls, identity: 'none' },

@@ -206,7 +206,12 @@ export class SaslLogin {
   }
 
   async #step(exchange: Exchange, message: Buffer, clientId: string): Promise<SaslOutcome> {
-    const step = await this.#deps.scopes.security.step(exchange, message, this.#peer.address)
+    const { security } = this.#deps.scopes
+    // The clients of a suspended tenant must not count as wrong passwords of this one.
+    const isFirst = exchange.userName === undefined && security.claims.hasOtherTenants
+    if (isFirst && security.claims.isForeign(claimOfMessage(exchange.method, message), DEFAULT_ADMISSION))
+      return refusalOf({ kind: 'refused' })
+    const step = await security.step(exchange, message, this.#peer.address)
     this.#claimedName = exchange.userName
     if (step.kind === 'challenge') return { kind: 'challenge', data: step.data ?? NOTHING }
     if (step.kind !== 'accepted') return refusalOf(step)

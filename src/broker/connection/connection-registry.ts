@@ -48,6 +48,8 @@ export class ConnectionRegistry {
   readonly #clock: Clock
   readonly #open = new Map<ClientConnection, Registration>()
   readonly #counts = new Map<string | ListenerSettings, number>()
+  /** Those that other tenants have taken over, and that are still open. */
+  readonly #transferred = new Map<string | ListenerSettings, number>()
   readonly #cleanups = new Set<Promise<void>>()
   #acceptedCount = 0
 
@@ -64,6 +66,11 @@ export class ConnectionRegistry {
     return this.#counts.get(scope) ?? 0
   }
 
+  /** Like `count`, with the connections that were handed over to other tenants. */
+  countAccepted(scope: string | ListenerSettings): number {
+    return this.count(scope) + (this.#transferred.get(scope) ?? 0)
+  }
+
   /** A snapshot, which stays valid while connections open and close. */
   list(protocol: string): readonly ClientConnection[] {
     const found: ClientConnection[] = []
@@ -74,24 +81,28 @@ export class ConnectionRegistry {
   add(connection: ClientConnection, source: ConnectionSource, listener: Registration['listener'], channel: Channel): void {
     const registration = { number: ++this.#acceptedCount, source, listener, channel, acceptedAtMs: this.#clock.realtime() }
     this.#open.set(connection, registration)
-    this.#adjustCounts(registration, 1)
+    adjustCounts(this.#counts, registration, 1)
   }
 
   /** Called once by the protocol, after the channel has closed. `cleanup` is remaining work that a shutdown must wait for. */
   remove(connection: ClientConnection, cleanup?: Promise<void>): void {
-    const registration = this.transfer(connection)
+    const registration = this.#delete(connection)
     registration.source.release(registration.channel, registration.listener)
     if (cleanup === undefined) return
     this.#cleanups.add(cleanup)
     void cleanup.then(() => this.#cleanups.delete(cleanup))
   }
 
-  /** Removes a connection whose channel still counts against its source's limits, because another broker takes it over. */
-  transfer(connection: ClientConnection): Registration {
-    const registration = must(this.#open.get(connection), 'a connection is removed once')
-    this.#open.delete(connection)
-    this.#adjustCounts(registration, -1)
-    return registration
+  /** Removes a connection that another tenant takes over. Its channel counts against the limits until the returned source releases it. */
+  transfer(connection: ClientConnection): ConnectionSource {
+    const registration = this.#delete(connection)
+    const { source, channel, listener } = registration
+    adjustCounts(this.#transferred, registration, 1)
+    const release = (): void => {
+      adjustCounts(this.#transferred, registration, -1)
+      source.release(channel, listener)
+    }
+    return { protocol: source.protocol, release }
   }
 
   /** Resolves when the connections removed so far have finished their cleanup. */
@@ -109,7 +120,14 @@ export class ConnectionRegistry {
     }
   }
 
-  #adjustCounts({ source, listener }: Registration, change: number): void {
-    for (const scope of [source.protocol, listener]) this.#counts.set(scope, this.count(scope) + change)
+  #delete(connection: ClientConnection): Registration {
+    const registration = must(this.#open.get(connection), 'a connection is removed once')
+    this.#open.delete(connection)
+    adjustCounts(this.#counts, registration, -1)
+    return registration
   }
+}
+
+function adjustCounts(counts: Map<string | ListenerSettings, number>, { source, listener }: Registration, change: number): void {
+  for (const scope of [source.protocol, listener]) counts.set(scope, (counts.get(scope) ?? 0) + change)
 }

@@ -7,9 +7,9 @@ import type { Channel, ChannelHandler } from '#base/port/network'
 import type { ClientScope, ScopeClient } from '../client/client-scope.ts'
 import type { ClientScopes } from '../client/client-scopes.ts'
 import type { ConnectionRegistry } from '../connection/connection-registry.ts'
+import { type Departing, type HandOvers, TENANT_UNAVAILABLE } from '../connection/hand-over.ts'
 import type { ListenerTraffic } from '../listener/listener-traffic.ts'
 import type { Account } from '../security/user-table.ts'
-import { type Departing, type HandOvers, TENANT_UNAVAILABLE } from '../tenant/hand-over.ts'
 
 /** The value of `protocol` in metrics and in the admin API. */
 export const LINK_PROTOCOL = 'link'

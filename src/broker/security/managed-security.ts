@@ -56,7 +56,7 @@ export class ManagedSecurity {
   async start(): Promise<void> {
     await Promise.all(
       [this.users, this.permissions, this.rules, this.bindings, this.bans, this.#anonymousSetting, this.#signatureLogins].map((table) =>
-        table.watch(this.#scheduleApply),
+        table.watch(this.scheduleApply),
       ),
     )
   }
@@ -134,7 +134,8 @@ export class ManagedSecurity {
       })
   }
 
-  readonly #scheduleApply = (): void => {
+  /** Applies the current state soon. */
+  readonly scheduleApply = (): void => {
     this.#timer?.cancel()
     this.#timer = this.#clock.after(DEBOUNCE_MS, () => this.#apply())
   }

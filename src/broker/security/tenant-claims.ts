@@ -48,11 +48,16 @@ export class TenantClaims {
    */
   tenantOf({ userName, password }: Claim, admission: ListenerAdmission): string | undefined {
     if (this.#others === undefined) return this.own
-    const prefix = this.#prefixOf(userName)
-    const named = prefix !== undefined && this.#others.tenants.named(prefix) !== undefined ? prefix : undefined
+    const named = this.shadowingTenant(userName)
     if (named !== undefined) return (admission.tenant ?? named) === named ? named : undefined
     if (admission.tenant !== undefined) return admission.tenant
     return password !== undefined && looksLikeToken(password) ? this.#tenantOfToken(password, admission) : this.own
+  }
+
+  /** The other tenant to which a login with this name goes, so that a user of this broker cannot have the name. */
+  shadowingTenant(userName: string): string | undefined {
+    const prefix = this.#prefixOf(userName)
+    return prefix !== undefined && this.#others?.tenants.named(prefix) !== undefined ? prefix : undefined
   }
 
   /** Whether this broker must neither verify nor admit the login. */

@@ -13,6 +13,7 @@ import { RequestProblem } from '#contract/http/route'
 import type { ManagedSecurity } from './managed-security.ts'
 import { emptyRecord } from './permission-record.ts'
 import type { PermissionService } from './permission-service.ts'
+import type { TenantClaims } from './tenant-claims.ts'
 import type { UserEntry, UserSettings } from './user-table.ts'
 
 export interface User {
@@ -59,6 +60,9 @@ export interface UserServiceDeps {
   readonly fileUsers: () => UserSettings
   /** Whether a certificate or an external source can vouch for a name that has no password here. */
   readonly hasOtherLogins: () => boolean
+  /** Whether clients of this cluster may log in by signature. */
+  readonly hasSignatureLogins: () => boolean
+  readonly claims: Pick<TenantClaims, 'shadowingTenant'>
 }
 
 /** RabbitMQ's tools write the tags of a user as one string. */
@@ -90,6 +94,12 @@ export class UserService {
     const ofFile = this.#ofFile(name)
     const user = ofFile ?? this.#deps.managed.users.entries.get(userNameOf(name))
     return user && this.#describe(user, ofFile === undefined ? 'cluster' : 'file')
+  }
+
+  /** Says why no user can have this name. */
+  nameConflict(name: string): string | undefined {
+    const tenant = this.#deps.claims.shadowingTenant(name)
+    return tenant && `a name that begins with '${tenant}+' logs in to the tenant '${tenant}'; create the user there, without the prefix`
   }
 
   /** Creates or changes a user. Returns whether it is new. */
@@ -141,7 +151,7 @@ export class UserService {
 
   /** Rejects with RequestProblem unless exactly one of password and hash is given. */
   async credentialsOf({ password, passwordHash, signingKey }: UserChange): Promise<StoredCredentials> {
-    const { ports, managed, permissions } = this.#deps
+    const { ports, hasSignatureLogins, permissions } = this.#deps
     const { hashing, random } = ports
     if (signingKey === true && password === undefined)
       throw new RequestProblem([{ field: 'body.signingKey', message: 'expected a password too: the key cannot be derived from a hash' }])
@@ -151,7 +161,7 @@ export class UserService {
     if (hasReference(password ?? '')) throw new RequestProblem([{ field: 'body.password', message: REFERENCE_REFUSED }])
     if (password !== undefined) {
       const secret = Buffer.from(password)
-      const isSigning = signingKey ?? (managed.hasSignatureLogins && permissions.isSupported)
+      const isSigning = signingKey ?? (hasSignatureLogins() && permissions.isSupported)
       const hash = formatStoredPassword(await hashWithScrypt(hashing, secret, random.bytes(SALT_BYTES)))
       return { passwordHash: hash, signingKey: isSigning ? signingKeyOf(hashing, secret) : undefined }
     }
@@ -198,6 +208,8 @@ export class UserService {
     { passwordHash, secondHash, signingKey }: StoredCredentials,
     { superuser = false, link = false, tags = [] }: UserChange,
   ): UserEntry {
+    const conflict = this.nameConflict(userName)
+    if (conflict !== undefined) throw new PlatformError(ERROR_CODES.conflict, conflict)
     if (tags.length > 0 || link) this.#deps.permissions.requireSupport()
     const reading = readUser({
       userName,

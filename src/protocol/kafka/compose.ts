@@ -55,6 +55,7 @@ export function kafkaProtocol({
   audit,
   cluster,
   handOvers,
+  tenancy,
 }: BrokerServices): Protocol {
   const context: KafkaContext = {
     ports: { ...ports, logger: ports.logger.scope(NAME) },
@@ -70,6 +71,7 @@ export function kafkaProtocol({
     kvShards: meta.kvShards,
     tables: meta.tables,
     nodes,
+    isConfined: tenancy.kind === 'tenant',
     supportsFormat9: () => meta.supportsFormat9,
     liveness: cluster?.liveness,
     roster: cluster?.roster,
@@ -162,7 +164,7 @@ function createFrontend(
   const requestPool = memoryBudget.createPool(1.5 * requestBytesMax)
   const responsePool = memoryBudget.createPool()
   const metrics = createConnectionMetrics(ports.metrics, {
-    connections: new Map(endpoints.map((endpoint) => [endpoint.name, () => connections.count(endpoint)])),
+    connections: new Map(endpoints.map((endpoint) => [endpoint.name, () => connections.countAccepted(endpoint)])),
     requestBytes: () => requestPool.bytes,
     responseBytes: () => responsePool.bytes,
   })

@@ -23,6 +23,8 @@ export interface KafkaContext extends Pick<BrokerServices, 'shared' | 'managedSe
   readonly kvShards: KvShards
   readonly tables: ClusterTables
   readonly nodes: ClusterQueries
+  /** Set in a tenant other than `default`, whose clients must not see or change the nodes. */
+  readonly isConfined?: boolean
   /** False until every node supports data format 9. */
   readonly supportsFormat9: () => boolean
   /** Undefined on a standalone node. */

@@ -48,7 +48,7 @@ export function mqttProtocol(services: BrokerServices): Protocol {
     takeoverService(({ clientId }, epoch) => sessions.displace(clientId, epoch)),
   )
   context.quota?.countLocal('subscriptions', unstoredSubscriptionsOf(context))
-  ports.metrics.gauge('robustmq_connections', 'Open MQTT connections.', () => connections.count(PROTOCOL_NAME))
+  ports.metrics.gauge('robustmq_connections', 'Open MQTT connections.', () => connections.countAccepted(PROTOCOL_NAME))
 
   const lifecycle: Component = {
     name: PROTOCOL_NAME,
@@ -180,7 +180,7 @@ function createFrontend(services: BrokerServices, context: MqttContext): Fronten
   if (tenancy.kind === 'default') logListenerProblems(services, logger)
   const endpointOf = (settings: ListenerSettings): Endpoint => {
     const { name, admission } = settings
-    const meters = createListenerMetrics(ports.metrics, name, () => connections.count(endpoint))
+    const meters = createListenerMetrics(ports.metrics, name, () => connections.countAccepted(endpoint))
     const traffic = new ListenerTraffic(clock, settings, meters)
     const listener = { name, admission, traffic }
     const accept: Endpoint['accept'] = (channel, shared = traffic) =>

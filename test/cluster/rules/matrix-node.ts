@@ -42,11 +42,17 @@ export function repeatNamesAfter(count: number): void {
 /** A single round, because the matrix creates hundreds of users. */
 export const cheapHash = (password: string): string => `sha256$prefix$$${createHash('sha256').update(password).digest('base64')}`
 
+/** A JWT that is valid for an hour, unless `claims` has `exp`. */
+export function signedToken(claims: object, secret: string): string {
+  const parts = [{ alg: 'HS256' }, { exp: Date.now() / 1000 + 3600, ...claims }]
+  const content = parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.')
+  return `${content}.${createHmac('sha256', secret).update(content).digest('base64url')}`
+}
+
 export function tokenFor(topics: readonly string[], expiresMs = Date.now() + 3_600_000): Login {
   const [username, allowed] = [uniqueName('holder'), [...topics, ...RESOURCES]]
   const claims = { sub: username, aud: 'broker', exp: expiresMs / 1000, app: { rights: { publish: allowed, subscribe: allowed } } }
-  const content = [{ alg: 'HS256' }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.')
-  return { username, password: `${content}.${createHmac('sha256', ISSUER_SECRET).update(content).digest('base64url')}` }
+  return { username, password: signedToken(claims, ISSUER_SECRET) }
 }
 
 export class MatrixNode {

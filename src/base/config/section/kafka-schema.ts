@@ -42,7 +42,7 @@ export const KAFKA = section('Kafka protocol access to the stored messages. Off 
     pattern: /^(?!User:|\*$).{1,1024}$/su,
     expected: 'a user name, without "User:" and other than "*"',
     reload: true,
-    text: 'Users who may change ACLs, users and quotas through the Kafka protocol. "ANONYMOUS" stands for every client that does not log in.',
+    text: 'Users who may change ACLs, users and quotas through the Kafka protocol. "ANONYMOUS" stands for every client that does not log in, and "acme+ann" for a user of the tenant acme.',
   }),
   requestBytesMax: size({ default: '100MiB', min: '64KiB', max: '1GiB', text: 'Maximum request size.' }),
 

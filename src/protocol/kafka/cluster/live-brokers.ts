@@ -236,7 +236,8 @@ export class LiveBrokers implements Brokers, Component {
     if (this.#isStopped || live.join() === this.#live.join()) return
     if (this.#live.some((node) => !live.includes(node))) this.#missedAtMs = this.#context.ports.clock.monotonic()
     this.#live = live
-    if (this.#serves) this.#context.ports.logger.log('info', 'the nodes that serve Kafka clients have changed', { nodes: live.join(' ') })
+    if (this.#serves && this.#context.isConfined !== true)
+      this.#context.ports.logger.log('info', 'the nodes that serve Kafka clients have changed', { nodes: live.join(' ') })
     for (const changed of this.#watchers) changed()
   }
 }

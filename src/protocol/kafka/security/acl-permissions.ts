@@ -117,7 +117,9 @@ function applyTopicRules(access: Access, operation: Operation, name: string, fil
 /** Only an explicit grant lets a client change the cluster; being a superuser is not enough (D-1231). */
 function decideCluster({ security, clusterAdmins }: PermissionDeps, access: Access, operation: Operation): boolean {
   const { userName = ANONYMOUS_USER } = access.principal
-  if (clusterAdmins().some((admin) => userNameOf(admin) === userName)) return true
+  // 'acme+ann' is listed for the tenant acme, even if a certificate or token of `default` carries that name.
+  if (clusterAdmins().some((admin) => userNameOf(admin) === userName) && security.claims.shadowingTenant(userName) === undefined)
+    return true
   if (access.account?.superuser === true && operation !== 'alter' && operation !== 'alterConfigs') return true
   const verdict = verdictOf(security, access, operation, 'cluster', CLUSTER_NAME)
   return verdict === 'allow' || (verdict === 'unbound' && operation === 'describeConfigs')

@@ -133,6 +133,8 @@ async function alterUser(
   const { security } = shared.scopes
   if (saslprep(userName) === undefined || readUser({ userName, password: 'unused' }).kind === 'refused')
     return unacceptable('The user name is empty, too long, or has characters that SCRAM prohibits.')
+  const conflict = users.nameConflict(userName)
+  if (conflict !== undefined) return unacceptable(`The user name is reserved: ${conflict}.`)
   await managedSecurity.users.refresh(userName)
   const before = managedSecurity.users.entries.get(userName)
   const verifiers = alterVerifiers(ports.hashing, verifiersOf(before), alterations)

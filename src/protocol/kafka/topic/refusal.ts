@@ -2,6 +2,7 @@
 // A rejected topic operation: a Kafka error code and message.
 import { isPlatformError } from '#base/error'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
+import type { KafkaContext } from '../context.ts'
 import { type Caller, CLUSTER_NAME, type Operation } from '../service.ts'
 
 export class Refusal {
@@ -29,6 +30,12 @@ export function authorizeCluster({ permissions }: Caller, operation: Operation):
     `This needs a user in kafka.cluster_admins, or an ACL that allows '${operation}' on the cluster.`,
   )
 }
+
+/** The nodes serve all tenants, so no permission within a tenant covers their placement, disks, quorum or settings. */
+export const authorizeNodes = ({ isConfined }: Pick<KafkaContext, 'isConfined'>): Refusal | undefined =>
+  isConfined === true
+    ? new Refusal(KAFKA_ERROR.clusterAuthorizationFailed, 'This concerns the whole cluster, and is denied to tenants.')
+    : undefined
 
 /** Maps platform failures to REQUEST_TIMED_OUT, which clients treat as an unknown outcome. */
 export async function orTimeout<T>(work: Promise<T>): Promise<T | Refusal> {

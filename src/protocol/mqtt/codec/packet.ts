@@ -131,7 +131,8 @@ export interface PublishView {
 
 /** Receives a client's packets, synchronously and in order. No call follows `onMalformed`. */
 export interface PacketHandler {
-  onConnect(packet: ConnectPacket): void
+  /** `body` is the packet without its fixed header, and is valid only during the call. */
+  onConnect(packet: ConnectPacket, body: Buffer): void
   onPublish(publish: PublishView): void
   onAck(type: AckType, packetId: number, reasonCode: number): void
   onSubscribe(packet: SubscribePacket): void

@@ -105,7 +105,7 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
   /** The client id, while this connection is queued behind others with the same id. */
   #waitsFor: string | undefined
   /** Set while the connection waits for the broker of its tenant. */
-  #departing: ConnectPacket | undefined
+  #departing: { readonly packet: ConnectPacket; readonly body: Buffer | undefined } | undefined
 
   constructor(context: MqttContext, channel: Channel, listener: MqttListener) {
     this.#context = context
@@ -222,11 +222,11 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
 
   // ---- the packets
 
-  onConnect(packet: ConnectPacket): void {
+  onConnect(packet: ConnectPacket, body?: Buffer): void {
     this.#clientId = packet.clientId || undefined
     this.#out.setVersion(packet.version, packet.maximumPacketSize, packet.requestProblemInformation)
     this.#out.setAliasMaximum(packet.topicAliasMaximum)
-    if (this.leavesForTenant(packet)) return
+    if (this.leavesForTenant(packet, body)) return
     const refusal = checkConnect(this.#context, hostOf(this.#channel.remote), packet)
     if (refusal !== REASON.success) {
       this.#refuseConnect(refusal)
@@ -343,12 +343,12 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
 
   // ---- tenants
 
-  leavesForTenant(packet: ConnectPacket): boolean {
+  leavesForTenant(packet: ConnectPacket, body?: Buffer): boolean {
     const { claims } = this.#context.security
     const tenant = claims.tenantOf(claimOf(packet), this.#listener.admission)
     if (tenant === claims.own) return false
     this.#reader.pause()
-    this.#departing = packet
+    this.#departing = { packet, body: body && Buffer.from(body) }
     this.#opening = this.#moveTo(tenant)
     return true
   }
@@ -366,9 +366,10 @@ export class Connection implements Departing, PacketHandler, KeepAliveClient, Sc
 
   passTo(successor: ChannelHandler): void {
     assert(successor instanceof Connection, 'a connection keeps its protocol')
-    successor.#reader.continueFrom(this.#reader)
+    const { packet, body } = must(this.#departing, 'a connection departs after its CONNECT')
+    successor.#reader.continueFrom(this.#reader, body)
     this.#end()
-    successor.onConnect(must(this.#departing, 'a connection departs after its CONNECT'))
+    successor.onConnect(packet)
   }
 
   // ---- authentication

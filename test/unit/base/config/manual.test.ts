@@ -72,7 +72,7 @@ describe('the manual', () => {
   it('has authentication examples that load unchanged', () => {
     const page = read('docs/operate/authentication.md')
     const examples = [...page.matchAll(/```toml\n(.*?)```/gs)].map(([, text = '']) => text)
-    assert.equal(examples.length, 7)
+    assert.equal(examples.length, 8)
     for (const text of examples) assert.equal(loadConfig({ file: { name: 'example', text, table: parse(text) } }).kind, 'loaded', text)
   })
 

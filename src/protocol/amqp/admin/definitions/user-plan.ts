@@ -48,6 +48,8 @@ export class UserPlan {
       const name = userNameOf(user.name)
       if (seen.has(name)) this.#report.refuse(['users', index], `the user '${name}' appears twice`)
       seen.add(name)
+      const conflict = this.#deps.users.nameConflict(name)
+      if (conflict !== undefined) this.#report.refuse(['users', index], conflict)
       if (await this.#isAnotherUser(name, user))
         this.#report.skip('users', `user '${name}'`, 'another user has this name; its password, tags and permissions are unchanged')
       else {

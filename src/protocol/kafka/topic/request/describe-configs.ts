@@ -4,7 +4,7 @@ import { inTurns, mapInTurns } from '#base/async/turns'
 import { api } from '../../codec/api.ts'
 import { bool, int8, int16, int32, list, nullableArray, nullableString, string } from '../../codec/field.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
-import { notAuthorized, orTimeout, Refusal, unknownTopic } from '../refusal.ts'
+import { authorizeNodes, notAuthorized, orTimeout, Refusal, unknownTopic } from '../refusal.ts'
 import { type DescribedSetting, SOURCE } from '../setting/setting-describer.ts'
 import { checkName } from '../topic-changes.ts'
 import type { TopicDeps } from '../topic-deps.ts'
@@ -69,7 +69,7 @@ export const describeConfigsService = (deps: TopicDeps): Service =>
 function settingsOf(deps: TopicDeps, caller: Caller, { type, name }: Resource): readonly DescribedSetting[] | Refusal | undefined {
   if (type === RESOURCE.broker) return brokerSettings(deps, caller, name)
   if (type === RESOURCE.group) return groupSettings(deps, caller, name)
-  if (type === RESOURCE.brokerLogger) return []
+  if (type === RESOURCE.brokerLogger) return authorizeNodes(deps.context) ?? []
   if (type !== RESOURCE.topic) return unknownResource(type)
   const topic = deps.topics.byName(name)
   const refusal = checkName(name) ?? (caller.permissions.can('describeConfigs', 'topic', name, topic?.filter) ? undefined : notAuthorized())

@@ -5,7 +5,7 @@ import { api } from '../../codec/api.ts'
 import { int16, int32, int64, list, string } from '../../codec/field.ts'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import { CLUSTER_NAME, type Service, serve } from '../../service.ts'
-import { authorizeCluster, orTimeout, Refusal } from '../refusal.ts'
+import { authorizeCluster, authorizeNodes, orTimeout, Refusal } from '../refusal.ts'
 import type { TopicDeps } from '../topic-deps.ts'
 
 const METADATA_TOPIC = '__cluster_metadata'
@@ -37,11 +37,14 @@ export const DESCRIBE_QUORUM = api(
   },
 )
 
-export const describeQuorumService = ({ context: { placement }, brokers: { self } }: TopicDeps): Service =>
+export const describeQuorumService = ({ context, brokers: { self } }: TopicDeps): Service =>
   serve(DESCRIBE_QUORUM, async ({ topics }, { caller }) => {
     // Consoles call this on connecting, so DescribeConfigs suffices: every client has it until an ACL names the cluster.
-    const refusal = caller.permissions.can('describe', 'cluster', CLUSTER_NAME) ? undefined : authorizeCluster(caller, 'describeConfigs')
+    const refusal =
+      authorizeNodes(context) ??
+      (caller.permissions.can('describe', 'cluster', CLUSTER_NAME) ? undefined : authorizeCluster(caller, 'describeConfigs'))
     if (refusal !== undefined) return { error: refusal.error, topics: [] }
+    const { placement } = context
     const describe = async () =>
       placement === undefined ? { leader: self, voters: [{ nodeId: self }] } : resultOf(await orTimeout(placement().describeQuorum()))
     const [first] = topics

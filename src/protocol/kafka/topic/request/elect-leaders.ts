@@ -5,7 +5,7 @@ import { api } from '../../codec/api.ts'
 import { array, int8, int16, int32, list, nullableList, nullableString, string } from '../../codec/field.ts'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import { type Service, serve } from '../../service.ts'
-import { authorizeCluster, orTimeout, Refusal } from '../refusal.ts'
+import { authorizeCluster, authorizeNodes, orTimeout, Refusal } from '../refusal.ts'
 import type { TopicDeps } from '../topic-deps.ts'
 import { allPartitions, topicWithPartition } from './named-partitions.ts'
 import { errorOf } from './outcomes.ts'
@@ -32,7 +32,7 @@ export function electLeadersService(deps: TopicDeps): Service {
   const share = new LoopShare(clock)
   return serve(ELECT_LEADERS, async ({ type, topics: named, timeoutMs }, { caller }) => {
     const untilMs = clock.monotonic() + Math.max(timeoutMs, TIMEOUT_MS_MIN)
-    const refusal = authorizeCluster(caller, 'alter') ?? (await orTimeout(prepare(deps, type)))
+    const refusal = authorizeNodes(deps.context) ?? authorizeCluster(caller, 'alter') ?? (await orTimeout(prepare(deps, type)))
     const outcomeOf = async (name: string, index: number): Promise<Refusal | undefined> => {
       await share.enter()
       return refusal ?? (caller.isClosed || clock.monotonic() >= untilMs ? TIMED_OUT : await elect(deps, type, name, index))

@@ -33,7 +33,7 @@ export const listConfigResourcesService = (deps: TopicDeps): Service =>
   })
 
 /** Everyone has DescribeConfigs on a cluster without ACLs, so that permission alone reveals no topic or group. */
-function namesOf({ topics, brokers, groupSettings }: TopicDeps, permissions: KafkaPermissions, type: number): readonly string[] {
+function namesOf({ context, topics, brokers, groupSettings }: TopicDeps, permissions: KafkaPermissions, type: number): readonly string[] {
   const seesAll = permissions.can('describe', 'cluster', CLUSTER_NAME)
   switch (type) {
     case RESOURCE.topic:
@@ -42,7 +42,7 @@ function namesOf({ topics, brokers, groupSettings }: TopicDeps, permissions: Kaf
       return groupSettings.groupIds().filter((groupId) => seesAll || permissions.can('describe', 'group', groupId))
     case RESOURCE.broker:
     case RESOURCE.brokerLogger:
-      return brokers.live.map(String)
+      return context.isConfined === true ? [] : brokers.live.map(String)
     default:
       return []
   }

@@ -7,7 +7,7 @@ import { api, type RequestOf } from '../../codec/api.ts'
 import { array, bool, int16, int32, list, nullableArray, nullableList, nullableString, string } from '../../codec/field.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { CLUSTER_NAME, type Service, serve } from '../../service.ts'
-import { authorizeCluster, orTimeout, Refusal } from '../refusal.ts'
+import { authorizeCluster, authorizeNodes, orTimeout, Refusal } from '../refusal.ts'
 import { hasPartition, type KafkaTopic, notForShared } from '../topic.ts'
 import type { TopicDeps } from '../topic-deps.ts'
 import { checkAssignments, invalidAssignment } from './create-topics.ts'
@@ -61,7 +61,7 @@ const CREATE_CONCURRENCY = 64
 
 export const alterPartitionReassignmentsService = (deps: TopicDeps): Service =>
   serve(ALTER_PARTITION_REASSIGNMENTS, async (request, { caller }) => {
-    const outcome = authorizeCluster(caller, 'alter') ?? (await orTimeout(alter(deps, request)))
+    const outcome = authorizeNodes(deps.context) ?? authorizeCluster(caller, 'alter') ?? (await orTimeout(alter(deps, request)))
     // The Java client applies a top-level error only to the partitions that the response lists.
     const resultOf = (target: Target) => ({ index: target.index, ...errorOf(outcome instanceof Refusal ? outcome : outcome.get(target)) })
     return { ...errorOf(outcome), topics: request.topics.map(({ name, partitions }) => ({ name, partitions: partitions.map(resultOf) })) }
@@ -119,7 +119,7 @@ async function reassign(
 export const listPartitionReassignmentsService = ({ context, topics }: TopicDeps): Service =>
   serve(LIST_PARTITION_REASSIGNMENTS, async (request, { caller: { permissions } }) => {
     const placement = context.placement?.()
-    const refusal = placement && (await orTimeout(placement.upToDate()))
+    const refusal = authorizeNodes(context) ?? (placement && (await orTimeout(placement.upToDate())))
     if (refusal instanceof Refusal || placement === undefined) return { ...errorOf(refusal), topics: [] }
     const progressOf = (topic: KafkaTopic | undefined, index: number) => {
       const log = hasPartition(topic, index) ? topics.logOf(topic, index) : undefined

@@ -2,7 +2,7 @@
 // Config resources: topics, brokers and consumer groups.
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import { type Caller, CLUSTER_NAME } from '../../service.ts'
-import { excerpt, Refusal } from '../refusal.ts'
+import { authorizeNodes, excerpt, Refusal } from '../refusal.ts'
 import type { DescribedSetting } from '../setting/setting-describer.ts'
 import type { TopicDeps } from '../topic-deps.ts'
 
@@ -20,10 +20,12 @@ export const unknownResource = (type: number): Refusal =>
 
 /** `name`: the id of this broker, or empty for what all brokers share. */
 export function brokerSettings(
-  { brokers, places, settings }: TopicDeps,
+  { context, brokers, places, settings }: TopicDeps,
   caller: Caller,
   name: string,
 ): readonly DescribedSetting[] | Refusal {
+  const refusal = authorizeNodes(context)
+  if (refusal !== undefined) return refusal
   if (!caller.permissions.may('describeConfigs', 'cluster', CLUSTER_NAME))
     return new Refusal(KAFKA_ERROR.clusterAuthorizationFailed, 'Authorization failed.')
   const replicationFactor = places.replicationFactor(undefined)

@@ -9,6 +9,7 @@ import { getUint16 } from '#base/binary/bytes'
 import { type AckType, PACKET, type PacketHandler, type ProtocolVersion } from '../packet.ts'
 import { ALLOWED, PropertyCursor } from '../property.ts'
 import { isReasonFor, REASON_USE } from '../reason-code.ts'
+import { variableIntegerSize, writeVariableInteger } from '../variable-integer.ts'
 import { ProtocolViolation, VIOLATION } from '../violation.ts'
 import { CONNECT_BEGINNING_SIZE, decodeConnect, replyVersionOf } from './connect.ts'
 import { decodeAuth, decodeDisconnect } from './disconnect-auth.ts'
@@ -47,6 +48,12 @@ const CARRY_SIZE_MIN = 128
 const CARRY_KEPT_MAX = 1024
 
 const EMPTY = Buffer.alloc(0)
+
+function connectPacketOf(body: Buffer): Buffer {
+  const header = Buffer.alloc(1 + variableIntegerSize(body.length), PACKET.connect << 4)
+  writeVariableInteger(header, body.length, 1)
+  return Buffer.concat([header, body])
+}
 
 export class PacketReader {
   readonly #handler: PacketHandler
@@ -176,8 +183,12 @@ export class PacketReader {
     if (this.#isAtPublish) this.resume()
   }
 
-  /** Takes over the stream of a reader that is paused after CONNECT, with the input that it has kept. This reader is then paused. */
-  continueFrom(other: PacketReader): void {
+  /**
+   * Takes over the stream of a reader that is paused after CONNECT, with the input that it has kept. This reader is then paused.
+   * `connectBody` is for the tap.
+   */
+  continueFrom(other: PacketReader, connectBody: Buffer | undefined): void {
+    if (connectBody !== undefined) this.tap?.(connectPacketOf(connectBody))
     this.#version = other.#version
     this.#isConnected = other.#isConnected
     this.#isBridge = other.#isBridge
@@ -367,7 +378,7 @@ export class PacketReader {
     this.#isConnected = true
     this.#isBridge = packet.isBridge
     this.#sizeMax = this.#limits.packetSizeMax
-    this.#handler.onConnect(packet)
+    this.#handler.onConnect(packet, bytes.subarray(start, end))
     return undefined
   }
 

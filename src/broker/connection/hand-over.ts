@@ -4,12 +4,12 @@
 // The connection's input is buffered while the tenant's broker starts. That broker then creates a connection of its own on the same
 // channel, which continues the login and gets the buffered input. Nothing of this remains on the path of later chunks.
 import { must } from '#base/assert'
+import type { ListenerSettings } from '#base/config/listener'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Channel, ChannelHandler } from '#base/port/network'
-import type { ClientConnection, ConnectionRegistry, Registration } from '../connection/connection-registry.ts'
-import type { Endpoint } from '../protocol.ts'
-import type { ProtocolConnections } from '../protocol-connections.ts'
+import type { ListenerTraffic } from '../listener/listener-traffic.ts'
+import type { ClientConnection, ConnectionRegistry, ConnectionSource, Registration } from './connection-registry.ts'
 
 /** A connection whose login names another tenant. */
 export interface Departing extends ClientConnection, ChannelHandler {
@@ -25,12 +25,15 @@ export type HandOverFailure = 'refused' | 'unavailable'
 /** Completes 'a client is refused: …'. */
 export const TENANT_UNAVAILABLE = 'its tenant is not ready on this node'
 
-type TenantBrokers = (tenant: string) => Promise<{ readonly connectionsOf: ReadonlyMap<string, ProtocolConnections> }>
-
-interface Destination {
-  readonly connections: ProtocolConnections
-  readonly endpoint: Endpoint
+/** A tenant's counterpart of a listener of `default`. */
+export interface Destination {
+  /** False once a stop has begun, which would miss a connection that is added later. */
+  isOpen(): boolean
+  serve(channel: Channel, source: ConnectionSource, traffic?: ListenerTraffic): ChannelHandler
 }
+
+/** Waits for the tenant's broker. Rejects with notFound, with conflict if the tenant is suspended, or with a retriable code. */
+export type Destinations = (tenant: string, listener: ListenerSettings) => Promise<Destination | undefined>
 
 /** Reading pauses beyond this. It is enough for a client that connects, publishes and disconnects without waiting. */
 const BUFFERED_BYTES_MAX = 64 * 1024
@@ -38,11 +41,11 @@ const BUFFERED_BYTES_MAX = 64 * 1024
 const EVENT_BYTES = 128
 
 export class HandOvers {
-  readonly #brokerOf: TenantBrokers
+  readonly #destinationOf: Destinations
   readonly #registry: ConnectionRegistry
 
-  constructor(brokerOf: TenantBrokers, registry: ConnectionRegistry) {
-    this.#brokerOf = brokerOf
+  constructor(destinationOf: Destinations, registry: ConnectionRegistry) {
+    this.#destinationOf = destinationOf
     this.#registry = registry
   }
 
@@ -50,16 +53,14 @@ export class HandOvers {
   async move(connection: Departing, tenant: string): Promise<HandOverFailure | undefined> {
     if (!connection.canDepart) return 'unavailable'
     const registration = this.#registrationOf(connection)
-    const { channel, source, listener } = registration
+    const { channel, listener } = registration
     const input = new HeldInput(channel, connection)
     const found = await this.#find(tenant, registration)
-    if (typeof found === 'string' || !connection.canDepart || !found.connections.isOpen) {
+    if (typeof found === 'string' || !connection.canDepart || !found.isOpen()) {
       input.deliverTo(connection)
       return found === 'refused' ? found : 'unavailable'
     }
-    this.#registry.transfer(connection)
-    const accepting = { protocol: source.protocol, release: () => source.release(channel, listener) }
-    const successor = found.connections.serve(channel, found.endpoint, accepting, listener.traffic)
+    const successor = found.serve(channel, this.#registry.transfer(connection), listener.traffic)
     input.deliverTo(successor, () => connection.passTo(successor))
     return undefined
   }
@@ -72,8 +73,8 @@ export class HandOvers {
     const registration = this.#registrationOf(connection)
     const found = await this.#find(tenant, registration)
     if (typeof found === 'string') return found
-    if (!found.connections.isOpen || !this.#registry.open.has(connection)) return 'unavailable'
-    return found.connections.serve(view, found.endpoint, { protocol: registration.source.protocol, release: () => {} })
+    if (!found.isOpen() || !this.#registry.open.has(connection)) return 'unavailable'
+    return found.serve(view, { protocol: registration.source.protocol, release: () => {} })
   }
 
   #registrationOf(connection: ClientConnection): Registration {
@@ -82,11 +83,7 @@ export class HandOvers {
 
   async #find(tenant: string, { listener }: Registration): Promise<Destination | HandOverFailure> {
     try {
-      for (const connections of (await this.#brokerOf(tenant)).connectionsOf.values()) {
-        const endpoint = connections.endpointLike(listener)
-        if (endpoint !== undefined) return { connections, endpoint }
-      }
-      return 'unavailable'
+      return (await this.#destinationOf(tenant, listener)) ?? 'unavailable'
     } catch (error) {
       if (!isPlatformError(error)) throw error
       return error.code === ERROR_CODES.notFound || error.code === ERROR_CODES.conflict ? 'refused' : 'unavailable'
