@@ -56,7 +56,9 @@ export class OperatorMessages implements MessageClient {
     const refusal = retain && payload.length === 0 ? undefined : this.#scope.refusal()
     if (refusal !== undefined) throw new PlatformError(ERROR_CODES.quotaExceeded, `the message was not stored: ${refusal}; try again`)
     this.#scope.charge(1, payload.length)
-    if (retain) await this.#scope.prepareRetained(this.#scope.target(message.topic))
+    const lookup = retain && payload.length > 0 ? this.#scope.prepareRetained(this.#scope.target(topic)) : undefined
+    // Messages of one request are submitted in order only if nothing yields.
+    if (lookup !== undefined) await lookup
     const outcome = await new Promise<AppendOutcome>((resolve) => {
       this.#scope.submit(this.#outgoing(message), { published: (_tag, how) => resolve(how) }, 0)
     })

@@ -2,7 +2,6 @@
 // Tenants fill a real file system. A neighbour within its quota keeps every unread message.
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { join } from 'node:path'
 import { test } from 'node:test'
 import { SmallDisk } from '../disk/fault-disk.ts'
 import { eventually, until } from '../eventually.ts'
@@ -21,7 +20,7 @@ for (const storage of ['segment', 'rocksdb'])
     const disk = SmallDisk.mount(context, DISK_MIB)
     if (disk === undefined) return context.skip('mounting a file system takes root')
     const fixture = await TenantFixture.start(context, {
-      directory: join(disk.directory, 'data'),
+      directory: disk.directory,
       settings: [`engine.default_storage=${storage}`],
     })
     const loginOf = async (name: string, settings: Readonly<Record<string, unknown>>): Promise<Login> => {

@@ -162,6 +162,24 @@ describe('quotas', () => {
       assert.deepEqual(reader.values, numbered(200))
     })
 
+    check('a transform keeps to the rate, and skips nothing', { message_rate: 20 }, async (acme) => {
+      await acme.api.ask('PUT', '/connectors/copy', { settings: { type: 'republish', filter: 'in', topic: 'out', start: 'earliest' } })
+      const mqtt = await fixture.connect(MQTT, acme.login)
+      const reader = await mqtt.subscribe('out')
+      const writer = await fixture.connect(MQTT, acme.login)
+      const startMs = performance.now()
+      for (const value of numbered(50)) await writer.publish('in', value)
+      await until(() => reader.values.length === 50)
+      assert.ok(performance.now() - startMs > 2_000)
+      assert.deepEqual(reader.values, numbered(50))
+    })
+
+    check('a definitions file whose queues do not fit creates none', { queues: 1 }, async ({ api, used }) => {
+      const queues = ['a', 'b'].map((name) => ({ vhost: '/', name, durable: true, auto_delete: false, arguments: {} }))
+      await assert.rejects(api.ask('POST', '/amqp/definitions', { queues }), /429.*quota queues/)
+      assert.equal(await used('queues'), 0)
+    })
+
     for (const driver of DRIVERS) {
       const transfer = async ({ login }: { readonly login: Login }, name: string): Promise<void> => {
         const [consumer, producer] = [await fixture.connect(driver, login), await fixture.connect(driver, login)]

@@ -156,10 +156,11 @@ export class ShareFetcher {
 
   /** Divides the request's limits among a few partitions at a time, until some yield records. */
   async #acquireFrom(fetch: Fetch, ready: readonly OpenTarget[], { recordsMax, bytesMax, acquireMode }: Request): Promise<void> {
-    const { session, results } = fetch
+    const { session, results, caller } = fetch
+    const responseBytesMax = Math.min(bytesMax, RESPONSE_BYTES_MAX, caller.scope?.deliveryBytesMax ?? bytesMax)
     for (const targets of roundsOf(ready, Math.min(recordsMax, ROUND_PARTITIONS_MAX))) {
       if (results.some(({ acquired }) => acquired !== undefined) || isAbandoned(fetch)) return
-      const round = { takenBytes: 0, bytesMax: Math.max(0, Math.min(bytesMax, RESPONSE_BYTES_MAX)), partitionCount: targets.length }
+      const round = { takenBytes: 0, bytesMax: Math.max(0, responseBytesMax), partitionCount: targets.length }
       fetch.round = round
       const pull = { owner: session.memberId, isBatchAligned: acquireMode === 0, bytesMax: Math.floor(round.bytesMax / targets.length) }
       await this.#callEach(fetch, targets, (target, at) =>

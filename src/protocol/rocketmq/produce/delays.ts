@@ -22,6 +22,7 @@ export async function schedule(
   const { delayed } = shared.messaging
   const delaySeconds = delayMs / 1000
   const limit = delayed.limitReached(delaySeconds)
+  if (shared.quota?.admits('delayed') === false) throw new StatusError('TOO_MANY_REQUESTS', shared.quota.refuse('delayed'))
   if (limit !== undefined) throw new StatusError('TOO_MANY_REQUESTS', `${limit} is reached`)
   const outcome = await delayed.schedule({
     ...message,
