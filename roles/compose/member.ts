@@ -140,7 +140,7 @@ export function composeMember(
   const placementView = serveMembership(ports, cluster, config, view, service, placed, placement, audit)
   // Starts before the Raft host, because a removed node would wait there forever.
   const removal = watchRemoval(ports, nodeId, placement, [metadata.group], { directory, client, liveness: controller })
-  const adminView = { ...viewOf(view, host, messaging), ...placementView, audit, agreedLimits: () => settings.agreedLimits() }
+  const adminView = { ...viewOf(view, host, messaging), ...placementView, audit, tenants, agreedLimits: () => settings.agreedLimits() }
   const backupLinks = { ...cluster, groupRoutes, others, barrier: messaging.transactionBarrier }
   const splits = composeSplits(ports, service, engine, nodes)
   const backups = composeBackups(ports, config, host, service, engine, stores.archives, nodes, splits, backupLinks)

@@ -73,6 +73,7 @@ export function composeMessaging(
     transactionBarrier: transactionBarrier && barrierOfAll(transactionBarrier, tenants, others),
     locators: locatorsOf(broker, engine),
     openTenant,
+    eraseWith: (step) => others.eraser.addStep(step),
   }
 }
 

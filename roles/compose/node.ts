@@ -104,7 +104,7 @@ function composeStandalone(
   const tenants = new TenantTable(clock, meta.tables, () => true)
   const audit = composeAudit(ports, config, view, meta)
   const messaging = composeMessaging(ports, config, meta, tenants, engine, archives, nodes, { alarms, audit }, protocols)
-  const adminView = { ...viewOf(view, host, messaging), ...standalonePlacement(clock, config, host, engine, nodes), audit }
+  const adminView = { ...viewOf(view, host, messaging), ...standalonePlacement(clock, config, host, engine, nodes), audit, tenants }
   const splits = composeSplits(ports, meta, engine, nodes)
   const backups = composeBackups(ports, config, host, meta, engine, archives, nodes, splits)
   const watched = { ...adminView, components: [time, ...messaging.components, ...backups.components] }

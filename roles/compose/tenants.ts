@@ -35,6 +35,7 @@ export interface ComposedTenants {
   /** They start after the stack of `default`. */
   readonly components: readonly Component[]
   readonly routes: readonly ApiRoute[]
+  readonly eraser: TenantEraser
 }
 
 export function composeTenants(config: Config, { nodes, cluster, broker, ...deps }: TenantsDeps): ComposedTenants {
@@ -58,7 +59,7 @@ export function composeTenants(config: Config, { nodes, cluster, broker, ...deps
   const file = new FileTenants(ports, config, tenants, conflictOf)
   const routes = tenantRoutes({ table: tenants, conflictOf, isInFile: (name) => file.has(name) })
   const usage = usageRoute({ tenants, nodes, logSizes, instanceOf: (id) => instances.ifRunning(id) })
-  return { instances, routes: [...routes, usage], components: [file, eraser, exchange, monitor, instances] }
+  return { instances, eraser, routes: [...routes, usage], components: [file, eraser, exchange, monitor, instances] }
 }
 
 function sharedCluster(deps: ClusterDeps): TenantHost['cluster'] {

@@ -16,7 +16,8 @@ import type { ReplicaDirectory } from '#contract/client/cluster/replica-director
 import type { Ingest } from '#contract/http/ingest'
 import type { ManagementApi } from '#contract/http/management'
 import type { RegistryRoute } from '#contract/http/registry-route'
-import { type ApiRoute, hasRole } from '#contract/http/route'
+import { type ApiRoute, type Caller, hasRole } from '#contract/http/route'
+import type { TenantId } from '#contract/record/tenant'
 import { ForwardedFor, openTunnel, refusesConnections } from '#runtime'
 import {
   type ApiOptions,
@@ -52,16 +53,17 @@ import {
   replicaRoutes,
   SingleSignOn,
   ssoRoutes,
+  TenantAccounts,
   type TrafficCounters,
   withAudit,
   withForwarding,
   withNodeSelector,
   withTenantSelector,
 } from '#server'
-import type { RunningTenant } from '../compose/tenant.ts'
 import { auditPolicyOf } from './admin-audit.ts'
 import { destinationOf } from './admin-destinations.ts'
 import { adminPortOf, managementPortsOf } from './admin-port.ts'
+import { ingestOfTenant, managementOfAll, type OpenTenant, registryOfTenant } from './admin-tenants.ts'
 
 /** The node state that the admin server exposes. */
 export interface NodeView {
@@ -107,7 +109,9 @@ export interface OtherApis {
   /** RabbitMQ's management API, which has ports of its own. */
   readonly management?: ManagementApi | undefined
   /** Resolves with the APIs of a tenant other than `default`, once it runs on this node. */
-  readonly openTenant?: (name: string) => Promise<RunningTenant>
+  readonly openTenant?: OpenTenant
+  /** Adds a step to the erasure of deleted tenants. */
+  readonly eraseWith?: (step: (id: TenantId) => Promise<boolean>) => void
 }
 
 export interface AdminComponents {
@@ -123,26 +127,30 @@ export interface AdminComponents {
 export function composeAdmin(
   ports: Ports,
   config: Config,
-  view: AdminView & PlacementView & { readonly audit: AuditLog },
+  view: AdminView & PlacementView & { readonly audit: AuditLog; readonly tenants: TenantAccounts['tenants'] },
   nodes: ClusterQueries,
   tables: ClusterTables,
   routes: readonly ApiRoute[],
-  { ingest, registry = [], management, locators, openTenant = needsLogs }: OtherApis = {},
+  { ingest, registry = [], management, locators, openTenant = needsLogs, eraseWith }: OtherApis = {},
   peers?: ForwardingPeers,
 ): AdminComponents {
   const { roles } = config
-  const { audit } = view
+  const { audit, tenants } = view
+  const ofTenants = new TenantAccounts(tables, tenants)
+  eraseWith?.((id) => ofTenants.erase(id))
   const { routes: processRoutes, watchers } = composeProcessAdmin(ports, config, view, nodes, tables)
   const ownRoutes = withNodeSelector([...processRoutes, ...routes, ...(locators ? [locationsRoute(view.replicas, locators)] : [])], nodes)
   const allRoutes = withTenantSelector(ownRoutes, openTenant)
-  if (config.httpPort === 0 && management === undefined) return { server: [], access: watchers, management: [] }
+  if (config.httpPort === 0 && management === undefined) return { server: [], access: [ofTenants, ...watchers], management: [] }
   const { clock, logger } = ports
-  const { access, sso } = accessOf(ports, config, tables, view)
+  const { access, sso } = accessOf(ports, config, tables, ofTenants, view)
   const addressOf = clientAddresses(ports, config)
   const logins = new BasicLogins(access, ports)
   const common = {
-    access: [access, ...(sso ? [sso] : []), ...watchers],
-    management: management ? managementServers(ports, config, management(logins), addressOf) : [],
+    access: [ofTenants, access, ...(sso ? [sso] : []), ...watchers],
+    management: management
+      ? managementServers(ports, config, managementOfAll(management, { open: openTenant, access, logins, tenants }), addressOf)
+      : [],
   }
   if (config.httpPort === 0) return { ...common, server: [] }
   const apiOptions: ApiOptions = {
@@ -156,7 +164,7 @@ export function composeAdmin(
     hasIngest: ingest !== undefined,
   }
   const api = createApi(
-    withAudit([...operatorRoutes(access), ...ssoRoutes(sso, access.ssoSessions), ...allRoutes, auditRoute(audit, clock)], {
+    withAudit([...operatorRoutes(access), ...ssoRoutes(sso, access.ssoSessions), ...allRoutes, auditRoute(audit, clock, tenants)], {
       clock,
       audit,
       policyOf: auditPolicyOf,
@@ -168,6 +176,7 @@ export function composeAdmin(
     ...apiOptions,
     audit,
     open: config.admin.registryOpen,
+    ofTenant: registryOfTenant(openTenant),
     identify: logins.identify.bind(logins),
   })
   const app = createAdminApp({
@@ -176,7 +185,7 @@ export function composeAdmin(
     metrics,
     api,
     registry: registryApp,
-    ...(ingest && { ingest: createIngestApp(ingest, apiOptions) }),
+    ...(ingest && { ingest: createIngestApp(ingest, { ...apiOptions, ofTenant: ingestOfTenant(openTenant, tenants) }) }),
   })
   const forwarding = {
     destinationOf: destinationOf.bind(undefined, roles),
@@ -188,7 +197,7 @@ export function composeAdmin(
     whenHeld: { logger, nobodyListens: refusesConnections },
     openTunnel: (server: HttpListener) =>
       openTunnel(server, {
-        isAuthorized: (token, address) => isOperator(access, token, address),
+        authorize: (token, address) => tunnelCaller(access, token, address),
         addressOf,
         ...webSocketTarget(config, view),
       }),
@@ -261,6 +270,7 @@ function accessOf(
   ports: Ports,
   config: Config,
   tables: ClusterTables,
+  ofTenants: TenantAccounts,
   { audit, isUpgraded = () => true }: PlacementView & { readonly audit: AuditLog },
 ) {
   const { clock, logger } = ports
@@ -276,6 +286,7 @@ function accessOf(
   const access: OperatorAccess = new OperatorAccess(ports, tables, throttle, logRefusal, {
     tokenLifetimeMs: tokenLifetime,
     adminPassword: password,
+    ofTenants,
     audit,
     byAccessToken: async (token, address) => await sso?.identify(token, address),
   })
@@ -283,13 +294,13 @@ function accessOf(
   return { access, sso }
 }
 
-/** Checks for the operator role, which may publish. Returns false while the operator table is still loading. */
-function isOperator(access: OperatorAccess, token: string, address: string): boolean {
+/** Checks for the operator role, which may publish. Returns undefined while the operator table is still loading. */
+function tunnelCaller(access: OperatorAccess, token: string, address: string): Caller | undefined {
   try {
     const caller = access.identifyIssued(`Bearer ${token}`, address)
-    return caller !== undefined && hasRole(caller.role, 'operator')
+    return caller !== undefined && hasRole(caller.role, 'operator') ? caller : undefined
   } catch (error) {
-    if (isPlatformError(error, ERROR_CODES.notReady)) return false
+    if (isPlatformError(error, ERROR_CODES.notReady)) return undefined
     throw error
   }
 }

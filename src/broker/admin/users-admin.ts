@@ -109,7 +109,7 @@ export function userRoutes(users: UserService, anonymousCount: () => Promise<num
         failures: [ERROR_CODES.conflict],
       },
       async ({ body: { username, allowAnonymous, ...change } }) => {
-        if (allowAnonymous === undefined && users.isEmpty) throw firstUser(await anonymousCount())
+        if (allowAnonymous === undefined && users.awaitsFirstUser) throw firstUser(await anonymousCount())
         return shownUser(await users.create(username, change, { allowAnonymous }))
       },
     ),

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads and changes users, for the admin API, the management API, imports and Kafka's SCRAM requests. Every stored credential is made by
 // `credentialsOf`, or is a SCRAM verifier, and passes `#entryOf`.
+
 import { readUser } from '#base/config/security-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -8,6 +9,7 @@ import { bareHashOf, formatStoredPassword, HASH_EXPECTED, hashWithScrypt, parseS
 import type { Ports } from '#base/port/ports'
 import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
 import { signingKeyOf } from '#base/secret/signing-key'
+import { DEFAULT_TENANT_NAME } from '#base/tenant-name'
 import { userNameOf } from '#base/text/saslprep'
 import { RequestProblem } from '#contract/http/route'
 import type { ManagedSecurity } from './managed-security.ts'
@@ -62,7 +64,7 @@ export interface UserServiceDeps {
   readonly hasOtherLogins: () => boolean
   /** Whether clients of this cluster may log in by signature. */
   readonly hasSignatureLogins: () => boolean
-  readonly claims: Pick<TenantClaims, 'shadowingTenant'>
+  readonly claims: Pick<TenantClaims, 'own' | 'shadowingTenant'>
 }
 
 /** RabbitMQ's tools write the tags of a user as one string. */
@@ -76,9 +78,11 @@ export class UserService {
     this.#deps = deps
   }
 
-  /** From the first user on, the cluster checks passwords. */
-  get isEmpty(): boolean {
-    return this.#deps.managed.users.entries.size === 0 && this.#deps.fileUsers().length === 0
+  /** Whether a first user would turn on the checking of passwords, so that its creator must decide about anonymous clients. */
+  get awaitsFirstUser(): boolean {
+    const { claims, managed, fileUsers } = this.#deps
+    // Other tenants check passwords from the start.
+    return claims.own === DEFAULT_TENANT_NAME && managed.users.entries.size === 0 && fileUsers().length === 0
   }
 
   /** The cluster's users, then the file's. A name may be in both, in which case the file's user counts. */
@@ -118,7 +122,7 @@ export class UserService {
     const taken = new PlatformError(ERROR_CODES.conflict, `there is a user '${userName}' already`)
     this.#requireNotInFile(userName)
     if (managed.users.entries.has(userName)) throw taken
-    if (allowAnonymous === undefined && this.isEmpty)
+    if (allowAnonymous === undefined && this.awaitsFirstUser)
       throw new PlatformError(ERROR_CODES.conflict, 'this is the first user; create it with `robustmq ctl users create`')
     const user = this.#entryOf(userName, await this.credentialsOf(change), change)
     if (isRestricted) await permissions.store(userName, (record) => record ?? emptyRecord(userName))

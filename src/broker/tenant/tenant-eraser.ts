@@ -36,6 +36,7 @@ export class TenantEraser implements Component {
   readonly #logger: Logger
   readonly #deps: EraserDeps
   readonly #query: ClusterQueryClient<Queries>
+  readonly #steps: EraserDeps['steps'][number][]
   readonly #deleting = new Set<TenantId>()
   /** When each was first found empty. */
   readonly #emptySinceMs = new Map<TenantId, number>()
@@ -47,6 +48,7 @@ export class TenantEraser implements Component {
     this.#ports = ports
     this.#logger = ports.logger.scope('tenant')
     this.#deps = deps
+    this.#steps = [...deps.steps]
     this.#query = nodes.share('tenants', {
       runs: async (id: TenantId) => {
         await table.upToDate()
@@ -55,6 +57,11 @@ export class TenantEraser implements Component {
     })
     this.#rounds = new PeriodicTask(ports.clock, POLL_MS, () => this.#round().catch(ports.crash))
     table.watch((id) => this.#note(id))
+  }
+
+  /** Adds a step, which runs after the others. */
+  addStep(step: EraserDeps['steps'][number]): void {
+    this.#steps.push(step)
   }
 
   async start(): Promise<void> {
@@ -89,13 +96,13 @@ export class TenantEraser implements Component {
 
   /** The space is freed while a node is down, but the row stays until that node has confirmed too. */
   async #erase({ id, name }: Tenant): Promise<void> {
-    const { table, isDown, steps } = this.#deps
+    const { table, isDown } = this.#deps
     const { clock } = this.#ports
     const { answers, missing } = await this.#query.all('runs', [id])
     if (answers.some(({ value }) => value) || !missing.every(isDown)) return
     const startMs = clock.monotonic()
     const deadlineMs = startMs + ROUND_MS
-    for (const step of steps) while (!(await step(id))) if (!this.#isStarted || clock.monotonic() >= deadlineMs) return
+    for (const step of this.#steps) while (!(await step(id))) if (!this.#isStarted || clock.monotonic() >= deadlineMs) return
     const emptySinceMs = this.#emptySinceMs.get(id) ?? clock.monotonic()
     this.#emptySinceMs.set(id, emptySinceMs)
     if (missing.length === 0 && startMs - emptySinceMs >= SETTLE_MS && (await table.finishDeletion(id)))

@@ -127,6 +127,7 @@ function showReply(shell: Shell, command: Command, values: Values, reply: unknow
     output.end()
   } else if (isJson || shows === 'json') shell.out(`${printableJson(reply ?? { done: true })}\n`)
   else if (shows === 'one' || shows === 'backup') shell.out(recordText(reply, shell.clock.realtime()))
+  else if (shows === 'usage') showUsage(shell, command, reply as UsageReply)
   else if (shows === 'bulk') shell.out(bulkText(command, reply as BulkReport))
   else shell.out(`${doneText(command, values)}\n`)
 }
@@ -157,10 +158,21 @@ async function showErasure(shell: Shell, target: Target, command: Command, value
   if (common.isJson) shell.out(`${printableJson(result.reply ?? { done: true })}\n`)
   else if (!isDryRun) shell.out(`tenant ${name} is erased\n`)
   else {
-    shell.out(recordText(result.reply, shell.clock.realtime()))
+    showUsage(shell, command, result.reply as UsageReply)
     shell.out(`dry run: all this would be erased, with the users, operators and settings of ${name}\n`)
   }
   return 0
+}
+
+interface UsageReply {
+  readonly quotas: readonly unknown[]
+  readonly alarms: readonly { readonly message: string }[]
+  readonly missing: readonly number[]
+}
+
+function showUsage(shell: Shell, command: Command, { quotas, alarms, missing }: UsageReply): void {
+  warnMissingNodes(shell, { meta: { missingNodes: missing } })
+  showReply(shell, { ...command, shows: 'report' }, new Map(), { data: quotas, warnings: alarms.map(({ message }) => message) }, false)
 }
 
 interface BulkReport {

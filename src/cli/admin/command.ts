@@ -47,6 +47,7 @@ export interface Command {
    * - 'bulk': the count after the `done` participle; a dry run also lists its sample
    * - 'move': the progress of the move that the request has started, until it ends
    * - 'split': the progress of the split that the request has started, until it ends
+   * - 'usage': a table of a tenant's quotas, after its alarms
    * - 'erasure': the progress of a tenant's deletion, until it ends; a dry run shows the tenant's usage
    * - 'nothing': the `done` message
    * - 'backup': a summary, after saving the body to `local.file`
@@ -63,6 +64,7 @@ export interface Command {
     | 'bulk'
     | 'move'
     | 'split'
+    | 'usage'
     | 'erasure'
     | 'nothing'
     | 'backup'

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a tenant's connectors may not be given: anything of the node's, such as files, variables and credentials, and hosts outside the
 // tenant's list. These checks give the reason early. The sockets check the hosts again when they connect (D-2450).
+
 import type { AllowedHosts } from '#base/allowed-hosts'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Dialer } from '#base/port/dialer'
 import { hasReference } from '#base/secret/reference'
+import { AUDIT_FILTER } from '#contract/client/audit'
 import { sinkTypeOf } from '../sink/sink-types.ts'
 import { stringsIn } from './secrets.ts'
 
@@ -31,6 +33,7 @@ export function checkConfinement(table: Table, allowed: AllowedHosts): void {
     ...(table['web_identity_token_file'] === undefined
       ? []
       : ["web_identity_token_file: a tenant's connector cannot read the node's files"]),
+    ...(stringsIn(table['filter']).includes(AUDIT_FILTER) ? ["filter: a tenant's connector cannot export the cluster's audit log"] : []),
     ...Object.keys(table)
       .filter((key) => stringsIn(table[key]).some(hasReference))
       .map((key) => `${key}: a tenant's connector cannot use \${env:…} or \${file:…}; give the value itself`),

@@ -52,7 +52,7 @@ export interface AuditRecorder {
   record(input: AuditInput, outcome: string): void
 }
 
-export const actorOf = ({ name, login, address }: Caller): AuditActor => ({ actor: name, login, address })
+export const actorOf = ({ name, login, address, tenant }: Caller): AuditActor => ({ actor: name, login, address, tenant })
 
 /** A larger body is not parsed a second time. */
 const PARSED_BYTES_MAX = 64 * 1024

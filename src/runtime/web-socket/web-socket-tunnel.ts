@@ -13,10 +13,11 @@ import type { ProxyOptions } from '#base/port/network'
 import { formatProxyHeader } from '#base/proxy/proxy-header'
 import { FORWARDED_FOR } from '../socket/forwarded-for.ts'
 import { clientOf } from '../socket/socket.ts'
+import { connectGate } from './connect-gate.ts'
 
 export interface TunnelOptions {
-  /** Checked on connect and periodically afterwards. */
-  readonly isAuthorized: (token: string, address: string) => boolean
+  /** Undefined refuses the tunnel. Checked on connect and periodically afterwards. A caller's tenant confines the MQTT login. */
+  readonly authorize: (token: string, address: string) => { readonly tenant?: string | undefined } | undefined
   /** 'host:port' of the listener for WebSocket; undefined when there is none. */
   readonly target: () => string | undefined
   /** How that listener learns client addresses. */
@@ -27,35 +28,38 @@ export interface TunnelOptions {
 
 const PATH = '/mqtt'
 const TOKEN_PREFIX = 'token.'
+/** For the cluster's operators, and for each tenant's. */
 const TUNNELS_MAX = 16
 const CHECK_MS = 15_000
 /** A listener on a wildcard address is reached through localhost. */
 const ANY_HOST: readonly string[] = ['0.0.0.0', '::']
 
 /** Returns a function that closes all tunnels. */
-export function openTunnel(server: Server, { isAuthorized, target, targetProxy, addressOf }: TunnelOptions): () => void {
-  const open = new Set<Duplex>()
+export function openTunnel(server: Server, { authorize, target, targetProxy, addressOf }: TunnelOptions): () => void {
+  const open = new Map<Duplex, string | undefined>()
   server.on('upgrade', (request: IncomingMessage, outer: Duplex, head: Buffer) => {
     outer.on('error', () => outer.destroy())
     const offered = request.headers['sec-websocket-protocol']?.split(',').map((name) => name.trim()) ?? []
     const token = offered.find((name) => name.startsWith(TOKEN_PREFIX))?.slice(TOKEN_PREFIX.length) ?? ''
     const remote = addressOf?.(request) ?? clientOf(request.socket).host
     const address = target()
+    const caller = request.url === PATH ? authorize(token, remote) : undefined
+    const openCount = [...open.values()].filter((tenant) => tenant === caller?.tenant).length
     if (request.url !== PATH) refuse(outer, 404)
-    else if (!isAuthorized(token, remote)) refuse(outer, 401)
-    else if (address === undefined || open.size >= TUNNELS_MAX) refuse(outer, 503)
+    else if (caller === undefined) refuse(outer, 401)
+    else if (address === undefined || openCount >= TUNNELS_MAX) refuse(outer, 503)
     else {
-      open.add(outer)
-      const timer = setInterval(() => isAuthorized(token, remote) || outer.destroy(), CHECK_MS)
+      open.set(outer, caller.tenant)
+      const timer = setInterval(() => authorize(token, remote) ?? outer.destroy(), CHECK_MS)
       outer.once('close', () => {
         clearInterval(timer)
         open.delete(outer)
       })
-      join(outer, connectTo(address), headOf(request, remote, targetProxy), head)
+      join(outer, connectTo(address), headOf(request, remote, targetProxy), head, caller.tenant)
     }
   })
   return () => {
-    for (const outer of open) outer.destroy()
+    for (const outer of open.keys()) outer.destroy()
   }
 }
 
@@ -80,12 +84,15 @@ function headOf({ rawHeaders, socket }: IncomingMessage, host: string, proxy: Pr
   return `${proxyHeader}GET ${PATH} HTTP/1.1\r\n${lines.join('\r\n')}\r\n\r\n`
 }
 
-function join(outer: Duplex, inner: Socket, request: string, head: Buffer): void {
+function join(outer: Duplex, inner: Socket, request: string, head: Buffer, tenant: string | undefined): void {
   inner.on('error', () => outer.destroy())
   inner.once('close', () => outer.destroy())
   outer.once('close', () => inner.destroy())
   inner.write(request, 'latin1')
-  inner.write(head)
-  outer.pipe(inner)
+  const gate = tenant === undefined ? undefined : connectGate(tenant).on('error', () => outer.destroy())
+  gate?.pipe(inner)
+  const input = gate ?? inner
+  input.write(head)
+  outer.pipe(input)
   inner.pipe(outer)
 }

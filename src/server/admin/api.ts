@@ -4,7 +4,7 @@
 
 import { type Context, Hono } from 'hono'
 import { LoopShare } from '#base/async/loop-share'
-import { isPlatformError, messageOf } from '#base/error'
+import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
@@ -116,6 +116,9 @@ class ApiRoutes {
             : route.hasRawBody === true
               ? bytes
               : await readJson(bytes, this.#share, route.verbatimMember)
+        // The body may have taken so long that the name now belongs to a new tenant.
+        if (caller.tenant !== undefined && !(await this.#isStillAuthorized(route, context, caller)))
+          throw new PlatformError(ERROR_CODES.notAuthenticated, 'the credentials were revoked during the request')
         const lists = Object.fromEntries((route.listParams ?? []).map((name) => [name, req.queries(name) ?? []]))
         return await route.handle({ params: req.param(), query: { ...req.query(), ...lists }, body, caller, isAbandoned })
       })

@@ -21,7 +21,9 @@ import {
 } from '#contract/http/registry-route'
 import { RequestBodies } from '#contract/http/request-bodies'
 import { type Caller, hasRole, type Role } from '#contract/http/route'
+import { DEFAULT_TENANT_NAME } from '#contract/record/tenant'
 import { actionOf } from '../audit/audited-routes.ts'
+import { tenantOfRequest } from './tenant-selector.ts'
 
 const PATH = '/registry'
 const CLIENT_ERRORS: ReadonlySet<ErrorCode> = new Set([
@@ -48,11 +50,13 @@ export interface RegistryOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly audit: AuditRecorder
-  /** The actions allowed without credentials. */
+  /** The actions allowed without credentials, in `default` only. */
   readonly open: RegistryAccessLevel
   /** Authenticates an Authorization header; undefined if the credentials are invalid. */
   readonly identify: (authorization: string, address: string) => Promise<Caller | undefined>
   readonly addressOf: (context: Context) => string
+  /** A tenant's instance of the route. */
+  readonly ofTenant: (tenant: string, route: RegistryRoute) => Promise<RegistryRoute>
 }
 
 type BodyReader = (request: Request) => Promise<unknown>
@@ -80,16 +84,20 @@ async function handle(route: RegistryRoute, context: Context, readBody: BodyRead
   try {
     const authorization = req.header('authorization')
     const caller = authorization === undefined ? undefined : await options.identify(authorization, address)
-    const entry = auditEntry(route, path, caller ?? { name: '', role: 'viewer', address, login: 'none' })
+    const tenant = caller?.tenant ?? req.query('tenant') ?? DEFAULT_TENANT_NAME
+    const entry = auditEntry(
+      route,
+      path,
+      caller === undefined ? { name: '', role: 'viewer', address, login: 'none' } : { ...caller, tenant },
+    )
     if (authorization !== undefined && caller === undefined) {
       options.audit.record(entry, ERROR_CODES.notAuthenticated.name)
       return refusal(401, 'Unauthorized: the name or the secret is wrong')
     }
-    const refused = refusalOf(route, context, caller, options.open)
+    const refused = refusalOf(route, context, caller, tenant === DEFAULT_TENANT_NAME ? options.open : 'none')
     if (refused !== undefined && caller === undefined) return refused
     if (refused !== undefined) options.audit.record(entry, ERROR_CODES.notPermitted.name)
-    const answer =
-      refused ?? (await answerOf(route, { params: req.param(), query: req.query(), body: await readBody(req.raw) }, entry, options))
+    const answer = refused ?? (await answerInTenant(route, context, caller ?? {}, readBody, entry, options))
     if (route.action !== 'read') {
       const outcome = answer.kind === 'refused' ? String(answer.errorCode) : 'done'
       options.logger.scope('audit').log('info', 'request', { operator: caller?.name ?? '', address, method, path, outcome })
@@ -110,6 +118,25 @@ const auditEntry = ({ method, path }: RegistryRoute, target: string, caller: Cal
   action: actionOf({ method, path: path.replaceAll(/:(\w+)/g, '{$1}') }),
   target: percentDecoded(target.slice(PATH.length)),
 })
+
+async function answerInTenant(
+  route: RegistryRoute,
+  { req }: Context,
+  caller: Pick<Caller, 'tenant'>,
+  readBody: BodyReader,
+  entry: AuditInput,
+  options: RegistryOptions,
+): Promise<RegistryResponse> {
+  let own = route
+  try {
+    const tenant = tenantOfRequest(caller, req.query('tenant'))
+    if (tenant !== DEFAULT_TENANT_NAME) own = await options.ofTenant(tenant, route)
+  } catch (error) {
+    if (!isPlatformError(error) || error.retry !== 'never') throw error
+    return refusal(error.code.http, error.message)
+  }
+  return await answerOf(own, { params: req.param(), query: req.query(), body: await readBody(req.raw) }, entry, options)
+}
 
 function answerOf(
   route: RegistryRoute,

@@ -5,7 +5,9 @@ import { z } from 'zod'
 import type { Clock } from '#base/port/clock'
 import { parseTime } from '#base/text/time-text'
 import { AUDIT_APIS } from '#contract/client/audit'
+import type { TenantDirectory } from '#contract/client/tenant-directory'
 import { type ApiRoute, PAGE_QUERY, pageOf, RequestProblem, route } from '#contract/http/route'
+import { tenantOfRequest } from '../admin/tenant-selector.ts'
 import type { AuditLog } from './audit-log.ts'
 import { AUDIT_ENTRY, type AuditEntry } from './entry.ts'
 
@@ -22,7 +24,7 @@ const QUERY = z.object({
     .describe('`meta.next` of the previous page. A page may be short or empty and still have one.'),
   from: text(`Only entries at or after this time: ${TIME_FORMS}.`),
   to: text('Only entries before this time.'),
-  tenant: text('Only this tenant.'),
+  tenant: text("Only this tenant. A tenant's administrator reads no other."),
   actor: text('Only this operator or user; "key NAME" for an API key.'),
   api: z.enum(AUDIT_APIS).optional().describe('Only requests to this API.'),
   action: text('Only actions that contain this text, in any case.'),
@@ -30,7 +32,11 @@ const QUERY = z.object({
   outcome: text('Only this outcome, such as "done", "unknown" or "not-permitted".'),
 })
 
-export const auditRoute = (log: Pick<AuditLog, 'find'>, clock: Pick<Clock, 'realtime'>): ApiRoute =>
+export const auditRoute = (
+  log: Pick<AuditLog, 'find'>,
+  clock: Pick<Clock, 'realtime'>,
+  tenants: Pick<TenantDirectory, 'named'>,
+): ApiRoute =>
   route(
     {
       method: 'get',
@@ -38,12 +44,17 @@ export const auditRoute = (log: Pick<AuditLog, 'find'>, clock: Pick<Clock, 'real
       tag: 'Audit',
       summary: 'List audit entries, newest first',
       role: 'admin',
+      tenancy: 'aware',
       query: QUERY,
       reply: pageOf(AUDIT_ENTRY),
     },
-    async ({ query }) => {
+    async ({ query: given, caller }) => {
+      const query = caller.tenant === undefined ? given : { ...given, tenant: tenantOfRequest(caller, given.tenant) }
       const { after, limit } = query
-      const [fromMs, toMs] = (['from', 'to'] as const).map((name) => timeIn(name, query[name], clock.realtime()))
+      const [givenMs, toMs] = (['from', 'to'] as const).map((name) => timeIn(name, query[name], clock.realtime()))
+      // Older entries are those of a deleted tenant of the same name.
+      const fromMs =
+        caller.tenant === undefined ? givenMs : Math.max(givenMs ?? 0, tenants.named(caller.tenant)?.createdAtMs ?? clock.realtime())
       const { entries, next } = await log.find({ fromMs, toMs, after, limit, matches: (entry) => matches(entry, query) })
       return { data: [...entries], meta: next === undefined ? {} : { next } }
     },

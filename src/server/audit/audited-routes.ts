@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Records the requests of the admin API. Every route other than GET is a change unless the policy says otherwise, so a new route is
 // audited without doing anything.
+
 import { withTimeout } from '#base/async/deadline'
 import type { Clock } from '#base/port/clock'
+import { TENANT_NAME } from '#base/tenant-name'
 import { isJsonObject } from '#base/text/json'
 import { fromPathSegment } from '#base/text/path-segment'
 import { type AuditInput, type AuditRecorder, actorOf, OUTCOME, outcomeOfError, settingsIn, withAuditEntry } from '#contract/client/audit'
@@ -93,7 +95,9 @@ function changeEntry(route: ApiRoute, request: RawRequest): AuditInput {
 
 function entryOf(route: ApiRoute, { params, query, caller }: RawRequest): AuditInput {
   const hasQuery = Object.values(query as Texts).some((value) => !Array.isArray(value) || value.length > 0)
-  return { ...requestEntry(route, params as Texts, caller), ...(hasQuery && { parameters: query }) }
+  const selected = route.tenancy === undefined ? undefined : textIn(query, 'tenant')
+  const tenant = caller.tenant ?? (TENANT_NAME.test(selected ?? '') ? selected : undefined)
+  return { ...requestEntry(route, params as Texts, caller), tenant, ...(hasQuery && { parameters: query }) }
 }
 
 const textIn = (value: unknown, name: string): string | undefined =>

@@ -9,10 +9,13 @@
 //   id := milliseconds (12 hex digits) counter (4) random (8)      state := '0' finished | '1' intent
 //
 // An intent has a key of its own, so a write that is repeated or arrives late never replaces an outcome.
+
 import { z } from 'zod'
+import { qualifiedName } from '#base/tenant-name'
 import { parseJson } from '#base/text/json'
 import { AUDIT_APIS, OUTCOME } from '#contract/client/audit'
 import { JSON_VALUE, TIME } from '#contract/http/route'
+import { DEFAULT_TENANT_NAME } from '#contract/record/tenant'
 
 export const AUDIT_ENTRY = z
   .object({
@@ -53,13 +56,12 @@ export type Stream = (typeof STREAMS)[number]
 
 const MAYBE_APPLIED: ReadonlySet<string> = new Set(Object.values(OUTCOME))
 
-/** Whether the caller is an operator, an API key or a node, and not a client or a stranger. */
-export const isOperator = ({ login }: AuditEntry): boolean => login !== 'client' && login !== 'none'
-
-export function streamOf(entry: AuditEntry): Stream {
+export function streamOf({ tenant, actor, login, api, outcome }: AuditEntry): Stream {
   const [operators, clients, attempts] = STREAMS
-  if (isOperator(entry)) return operators
-  return entry.api !== 'client' && MAYBE_APPLIED.has(entry.outcome) ? clients : attempts
+  // A tenant's operators are no more trusted than its clients.
+  const isOfTenant = actor.replace(/^(key|sso) /, '').startsWith(qualifiedName(tenant, '')) && tenant !== DEFAULT_TENANT_NAME
+  if (login !== 'client' && login !== 'none' && !isOfTenant) return operators
+  return api !== 'client' && MAYBE_APPLIED.has(outcome) ? clients : attempts
 }
 
 export const FINISHED = '0'

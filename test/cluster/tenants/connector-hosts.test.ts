@@ -116,6 +116,7 @@ it("a tenant's connector gets nothing of the node's", async (context) => {
   await allow('files', '127.0.0.1')
   for (const [settings, reason] of [
     [{ type: 'file', filter: 't', file: 'out.jsonl' }, /cannot write the node's files/],
+    [sink('http', { url: `http://${at}/`, filter: '$audit' }), /cannot export the cluster's audit log/],
     [{ type: 'directory', filter: 't' }, /cannot write the node's files/],
     [sink('http', { url: `http://${at}/`, headers: { a: '${env:CONNECTOR_SECRET}' } }), /headers: .*cannot use \$\{env/],
     [sink('http', { url: `http://${at}/`, ca: '${file:ca.pem}' }), /ca: .*cannot use/],

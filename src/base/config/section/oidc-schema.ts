@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of [admin.oidc].
 
+import { TENANT_NAME, TENANT_NAME_EXPECTED } from '../../tenant-name.ts'
 import { SECURE_BASE_URL } from '../../token/issuer-url.ts'
-import { choice, section, tables, text, texts, type ValueOf } from '../key.ts'
+import { choice, optional, section, tables, text, texts, type ValueOf } from '../key.ts'
 import { secret } from '../secret-key.ts'
 
 const URL_OR_NOTHING = {
@@ -48,6 +49,14 @@ export const OIDC = section('Single sign-on for operators, by OpenID Connect. Us
   roles: tables('Maps groups to roles. The first table whose group the person has applies; without one, the login is refused.', {
     group: text({ example: 'ops', ...NAME, text: 'A value of groups_claim.' }),
     role: choice({ example: 'operator', values: ['viewer', 'operator', 'admin'], text: 'Role of its members.' }),
+    tenant: optional(
+      text({
+        example: 'acme',
+        pattern: TENANT_NAME,
+        expected: TENANT_NAME_EXPECTED,
+        text: 'Confines its members to this tenant, which cannot be default. Without it they are operators of the cluster.',
+      }),
+    ),
   }),
 })
 

@@ -4,12 +4,19 @@ import { type Command, columns, command, operand, option } from '../command.ts'
 
 const NAME = operand('NAME', 'path.name', 'Name of the tenant: lower-case letters, digits and "-"')
 
+const USAGE_COLUMNS = columns('QUOTA name', 'USED used number', 'LIMIT limit number', 'REFUSALS refusals number')
+
 export const TENANT_COMMANDS: readonly Command[] = [
   command('tenants list', 'GET /tenants', 'List the tenants other than default', {
     shows: 'pages',
     columns: columns('NAME name', 'STATE state', 'CREATED createdAt time', 'SETTINGS settings'),
   }),
   command('tenants show', 'GET /tenants/{name}', 'Show a tenant', { operands: [NAME] }),
+  command('tenants usage', 'GET /tenants/{name}/usage', "Show a tenant's use of its quotas, and its alarms", {
+    operands: [NAME],
+    shows: 'usage',
+    columns: USAGE_COLUMNS,
+  }),
   command('tenants set', 'PATCH /tenants/{name}', 'Create a tenant or change its settings: tenants set acme connections=5000', {
     operands: [
       NAME,
@@ -37,5 +44,6 @@ export const TENANT_COMMANDS: readonly Command[] = [
       option('dry-run', 'local.dryRun', 'Only show what would be erased'),
     ],
     shows: 'erasure',
+    columns: USAGE_COLUMNS,
   }),
 ]

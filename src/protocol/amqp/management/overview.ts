@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes about the cluster as a whole: overview, feature flags, health, and the caller's identity.
+
 import { sectionListenersOf } from '#base/config/listener'
+import { DEFAULT_TENANT_NAME } from '#base/tenant-name'
 import { VERSION } from '#base/version'
 import { roundRate } from '#contract/http/route'
 import { PROTOCOL_NAME, RABBITMQ_VERSION } from '../context.ts'
@@ -50,6 +52,9 @@ async function overview(request: ManagementRequest): Promise<Response> {
   const config = deps.config()
   const vhosts = request.vhosts()
   const node = nodeName(deps.nodes.self)
+  const { own: tenant } = deps.shared.scopes.security.claims
+  // A tenant learns neither the cluster's name nor the node's addresses.
+  const listeners = tenant === DEFAULT_TENANT_NAME ? sectionListenersOf(config, PROTOCOL_NAME) : []
   let exchanges = 0
   const [sums, clients] = await Promise.all([
     sumQueues(request, vhosts),
@@ -63,14 +68,14 @@ async function overview(request: ManagementRequest): Promise<Response> {
     management_version: RABBITMQ_VERSION,
     product_name: 'RobustMQ',
     product_version: VERSION,
-    cluster_name: config.clusterName,
+    cluster_name: tenant === DEFAULT_TENANT_NAME ? config.clusterName : tenant,
     node,
     disable_stats: false,
     rates_mode: 'basic',
     message_stats: sums.messageStats,
     queue_totals: { ...sums.depths, messages_details: { rate: roundRate(sums.rates.enqueued - sums.rates.accepted) } },
     object_totals: { ...clients, exchanges, queues: sums.queues, consumers: sums.consumers },
-    listeners: sectionListenersOf(config, PROTOCOL_NAME).map(({ host, port, tls }) => ({
+    listeners: listeners.map(({ host, port, tls }) => ({
       node,
       protocol: tls === undefined ? 'amqp' : 'amqp/ssl',
       ip_address: host,

@@ -91,7 +91,7 @@ function findUser(request: ManagementRequest): User {
 
 /** The first user needs a decision about anonymous clients, which has been made if they are refused already. */
 export const anonymousDecision = ({ deps: { users, shared } }: ManagementRequest): false | undefined =>
-  users.isEmpty && !shared.scopes.security.allowsAnonymous(DEFAULT_ADMISSION) ? false : undefined
+  users.awaitsFirstUser && !shared.scopes.security.allowsAnonymous(DEFAULT_ADMISSION) ? false : undefined
 
 async function putUser(request: ManagementRequest): Promise<Response> {
   const { users } = request.deps

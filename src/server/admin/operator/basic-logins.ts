@@ -26,7 +26,7 @@ export class BasicLogins implements OperatorLogins {
   }
 
   has(name: string): boolean {
-    return this.#access.operators.entries.has(name) || this.#access.apiKeys.entries.has(name)
+    return (this.#access.findOperator(name) ?? this.#access.findKey(name)) !== undefined
   }
 
   /** Accepts the credentials that the cluster has issued, and a password that this address has logged in with. */

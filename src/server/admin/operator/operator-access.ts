@@ -4,7 +4,7 @@
 //   Authorization: Bearer token    Authorization: Bearer key-name ':' secret    Authorization: Basic base64(key-name ':' secret)
 //   token := base64url(JSON {"name", "revision", "expires": seconds since 1970}) '.' base64url(HMAC-SHA256)
 //
-// The name in the token of a single sign-on is the id of its session.
+// The name in the token of a single sign-on is the id of its session. A tenant's operators and keys are named 'acme+bo'.
 
 import { z } from 'zod'
 import { sleep } from '#base/async/sleep'
@@ -23,6 +23,7 @@ import { type SsoSession, SsoSessions } from '../sso/sso-sessions.ts'
 import { ensureFirstOperator, FIRST_OPERATOR } from './first-operator.ts'
 import { LocalToken } from './local-token.ts'
 import { type ApiKey, type Operator, readApiKey, readOperator } from './operator.ts'
+import type { Accounts, TenantAccounts, TenantAccountTable } from './tenant-accounts.ts'
 
 /** Throttles password guessing. */
 export interface LoginGuard {
@@ -35,7 +36,13 @@ export interface LoginGuard {
 export type LogRefusal = (who: { readonly clientId: undefined; readonly address: string }, what: string, fields: LogFields) => void
 
 export type Login =
-  | { readonly kind: 'accepted'; readonly token: string; readonly expiresMs: number; readonly operator: Operator }
+  | {
+      readonly kind: 'accepted'
+      readonly token: string
+      readonly expiresMs: number
+      readonly operator: Operator
+      readonly tenant: string | undefined
+    }
   | { readonly kind: 'refused' }
   /** Too many wrong passwords, or too many logins at once. */
   | { readonly kind: 'throttled' }
@@ -66,12 +73,31 @@ export interface AccessOptions {
   /** Authenticates a JWT. Absent without single sign-on. */
   readonly byAccessToken?: ((token: string, address: string) => Promise<Caller | undefined>) | undefined
   readonly audit?: AuditRecorder
+  readonly ofTenants: TenantAccounts
 }
+
+interface Account<Entry> {
+  readonly entry: Entry
+  /** Absent for an account of the cluster. */
+  readonly tenant?: string
+}
+
+function findAccount<Entry>(
+  name: string,
+  ofCluster: ClusterTable<Entry>,
+  ofTenants: TenantAccountTable<Entry>,
+): Account<Entry> | undefined {
+  const entry = ofCluster.entries.get(name)
+  return entry === undefined ? ofTenants.find(name) : { entry }
+}
+
+const inTenant = ({ tenant }: Account<unknown>): Pick<Caller, 'tenant'> => (tenant === undefined ? {} : { tenant })
 
 export class OperatorAccess implements Component {
   readonly name = 'admin'
   readonly operators: ClusterTable<Operator>
   readonly apiKeys: ClusterTable<ApiKey>
+  readonly ofTenants: TenantAccounts
   readonly ssoSessions: SsoSessions
   /** A component of its own: it starts before the node has a quorum. */
   readonly localToken: LocalToken
@@ -95,6 +121,7 @@ export class OperatorAccess implements Component {
     this.#options = options
     this.operators = tables.table('operators', readOperator)
     this.apiKeys = tables.table('api-keys', readApiKey)
+    this.ofTenants = options.ofTenants
     this.ssoSessions = new SsoSessions(ports, tables)
     this.#secrets = tables.table('admin-secrets', (value) => (typeof value === 'string' ? value : undefined))
   }
@@ -105,6 +132,7 @@ export class OperatorAccess implements Component {
     const changed = (): void => {
       for (const watcher of this.#watchers) watcher()
     }
+    this.ofTenants.watch(changed)
     await Promise.all([this.operators, this.apiKeys, this.ssoSessions, this.#secrets].map((table) => table.watch(changed)))
     if (!this.#secrets.entries.has(TOKEN_KEY)) await this.#secrets.add(TOKEN_KEY, random.bytes(KEY_BYTES).toString('hex'))
     await ensureFirstOperator(this, this.#ports, this.#options.adminPassword)
@@ -115,10 +143,19 @@ export class OperatorAccess implements Component {
     this.#isStarted = false
   }
 
-  /** Reports changes of operators, API keys and SSO sessions, made on any node, until the returned function is called. */
+  /** Reports changes of tenants, operators, API keys and SSO sessions, made on any node, until the returned function is called. */
   watch(changed: () => void): () => void {
     this.#watchers.add(changed)
     return () => void this.#watchers.delete(changed)
+  }
+
+  /** Finds an operator by its login name, unless its tenant is suspended. */
+  findOperator(name: string): Account<Operator> | undefined {
+    return findAccount(name, this.operators, this.ofTenants.operators)
+  }
+
+  findKey(name: string): Account<ApiKey> | undefined {
+    return findAccount(name, this.apiKeys, this.ofTenants.apiKeys)
   }
 
   async login(userName: string, password: string, address: string): Promise<Login> {
@@ -154,7 +191,7 @@ export class OperatorAccess implements Component {
   }
 
   async #check(userName: string, password: string, address: string): Promise<Login> {
-    const operator = this.operators.entries.get(userName)
+    const { entry: operator, tenant } = this.findOperator(userName) ?? {}
     const [hash, given] = [operator?.password ?? DUMMY_HASH, Buffer.from(password)]
     const stored = parseStoredPassword(hash)
     const isValid =
@@ -162,12 +199,12 @@ export class OperatorAccess implements Component {
     if (operator === undefined || !isValid) {
       this.#logRefusal({ clientId: undefined, address }, 'a login to the admin API is refused', { operator: userName })
       // An unknown name may be a password that was typed into the wrong field.
-      this.recordLogin({ actor: operator === undefined ? '' : userName, login: 'none', address }, ERROR_CODES.notAuthenticated.name)
+      this.recordLogin({ actor: operator === undefined ? '' : userName, login: 'none', address, tenant }, ERROR_CODES.notAuthenticated.name)
       return { kind: 'refused' }
     }
-    this.recordLogin({ actor: userName, login: 'password', address }, OUTCOME.done)
+    this.recordLogin({ actor: userName, login: 'password', address, tenant }, OUTCOME.done)
     const expiresMs = this.#ports.clock.realtime() + this.#options.tokenLifetimeMs
-    return { kind: 'accepted', token: this.#tokenOf(userName, operator, expiresMs), expiresMs, operator }
+    return { kind: 'accepted', token: this.#tokenOf(userName, operator, expiresMs), expiresMs, operator, tenant }
   }
 
   /**
@@ -226,9 +263,9 @@ export class OperatorAccess implements Component {
   }
 
   /** Creates an API key and returns its secret, of which only a hash is stored. */
-  async createKey(name: string, key: Omit<ApiKey, 'secretHash' | 'createdMs'>): Promise<string> {
+  async createKey(keys: Accounts<ApiKey>, name: string, key: Omit<ApiKey, 'secretHash' | 'createdMs'>): Promise<string> {
     const secret = this.#ports.random.bytes(KEY_BYTES).toString('hex')
-    const isNew = await this.apiKeys.add(name, { ...key, secretHash: this.#hashOf(secret), createdMs: this.#now() })
+    const isNew = await keys.add(name, { ...key, secretHash: this.#hashOf(secret), createdMs: this.#now() })
     if (!isNew) throw new PlatformError(ERROR_CODES.conflict, `API key '${name}' already exists`)
     return secret
   }
@@ -265,18 +302,23 @@ export class OperatorAccess implements Component {
     if (data === undefined) return undefined
     if (data.revision === SSO_REVISION) {
       const session = this.ssoSessions.find(data.name)
-      return session && ssoCaller(session, address)
+      if (session?.tenantId === undefined) return session && ssoCaller(session, address)
+      const tenant = this.ofTenants.tenants.numbered(session.tenantId)
+      return tenant?.state === 'active' ? ssoCaller({ ...session, tenant: tenant.name }, address) : undefined
     }
     if (data.revision === LOCAL_REVISION) return { name: data.name, role: 'admin', address, login: 'local' }
-    const operator = this.operators.entries.get(data.name)
-    return operator?.revision === data.revision ? { name: data.name, role: operator.role, address, login: 'password' } : undefined
+    const found = this.findOperator(data.name)
+    if (found?.entry.revision !== data.revision) return undefined
+    return { name: data.name, role: found.entry.role, address, login: 'password', ...inTenant(found) }
   }
 
   #byKey([name = '', secret = '']: readonly string[], address: string): Caller | undefined {
-    const key = this.apiKeys.entries.get(name)
-    if (key === undefined || (key.expiresMs !== 0 && key.expiresMs <= this.#now())) return undefined
+    const found = this.findKey(name)
+    if (found === undefined) return undefined
+    const { entry: key } = found
+    if (key.expiresMs !== 0 && key.expiresMs <= this.#now()) return undefined
     const isValid = this.#ports.hashing.isEqual(Buffer.from(this.#hashOf(secret)), Buffer.from(key.secretHash))
-    return isValid ? { name: `key ${name}`, role: key.role, address, login: 'api-key' } : undefined
+    return isValid ? { name: `key ${name}`, role: key.role, address, login: 'api-key', ...inTenant(found) } : undefined
   }
 
   #tokenOf(name: string, { revision }: Pick<Operator, 'revision'>, expiresMs: number): string {

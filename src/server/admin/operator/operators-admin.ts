@@ -5,10 +5,14 @@ import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
+import { qualifiedName, splitQualifiedName } from '#base/tenant-name'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, type Caller, KEY_ROLES, ROLES, route, TIME, TIME_PARAM } from '#contract/http/route'
-import type { Operator } from './operator.ts'
+import { DEFAULT_TENANT_NAME } from '#contract/record/tenant'
+import { tenantOfRequest } from '../tenant-selector.ts'
+import type { ApiKey, Operator } from './operator.ts'
 import type { OperatorAccess } from './operator-access.ts'
+import type { Accounts } from './tenant-accounts.ts'
 
 const PASSWORD = z
   .string()
@@ -26,6 +30,42 @@ const API_KEY = z
   .object({ name: NAME, role: KEY_ROLE, description: z.string(), createdAt: TIME, expiresAt: TIME.optional() })
   .meta({ id: 'ApiKey' })
 
+const TENANT = z.string().optional().describe("The caller's tenant. Absent for an operator of the cluster.")
+const IN_REALM = {
+  role: 'admin',
+  tenancy: 'aware',
+  query: z.object({
+    tenant: z.string().max(63).optional().describe("Whose accounts. Defaults to the caller's own tenant, or to the cluster."),
+  }),
+} as const
+
+/** The accounts of the cluster, or of one tenant. */
+interface Realm {
+  readonly tenant: string | undefined
+  readonly operators: Accounts<Operator>
+  readonly apiKeys: Accounts<ApiKey>
+}
+
+async function realmOf(
+  access: OperatorAccess,
+  { caller, query }: { readonly caller: Caller; readonly query: { readonly tenant?: string | undefined } },
+): Promise<Realm> {
+  if (caller.tenant === undefined && query.tenant === undefined)
+    return { tenant: undefined, operators: access.operators, apiKeys: access.apiKeys }
+  const name = tenantOfRequest(caller, query.tenant)
+  // Whoever asks for this expects an operator who is confined, and must not get one of the cluster.
+  if (name === DEFAULT_TENANT_NAME)
+    throw new PlatformError(
+      ERROR_CODES.invalid,
+      "'default' has no operators or keys of its own: leave the tenant out for those of the cluster",
+    )
+  const { tenants, operators, apiKeys } = access.ofTenants
+  if (tenants.named(name) === undefined) await tenants.upToDate()
+  const tenant = tenants.named(name)
+  if (tenant === undefined) throw new PlatformError(ERROR_CODES.notFound, `there is no tenant '${name}'`)
+  return { tenant: name, operators: operators.of(tenant), apiKeys: apiKeys.of(tenant) }
+}
+
 export function operatorRoutes(access: OperatorAccess): readonly ApiRoute[] {
   return [...loginRoutes(access), ...operatorTableRoutes(access), ...apiKeyRoutes(access)]
 }
@@ -37,7 +77,12 @@ const operatorResponse = (username: string, { role, createdMs }: Operator) => ({
 })
 
 function loginRoutes(access: OperatorAccess): readonly ApiRoute[] {
-  const reply = z.object({ token: z.string().describe('Send it as `Authorization: Bearer …`.'), expiresAt: TIME, role: ROLE })
+  const reply = z.object({
+    token: z.string().describe('Send it as `Authorization: Bearer …`.'),
+    expiresAt: TIME,
+    role: ROLE,
+    tenant: TENANT,
+  })
   return [
     route(
       {
@@ -46,7 +91,10 @@ function loginRoutes(access: OperatorAccess): readonly ApiRoute[] {
         tag: 'Login',
         summary: 'Log in',
         role: 'anyone',
-        body: z.object({ username: z.string().max(128), password: z.string().max(1024) }),
+        body: z.object({
+          username: z.string().max(192).describe('`TENANT+NAME` for an operator of a tenant.'),
+          password: z.string().max(1024),
+        }),
         bodyBytesMax: 16 * 1024,
         reply,
         failures: [ERROR_CODES.notAuthenticated, ERROR_CODES.quotaExceeded],
@@ -56,7 +104,7 @@ function loginRoutes(access: OperatorAccess): readonly ApiRoute[] {
         if (login.kind === 'refused') throw new PlatformError(ERROR_CODES.notAuthenticated, 'unknown user name, or wrong password')
         if (login.kind === 'throttled')
           throw new PlatformError(ERROR_CODES.quotaExceeded, 'too many attempts to log in: wait a few seconds and try again')
-        return { token: login.token, expiresAt: formatRfc3339(login.expiresMs), role: login.operator.role }
+        return { token: login.token, expiresAt: formatRfc3339(login.expiresMs), role: login.operator.role, tenant: login.tenant }
       },
     ),
     route(
@@ -67,9 +115,10 @@ function loginRoutes(access: OperatorAccess): readonly ApiRoute[] {
         summary: 'Show the current identity and role',
         worksWhileStarting: true,
         role: 'viewer',
-        reply: z.object({ name: z.string(), role: KEY_ROLE, address: z.string() }),
+        tenancy: 'aware',
+        reply: z.object({ name: z.string(), role: KEY_ROLE, address: z.string(), tenant: TENANT }),
       },
-      async ({ caller: { name, role, address } }) => ({ name, role, address }),
+      async ({ caller: { name, role, address, tenant } }) => ({ name, role, address, tenant }),
     ),
     route(
       {
@@ -78,6 +127,7 @@ function loginRoutes(access: OperatorAccess): readonly ApiRoute[] {
         tag: 'Login',
         summary: 'Change your own password',
         role: 'viewer',
+        tenancy: 'aware',
         body: z.strictObject({ oldPassword: z.string().max(1024), newPassword: PASSWORD }),
         failures: [ERROR_CODES.quotaExceeded],
       },
@@ -87,9 +137,8 @@ function loginRoutes(access: OperatorAccess): readonly ApiRoute[] {
 }
 
 function operatorTableRoutes(access: OperatorAccess): readonly ApiRoute[] {
-  const { operators } = access
   const params = z.object({ username: NAME })
-  const common = { tag: 'Operators', role: 'admin', params } as const
+  const common = { ...IN_REALM, tag: 'Operators', params } as const
   return [
     route(
       {
@@ -97,10 +146,13 @@ function operatorTableRoutes(access: OperatorAccess): readonly ApiRoute[] {
         path: '/operators',
         tag: 'Operators',
         summary: 'List operators',
-        role: 'admin',
+        ...IN_REALM,
         reply: z.object({ data: z.array(OPERATOR) }),
       },
-      async () => ({ data: [...operators.entries].sort().map(([name, operator]) => operatorResponse(name, operator)) }),
+      async (request) => {
+        const { operators } = await realmOf(access, request)
+        return { data: [...operators.entries].sort().map(([name, operator]) => operatorResponse(name, operator)) }
+      },
     ),
     route(
       {
@@ -108,12 +160,13 @@ function operatorTableRoutes(access: OperatorAccess): readonly ApiRoute[] {
         path: '/operators',
         tag: 'Operators',
         summary: 'Create an operator',
-        role: 'admin',
+        ...IN_REALM,
         body: z.strictObject({ username: NAME, password: PASSWORD, role: ROLE }),
         reply: OPERATOR,
         failures: [ERROR_CODES.conflict],
       },
-      async ({ body: { username, password, role } }) => {
+      async ({ body: { username, password, role }, ...request }) => {
+        const { operators } = await realmOf(access, request)
         const operator = await access.prepare(role, password)
         if (!(await operators.add(username, operator)))
           throw new PlatformError(ERROR_CODES.conflict, `operator '${username}' already exists`)
@@ -130,12 +183,13 @@ function operatorTableRoutes(access: OperatorAccess): readonly ApiRoute[] {
         reply: OPERATOR,
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
       },
-      async ({ params: { username }, body: { role, password } }) => {
-        const before = operatorOf(access, username)
-        if (role !== undefined && role !== 'admin') requireOtherAdmin(access, username)
+      async ({ params: { username }, body: { role, password }, ...request }) => {
+        const realm = await realmOf(access, request)
+        const before = operatorOf(realm, username)
+        if (role !== undefined && role !== 'admin') requireOtherAdmin(realm, username)
         const changed = password === undefined ? before : await access.prepare(before.role, password, before.createdMs)
         const after = { ...changed, role: role ?? before.role }
-        await operators.put(username, after)
+        await realm.operators.put(username, after)
         return operatorResponse(username, after)
       },
     ),
@@ -147,23 +201,23 @@ function operatorTableRoutes(access: OperatorAccess): readonly ApiRoute[] {
         summary: 'Delete an operator',
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
       },
-      async ({ params: { username } }) => {
-        operatorOf(access, username)
-        requireOtherAdmin(access, username)
-        await operators.remove(username)
+      async ({ params: { username }, ...request }) => {
+        const realm = await realmOf(access, request)
+        operatorOf(realm, username)
+        requireOtherAdmin(realm, username)
+        await realm.operators.remove(username)
       },
     ),
   ]
 }
 
 function apiKeyRoutes(access: OperatorAccess): readonly ApiRoute[] {
-  const { apiKeys } = access
-  const common = { tag: 'API keys', role: 'admin' } as const
+  const common = { ...IN_REALM, tag: 'API keys' } as const
   return [
     route(
       { ...common, method: 'get', path: '/api-keys', summary: 'List API keys', reply: z.object({ data: z.array(API_KEY) }) },
-      async () => ({
-        data: [...apiKeys.entries].sort().map(([name, { role, description, createdMs, expiresMs }]) => ({
+      async (request) => ({
+        data: [...(await realmOf(access, request)).apiKeys.entries].sort().map(([name, { role, description, createdMs, expiresMs }]) => ({
           name,
           role,
           description,
@@ -184,11 +238,16 @@ function apiKeyRoutes(access: OperatorAccess): readonly ApiRoute[] {
           description: z.string().max(1024).default(''),
           expiresAt: TIME_PARAM.optional().describe('Omit for a key that never expires.'),
         }),
-        reply: z.object({ name: NAME, secret: z.string().describe('Shown once.') }),
+        reply: z.object({
+          name: z.string().describe('Send it with the secret. `TENANT+NAME` for a key of a tenant.'),
+          secret: z.string().describe('Shown once.'),
+        }),
         failures: [ERROR_CODES.conflict],
       },
-      async ({ body: { name, role, description, expiresAt } }) => {
-        return { name, secret: await access.createKey(name, { role, description, expiresMs: expiresAt ?? 0 }) }
+      async ({ body: { name, role, description, expiresAt }, ...request }) => {
+        const { tenant, apiKeys } = await realmOf(access, request)
+        const secret = await access.createKey(apiKeys, name, { role, description, expiresMs: expiresAt ?? 0 })
+        return { name: tenant === undefined ? name : qualifiedName(tenant, name), secret }
       },
     ),
     route(
@@ -200,35 +259,39 @@ function apiKeyRoutes(access: OperatorAccess): readonly ApiRoute[] {
         params: z.object({ name: NAME }),
         failures: [ERROR_CODES.notFound],
       },
-      async ({ params: { name } }) => {
+      async ({ params: { name }, ...request }) => {
+        const { apiKeys } = await realmOf(access, request)
         if (!(await apiKeys.remove(name))) throw new PlatformError(ERROR_CODES.notFound, `there is no API key '${name}'`)
       },
     ),
   ]
 }
 
-function operatorOf({ operators }: OperatorAccess, username: string): Operator {
+function operatorOf({ operators }: Realm, username: string): Operator {
   const operator = operators.entries.get(username)
   if (operator === undefined) throw new PlatformError(ERROR_CODES.notFound, `there is no operator '${username}'`)
   return operator
 }
 
-/** Protects the last admin, because only an admin can create another. */
-function requireOtherAdmin({ operators }: OperatorAccess, username: string): void {
+/** Protects the cluster's last admin, because only an admin can create another. That one can also create a tenant's. */
+function requireOtherAdmin({ tenant, operators }: Realm, username: string): void {
+  if (tenant !== undefined) return
   const others = [...operators.entries].filter(([name, { role }]) => name !== username && role === 'admin')
   if (others.length === 0) throw new PlatformError(ERROR_CODES.conflict, `'${username}' is the only operator with the role admin`)
 }
 
 async function changeOwnPassword(
   access: OperatorAccess,
-  { name, address, login: method }: Caller,
+  caller: Caller,
   { oldPassword, newPassword }: { readonly oldPassword: string; readonly newPassword: string },
 ): Promise<void> {
+  const { name, address, login: method } = caller
   if (method === 'sso') throw new PlatformError(ERROR_CODES.notPermitted, 'you are signed in with SSO: change your password at the issuer')
-  const before = access.operators.entries.get(name)
+  const before = access.findOperator(name)?.entry
+  const { operators } = await realmOf(access, { caller, query: {} })
   if (before === undefined) throw new PlatformError(ERROR_CODES.notPermitted, 'an API key has no password: create a new key instead')
   const login = await access.login(name, oldPassword, address)
   if (login.kind === 'refused') throw new PlatformError(ERROR_CODES.notPermitted, 'the old password is wrong')
   if (login.kind === 'throttled') throw new PlatformError(ERROR_CODES.quotaExceeded, 'too many attempts: wait a few seconds and try again')
-  await access.operators.put(name, await access.prepare(before.role, newPassword, before.createdMs))
+  await operators.put(splitQualifiedName(name)?.name ?? name, await access.prepare(before.role, newPassword, before.createdMs))
 }

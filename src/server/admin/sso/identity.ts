@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Maps the verified claims of the OpenID Connect issuer to a name and a role.
+
 import type { OidcSettings } from '#base/config/section/oidc-schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { qualifiedName } from '#base/tenant-name'
 import { claimAt, namesAt } from '#base/token/token'
 import type { Caller, Role } from '#contract/http/route'
 
@@ -15,6 +17,8 @@ export interface SsoIdentity {
   /** For display only: the issuer may let people change it. */
   readonly name: string
   readonly role: Role
+  /** Absent for an operator of the cluster. */
+  readonly tenant?: string | undefined
 }
 
 /** The limit of `sub` in OpenID Connect. */
@@ -26,12 +30,10 @@ const isName = (claim: unknown): claim is string => typeof claim === 'string' &&
 /** Local operators have no space in their names, so this is never the name of one. */
 export const callerNameOf = (name: string): string => `sso ${name}`
 
-export const ssoCaller = ({ name, role }: SsoIdentity, address: string): Caller => ({
-  name: callerNameOf(name),
-  role,
-  address,
-  login: 'sso',
-})
+export function ssoCaller({ name, role, tenant }: SsoIdentity, address: string): Caller {
+  if (tenant === undefined) return { name: callerNameOf(name), role, address, login: 'sso' }
+  return { name: callerNameOf(qualifiedName(tenant, name)), role, address, login: 'sso', tenant }
+}
 
 /** '' if the claims name nobody. */
 export const nameIn = (claims: Claims, { nameClaim }: OidcSettings): string =>
@@ -47,7 +49,7 @@ export function identityOf(claims: Claims, settings: OidcSettings): SsoIdentity 
   const name = nameIn(claims, settings)
   const groups = namesAt(claims, settings.groupsClaim)
   const mapping = mappingOf(settings, groups ?? [])
-  if (mapping !== undefined) return { subject, name, role: mapping.role }
+  if (mapping !== undefined) return { subject, name, role: mapping.role, ...(mapping.tenant !== undefined && { tenant: mapping.tenant }) }
   throw new PlatformError(
     ERROR_CODES.notPermitted,
     `${name} has no role in admin.oidc.roles: the claim ${settings.groupsClaim} ${describe(groups)}`,

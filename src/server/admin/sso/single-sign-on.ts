@@ -26,7 +26,7 @@ export interface SsoLogin {
 }
 
 export interface SsoDeps extends Pick<Ports, 'clock' | 'random' | 'hashing' | 'sources' | 'logger'> {
-  readonly access: Pick<OperatorAccess, 'digest' | 'openSsoSession' | 'recordLogin'>
+  readonly access: Pick<OperatorAccess, 'digest' | 'ofTenants' | 'openSsoSession' | 'recordLogin'>
   readonly logRefusal: LogRefusal
   /** Whether every member's version knows the sessions. */
   readonly isUpgraded: () => boolean
@@ -117,17 +117,22 @@ export class SingleSignOn implements Component {
   async #logIn(claims: Claims, address: string): Promise<SsoLogin> {
     const { access, logger } = this.#deps
     const identity = this.#identityOf(claims, address)
-    const { token, expiresMs } = await access.openSsoSession({ ...identity, issuer: this.#settings.issuer, address })
-    const { subject, role } = identity
+    const { tenant: _, ...person } = identity
+    const { token, expiresMs } = await access.openSsoSession({ ...person, issuer: this.#settings.issuer, address })
+    const { subject, role, tenant } = identity
     const caller = { ...ssoCaller(identity, address), role }
     logger.scope('audit').log('info', 'login', { operator: caller.name, subject, role, address })
-    access.recordLogin({ actor: caller.name, login: 'sso', address }, OUTCOME.done, { subject, role })
+    access.recordLogin({ actor: caller.name, login: 'sso', address, tenant }, OUTCOME.done, { subject, role })
     return { caller, token, expiresMs }
   }
 
-  #identityOf(claims: Claims, address: string): SsoIdentity {
+  #identityOf(claims: Claims, address: string): SsoIdentity & { readonly tenantId?: number } {
     try {
-      return identityOf(claims, this.#settings)
+      const identity = identityOf(claims, this.#settings)
+      if (identity.tenant === undefined) return identity
+      const tenant = this.#deps.access.ofTenants.tenants.named(identity.tenant)
+      if (tenant?.state === 'active') return { ...identity, tenantId: tenant.id }
+      throw new PlatformError(ERROR_CODES.notPermitted, `the tenant '${identity.tenant}' is suspended or does not exist`)
     } catch (error) {
       this.#logRefusal(error, callerNameOf(nameIn(claims, this.#settings)), address)
       throw error

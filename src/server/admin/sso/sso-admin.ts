@@ -11,13 +11,20 @@ import type { SsoSessions } from './sso-sessions.ts'
 const TAG = 'Single sign-on'
 const TICKET = z.string().max(8192).describe('Identifies the login. Keep it to yourself until the login is finished.')
 const LOGIN = z
-  .object({ token: z.string().describe('Send it as `Authorization: Bearer …`.'), expiresAt: TIME, name: z.string(), role: z.enum(ROLES) })
+  .object({
+    token: z.string().describe('Send it as `Authorization: Bearer …`.'),
+    expiresAt: TIME,
+    name: z.string(),
+    role: z.enum(ROLES),
+    tenant: z.string().optional(),
+  })
   .meta({ id: 'SsoLogin' })
 const SESSION = z
   .object({
     id: z.string(),
     name: z.string(),
     role: z.enum(ROLES),
+    tenantId: z.number().int().optional().describe('The id of the tenant to which the session is confined.'),
     issuer: z.string(),
     subject: z.string().describe('The `sub` claim, which identifies the person at the issuer.'),
     address: z.string(),
@@ -48,11 +55,12 @@ function configured(sso: SingleSignOn | undefined): SingleSignOn {
   throw new PlatformError(ERROR_CODES.configInvalid, 'single sign-on is not configured on this node: see [admin.oidc]')
 }
 
-const loginResponse = ({ token, expiresMs, caller: { name, role } }: SsoLogin) => ({
+const loginResponse = ({ token, expiresMs, caller: { name, role, tenant } }: SsoLogin) => ({
   token,
   expiresAt: formatRfc3339(expiresMs),
   name,
   role,
+  tenant,
 })
 
 const codeFlowRoutes = (sso: SingleSignOn | undefined): readonly ApiRoute[] => [

@@ -14,6 +14,8 @@ const SESSION = z.object({
   name: z.string(),
   /** Stored, so that a node needs neither the issuer nor [admin.oidc] to accept the token. */
   role: z.enum(ROLES),
+  /** Absent for an operator of the cluster. */
+  tenantId: z.number().optional(),
   address: z.string(),
   createdMs: z.number(),
   expiresMs: z.number(),

@@ -24,7 +24,7 @@ before(async () => {
   await once(listener, 'listening')
   target = `127.0.0.1:${portOf(listener)}`
   admin = createServer()
-  endTunnels = openTunnel(admin, { isAuthorized: (token) => allowed.has(token), target: () => target })
+  endTunnels = openTunnel(admin, { authorize: (token) => (allowed.has(token) ? {} : undefined), target: () => target })
   admin.listen(0, '127.0.0.1')
   await once(admin, 'listening')
 })
@@ -77,7 +77,7 @@ it("tells a proxied listener the caller's address, and never the caller's own cl
   ] as const) {
     const server = createServer().listen(0, '127.0.0.1')
     const targetProxy = { trusted: [], protocolKey, forwardedFor: true }
-    context.after(openTunnel(server, { isAuthorized: () => true, target: () => target, targetProxy, addressOf: () => '192.0.2.1' }))
+    context.after(openTunnel(server, { authorize: () => ({}), target: () => target, targetProxy, addressOf: () => '192.0.2.1' }))
     context.after(() => void server.close())
     await once(server, 'listening')
     const { text } = await ask('/mqtt', 'good', server)

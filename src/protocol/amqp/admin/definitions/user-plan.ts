@@ -38,7 +38,7 @@ export class UserPlan {
   }
 
   get createsFirstUser(): boolean {
-    return this.#newUsers.size > 0 && this.#deps.users.isEmpty
+    return this.#newUsers.size > 0 && this.#deps.users.awaitsFirstUser
   }
 
   async validate(): Promise<void> {

@@ -59,7 +59,12 @@ function setUp(settings: object = {}, outcome: boolean | 'open' = true) {
     const [name = '', role] = authorization.split(' ')
     return { name: `key ${name}`, role: role as KeyRole, address: '', login: 'api-key' }
   }
-  const app = createIngestApp(source.ingest, { logger: LOGGER, identify, addressOf: () => '' })
+  const app = createIngestApp(source.ingest, {
+    logger: LOGGER,
+    identify,
+    addressOf: () => '',
+    ofTenant: () => assert.fail('no request names a tenant'),
+  })
   const send = async (body: string | Buffer, headers: Readonly<Record<string, string>> = {}, path = '/ingest/hooks') => {
     const request = { method: 'POST', body, headers: { authorization: 'meters ingest', ...headers } }
     if (headers['authorization'] === '') delete (request.headers as { authorization?: string }).authorization

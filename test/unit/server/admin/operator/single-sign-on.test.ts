@@ -8,7 +8,7 @@ import type { Logger } from '#base/port/logger'
 import type { SourceClients } from '#base/port/source-client'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import { CryptoRandom, NodeHashing } from '#runtime'
-import { OperatorAccess, SingleSignOn } from '#server'
+import { OperatorAccess, SingleSignOn, TenantAccounts } from '#server'
 import { SESSIONS_MAX, SESSIONS_PER_SUBJECT_MAX } from '../../../../../src/server/admin/sso/sso-sessions.ts'
 import { HandClock } from '../../../hand-clock.ts'
 
@@ -50,9 +50,14 @@ function newCluster() {
   const table = (name: string) => laggingTable(stored.set(name, stored.get(name) ?? new Map()).get(name) as Map<string, unknown>)
   const sources = { http: () => ({ send: ({ url }: { url: string }) => state.respond(url), close: () => {} }) } as unknown as SourceClients
   const ports = { clock, random: new CryptoRandom(), hashing: new NodeHashing(4), logger: SILENT, sources, disk: undefined as never }
+  const tenants = { named: () => undefined, numbered: () => undefined, all: () => [], size: 0, watch: () => {}, upToDate: async () => {} }
   const startNode = async () => {
     const guard = { begin: async () => 'go' as const, end: () => {} }
-    const options = { tokenLifetimeMs: HOUR_MS, adminPassword: 'a password' }
+    const options = {
+      tokenLifetimeMs: HOUR_MS,
+      adminPassword: 'a password',
+      ofTenants: new TenantAccounts({ table } as unknown as ClusterTables, tenants),
+    }
     const access = new OperatorAccess(ports, { table } as unknown as ClusterTables, guard, () => {}, options)
     await access.start()
     const outcome = load(OIDC)
