@@ -19,28 +19,37 @@ export interface Login {
   readonly username: string
   readonly role: Role
   readonly token: string
+  /** Absent for an operator of the cluster. */
+  readonly tenant?: string | undefined
 }
 
 export async function logIn(username: string, password: string): Promise<Login> {
-  const { token, role } = await call<LoginResponse>('POST', '/login', { body: { username, password } })
-  return { username, role, token }
+  const { token, role, tenant } = await call<LoginResponse>('POST', '/login', { body: { username, password } })
+  return { username, role, token, tenant }
 }
 
+/** The resources of the cluster, which take no `tenant`. */
+const OF_CLUSTER =
+  /^\/(?:alarms|archives|backup|config|groups|history|locations|log-level|logs|me|nodes?|replica-moves|splits|sso-sessions|tenants)(?:[/?]|$)/
+
 export class AdminApi {
+  /** The tenant that requests act in; undefined for `default`. */
+  readonly tenant: string | undefined
   #token: string
   readonly #promptLogin: () => Promise<Login>
   /** Pending while the user is being asked to log in again. */
   #renewal: Promise<void> | undefined
 
   /** `promptLogin` is called when the token is rejected. Requests wait for the new token and are then retried. */
-  constructor({ token }: Login, promptLogin: () => Promise<Login>) {
+  constructor({ token }: Login, tenant: string | undefined, promptLogin: () => Promise<Login>) {
+    this.tenant = tenant
     this.#token = token
     this.#promptLogin = promptLogin
   }
 
   /** `path` is relative to /api/v1. */
   get<T>(path: string, signal?: AbortSignal): Promise<T> {
-    return this.#withLogin((token) => call<T>('GET', path, { token, ...(signal && { signal }) }))
+    return this.#withLogin((token) => call<T>('GET', this.#inTenant(path), { token, ...(signal && { signal }) }))
   }
 
   /** Like `get`, but resolves to undefined on 404. */
@@ -58,13 +67,13 @@ export class AdminApi {
   }
 
   send<T>(method: 'POST' | 'PUT' | 'PATCH' | 'DELETE', path: string, body?: unknown): Promise<T> {
-    return this.#withLogin((token) => call<T>(method, path, { token, body }))
+    return this.#withLogin((token) => call<T>(method, this.#inTenant(path), { token, body }))
   }
 
   /** Reads server-sent events until the node ends the stream or `signal` aborts. */
   async stream<T>(path: string, signal: AbortSignal, onValue: (value: T) => void): Promise<void> {
     const response = await this.#withLogin(async (token) => {
-      const opened = await request('GET', path, { token, signal })
+      const opened = await request('GET', this.#inTenant(path), { token, signal })
       if (!opened.ok) throw await errorOf(opened)
       return opened
     })
@@ -84,7 +93,7 @@ export class AdminApi {
   /** Saves the response as a browser download. */
   async download(path: string): Promise<void> {
     const response = await this.#withLogin(async (token) => {
-      const reply = await request('GET', path, { token })
+      const reply = await request('GET', this.#inTenant(path), { token })
       if (!reply.ok) throw await errorOf(reply)
       return reply
     })
@@ -99,6 +108,10 @@ export class AdminApi {
   openMqtt(): WebSocket {
     const url = new URL('mqtt', location.href.replace(/^http/, 'ws').replace(/#.*$/, ''))
     return new WebSocket(url, ['mqtt', `token.${this.#token}`])
+  }
+
+  #inTenant(path: string): string {
+    return this.tenant === undefined || OF_CLUSTER.test(path) ? path : `${path}${path.includes('?') ? '&' : '?'}tenant=${this.tenant}`
   }
 
   /** Runs a request, retrying it after a new login if it fails with 401. */

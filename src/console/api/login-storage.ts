@@ -3,6 +3,7 @@
 import type { Login } from './admin-api.ts'
 
 const KEY = 'robustmq-login'
+const TENANT_KEY = 'robustmq-tenant'
 
 export function readLogin(): Login | undefined {
   const text = sessionStorage.getItem(KEY)
@@ -12,4 +13,12 @@ export function readLogin(): Login | undefined {
 export function storeLogin(login: Login | undefined): void {
   if (login === undefined) sessionStorage.removeItem(KEY)
   else sessionStorage.setItem(KEY, JSON.stringify(login))
+}
+
+/** The tenant that an operator of the cluster has selected. */
+export const readSelectedTenant = (): string | undefined => sessionStorage.getItem(TENANT_KEY) ?? undefined
+
+export function storeSelectedTenant(tenant: string | undefined): void {
+  if (tenant === undefined) sessionStorage.removeItem(TENANT_KEY)
+  else sessionStorage.setItem(TENANT_KEY, tenant)
 }

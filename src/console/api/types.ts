@@ -17,6 +17,9 @@ export interface ListResponse<T> {
 
 export type Problem = AdminApiSchemas['Problem']
 
+export type Tenant = AdminApiSchemas['Tenant']
+export type TenantUsage = AdminApiSchemas['TenantUsage']
+
 // Cluster
 export type NodeStatus = AdminApiSchemas['Node']
 export type ClusterMember = AdminApiSchemas['Member']

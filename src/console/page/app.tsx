@@ -4,7 +4,7 @@
 import type { FunctionComponent } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import { AdminApi, type Login } from '../api/admin-api.ts'
-import { readLogin, storeLogin } from '../api/login-storage.ts'
+import { readLogin, readSelectedTenant, storeLogin, storeSelectedTenant } from '../api/login-storage.ts'
 import { useTraffic } from '../api/traffic.ts'
 import { AccessPage } from './access/access.tsx'
 import { ExchangePage } from './amqp/exchange.tsx'
@@ -44,13 +44,15 @@ import { TopicPage } from './message/topic.tsx'
 import { TopicsPage } from './message/topics.tsx'
 import { AuditPage } from './operator/audit.tsx'
 import { OperatorsPage } from './operator/operators-page.tsx'
-import { OverviewPage } from './overview/overview.tsx'
-import type { PageProps } from './page.ts'
+import { OverviewPage, TenantOverviewPage } from './overview/overview.tsx'
+import { CLUSTER_SECTIONS, type PageProps } from './page.ts'
 import { RocketmqGroupPage } from './rocketmq/rocketmq-group.tsx'
 import { RocketmqGroupsPage } from './rocketmq/rocketmq-groups.tsx'
 import { useRoute } from './route.ts'
 import { SchemaPage } from './schema/schema.tsx'
 import { SchemasPage } from './schema/schemas.tsx'
+import { TenantSelect } from './tenant/tenant-select.tsx'
+import { TenantPage, TenantsPage } from './tenant/tenants.tsx'
 
 /** Title and component of each page, by first path segment. */
 const PAGES: ReadonlyMap<string, readonly [title: string, Page: FunctionComponent<PageProps>]> = new Map([
@@ -80,6 +82,7 @@ const PAGES: ReadonlyMap<string, readonly [title: string, Page: FunctionComponen
   ['mqtt-client', ['MQTT client', MqttClientPage]],
   ['cluster', ['Cluster', ClusterPage]],
   ['configuration', ['Configuration', ConfigurationPage]],
+  ['tenants', ['Tenants', TenantsPage]],
   ['access', ['Access', AccessPage]],
   ['operators', ['Operators', OperatorsPage]],
   ['audit', ['Audit', AuditPage]],
@@ -97,29 +100,40 @@ const DETAILS: ReadonlyMap<string, FunctionComponent<PageProps & { readonly name
   ['exchanges', ExchangePage],
   ['schemas', SchemaPage],
   ['connectors', DeadLettersPage],
+  ['tenants', TenantPage],
 ])
 /** Sections that also work on a node that serves no clients. */
-const ALWAYS_AVAILABLE: readonly string[] = ['cluster', 'configuration', 'access', 'operators', 'audit']
+const ALWAYS_AVAILABLE: readonly string[] = ['cluster', 'configuration', 'tenants', 'access', 'operators', 'audit']
 
 export function App() {
   const [login, setLogin] = useState(readLogin)
+  const [selected, setSelected] = useState(readSelectedTenant)
+  const select = (next: string | undefined): void => {
+    storeSelectedTenant(next)
+    setSelected(next)
+  }
   const change = (next: Login | undefined): void => {
+    if (next === undefined) select(undefined)
     storeLogin(next)
     setLogin(next)
   }
-  return login === undefined ? <LoginPage onLogin={change} /> : <Console login={login} onChange={change} />
+  if (login === undefined) return <LoginPage onLogin={change} />
+  const tenant = login.tenant ?? selected
+  // The key discards all that was loaded for another tenant.
+  return <Console key={tenant ?? ''} login={login} tenant={tenant} onChange={change} selectTenant={select} />
 }
 
-interface ConsoleProps {
+interface ConsoleProps extends Pick<PageProps, 'selectTenant'> {
   readonly login: Login
+  readonly tenant: string | undefined
   /** Called with undefined on logout. */
   readonly onChange: (login: Login | undefined) => void
 }
 
-function Console({ login, onChange }: ConsoleProps) {
+function Console({ login, tenant, onChange, selectTenant }: ConsoleProps) {
   /** Set while requests are blocked until the user logs in again. */
   const [waiting, setWaiting] = useState<{ readonly resume: (login: Login) => void }>()
-  const api = useMemo(() => new AdminApi(login, () => new Promise((resume) => setWaiting({ resume }))), [])
+  const api = useMemo(() => new AdminApi(login, tenant, () => new Promise((resume) => setWaiting({ resume }))), [])
   const logInAgain = (next: Login): void => {
     onChange(next)
     setWaiting(undefined)
@@ -128,16 +142,18 @@ function Console({ login, onChange }: ConsoleProps) {
   const route = useRoute()
   // Polled on every page, because it also tells whether the node serves clients.
   const traffic = useTraffic(api)
-  const [section = '', name] = route.path
+  const isClosed = login.tenant !== undefined && CLUSTER_SECTIONS.includes(route.path[0] ?? '')
+  const [section = '', name] = isClosed ? [] : route.path
   const [title, Page] = PAGES.get(section) ?? ['Overview', undefined]
   const Detail = name === undefined ? undefined : DETAILS.get(section)
-  const common = { api, username: login.username, role: login.role, route }
+  const common = { api, username: login.username, role: login.role, route, selectTenant }
 
   return (
     <Layout
       login={login}
       section={section === 'connections' ? 'clients' : section}
       title={name ?? title}
+      tenantSelect={login.tenant === undefined && <TenantSelect api={api} onSelect={selectTenant} />}
       onLogout={() => onChange(undefined)}
     >
       {traffic.value === null && Page !== undefined && !ALWAYS_AVAILABLE.includes(section) ? (
@@ -146,6 +162,8 @@ function Console({ login, onChange }: ConsoleProps) {
         <Detail key={name} name={name} {...common} />
       ) : Page !== undefined ? (
         <Page {...common} />
+      ) : tenant !== undefined ? (
+        <TenantOverviewPage api={api} tenant={tenant} traffic={traffic} />
       ) : (
         <OverviewPage api={api} route={route} traffic={traffic} />
       )}

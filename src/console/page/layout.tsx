@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The layout around every page: navigation sidebar and current user.
+
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Login } from '../api/admin-api.ts'
 import { visibleText } from '../component/visible-text.tsx'
+import { CLUSTER_SECTIONS } from './page.ts'
 import { linkTo } from './route.ts'
 
 const NAVIGATION: readonly (readonly [heading: string, sections: readonly (readonly [section: string, name: string])[]])[] = [
@@ -66,6 +68,7 @@ const NAVIGATION: readonly (readonly [heading: string, sections: readonly (reado
     'Administration',
     [
       ['cluster', 'Cluster'],
+      ['tenants', 'Tenants'],
       ['access', 'Access'],
       ['operators', 'Operators'],
       ['configuration', 'Configuration'],
@@ -79,11 +82,12 @@ interface LayoutProps {
   readonly section: string
   /** Title of the current page. */
   readonly title: string
+  readonly tenantSelect: ComponentChildren
   readonly onLogout: () => void
   readonly children: ComponentChildren
 }
 
-export function Layout({ login, section, title, onLogout, children }: LayoutProps) {
+export function Layout({ login, section, title, tenantSelect, onLogout, children }: LayoutProps) {
   const main = useRef<HTMLElement>(null)
   /** Whether the menu is expanded. Only narrow screens collapse it. */
   const [isOpen, setOpen] = useState(false)
@@ -105,14 +109,17 @@ export function Layout({ login, section, title, onLogout, children }: LayoutProp
           Menu
         </button>
         <nav aria-label="Sections">
+          {tenantSelect}
           {NAVIGATION.map(([heading, sections]) => (
             <div key={heading}>
               {heading !== '' && <h2>{heading}</h2>}
-              {sections.map(([path, name]) => (
-                <a key={path} href={linkTo(path === '' ? [] : [path])} aria-current={path === section ? 'page' : undefined}>
-                  {name}
-                </a>
-              ))}
+              {sections
+                .filter(([path]) => login.tenant === undefined || !CLUSTER_SECTIONS.includes(path))
+                .map(([path, name]) => (
+                  <a key={path} href={linkTo(path === '' ? [] : [path])} aria-current={path === section ? 'page' : undefined}>
+                    {name}
+                  </a>
+                ))}
               {heading === 'Administration' && <a href="api/docs">API</a>}
             </div>
           ))}

@@ -10,7 +10,12 @@ export interface PageProps {
   readonly username: string
   readonly role: Role
   readonly route: PageRoute
+  /** Makes all pages show another tenant, or with undefined `default`. */
+  readonly selectTenant: (tenant: string | undefined) => void
 }
+
+/** The sections that a tenant's operators cannot use. */
+export const CLUSTER_SECTIONS: readonly string[] = ['cluster', 'configuration', 'tenants']
 
 /** In increasing order of privilege. */
 const ROLES: readonly Role[] = ['viewer', 'operator', 'admin']

@@ -54,7 +54,9 @@ export function Users({ api, role, route: { query } }: PageProps) {
   return (
     <>
       <Search path={['access']} params={query} by={[['name', 'User name contains']]}>
-        {isAdmin && <UserForm isFirst={username === undefined && users.value?.data.length === 0} onSend={create} />}
+        {isAdmin && (
+          <UserForm isFirst={api.tenant === undefined && username === undefined && users.value?.data.length === 0} onSend={create} />
+        )}
       </Search>
       <Outcome of={actions} />
       <Failure of={users.failure ?? granted.failure} />
@@ -62,7 +64,19 @@ export function Users({ api, role, route: { query } }: PageProps) {
         <Table label="Users" entries={found} keyOf={({ username, source }) => `${source} ${username}`} columns={columns} />
       )}
       <TruncationNotice of={users.value} />
-      {users.value && found.length === 0 && <p class="empty">{username === undefined ? <NoUsers api={api} /> : 'No matching users.'}</p>}
+      {users.value && found.length === 0 && (
+        <p class="empty">
+          {username === undefined ? (
+            api.tenant === undefined ? (
+              <NoUsers api={api} />
+            ) : (
+              `There are no users. A user NAME logs in as ${api.tenant}+NAME.`
+            )
+          ) : (
+            'No matching users.'
+          )}
+        </p>
+      )}
       {granted.value && (
         <PermissionTables
           api={api}

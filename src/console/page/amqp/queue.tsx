@@ -60,7 +60,7 @@ export function QueuePage({ api, role, route }: PageProps) {
         <a href={linkTo(['queues'])}>Queues</a>
       </p>
       <Title text={resource.name} note={queue && noteOf(queue)}>
-        {queue && <PlacementLink protocol="amqp" name={resource.name} vhost={resource.vhost} />}
+        {queue && api.tenant === undefined && <PlacementLink protocol="amqp" name={resource.name} vhost={resource.vhost} />}
         {queue && hasRole(role, 'operator') && <Actions api={api} queue={queue} actions={actions} />}
       </Title>
       <Outcome of={actions} />

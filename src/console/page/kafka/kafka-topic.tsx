@@ -71,7 +71,7 @@ export function KafkaTopicPage({ api, role, route, name }: PageProps & { readonl
         <a href={linkTo(['kafka-topics'])}>Kafka topics</a>
       </p>
       <Title text={name} note={topic && noteOf(topic)}>
-        {topic && <PlacementLink protocol="kafka" name={name} />}
+        {topic && api.tenant === undefined && <PlacementLink protocol="kafka" name={name} />}
         {topic && !isView && hasRole(role, 'operator') && <Actions api={api} topic={topic} actions={actions} />}
       </Title>
       <Outcome of={actions} />

@@ -24,7 +24,7 @@ interface Received extends Pick<IPublishPacket, 'topic' | 'qos' | 'retain'> {
 const SHOWN_MAX = 200
 
 export function MqttClientPage({ api, role }: PageProps) {
-  const node = usePolled('node', 60_000, () => api.get<NodeStatus>('/node'))
+  const node = usePolled('node', 60_000, async () => (api.tenant === undefined ? await api.get<NodeStatus>('/node') : undefined))
   const client = useMqttClient(api)
   if (!hasRole(role, 'operator')) return <p class="empty">The MQTT client requires the operator role.</p>
   if (node.value && !node.value.addresses.some((address) => address.startsWith('ws ')))
@@ -55,7 +55,7 @@ export function MqttClientPage({ api, role }: PageProps) {
           <PublishForm client={client} />
         </div>
       ) : (
-        <ConnectForm client={client} />
+        <ConnectForm client={client} tenant={api.tenant} />
       )}
       {client.received.length > 0 && <ReceivedList messages={client.received} />}
       {isOpen && client.received.length === 0 && <p class="empty">Received messages appear here.</p>}
@@ -110,7 +110,8 @@ function useMqttClient(api: AdminApi): Client {
     setState('connecting')
     setError(undefined)
     const field = (name: string): string => String(fields.get(name))
-    const credentials = { clientId: field('clientId'), username: field('username'), password: field('password') }
+    const prefix = api.tenant === undefined || field('username').startsWith(`${api.tenant}+`) ? '' : `${api.tenant}+`
+    const credentials = { clientId: field('clientId'), username: prefix + field('username'), password: field('password') }
     const listener = { onConnected: () => setState('open'), onMessage, onClosed }
     controller.current = new AbortController()
     try {
@@ -153,12 +154,17 @@ const submitHandler =
     void action(new FormData(event.currentTarget))
   }
 
-const ConnectForm = ({ client }: { readonly client: Client }) => {
+const ConnectForm = ({ client, tenant }: { readonly client: Client; readonly tenant: string | undefined }) => {
   const [clientId] = useState(() => `console-${Math.random().toString(36).slice(2, 8)}`)
   return (
     <form class="panel question" onSubmit={submitHandler(client.connect)}>
       <Field name="clientId" label="Client id" value={clientId} isRequired />
-      <Field name="username" label="User name" placeholder="none" />
+      <Field
+        name="username"
+        label="User name"
+        placeholder={tenant === undefined ? 'none' : `${tenant}+NAME`}
+        isRequired={tenant !== undefined}
+      />
       <Field name="password" label="Password" type="password" />
       <button type="submit" class="main" disabled={client.state === 'connecting'}>
         Connect

@@ -50,7 +50,7 @@ export function TopicPage({ api, role, route, name: topic }: PageProps & { reado
           <a class="button" href={linkTo(['subscriptions'], new URLSearchParams({ text: topic }))}>
             Subscribers
           </a>
-          <PlacementLink protocol="mqtt" name={topic} />
+          {api.tenant === undefined && <PlacementLink protocol="mqtt" name={topic} />}
           {hasRole(role, 'operator') && (
             <>
               <DialogForm text="Publish" submitLabel="Publish" isPrimary onSend={publish}>

@@ -30,7 +30,8 @@ export function ApiKeys({ api }: PageProps) {
     }
     const created = api.send<CreatedApiKey>('POST', '/api-keys', key)
     await actions.send(created, `The key ${key.name} was created. Copy the secret now: it is shown only once.`)
-    setSecret(`${key.name}:${(await created).secret}`)
+    const { name, secret: given } = await created
+    setSecret(`${name}:${given}`)
   }
   const remove = (name: string): void => {
     setSecret('')

@@ -21,7 +21,9 @@ const CONTENTS = new Map([
 
 export function OperatorsPage(props: PageProps) {
   const { api, username, role, route } = props
-  const Content = CONTENTS.get(tabIn(route.query, TABS)) ?? Operators
+  const tabs = TABS.filter(([name]) => api.tenant === undefined || name !== 'sso-sessions')
+  const [tab = ''] = tabs.find(([name]) => name === tabIn(route.query, tabs)) ?? []
+  const Content = CONTENTS.get(tab) ?? Operators
   const actions = useActionRunner(() => undefined)
   const changePassword = (fields: FormData): Promise<unknown> => {
     const passwords = { oldPassword: fields.get('old'), newPassword: fields.get('new') }
@@ -39,7 +41,7 @@ export function OperatorsPage(props: PageProps) {
       <Outcome of={actions} />
       {hasRole(role, 'admin') ? (
         <>
-          <Tabs path={['operators']} params={route.query} tabs={TABS} />
+          <Tabs path={['operators']} params={route.query} tabs={tabs} />
           <Content {...props} />
         </>
       ) : (

@@ -57,7 +57,9 @@ export function Operators({ api }: PageProps) {
           <Field name="password" label="Password" type="password" isRequired note="At least 8 characters" />
           <RoleField />
         </DialogForm>
-        <span class="muted">Operators are separate from MQTT and Kafka users.</span>
+        <span class="muted">
+          Operators are separate from MQTT and Kafka users.{api.tenant !== undefined && ` They log in as ${api.tenant}+NAME.`}
+        </span>
       </div>
       <Outcome of={actions} />
       <Failure of={operators.failure} />

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Overview page: cluster health, traffic rates, latency and totals.
+
 import type { AdminApi } from '../../api/admin-api.ts'
 import type { Traffic } from '../../api/traffic.ts'
 import type { Alarm, ClusterMember, Latency, ListResponse, NodeStatus, Stats } from '../../api/types.ts'
@@ -9,7 +10,9 @@ import { formatCount, formatRate, formatSince, formatTime } from '../../componen
 import { MissingNodes } from '../../component/missing-nodes.tsx'
 import { PropertyList } from '../../component/property-list.tsx'
 import { Stat } from '../../component/stat.tsx'
+import { Title } from '../../component/title.tsx'
 import { linkTo, type PageRoute } from '../route.ts'
+import { Usage } from '../tenant/usage.tsx'
 import { Alerts } from './alarms.tsx'
 import { HistoryCharts, RangeSelect, TRAFFIC_CHARTS } from './history-charts.tsx'
 import { NodeCards } from './nodes.tsx'
@@ -58,6 +61,18 @@ export function OverviewPage({ api, route, traffic }: OverviewProps) {
     </>
   )
 }
+
+/** Without the nodes, their alarms and their history, which belong to the cluster. */
+export const TenantOverviewPage = ({ api, tenant, traffic }: Omit<OverviewProps, 'route'> & { readonly tenant: string }) => (
+  <>
+    <Title text="Overview" note={`Tenant ${tenant}`} />
+    <Failure of={traffic.failure} />
+    {traffic.value && <TrafficFigures {...traffic.value} />}
+    {traffic.value && <ProtocolTable {...traffic.value} />}
+    <Usage api={api} tenant={tenant} />
+    {traffic.value && <Totals stats={traffic.value.stats} />}
+  </>
+)
 
 function Health({ nodes, alarms }: { readonly nodes: readonly ClusterMember[]; readonly alarms: readonly Alarm[] }) {
   const unready = nodes.filter(({ ready }) => ready !== true)
