@@ -58,6 +58,7 @@ export const CORE = [
   'cluster/amqp/connections',
   'cluster/amqp/queue-failover',
   'cluster/rules/',
+  'cluster/tenants/route-walk',
   'cluster/operation/rights',
   'cluster/operation/security',
   'cluster/operation/console.',
