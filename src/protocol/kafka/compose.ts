@@ -43,7 +43,7 @@ import { composeTransactions } from './transaction/compose-transactions.ts'
 
 const NAME = 'kafka'
 
-export function kafkaProtocol({
+const contextOf = ({
   ports,
   config,
   shared,
@@ -56,27 +56,30 @@ export function kafkaProtocol({
   cluster,
   handOvers,
   tenancy,
-}: BrokerServices): Protocol {
-  const context: KafkaContext = {
-    ports: { ...ports, logger: ports.logger.scope(NAME) },
-    config,
-    shared,
-    managedSecurity,
-    users,
-    audit,
-    handOvers,
-    partitions: engine.partitions,
-    rangeQueues: engine.rangeQueues,
-    kv: meta.kv,
-    kvShards: meta.kvShards,
-    tables: meta.tables,
-    nodes,
-    isConfined: tenancy.kind === 'tenant',
-    supportsFormat9: () => meta.supportsFormat9,
-    liveness: cluster?.liveness,
-    roster: cluster?.roster,
-    placement: cluster?.placement,
-  }
+}: BrokerServices): KafkaContext => ({
+  ports: { ...ports, logger: ports.logger.scope(NAME) },
+  config,
+  shared,
+  managedSecurity,
+  users,
+  audit,
+  handOvers,
+  partitions: engine.partitions,
+  rangeQueues: engine.rangeQueues,
+  kv: meta.kv,
+  kvShards: meta.kvShards,
+  tables: meta.tables,
+  nodes,
+  isConfined: tenancy.kind === 'tenant',
+  supportsFormat9: () => meta.supportsFormat9,
+  liveness: cluster?.liveness,
+  roster: cluster?.roster,
+  placement: cluster?.placement,
+})
+
+export function kafkaProtocol(broker: BrokerServices): Protocol {
+  const { ports, shared, meta, engine, nodes, audit } = broker
+  const context = contextOf(broker)
   const brokers = new LiveBrokers(context)
   const quotas = new ClientQuotas(ports.clock, meta.tables)
   const topics = new Topics(context)
