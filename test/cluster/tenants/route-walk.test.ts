@@ -9,6 +9,7 @@ import { it } from 'node:test'
 import { registryRoutes } from '#broker'
 import { ROUTES as MANAGEMENT_ROUTES } from '../../../src/protocol/amqp/management/app.ts'
 import { INIT_PRODUCER_ID } from '../../../src/protocol/kafka/produce/produce-api.ts'
+import { ADD_OFFSETS_TO_TXN } from '../../../src/protocol/kafka/transaction/transaction-api.ts'
 import { AMQP, KAFKA, MQTT, ROCKETMQ } from '../rules/drivers.ts'
 import { freePort } from '../server-process.ts'
 import { type Answer, basic, logIn, send } from './http-caller.ts'
@@ -121,7 +122,8 @@ async function populate(fixture: TenantFixture, tenant: string, name: string, va
   await mqtt.subscribe(`filter/${value}`)
   await mqtt.join(name, `filter/${value}`)
   await kafka.join(name, name)
-  await kafka.wire.call(INIT_PRODUCER_ID, { transactionalId: name, transactionTimeoutMs: 60_000 })
+  const { producer, producerEpoch } = await kafka.wire.call(INIT_PRODUCER_ID, { transactionalId: name, transactionTimeoutMs: 600_000 })
+  await kafka.wire.call(ADD_OFFSETS_TO_TXN, { transactionalId: name, producer, producerEpoch, groupId: name })
   await rocketmq.join(name, `rocket-${value}`)
   return [mqtt, kafka, amqp]
 }
@@ -181,7 +183,7 @@ it("a tenant's administrator gets only its own data from every route, and change
   const read = (tenant: string, path: string) => fixture.at(1, tenant === 'default' ? undefined : tenant).api.ask('GET', `/${path}`)
   const snapshot = async (): Promise<Record<string, string>> => {
     const paths = [...new Set(VIEWS.flatMap((view) => [SHARED, ASKED].map((name) => view.replace('NAME', name))))]
-    const stable = (key: string, value: unknown): unknown => (/rate|lag|seconds|^state$|^node$/i.test(key) ? undefined : value)
+    const stable = (key: string, value: unknown): unknown => (/^(rate|lag|next)$|Rate$|[sS]econds$/.test(key) ? undefined : value)
     const views = FOREIGN_TENANTS.flatMap((tenant) =>
       paths.map(async (path) => [`${tenant} ${path}`, JSON.stringify(await read(tenant, path), stable)]),
     )
@@ -191,7 +193,7 @@ it("a tenant's administrator gets only its own data from every route, and change
   const problems = Object.entries(before).flatMap(([view, text]) =>
     new RegExp(`${SECRET}|${HIDDEN}|"offset"`).test(text) ? [] : `${view} shows no object: ${text}`,
   )
-  const ids = new Set<string>()
+  const ids = new Set([SHARED, ASKED])
   for (const tenant of FOREIGN_TENANTS) {
     for (const list of ['connections', 'kafka/connections', 'delayed', `messages?topic=${ASKED}`]) {
       const { data } = (await read(tenant, list)) as { readonly data: readonly { readonly id: string | number }[] }
@@ -207,7 +209,9 @@ it("a tenant's administrator gets only its own data from every route, and change
     const answer = await send(...request)
     const what = `${request[2]} ${request[3]}`
     callCount++
-    expect(answer.status < 300 || [400, 403, 404, 409, 422].includes(answer.status), `${what} has an unexpected status`, answer)
+    // A connector that has only just been resumed cannot replay yet.
+    const refusals = [400, 403, 404, 409, 422, ...(what.includes('/replay') ? [503] : [])]
+    expect(answer.status < 300 || refusals.includes(answer.status), `${what} has an unexpected status`, answer)
     expect(!MARKERS.some((marker) => answer.text.includes(marker)), `${what} leaks`, answer)
     return answer
   }
