@@ -97,6 +97,7 @@ export class Broker implements Component {
       ...deps,
       ...this.#securityServices(),
       shared,
+      node: this.node,
       handOvers,
       config: () => this.#config,
       linkServer: () => this.linkServer,

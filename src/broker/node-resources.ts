@@ -46,6 +46,7 @@ export class NodeResources {
   readonly evictors = new Set<() => Promise<void>>()
   readonly security = new ClusterSecurity()
   readonly #deps: NodeResourcesDeps
+  readonly #singletons = new Map<unknown, unknown>()
   #config: Config
   /** The incarnation of a single node. In a cluster, `Membership` tracks the incarnation. */
   #identity: BrokerIdentity | undefined
@@ -71,6 +72,12 @@ export class NodeResources {
   /** This process's current incarnation. */
   readonly identity = (): BrokerIdentity =>
     this.membership?.incarnation ?? must(this.#identity, 'the broker accepts connections after it has registered')
+
+  /** The process's one instance of a protocol's class. The broker of `default` is composed first, so it is the one that creates it. */
+  singleton<T>(type: new (...parameters: never[]) => T, create: () => T): T {
+    if (!this.#singletons.has(type)) this.#singletons.set(type, create())
+    return this.#singletons.get(type) as T
+  }
 
   async register(): Promise<void> {
     const { meta, ports } = this.#deps

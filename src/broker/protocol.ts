@@ -22,6 +22,7 @@ import type { HandOvers } from './connection/hand-over.ts'
 import type { LinkServer } from './link/link-client.ts'
 import type { ListenerTraffic } from './listener/listener-traffic.ts'
 import type { Limit } from './metric/operation-metrics.ts'
+import type { NodeResources } from './node-resources.ts'
 import type { ManagedSecurity } from './security/managed-security.ts'
 import type { PermissionService } from './security/permission-service.ts'
 import type { UserService } from './security/user-service.ts'
@@ -34,6 +35,7 @@ export interface BrokerServices extends BrokerDeps {
   /** The current configuration, which a reload replaces. */
   readonly config: () => Config
   readonly shared: SharedServices
+  readonly node: Pick<NodeResources, 'singleton'>
   /** The users, ACL rules and bans that are stored in the cluster, for a protocol's admin requests. */
   readonly managedSecurity: ManagedSecurity
   readonly users: UserService

@@ -14,6 +14,7 @@ import { kafkaTopicRoutes } from './admin/kafka-topics-admin.ts'
 import { kafkaTransactionRoutes } from './admin/kafka-transactions-admin.ts'
 import { summarize } from './admin/request-summary.ts'
 import { LiveBrokers, servesKafka } from './cluster/live-brokers.ts'
+import { TenantBrokers } from './cluster/tenant-brokers.ts'
 import { composeRecords } from './compose-records.ts'
 import { KafkaConnection, type KafkaConnectionDeps } from './connection/connection.ts'
 import { createConnectionMetrics } from './connection/connection-metrics.ts'
@@ -80,7 +81,8 @@ const contextOf = ({
 export function kafkaProtocol(broker: BrokerServices): Protocol {
   const { ports, shared, meta, engine, nodes, audit } = broker
   const context = contextOf(broker)
-  const brokers = new LiveBrokers(context)
+  const live = broker.node.singleton(LiveBrokers, () => new LiveBrokers(context))
+  const brokers = broker.tenancy.kind === 'default' ? live : new TenantBrokers(live)
   const quotas = new ClientQuotas(ports.clock, meta.tables)
   const topics = new Topics(context)
   const topicDeps = topicDepsOf(context, topics, brokers)
@@ -145,7 +147,7 @@ function produceService(
 
 function createFrontend(
   { ports, shared, config, liveness, handOvers }: KafkaContext,
-  brokers: LiveBrokers,
+  brokers: Pick<LiveBrokers, 'announce'>,
   services: readonly Service[],
   quotas: ClientQuotas,
   topics: Topics,

@@ -66,7 +66,7 @@ export class LiveBrokers implements Brokers, Component {
   readonly #peers = new Map<number, Peer>()
   /** In-flight probes, by node. */
   readonly #checks = new Map<number, Promise<void>>()
-  readonly #watchers: (() => void)[] = []
+  readonly #watchers = new Set<() => void>()
   #clusterId = ''
   #live: readonly number[]
   #round = 0
@@ -133,7 +133,11 @@ export class LiveBrokers implements Brokers, Component {
   }
 
   watch(changed: () => void): void {
-    this.#watchers.push(changed)
+    this.#watchers.add(changed)
+  }
+
+  unwatch(changed: () => void): void {
+    this.#watchers.delete(changed)
   }
 
   async start(): Promise<void> {
@@ -236,8 +240,7 @@ export class LiveBrokers implements Brokers, Component {
     if (this.#isStopped || live.join() === this.#live.join()) return
     if (this.#live.some((node) => !live.includes(node))) this.#missedAtMs = this.#context.ports.clock.monotonic()
     this.#live = live
-    if (this.#serves && this.#context.isConfined !== true)
-      this.#context.ports.logger.log('info', 'the nodes that serve Kafka clients have changed', { nodes: live.join(' ') })
+    if (this.#serves) this.#context.ports.logger.log('info', 'the nodes that serve Kafka clients have changed', { nodes: live.join(' ') })
     for (const changed of this.#watchers) changed()
   }
 }
