@@ -125,13 +125,8 @@ export function composeMember(
   const engine = hasLogs(roles) ? composeReplicatedEngine(ports, config, host, stores, cluster, engineDeps) : undefined
   const tenants = new TenantTable(clock, service.tables, () => service.supportsFormat9)
   const audit = composeAudit(ports, config, view, service)
-  const messaging =
-    engine === undefined
-      ? withoutLogs(ports, config, host)
-      : composeMessaging(ports, config, service, tenants, engine, stores.archives, nodes, { alarms, audit }, protocols, {
-          clusterDeps,
-          replicas,
-        })
+  const services = { meta: service, tenants, archives: stores.archives, nodes, alarms, audit, protocols }
+  const messaging = engine ? composeMessaging(ports, config, engine, services, { clusterDeps, replicas }) : withoutLogs(ports, config, host)
   const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf: statusQuery(client), queries: nodes }
   const placed = { ...all, ...logViewOf(host, engine, replicas, service, () => settings.isSettled) }
   const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, cluster)

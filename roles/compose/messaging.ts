@@ -7,7 +7,7 @@ import { COPIES_EXPECTED, hasTooFewCopies } from '#base/config/check/copies-chec
 import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
 import type { Ports } from '#base/port/ports'
-import type { Broker, ClusterDeps, ProtocolFactory, TenantTable } from '#broker'
+import type { Broker, ClusterDeps, Destinations, ProtocolFactory, TenantTable } from '#broker'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { COPIES_NOT_UPGRADED } from '#contract/client/stripe-set'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
@@ -36,26 +36,32 @@ export interface MessagingComponents extends OtherApis {
   readonly transactionBarrier?: TransactionBarrier | undefined
 }
 
+/** What the node has composed before its messaging. */
+export interface NodeServices {
+  readonly meta: MetaService
+  readonly tenants: TenantTable
+  readonly archives: NodeArchives
+  readonly nodes: ClusterQueries
+  readonly alarms: Alarms
+  readonly audit: AuditLog
+  readonly protocols: readonly ProtocolFactory[]
+}
+
 export function composeMessaging(
   ports: Ports,
   config: Config,
-  meta: MetaService,
-  tenants: TenantTable,
   engine: EngineService,
-  archives: NodeArchives,
-  nodes: ClusterQueries,
-  { alarms, audit }: { readonly alarms: Alarms; readonly audit: AuditLog },
-  protocols: readonly ProtocolFactory[],
+  { meta, tenants, archives, nodes, alarms, audit, protocols }: NodeServices,
   cluster?: { readonly clusterDeps: ClusterDeps; readonly replicas: ReplicaCounts },
 ): MessagingComponents {
   const storageProblem = (row: TopicRow) => archives.conflictOf(row) ?? copiesProblem(row, config, meta, cluster?.replicas)
   const common = { ports, meta, engine, nodes, audit, protocols, storageProblem, cluster: cluster?.clusterDeps }
-  const brokerOf = async (name: string): Promise<Broker> => (await openTenant(name)).stack.broker
+  const destinations: Destinations = async (name, listener) => (await openTenant(name)).stack.broker.destinationOf(listener)
   const stack = composeStack(config, {
     ...common,
     alarms,
     auditFeed: audit.feed,
-    tenancy: { kind: 'default', tenants, brokerOf },
+    tenancy: { kind: 'default', tenants, destinations },
   })
   const { broker, transactionBarrier } = stack
   for (const { recordFormat } of broker.protocols) if (recordFormat !== undefined) engine.useFormat(recordFormat)

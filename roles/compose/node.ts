@@ -103,7 +103,7 @@ function composeStandalone(
   const nodes = new AllNodes(config.nodeId, ports.clock)
   const tenants = new TenantTable(clock, meta.tables, () => true)
   const audit = composeAudit(ports, config, view, meta)
-  const messaging = composeMessaging(ports, config, meta, tenants, engine, archives, nodes, { alarms, audit }, protocols)
+  const messaging = composeMessaging(ports, config, engine, { meta, tenants, archives, nodes, alarms, audit, protocols })
   const adminView = { ...viewOf(view, host, messaging), ...standalonePlacement(clock, config, host, engine, nodes), audit, tenants }
   const splits = composeSplits(ports, meta, engine, nodes)
   const backups = composeBackups(ports, config, host, meta, engine, archives, nodes, splits)

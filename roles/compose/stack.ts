@@ -1,18 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 // Composes one tenant's messaging stack: the broker, protocols, connectors and searches, over that tenant's view of the cluster.
+
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
 import { Broker, type BrokerDeps, type ProtocolFactory, registryRoutes } from '#broker'
 import type { AuditFeed } from '#contract/client/audit'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
+import type { Ingest } from '#contract/http/ingest'
+import type { ManagementApi } from '#contract/http/management'
+import type { RegistryRoute } from '#contract/http/registry-route'
 import type { ApiRoute } from '#contract/http/route'
 import { decodeMessageProperties } from '#contract/record/message-properties'
 import { clusterTopicDirectory, type MessagingEngine, topicRoutes } from '#engine'
 import { TopicSettings } from '#messaging'
 import type { TenantMeta } from '#meta'
 import { Searches } from '#search'
-import type { OtherApis } from '../wiring/admin.ts'
 import { composeConnectors } from './connectors.ts'
 
 export interface StackDeps extends Omit<BrokerDeps, 'meta' | 'engine' | 'topics' | 'searches'> {
@@ -24,12 +27,15 @@ export interface StackDeps extends Omit<BrokerDeps, 'meta' | 'engine' | 'topics'
   readonly storageProblem: (row: TopicRow) => string | undefined
 }
 
-export interface Stack extends Pick<OtherApis, 'ingest' | 'registry' | 'management'> {
+export interface Stack {
   readonly broker: Broker
   /** The settings that decide how messages are stored. They start before the engine. */
   readonly settings: readonly Component[]
   readonly components: readonly Component[]
   readonly routes: readonly ApiRoute[]
+  readonly ingest: Ingest
+  readonly registry: readonly RegistryRoute[]
+  readonly management: ManagementApi | undefined
   readonly transactionBarrier: TransactionBarrier | undefined
 }
 

@@ -24,7 +24,7 @@ export const ingestOfTenant =
     if (caller === undefined && !(tenant?.state === 'active' && tenant.isUsed))
       throw new PlatformError(ERROR_CODES.notAuthenticated, 'use an API key with the role ingest')
     const instance = await open(name)
-    const ingest = must(instance.stack.ingest, 'every stack has connectors')
+    const { ingest } = instance.stack
     return { admit: (request) => ingest.admit(request), take: (request, body) => untilStopped(instance, ingest.take(request, body)) }
   }
 
@@ -32,7 +32,7 @@ export const registryOfTenant =
   (open: OpenTenant) =>
   async (name: string, { method, path }: RegistryRoute): Promise<RegistryRoute> => {
     const instance = await open(name)
-    const found = instance.stack.registry?.find((route) => route.method === method && route.path === path)
+    const found = instance.stack.registry.find((route) => route.method === method && route.path === path)
     const own = must(found, 'every stack has the same registry routes')
     return { ...own, handle: (request) => untilStopped(instance, own.handle(request)) }
   }

@@ -114,6 +114,8 @@ export interface OtherApis {
   readonly eraseWith?: (step: (id: TenantId) => Promise<boolean>) => void
 }
 
+type ServedView = AdminView & PlacementView & { readonly audit: AuditLog; readonly tenants: TenantAccounts['tenants'] }
+
 export interface AdminComponents {
   /** Starts first, so that health checks are answered during startup. */
   readonly server: readonly Component[]
@@ -127,14 +129,15 @@ export interface AdminComponents {
 export function composeAdmin(
   ports: Ports,
   config: Config,
-  view: AdminView & PlacementView & { readonly audit: AuditLog; readonly tenants: TenantAccounts['tenants'] },
+  view: ServedView,
   nodes: ClusterQueries,
   tables: ClusterTables,
   routes: readonly ApiRoute[],
-  { ingest, registry = [], management, locators, openTenant = needsLogs, eraseWith }: OtherApis = {},
+  apis: OtherApis = {},
   peers?: ForwardingPeers,
 ): AdminComponents {
   const { roles } = config
+  const { ingest, management, locators, openTenant = needsLogs, eraseWith } = apis
   const { audit, tenants } = view
   const ofTenants = new TenantAccounts(tables, tenants)
   eraseWith?.((id) => ofTenants.erase(id))
@@ -163,30 +166,8 @@ export function composeAdmin(
     commandLineOf,
     hasIngest: ingest !== undefined,
   }
-  const api = createApi(
-    withAudit([...operatorRoutes(access), ...ssoRoutes(sso, access.ssoSessions), ...allRoutes, auditRoute(audit, clock, tenants)], {
-      clock,
-      audit,
-      policyOf: auditPolicyOf,
-    }),
-    apiOptions,
-  )
-  const metrics = config.prometheus.enable ? view.metrics : undefined
-  const registryApp = createRegistryApp(registry, {
-    ...apiOptions,
-    audit,
-    open: config.admin.registryOpen,
-    ofTenant: registryOfTenant(openTenant),
-    identify: logins.identify.bind(logins),
-  })
-  const app = createAdminApp({
-    ...view,
-    logger,
-    metrics,
-    api,
-    registry: registryApp,
-    ...(ingest && { ingest: createIngestApp(ingest, { ...apiOptions, ofTenant: ingestOfTenant(openTenant, tenants) }) }),
-  })
+  const served = [...operatorRoutes(access), ...ssoRoutes(sso, access.ssoSessions), ...allRoutes, auditRoute(audit, clock, tenants)]
+  const app = adminAppOf(config, view, served, { ...apis, openTenant }, logins, apiOptions)
   const forwarding = {
     destinationOf: destinationOf.bind(undefined, roles),
     forwardedAuthorization: access.forwardedAuthorization.bind(access),
@@ -203,6 +184,35 @@ export function composeAdmin(
       }),
   }
   return { ...common, server: [access.localToken, new HttpServer(clock, options, fetch)] }
+}
+
+function adminAppOf(
+  config: Config,
+  view: ServedView,
+  routes: readonly ApiRoute[],
+  { ingest, registry = [], openTenant }: OtherApis & { readonly openTenant: OpenTenant },
+  logins: BasicLogins,
+  apiOptions: ApiOptions,
+): ReturnType<typeof createAdminApp> {
+  const { clock, logger } = apiOptions
+  const { audit, tenants } = view
+  const api = createApi(withAudit(routes, { clock, audit, policyOf: auditPolicyOf }), apiOptions)
+  const metrics = config.prometheus.enable ? view.metrics : undefined
+  const registryApp = createRegistryApp(registry, {
+    ...apiOptions,
+    audit,
+    open: config.admin.registryOpen,
+    ofTenant: registryOfTenant(openTenant),
+    identify: logins.identify.bind(logins),
+  })
+  return createAdminApp({
+    ...view,
+    logger,
+    metrics,
+    api,
+    registry: registryApp,
+    ...(ingest && { ingest: createIngestApp(ingest, { ...apiOptions, ofTenant: ingestOfTenant(openTenant, tenants) }) }),
+  })
 }
 
 /** A meta-only node gets here only if it could not forward the request. */

@@ -61,7 +61,7 @@ export interface Part {
 }
 
 /** The parts that every Kafka request handler may import. */
-const KAFKA_GROUND = ['kafka/context.ts', 'kafka/service.ts', 'kafka/codec/']
+const KAFKA_GROUND = ['kafka/context.ts', 'kafka/audit-entry.ts', 'kafka/service.ts', 'kafka/codec/']
 
 /** Parts from lowest to highest. Each may import those of lower tiers. */
 const tiered = (...tiers: readonly (readonly string[])[]): readonly Part[] =>
@@ -286,7 +286,12 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   zod: ['src/contract/http/', 'src/server/admin/', 'src/server/audit/', 'src/connector/', 'src/protocol/amqp/management/', '*-admin.ts'],
   '@asteasolutions/zod-to-openapi': ['src/server/admin/api-document.ts'],
   '@grpc/grpc-js': ['src/server/grpc/'],
-  'mqtt-packet': ['src/protocol/mqtt/codec/', 'src/connector/source/mqtt/', 'src/connector/bridge/'],
+  'mqtt-packet': [
+    'src/protocol/mqtt/codec/',
+    'src/connector/source/mqtt/',
+    'src/connector/bridge/',
+    'src/runtime/web-socket/connect-gate.ts',
+  ],
   mqtt: ['src/console/', 'roles/command/mqtt-', 'src/connector/sink/mqtt/'],
   pg: ['src/runtime/sql/'],
   mysql2: ['src/runtime/sql/'],

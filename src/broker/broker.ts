@@ -2,8 +2,10 @@
 // One tenant's protocol-neutral broker. It constructs the services that all protocols share, and owns security and the order of startup
 // and shutdown. The broker of `default` also owns the listeners and the node's resources. It never reads a packet: protocols plug in
 // through `ProtocolFactory`.
+
 import { inTurns } from '#base/async/turns'
 import type { Component } from '#base/component'
+import type { ListenerSettings } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
 import { defaultTenantConfig } from '#base/config/tenant-config'
 import type { TopicRow } from '#base/config/topic-table'
@@ -13,7 +15,7 @@ import type { ApiRoute } from '#contract/http/route'
 import { DeferredReads, DeferredReleases, Delivery, SEQUENCE_SERVICE, SequenceTransfer, sequenceTransferService } from '#messaging'
 import type { SchemaCatalog } from '#schema'
 import { type BrokerDeps, composeShared, type SchemaServices, type SessionCounts, type SharedServices } from './compose.ts'
-import { type Destinations, HandOvers } from './connection/hand-over.ts'
+import { type Destination, HandOvers } from './connection/hand-over.ts'
 import { LINK_PROTOCOL, type LinkServer } from './link/link-client.ts'
 import { NodeResources } from './node-resources.ts'
 import type { BrokerServices, Protocol, ProtocolFactory } from './protocol.ts'
@@ -27,12 +29,6 @@ import { securitySettings } from './security/security.ts'
 import { UserService } from './security/user-service.ts'
 import { brokerRoutes } from './service/admin-routes.ts'
 import type { Operation } from './service/operation.ts'
-import type { DefaultTenancy } from './tenant/tenancy.ts'
-
-const destinationsOf =
-  ({ brokerOf }: DefaultTenancy): Destinations =>
-  async (tenant, listener) =>
-    [...(await brokerOf(tenant)).connectionsOf.values()].map((protocol) => protocol.destinationOf(listener)).find(Boolean)
 
 export class Broker implements Component {
   readonly name = 'broker'
@@ -42,8 +38,6 @@ export class Broker implements Component {
   readonly guards: SchemaServices['guards']
   readonly catalog: SchemaCatalog
   readonly protocols: readonly Protocol[]
-  /** By the name of each protocol that accepts clients in this process. */
-  readonly connectionsOf = new Map<string, ProtocolConnections>()
   /** In start order: the configuration, the broker itself, then the components and listeners of each protocol. */
   readonly components: readonly Component[]
   /** The admin routes of the broker and of all protocols. */
@@ -53,6 +47,8 @@ export class Broker implements Component {
   /** The readers of messages other than the protocols' clients. */
   readonly otherReaders: ReaderSource[] = []
   readonly #deps: BrokerDeps
+  /** Of the protocols that accept clients in this process. */
+  readonly #connections: ProtocolConnections[] = []
   readonly #operation: Operation
   readonly #managedSecurity: ManagedSecurity
   /** Undefined on a single node. */
@@ -92,7 +88,7 @@ export class Broker implements Component {
     this.#operation = operation
     engine.attach(new Delivery(shared.messaging.table, shared.messaging.fanOut, ports.clock, new DeferredReads(ports, engine)))
 
-    const handOvers = tenancy.kind === 'default' ? new HandOvers(destinationsOf(tenancy), shared.network.connections) : undefined
+    const handOvers = tenancy.kind === 'default' ? new HandOvers(tenancy.destinations, shared.network.connections) : undefined
     const services = {
       ...deps,
       ...this.#securityServices(),
@@ -107,7 +103,7 @@ export class Broker implements Component {
       const { components, frontend } = protocol
       if (frontend === undefined) return components
       const connections = new ProtocolConnections(services, protocol, frontend)
-      this.connectionsOf.set(protocol.name, connections)
+      this.#connections.push(connections)
       return [...components, tenancy.kind === 'default' ? new ProtocolListeners(services, connections, frontend) : connections]
     }
     this.components = [this.#configuration(), this, ...this.protocols.flatMap(componentsOf)]
@@ -158,6 +154,11 @@ export class Broker implements Component {
     await this.#ownNode?.telemetry?.exporter.close()
     await this.#lateSequences?.stop()
     security.close()
+  }
+
+  /** Where a connection goes that the listener of `default` has accepted for this tenant. */
+  destinationOf(listener: ListenerSettings): Destination | undefined {
+    return this.#connections.map((protocol) => protocol.destinationOf(listener)).find(Boolean)
   }
 
   /** Names the topics whose messages cannot be validated, and a user of the file who cannot log in. */

@@ -149,7 +149,7 @@ export function composeShared(
   currentConfig: () => Config,
   state: BrokerState,
 ): SchemaServices & { readonly shared: SharedServices; readonly operation: Operation } {
-  const { ports, meta, engine: store, nodes, alarms, cluster } = deps
+  const { ports, meta, engine: store, nodes, alarms, audit, cluster } = deps
   const { clock } = ports
   const { logger, node, sessionCounts, producerSequences } = state
   const config = currentConfig()
@@ -198,15 +198,7 @@ export function composeShared(
   const [allTraffic, traces] = [new AllTraffic(nodes, publisher.traffic), new PacketTraces(clock)]
   const observers = { refusals, metrics, events, slowSubscriptions, systemTopics, systemValues, spans, allTraffic, traces }
   const rules = { security, deferredPermissions, flapping, retainedQuota, alarms: { disk, memory }, backpressure: network.backpressure }
-  const reporting = {
-    logger,
-    audit: deps.audit,
-    refusals,
-    spans,
-    history: events.history,
-    limits: metrics.limits,
-    traffic: metrics.traffic,
-  }
+  const reporting = { logger, audit, refusals, spans, history: events.history, limits: metrics.limits, traffic: metrics.traffic }
   const scopes = new ClientScopes({ clock, router, publisher, quota, deadlines: network.deadlines, ...rules, ...reporting }, config)
   const moves = new Moves(ports, nodes)
   return {

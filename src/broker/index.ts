@@ -12,6 +12,7 @@ export type { ClientInspector, ConnectionDetail, DeliveryQuestion, Finding, Prob
 export { ConnectionDirectory } from './connection/connection-directory.ts'
 export type { ClientConnection, ConnectionRegistry } from './connection/connection-registry.ts'
 export { CONNECTION_FIELDS, CONNECTION_QUERY } from './connection/connections-admin.ts'
+export type { Destinations } from './connection/hand-over.ts'
 export { type Departing, type HandOverFailure, type HandOvers, TENANT_UNAVAILABLE } from './connection/hand-over.ts'
 export { counted, FINDING, listed, quoted, similarName } from './diagnosis/finding-text.ts'
 export { CertificateFiles } from './listener/certificate-files.ts'

@@ -6,8 +6,10 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { ClientDirectory, ClientFilter, ClientPage, ConnectedClient } from '#contract/client/directory/client-directory'
 import type { Subscription } from '#contract/record/session'
 
-/** A client's flow-control state. */ import type { Principal } from '../security/access-rule.ts'
+/** The groups in a client's token, as in its principal. */
+type Groups = readonly string[] | 'unknown' | undefined
 
+/** A client's flow-control state. */
 export interface ClientWindow {
   /** Unacknowledged QoS 1 and 2 messages. */
   readonly inFlight: number
@@ -21,7 +23,7 @@ export interface ClientWindow {
 /** A connection with a session. */
 export interface SessionClient {
   readonly clientId: string
-  readonly principal: Principal
+  readonly principal: { readonly clientId: string; readonly groups?: Groups }
   /** Snapshots the traffic totals for rate calculation. Called about every 10 seconds. */
   noteTraffic(): void
   describe(): ConnectedClient
@@ -98,7 +100,7 @@ export class ConnectedClients implements ClientDirectory {
   }
 
   /** The groups in the token of a connected client. */
-  groupsOf(clientId: string): Principal['groups'] {
+  groupsOf(clientId: string): Groups {
     return this.#connections.get(clientId)?.principal.groups
   }
 

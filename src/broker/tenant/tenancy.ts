@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Relates a broker to the other tenants' brokers in its process.
 import type { Tenant, TenantDirectory } from '#contract/client/tenant-directory'
-import type { Broker } from '../broker.ts'
+import type { Destinations } from '../connection/hand-over.ts'
 import type { NodeResources } from '../node-resources.ts'
 import type { TenantQuota } from '../quota/tenant-quota.ts'
 
@@ -10,8 +10,8 @@ export interface DefaultTenancy {
   readonly kind: 'default'
   /** `isInUse`: whether the cluster has ever had a tenant. */
   readonly tenants: TenantDirectory & { readonly isInUse: boolean }
-  /** Resolves with a tenant's broker once it runs. Rejects with notFound, with conflict if it is suspended, or with a retriable code. */
-  brokerOf(name: string): Promise<Broker>
+  /** Resolves once the tenant runs. Rejects with notFound, with conflict if it is suspended, or with a retriable code. */
+  readonly destinations: Destinations
 }
 
 export interface OwnTenancy {

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that create, change, suspend and delete tenants.
+
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { TENANT_NAME, TENANT_NAME_EXPECTED } from '#base/tenant-name'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import type { Tenant } from '#contract/client/tenant-directory'
 import { type ApiRoute, JSON_VALUE, PAGE_QUERY, pageOf, route, TIME, withField } from '#contract/http/route'
 import { changeSettings, tableOfSettings } from './tenant-settings.ts'
@@ -122,6 +124,6 @@ const toReply = ({ name, id, state, createdAtMs, settings }: Tenant) => ({
   name,
   id,
   state,
-  createdAt: new Date(createdAtMs).toISOString(),
+  createdAt: formatRfc3339(createdAtMs),
   settings: tableOfSettings(settings),
 })

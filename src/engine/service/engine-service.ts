@@ -61,7 +61,7 @@ import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import { tenantOf } from '../log/tenant-name.ts'
 import type { QueueServer } from '../queue/leader/queue-server.ts'
 import { ClusterLogReader, readsForPeers } from './cluster-log-reader.ts'
-import { createCommitListeners } from './commit-listeners.ts'
+import { type CommitListeners, createCommitListeners } from './commit-listeners.ts'
 import { createArchiving } from './create-archiving.ts'
 import { createQueues } from './create-queues.ts'
 import { createRangeQueues } from './create-range-queues.ts'
@@ -100,6 +100,12 @@ import { TenantViews } from './tenant/tenant-views.ts'
 import { defineTopicQueries } from './topic-list.ts'
 import type { TopicPlace } from './topic-locator.ts'
 
+/** The parts that only the constructor has. */
+type GivenToViews = Pick<
+  ConstructorParameters<typeof TenantViews>[0],
+  'table' | 'logs' | 'cluster' | 'node' | 'unpacker' | 'reader' | 'partitions' | 'openQueues' | 'openRangeQueues'
+> & { readonly queries: LogQueries }
+
 export class EngineService implements MessagingEngine, Component {
   readonly name = 'engine'
   readonly #ports: EnginePorts
@@ -108,15 +114,10 @@ export class EngineService implements MessagingEngine, Component {
   readonly #table: LogTable
   readonly #views: TenantViews
   readonly #default: TenantView
-  readonly lineage: StripeLineage
-  readonly topics: TopicDirectory
-  readonly partitions: PartitionClient
   readonly placement: LogPlacement
   readonly #sharedPartitions: SharedPartitions
   readonly queueLogs: QueueLogs
   readonly splits: StripeSplits
-  readonly queues: QueueClient
-  readonly rangeQueues: RangeQueueClient
   readonly #queueServer: QueueServer
   /** Undefined on a node without data. */
   readonly archives: Archiving | undefined
@@ -168,43 +169,22 @@ export class EngineService implements MessagingEngine, Component {
     this.#unpacker = new Unpacker(ports.clock)
     this.#replicaCounts = cluster?.replicas
     this.#partitionRegistry = new PartitionRegistry(ports.kv)
-    const listeners = createCommitListeners({
-      views: () => this.#views,
-      partitions: this.#partitionRegistry,
-      growth: this.#growth,
-      table: () => this.#table,
-      cluster: cluster && (() => must(this.#cluster, 'nothing is committed during construction')),
-    })
+    const listeners = this.#createListeners(cluster !== undefined)
     const shares = createStripeDeps({ ...ports, logger }, options, meta, listeners.stored, this.#unpacker, cluster?.node)
     const metricsOf = (storage: StorageType): StripeMetrics => shares[storage].metrics
     this.#metricsOf = metricsOf
-    const create: LogLifecycle['create'] = (description) => {
-      const { id, storage } = description
-      return new Stripe(id, storage, stripeDepsOf(shares, description, listeners.inMemory), this.intakeEpochs)
-    }
+    const create: LogLifecycle['create'] = (log) =>
+      new Stripe(log.id, log.storage, stripeDepsOf(shares, log, listeners.inMemory), this.intakeEpochs)
     this.#table = new LogTable(options.stripes, (id, storage) =>
       cluster && storage !== 'memory' ? undefined : create({ id, storage, model: 'shared' }),
     )
-    const { maxAgeMs, maxBytes, topics = [], intervalMs } = options.retention
-    this.#retentionIntervalMs = intervalMs
+    const { maxAgeMs, maxBytes, topics = [] } = options.retention
+    this.#retentionIntervalMs = options.retention.intervalMs
     this.#retention = new RetentionPlans({ maxAgeMs, maxBytes }, metricsOf, segments)
     this.setTopicLimits(topics)
-    const { scrubbed = NO_SCRUB_TARGETS, topicCacheBytes } = options
-    this.#maintenance = new Maintenance(this.#retention, { ...ports, logger }, metricsOf, scrubbed, topicCacheBytes)
-    for (const { machine } of this.#table.all) {
-      this.#retention.of(DEFAULT_TENANT).addStripe(machine)
-      this.#maintenance.add(machine, undefined, () => this.#retention.topicLimitsOf(DEFAULT_TENANT))
-    }
+    this.#maintenance = this.#createMaintenance(logger)
     this.#bytes = new StoredBytes(this.#table)
-    this.#quotas = new StorageQuotas(ports, {
-      table: this.#table,
-      cluster: () => this.#cluster,
-      bytes: this.#bytes,
-      maintenance: this.#maintenance,
-      retention: this.#retention,
-      sharedPartitions: () => this.#sharedPartitions,
-      metricsOf,
-    })
+    this.#quotas = this.#createQuotas()
     const isUpgraded = cluster?.supportsFormat9 ?? (() => true)
     this.#compactor = new Compactor({ ...ports, logger }, this.#partitionRegistry, this.#maintenance, this.#unpacker, isUpgraded)
     const wiring = { table: this.#table, meta, partitions: this.#partitionRegistry, unpacker: this.#unpacker, metricsOf }
@@ -229,39 +209,31 @@ export class EngineService implements MessagingEngine, Component {
     const queueWiring = { ...common, logs: this.queueLogs, peers: cluster }
     const queues = createQueues(ports, queueWiring)
     this.#queueServer = queues.server
-    this.#views = new TenantViews(
-      {
-        ...common,
-        ports,
-        partitions,
-        sharedPartitions: this.#sharedPartitions,
-        partitionRegistry: this.#partitionRegistry,
-        splits: this.splits,
-        payloads: this.payloads,
-        intake: this.#intake,
-        externalTopics: this.externalTopics,
-        topicQueries: defineTopicQueries(queries, this.#reader),
-        removeTopic: queries.define('removeTopic', [isString], (stripe, topic: string) => this.#removeFromReplica(stripe, topic)),
-        forgetOrigins: queries.define('forgetOrigins', [isCount], forgetOriginsAt, 'toLeader'),
-        openQueues: queues.open,
-        openRangeQueues: createRangeQueues(ports, { ...queueWiring, server: queues.server }),
-        abandonAppends: (isAffected) => this.#abandonAppends(isAffected),
-        setTopics: (tenant, rows) => this.#setTopics(tenant, rows),
-        onClosed: (tenant) => this.#forgetIfUnused(tenant),
-        isStopping: () => this.#stopping,
-      },
-      create,
-    )
+    const openRangeQueues = createRangeQueues(ports, { ...queueWiring, server: queues.server })
+    this.#views = this.#createViews({ ...common, partitions, openQueues: queues.open, openRangeQueues }, create)
     this.#default = this.#views.default
-    this.lineage = this.#default.lineage
-    this.topics = this.#default.topics
-    this.partitions = this.#default.partitions
-    this.queues = this.#default.queues
-    this.rangeQueues = this.#default.rangeQueues
     this.#growth.watch((log) => this.#views.of(log)?.growth.notify(log))
-    const tailBytes = (storage: StorageType): number => shares[storage].budget.bytes
-    const interests = (): number => [...this.#views.all()].reduce((sum, { feed }) => sum + feed.interest.size, 0)
-    registerGauges(ports.metrics, gaugesOf(this.#table, interests, tailBytes))
+    this.#registerGauges((storage) => shares[storage].budget.bytes)
+  }
+
+  get lineage(): StripeLineage {
+    return this.#default.lineage
+  }
+
+  get topics(): TopicDirectory {
+    return this.#default.topics
+  }
+
+  get partitions(): PartitionClient {
+    return this.#default.partitions
+  }
+
+  get queues(): QueueClient {
+    return this.#default.queues
+  }
+
+  get rangeQueues(): RangeQueueClient {
+    return this.#default.rangeQueues
   }
 
   /** The local replicas. Before `start` these are the unreplicated stripes, whose groups the caller creates. */
@@ -612,6 +584,67 @@ export class EngineService implements MessagingEngine, Component {
   #unreplicated(stripes: readonly Stripe[]): readonly Stripe[] {
     const cluster = this.#cluster
     return cluster === undefined ? stripes : stripes.filter(({ machine }) => !cluster.has(machine.log))
+  }
+
+  #createListeners(isClustered: boolean): CommitListeners {
+    return createCommitListeners({
+      views: () => this.#views,
+      partitions: this.#partitionRegistry,
+      growth: this.#growth,
+      table: () => this.#table,
+      cluster: isClustered ? () => must(this.#cluster, 'nothing is committed during construction') : undefined,
+    })
+  }
+
+  #createMaintenance(logger: Logger): Maintenance {
+    const { scrubbed = NO_SCRUB_TARGETS, topicCacheBytes } = this.#options
+    const maintenance = new Maintenance(this.#retention, { ...this.#ports, logger }, this.#metricsOf, scrubbed, topicCacheBytes)
+    for (const { machine } of this.#table.all) {
+      this.#retention.of(DEFAULT_TENANT).addStripe(machine)
+      maintenance.add(machine, undefined, () => this.#retention.topicLimitsOf(DEFAULT_TENANT))
+    }
+    return maintenance
+  }
+
+  #createQuotas(): StorageQuotas {
+    return new StorageQuotas(this.#ports, {
+      table: this.#table,
+      cluster: () => this.#cluster,
+      bytes: this.#bytes,
+      maintenance: this.#maintenance,
+      retention: this.#retention,
+      sharedPartitions: () => this.#sharedPartitions,
+      metricsOf: this.#metricsOf,
+    })
+  }
+
+  #createViews(given: GivenToViews, create: LogLifecycle['create']): TenantViews {
+    const { queries } = given
+    return new TenantViews(
+      {
+        ...given,
+        ports: this.#ports,
+        sharedPartitions: this.#sharedPartitions,
+        partitionRegistry: this.#partitionRegistry,
+        splits: this.splits,
+        payloads: this.payloads,
+        intake: this.#intake,
+        externalTopics: this.externalTopics,
+        topicQueries: defineTopicQueries(queries, this.#reader),
+        removeTopic: queries.define('removeTopic', [isString], (stripe, topic: string) => this.#removeFromReplica(stripe, topic)),
+        forgetOrigins: queries.define('forgetOrigins', [isCount], forgetOriginsAt, 'toLeader'),
+        abandonAppends: (isAffected) => this.#abandonAppends(isAffected),
+        setTopics: (tenant, rows) => this.#setTopics(tenant, rows),
+        onClosed: (tenant) => this.#forgetIfUnused(tenant),
+        isStopping: () => this.#stopping,
+      },
+      create,
+    )
+  }
+
+  #registerGauges(tailBytes: (storage: StorageType) => number): void {
+    const interests = (): number => [...this.#views.all()].reduce((sum, { feed }) => sum + feed.interest.size, 0)
+    registerGauges(this.#ports.metrics, gaugesOf(this.#table, interests, tailBytes))
   }
 
   #joinCluster(options: EngineClusterOptions, searches: LocalSearches, listener: FeedListener): EngineCluster {

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes for topic settings that can be changed at run time.
-
 import { z } from 'zod'
-import { canonicalName } from '#base/config/text/normalize'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { TopicEntry, TopicSettingsClient } from '#contract/client/topic-settings-client'
@@ -22,16 +20,6 @@ const BODY = z.strictObject({
 })
 
 const ENTRY = BODY.extend({ name: NAME }).meta({ id: 'TopicSettings' })
-
-const archivesIn = (table: TopicEntry['table']): readonly unknown[] =>
-  Object.entries(table).flatMap(([key, value]) => (canonicalName(key) === 'archive' ? [value] : []))
-
-/** The archives belong to the cluster, whose operators assign one to a tenant by naming it in the tenant's settings. */
-function requireAssignedArchive(table: TopicEntry['table'], entries: readonly TopicEntry[]): void {
-  const assigned = entries.flatMap((entry) => archivesIn(entry.table))
-  if (archivesIn(table).some((archive) => !assigned.includes(archive)))
-    throw new PlatformError(ERROR_CODES.notPermitted, 'only an operator of the cluster can assign an archive to a tenant')
-}
 
 export function topicSettingsRoutes(topicSettings: TopicSettingsClient): readonly ApiRoute[] {
   const common = { tag: 'Topic settings', params: z.object({ name: NAME }) } as const
@@ -57,8 +45,7 @@ export function topicSettingsRoutes(topicSettings: TopicSettingsClient): readonl
         body: BODY,
         reply: ENTRY,
       },
-      async ({ params: { name }, body: { order, settings }, caller }) => {
-        if (caller.tenant !== undefined) requireAssignedArchive(settings, await topicSettings.list())
+      async ({ params: { name }, body: { order, settings } }) => {
         await withField('body.settings', () => topicSettings.set({ name, order, table: settings }))
         return { name, order, settings }
       },

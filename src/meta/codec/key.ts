@@ -397,7 +397,7 @@ export const isSharedSubscription = (key: Buffer): boolean => isSharedFilter(key
 
 type IndexedTable = 'session' | 'subscription' | 'retainedHead' | 'delayedHead' | 'delayedCounter'
 
-const INDEXED = new Map<number, IndexedTable>([
+const INDEXED: ReadonlyMap<number, IndexedTable> = new Map([
   [TABLE.session, 'session'],
   [TABLE.subscription, 'subscription'],
   [TABLE.retainedHead, 'retainedHead'],

@@ -50,7 +50,7 @@ export const withTenantSelector = (routes: readonly ApiRoute[], open: (tenant: s
 export function untilStopped<T>({ whenStopped }: Pick<TenantRoutes, 'whenStopped'>, work: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const forget = whenStopped(() => reject(new PlatformError(ERROR_CODES.outcomeUnknown, 'the tenant was stopped during the request')))
-    work.then(resolve, reject).finally(forget)
+    void work.then(resolve, reject).finally(forget)
   })
 }
 

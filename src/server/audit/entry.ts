@@ -56,12 +56,16 @@ export type Stream = (typeof STREAMS)[number]
 
 const MAYBE_APPLIED: ReadonlySet<string> = new Set(Object.values(OUTCOME))
 
-export function streamOf({ tenant, actor, login, api, outcome }: AuditEntry): Stream {
-  const [operators, clients, attempts] = STREAMS
-  // A tenant's operators are no more trusted than its clients.
+/** Whether the caller is an operator, an API key or a node of the cluster. A tenant's operators are no more trusted than its clients. */
+export function isOperator({ tenant, actor, login }: AuditEntry): boolean {
   const isOfTenant = actor.replace(/^(key|sso) /, '').startsWith(qualifiedName(tenant, '')) && tenant !== DEFAULT_TENANT_NAME
-  if (login !== 'client' && login !== 'none' && !isOfTenant) return operators
-  return api !== 'client' && MAYBE_APPLIED.has(outcome) ? clients : attempts
+  return login !== 'client' && login !== 'none' && !isOfTenant
+}
+
+export function streamOf(entry: AuditEntry): Stream {
+  const [operators, clients, attempts] = STREAMS
+  if (isOperator(entry)) return operators
+  return entry.api !== 'client' && MAYBE_APPLIED.has(entry.outcome) ? clients : attempts
 }
 
 export const FINISHED = '0'

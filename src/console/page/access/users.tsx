@@ -64,19 +64,7 @@ export function Users({ api, role, route: { query } }: PageProps) {
         <Table label="Users" entries={found} keyOf={({ username, source }) => `${source} ${username}`} columns={columns} />
       )}
       <TruncationNotice of={users.value} />
-      {users.value && found.length === 0 && (
-        <p class="empty">
-          {username === undefined ? (
-            api.tenant === undefined ? (
-              <NoUsers api={api} />
-            ) : (
-              `There are no users. A user NAME logs in as ${api.tenant}+NAME.`
-            )
-          ) : (
-            'No matching users.'
-          )}
-        </p>
-      )}
+      {users.value && found.length === 0 && <p class="empty">{username === undefined ? noUsersIn(api) : 'No matching users.'}</p>}
       {granted.value && (
         <PermissionTables
           api={api}
@@ -90,6 +78,9 @@ export function Users({ api, role, route: { query } }: PageProps) {
     </>
   )
 }
+
+const noUsersIn = (api: AdminApi) =>
+  api.tenant === undefined ? <NoUsers api={api} /> : `There are no users. A user NAME logs in as ${api.tenant}+NAME.`
 
 async function loadPermissions(api: AdminApi, contains: string | undefined) {
   const query = queryOf({ contains, limit: SHOWN_MAX })

@@ -14,7 +14,7 @@ const TABS = [
   ['api-keys', 'API keys'],
   ['sso-sessions', 'SSO sessions'],
 ] as const
-const CONTENTS = new Map([
+const CONTENTS: ReadonlyMap<string, typeof ApiKeys> = new Map([
   ['api-keys', ApiKeys],
   ['sso-sessions', SsoSessions],
 ])

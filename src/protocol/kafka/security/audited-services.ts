@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Records Kafka's admin requests in the audit log: one entry for each topic, ACL, user, quota or group, with its own outcome.
+
 import { slicesOf } from '#base/collection/slices'
 import { isJsonObject, type JsonObject } from '#base/text/json'
-import { type AuditInput, type AuditRecorder, OUTCOME, outcomeOfError } from '#contract/client/audit'
+import { type AuditRecorder, OUTCOME, outcomeOfError } from '#contract/client/audit'
+import { kafkaEntry, kafkaOutcome } from '../audit-entry.ts'
 import { nameOfCode, OPERATION, PATTERN_TYPE, PERMISSION, RESOURCE_TYPE } from '../codec/acl-codes.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
-import type { Caller, Service } from '../service.ts'
+import type { Service } from '../service.ts'
 
 /** The items of a larger request share entries, so that it is not slowed down by thousands of commits. */
 const ENTRIES_MAX = 100
@@ -112,22 +114,6 @@ export const CHANGE_APIS: ReadonlyMap<string, ChangeApi> = new Map<string, Chang
     },
   ],
 ])
-
-export const kafkaEntry = ({ userName, address }: Caller, action: string, target: string): AuditInput => ({
-  api: 'kafka',
-  actor: userName ?? '',
-  login: userName === undefined ? 'none' : 'client',
-  address,
-  action,
-  target,
-})
-
-/** 'topicAuthorizationFailed' becomes 'topic-authorization-failed'. A request that timed out may still take effect. */
-export function kafkaOutcome(code: number): string {
-  if (code === KAFKA_ERROR.none) return OUTCOME.done
-  if (code === KAFKA_ERROR.requestTimedOut) return OUTCOME.unknown
-  return (nameOfCode(KAFKA_ERROR, code) ?? String(code)).replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
-}
 
 export function withAudit(
   services: readonly Service[],

@@ -137,8 +137,6 @@ function loginRoutes(access: OperatorAccess): readonly ApiRoute[] {
 }
 
 function operatorTableRoutes(access: OperatorAccess): readonly ApiRoute[] {
-  const params = z.object({ username: NAME })
-  const common = { ...IN_REALM, tag: 'Operators', params } as const
   return [
     route(
       {
@@ -173,6 +171,13 @@ function operatorTableRoutes(access: OperatorAccess): readonly ApiRoute[] {
         return operatorResponse(username, operator)
       },
     ),
+    ...oneOperatorRoutes(access),
+  ]
+}
+
+function oneOperatorRoutes(access: OperatorAccess): readonly ApiRoute[] {
+  const common = { ...IN_REALM, tag: 'Operators', params: z.object({ username: NAME }) } as const
+  return [
     route(
       {
         ...common,

@@ -19,7 +19,7 @@ import { ManualClock } from '../../../raft/log/manual-clock.ts'
 import type { MemoryKv } from '../../memory-kv.ts'
 import { A, B, client, createMetaNode, type MetaNode, NOW_MS, opening, retainedWrite, subscription, will } from '../../meta-node.ts'
 import { SplittingCluster, turn } from '../split/splitting-cluster.ts'
-import { contentsOf, EVERYTHING, expectedContents, KEY, MARKS, markOf, populate, readText, SHARED } from './tenant-data.ts'
+import { contentsOf, EVERYTHING, expectedContents, KEY, MARKS, markOf, populate, readText, SHARED } from './marked-rows.ts'
 
 const viewOf = (service: MetaService, tenant: number): TenantMeta => (tenant === 0 ? service : service.openTenant(tenant))
 
