@@ -28,6 +28,8 @@ const SECONDS = Number(options.seconds)
 const NODES = [1, 2, 3]
 const VALUE = 'x'.repeat(64)
 const TICK_MS = 50
+/** A sender that was delayed sends what has become due, up to this. */
+const BACKLOG_TICKS_MAX = 10
 const WARM_UP_MS = 3_000
 const MIB = 1024 * 1024
 
@@ -87,7 +89,11 @@ async function noisy(scope: TestScope): Promise<void> {
   const perTick = Math.ceil((10 * rate * TICK_MS) / 1000 / senders.length)
   for (const send of senders)
     void (async () => {
-      while (isFlooding) await Promise.allSettled([send(perTick), sleep(TICK_MS)])
+      for (let ticks = 1; isFlooding; ) {
+        const startMs = performance.now()
+        await Promise.allSettled([send(perTick * ticks), sleep(TICK_MS)])
+        ticks = Math.min(BACKLOG_TICKS_MAX, Math.round((performance.now() - startMs) / TICK_MS))
+      }
     })()
   const series = 'robustmq_tenant_messages_received_total{tenant="noisy"}'
   const taken = async (): Promise<number> => sum(await Promise.all(NODES.map((node) => metric(fixture.at(node).process, series))))
