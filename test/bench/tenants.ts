@@ -31,6 +31,8 @@ const TICK_MS = 50
 /** A sender that was delayed sends what has become due, up to this. */
 const BACKLOG_TICKS_MAX = 10
 const WARM_UP_MS = 3_000
+/** The server without tenants gets a third of the other's load, and so takes longer to compile its hot path. */
+const WARM_UP_ROUNDS = 6
 const MIB = 1024 * 1024
 
 const percentile = (values: readonly number[], part: number): number =>
@@ -130,7 +132,7 @@ async function throughput(scope: TestScope): Promise<void> {
   const [burst, bursts] = [2000, 100]
   for (const qos of [0, 1] as const) {
     const costs = pairs.map((): number[] => [])
-    for (let round = 0; round <= Number(options.rounds); round++)
+    for (let round = 1 - WARM_UP_ROUNDS; round <= Number(options.rounds); round++)
       for (const [at, { server, publisher, subscriber }] of pairs.entries()) {
         const packets = publisher.prepare({ topic: 'a', payload: Buffer.from(VALUE) }, qos, burst)
         const startUs = processorUs(server)
