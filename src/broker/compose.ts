@@ -201,12 +201,8 @@ export function composeShared(
   const reporting = { logger, audit, refusals, spans, history: events.history, limits: metrics.limits, traffic: metrics.traffic }
   const scopes = new ClientScopes({ clock, router, publisher, quota, deadlines: network.deadlines, ...rules, ...reporting }, config)
   const moves = new Moves(ports, nodes)
-  return {
-    shared: { scopes, messaging: { ...messaging, producerSequences }, network, observers, moves, quota },
-    operation,
-    schemas,
-    guards,
-  }
+  const shared = { scopes, messaging: { ...messaging, producerSequences }, network, observers, moves, quota }
+  return { shared, operation, schemas, guards }
 }
 
 const claimsOf = (tenancy: BrokerTenancy, config: () => Config): TenantClaims =>

@@ -6,6 +6,7 @@ import { snakeCase } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { TENANT_NAME, TENANT_NAME_EXPECTED } from '#base/tenant-name'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { QuotaKey } from '#contract/client/quota-guard'
 import type { Tenant, TenantDirectory } from '#contract/client/tenant-directory'
@@ -91,7 +92,7 @@ export function usageRoute({ tenants, nodes, instanceOf, logSizes }: UsageDeps):
           name,
           severity,
           message,
-          raisedAt: new Date(raisedMs).toISOString(),
+          raisedAt: formatRfc3339(raisedMs),
         })),
       )
       // Every node raises the quota alarm for the same reason.
