@@ -234,6 +234,7 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
     { part: 'kafka/topic/', mayImport: ['kafka/cluster/', ...KAFKA_GROUND] },
     { part: 'kafka/cluster/', mayImport: KAFKA_GROUND },
     { part: 'kafka/context.ts', mayImport: [] },
+    { part: 'kafka/audit-entry.ts', mayImport: ['kafka/service.ts', 'kafka/codec/'] },
     { part: 'kafka/service.ts', mayImport: ['kafka/codec/'] },
     { part: 'kafka/record/', mayImport: [] },
     { part: 'kafka/codec/', mayImport: [] },

@@ -10,7 +10,7 @@ import type { TopicRow } from '#base/config/topic-table'
 import { expiryTime, type Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
-import { isCount, isString } from '#base/text/json-shape'
+import { isString } from '#base/text/json-shape'
 import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
 import type { LogLocation } from '#contract/client/cluster/replica-directory'
 import type { TopicDirectory } from '#contract/client/directory/topic-directory'
@@ -54,7 +54,6 @@ import type { ScrubTargets } from '../log/maintenance/scrubber.ts'
 import type { SegmentStore } from '../log/maintenance/segment-retention.ts'
 import type { TopicLimits } from '../log/maintenance/topic-retention.ts'
 import { Unpacker } from '../log/read/unpacker.ts'
-import { encodeForgetOrigins } from '../log/state/origin-table.ts'
 import type { EntryReader } from '../log/store/entry-batches.ts'
 import { Stripe } from '../log/stripe.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
@@ -69,6 +68,7 @@ import { createDynamicLogs } from './dynamic/create-dynamic-logs.ts'
 import type { DynamicLogs, LogGroups, LogLifecycle } from './dynamic/dynamic-logs.ts'
 import { createRefusalCounter, gaugesOf, registerGauges } from './engine-metrics.ts'
 import type { EngineMachine, EngineMeta, EngineOptions, EnginePorts } from './engine-options.ts'
+import { defineForgetOrigins } from './forget-origins.ts'
 import { LogPlacement } from './log-placement.ts'
 import { LogQueries } from './log-queries.ts'
 import { awaitRetainedForPeer, LogReader } from './log-reader.ts'
@@ -103,7 +103,7 @@ import type { TopicPlace } from './topic-locator.ts'
 /** The parts that only the constructor has. */
 type GivenToViews = Pick<
   ConstructorParameters<typeof TenantViews>[0],
-  'table' | 'logs' | 'cluster' | 'node' | 'unpacker' | 'reader' | 'partitions' | 'openQueues' | 'openRangeQueues'
+  'table' | 'logs' | 'cluster' | 'unpacker' | 'reader' | 'partitions' | 'openQueues' | 'openRangeQueues'
 > & { readonly queries: LogQueries }
 
 export class EngineService implements MessagingEngine, Component {
@@ -632,7 +632,7 @@ export class EngineService implements MessagingEngine, Component {
         externalTopics: this.externalTopics,
         topicQueries: defineTopicQueries(queries, this.#reader),
         removeTopic: queries.define('removeTopic', [isString], (stripe, topic: string) => this.#removeFromReplica(stripe, topic)),
-        forgetOrigins: queries.define('forgetOrigins', [isCount], forgetOriginsAt, 'toLeader'),
+        forgetOrigins: defineForgetOrigins(queries),
         abandonAppends: (isAffected) => this.#abandonAppends(isAffected),
         setTopics: (tenant, rows) => this.#setTopics(tenant, rows),
         onClosed: (tenant) => this.#forgetIfUnused(tenant),
@@ -795,12 +795,6 @@ export class EngineService implements MessagingEngine, Component {
       this.#compactor.start()
     })
   }
-}
-
-async function forgetOriginsAt(stripe: Stripe, publisher: number): Promise<boolean> {
-  const isKnown = stripe.machine.tables.origins.marks.byPublisher.has(publisher)
-  if (isKnown) await stripe.executeAsLeader(encodeForgetOrigins(publisher))
-  return isKnown
 }
 
 const NO_SCRUB_TARGETS: ScrubTargets = { files: async () => ({ damaged: [], verified: new Map() }), ranges: [] }

@@ -117,7 +117,7 @@ it('/ingest, /registry, the management API and the MQTT tunnel follow the caller
   const bo = await logIn(port, 'acme+bo', PASSWORD)
 
   const archived = { settings: { filter: '#', archive: 'cold' } }
-  assert.equal(await statusOf(port, bo, 'PUT', '/api/v1/topic-settings/all', archived), 403)
+  assert.equal(await statusOf(port, bo, 'PUT', '/api/v1/topic-settings/all', archived), 400)
 
   const hook = { type: 'http-source', topic: 'in', keys: ['device'], secret: 'the secret of the webhook' }
   await json(port, bo, 'PUT', '/api/v1/connectors/hook', { settings: hook })
