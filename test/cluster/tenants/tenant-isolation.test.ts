@@ -145,7 +145,9 @@ async function checkRoutes({ name, at }: Tenant, node: number): Promise<void> {
   const lists = Object.entries(paths).flatMap(([path, { get }]) => {
     const isPerTenant = get?.parameters?.some((parameter) => parameter.name === 'tenant') === true
     const isPlain = !get?.parameters?.some(({ required }) => required) && !JSON.stringify(get?.responses ?? {}).includes('event-stream')
-    return isPerTenant && isPlain ? [path.replace('/api/v1', '')] : []
+    // The operators of `default` are the cluster's.
+    const exists = name !== 'default' || !/operators|api-keys|sso-sessions/.test(path)
+    return isPerTenant && isPlain && exists ? [path.replace('/api/v1', '')] : []
   })
   assert.ok(lists.length > 25, `${lists.length} lists`)
   const all = encodeURIComponent('#')
