@@ -6,24 +6,30 @@ import { storedEndOf } from '#engine'
 import { extendIdHistory, ID_HISTORY_KEY, ID_PREFIX_KEY } from '#messaging'
 import { RestoredItem } from '#meta'
 import { GROUP } from '../wiring/group-ids.ts'
+import { PerTenant } from './per-tenant.ts'
 
 export class RestoredIds {
-  readonly #prefix = new RestoredItem(GROUP.metadata, ID_PREFIX_KEY)
-  readonly #history = new RestoredItem(GROUP.metadata, ID_HISTORY_KEY)
+  readonly #tenants = new PerTenant((tenant) => ({
+    prefix: new RestoredItem(GROUP.metadata, ID_PREFIX_KEY, tenant),
+    history: new RestoredItem(GROUP.metadata, ID_HISTORY_KEY, tenant),
+  }))
   /** Only applied records count: the old cluster may have replaced an uncommitted one. */
   readonly appliedEnds = new Map<LogId, Position>()
 
   /** Called with every pair of the old cluster. */
   take(pair: KvPair): void {
-    this.#prefix.take(pair)
-    this.#history.take(pair)
+    const { prefix, history } = this.#tenants.take(pair)
+    prefix.take(pair)
+    history.take(pair)
     const stored = storedEndOf(pair)
     if (stored !== undefined) this.appliedEnds.set(stored.log, stored.end)
   }
 
   /** What to store after all other pairs. Records before `ends` keep their ids. */
   pairs(ends: ReadonlyMap<LogId, Position>): readonly KvPair[] {
-    if (this.#prefix.value === undefined && this.#history.value === undefined) return []
-    return [this.#history.pairWith(extendIdHistory(this.#history.value, this.#prefix.value, ends))]
+    return this.#tenants
+      .split(ends)
+      .filter(([, { prefix, history }]) => prefix.value !== undefined || history.value !== undefined)
+      .map(([, { prefix, history }, own]) => history.pairWith(extendIdHistory(history.value, prefix.value, own)))
   }
 }

@@ -67,6 +67,7 @@ export const FULL_AREAS = {
     npm: ROCKETMQ_CLIENT,
     steps: [files('transform')],
   },
+  tenants: { debian: [...CLIENTS, 'chromium', 'openssl'], npm: ROCKETMQ_CLIENT, steps: [files('tenants')] },
   archives: { debian: [...CLIENTS, ...DATABASES], conda: { weed: 'seaweedfs' }, steps: [files('archives')] },
   operation: { debian: [...CLIENTS, 'chromium', 'postgresql', 'haproxy'], npm: ROCKETMQ_CLIENT, steps: [files('operation')] },
   packaging: { debian: [...CLIENTS, 'iproute2', 'systemd', 'openssl'], conda: { helm: 'kubernetes-helm' }, steps: [files('packaging')] },

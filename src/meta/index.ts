@@ -41,6 +41,7 @@ export {
   RestoredMeta,
   RestoredTable,
   skipSessionEpochs,
+  tenantOfItem,
 } from './meta-snapshot.ts'
 export { PROGRAM_VERSION, type ProgramVersion } from './program-version.ts'
 export { ClusterKvClient } from './remote/cluster-kv-client.ts'

@@ -3,6 +3,7 @@
 
 import { readUint64, uint64Bytes } from '#base/binary/bytes'
 import type { Kv, KvPair, KvRange } from '#base/port/kv'
+import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
 import type { StorageType } from '#contract/client/engine-client'
 import { PRODUCER_IDS_SKIPPED } from '#contract/record/packed-record'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
@@ -47,8 +48,12 @@ export const metaIndexOf = ({ key, value }: KvPair): number | undefined =>
   tableOf(key) === APPLIED_TABLE ? decodeApplied(value).index : undefined
 
 /** Undefined unless the pair is an entry of the log catalogue. */
-export const cataloguedLogOf = ({ key, value }: KvPair): { readonly id: number; readonly storage: StorageType } | undefined =>
-  tableOf(key) === CATALOGUE_TABLE ? { id: decodeCatalogueLog(value).id, storage: catalogueLogOf(key).storage } : undefined
+export const cataloguedLogOf = ({ key, value }: KvPair): Pick<CataloguedLog, 'id' | 'storage' | 'topic'> | undefined =>
+  tableOf(key) === CATALOGUE_TABLE ? { id: decodeCatalogueLog(value).id, ...catalogueLogOf(key) } : undefined
+
+/** The tenant of an item of a key-value store; `default` for any other pair. */
+export const tenantOfItem = ({ key }: KvPair): TenantId =>
+  tableOf(key) !== undefined && isPairKey(key) ? tenantOfKey(keyOfPair(key)) : DEFAULT_TENANT
 
 /**
  * Moves the data groups past every session epoch and uid that a newer copy of a log can contain. That log would otherwise discard QoS 2
@@ -130,8 +135,8 @@ export class RestoredItem {
   value: Buffer | undefined
   readonly #key: Buffer
 
-  constructor(group: number, name: Buffer) {
-    this.#key = new GroupKeys(group).kvPair(name)
+  constructor(group: number, name: Buffer, tenant = DEFAULT_TENANT) {
+    this.#key = new GroupKeys(group).kvPair(Buffer.concat([keyPrefixOf(tenant), name]))
   }
 
   take({ key, value }: KvPair): void {
@@ -149,8 +154,8 @@ export class RestoredTable {
   readonly names: string[] = []
   readonly #prefix: Buffer
 
-  constructor(group: number, table: string) {
-    this.#prefix = new GroupKeys(group).kvPair(Buffer.from(prefixOfTable(table)))
+  constructor(group: number, table: string, tenant = DEFAULT_TENANT) {
+    this.#prefix = new GroupKeys(group).kvPair(Buffer.concat([keyPrefixOf(tenant), Buffer.from(prefixOfTable(table))]))
   }
 
   take({ key }: KvPair): void {

@@ -6,7 +6,9 @@
 import { RESTORED_ENGINE } from '#base/node-kind'
 import type { KvPair } from '#base/port/kv'
 import type { KvClient } from '#contract/client/kv-client'
+import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { encodeEntry, prefixOfTable } from '../codec/table-codec.ts'
+import { keyPrefixOf } from '../codec/tenant-codec.ts'
 import { RestoredItem } from '../meta-snapshot.ts'
 import { idKey } from './engine-admission.ts'
 
@@ -30,7 +32,7 @@ export interface RestoreOrigin {
 export interface RestoredLogs {
   readonly source: RestoreSource
   /** Table entries that depend on the time of the restore. The meta nodes cannot write them, since their states must be identical. */
-  readonly entries: readonly { readonly table: string; readonly name: string; readonly entry: unknown }[]
+  readonly entries: readonly { readonly tenant?: TenantId; readonly table: string; readonly name: string; readonly entry: unknown }[]
 }
 
 export type LogsClaim =
@@ -62,6 +64,7 @@ export async function claimRestoredLogs(
   const [key, value] = [idKey(RESTORED_ENGINE), Buffer.from(admissionKey)]
   await kv.transaction({ compares: [{ kind: 'value', key, value: RESERVED }], success: [{ kind: 'put', key, value }], failure: [] })
   if ((await kv.get(key)).item?.value.equals(value) !== true) return { kind: 'duplicate' }
-  for (const { table, name, entry } of entries) await kv.put(Buffer.from(prefixOfTable(table) + name), encodeEntry(entry))
+  for (const { tenant = DEFAULT_TENANT, table, name, entry } of entries)
+    await kv.put(Buffer.concat([keyPrefixOf(tenant), Buffer.from(prefixOfTable(table) + name)]), encodeEntry(entry))
   return { kind: 'claimed' }
 }
