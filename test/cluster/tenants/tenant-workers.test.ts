@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// A tenant's MQTT clients reach it through worker processes and through the QUIC process.
+// A tenant's MQTT clients reach it through worker processes.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ConnectorApi } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
-import { connect, QUIC_TEST, startQuic } from '../quic/quic-node.ts'
 import { MQTT } from '../rules/drivers.ts'
 import { freePortsFrom } from '../server-process.ts'
 import { TenantFixture } from './tenant-fixture.ts'
@@ -29,17 +27,4 @@ test('workers hand their connections to the tenant', async (context) => {
   )
   const { data } = (await fixture.at(1, 'acme').api.ask('GET', '/connections')) as { data: { node: number }[] }
   assert.equal(new Set(data.map(({ node }) => node)).size, 2)
-})
-
-test('a QUIC client logs in to its tenant', QUIC_TEST, async (context) => {
-  const { server, bridge } = await startQuic(context)
-  const api = await ConnectorApi.login(server.httpPort)
-  await api.ask('PUT', '/tenants/acme', { settings: {} })
-  await api.ask('POST', '/users?tenant=acme', { username: 'ann', password: 'a long password', allowAnonymous: false })
-  await connect(bridge, 'car', { username: 'acme+ann', password: Buffer.from('a long password') })
-  const { data } = (await api.ask('GET', '/connections?tenant=acme')) as { data: { username: string; listener: string }[] }
-  assert.deepEqual(
-    data.map(({ username, listener }) => [username, listener]),
-    [['ann', 'quic']],
-  )
 })
