@@ -227,7 +227,7 @@ export class DeliveryOracle implements ClientObserver {
     for (const { message, outcome, wanted } of this.#messages.values()) {
       if (outcome !== 'acknowledged' || this.#lifetimes.mayBeOver(message, this.#nowMs())) continue
       for (const lifetime of wanted) {
-        if (!lifetime.ended && lifetime.qosMin > 0 && !this.#arrived.get(lifetime.client)?.has(message.payload)) visit(message, lifetime)
+        if (isOwed(lifetime) && !this.#arrived.get(lifetime.client)?.has(message.payload)) visit(message, lifetime)
       }
     }
   }
@@ -291,13 +291,13 @@ export class DeliveryOracle implements ClientObserver {
   }
 
   /**
-   * First arrivals come in the order of sending [MQTT-4.6.0-5]. The original of a retransmitted publish may predate the subscription, or
-   * may have expired.
+   * First arrivals come in the order of sending [MQTT-4.6.0-5]. The original of a retransmitted publish may predate the subscription, may
+   * have expired, or may have been given up by a change to QoS 0.
    */
   #checkOrder(client: string, delivered: DeliveredMessage, tracked: Tracked): void {
     const { message, repeats, wanted } = tracked
     if (message.delaySeconds !== undefined) return
-    const wasWanted = wanted.some((lifetime) => lifetime.client === client && !lifetime.ended)
+    const wasWanted = wanted.some((lifetime) => lifetime.client === client && isOwed(lifetime))
     if (repeats > 0 && (!wasWanted || this.#lifetimes.mayBeOver(message, this.#nowMs()))) return
     // An unstored message may still be in flight from the publisher's previous node.
     const lifetime = message.qos === 0 ? this.#server.deaths : 0
@@ -311,3 +311,6 @@ export class DeliveryOracle implements ClientObserver {
     throw new SimFailure(`${client} got ${payload} on ${topic} (QoS ${qos}, DUP ${duplicate}, RETAIN ${retain}): ${rule}`)
   }
 }
+
+/** A subscription that has ended, or was lowered to QoS 0, need not get its backlog. */
+const isOwed = ({ ended, qosMin }: SubscriptionLifetime): boolean => !ended && qosMin > 0
