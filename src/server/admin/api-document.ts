@@ -112,6 +112,8 @@ function pathOf(route: ApiRoute, basePath: string): RouteConfig {
     ...(body === undefined ? [] : [ERROR_CODES.tooLarge]),
     ...(role === 'anyone' ? [] : [ERROR_CODES.notAuthenticated, ERROR_CODES.notPermitted]),
     ...failures,
+    // The tenant may be unknown or suspended.
+    ...(query?.shape['tenant'] === undefined ? [] : [ERROR_CODES.notFound, ERROR_CODES.conflict]),
   ]
   const type = { events: 'text/event-stream', file: 'application/octet-stream', json: 'application/json' }[form]
   const responseSchema = form === 'file' ? FILE : reply

@@ -162,7 +162,7 @@ describe(`the admin API (seed ${SEED})`, () => {
         if (flaw !== undefined) flaws.push(flaw)
       }
     }
-    assert.deepEqual(flaws, [])
+    assert.equal(flaws.join('\n'), '')
     assert.doesNotMatch(node.stderr, /a request failed/)
     assert.equal((await fetch(`${origin()}/health/ready`)).status, 200)
   })

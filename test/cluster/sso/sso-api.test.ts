@@ -208,7 +208,7 @@ test('a node without [admin.oidc] says so, and does not load the library', async
   mkdirSync(coverage)
   const plain = await ServerProcess.start({ directory: temporaryDirectory(context), environment: { NODE_V8_COVERAGE: coverage }, context })
   assert.deepEqual((await call(plain, 'GET', '/sso/status')).body, { enabled: false })
-  assertRefused(await call(plain, 'POST', '/sso/start'), 400, /not configured/)
+  assertRefused(await call(plain, 'POST', '/sso/start'), 404, /not configured/)
   await plain.stop()
   const scripts = readdirSync(coverage).flatMap(
     (file) => JSON.parse(readFileSync(join(coverage, file), 'utf8')).result as { url: string }[],

@@ -38,7 +38,13 @@ const STEP = {
   tag: TAG,
   role: 'anyone',
   bodyBytesMax: 32 * 1024,
-  failures: [ERROR_CODES.notAuthenticated, ERROR_CODES.notPermitted, ERROR_CODES.quotaExceeded, ERROR_CODES.unreachable],
+  failures: [
+    ERROR_CODES.notFound,
+    ERROR_CODES.notAuthenticated,
+    ERROR_CODES.notPermitted,
+    ERROR_CODES.quotaExceeded,
+    ERROR_CODES.unreachable,
+  ],
 } as const
 /** RFC 8628 section 3.2. */
 const POLL_SECONDS_DEFAULT = 5
@@ -52,7 +58,7 @@ export const ssoRoutes = (sso: SingleSignOn | undefined, sessions: SsoSessions):
 
 function configured(sso: SingleSignOn | undefined): SingleSignOn {
   if (sso !== undefined) return sso
-  throw new PlatformError(ERROR_CODES.configInvalid, 'single sign-on is not configured on this node: see [admin.oidc]')
+  throw new PlatformError(ERROR_CODES.notFound, 'single sign-on is not configured on this node: see [admin.oidc]')
 }
 
 const loginResponse = ({ token, expiresMs, caller: { name, role, tenant } }: SsoLogin) => ({
