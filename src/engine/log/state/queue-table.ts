@@ -64,6 +64,11 @@ interface Page {
   isStored: boolean
 }
 
+interface Dirty {
+  readonly rows: Map<string, DirtyRow>
+  readonly pages: Set<Page>
+}
+
 interface DirtyRow {
   readonly uid: number
   readonly kind: number
@@ -87,8 +92,8 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
   readonly queues = new Map<number, StoredQueue>()
   readonly rangeQueues = new Map<number, StoredRangeQueue>()
   readonly #isStored: boolean
-  readonly #dirtyRows = new Map<string, DirtyRow>()
-  readonly #dirtyPages = new Set<Page>()
+  /** What the next write stores. Allocated on demand, because every partition has this table and never changes it. */
+  #dirty: Dirty | undefined
 
   constructor(log: LogId, { isStored }: Pick<TableHost, 'isStored'>) {
     this.range = keysOfKind(log, QueueTable.keyKind)
@@ -118,9 +123,8 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
     this.queues.clear()
     this.rangeQueues.clear()
     for (const row of rows) this.#apply(row)
-    for (const page of this.#dirtyPages) page.isStored = true
-    this.#dirtyPages.clear()
-    this.#dirtyRows.clear()
+    for (const page of this.#dirty?.pages ?? []) page.isStored = true
+    this.#dirty = undefined
   }
 
   decodeCommand({ items }: ControlRecord, isForwarded: boolean): readonly Change[] {
@@ -143,9 +147,10 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
   }
 
   write(_entries: readonly WrittenEntry[], operations: KvOperation[]): void {
-    if (this.#dirtyRows.size === 0) return
-    for (const page of this.#dirtyPages) this.#savePage(page)
-    for (const { uid, kind, id, change } of this.#dirtyRows.values()) {
+    if (this.#dirty === undefined) return
+    const { rows, pages } = this.#dirty
+    for (const page of pages) this.#savePage(page)
+    for (const { uid, kind, id, change } of rows.values()) {
       const key = Buffer.allocUnsafe(PREFIX_BYTES + 17)
       key.set(this.range.gte)
       writeUint64(key, uid, PREFIX_BYTES)
@@ -153,8 +158,12 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
       writeUint64(key, id, PREFIX_BYTES + 9)
       operations.push({ key, value: change && encode(CHANGE, change) })
     }
-    this.#dirtyPages.clear()
-    this.#dirtyRows.clear()
+    this.#dirty = undefined
+  }
+
+  #markDirty(): Dirty {
+    this.#dirty ??= { rows: new Map(), pages: new Set() }
+    return this.#dirty
   }
 
   #apply(change: Change): void {
@@ -226,7 +235,7 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
     for (const serial of consumers?.keys() ?? []) this.#save(uid, ROW.consumer, serial, undefined)
     for (const id of origins?.keys() ?? []) this.#save(uid, ROW.origin, id, undefined)
     for (const page of pages?.values() ?? []) {
-      this.#dirtyPages.delete(page)
+      this.#dirty?.pages.delete(page)
       if (page.isStored) this.#save(uid, ROW.page, page.index, undefined)
     }
   }
@@ -239,7 +248,7 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
       page = { queue, index, messages: new Map(), isStored: false }
       queue.pages.set(index, page)
     }
-    this.#dirtyPages.add(page)
+    this.#markDirty().pages.add(page)
     return page.messages
   }
 
@@ -262,7 +271,7 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
   }
 
   #save(uid: number, kind: number, id: number, change: Change | undefined): void {
-    this.#dirtyRows.set(`${uid}/${kind}/${id}`, { uid, kind, id, change })
+    this.#markDirty().rows.set(`${uid}/${kind}/${id}`, { uid, kind, id, change })
   }
 }
 
