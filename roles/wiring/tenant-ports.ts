@@ -26,7 +26,7 @@ export const tenantPorts = (ports: Ports, tenant: string, isClosed: () => boolea
   clock: closableClock(ports.clock, isClosed),
   logger: loggerOf(ports.logger, tenant),
   metrics: NO_METRICS,
-  // Both belong to whoever runs the node.
+  // Both are reserved for the node's operator.
   environment: {},
   authorizer: undefined,
 })

@@ -47,7 +47,7 @@ export class Broker implements Component {
   /** The readers of messages other than the protocols' clients. */
   readonly otherReaders: ReaderSource[] = []
   readonly #deps: BrokerDeps
-  /** Of the protocols that accept clients in this process. */
+  /** One entry for each protocol that accepts clients in this process. */
   readonly #connections: ProtocolConnections[] = []
   readonly #operation: Operation
   readonly #managedSecurity: ManagedSecurity

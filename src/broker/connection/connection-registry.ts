@@ -48,7 +48,7 @@ export class ConnectionRegistry {
   readonly #clock: Clock
   readonly #open = new Map<ClientConnection, Registration>()
   readonly #counts = new Map<string | ListenerSettings, number>()
-  /** Those that other tenants have taken over, and that are still open. */
+  /** Counts the open connections that were handed over to other tenants. */
   readonly #transferred = new Map<string | ListenerSettings, number>()
   readonly #cleanups = new Set<Promise<void>>()
   #acceptedCount = 0

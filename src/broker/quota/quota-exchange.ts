@@ -72,7 +72,7 @@ export class QuotaExchange implements Component {
     deps.tenants.watch((id) => this.#changed(id))
   }
 
-  /** Those of the instances in this process. */
+  /** The quotas of the tenants that run in this process. */
   get quotas(): ReadonlyMap<TenantId, TenantQuota> {
     return this.#quotas
   }

@@ -19,7 +19,7 @@ export interface TenantQuotas {
   readonly messageRate?: number | undefined
   readonly byteRate?: number | undefined
   readonly deliveryByteRate?: number | undefined
-  /** Of one replica, queues included. */
+  /** The size limit for one replica of the tenant's messages, queues included. */
   readonly storedBytes?: number | undefined
 }
 

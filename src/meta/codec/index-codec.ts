@@ -227,7 +227,7 @@ export interface IndexHeader {
   readonly builtAt: number
   /** The Raft index by which the summary of a tenant other than `default` last changed. */
   readonly tenantsChangedAt: number
-  /** Those of `default`. */
+  /** The number of subscriptions in the `default` tenant. */
   readonly subscriptions: number
 }
 

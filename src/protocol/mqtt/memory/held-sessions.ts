@@ -61,7 +61,7 @@ export class HeldSessions {
     return this.#sizeBytes
   }
 
-  /** Those of the offline sessions. */
+  /** The number of subscriptions of offline sessions. */
   get subscriptionCount(): number {
     return this.#subscriptionCount
   }
