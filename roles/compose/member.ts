@@ -124,7 +124,7 @@ export function composeMember(
   const engineDeps = { service, controller, root: metadata.group, others, replicas, routes: groupRoutes, placement: () => placement }
   const engine = hasLogs(roles) ? composeReplicatedEngine(ports, config, host, stores, cluster, engineDeps) : undefined
   const tenants = new TenantTable(clock, service.tables, () => service.supportsFormat9)
-  const audit = composeAudit(ports, config, view, service)
+  const audit = composeAudit(ports, config, view, service, tenants)
   const services = { meta: service, tenants, archives: stores.archives, nodes, alarms, audit, protocols }
   const messaging = engine ? composeMessaging(ports, config, engine, services, { clusterDeps, replicas }) : withoutLogs(ports, config, host)
   const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf: statusQuery(client), queries: nodes }

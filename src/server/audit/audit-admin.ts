@@ -51,11 +51,11 @@ export const auditRoute = (
     async ({ query: given, caller }) => {
       const query = caller.tenant === undefined ? given : { ...given, tenant: tenantOfRequest(caller, given.tenant) }
       const { after, limit } = query
-      const [givenMs, toMs] = (['from', 'to'] as const).map((name) => timeIn(name, query[name], clock.realtime()))
-      // Older entries are those of a deleted tenant of the same name.
-      const fromMs =
-        caller.tenant === undefined ? givenMs : Math.max(givenMs ?? 0, tenants.named(caller.tenant)?.createdAtMs ?? clock.realtime())
-      const { entries, next } = await log.find({ fromMs, toMs, after, limit, matches: (entry) => matches(entry, query) })
+      const [fromMs, toMs] = (['from', 'to'] as const).map((name) => timeIn(name, query[name], clock.realtime()))
+      // A deleted tenant may have had the same name.
+      const ownId = caller.tenant === undefined ? undefined : tenants.named(caller.tenant)?.id
+      const isVisible = ({ tenantId }: AuditEntry): boolean => caller.tenant === undefined || (ownId !== undefined && tenantId === ownId)
+      const { entries, next } = await log.find({ fromMs, toMs, after, limit, matches: (entry) => isVisible(entry) && matches(entry, query) })
       return { data: [...entries], meta: next === undefined ? {} : { next } }
     },
   )

@@ -13,11 +13,12 @@ import { maskSettings } from '#base/secret/mask-settings'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { type AuditedChange, type AuditInput, type AuditRecorder, OUTCOME } from '#contract/client/audit'
 import type { KvShards } from '#contract/client/kv-client'
+import type { TenantDirectory } from '#contract/client/tenant-directory'
 import { type AuditEntry, hex, idPrefixAt, isOperator } from './entry.ts'
 import { EntryFeed } from './entry-feed.ts'
 import { type EntryPage, type EntryQuery, EntryStore } from './entry-store.ts'
 import { EntryWriter, type Patience } from './entry-writer.ts'
-import { EventCounter } from './event-counter.ts'
+import { type AuditEvent, EventCounter } from './event-counter.ts'
 import { SpoolFile } from './spool-file.ts'
 
 /** A change that would otherwise be applied is refused only after a long wait. */
@@ -33,18 +34,20 @@ export class AuditLog implements AuditRecorder, Component {
   readonly #clock: Ports['clock']
   readonly #random: Ports['random']
   readonly #nodeId: number
+  readonly #tenants: Pick<TenantDirectory, 'named'>
   readonly #store: EntryStore
   readonly #writer: EntryWriter
   readonly #events: EventCounter
   #last = { timeMs: 0, counter: 0 }
 
   /** `disk` holds the spool file, and must survive a restart. */
-  constructor(ports: Pick<Ports, 'clock' | 'random' | 'logger'>, nodeId: number, shards: KvShards, disk: Disk) {
+  constructor(ports: Pick<Ports, 'clock' | 'random' | 'logger'>, nodeId: number, shards: KvShards, disk: Disk, tenants: Pick<TenantDirectory, 'named'>) {
     const { clock, logger } = ports
     const kv = shards.of('audit')
     this.#clock = clock
     this.#random = ports.random.stream('audit')
     this.#nodeId = nodeId
+    this.#tenants = tenants
     this.#store = new EntryStore(kv)
     this.feed = new EntryFeed(kv, clock)
     this.#writer = new EntryWriter({ clock, logger: logger.scope('admin') }, this.#store, new SpoolFile(disk))
@@ -71,7 +74,7 @@ export class AuditLog implements AuditRecorder, Component {
 
   async begin(input: AuditInput): Promise<AuditedChange> {
     const { isRepair = false } = input
-    const entry = this.#entryOf(input)
+    const entry = this.#entryOf(this.#withTenantId(input))
     const cancel = (): void => void this.#writer.write({ kind: 'cancelled', entry }, 'reserved', FOR_CHANGE)
     const patience = isRepair ? FOR_REPAIR : FOR_CHANGE
     const priority = !isOperator(entry) ? 'client' : isRepair ? 'reserved' : 'operator'
@@ -89,7 +92,7 @@ export class AuditLog implements AuditRecorder, Component {
 
   record(input: AuditInput, outcome: string): void {
     const [actor, target] = [clip(input.actor, NAME_LENGTH_MAX), clip(input.target, TARGET_LENGTH_MAX.event)]
-    this.#events.add({ ...input, actor, target }, outcome)
+    this.#events.add(this.#withTenantId({ ...input, actor, target }), outcome)
   }
 
   /** Sees what this node has recorded so far. */
@@ -114,13 +117,18 @@ export class AuditLog implements AuditRecorder, Component {
     }
   }
 
-  #entryOf({ tenant = 'default', actor, login, address, api, action, target, parameters, before, after }: AuditInput): AuditEntry {
+  #withTenantId(input: AuditInput): AuditEvent {
+    return { ...input, tenantId: input.tenant === undefined ? undefined : this.#tenants.named(input.tenant)?.id }
+  }
+
+  #entryOf({ tenant = 'default', tenantId, actor, login, address, api, action, target, parameters, before, after }: AuditEvent): AuditEntry {
     const timeMs = Math.floor(this.#clock.realtime())
     this.#last = { timeMs, counter: timeMs === this.#last.timeMs ? this.#last.counter + 1 : 0 }
     return {
       id: idPrefixAt(timeMs) + hex(this.#last.counter & 0xffff, 4) + hex(this.#random.uint32(), 8),
       time: formatRfc3339(timeMs),
       tenant,
+      ...(tenantId !== undefined && { tenantId }),
       actor: clip(actor, NAME_LENGTH_MAX),
       login,
       address: clip(address, NAME_LENGTH_MAX),

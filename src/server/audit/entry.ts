@@ -22,6 +22,7 @@ export const AUDIT_ENTRY = z
     id: z.string().describe('Unique, and ordered by time.'),
     time: TIME,
     tenant: z.string(),
+    tenantId: z.number().int().optional().describe('Tells a tenant from a deleted one of the same name. Absent for `default`.'),
     actor: z.string().describe('An operator, "key NAME" or a user. Empty if the caller is anonymous or was not authenticated.'),
     login: z.string().describe('password, api-key, sso, local, client, cluster or none.'),
     address: z.string(),

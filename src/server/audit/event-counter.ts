@@ -3,15 +3,21 @@
 // end of the minute. When an action has too many kinds, further events lose their target, and then their caller too.
 import type { Clock, Timer } from '#base/port/clock'
 import type { AuditInput } from '#contract/client/audit'
+import type { TenantId } from '#contract/record/tenant'
 
 const WINDOW_MS = 60_000
 /** Per action and window, at each level of detail. */
 const KINDS_MAX = 200
 
-export type WriteEvent = (input: AuditInput, outcome: string, count?: number) => void
+export interface AuditEvent extends AuditInput {
+  /** The id that `tenant` had at the time of the event. */
+  readonly tenantId: TenantId | undefined
+}
+
+export type WriteEvent = (input: AuditEvent, outcome: string, count?: number) => void
 
 interface Kind {
-  readonly input: AuditInput
+  readonly input: AuditEvent
   readonly outcome: string
   repeats: number
 }
@@ -27,17 +33,17 @@ export class EventCounter {
     this.#write = write
   }
 
-  add(event: AuditInput, outcome: string): void {
+  add(event: AuditEvent, outcome: string): void {
     this.#timer ??= this.#clock.after(WINDOW_MS, () => this.flush())
-    const { api, action, tenant, login } = event
+    const { api, action, tenant, tenantId, login } = event
     // Strangers cannot use up the kinds of authenticated callers.
     const group = `${api} ${action} ${login}`
     const kinds = this.#byAction.get(group) ?? new Map<string, Kind>()
     this.#byAction.set(group, kinds)
-    const anyone = { api, action, tenant, login, actor: '', address: '', target: '' }
+    const anyone = { api, action, tenant, tenantId, login, actor: '', address: '', target: '' }
     const levels = [event, { ...anyone, actor: event.actor, address: event.address }, anyone]
     for (const [level, input] of levels.entries()) {
-      const key = JSON.stringify([tenant, input.actor, input.address, input.target, outcome])
+      const key = JSON.stringify([tenant, tenantId, input.actor, input.address, input.target, outcome])
       const kind = kinds.get(key)
       if (kind !== undefined) kind.repeats++
       else if (input !== anyone && kinds.size >= (level + 1) * KINDS_MAX) continue

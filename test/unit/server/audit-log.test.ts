@@ -8,7 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { maskSettings } from '#base/secret/mask-settings'
 import type { AuditInput } from '#contract/client/audit'
 import type { KvShard } from '#contract/client/kv-client'
-import { AuditLog } from '#server'
+import { AuditLog, auditRoute } from '#server'
 import { SimDisk } from '../../sim/port/disk.ts'
 import { SimRandom } from '../../sim/world/random.ts'
 import { HandClock } from '../hand-clock.ts'
@@ -34,9 +34,11 @@ async function setUp() {
       return reply
     },
   }
+  const tenantIds = new Map<string, number>()
+  const tenants = { named: (name: string) => (tenantIds.has(name) ? { id: tenantIds.get(name) } : undefined) }
   let nodes = 0
   const start = async (disk = new SimDisk()): Promise<AuditLog> => {
-    const log = new AuditLog({ clock, random: random.stream(`node ${++nodes}`), logger: SILENT }, nodes, { of: () => shard }, disk)
+    const log = new AuditLog({ clock, random: random.stream(`node ${++nodes}`), logger: SILENT }, nodes, { of: () => shard }, disk, tenants)
     await log.start()
     return log
   }
@@ -50,7 +52,7 @@ async function setUp() {
     (await settle(log.find(EVERYTHING))).entries.map(({ target, outcome }) => `${target} ${outcome}`)
   const apply = async (log: AuditLog, input: Partial<AuditInput>, outcome = 'done') =>
     (await log.begin({ ...CHANGE, ...input })).finish(outcome)
-  return { clock, random, kv, cluster, start, settle, outcomes, apply }
+  return { clock, random, kv, cluster, tenantIds, tenants, start, settle, outcomes, apply }
 }
 
 describe('the audit log', () => {
@@ -59,6 +61,23 @@ describe('the audit log', () => {
     const disk = new SimDisk()
     await (await start(disk)).feed.trim(UNLIMITED)
     assert.deepEqual([(await kv.get(Buffer.from('any'))).revision, disk.paths(), clock.timerCount], [0, [], 0])
+  })
+
+  it("hides a deleted tenant's entries from a new tenant of the same name, whatever their time", async () => {
+    const { start, settle, apply, clock, tenantIds, tenants } = await setUp()
+    const log = await start()
+    tenantIds.set('acme', 1)
+    await apply(log, { tenant: 'acme', target: 'old' })
+    for (const _ of [1, 2]) log.record({ ...STRANGER, tenant: 'acme', target: 'old' }, 'refused')
+    tenantIds.set('acme', 2)
+    await apply(log, { tenant: 'acme', target: 'new' })
+    // The count of the old tenant's repeated event is written a minute later.
+    clock.pass(60_000)
+    const targetsFor = async (tenant?: string) => {
+      const page = await settle(auditRoute(log, clock, tenants).handle({ query: { limit: 100 }, caller: { tenant } }))
+      return page.data.map(({ target }) => target).sort()
+    }
+    assert.deepEqual([await targetsFor('acme'), await targetsFor()], [['new'], ['new', 'old', 'old', 'old']])
   })
 
   it('shows an interrupted change as unknown, and a cancelled one not at all', async () => {
