@@ -66,6 +66,8 @@ export interface RunPorts {
 export interface ParentNode extends SharedProcess {
   /** The worker's number, starting at 1. */
   readonly worker: number
+  /** The parent's node id. */
+  readonly parent: number
   /** The cluster-wide runtime settings. */
   readonly runtime: RuntimeValues
   /** True if the parent is stopping and is the cluster's only node. */

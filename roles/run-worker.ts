@@ -5,7 +5,7 @@ import type { LoadedConfig } from '#base/config/load'
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import type { Logger } from '#base/port/logger'
 import type { Network } from '#base/port/network'
-import { PrimaryLink, type ReceivedSocket, type ToWorker, WorkerNetwork, type WorkerSetup } from '#runtime'
+import { NodeNetwork, PrimaryLink, type ReceivedSocket, type ToWorker, WorkerNetwork, type WorkerSetup } from '#runtime'
 import type { MetricsSource } from '#server'
 import { ConfigAssembler, type ConfigChunk } from './configuration/config-chunks.ts'
 import type { ConfigResult } from './configuration/configuration.ts'
@@ -56,6 +56,10 @@ class ParentConnection implements ParentNode {
     return must(this.#order, 'the worker is configured').worker
   }
 
+  get parent(): number {
+    return must(this.#order, 'the worker is configured').parent
+  }
+
   get processes(): number {
     return must(this.#order, 'the worker is configured').processes
   }
@@ -65,7 +69,7 @@ class ParentConnection implements ParentNode {
   }
 
   openNetwork(logger: Logger, socketsMax: number): Network {
-    this.#network = new WorkerNetwork(logger, socketsMax, (message) => this.link?.send(message))
+    this.#network = new WorkerNetwork(logger, socketsMax, new NodeNetwork(logger, socketsMax), (message) => this.link?.send(message))
     return this.#network
   }
 

@@ -75,9 +75,9 @@ export interface ClusterLinks {
   /** Absent where peers connect without a handshake. */
   readonly guard?: DiskGuard
   /** Set if worker processes serve this node's clients. */
-  readonly workers?: { readonly isAlone: boolean; component(removeDeadWorker: (node: number) => Promise<void>): Component }
+  readonly workers?: { readonly isAlone: boolean; component(parent: number, removeDeadWorker: (node: number) => Promise<void>): Component }
   /** Set if this process is a worker. `isAlone` means that the whole cluster is stopping, so clients cannot move to another node. */
-  readonly worker?: { readonly isAlone: boolean }
+  readonly worker?: { readonly parent: number; readonly isAlone: boolean }
   /** Overrides Raft and WAL limits, so that short simulator runs can reach them. */
   readonly bounds?: {
     readonly host: Partial<RaftHostLimits>
@@ -160,7 +160,7 @@ export function composeMember(
     ...advisor,
     leadershipTransfer(host),
     ...admin.management,
-    ...(workers === undefined ? [] : [workers.component((ended) => removeDeadWorker(ended, controller, placement))]),
+    ...(workers === undefined ? [] : [workers.component(nodeId, (ended) => removeDeadWorker(ended, controller, placement))]),
   ]
 }
 
@@ -262,6 +262,7 @@ const brokerDepsOf = (
   server,
   client,
   others,
+  parent: worker?.parent,
   isAlone: () => (worker ?? workers)?.isAlone === true,
 })
 

@@ -76,13 +76,14 @@ export class NodeWorkers implements SharedProcess {
     return this.#metrics
   }
 
-  component(deregister: ReportWorkerExit): Component {
+  /** `parent` is this node's id. */
+  component(parent: number, deregister: ReportWorkerExit): Component {
     const network = must(this.#network, 'the ports are open')
     this.#team = new WorkerSupervisor(this.#early, network.balancer, {
       count: this.#count,
       isAlone: this.isAlone,
       spawn: (follower) => new WorkerProcess(WORKER_OPTION, follower),
-      configure: (number, worker) => this.#configure(number, worker),
+      configure: (number, worker) => this.#configure(parent, number, worker),
       deregister,
       close: () => network.close(),
       onMessage: (message) => message.kind === 'measured' && this.#metrics?.onResponse(message.question, message.text),
@@ -90,10 +91,10 @@ export class NodeWorkers implements SharedProcess {
     return this.#team
   }
 
-  async #configure(worker: number, process: WorkerProcess): Promise<void> {
+  async #configure(parent: number, worker: number, process: WorkerProcess): Promise<void> {
     const { running, runtime } = this.#current
     const loaded = workerConfig(this.asMember(running), worker)
     await inTurns(this.#early.clock, configChunks({ kind: 'loaded', ...loaded }), (piece) => process.send({ kind: 'piece', piece }))
-    process.send({ kind: 'configuration', worker, processes: this.processes, runtime })
+    process.send({ kind: 'configuration', worker, parent, processes: this.processes, runtime })
   }
 }

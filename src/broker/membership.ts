@@ -18,6 +18,8 @@ export interface ClusterDeps {
   readonly client: RpcClient
   /** The ids of the other nodes that currently take part in messaging. */
   readonly others: () => readonly number[]
+  /** The node that started this process, if it is a worker. */
+  readonly parent?: number | undefined
   /** Whether the cluster is only one node and its workers, which all stop together. */
   readonly isAlone: () => boolean
 }

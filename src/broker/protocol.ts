@@ -100,7 +100,7 @@ export interface SessionAdmin {
 /** How a protocol accepts clients. */
 export interface Frontend {
   readonly endpoints: readonly Endpoint[]
-  /** Whether worker processes serve the connections, on a node that has workers. */
+  /** Whether a node with workers distributes the connections among them. Otherwise each process that has the frontend binds its ports. */
   readonly inWorkers: boolean
   /** The limit for all endpoints together. The limit on open files always applies. */
   readonly connectionsMax?: number

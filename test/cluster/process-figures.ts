@@ -19,6 +19,10 @@ export function processorUs({ pid }: { readonly pid: number }): number {
   return tasks.reduce((sum, task) => sum + Number(readFileSync(`/proc/${pid}/task/${task}/schedstat`, 'latin1').split(' ')[0]) / 1000, 0)
 }
 
+/** The ids of the child processes, such as a node's workers. Linux. */
+export const childrenOf = ({ pid }: { readonly pid: number }): readonly number[] =>
+  readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1').split(' ').filter(Boolean).map(Number)
+
 /** Open sockets. Linux. Files are left out: the store opens and closes tables when it likes. */
 export function sockets({ pid }: ServerProcess): number {
   const directory = `/proc/${pid}/fd`
@@ -52,6 +56,13 @@ export async function metrics(server: ServerProcess, ...series: readonly string[
 }
 
 export const metric = async (server: ServerProcess, series: string): Promise<number> => (await metrics(server, series))[0] as number
+
+/** The client connections of a protocol in each process: the main process first, and then the workers. */
+export async function connectionsByProcess(server: ServerProcess, protocol: string): Promise<readonly number[]> {
+  const lines = (await fetchText(server, '/metrics')).text.split('\n')
+  const series = lines.filter((line) => line.startsWith('robustmq_protocol_connections{') && line.includes(`protocol="${protocol}"`))
+  return series.map((line) => Number(line.split(' ').at(-1)))
+}
 
 /** Resolves with the first value of the series that meets the condition. */
 export async function untilMetric(server: ServerProcess, series: string, wanted: (value: number) => boolean): Promise<number> {

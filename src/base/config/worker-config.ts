@@ -5,6 +5,7 @@ import { isBrokerOnly } from '../node-kind.ts'
 import type { NodeAddress } from './key.ts'
 import type { LoadedConfig } from './load.ts'
 import { buildConfig, type Config } from './schema.ts'
+import { readAdvertised } from './text/path-and-host.ts'
 
 const LOOPBACK = '127.0.0.1'
 
@@ -31,10 +32,26 @@ export const workerConfig = (node: LoadedConfig, worker: number): LoadedConfig =
     ['http_port', 0],
     ['mqtt.quic_port', 0],
     ['broker.workers', 1],
+    ...kafkaAddressesOf(node.config.kafka, worker),
     ['listener', node.config.listener.map((row) => shareOf(row, node.config.broker.workers))],
   ])
 
 export const nodeDataPathOf = (workerDataPath: string): string => workerDataPath.replace(/\/workers\/\d+$/, '')
+
+/** Kafka clients choose the broker for each request, so a worker needs addresses of its own (D-2500). */
+function kafkaAddressesOf(kafka: Config['kafka'], worker: number): readonly (readonly [path: string, value: unknown])[] {
+  const shift = (port: number): number => (port === 0 ? 0 : port + worker * kafka.workerPortStep)
+  const shiftAdvertised = (text: string): string => {
+    const address = readAdvertised(text)
+    return address?.port === undefined ? text : joinAddress(address.host, shift(address.port))
+  }
+  return [
+    ['kafka.port', shift(kafka.port)],
+    ['kafka.tls_port', shift(kafka.tlsPort)],
+    ['kafka.advertised_address', shiftAdvertised(kafka.advertisedAddress)],
+    ['kafka.advertised_tls_address', shiftAdvertised(kafka.advertisedTlsAddress)],
+  ]
+}
 
 /** A worker's seed nodes: its parent first, unless the parent is broker-only. */
 function membersFor({ nodeId, nodeIp, grpcPort, metaAddrs, roles }: Config): readonly NodeAddress[] {

@@ -79,7 +79,7 @@ export interface Listener {
 export interface Network {
   /** Accepted connections are handed to workers. Channels here report only their end, and can only be paused or closed. */
   readonly servesElsewhere?: boolean
-  /** Set with `servesElsewhere`: the network for listeners that bypass the workers. */
+  /** Set on a node with workers, and on each worker: the network for listeners that this process both binds and serves. */
   readonly servedHere?: Network
   /** This is a worker. It receives connections only for listeners that the parent process also has. */
   readonly acceptsElsewhere?: boolean

@@ -43,7 +43,7 @@ export function amqpProtocol(services: BrokerServices): Protocol {
     inspector: admin.inspector,
     locate: queueLocator(topology),
     readers: { kind: 'amqp-queue', page: (...query) => forwarders.readersOf(...query) },
-    management: servesClients(context) && managementListenersOf(context.config()).length > 0 ? managementApi(admin.services) : undefined,
+    management: servesManagement(context) ? managementApi(admin.services) : undefined,
     amqpGateway: createGateway({ ...context, topology, router, topicSpace }),
     frontend: createFrontend({ ...context, topology, router, streams, replies, topicSpace }),
     reportRetentionHolds: (sink) => forwarders.reportRetentionHolds(sink),
@@ -52,15 +52,15 @@ export function amqpProtocol(services: BrokerServices): Protocol {
   }
 }
 
-/** Workers leave AMQP to their parent. */
-const servesClients = ({ config, ports }: AmqpContext): boolean =>
-  config().roles.includes('broker') && ports.network.acceptsElsewhere !== true
+/** Workers leave the management API to their node. */
+const servesManagement = ({ config, ports }: AmqpContext): boolean =>
+  config().roles.includes('broker') && ports.network.acceptsElsewhere !== true && managementListenersOf(config()).length > 0
 
 function createFrontend(parts: Omit<ChannelDeps, 'metrics'>): Frontend | undefined {
   const { ports, shared } = parts
   const config = parts.config()
   const listeners = sectionListenersOf(config, PROTOCOL_NAME)
-  if (listeners.length === 0 || !servesClients(parts)) return undefined
+  if (listeners.length === 0 || !config.roles.includes('broker')) return undefined
   // The largest transaction must fit alongside one waiting and one incomplete message.
   const inputPool = shared.network.memoryBudget.createPool(1.1 * TRANSACTION_BYTES_MAX + 2 * config.amqp.messageBytesMax)
   const total = (count: (connection: AmqpConnection) => number) => (): number =>
@@ -77,5 +77,5 @@ function createFrontend(parts: Omit<ChannelDeps, 'metrics'>): Frontend | undefin
   })
   let lastId = 0
   const accept: Endpoint['accept'] = (socket) => new AmqpConnection(deps, socket, ++lastId)
-  return { endpoints: listeners.map((settings) => ({ ...settings, alpn: [], accept })), inWorkers: false, packetBytesMax: FRAME_BYTES_MAX }
+  return { endpoints: listeners.map((settings) => ({ ...settings, alpn: [], accept })), inWorkers: true, packetBytesMax: FRAME_BYTES_MAX }
 }

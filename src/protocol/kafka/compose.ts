@@ -73,6 +73,7 @@ const contextOf = ({
   nodes,
   isConfined: tenancy.kind === 'tenant',
   supportsFormat9: () => meta.supportsFormat9,
+  parent: cluster?.parent,
   liveness: cluster?.liveness,
   roster: cluster?.roster,
   placement: cluster?.placement,

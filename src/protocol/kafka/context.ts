@@ -25,6 +25,8 @@ export interface KafkaContext extends Pick<BrokerServices, 'shared' | 'managedSe
   readonly nodes: ClusterQueries
   /** Set in a tenant other than `default`, whose clients must not see or change the nodes. */
   readonly isConfined?: boolean
+  /** The node that started this process, if it is a worker. */
+  readonly parent?: number | undefined
   /** False until every node supports data format 9. */
   readonly supportsFormat9: () => boolean
   /** Undefined on a standalone node. */

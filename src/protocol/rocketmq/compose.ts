@@ -40,11 +40,10 @@ function namedFilters({ shared, config }: RocketmqContext): Component {
 }
 
 function composeFrontend(context: RocketmqContext, groups: Groups): Pick<Protocol, 'components' | 'frontend'> {
-  const { network, loadGrpc } = context.ports
+  const { loadGrpc } = context.ports
   const config = context.config()
   const listeners = sectionListenersOf(config, PROTOCOL_NAME)
-  if (listeners.length === 0 || !config.roles.includes('broker') || network.acceptsElsewhere === true || loadGrpc === undefined)
-    return { components: [], frontend: undefined }
+  if (listeners.length === 0 || !config.roles.includes('broker') || loadGrpc === undefined) return { components: [], frontend: undefined }
   let server: RocketmqServer | undefined
   const loader: Component = {
     name: 'rocketmq server',
@@ -59,5 +58,5 @@ function composeFrontend(context: RocketmqContext, groups: Groups): Pick<Protoco
   }
   const accept: Endpoint['accept'] = (channel) => must(server, 'the server starts before its listeners').accept(channel)
   const endpoints = listeners.map((settings) => ({ ...settings, alpn: ['h2'], accept }))
-  return { components: [loader], frontend: { endpoints, inWorkers: false, packetBytesMax: config.rocketmq.messageBytesMax } }
+  return { components: [loader], frontend: { endpoints, inWorkers: true, packetBytesMax: config.rocketmq.messageBytesMax } }
 }

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Least-connections load balancing across worker processes.
+// Least-connections load balancing across worker processes. Each listener is balanced by itself, so that a few busy AMQP connections
+// do not share a worker because of how thousands of idle MQTT connections happen to be spread.
 
 export interface Assignable {
+  /** The listener that accepted the connection. */
+  readonly listener: string
   /** No worker has confirmed receipt yet, so the connection can be reassigned. */
   readonly isLocal: boolean
   /** A worker has confirmed receipt. */
@@ -18,6 +21,7 @@ export interface BalancerTarget<C> {
 interface Member<C> {
   readonly target: BalancerTarget<C>
   readonly connections: Map<number, C>
+  readonly countByListener: Map<string, number>
 }
 
 export class ConnectionBalancer<C extends Assignable> {
@@ -39,7 +43,7 @@ export class ConnectionBalancer<C extends Assignable> {
   }
 
   add(target: BalancerTarget<C>): void {
-    this.#members.push({ target, connections: new Map() })
+    this.#members.push({ target, connections: new Map(), countByListener: new Map() })
     if (this.#isOpen) this.#assignWaiting()
   }
 
@@ -55,32 +59,36 @@ export class ConnectionBalancer<C extends Assignable> {
   }
 
   assign(connection: C): void {
-    const member = this.#isOpen ? this.#leastLoaded() : undefined
+    const member = this.#isOpen ? this.#leastLoaded(connection.listener) : undefined
     if (member === undefined) {
       this.#waiting.push(connection)
       return
     }
     const id = ++this.#lastId
     member.connections.set(id, connection)
+    member.countByListener.set(connection.listener, countOf(member, connection.listener) + 1)
     member.target.take(id, connection)
   }
 
   /** A worker confirmed receipt of these connections. */
   taken(target: BalancerTarget<C>, ids: readonly number[]): void {
-    const connections = this.#connectionsOf(target)
-    for (const id of ids) connections?.get(id)?.onTransferred()
+    const member = this.#memberOf(target)
+    for (const id of ids) member?.connections.get(id)?.onTransferred()
   }
 
   find(target: BalancerTarget<C>, id: number): C | undefined {
-    return this.#connectionsOf(target)?.get(id)
+    return this.#memberOf(target)?.connections.get(id)
   }
 
   /** A worker closed these connections. */
   left(target: BalancerTarget<C>, ids: readonly number[]): void {
-    const connections = this.#connectionsOf(target)
+    const member = this.#memberOf(target)
     for (const id of ids) {
-      connections?.get(id)?.onClose()
-      connections?.delete(id)
+      const connection = member?.connections.get(id)
+      if (member === undefined || connection === undefined) continue
+      member.connections.delete(id)
+      member.countByListener.set(connection.listener, countOf(member, connection.listener) - 1)
+      connection.onClose()
     }
   }
 
@@ -92,8 +100,8 @@ export class ConnectionBalancer<C extends Assignable> {
     return waiting
   }
 
-  #connectionsOf(target: BalancerTarget<C>): Map<number, C> | undefined {
-    return this.#members.find((member) => member.target === target)?.connections
+  #memberOf(target: BalancerTarget<C>): Member<C> | undefined {
+    return this.#members.find((member) => member.target === target)
   }
 
   #assignWaiting(): void {
@@ -102,9 +110,17 @@ export class ConnectionBalancer<C extends Assignable> {
     for (const connection of waiting) this.assign(connection)
   }
 
-  #leastLoaded(): Member<C> | undefined {
-    let leastLoaded = this.#members[0]
-    for (const member of this.#members) if (member.connections.size < (leastLoaded?.connections.size ?? 0)) leastLoaded = member
-    return leastLoaded
+  /** The total of all listeners breaks a tie. */
+  #leastLoaded(listener: string): Member<C> | undefined {
+    let least: Member<C> | undefined
+    for (const member of this.#members)
+      if (
+        least === undefined ||
+        (countOf(member, listener) - countOf(least, listener) || member.connections.size - least.connections.size) < 0
+      )
+        least = member
+    return least
   }
 }
+
+const countOf = <C>({ countByListener }: Member<C>, listener: string): number => countByListener.get(listener) ?? 0

@@ -6,8 +6,8 @@ export type ToWorker =
   | { readonly kind: 'piece'; readonly piece: unknown }
   /** All chunks were sent; the worker starts or reloads. */
   | ({ readonly kind: 'configuration' } & WorkerSetup)
-  /** Accompanies a socket. `listener` is the zero-based index in the order that the broker opens its listeners. */
-  | { readonly kind: 'client'; readonly id: number; readonly listener: number }
+  /** Accompanies a socket. `listener` is the configured address of the listener that accepted it. */
+  | { readonly kind: 'client'; readonly id: number; readonly listener: string }
   /** Answers 'identified': whether the client is within the connection limits of the node. */
   | { readonly kind: 'admission'; readonly id: number; readonly isAdmitted: boolean }
   /** Asks for the metrics of the worker. */
@@ -28,6 +28,8 @@ export type FromWorker =
 export interface WorkerSetup {
   /** One-based worker number. */
   readonly worker: number
+  /** The id of the worker's node. */
+  readonly parent: number
   /** Processes that share the memory of the machine. */
   readonly processes: number
   /** The cluster's runtime overrides, as `RuntimeValues`. */

@@ -25,7 +25,7 @@ export class PrimaryNetwork implements Network {
   }
 
   listener(options: SocketListenOptions): Listener {
-    const listener = new PrimaryListener(options, this.#listeners.length, this.balancer, this.#logger)
+    const listener = new PrimaryListener(options, this.balancer, this.#logger)
     this.#listeners.push(listener)
     return listener
   }
@@ -39,17 +39,15 @@ export class PrimaryNetwork implements Network {
 
 class PrimaryListener implements Listener {
   readonly #options: SocketListenOptions
-  readonly #index: number
   readonly #balancer: ConnectionBalancer<DelegatedConnection>
   readonly #logger: Logger
   readonly #server: Server = createServer({ pauseOnConnect: true })
   #address: string
 
   /** Throws configInvalid when the certificates cannot be used, as the listener of a worker does. */
-  constructor(options: SocketListenOptions, index: number, balancer: ConnectionBalancer<DelegatedConnection>, logger: Logger) {
+  constructor(options: SocketListenOptions, balancer: ConnectionBalancer<DelegatedConnection>, logger: Logger) {
     if ('tls' in options) prepareIdentities(options.tls)
     this.#options = options
-    this.#index = index
     this.#balancer = balancer
     this.#logger = logger
     this.#address = joinAddress(options.host, options.port)
@@ -60,11 +58,12 @@ class PrimaryListener implements Listener {
   }
 
   async start(accept: (channel: Channel) => ChannelHandler): Promise<void> {
-    const { transport, proxy } = this.#options
+    const { transport, proxy, host, port } = this.#options
+    const listener = joinAddress(host, port)
     // Proxied connections wait for a worker before the owner's limits apply.
     if (proxy !== undefined) this.#server.maxConnections = HANDSHAKES_MAX
     this.#server.on('connection', (socket: Socket) => {
-      const connection = new DelegatedConnection(socket, transport, this.#index, this.#balancer, accept)
+      const connection = new DelegatedConnection(socket, transport, listener, this.#balancer, accept)
       if (proxy === undefined) connection.open()
       else this.#balancer.assign(connection)
     })
@@ -89,7 +88,7 @@ export class DelegatedConnection implements Channel {
   readonly certificate = undefined
   readonly transport: Transport
   remote: string
-  readonly listener: number
+  readonly listener: string
   #socket: Socket | undefined
   readonly #balancer: ConnectionBalancer<DelegatedConnection>
   #handler: ChannelHandler | undefined
@@ -101,7 +100,7 @@ export class DelegatedConnection implements Channel {
   constructor(
     socket: Socket,
     transport: Transport,
-    listener: number,
+    listener: string,
     balancer: ConnectionBalancer<DelegatedConnection>,
     accept: (channel: Channel) => ChannelHandler,
   ) {

@@ -2,6 +2,7 @@
 // A worker's `Network`. Its listeners bind no ports and serve the sockets that the primary accepted.
 
 import type { Socket } from 'node:net'
+import { joinAddress } from '#base/address'
 import { must } from '#base/assert'
 import type { Logger } from '#base/port/logger'
 import type { Channel, ChannelHandler, Listener, Network, SocketListenOptions, TlsMaterial } from '#base/port/network'
@@ -21,11 +22,13 @@ interface ClientSocket extends Socket {
 
 export class WorkerNetwork implements Network {
   readonly acceptsElsewhere = true
+  readonly servedHere: Network
   /** The primary enforces the limit. */
   readonly channelsMax = Number.POSITIVE_INFINITY
   readonly #logger: Logger
   readonly #sockets: SocketCount
-  readonly #listeners: WorkerListener[] = []
+  /** By configured address. */
+  readonly #listeners = new Map<string, WorkerListener>()
   readonly #send: (message: FromWorker) => void
   /** Proxied clients that wait for the node's decision, by id. */
   readonly #pending = new Map<number, (isAdmitted: boolean) => void>()
@@ -34,7 +37,8 @@ export class WorkerNetwork implements Network {
   #isReportScheduled = false
 
   /** `send` delivers a message to the primary. */
-  constructor(logger: Logger, socketsMax: number, send: (message: FromWorker) => void) {
+  constructor(logger: Logger, socketsMax: number, servedHere: Network, send: (message: FromWorker) => void) {
+    this.servedHere = servedHere
     this.#logger = logger.scope('network')
     this.#sockets = new SocketCount(socketsMax)
     this.#send = send
@@ -44,16 +48,16 @@ export class WorkerNetwork implements Network {
     const gate: AdmissionGate = (socket, proceed) =>
       this.#requestAdmission(socket, () => (listener.isStopped ? socket.destroy() : proceed()))
     const listener = new WorkerListener(new NodeListener(options, this.#sockets, this.#logger, options.proxy && gate))
-    this.#listeners.push(listener)
+    this.#listeners.set(joinAddress(options.host, options.port), listener)
     return listener
   }
 
-  /** Serves a socket that the primary accepted on the listener with index `listener`. */
-  take(socket: ClientSocket, id: number, listener: number): void {
+  /** Serves a socket that the primary accepted at the address `listener`. */
+  take(socket: ClientSocket, id: number, listener: string): void {
     socket[CLIENT] = id
     socket[NETWORK] = this
     socket.on('close', onClose)
-    const target = this.#listeners[listener]
+    const target = this.#listeners.get(listener)
     this.#taken.push(id)
     this.#scheduleReport()
     if (target === undefined) socket.destroy()

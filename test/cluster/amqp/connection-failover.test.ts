@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a connection sees when its broker loses the cluster, and AMQP on a node with workers.
+// What a connection sees when its broker loses the cluster.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ChannelModel } from 'amqplib'
 import { until } from '../eventually.ts'
-import { freePortsFrom } from '../server-process.ts'
-import { connectAmqp, openChannel, startAmqpCluster, startAmqpNode } from './amqp-nodes.ts'
+import { connectAmqp, openChannel, startAmqpCluster } from './amqp-nodes.ts'
 
 const BODY = Buffer.from('body')
 
@@ -34,14 +33,4 @@ test('a broker that is fenced or has no quorum tells its clients to reconnect', 
   assert.equal(await survivorCode, 320)
   await assert.rejects(connectAmqp(first), /ConnectionClose|320/)
   assert.equal(await first.process.stop(), 0)
-})
-
-test('a node with workers serves AMQP', async (context) => {
-  const node = await startAmqpNode(context, { settings: ['broker.workers=2', `grpc_port=${await freePortsFrom(3)}`] })
-  const channel = await openChannel(await connectAmqp(node))
-  await channel.assertQueue('work')
-  channel.sendToQueue('work', BODY)
-  const message = await channel.get('work')
-  assert.deepEqual(message !== false && message.content, BODY)
-  assert.equal(await node.process.stop(), 0)
 })

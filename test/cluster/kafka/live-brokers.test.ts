@@ -61,7 +61,7 @@ test('admin clients that ask right after a node has died are not sent to it', as
   assert.deepEqual(await named(), ['12', '12', '12', '12'])
 })
 
-test('a node with workers is one broker, at the address by which it was reached', async (context) => {
+test('without kafka.worker_port_step, a node with workers is one broker, at the address by which it was reached', async (context) => {
   const settings = ['broker.workers=2', `grpc_port=${await freePortsFrom(3)}`, 'mqtt.bind=0.0.0.0', 'security.allow_anonymous=true']
   const { process: server, kafkaPort } = await startKafkaNode(context, { settings })
   const { brokers, topics } = await (await WireClient.connect(context, kafkaPort)).call(METADATA, { topics: [{ name: 'orders' }] })

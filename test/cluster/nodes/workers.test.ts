@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // A node whose clients are served by worker processes ([broker] workers).
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
 import { eventually, until } from '../eventually.ts'
-import { fetchText, metric } from '../process-figures.ts'
+import { childrenOf, fetchText, metric } from '../process-figures.ts'
 import { assertDelivery, distinctReached, lastReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
 import { RawClient } from '../raw-client.ts'
 import { freePortsFrom, ServerProcess, temporaryDirectory } from '../server-process.ts'
@@ -21,9 +20,6 @@ async function serve(context: TestContext, ...settings: readonly string[]): Prom
   const all = [`broker.workers=${WORKERS.length}`, `grpc_port=${port}`, ...settings]
   return await ServerProcess.start({ directory: temporaryDirectory(context), settings: all, context })
 }
-
-const workersOf = ({ pid }: ServerProcess): readonly number[] =>
-  readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1').trim().split(' ').map(Number)
 
 async function untilGone(pids: readonly number[]): Promise<void> {
   const isAlive = (pid: number): boolean => {
@@ -64,7 +60,7 @@ for (const qos of [1, 2] as const) {
     await eventually(async () => assert.deepEqual(await connectionsOf(server), [2, 2]))
     await Promise.all(publishers.map((publisher) => publisher.untilAcknowledged(STEP)))
     const cutOff = closedOf(publishers, 2)
-    process.kill(workersOf(server)[0] as number, 'SIGKILL')
+    process.kill(childrenOf(server)[0] as number, 'SIGKILL')
     for (const publisher of await cutOff) await publisher.connect(server.port)
     await Promise.all(publishers.map((publisher) => publisher.untilAcknowledged(2 * STEP)))
     for (const publisher of publishers) publisher.destroy()
@@ -81,14 +77,14 @@ for (const qos of [1, 2] as const) {
 test('a stopping node sends DISCONNECT to its clients, and no worker outlives a stop or kill', { skip: linuxOnly }, async (context) => {
   const server = await serve(context)
   const { client } = await RawClient.connect(server.port, 'guest', { protocolVersion: 5 })
-  const workers = workersOf(server)
+  const workers = childrenOf(server)
   assert.equal(workers.length, WORKERS.length)
   const stopped = server.stop()
   assert.equal((await client.next('disconnect')).reasonCode, 0x8b)
   assert.equal(await stopped, 0)
   await untilGone(workers)
   const other = await serve(context)
-  const orphans = workersOf(other)
+  const orphans = childrenOf(other)
   await other.kill()
   await untilGone(orphans)
 })

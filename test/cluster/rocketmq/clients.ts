@@ -2,7 +2,8 @@
 // RocketMQ nodes, and the official Node.js client. `npm run test:full -- rocketmq` installs the client and puts it on NODE_PATH.
 import { createRequire } from 'node:module'
 import { type AmqpNode, startAmqpNode } from '../amqp/amqp-nodes.ts'
-import { untilMetric } from '../process-figures.ts'
+import { until } from '../eventually.ts'
+import { connectionsByProcess } from '../process-figures.ts'
 import { freePort, type ServerOptions, type ServerProcess, type TestScope } from '../server-process.ts'
 
 export interface RocketmqNode extends AmqpNode {
@@ -18,8 +19,8 @@ export async function startRocketmqNode(scope: TestScope, options: Partial<Serve
 }
 
 /** `shutdown` resolves before the client's telemetry stream has ended. Killing the node in between raises an uncaught exception. */
-export const untilDisconnected = (node: ServerProcess): Promise<number> =>
-  untilMetric(node, 'robustmq_protocol_connections{protocol="rocketmq"}', (count) => count === 0)
+export const untilDisconnected = (node: ServerProcess): Promise<unknown> =>
+  until(async () => (await connectionsByProcess(node, 'rocketmq')).every((count) => count === 0))
 
 export interface SentMessage {
   readonly topic: string

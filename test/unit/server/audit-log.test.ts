@@ -8,6 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { maskSettings } from '#base/secret/mask-settings'
 import type { AuditInput } from '#contract/client/audit'
 import type { KvShard } from '#contract/client/kv-client'
+import type { Tenant } from '#contract/client/tenant-directory'
 import { AuditLog, auditRoute } from '#server'
 import { SimDisk } from '../../sim/port/disk.ts'
 import { SimRandom } from '../../sim/world/random.ts'
@@ -35,7 +36,7 @@ async function setUp() {
     },
   }
   const tenantIds = new Map<string, number>()
-  const tenants = { named: (name: string) => (tenantIds.has(name) ? { id: tenantIds.get(name) } : undefined) }
+  const tenants = { named: (name: string) => (tenantIds.has(name) ? ({ id: tenantIds.get(name) } as Tenant) : undefined) }
   let nodes = 0
   const start = async (disk = new SimDisk()): Promise<AuditLog> => {
     const log = new AuditLog({ clock, random: random.stream(`node ${++nodes}`), logger: SILENT }, nodes, { of: () => shard }, disk, tenants)
@@ -74,7 +75,8 @@ describe('the audit log', () => {
     // The count of the old tenant's repeated event is written a minute later.
     clock.pass(60_000)
     const targetsFor = async (tenant?: string) => {
-      const page = await settle(auditRoute(log, clock, tenants).handle({ query: { limit: 100 }, caller: { tenant } }))
+      const request = { params: {}, query: {}, caller: { tenant } } as never
+      const page = (await settle(auditRoute(log, clock, tenants).handle(request))) as { data: { target: string }[] }
       return page.data.map(({ target }) => target).sort()
     }
     assert.deepEqual([await targetsFor('acme'), await targetsFor()], [['new'], ['new', 'old', 'old', 'old']])

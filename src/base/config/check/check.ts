@@ -7,6 +7,7 @@ import { hasWildcard } from '../../topic-filter.ts'
 import { checkOrders, checkSources } from '../authentication.ts'
 import type { Conflict } from '../config-error.ts'
 import { type Config, rowPath } from '../schema.ts'
+import { readAdvertised } from '../text/path-and-host.ts'
 import { formatSize } from '../text/size.ts'
 import { checkArchives } from './archive-check.ts'
 import { checkCluster } from './cluster-check.ts'
@@ -25,6 +26,7 @@ export function checkRelations(config: Config, isSet: (path: string) => boolean)
     ...checkOrders(config),
     ...checkRoles(config),
     ...checkWorkers(config),
+    ...checkWorkerPorts(config),
     ...checkCluster(config, isSet),
     ...checkSizes(config, isSet),
     ...checkArchives(config),
@@ -52,6 +54,13 @@ const checkWorkers = ({ roles, broker }: Config): readonly Conflict[] =>
   broker.workers === 1 || roles.includes('broker')
     ? []
     : [{ path: 'broker.workers', expected: '1, or "broker" among the roles: this node serves no clients' }]
+
+function checkWorkerPorts({ broker: { workers }, kafka }: Config): readonly Conflict[] {
+  const advertised = [kafka.advertisedAddress, kafka.advertisedTlsAddress].map((text) => readAdvertised(text)?.port ?? 0)
+  const stepMax = Math.floor((0xffff - Math.max(kafka.port, kafka.tlsPort, ...advertised)) / workers)
+  if (workers === 1 || kafka.workerPortStep <= stepMax) return []
+  return [{ path: 'kafka.worker_port_step', expected: `at most ${stepMax}, so that the ports of all ${workers} workers are below 65536` }]
+}
 
 /** A log that cannot hold one packet of the largest size would refuse it for ever, or drop it at once. */
 function checkSizes({ mqtt, engine }: Config, isSet: (path: string) => boolean): readonly Conflict[] {

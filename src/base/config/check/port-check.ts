@@ -25,7 +25,7 @@ export function checkPorts(config: Config, isSet: (path: string) => boolean): re
 
 /** Every TCP address that the node will bind. */
 function bindingsOf(config: Config): readonly Binding[] {
-  const { httpHost, httpPort, nodeIp, grpcPort, metaAddrs, roles, listener, broker } = config
+  const { httpHost, httpPort, nodeIp, grpcPort, metaAddrs, roles, listener, broker, kafka } = config
   const listeners = roles.includes('broker') ? listenersOf(config).filter(({ transport }) => transport !== 'quic') : []
   const sections = roles.includes('broker') ? LISTENER_SECTIONS : []
   const simple = listeners.length - listener.length
@@ -45,6 +45,9 @@ function bindingsOf(config: Config): readonly Binding[] {
         port,
         path: `${section}.${transport === 'tls' ? 'tls_port' : 'port'}`,
       })),
+    ),
+    ...(kafka.workerPortStep === 0 ? [] : sectionListenersOf(config, 'kafka')).flatMap(({ host, port }) =>
+      Array.from({ length: workers }, (_, at) => ({ host, port: port + (at + 1) * kafka.workerPortStep, path: 'kafka.worker_port_step' })),
     ),
     ...(roles.includes('broker') ? managementListenersOf(config) : []).map(({ host, port, transport }) => ({
       host,

@@ -22,6 +22,12 @@ export const KAFKA = section('Kafka protocol access to the stored messages. Off 
     ...ADVERTISED,
     text: 'Host or host:port advertised on tls_port. Empty: the host of advertised_address, with tls_port.',
   }),
+  workerPortStep: integer({
+    default: 0,
+    min: 0,
+    max: 32767,
+    text: 'Makes each of broker.workers a Kafka broker. Worker n adds n times this step to port, tls_port and the advertised ports, and clients must be able to reach it there. With 0, the main process serves all Kafka clients.',
+  }),
   proxyProtocol: boolean({
     default: false,
     text: 'Whether both ports take client addresses from a PROXY protocol header (v1 or v2). Every connection must then come from security.trusted_proxies and send one.',

@@ -15,6 +15,8 @@ export interface Brokers {
   readonly clusterId: string
   /** Sorted node ids, never empty. Includes this node if it serves Kafka and reaches the meta service, or knows no other broker. */
   readonly live: readonly number[]
+  /** The live brokers that are workers, by the node that started them. */
+  readonly workers: ReadonlyMap<number, readonly number[]>
   /** Monotonic time at which a live broker last missed a heartbeat or was dropped. */
   readonly missedAtMs: number
   /** Probes the nodes. Resolves once each has replied or been dropped, or after a few seconds. */

@@ -21,20 +21,21 @@ interface Heartbeat {
   /** Absent while the node takes no Kafka clients. */
   readonly endpoints?: Endpoints | undefined
   readonly rack?: string | undefined
+  /** Set by a worker: the id of its node. */
+  readonly parent?: number | undefined
 }
 
 const isEndpoint = optional(objectOf({ host: optional(isString), port: (port) => isCount(port) && (port as number) <= 0xffff }))
 const isHeartbeat = objectOf({
   node: isCount,
   rack: optional(isString),
+  parent: optional(isCount),
   endpoints: optional(objectOf({ plain: isEndpoint, tls: isEndpoint })),
 })
 
 type HeartbeatRpc = { greet(heartbeat: Heartbeat): Promise<Heartbeat> }
 
-interface Peer {
-  readonly endpoints: Endpoints | undefined
-  readonly rack: string | undefined
+interface Peer extends Heartbeat {
   /** The last round of this node in which the peer was heard. */
   readonly round: number
 }
@@ -50,9 +51,9 @@ const CHECK = { pauseMs: 100, looksMax: 30 } as const
 /** Only the read counts, not what it finds. */
 const CONFIRM_KEY = Buffer.from('kafka')
 
-/** Whether this process opens ports for Kafka clients. The workers of a node leave them to its main process. */
-export const servesKafka = ({ config, ports }: Pick<KafkaContext, 'config' | 'ports'>): boolean =>
-  isKafkaOn(config()) && config().roles.includes('broker') && ports.network.acceptsElsewhere !== true
+/** Whether this process opens ports for Kafka clients. A worker does only if it has ports of its own. */
+export const servesKafka = ({ config, parent }: Pick<KafkaContext, 'config' | 'parent'>): boolean =>
+  isKafkaOn(config()) && config().roles.includes('broker') && (parent === undefined || config().kafka.workerPortStep > 0)
 
 export class LiveBrokers implements Brokers, Component {
   readonly name = 'kafka brokers'
@@ -69,6 +70,7 @@ export class LiveBrokers implements Brokers, Component {
   readonly #watchers = new Set<() => void>()
   #clusterId = ''
   #live: readonly number[]
+  #workers: ReadonlyMap<number, readonly number[]> = new Map()
   #round = 0
   #timer: Timer | undefined
   #missedAtMs = Number.NEGATIVE_INFINITY
@@ -85,8 +87,7 @@ export class LiveBrokers implements Brokers, Component {
     this.#rack = context.config().zone || undefined
     const greet = async (heartbeat: Heartbeat): Promise<Heartbeat> => {
       if (!isHeartbeat(heartbeat)) return this.#heartbeat
-      const { node, endpoints, rack } = heartbeat
-      if (node !== this.self) this.#peers.set(node, { endpoints, rack, round: this.#round })
+      if (heartbeat.node !== this.self) this.#peers.set(heartbeat.node, { ...heartbeat, round: this.#round })
       this.#update()
       return this.#heartbeat
     }
@@ -100,6 +101,10 @@ export class LiveBrokers implements Brokers, Component {
 
   get live(): readonly number[] {
     return this.#live
+  }
+
+  get workers(): ReadonlyMap<number, readonly number[]> {
+    return this.#workers
   }
 
   get missedAtMs(): number {
@@ -173,10 +178,15 @@ export class LiveBrokers implements Brokers, Component {
 
   /** A node cut off from the meta service advertises no endpoints. */
   get #heartbeat(): Heartbeat {
-    const { config, liveness } = this.#context
+    const { config, liveness, parent } = this.#context
     const takesClients = this.#isOpen && liveness?.hasMetadata !== false
     return takesClients
-      ? { node: this.self, endpoints: endpointsOf(config(), 'others'), ...(this.#rack && { rack: this.#rack }) }
+      ? {
+          node: this.self,
+          endpoints: endpointsOf(config(), 'others'),
+          ...(this.#rack && { rack: this.#rack }),
+          ...(parent !== undefined && { parent }),
+        }
       : { node: this.self }
   }
 
@@ -199,8 +209,7 @@ export class LiveBrokers implements Brokers, Component {
     for (const { node, value } of replies?.answers ?? []) {
       if (!isHeartbeat(value)) continue
       // A heartbeat received since the round started is newer than this reply.
-      if (node !== this.self && round > (this.#peers.get(node)?.round ?? 0))
-        this.#peers.set(node, { endpoints: value.endpoints, rack: value.rack, round })
+      if (node !== this.self && round > (this.#peers.get(node)?.round ?? 0)) this.#peers.set(node, { ...value, round })
     }
     if (replies?.missing.some((node) => this.#live.includes(node))) this.#missedAtMs = this.#context.ports.clock.monotonic()
     this.#update()
@@ -240,6 +249,12 @@ export class LiveBrokers implements Brokers, Component {
     if (this.#isStopped || live.join() === this.#live.join()) return
     if (this.#live.some((node) => !live.includes(node))) this.#missedAtMs = this.#context.ports.clock.monotonic()
     this.#live = live
+    const workers = new Map<number, number[]>()
+    for (const node of live) {
+      const parent = node === this.self ? this.#context.parent : this.#peers.get(node)?.parent
+      if (parent !== undefined) workers.set(parent, [...(workers.get(parent) ?? []), node])
+    }
+    this.#workers = workers
     if (this.#serves) this.#context.ports.logger.log('info', 'the nodes that serve Kafka clients have changed', { nodes: live.join(' ') })
     for (const changed of this.#watchers) changed()
   }

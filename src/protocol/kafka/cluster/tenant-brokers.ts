@@ -24,6 +24,10 @@ export class TenantBrokers implements Brokers, Component {
     return this.#brokers.live
   }
 
+  get workers(): ReadonlyMap<number, readonly number[]> {
+    return this.#brokers.workers
+  }
+
   get missedAtMs(): number {
     return this.#brokers.missedAtMs
   }

@@ -22,9 +22,9 @@ type PlacementContext = Pick<KafkaContext, 'config' | 'roster' | 'placement'> & 
 export class PartitionPlacements {
   readonly #context: PlacementContext
   readonly #topics: Pick<KafkaTopics, 'logOf'>
-  readonly #brokers: Pick<Brokers, 'live' | 'pick'>
+  readonly #brokers: Pick<Brokers, 'live' | 'workers' | 'pick'>
 
-  constructor(context: PlacementContext, topics: Pick<KafkaTopics, 'logOf'>, brokers: Pick<Brokers, 'live' | 'pick'>) {
+  constructor(context: PlacementContext, topics: Pick<KafkaTopics, 'logOf'>, brokers: Pick<Brokers, 'live' | 'workers' | 'pick'>) {
     this.#context = context
     this.#topics = topics
     this.#brokers = brokers
@@ -49,21 +49,22 @@ export class PartitionPlacements {
     const log = this.#topics.logOf(topic, partition)
     const place = log === undefined ? undefined : this.#context.partitions.replicaSetOf(log)
     const logLeader = (near.length > 0 ? nearestOf(near, place, log ?? partition) : undefined) ?? place?.leader
-    const leader = logLeader !== undefined && live.includes(logLeader) ? logLeader : this.#roundRobin(topic, partition)
+    const node = logLeader !== undefined && live.includes(logLeader) ? logLeader : this.#roundRobin(topic, partition)
+    const leader = this.#workerOf(node, topic, partition) ?? node
     if (log === undefined || place === undefined || place.replicas.length === 0) {
       // An empty partition is in sync on every engine.
       const engines = this.#liveEngines()
-      const first = Math.max(0, engines.indexOf(leader))
+      const first = Math.max(0, engines.indexOf(node))
       const replicas = [...engines.slice(first), ...engines.slice(0, first)].slice(0, this.replicationFactor(topic.replicas))
       return { leader, replicas, inSync: replicas, offline: [] }
     }
     // Tools take the first replica for the preferred leader, and verify a reassignment by the order of the replicas.
     const assignment = this.#context.placement?.().assignmentOf(log)
-    const order = assignment?.isPinned === true ? assignment.voters : [leader]
-    const rankOf = (node: number): number => (order.includes(node) ? order.indexOf(node) : order.length)
+    const order = assignment?.isPinned === true ? assignment.voters : [node]
+    const rankOf = (replica: number): number => (order.includes(replica) ? order.indexOf(replica) : order.length)
     const replicas = place.replicas.toSorted((a, b) => rankOf(a) - rankOf(b) || a - b)
     const offline = this.#offlineOf(replicas)
-    return { leader, replicas, inSync: replicas.filter((node) => !offline.includes(node)), offline }
+    return { leader, replicas, inSync: replicas.filter((replica) => !offline.includes(replica)), offline }
   }
 
   /** The list of Kafka brokers shows a failure sooner than the roster, but says nothing about engines that serve no Kafka clients. */
@@ -84,6 +85,22 @@ export class PartitionPlacements {
   /** Round-robin spreads leadership, because the first broker produced to creates and leads the log. */
   #roundRobin(topic: KnownTopic, partition: number): number {
     const { live } = this.#brokers
-    return live[(live.indexOf(this.#brokers.pick(topic.id)) + partition) % live.length] as number
+    const nodes = this.#nodes()
+    return nodes[(live.indexOf(this.#brokers.pick(topic.id)) + partition) % nodes.length] as number
+  }
+
+  /** A node's workers serve its partitions in turn. The node leads about every nth partition of a topic if there are n nodes. */
+  #workerOf(node: number, topic: KnownTopic, partition: number): number | undefined {
+    const { live, workers } = this.#brokers
+    const own = workers.get(node)
+    return own?.[(live.indexOf(this.#brokers.pick(topic.id)) + Math.floor(partition / this.#nodes().length)) % own.length]
+  }
+
+  /** The live brokers, without the workers of those among them. */
+  #nodes(): readonly number[] {
+    const { live, workers } = this.#brokers
+    if (workers.size === 0) return live
+    const represented = new Set(live.flatMap((node) => workers.get(node) ?? []))
+    return live.filter((node) => !represented.has(node))
   }
 }

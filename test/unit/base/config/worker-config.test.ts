@@ -38,6 +38,19 @@ describe('workers in the configuration', () => {
     ])
   })
 
+  it('get Kafka ports of their own, at a step from the bound and the advertised ones', () => {
+    const kafka = (step: number) =>
+      `${WORKERS}[kafka]\nport = 9092\nadvertised_address = "[2001:db8::1]:30092"\nworker_port_step = ${step}\n`
+    const { port, tlsPort, advertisedAddress } = workerConfig(asMember(loaded(kafka(10)), 'drawn_for_this_test'), 2).config.kafka
+    assert.deepEqual([port, tlsPort, advertisedAddress], [9112, 0, '[2001:db8::1]:30112'])
+    assert.deepEqual(problems(kafka(20_000)), [
+      'c.toml:6: kafka.worker_port_step = 20000: expected at most 17721, so that the ports of all 2 workers are below 65536',
+    ])
+    assert.deepEqual(problems(`${kafka(10)}[amqp]\nport = 9102`), [
+      'c.toml:6: kafka.worker_port_step = 10: expected a port of its own: amqp.port has 127.0.0.1:9102 already',
+    ])
+  })
+
   it('join a standalone node over loopback, with a private secret', () => {
     const node = asMember(loaded(WORKERS), 'drawn_for_this_test')
     const { config } = workerConfig(node, 2)

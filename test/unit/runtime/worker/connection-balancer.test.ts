@@ -5,6 +5,7 @@ import { describe, it } from 'node:test'
 import { ConnectionBalancer } from '../../../../src/runtime/worker/connection-balancer.ts'
 
 class Client {
+  listener = 'mqtt'
   closes = 0
   isLocal = true
 
@@ -53,6 +54,20 @@ describe('distributing connections to workers', () => {
       clients.map(({ closes }) => closes),
       [0, 1, 0, 1, 0, 0],
     )
+  })
+
+  it('the connections of each listener are spread evenly', () => {
+    const { balancer, clients, first, second } = setUp()
+    balancer.add(first)
+    balancer.add(second)
+    balancer.open()
+    for (const [at, client] of clients.slice(0, 4).entries())
+      balancer.assign(Object.assign(client, { listener: at % 2 === 0 ? 'mqtt' : 'amqp' }))
+    const listenersOf = (worker: FakeWorker) => [...worker.clients.values()].map(({ listener }) => listener).sort()
+    assert.deepEqual([first, second].map(listenersOf), [
+      ['amqp', 'mqtt'],
+      ['amqp', 'mqtt'],
+    ])
   })
 
   it('connections wait until all workers are ready, so that the first does not get them all', () => {

@@ -11,7 +11,7 @@ import { restartDelayMs, type Worker, WorkerSupervisor } from '../../../../src/r
 import { HandClock } from '../../hand-clock.ts'
 
 const LOGGER = { log: () => undefined, scope: () => LOGGER }
-const client = { isLocal: false, onTransferred: () => undefined, onClose: () => undefined }
+const client = { listener: '', isLocal: false, onTransferred: () => undefined, onClose: () => undefined }
 
 /** A fake worker process that the test controls. */
 class FakeWorker implements Worker<typeof client> {

@@ -152,6 +152,7 @@ export class GroupNode {
       self,
       clusterId: 'c',
       live: this.#live,
+      workers: new Map(),
       missedAtMs: Number.NEGATIVE_INFINITY,
       check: async () => {},
       rackOf: () => undefined,

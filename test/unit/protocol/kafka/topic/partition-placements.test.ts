@@ -23,7 +23,7 @@ const placeOf = (live: readonly number[], log: LogReplicaSet | undefined, roster
   new PartitionPlacements(
     { config: () => CONFIG, roster, partitions: { replicaSetOf: () => log as LogReplicaSet } },
     { logOf: () => (log === undefined ? undefined : 20) },
-    { live, pick: () => live.at(-1) ?? 0 },
+    { live, workers: new Map(), pick: () => live.at(-1) ?? 0 },
   ).of(TOPIC, 0)
 
 describe('partition metadata', () => {
@@ -35,6 +35,29 @@ describe('partition metadata', () => {
       offline: [],
     })
     assert.deepEqual(placeOf([2, 3], { leader: 2, replicas: [1, 2, 3] }), { leader: 2, replicas: [2, 1, 3], inSync: [2, 3], offline: [1] })
+  })
+
+  it("spreads each node's partitions evenly over its workers", () => {
+    const brokers = {
+      live: [1, 2, 3, 11, 12, 21, 22],
+      workers: new Map([
+        [1, [11, 12]],
+        [2, [21, 22]],
+      ]),
+      pick: () => 1,
+    }
+    const partitions = { replicaSetOf: (log: number) => ({ leader: 1 + (log % 3), replicas: [1, 2, 3] }) }
+    for (const isWritten of [true, false]) {
+      const places = new PartitionPlacements(
+        { config: () => CONFIG, partitions },
+        { logOf: (_, index) => (isWritten ? index : undefined) },
+        brokers,
+      )
+      assert.deepEqual(
+        [0, 1, 2, 3, 4, 5].map((index) => places.of(TOPIC, index).leader),
+        [11, 21, 3, 12, 22, 3],
+      )
+    }
   })
 
   it("names a live broker while the log's leader is missing or down", () => {
