@@ -15,8 +15,10 @@ import { AMQP_ROWS } from './table/amqp-rows.ts'
 import { CONNECTION_ROWS } from './table/connection-rows.ts'
 import { Contenders } from './table/contenders.ts'
 import { FLEET_ROWS } from './table/fleet-rows.ts'
+import { KAFKA_ROWS } from './table/kafka-rows.ts'
 import { BATCH_ROWS, NODE_ROWS, SCATTERED_ROWS } from './table/message-rows.ts'
 import { median, type Readings, type Row } from './table/row.ts'
+import { WORKER_ROWS } from './table/worker-rows.ts'
 
 interface Goal {
   /** A regular expression for the names of the rows that the goal applies to. */
@@ -29,7 +31,16 @@ interface Goal {
 }
 
 const SECONDS = 2
-const ROWS: readonly Row[] = [...CONNECTION_ROWS, ...FLEET_ROWS, ...NODE_ROWS, ...SCATTERED_ROWS, ...BATCH_ROWS, ...AMQP_ROWS]
+const ROWS: readonly Row[] = [
+  ...CONNECTION_ROWS,
+  ...FLEET_ROWS,
+  ...NODE_ROWS,
+  ...SCATTERED_ROWS,
+  ...BATCH_ROWS,
+  ...AMQP_ROWS,
+  ...KAFKA_ROWS,
+  ...WORKER_ROWS,
+]
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -90,6 +101,7 @@ async function main(rows: readonly Row[]): Promise<void> {
       console.log(`| ${row.name} | not measured: ${messageOf(error).split('\n')[0]} | | | |`)
       process.exitCode = 1
     }
+    await contenders.endRow()
   }
   await contenders.stop()
   console.log(`\n${missed} goals missed; ${Math.round((performance.now() - beganMs) / 1000)} s`)

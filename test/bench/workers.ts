@@ -12,12 +12,11 @@
 //
 // Parts of names choose among the compositions, and among the runs ("steady, QoS 0" to "full speed, QoS 1").
 
-import { readFileSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { MetaCluster } from '../cluster/meta-cluster.ts'
-import { metric, processorUs } from '../cluster/process-figures.ts'
+import { childrenOf, metric, processorUs } from '../cluster/process-figures.ts'
 import { freePortsFrom, ServerProcess, type TestScope, temporaryDirectory } from '../cluster/server-process.ts'
 import { LoadClient } from './load-client.ts'
 
@@ -147,8 +146,7 @@ const nodeWith =
     const settings = [`broker.workers=${workers}`, `grpc_port=${await freePortsFrom(workers + 1)}`]
     const server = await ServerProcess.start({ directory: temporaryDirectory(context), settings, context })
     context.after(async () => void (await server.stop()))
-    const children = readFileSync(`/proc/${server.pid}/task/${server.pid}/children`, 'latin1').split(' ').filter(Boolean)
-    return { server, pids: [server.pid, ...children.map(Number)] }
+    return { server, pids: [server.pid, ...childrenOf(server)] }
   }
 
 const nodeAndBroker: Start = async (context) => {

@@ -5,14 +5,14 @@ import { must } from '#base/assert'
 import { connectAmqp, endpointAt, openChannel } from '../../cluster/amqp/amqp-nodes.ts'
 import { until } from '../../cluster/eventually.ts'
 import { processorUs, residentKiB } from '../../cluster/process-figures.ts'
-import type { AmqpBrokerName } from './contenders.ts'
-import type { Figures, Readings, Row } from './row.ts'
+import type { TestScope } from '../../cluster/server-process.ts'
+import { type AmqpBrokerName, BUILDS, type Contenders } from './contenders.ts'
+import { type Figures, inScope, type Readings, type Row } from './row.ts'
 
 const BODY_BYTES = 1024
 const QUEUE = 'bench'
 const QUORUM = { arguments: { 'x-queue-type': 'quorum' } }
 const DRAIN = { what: 'the queue is drained', timeoutMs: 1_800_000, intervalMs: 10 }
-const BUILDS = ['RobustMQ', 'other build'] as const
 
 interface Broker {
   readonly pid: number
@@ -20,24 +20,31 @@ interface Broker {
   openChannel(): Promise<ConfirmChannel>
 }
 
-/** Each scenario gets a new process. */
-function amqpRow(name: string, brokers: readonly AmqpBrokerName[], scenario: (broker: Broker, seconds: number) => Promise<Figures>): Row {
+/** The process ends with `scope`. Undefined when the broker is not installed. */
+async function startBroker(scope: TestScope, contenders: Contenders, name: AmqpBrokerName): Promise<Broker | undefined> {
+  const contender = await contenders.startAmqp(name)
+  if (contender === undefined) return undefined
+  scope.after(contender.stop)
+  const pid = must(contender.pids[0], 'a broker has a process')
+  return { pid, openChannel: async () => openChannel(await connectAmqp(endpointAt(contender.port))) }
+}
+
+/** Each round gets a new process. */
+function amqpRow(name: string, scenario: (broker: Broker, seconds: number) => Promise<Figures>): Row {
   const measure: Row['measure'] = async (contenders, seconds) => {
     const readings: Readings = new Map()
-    for (const broker of brokers) {
-      const contender = await contenders.startAmqp(broker)
-      if (contender === undefined) continue
-      const pid = must(contender.pids[0], 'a broker has a process')
-      const open = async (): Promise<ConfirmChannel> => openChannel(await connectAmqp(endpointAt(contender.port)))
-      readings.set(broker, await scenario({ pid, openChannel: open }, seconds).finally(contender.stop))
-    }
+    for (const build of BUILDS)
+      await inScope(async (scope) => {
+        const broker = await startBroker(scope, contenders, build)
+        if (broker !== undefined) readings.set(build, await scenario(broker, seconds))
+      })
     return readings
   }
   return { name: `AMQP ${name}`, measure }
 }
 
 /** Publishes the messages numbered `from` up to `to`, with at most `window` unconfirmed. */
-function publish(channel: ConfirmChannel, from: number, to: number, window: number): Promise<void> {
+export function publish(channel: ConfirmChannel, queue: string, from: number, to: number, window: number): Promise<void> {
   const body = Buffer.alloc(BODY_BYTES)
   let [sent, confirmed] = [from, from]
   return new Promise((resolve, reject) => {
@@ -49,7 +56,7 @@ function publish(channel: ConfirmChannel, from: number, to: number, window: numb
     const fillWindow = (): void => {
       while (sent < Math.min(to, confirmed + window)) {
         body.writeUInt32BE(sent++)
-        channel.sendToQueue(QUEUE, body, { persistent: true }, onConfirm)
+        channel.sendToQueue(queue, body, { persistent: true }, onConfirm)
       }
     }
     fillWindow()
@@ -57,43 +64,62 @@ function publish(channel: ConfirmChannel, from: number, to: number, window: numb
 }
 
 /** Starts a consumer. The returned function waits for a total of `count` messages, and rejects unless they arrive once and in order. */
-async function consume(channel: ConfirmChannel, prefetch: number): Promise<(count: number) => Promise<unknown>> {
+export async function consume(channel: ConfirmChannel, queue: string, prefetch: number): Promise<(count: number) => Promise<unknown>> {
   let received = 0
   let failure: string | undefined
   channel.once('close', () => {
     failure ??= 'the channel was closed'
   })
   await channel.prefetch(prefetch)
-  await channel.consume(QUEUE, (message) => {
+  await channel.consume(queue, (message) => {
     if (message?.content.readUInt32BE() === received++) channel.ack(message)
     else failure ??= `message ${received - 1} is missing or out of order`
   })
   return (count) => until(() => (failure === undefined ? received >= count : Promise.reject(new Error(failure))), DRAIN)
 }
 
-/** `messagesPerSecond` sizes a pass. The first pass includes JIT compilation, and the third is the steady state. */
-const throughputRow = (prefetch: number, messagesPerSecond: number): Row =>
-  amqpRow(`throughput, prefetch ${prefetch}`, [...BUILDS, 'RabbitMQ'], async (broker, seconds) => {
-    const count = Math.ceil(messagesPerSecond * seconds)
-    const publisher = await broker.openChannel()
-    await publisher.assertQueue(QUEUE, QUORUM)
-    const untilConsumed = await consume(await broker.openChannel(), prefetch)
-    const pass = async (from: number): Promise<{ readonly cpuUs: number; readonly elapsedMs: number }> => {
-      const before = { ms: performance.now(), us: processorUs(broker) }
-      await publish(publisher, from, from + count, 100)
-      await untilConsumed(from + count)
-      return { cpuUs: processorUs(broker) - before.us, elapsedMs: performance.now() - before.ms }
-    }
-    const [cold, , warm] = [await pass(0), await pass(count), await pass(2 * count)]
+/** Runs two passes of `count` messages, of which the first includes JIT compilation. The returned function measures another one. */
+async function warmUp(broker: Broker, prefetch: number, count: number): Promise<() => Promise<Figures>> {
+  const publisher = await broker.openChannel()
+  await publisher.assertQueue(QUEUE, QUORUM)
+  const untilConsumed = await consume(await broker.openChannel(), QUEUE, prefetch)
+  let sent = 0
+  const pass = async (): Promise<{ readonly cpuUs: number; readonly elapsedMs: number }> => {
+    const before = { ms: performance.now(), us: processorUs(broker) }
+    await publish(publisher, QUEUE, sent, sent + count, 100)
+    sent += count
+    await untilConsumed(sent)
+    return { cpuUs: processorUs(broker) - before.us, elapsedMs: performance.now() - before.ms }
+  }
+  const [cold] = [await pass(), await pass()]
+  return async () => {
+    const warm = await pass()
     return {
       'messages per CPU second': (count / warm.cpuUs) * 1e6,
       'messages per CPU second, first pass': (count / cold.cpuUs) * 1e6,
       'messages per second': (count / warm.elapsedMs) * 1e3,
     }
-  })
+  }
+}
+
+/** `messagesPerSecond` sizes a pass. */
+const throughputRow = (prefetch: number, messagesPerSecond: number): Row => ({
+  name: `AMQP throughput, prefetch ${prefetch}`,
+  measure: async (contenders, seconds) => {
+    const readings: Readings = new Map()
+    for (const name of [...BUILDS, 'RabbitMQ'] as const) {
+      const pass = await contenders.kept(name, async (scope) => {
+        const broker = await startBroker(scope, contenders, name)
+        return broker && (await warmUp(broker, prefetch, Math.ceil(messagesPerSecond * seconds)))
+      })
+      if (pass !== undefined) readings.set(name, await pass())
+    }
+    return readings
+  },
+})
 
 const idleQueuesRow = (count: number): Row =>
-  amqpRow(`idle queues, ${count.toLocaleString('en')}`, BUILDS, async (broker, seconds) => {
+  amqpRow(`idle queues, ${count.toLocaleString('en')}`, async (broker, seconds) => {
     const beforeUs = processorUs(broker)
     let declared = 0
     const declare = async (): Promise<void> => {
@@ -112,15 +138,15 @@ const idleQueuesRow = (count: number): Row =>
   })
 
 const backlogRow = (count: number): Row =>
-  amqpRow(`backlog, ${count.toLocaleString('en')} messages`, BUILDS, async (broker) => {
+  amqpRow(`backlog, ${count.toLocaleString('en')} messages`, async (broker) => {
     const peakMiB = (): number => residentKiB(broker).peak / 1024
     const channel = await broker.openChannel()
     await channel.assertQueue(QUEUE, QUORUM)
-    await publish(channel, 0, count / 5, 1000)
+    await publish(channel, QUEUE, 0, count / 5, 1000)
     const early = peakMiB()
-    await publish(channel, count / 5, count, 1000)
+    await publish(channel, QUEUE, count / 5, count, 1000)
     const full = peakMiB()
-    const untilConsumed = await consume(channel, 1000)
+    const untilConsumed = await consume(channel, QUEUE, 1000)
     await untilConsumed(count)
     return {
       'peak resident MiB at a fifth': early,

@@ -14,15 +14,20 @@ import type { IssuedPair } from '../../cluster/certificates.ts'
 import { until } from '../../cluster/eventually.ts'
 import { MetaCluster } from '../../cluster/meta-cluster.ts'
 import { EXECUTABLE, freePort, ServerProcess, type TestScope } from '../../cluster/server-process.ts'
+import { idleTally, Peer } from './peer.ts'
+import { newScope } from './row.ts'
 
 /** 'other build': RobustMQ from the executable that `--beside` names. */
-export type BrokerName = 'RobustMQ' | 'other build' | 'Mosquitto' | 'NATS' | 'RabbitMQ' | 'Aedes' | 'bare Node.js'
-export type AmqpBrokerName = 'RobustMQ' | 'other build' | 'RabbitMQ'
+export type BrokerName = Build | 'Mosquitto' | 'NATS' | 'RabbitMQ' | 'Aedes' | 'bare Node.js'
+export type AmqpBrokerName = Build | 'RabbitMQ'
+
+export const BUILDS = ['RobustMQ', 'other build'] as const
+export type Build = (typeof BUILDS)[number]
 
 export interface Contender {
   readonly port: number
-  /** Where subscribers connect, when that is another node. */
-  readonly subscriberPort?: number
+  /** In a cluster, the ports of all nodes. A publisher's subscriber connects to the next node. */
+  readonly ports?: readonly number[]
   /** The issuer of the certificate, if the port speaks TLS. */
   readonly ca?: Buffer | undefined
   readonly pids: readonly number[]
@@ -43,7 +48,10 @@ export const MEMORY_ROOT = 'memory'
 
 const CORES = availableParallelism()
 const CAN_PIN = CORES > 1 && has('taskset')
-const ONE_CORE = CAN_PIN ? ['taskset', '-c', '0'] : []
+/** A command prefix that runs a broker on the first core. */
+export const ONE_CORE = CAN_PIN ? ['taskset', '-c', '0'] : []
+/** A command prefix that runs a broker on all cores, although this process is pinned. */
+export const ALL_CORES = CAN_PIN ? ['taskset', '-c', `0-${CORES - 1}`] : []
 const READY_MS_MAX = 10_000
 
 export class Contenders {
@@ -52,6 +60,8 @@ export class Contenders {
   readonly #skipped: readonly string[]
   readonly #shared = new Map<BrokerName, Contender | undefined>()
   readonly #stops: (() => Promise<void> | void)[] = []
+  readonly #kept = new Map<string, unknown>()
+  readonly #row = newScope()
 
   /** The load, which is this process, leaves the first core to the brokers. `skipped` brokers count as not installed. */
   constructor(otherBuild: string | undefined, skipped: readonly string[]) {
@@ -73,6 +83,23 @@ export class Contenders {
     return contender
   }
 
+  /** Creates something once for all rounds of the current row, so that they share its warm-up. `scope` ends with the row. */
+  async kept<T>(key: string, create: (scope: TestScope) => Promise<T>): Promise<T> {
+    if (!this.#kept.has(key)) this.#kept.set(key, await create(this.#row.context))
+    return this.#kept.get(key) as T
+  }
+
+  /** Releases what `kept` has created. */
+  async endRow(): Promise<void> {
+    this.#kept.clear()
+    await this.#row.stop()
+  }
+
+  /** Undefined when there is no other build. */
+  executableOf(build: Build): string | undefined {
+    return build === 'RobustMQ' ? EXECUTABLE : this.#otherBuild
+  }
+
   /** A new process. Undefined when the broker is not installed. */
   async start(name: BrokerName, options: StartOptions = {}): Promise<Contender | undefined> {
     if (name === 'RobustMQ') return this.#startNode(options)
@@ -84,18 +111,21 @@ export class Contenders {
     return words && this.#startProgram(name, words, port)
   }
 
-  /** Three nodes with three replicas: publishers connect to the first, subscribers to the second. */
-  async startCluster(): Promise<Contender> {
+  /** Three nodes with three replicas, all on one core. Undefined when the broker is not installed. */
+  async startCluster(name: Build | 'NATS'): Promise<Contender | undefined> {
+    if (name === 'NATS') return this.#skipped.includes(name) || !has('nats-server') ? undefined : await this.#startNatsCluster()
+    const executable = this.executableOf(name)
+    if (executable === undefined) return undefined
     const { context, stop } = this.#newScope()
-    const cluster = await MetaCluster.start(context, { settings: ['roles=meta,broker,engine'] })
-    const pids = cluster.nodes.map((node) => cluster.process(node).pid)
-    if (CAN_PIN) for (const pid of pids) pin(pid, '0')
-    return { port: cluster.process(1).port, subscriberPort: cluster.process(2).port, pids, stop }
+    const cluster = await MetaCluster.start(context, { settings: ['roles=meta,broker,engine'], executable })
+    const nodes = cluster.nodes.map((node) => cluster.process(node))
+    if (CAN_PIN) for (const { pid } of nodes) pin(pid, '0')
+    return { port: cluster.process(1).port, ports: nodes.map(({ port }) => port), pids: nodes.map(({ pid }) => pid), stop }
   }
 
   /** A new process whose `port` speaks AMQP. Undefined when the broker is not installed. */
   async startAmqp(name: AmqpBrokerName): Promise<Contender | undefined> {
-    const executable = { RobustMQ: EXECUTABLE, 'other build': this.#otherBuild, RabbitMQ: findReferenceRabbitmq() }[name]
+    const executable = name === 'RabbitMQ' ? findReferenceRabbitmq() : this.executableOf(name)
     if (executable === undefined || this.#skipped.includes(name)) return undefined
     const { context, stop } = this.#newScope()
     if (name === 'RabbitMQ') {
@@ -109,18 +139,16 @@ export class Contenders {
   }
 
   async stop(): Promise<void> {
+    await this.endRow()
     for (const stop of this.#stops.splice(0)) await stop()
     rmSync(this.#directory, { recursive: true, force: true })
   }
 
-  /** `stop` removes the processes and directories that were created in `context`. */
-  #newScope(): { readonly context: TestScope; stop(): Promise<void> } {
-    const stops: (() => Promise<void> | void)[] = []
-    const stop = async (): Promise<void> => {
-      for (const one of stops.splice(0).reverse()) await one()
-    }
-    this.#stops.push(stop)
-    return { context: { after: (one) => stops.push(one) }, stop }
+  /** A scope that ends with the benchmark at the latest. */
+  #newScope(): ReturnType<typeof newScope> {
+    const scope = newScope()
+    this.#stops.push(scope.stop)
+    return scope
   }
 
   async #startNode({ tls, config = '', directory = this.newDirectory() }: StartOptions, executable?: string): Promise<Contender> {
@@ -154,12 +182,33 @@ export class Contenders {
     return { port, pids: [pid], stop }
   }
 
+  /** JetStream keeps three replicas of the QoS 1 messages. It acknowledges them without an fsync. */
+  async #startNatsCluster(): Promise<Contender> {
+    const addresses = []
+    for (const name of ['a', 'b', 'c']) addresses.push({ name, port: await freePort(), route: await freePort(), client: await freePort() })
+    const routes = addresses.map(({ route }) => `"nats://127.0.0.1:${route}"`).join(', ')
+    const nodes = await Promise.all(
+      addresses.map(({ name, port, route, client }) => {
+        const directory = this.newDirectory()
+        const settings = writeSettings(directory, [
+          ...natsSettings(name, client, directory),
+          `cluster { name: bench, listen: "127.0.0.1:${route}", routes: [${routes}] }`,
+          `mqtt { host: 127.0.0.1, port: ${port}, stream_replicas: 3 }`,
+        ])
+        return this.#startProgram('NATS', ['nats-server', '-c', settings], port)
+      }),
+    )
+    const ports = nodes.map(({ port }) => port)
+    // MQTT logins fail until JetStream has elected a leader and created its streams.
+    for (const port of ports)
+      (await until(() => Peer.connect({ port }, `probe-${port}`, 4, idleTally()).catch(() => false as const))).close()
+    const stop = async (): Promise<void> => void (await Promise.all(nodes.map((node) => node.stop())))
+    return { port: ports[0] as number, ports, pids: nodes.flatMap(({ pids }) => pids), stop }
+  }
+
   async #commandOf(name: BrokerName, port: number, tls: IssuedPair | undefined): Promise<readonly string[] | undefined> {
     const directory = this.newDirectory()
-    const file = (lines: readonly string[]): string => {
-      writeFileSync(join(directory, 'settings'), `${lines.join('\n')}\n`)
-      return join(directory, 'settings')
-    }
+    const file = (lines: readonly string[]): string => writeSettings(directory, lines)
     if (name === 'Mosquitto') {
       const program = ['mosquitto', '/usr/sbin/mosquitto'].find(has)
       // When started by root, Mosquitto would switch to a user who cannot read the key.
@@ -168,7 +217,7 @@ export class Contenders {
       return program === undefined ? undefined : [program, '-c', file(lines)]
     }
     if (name === 'NATS') {
-      const lines = ['server_name: bench', 'host: 127.0.0.1', `port: ${await freePort()}`, `jetstream { store_dir: "${directory}" }`]
+      const lines = natsSettings('bench', await freePort(), directory)
       const secure = tls === undefined ? '' : `, tls { cert_file: "${tls.cert}", key_file: "${tls.key}" }`
       return has('nats-server') ? ['nats-server', '-c', file([...lines, `mqtt { host: 127.0.0.1, port: ${port}${secure} }`])] : undefined
     }
@@ -197,6 +246,19 @@ export class Contenders {
     return { port, pids: [child.pid as number], stop }
   }
 }
+
+/** Returns the path of the file. */
+function writeSettings(directory: string, lines: readonly string[]): string {
+  writeFileSync(join(directory, 'settings'), `${lines.join('\n')}\n`)
+  return join(directory, 'settings')
+}
+
+const natsSettings = (name: string, port: number, directory: string): readonly string[] => [
+  `server_name: ${name}`,
+  'host: 127.0.0.1',
+  `port: ${port}`,
+  `jetstream { store_dir: "${directory}" }`,
+]
 
 /** Sets the CPU affinity of all threads of a process. */
 function pin(pid: number, cores: string): void {

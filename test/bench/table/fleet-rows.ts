@@ -1,17 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 // The rows about a fleet: thousands of devices that each send a few small messages per second. Every row starts its own brokers.
 import { readFileSync } from 'node:fs'
+import { must } from '#base/assert'
 import { Authority } from '../../cluster/certificates.ts'
-import type { BrokerName, Contender, Contenders } from './contenders.ts'
+import type { TestScope } from '../../cluster/server-process.ts'
+import { type BrokerName, BUILDS, type Build, type Contender, type Contenders } from './contenders.ts'
 import { fsyncTimesMs } from './fsync-times.ts'
 import { gather, idleTally, Peer } from './peer.ts'
-import { type Figures, percentile, type Readings, type Row } from './row.ts'
-import { runTraffic, spentUs, type Traffic, type TrafficCost, type TrafficRun, withClients } from './traffic.ts'
+import { type Figures, inScope, percentile, type Readings, type Row } from './row.ts'
+import { connectClients, spentUs, type Traffic, type TrafficCost, type TrafficRun } from './traffic.ts'
 
 const DEVICES = 2000
 /** Messages per second of each device. */
 const RATE = 5
+const CLUSTER_RATE = 1.5
 const WARM_UP_SECONDS = 5
+/** Three nodes compile on one core, and each sees only a part of the traffic. */
+const CLUSTER_WARM_UP_SECONDS = 15
 /** Longer, because a first step that fails for JIT compilation would cap the whole search. */
 const SEARCH_WARM_UP_SECONDS = 12
 const SUSTAINED_P99_MS = 20
@@ -19,6 +24,10 @@ const SUSTAINED_P99_MS = 20
 const SEARCH = { precision: 1.1, rateMin: 0.5 } as const
 /** Devices that connect, publish and disconnect at the same time. */
 const CONCURRENT_VISITS = 20
+
+const LOW_LATENCY = 'broker.coalesce = false\ntopic = [{ filter = "#", storage = "memory" }]\n'
+/** Earlier builds have no such key. */
+const MEMORY_SESSIONS = 'mqtt.session_storage = "memory"\n'
 
 const BROKERS: readonly BrokerName[] = ['RobustMQ', 'other build', 'Mosquitto', 'NATS', 'RabbitMQ']
 const SHAPES = ['fan-in', 'pairs'] as const
@@ -38,24 +47,43 @@ const fleetOf = (broker: BrokerName, shape: Shape, qos: 0 | 1, variant: Variant 
   isPersistent: variant === 'persistent' || (broker === 'RabbitMQ' && qos > 0),
 })
 
+/** Connects and warms up. The returned function measures one round. */
+type Prepare = (scope: TestScope, contender: Contender, broker: BrokerName) => Promise<() => Promise<Figures>>
+
+/**
+ * RobustMQ's processes stay for all rounds, because their JIT compilation takes longer than a round. The other brokers start anew, so
+ * that one with a backlog does not take CPU time from the rest.
+ */
 async function measureEach(
   contenders: Contenders,
-  measure: (contender: Contender, broker: BrokerName) => Promise<Figures>,
-  authority?: Authority,
+  prepare: Prepare,
+  start = (broker: BrokerName): Promise<Contender | undefined> => contenders.start(broker),
+  brokers = BROKERS,
 ): Promise<Readings> {
-  const options = authority === undefined ? {} : { tls: authority.issue('broker') }
   const readings: Readings = new Map()
-  for (const broker of BROKERS) {
-    const contender = await contenders.start(broker, options)
-    if (contender === undefined) continue
-    try {
-      readings.set(broker, await measure({ ...contender, ca: authority && readFileSync(authority.cert) }, broker))
-    } finally {
-      await contender.stop()
+  for (const broker of brokers) {
+    const setUp = async (scope: TestScope): Promise<(() => Promise<Figures>) | undefined> => {
+      const contender = await start(broker)
+      if (contender === undefined) return undefined
+      scope.after(contender.stop)
+      return await prepare(scope, contender, broker)
     }
+    const figures = BUILDS.some((build) => build === broker)
+      ? await (await contenders.kept(broker, setUp))?.()
+      : await inScope(async (scope) => await (await setUp(scope))?.())
+    if (figures !== undefined) readings.set(broker, figures)
   }
   return readings
 }
+
+/** Keeps a fleet connected, and measures it for `seconds` in each round. */
+const steadily =
+  (trafficOf: (broker: BrokerName) => Traffic, seconds: number, warmUpSeconds = WARM_UP_SECONDS): Prepare =>
+  async (scope, contender, broker) => {
+    const run = await connectClients(scope, contender, trafficOf(broker))
+    await run(warmUpSeconds)
+    return async () => steadyFigures(await run(seconds))
+  }
 
 const steadyFigures = ({ processorUs, sent, received, timesMs, missing }: TrafficCost): Figures => ({
   'in and out a processor second': ((sent + received) / processorUs) * 1e6,
@@ -70,19 +98,64 @@ const steadyRow = (variant: Variant, shape: Shape, qos: 0 | 1): Row => ({
   seconds: 30,
   measure: async (contenders, seconds) => {
     const diskMs = qos === 0 ? undefined : percentile(fsyncTimesMs(contenders), 0.99)
+    const start = async (broker: BrokerName): Promise<Contender | undefined> => {
+      if (variant !== 'TLS') return await contenders.start(broker)
+      const authority = new Authority(contenders.newDirectory())
+      const contender = await contenders.start(broker, { tls: authority.issue('broker') })
+      return contender && { ...contender, ca: readFileSync(authority.cert) }
+    }
     const readings = await measureEach(
       contenders,
-      async (contender, broker) =>
-        steadyFigures(await runTraffic(contender, fleetOf(broker, shape, qos, variant), seconds, WARM_UP_SECONDS)),
-      variant === 'TLS' ? new Authority(contenders.newDirectory()) : undefined,
+      steadily((broker) => fleetOf(broker, shape, qos, variant), seconds),
+      start,
     )
     return diskMs === undefined ? readings : readings.set('fsync + 5 ms', { 'p99 ms': diskMs + 5 })
   },
 })
 
+/** Each device's subscriber is on another node. The rate is lower, because the three nodes share one core. */
+const clusterRow = (shape: Shape): Row => ({
+  name: `fleet on three nodes, ${shape}, QoS 1`,
+  seconds: 30,
+  measure: async (contenders, seconds) => {
+    const prepare = steadily(
+      (broker) => ({ ...fleetOf(broker, shape, 1), rate: CLUSTER_RATE, isSpread: true }),
+      seconds,
+      CLUSTER_WARM_UP_SECONDS,
+    )
+    const readings = await measureEach(contenders, prepare, (broker) => contenders.startCluster(broker as Build | 'NATS'), [
+      ...BUILDS,
+      'NATS',
+    ])
+    const measureOneNode = await contenders.kept('one node', async (scope) => {
+      const node = must(await contenders.start('RobustMQ'), 'RobustMQ is there')
+      scope.after(node.stop)
+      return await prepare(scope, node, 'RobustMQ')
+    })
+    const oneNode = await measureOneNode()
+    return readings.set('one node', oneNode).set('3 × one node + 5 ms', { 'p99 ms': 3 * (oneNode['p99 ms'] ?? Number.NaN) + 5 })
+  },
+})
+
+/** Nothing waits for the disk or for a batch. */
+const memoryRow = (qos: 0 | 1): Row => ({
+  name: `memory topics and sessions, QoS ${qos}`,
+  seconds: 30,
+  measure: (contenders, seconds) => {
+    const traffic: Traffic = { ...fleetOf('RobustMQ', 'pairs', qos, 'persistent'), publishers: 20, subscribers: 20, rate: 500 }
+    const start = (broker: BrokerName): Promise<Contender | undefined> =>
+      contenders.start(broker, { config: LOW_LATENCY + (broker === 'RobustMQ' ? MEMORY_SESSIONS : '') })
+    return measureEach(
+      contenders,
+      steadily(() => traffic, seconds),
+      start,
+      [...BUILDS, 'Mosquitto', 'NATS', 'RabbitMQ'],
+    )
+  },
+})
+
 /** Doubles the rate until the broker falls behind, then bisects. */
 async function highestRate(run: TrafficRun, seconds: number): Promise<Figures> {
-  await run(SEARCH_WARM_UP_SECONDS, RATE / 2)
   let best = { rate: 0, generatorLoad: 0 }
   let failedRate = Number.POSITIVE_INFINITY
   for (let rate = RATE; failedRate > best.rate * SEARCH.precision && rate >= SEARCH.rateMin; ) {
@@ -98,21 +171,27 @@ const highestRateRow = (shape: Shape, qos: 0 | 1): Row => ({
   name: `highest rate, ${shape}, QoS ${qos}`,
   seconds: 5,
   measure: (contenders, seconds) =>
-    measureEach(contenders, (contender, broker) =>
-      withClients(contender, fleetOf(broker, shape, qos, 'bursts'), (run) => highestRate(run, seconds)),
-    ),
+    measureEach(contenders, async (scope, contender, broker) => {
+      const run = await connectClients(scope, contender, fleetOf(broker, shape, qos, 'bursts'))
+      await run(SEARCH_WARM_UP_SECONDS, RATE / 2)
+      return () => highestRate(run, seconds)
+    }),
 })
 
 /** Batching that pays for a fleet must not slow down a client that waits for each message. */
 const closedLoopRow = (qos: 0 | 1): Row => ({
   name: `closed loop, QoS ${qos}`,
   measure: (contenders, seconds) =>
-    measureEach(contenders, async (contender, broker) => {
-      const pair: Traffic = { shape: 'pairs', publishers: 1, subscribers: 1, qos, isClosedLoop: true }
-      const roundTrips = async (): Promise<number> => (await runTraffic(contender, pair, seconds, 2)).received / seconds
-      const alone = await roundTrips()
-      const [shared] = await withClients(contender, fleetOf(broker, 'fan-in', qos), (run) => Promise.all([roundTrips(), run(seconds + 2)]))
-      return { 'round trips per second': alone, 'round trips per second beside a fleet': shared }
+    measureEach(contenders, async (scope, contender, broker) => {
+      const runPair = await connectClients(scope, contender, { shape: 'pairs', publishers: 1, subscribers: 1, qos, isClosedLoop: true })
+      const runFleet = await connectClients(scope, contender, fleetOf(broker, 'fan-in', qos))
+      const roundTrips = async (): Promise<number> => (await runPair(seconds)).received / seconds
+      await Promise.all([runPair(WARM_UP_SECONDS), runFleet(WARM_UP_SECONDS)])
+      return async () => {
+        const alone = await roundTrips()
+        const [shared] = await Promise.all([roundTrips(), runFleet(seconds)])
+        return { 'round trips per second': alone, 'round trips per second beside a fleet': shared }
+      }
     }),
 })
 
@@ -135,11 +214,13 @@ async function visit(contender: Contender, seconds: number): Promise<number> {
 const visitRow: Row = {
   name: 'connect, publish, disconnect',
   measure: (contenders, seconds) =>
-    measureEach(contenders, async (contender) => {
+    measureEach(contenders, async (_, contender) => {
       await visit(contender, WARM_UP_SECONDS)
-      const beforeUs = spentUs(contender)
-      const count = await visit(contender, seconds)
-      return { 'processor us a connection': (spentUs(contender) - beforeUs) / count }
+      return async () => {
+        const beforeUs = spentUs(contender)
+        const count = await visit(contender, seconds)
+        return { 'processor us a connection': (spentUs(contender) - beforeUs) / count }
+      }
     }),
 }
 
@@ -147,6 +228,8 @@ const eachLoad = (rowOf: (shape: Shape, qos: 0 | 1) => Row): Row[] => QOS.flatMa
 
 export const FLEET_ROWS: readonly Row[] = [
   ...VARIANTS.flatMap((variant) => eachLoad((shape, qos) => steadyRow(variant, shape, qos))),
+  ...SHAPES.map(clusterRow),
+  ...QOS.map(memoryRow),
   ...eachLoad(highestRateRow),
   ...QOS.map(closedLoopRow),
   visitRow,

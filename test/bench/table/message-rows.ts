@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The rows about messages: single, scattered and batched messages, three nodes, and large tables.
 import { must } from '#base/assert'
-import { type BrokerName, type Contender, type Contenders, MEMORY_ROOT } from './contenders.ts'
+import { type BrokerName, BUILDS, type Contender, type Contenders, MEMORY_ROOT } from './contenders.ts'
 import { fsyncTimesMs } from './fsync-times.ts'
 import { gather, idleTally, Peer } from './peer.ts'
 import { type Figures, median, percentile, type Readings, type Row } from './row.ts'
-import { runTraffic, type Traffic, type TrafficCost } from './traffic.ts'
+import { connectClients, runTraffic, type Traffic, type TrafficCost } from './traffic.ts'
 
 const pairs = (count: number, qos: Traffic['qos'], more: Partial<Traffic> = {}): Traffic => ({
   shape: 'pairs',
@@ -34,7 +34,7 @@ const batchFigures = ({ processorUs, sent, received, missing }: TrafficCost): Fi
   missing,
 })
 
-/** In light-traffic and cluster rows, the brokers take this many alternating turns, because machine speed varies from second to second. */
+/** In light-traffic rows, the brokers take this many alternating turns, because machine speed varies from second to second. */
 const TURNS = 7
 /** More publishers would take too long to connect for each turn. */
 const TURN_PUBLISHERS_MAX = 200
@@ -69,25 +69,21 @@ function summaryOf(samples: readonly Figures[]): Figures {
 
 /** Publishers on one node of three and subscribers on another, compared with one node that has both. */
 function clusterRow(name: string, traffic: Traffic, figuresOf: (cost: TrafficCost) => Figures): Row {
-  const measureTogether = async (contenders: Contenders, seconds: number, subjects: readonly string[]): Promise<Readings> => {
-    const running = []
-    for (const subject of subjects) {
-      const contender = subject === 'one node' ? await startNode(contenders, '') : await contenders.startCluster()
-      running.push({ subject, contender, warmUpSeconds: subject === 'one node' ? 6 : 15, samples: [] as Figures[] })
-    }
-    for (let turn = 0; turn < TURNS; turn++)
-      for (const { contender, warmUpSeconds, samples } of running) {
-        const cost = await runTraffic(contender, traffic, seconds / 2, turn === 0 ? warmUpSeconds : 0.2)
-        samples.push({ ...figuresOf(cost), 'bytes on the wire a message': cost.wireBytes / cost.sent })
-      }
-    for (const { contender } of running) await contender.stop()
-    return new Map(running.map(({ subject, samples }) => [subject, summaryOf(samples)]))
-  }
   const measure = async (contenders: Contenders, seconds: number): Promise<Readings> => {
-    if (traffic.rate === undefined) return await measureTogether(contenders, seconds, ['three nodes', 'one node'])
-    // Under light traffic, an idle cluster's heartbeats would distort the single node's byte count.
-    const cluster = await measureTogether(contenders, seconds, ['three nodes'])
-    return new Map([...cluster, ...(await measureTogether(contenders, seconds, ['one node']))])
+    const readings: Readings = new Map()
+    for (const subject of [...BUILDS, 'one node'] as const) {
+      const run = await contenders.kept(subject, async (scope) => {
+        const contender = subject === 'one node' ? await startNode(contenders, '') : await contenders.startCluster(subject)
+        if (contender === undefined) return undefined
+        scope.after(contender.stop)
+        const run = await connectClients(scope, contender, traffic)
+        await run(subject === 'one node' ? 6 : 15)
+        return run
+      })
+      const cost = await run?.(seconds)
+      if (cost !== undefined) readings.set(subject, { ...figuresOf(cost), 'bytes on the wire a message': cost.wireBytes / cost.sent })
+    }
+    return readings
   }
   return { name, measure }
 }

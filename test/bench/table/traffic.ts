@@ -4,8 +4,10 @@ import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { processorUs } from '../../cluster/process-figures.ts'
+import type { TestScope } from '../../cluster/server-process.ts'
 import type { Contender } from './contenders.ts'
-import { gather, Peer, type Tally } from './peer.ts'
+import { type Endpoint, gather, Peer, type Tally } from './peer.ts'
+import { inScope } from './row.ts'
 
 export interface Traffic {
   /** 'pairs': each publisher has one subscriber. 'fan': each subscriber gets what all publishers send. */
@@ -25,6 +27,8 @@ export interface Traffic {
   readonly isTopicNew?: boolean
   /** All clients have persistent sessions. */
   readonly isPersistent?: boolean
+  /** In a cluster, publishers connect to all nodes instead of the first. */
+  readonly isSpread?: boolean
   /** Without a rate: each publisher sends its next message when the previous one has reached the subscribers. */
   readonly isClosedLoop?: boolean
 }
@@ -58,15 +62,18 @@ const DRAIN_MS_MAX = 5000
 export type TrafficRun = (seconds: number, rate?: number) => Promise<TrafficCost>
 
 export const runTraffic = (contender: Contender, traffic: Traffic, seconds: number, warmUpSeconds = 1): Promise<TrafficCost> =>
-  withClients(contender, traffic, async (run) => {
+  inScope(async (scope) => {
+    const run = await connectClients(scope, contender, traffic)
     await run(warmUpSeconds)
     return await run(seconds)
   })
 
-/** Keeps the clients of the traffic connected for several runs. */
-export async function withClients<T>(contender: Contender, traffic: Traffic, use: (run: TrafficRun) => Promise<T>): Promise<T> {
+/** The clients stay connected until `scope` ends. */
+export async function connectClients(scope: TestScope, contender: Contender, traffic: Traffic): Promise<TrafficRun> {
   const load = new Load(traffic)
-  const run: TrafficRun = async (seconds, rate = traffic.rate) => {
+  scope.after(() => load.close())
+  await load.connect(contender)
+  return async (seconds, rate = traffic.rate) => {
     const before = { us: spentUs(contender), bytes: loopbackBytes(), sent: load.sent, received: load.received }
     const loopBefore = performance.eventLoopUtilization()
     load.timesMs?.splice(0)
@@ -81,15 +88,9 @@ export async function withClients<T>(contender: Contender, traffic: Traffic, use
       timesMs: Float64Array.from(load.timesMs ?? []).sort(),
     }
   }
-  try {
-    await load.connect(contender)
-    return await use(run)
-  } finally {
-    load.close()
-  }
 }
 
-export const spentUs = ({ pids }: Contender): number => pids.reduce((sum, pid) => sum + processorUs({ pid }), 0)
+export const spentUs = ({ pids }: Pick<Contender, 'pids'>): number => pids.reduce((sum, pid) => sum + processorUs({ pid }), 0)
 
 const NEVER_NOTIFIED = new Int32Array(new SharedArrayBuffer(4))
 
@@ -123,17 +124,22 @@ class Load implements Tally {
     return this.sent * this.#copies - this.received
   }
 
-  async connect({ port, subscriberPort = port, ca }: Contender): Promise<void> {
+  async connect({ port, ports = [port], ca }: Contender): Promise<void> {
     const { shape, publishers, subscribers, qos, payloadBytes = 64, version = 4, root = 'bench', isTopicNew = false } = this.#traffic
-    const { isPersistent } = this.#traffic
+    const { isPersistent, isSpread = false } = this.#traffic
+    const endpointOf = (index: number, hops: number): Endpoint => ({
+      port: ports[((isSpread ? index : 0) + hops) % ports.length] as number,
+      ca,
+      isPersistent,
+    })
     const run = randomUUID().slice(0, 4)
     const topicOf = (index: number | '+'): string => `${root}/${run}/${index}`
     this.#subscribers = await gather(subscribers, async (index) => {
-      const peer = await Peer.connect({ port: subscriberPort, ca, isPersistent }, `s${run}-${index}`, version, this)
+      const peer = await Peer.connect(endpointOf(index, 1), `s${run}-${index}`, version, this)
       await peer.subscribe([topicOf(shape === 'fan' ? '+' : index) + (isTopicNew ? '/+' : '')], qos)
       return peer
     })
-    this.#publishers = await gather(publishers, (index) => Peer.connect({ port, ca, isPersistent }, `p${run}-${index}`, version, this))
+    this.#publishers = await gather(publishers, (index) => Peer.connect(endpointOf(index, 0), `p${run}-${index}`, version, this))
     for (const [index, peer] of this.#publishers.entries()) peer.prepare({ topic: topicOf(index), qos, payloadBytes, isTopicNew })
   }
 
