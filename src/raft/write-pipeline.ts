@@ -5,6 +5,7 @@
 import { soon } from '#base/async/soon'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Mutable } from '#base/mutable'
 import type { Clock } from '#base/port/clock'
 import type { Histogram, Metrics } from '#base/port/metrics'
 import type { Entry } from './core/message.ts'
@@ -229,7 +230,7 @@ const isWriteless = ({ entries, hardState, start }: Ready): boolean =>
   entries.length === 0 && hardState === undefined && start === undefined
 
 function groupWrite(group: number, ready: Ready): GroupWrite {
-  const write: { -readonly [Key in keyof GroupWrite]: GroupWrite[Key] } = { group, entries: ready.entries }
+  const write: Mutable<GroupWrite> = { group, entries: ready.entries }
   if (ready.hardState !== undefined) write.hardState = ready.hardState
   if (ready.start !== undefined) write.start = ready.start
   return write

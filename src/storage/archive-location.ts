@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Resolves the secrets of an `[[archive]]` table, and redacts them from messages.
+
 import { type ArchiveRow, checkUrls } from '#base/config/check/archive-check'
 import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
 import { messageOf } from '#base/error'
+import type { Mutable } from '#base/mutable'
 import { maskUrl } from '#base/secret/mask'
 import { redactor, secretsOfUrl } from '#base/secret/redaction'
 import { fillSecrets, readSecrets, secretPath } from '#base/secret/reference'
@@ -22,7 +24,7 @@ export async function resolveLocation(
   const read = (path: string): Promise<Buffer> => files.read(path).catch((error) => Promise.reject(misconfigured(messageOf(error))))
   const texts = SECRET_KEYS.flatMap((key) => row[key] ?? [])
   const values = await readSecrets(texts, environment, (name) => read(secretPath(dataPath, name)))
-  const filled: { -readonly [Key in keyof ArchiveLocation]: ArchiveLocation[Key] } = { ...row }
+  const filled: Mutable<ArchiveLocation> = { ...row }
   for (const key of SECRET_KEYS) {
     const text = row[key]
     if (text !== undefined) filled[key] = fillSecrets(text, values)

@@ -4,6 +4,7 @@
 //
 //   headers := (0x01 u8 | 0x03 content | 0x08 content | 0x09 content | 0x26 content content)*
 //   content := length u16 | bytes
+import type { Mutable } from '#base/mutable'
 import type { MessageProperties } from '../client/message-client.ts'
 
 const PROPERTY = Object.freeze({
@@ -41,7 +42,7 @@ function writeContent(bytes: Buffer, content: Buffer | string, at: number): numb
 
 /** Headers were validated when the message arrived. Decoding never throws: it stops at an unknown or truncated property. */
 export function decodeMessageProperties(headers: Buffer): MessageProperties {
-  const found: { -readonly [N in keyof MessageProperties]: MessageProperties[N] } = {}
+  const found: Mutable<MessageProperties> = {}
   const userProperties: (readonly [string, string])[] = []
   for (let at = 0; at < headers.length; ) {
     const id = headers[at]

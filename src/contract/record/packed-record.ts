@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // A packed record holds many messages in their protocol's own format, often compressed, and takes one position per message. Logs treat
 // it as opaque apart from these fields (D-801).
+
 import { readUint64, writeUint64 } from '#base/binary/bytes'
+import type { Mutable } from '#base/mutable'
 
 export interface PackedFields {
   /** Positions that the record takes, at least one. Compaction may leave fewer messages in it. */
@@ -43,12 +45,14 @@ export function writePackedFields(bytes: Buffer, at: number, fields: PackedField
 export const hasTransactionAt = (bytes: Buffer, at: number): boolean => bytes[at + 27] !== 0
 
 export function readPackedFields(bytes: Buffer, at: number): PackedFields {
-  const fields = {
+  const fields: Mutable<PackedFields> = {
     count: bytes.readUInt32BE(at),
     newestMs: readUint64(bytes, at + 4),
     producer: readUint64(bytes, at + 12),
     firstSequence: bytes.readUInt32BE(at + 20),
     producerEpoch: bytes.readUInt16BE(at + 24),
   }
-  return hasTransactionAt(bytes, at) ? { ...fields, transaction: TRANSACTION_CODES[bytes.readUInt16BE(at + 26)] } : fields
+  // A spread would give each result a hidden class of its own in V8, which slows down every reader.
+  if (hasTransactionAt(bytes, at)) fields.transaction = TRANSACTION_CODES[bytes.readUInt16BE(at + 26)]
+  return fields
 }

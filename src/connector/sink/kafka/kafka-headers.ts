@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Converts between MQTT message properties and Kafka record headers.
+
 import type { IHeaders } from 'kafkajs'
+import type { Mutable } from '#base/mutable'
 import type { MessageProperties } from '#contract/client/message-client'
 import { PROPERTY_BYTES_MAX, PROPERTY_HEADER, propertyText, utf8Text } from '#contract/record/property-headers'
 import type { SinkRecord } from '../sink.ts'
@@ -29,7 +31,7 @@ export function headersOf({ id, topic, qos, retain, properties }: SinkRecord, ex
 /** Omits headers that MQTT cannot represent. `metadata` is appended as user properties. */
 export function propertiesOf(headers: IHeaders, payload: Buffer, metadata: readonly (readonly [string, string])[]): MessageProperties {
   const userProperties: (readonly [string, string])[] = []
-  const found: { -readonly [Name in keyof MessageProperties]: MessageProperties[Name] } = { userProperties }
+  const found: Mutable<MessageProperties> = { userProperties }
   for (const [name, values] of Object.entries(headers)) {
     // Templates take the first property of a name: a header must not shadow `kafka.key`.
     if (propertyText(Buffer.from(name)) === undefined || name.startsWith('kafka.')) continue

@@ -3,6 +3,7 @@
 // default to the cluster's.
 
 import { FilterList } from '#base/collection/filter-list'
+import type { Mutable } from '#base/mutable'
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import { dropOldest, OldestRecords } from '../../log/maintenance/oldest-records.ts'
 import { Retention, type RetentionLimits } from '../../log/maintenance/retention.ts'
@@ -16,9 +17,7 @@ import type { RetentionRound } from './maintenance.ts'
 export const UNLIMITED: RetentionLimits = { maxAgeMs: 0, maxBytes: 0 }
 
 /** Updated in place; each retention round reads the current values. */
-type Mutable = { -readonly [Key in keyof RetentionLimits]: RetentionLimits[Key] }
-
-interface DedicatedLimits extends Mutable {
+interface DedicatedLimits extends Mutable<RetentionLimits> {
   readonly topic: string
 }
 
@@ -27,9 +26,9 @@ export class RetentionPlan implements RetentionRound {
   #cluster: RetentionLimits
   #topics: FilterList<TopicLimits>
   /** Limits per rocksdb stripe. */
-  readonly #rocksdb: Mutable = { ...UNLIMITED }
+  readonly #rocksdb: Mutable<RetentionLimits> = { ...UNLIMITED }
   /** Limits per segment stripe. Their size is limited jointly instead. */
-  readonly #segment: Mutable = { ...UNLIMITED }
+  readonly #segment: Mutable<RetentionLimits> = { ...UNLIMITED }
   readonly #stripes = { rocksdb: new Map<LogId, Retention>(), segment: new Map<LogId, Retention>() }
   readonly #rocksdbStripes = new Map<LogId, StripeMachine>()
   /** Undefined unless the segment stripes share their files. */

@@ -4,6 +4,7 @@
 import type { Sliced } from '#base/async/slicer'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Mutable } from '#base/mutable'
 import type { Ports } from '#base/port/ports'
 import { NO_PRODUCER, type PackedFields } from '#contract/record/packed-record'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
@@ -57,8 +58,15 @@ export function* admitBatch(ports: CheckPorts, batch: Buffer, rules: ProduceRule
   }
   batch.writeInt32BE(NONE, BATCH_AT.leaderEpoch)
   const { producer, producerEpoch, firstSequence } = producerSequenceOf(batch)
-  const fields = { count: batch.readInt32BE(BATCH_AT.count), newestMs: Math.max(0, newestMs), producer, producerEpoch, firstSequence }
-  return isTransactional(batch) ? { ...fields, transaction: 'data' } : fields
+  const fields: Mutable<PackedFields> = {
+    count: batch.readInt32BE(BATCH_AT.count),
+    newestMs: Math.max(0, newestMs),
+    producer,
+    producerEpoch,
+    firstSequence,
+  }
+  if (isTransactional(batch)) fields.transaction = 'data'
+  return fields
 }
 
 /** Safe on unvalidated bytes. */

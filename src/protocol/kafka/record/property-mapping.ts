@@ -3,6 +3,7 @@
 
 import type { Sliced } from '#base/async/slicer'
 import { SLICE_BYTES } from '#base/compression/output'
+import type { Mutable } from '#base/mutable'
 import type { MessageProperties } from '#contract/client/message-client'
 import { PROPERTY_BYTES_MAX, PROPERTY_HEADER, propertyText, utf8Text } from '#contract/record/property-headers'
 import type { Header } from './kafka-batch-writer.ts'
@@ -34,7 +35,7 @@ export function propertiesOf(
 ): MessageProperties {
   const { bytes, key, value, headerName, headerValue } = cursor
   const userProperties: (readonly [string, string])[] = []
-  const found: { -readonly [Name in keyof MessageProperties]: MessageProperties[Name] } = { userProperties }
+  const found: Mutable<MessageProperties> = { userProperties }
   let wantsText = false
   for (let left = HEADERS_MAX; left > 0 && cursor.nextHeader() && headerName.start - value.end < HEADERS_BYTES_MAX; left--) {
     const name = propertyText(bytes, headerName.start, headerName.end)
