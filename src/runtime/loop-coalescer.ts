@@ -2,10 +2,10 @@
 // Applies the coalescing policy to Node's event loop. The sleep blocks the thread: a timer has no sub-millisecond resolution, and
 // would let every packet wake the loop (D-1400).
 import { performance } from 'node:perf_hooks'
-import { type Coalescer, CoalescingPolicy, type InputCadence } from '#base/async/coalescing'
+import { type Coalescer, CoalescingPolicy, type InputCadence, URGENCY } from '#base/async/coalescing'
 import type { BlockingBudget } from './file/inline-write-policy.ts'
 
-type Policy = Pick<CoalescingPolicy, 'isActive' | 'noteInput' | 'endTurn'>
+type Policy = Pick<CoalescingPolicy, 'isActive' | 'peerUrgency' | 'noteInput' | 'endTurn'>
 
 /** One sync of the message logs, and one of the metadata log for cursors. */
 const BLOCKING_CALLS_MAX = 2
@@ -31,8 +31,13 @@ export class LoopCoalescer implements Coalescer, BlockingBudget {
     return this.isEnabled && this.#policy.isActive
   }
 
-  noteInput(cadence: InputCadence, nowMs = performance.now()): void {
-    if (!this.isEnabled || !this.#policy.noteInput(cadence.classify(nowMs), nowMs) || this.#turnEnd !== undefined) return
+  /** A node that is configured for the lowest latency does not let its peers delay its traffic either. */
+  get peerUrgency(): number {
+    return this.isEnabled ? this.#policy.peerUrgency : URGENCY.client - 1
+  }
+
+  noteInput(cadence: InputCadence, nowMs = performance.now(), urgency?: number): void {
+    if (!this.isEnabled || !this.#policy.noteInput(cadence.classify(nowMs), nowMs, urgency) || this.#turnEnd !== undefined) return
     this.#turnStartMs = nowMs
     this.#turnEnd = setImmediate(this.#endTurn)
   }

@@ -9,12 +9,23 @@
  */
 export type InputKind = 'sporadic' | 'interactive'
 
+/**
+ * How many nodes an interactive client's input still concerns: its broker, the leader of its log, and that leader's followers. Each
+ * node tells its peers one less than the highest urgency that it receives, so the value dies out when the client stops.
+ */
+export const URGENCY = Object.freeze({ none: 0, lastHop: 1, client: 3 })
+
 /** The event loop, as protocols and peer connections see it. */
 export interface Coalescer {
   /** Whether the loop currently sleeps between turns. */
   readonly isActive: boolean
-  /** Call for each chunk of a connection. A caller that has just read the monotonic clock passes it as `nowMs`. */
-  noteInput(cadence: InputCadence, nowMs?: number): void
+  /** The urgency of what this node sends to its peers. */
+  readonly peerUrgency: number
+  /**
+   * Call for each chunk of a connection. A caller that has just read the monotonic clock passes it as `nowMs`. `urgency` is given for
+   * a peer. Without any, its chunks do not suspend coalescing, however fast they come.
+   */
+  noteInput(cadence: InputCadence, nowMs?: number, urgency?: number): void
 }
 
 /** Each period's traffic decides about the next period. */
@@ -39,17 +50,24 @@ export class CoalescingPolicy {
   #sporadic = 0
   #interactive = 0
   #turns = 0
+  /** The highest of this period's interactive input. */
+  #urgency: number = URGENCY.none
+  #peerUrgency: number = URGENCY.none
 
   get isActive(): boolean {
     return this.#state === 'active'
   }
 
+  get peerUrgency(): number {
+    return this.#peerUrgency
+  }
+
   /** Returns whether this is fleet traffic. If so, `endTurn` must be called for the current turn. */
-  noteInput(kind: InputKind, nowMs: number): boolean {
+  noteInput(kind: InputKind, nowMs: number, urgency: number = URGENCY.client): boolean {
     if (nowMs - this.#periodStartMs >= PERIOD_MS) this.#startPeriod(nowMs)
-    if (kind === 'sporadic') this.#sporadic++
-    else this.#interactive++
-    if (this.#hasInteractiveTraffic()) this.#state = 'off'
+    // A peer's chunks do not count towards a fleet. Replication makes several for each message, none of which a sleep would save.
+    if (kind === 'interactive' && urgency !== URGENCY.none) this.#noteInteractive(urgency)
+    else if (urgency === URGENCY.client) this.#sporadic++
     return this.#state !== 'off'
   }
 
@@ -57,6 +75,14 @@ export class CoalescingPolicy {
   endTurn(busyMs: number): number {
     this.#turns++
     return this.isActive ? Math.max(0, Math.min(SLEEP_MS_MAX, CYCLE_MS_MAX - busyMs)) : 0
+  }
+
+  #noteInteractive(urgency: number): void {
+    this.#interactive++
+    this.#urgency = Math.max(this.#urgency, urgency)
+    if (!this.#hasInteractiveTraffic()) return
+    this.#state = 'off'
+    this.#peerUrgency = Math.max(this.#peerUrgency, this.#urgency - 1)
   }
 
   #hasInteractiveTraffic(): boolean {
@@ -68,6 +94,8 @@ export class CoalescingPolicy {
     if (this.#hasInteractiveTraffic() || this.#sporadic < CHUNKS_PER_MS_MIN * elapsedMs) this.#state = 'off'
     else if (!this.isActive) this.#state = this.#turns >= TURNS_PER_MS_MIN * elapsedMs ? 'active' : 'counting'
     this.#periodStartMs = nowMs
+    this.#peerUrgency = this.#hasInteractiveTraffic() ? this.#urgency - 1 : URGENCY.none
+    this.#urgency = URGENCY.none
     this.#sporadic = this.#interactive = this.#turns = 0
   }
 }

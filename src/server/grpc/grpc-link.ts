@@ -65,13 +65,14 @@ export class GrpcLink {
       isAuthenticated = true
       const metadata = metadataOf(PROOF_KEY, proof)
       const reached = await prove(ports.clock, client, metadata)
+      const protocol = registry.protocolWith(serverHello)
       const openSocket: OpenSocket = async (call) => {
         const socket = await connectStreamSocket(ports.clock, { node: to, address: reached, tls: protection.tls }, { ticket, call })
         const broken = (reason: string): PlatformError => brokenStream(to, call, reason)
-        return socket && new SocketWire(socket, ports.clock, { messageBytesMax, directSocket, broken })
+        return socket && new SocketWire(socket, ports.clock, { protocol, messageBytesMax, directSocket, broken })
       }
       const peer = { nodeId: serverHello.node, bootEpoch: serverHello.boot }
-      return new GrpcLink(client, metadata, peer, registry.protocolWith(serverHello) >= SOCKETS_PROTOCOL ? openSocket : undefined)
+      return new GrpcLink(client, metadata, peer, protocol >= SOCKETS_PROTOCOL ? openSocket : undefined)
     } catch (error) {
       client.close()
       throw isPlatformError(error) ? error : openFailure(to, address, error as ServiceError, isAuthenticated)

@@ -198,7 +198,8 @@ export class GrpcServer implements Component, RpcServer {
     this.#metrics.sockets.add(1)
     const broken = (reason: string): PlatformError => brokenStream(session.peer.nodeId, call, reason)
     const { messageBytesMax, directSocket } = this.#options
-    return (socket) => serve(new SocketWire(socket, this.#clock, { messageBytesMax, directSocket, broken }), session)
+    return (socket) =>
+      serve(new SocketWire(socket, this.#clock, { protocol: session.protocol, messageBytesMax, directSocket, broken }), session)
   }
 
   #register(call: string, serve: (call: ServerCall) => void): void {

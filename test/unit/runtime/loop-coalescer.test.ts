@@ -9,7 +9,7 @@ import { NodeClock } from '../../../src/runtime/node-clock.ts'
 
 async function eventsAfterInput(isEnabled: boolean): Promise<readonly string[]> {
   const events: string[] = []
-  const alwaysSleep = { isActive: true, noteInput: () => true, endTurn: () => 0.5 }
+  const alwaysSleep = { isActive: true, peerUrgency: 0, noteInput: () => true, endTurn: () => 0.5 }
   const clock = new NodeClock(new LoopCoalescer(alwaysSleep, (durationMs) => events.push(`sleep ${durationMs}`)))
   clock.coalescer.isEnabled = isEnabled
   clock.coalescer.noteInput(new InputCadence())
@@ -34,7 +34,7 @@ test('the loop never sleeps when coalescing is turned off', async () => {
 })
 
 test('under fleet traffic the loop may block twice per turn, even if it does not sleep', async () => {
-  const coalescer = new LoopCoalescer({ isActive: false, noteInput: () => true, endTurn: () => 0 })
+  const coalescer = new LoopCoalescer({ isActive: false, peerUrgency: 0, noteInput: () => true, endTurn: () => 0 })
   coalescer.isEnabled = true
   for (let turn = 0; turn < 2; turn++) {
     assert.equal(coalescer.tryBlock(), false)
@@ -46,7 +46,7 @@ test('under fleet traffic the loop may block twice per turn, even if it does not
 
 test('the loop never blocks under other traffic, or when coalescing is turned off', () => {
   for (const isFleet of [false, true]) {
-    const coalescer = new LoopCoalescer({ isActive: false, noteInput: () => isFleet, endTurn: () => 0 })
+    const coalescer = new LoopCoalescer({ isActive: false, peerUrgency: 0, noteInput: () => isFleet, endTurn: () => 0 })
     coalescer.isEnabled = !isFleet
     coalescer.noteInput(new InputCadence())
     assert.equal(coalescer.tryBlock(), false)

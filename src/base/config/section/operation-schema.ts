@@ -110,7 +110,7 @@ export const BROKER = section('How a node serves its clients.', {
   coalesce: boolean({
     default: true,
     reload: true,
-    text: 'Under steady traffic from many MQTT clients, waits up to 1 ms between event-loop turns, so that messages share batches, fsyncs and socket writes. Turn it off for the lowest latency, at a higher CPU cost.',
+    text: 'Under steady traffic from many MQTT clients, waits up to 1 ms between event-loop turns, so that messages share batches, fsyncs and socket writes. Turn it off for the lowest latency, at a higher CPU cost on this node and its peers.',
   }),
 })
 

@@ -9,10 +9,12 @@ export interface ProtocolRange {
 }
 
 /** Increment `max` once per release with an incompatible change. Raise `min` at least one release later, to drop support. */
-export const PROTOCOL: ProtocolRange = Object.freeze({ min: 1, max: 2 })
+export const PROTOCOL: ProtocolRange = Object.freeze({ min: 1, max: 3 })
 
 /** The version that introduced dedicated sockets for long-lived streams. */
 export const SOCKETS_PROTOCOL = 2
+/** The version that introduced the `urgency` element on those sockets. */
+export const URGENCY_PROTOCOL = 3
 
 /** Undefined if the ranges do not overlap. */
 export function highestCommon(some: ProtocolRange, others: ProtocolRange): number | undefined {

@@ -6,7 +6,8 @@
 //   preface  = MARK, ticket, length, call      ticket: 32 bytes; length: 8 bits; call: "Service/method"
 //   element  = header, bytes                   header: 32 bits, big-endian: the kind in the upper 3, the count of bytes in the others
 //
-// A `credit` element holds a u32: the message bytes consumed since the last one. A `failure` holds an outcome (status.ts).
+// A `credit` element holds a u32: the message bytes consumed since the last one. A `failure` holds an outcome (status.ts). An
+// `urgency` holds a u8 that applies to the following elements (base/async/coalescing.ts).
 import { setUint32 } from '#base/binary/bytes'
 import { byteCountOf, type Gathered, withHeaderSpace } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
@@ -17,7 +18,7 @@ export const MARK = 0xd7
 export const PREFACE_ACK = 1
 export const TICKET_BYTES = 32
 
-export const KIND = Object.freeze({ message: 0, credit: 1, accepted: 2, end: 3, failure: 4 })
+export const KIND = Object.freeze({ message: 0, credit: 1, accepted: 2, end: 3, failure: 4, urgency: 5 })
 
 export const HEADER_BYTES = 4
 const KIND_SHIFT = 29

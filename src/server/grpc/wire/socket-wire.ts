@@ -3,13 +3,14 @@
 // that keepalives still arrive and a dead peer is detected.
 
 import type { Socket } from 'node:net'
-import { InputCadence } from '#base/async/coalescing'
+import { InputCadence, URGENCY } from '#base/async/coalescing'
 import { byteCountOf, type Gathered, isOnePiece, withoutPrefix } from '#base/binary/gathered'
 import type { PlatformError } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
 import { malformed } from '#contract/proto/message-codec'
 import { NO_BYTES } from '../grpc-call.ts'
 import { WINDOW_BYTES } from '../grpc-options.ts'
+import { URGENCY_PROTOCOL } from './protocol-version.ts'
 import { ElementReader, encodeElement, KIND } from './socket-codec.ts'
 import { decodeOutcome, encodeOutcome, OUTCOME_BYTES_MIN } from './status.ts'
 import type { ClientWire, ServerWire, WireListener } from './wire.ts'
@@ -30,6 +31,8 @@ export interface DirectSocket {
 }
 
 export interface SocketWireOptions {
+  /** The negotiated version. */
+  readonly protocol: number
   /** Applies in both directions. */
   readonly messageBytesMax: number
   readonly directSocket: (socket: Socket) => DirectSocket
@@ -48,6 +51,9 @@ export class SocketWire implements ClientWire, ServerWire {
   #listener: WireListener | undefined
   #timer: Timer | undefined
   #silentTicks = 0
+  /** Both sides start with the value that fits a peer which announces none. */
+  #sentUrgency: number = URGENCY.lastHop
+  #receivedUrgency: number = URGENCY.lastHop
   /** Message bytes sent for which no credit has been returned. */
   #inFlightBytes = 0
   /** Writers waiting for credit. */
@@ -93,6 +99,7 @@ export class SocketWire implements ClientWire, ServerWire {
   }
 
   write(message: Gathered, written: () => void): boolean {
+    this.#announceUrgency()
     this.#inFlightBytes += byteCountOf(message)
     return this.#send(KIND.message, message, written) && this.#hasCreditOrWait(written)
   }
@@ -129,6 +136,13 @@ export class SocketWire implements ClientWire, ServerWire {
     this.#send(KIND.failure, encodeOutcome(error))
     this.#hasFailed = true
     this.#socket.resume().end()
+  }
+
+  #announceUrgency(): void {
+    const urgency = this.#clock.coalescer?.peerUrgency ?? this.#sentUrgency
+    if (urgency === this.#sentUrgency || this.#options.protocol < URGENCY_PROTOCOL) return
+    this.#sentUrgency = urgency
+    this.#send(KIND.urgency, Buffer.of(urgency))
   }
 
   /** Returns true if the element was fully written. Otherwise calls `written` later, as `Wire.write` specifies. */
@@ -175,7 +189,7 @@ export class SocketWire implements ClientWire, ServerWire {
   readonly #read = (chunk: Buffer): void => {
     if (this.#hasFailed) return
     this.#silentTicks = 0
-    this.#clock.coalescer?.noteInput(this.#cadence)
+    this.#clock.coalescer?.noteInput(this.#cadence, undefined, this.#receivedUrgency)
     const refusal = this.#reader.add(chunk)
     if (refusal !== undefined) this.#refuse(refusal)
   }
@@ -183,6 +197,7 @@ export class SocketWire implements ClientWire, ServerWire {
   #onElement(kind: number, bytes: Buffer): void {
     if (kind === KIND.message) this.#onMessage(bytes)
     else if (kind === KIND.credit && bytes.length === CREDIT_BYTES) this.#onCredit(bytes.readUInt32BE())
+    else if (kind === KIND.urgency && bytes.length === 1) this.#receivedUrgency = Math.min(bytes.readUInt8(), URGENCY.client - 1)
     else if (kind === KIND.accepted) this.#listener?.onAccepted?.()
     else if (kind === KIND.end) {
       this.#hasPeerEnded = true

@@ -2,7 +2,7 @@
 // The coalescing policy against a model of the event loop in virtual time.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CoalescingPolicy, InputCadence } from '#base/async/coalescing'
+import { CoalescingPolicy, InputCadence, URGENCY } from '#base/async/coalescing'
 
 interface Client {
   readonly cadence: InputCadence
@@ -89,4 +89,28 @@ test('a connection is interactive after a run of close chunks and until a gap, a
     const kinds = [0, 1, 2, 3, 4, 5, 6, 7, 8, 18, 29].map((offsetMs) => cadence.classify(startMs + offsetMs))
     assert.deepEqual(kinds, [...Array(8).fill('sporadic'), 'interactive', 'interactive', 'sporadic'])
   }
+})
+
+test('nodes with fleets and busy peers coalesce, except within two hops of an interactive client', () => {
+  const chain = Array.from({ length: 4 }, () => ({ policy: new CoalescingPolicy(), peers: [new InputCadence(), new InputCadence()] }))
+  const clientCadence = new InputCadence()
+  let nowMs = 0
+  /** Each node gets a chunk from a device and both neighbours every 0.25 ms. Returns which nodes coalesce in the end. */
+  const pass = (durationMs: number, hasClient: boolean, hasFleet = true): readonly boolean[] => {
+    for (const endMs = nowMs + durationMs; nowMs < endMs; nowMs += 0.25) {
+      if (hasClient) chain[0]?.policy.noteInput(clientCadence.classify(nowMs), nowMs)
+      for (const [at, { policy, peers }] of chain.entries()) {
+        for (const [side, cadence] of peers.entries())
+          policy.noteInput(cadence.classify(nowMs), nowMs, chain[at + 2 * side - 1]?.policy.peerUrgency ?? URGENCY.none)
+        if (hasFleet) policy.noteInput('sporadic', nowMs)
+        policy.endTurn(0.02)
+      }
+    }
+    return chain.map(({ policy }) => policy.isActive)
+  }
+  assert.deepEqual(pass(200, false, false), [false, false, false, false])
+  assert.deepEqual(pass(200, false), [true, true, true, true])
+  assert.deepEqual(pass(10, true), [false, false, false, true])
+  assert.deepEqual(pass(500, true), [false, false, false, true])
+  assert.deepEqual(pass(500, false), [true, true, true, true])
 })
