@@ -13,7 +13,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { isBrokerOnly } from '#base/node-kind'
 import type { Clock } from '#base/port/clock'
 import { RetryingDisk } from '#raft'
-import { applyMemoryVariables, compileEarly, descriptorLimit, NodeDisk, NodeFileReader, openDescriptors, programFiles } from '#runtime'
+import { applyMemoryVariables, descriptorLimit, NodeDisk, NodeFileReader, openDescriptors, programFiles, tuneCompiler } from '#runtime'
 import { type ConfigTarget, type ConsoleFile, type MetricsSource, readConsole } from '#server'
 import { withAssignedId } from './cluster/assigned-id.ts'
 import { joinAsBroker } from './cluster/broker-node.ts'
@@ -147,7 +147,7 @@ export async function runNode(
     if (outcome === 'stopped') return
     reloader.open()
     // Skipped in a cluster, where JIT compilation would delay acknowledgements whenever a node joins.
-    if (worker !== undefined || isStandalone) compileEarly()
+    if (worker !== undefined || isStandalone) tuneCompiler()
     if (worker === undefined) process.stdout.write(`robustmq ${version} ready: ${node.addresses().join(', ')}\n`)
     else worker.ready(metrics)
     onReady?.(node.addresses())

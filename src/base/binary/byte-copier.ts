@@ -19,6 +19,10 @@ export class CachedView {
 
   /** Undefined for the first uses of a buffer. */
   of(bytes: Buffer): DataView | undefined {
+    return (bytes === this.#bytes && this.#view) || this.#count(bytes)
+  }
+
+  #count(bytes: Buffer): DataView | undefined {
     if (bytes !== this.#bytes) {
       this.#bytes = bytes
       this.#uses = 0

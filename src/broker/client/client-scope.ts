@@ -168,14 +168,8 @@ export class ClientScope implements Expiring {
   /** Applies the ACL, the size limit, the schema and the quotas. `delayedName` is the '$delayed/…' name of a delayed publish. */
   admit(target: Shard, draft: Draft, delayedName?: string): Verdict {
     if (this.#access?.mayPublish(target.topic, draft.qos, draft.retain, delayedName) === false) return this.#deny(target, draft)
-    if (this.#quota?.isFull === true && (delayedName !== undefined || takesStorage(target, draft))) return this.#refuseAsFull(target, draft)
-    // When a delayed message is due, it is counted if invalid, and checked against the quota.
-    if (delayedName !== undefined) return this.#validate(target, draft, target.guard?.onInvalid === 'count' ? undefined : target.guard)
-    const verdict = this.validate(target, draft)
-    if (verdict !== 'accept' || !draft.retain || this.#deps.retainedQuota.admits(target, draft.end - draft.start)) return verdict
-    draft.retain = false
-    this.logRefusal('a message is not retained: a limit on retained messages (mqtt.retained_max_…, or a quota) is reached', target.topic)
-    return 'quota'
+    const isPlain = !draft.retain && delayedName === undefined && this.#quota?.isFull !== true
+    return isPlain ? this.validate(target, draft) : this.#admitWithQuotas(target, draft, delayedName)
   }
 
   /**
@@ -210,10 +204,7 @@ export class ClientScope implements Expiring {
   /** The part of `validate` that also applies to a message without a topic. Returns the problem, if any. */
   checkSize(payloadBytes: number, topic?: string): string | undefined {
     const { payloadBytesMax } = this.#entry
-    if (payloadBytesMax === 0 || payloadBytes <= payloadBytesMax) return undefined
-    this.#deps.limits.payload_bytes.add(1)
-    this.logRefusal('a message is refused: its payload exceeds limits.payload_bytes_max', topic)
-    return `the payload has more than ${payloadBytesMax} bytes (limits.payload_bytes_max)`
+    return payloadBytesMax === 0 || payloadBytes <= payloadBytesMax ? undefined : this.#refuseSize(topic)
   }
 
   /** Appends an admitted message with at most its topic's `max_qos`, and returns its log. `owner` receives the outcome under `tag`. */
@@ -366,6 +357,17 @@ export class ClientScope implements Expiring {
     return 'denied'
   }
 
+  #admitWithQuotas(target: Shard, draft: Draft, delayedName: string | undefined): Verdict {
+    if (this.#quota?.isFull === true && (delayedName !== undefined || takesStorage(target, draft))) return this.#refuseAsFull(target, draft)
+    // When a delayed message is due, it is counted if invalid, and checked against the quota.
+    if (delayedName !== undefined) return this.#validate(target, draft, target.guard?.onInvalid === 'count' ? undefined : target.guard)
+    const verdict = this.validate(target, draft)
+    if (verdict !== 'accept' || !draft.retain || this.#deps.retainedQuota.admits(target, draft.end - draft.start)) return verdict
+    draft.retain = false
+    this.logRefusal('a message is not retained: a limit on retained messages (mqtt.retained_max_…, or a quota) is reached', target.topic)
+    return 'quota'
+  }
+
   #validate({ topic }: Shard, draft: Draft, guard: PayloadGuard | undefined): PayloadVerdict {
     draft.deadLetterShard = undefined
     if (this.#access !== undefined) draft.author = this.#access.principal
@@ -373,6 +375,12 @@ export class ClientScope implements Expiring {
     if (problem === undefined) return guard === undefined ? 'accept' : this.#applySchema(topic, draft, guard)
     draft.problem = problem
     return 'too-large'
+  }
+
+  #refuseSize(topic: string | undefined): string {
+    this.#deps.limits.payload_bytes.add(1)
+    this.logRefusal('a message is refused: its payload exceeds limits.payload_bytes_max', topic)
+    return `the payload has more than ${this.#entry.payloadBytesMax} bytes (limits.payload_bytes_max)`
   }
 
   #applySchema(topic: string, draft: Draft, guard: PayloadGuard): PayloadVerdict {

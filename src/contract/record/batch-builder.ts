@@ -62,7 +62,11 @@ export class RecordBatchBuilder {
 
   /** Index of a topic in the batch being built; -1 when no further topic fits. */
   topic(name: string): number {
-    if (this.#lastTopic < this.#topics.length && this.#topics[this.#lastTopic] === name) return this.#lastTopic
+    const last = this.#lastTopic
+    return last < this.#topics.length && this.#topics[last] === name ? last : this.#findOrAddTopic(name)
+  }
+
+  #findOrAddTopic(name: string): number {
     const topics = this.#topics
     let index = this.#topicIndex === undefined ? topics.indexOf(name) : (this.#topicIndex.get(name) ?? -1)
     if (index < 0) {

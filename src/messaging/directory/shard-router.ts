@@ -256,7 +256,6 @@ class PlacedShard implements Shard {
   }
 
   get messageExpiryMs(): number | undefined {
-    this.#refresh()
     return this.#policy.messageExpiryMs
   }
 
@@ -271,14 +270,15 @@ class PlacedShard implements Shard {
   }
 
   get storesAuthor(): boolean {
-    this.#refresh()
     return this.#policy.storesAuthor
   }
 
   #refresh(): void {
-    const { version } = this.#router
-    if (version === this.#version) return
-    this.#version = version
+    if (this.#router.version !== this.#version) this.#reload()
+  }
+
+  #reload(): void {
+    this.#version = this.#router.version
     this.#policy = this.#router.policyOf(this.topic)
     this.#durable = NO_LOG
     this.storedLog = NO_LOG

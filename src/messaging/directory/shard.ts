@@ -5,13 +5,13 @@ import type { LogId } from '#contract/client/engine-client'
 /** A topic and its placement, shared by all its publishers. Placement follows the settings, so callers must not cache it. */
 export interface Shard {
   readonly topic: string
-  /** Maximum message lifetime in ms. Undefined for none, because V8 would box an Infinity for each message. */
+  /** Maximum message lifetime in ms, as of the last `logFor` or `retained`. Undefined for none, because V8 would box an Infinity for each message. */
   readonly messageExpiryMs: number | undefined
   /** The highest QoS with which the topic's messages are stored and delivered. */
   readonly maxQos: number
   /** Validates payloads before they are published. */
   readonly guard: PayloadGuard | undefined
-  /** Whether records carry their publisher's client id and user name. */
+  /** Whether records carry their publisher's client id and user name, as of the last `logFor` or `retained`. */
   readonly storesAuthor?: boolean
   /** The log for a non-retained message. May create a dedicated log, so call it only for a message that will be appended. */
   logFor(qos: number): LogId

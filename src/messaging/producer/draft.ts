@@ -81,6 +81,11 @@ export class Draft {
     return this.retain ? shard.retained : shard.logFor(this.mark === undefined ? this.qos : 1)
   }
 
+  /** Whether the record has no attribute but its QoS. */
+  get isPlain(): boolean {
+    return this.attributes === this.qos && this.willEpoch === 0 && this.mark === undefined
+  }
+
   /** The record attributes that follow from the fields. */
   get attributes(): number {
     return (

@@ -136,7 +136,6 @@ export class Publisher {
    * broker's `ClientScope`. Topic settings may shorten the expiry, and decide whether the author is stored.
    */
   append(shard: Shard, draft: Draft, owner: PublishOwner | undefined, tag: number): LogId {
-    const { attributes, publisher, expiryMs, sequence, willEpoch, headers, bytes, start, end } = draft
     let log = draft.logIn(shard)
     if (log !== shard.lastLog || this.#lagTracker.any) log = this.#logInOrder(shard, log)
     const lane = this.#laneOf(log) ?? this.#newLane(log)
@@ -146,24 +145,10 @@ export class Publisher {
       topic = lane.builder.topic(shard.topic)
     }
     if (!lane.isInMemory && lane.builder.recordCount === 0) lane.intake = this.#store.intakeOf?.(log)
-    const { messageExpiryMs } = shard
-    const expires = messageExpiryMs !== undefined
-    const epoch = (attributes & ATTRIBUTE.sequence) === 0 || willEpoch !== 0 ? willEpoch : (owner?.publishEpoch ?? 0)
-    const epochFlags = (epoch === 0 ? 0 : ATTRIBUTE.epoch) | (willEpoch === 0 ? 0 : ATTRIBUTE.beforeWill)
-    const key = shard.storesAuthor === true ? this.#encodeAuthor(draft.author) : undefined
-    const mark = lane.isInMemory ? undefined : draft.mark
-    const added = (expires ? ATTRIBUTE.expiry : 0) | (key === undefined ? 0 : AUTHOR_ATTRIBUTES) | (mark === undefined ? 0 : ATTRIBUTE.mark)
-    const stamped = attributes | epochFlags | added
-    const endsMs = expires ? this.#cappedExpiry(messageExpiryMs, attributes, expiryMs) : expiryMs
-    lane.builder.append(topic, stamped, publisher, endsMs, sequence, headers, bytes, start, end, undefined, key, epoch, mark)
+    if (draft.isPlain && shard.messageExpiryMs === undefined && shard.storesAuthor !== true)
+      lane.builder.append(topic, draft.qos, draft.publisher, 0, -1, draft.headers, draft.bytes, draft.start, draft.end)
+    else this.#appendWithFields(lane, topic, shard, draft, owner)
     shard.lastBatch = lane.batch
-    if ((attributes & ATTRIBUTE.retain) !== 0) {
-      // Every SUBSCRIBE of the node waits for the retained writes, and must not depend on an external store.
-      if (lane.retainedWrite === 0 && lane.intake === undefined) lane.retainedWrite = this.retainedWrites.begin()
-      lane.retained++
-      lane.retainedBytes += end - start
-      this.#quota?.started(end - start)
-    }
     if (owner !== undefined) lane.owners.add(owner, tag)
     if (lane.builder.size < BATCH_BYTES_MAX) {
       if (!lane.queued) this.#queue(lane)
@@ -182,6 +167,26 @@ export class Publisher {
       this.#fullLanes = undefined
       for (const lane of full) if (lane.builder.recordCount > 0) this.#submit(lane)
     }
+  }
+
+  #appendWithFields(lane: Lane, topic: number, shard: Shard, draft: Draft, owner: PublishOwner | undefined): void {
+    const { attributes, publisher, expiryMs, sequence, willEpoch, headers, bytes, start, end } = draft
+    const { messageExpiryMs } = shard
+    const expires = messageExpiryMs !== undefined
+    const epoch = (attributes & ATTRIBUTE.sequence) === 0 || willEpoch !== 0 ? willEpoch : (owner?.publishEpoch ?? 0)
+    const epochFlags = (epoch === 0 ? 0 : ATTRIBUTE.epoch) | (willEpoch === 0 ? 0 : ATTRIBUTE.beforeWill)
+    const key = shard.storesAuthor === true ? this.#encodeAuthor(draft.author) : undefined
+    const mark = lane.isInMemory ? undefined : draft.mark
+    const added = (expires ? ATTRIBUTE.expiry : 0) | (key === undefined ? 0 : AUTHOR_ATTRIBUTES) | (mark === undefined ? 0 : ATTRIBUTE.mark)
+    const stamped = attributes | epochFlags | added
+    const endsMs = expires ? this.#cappedExpiry(messageExpiryMs, attributes, expiryMs) : expiryMs
+    lane.builder.append(topic, stamped, publisher, endsMs, sequence, headers, bytes, start, end, undefined, key, epoch, mark)
+    if (!draft.retain) return
+    // Every SUBSCRIBE of the node waits for the retained writes, and must not depend on an external store.
+    if (lane.retainedWrite === 0 && lane.intake === undefined) lane.retainedWrite = this.retainedWrites.begin()
+    lane.retained++
+    lane.retainedBytes += end - start
+    this.#quota?.started(end - start)
   }
 
   #encodeAuthor(author: MessageAuthor): Buffer<ArrayBuffer> {

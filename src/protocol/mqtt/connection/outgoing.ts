@@ -248,7 +248,10 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   ): OutgoingPublish {
     const publish = this.#context.outgoingPublish
     const topicOffset = batch.topicOffset(cursor.topic)
-    publish.topicBytes = batch.bytes
+    const { bytes } = batch
+    // Storing a young buffer in the long-lived object costs a write barrier.
+    if (publish.topicBytes !== bytes || publish.headers !== bytes || publish.payload !== bytes)
+      publish.topicBytes = publish.headers = publish.payload = bytes
     publish.topicStart = topicOffset + 2
     publish.topicEnd = topicOffset + 2 + batch.view.getUint16(topicOffset)
     publish.qos = qos
@@ -259,10 +262,8 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     publish.topicAlias = 0
     publish.offset = offset
     publish.messageExpirySeconds = this.#remainingSeconds(cursor.expiryMs)
-    publish.headers = batch.bytes
     publish.headersStart = cursor.headersStart
     publish.headersEnd = cursor.headersEnd
-    publish.payload = batch.bytes
     publish.payloadStart = cursor.payloadStart
     publish.payloadEnd = cursor.end
     return publish

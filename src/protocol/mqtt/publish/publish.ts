@@ -32,7 +32,9 @@ export function handlePublish(session: SessionCore, publish: PublishView): numbe
     if (answer !== undefined) return answer
   }
   if (verdict !== 'dead-letter') context.metrics.messagesReceived.add(qos, draft.end - draft.start)
-  return store(session, publish, destination, draft)
+  if (qos > 0 || destination.delaySeconds > 0) return store(session, publish, destination, draft)
+  session.scope.publish(destination.shard, draft, undefined, -1)
+  return REASON.success
 }
 
 /** Resolves when a retained PUBLISH can be handled; undefined if it can be now. */
@@ -70,7 +72,8 @@ function draftOf(session: SessionCore, publish: PublishView, destination: Destin
   draft.sequence = qos === 2 ? publish.packetId : -1
   draft.willEpoch = willEpochOf(session, destination)
   draft.headers = publish.headers
-  draft.bytes = publish.bytes
+  // The messages of a chunk share their buffer, and storing it costs a write barrier.
+  if (draft.bytes !== publish.bytes) draft.bytes = publish.bytes
   draft.start = publish.payloadStart
   draft.end = publish.payloadEnd
   return draft

@@ -42,13 +42,7 @@ export function destinationOf(sender: Sender, publish: PublishView): Destination
   const { destinations, context } = sender
   const { rules } = context.rewriter
   const alias = publish.topicAlias
-  if (publish.topicStart === publish.topicEnd) {
-    const known = destinations.aliases.get(alias)
-    if (known === undefined || known.rules === rules) return known
-    const renewed = findDestination(context, known.name, sender.scope)
-    destinations.aliases.set(alias, renewed)
-    return renewed
-  }
+  if (publish.topicStart === publish.topicEnd) return destinationOfAlias(sender, alias)
   const { topic } = publish
   let destination = destinations.last
   if (destination === undefined || destination.name !== topic || destination.rules !== rules) {
@@ -57,6 +51,14 @@ export function destinationOf(sender: Sender, publish: PublishView): Destination
   }
   if (alias !== 0) destinations.aliases.set(alias, destination)
   return destination
+}
+
+function destinationOfAlias({ destinations, context, scope }: Sender, alias: number): Destination | undefined {
+  const known = destinations.aliases.get(alias)
+  if (known === undefined || known.rules === context.rewriter.rules) return known
+  const renewed = findDestination(context, known.name, scope)
+  destinations.aliases.set(alias, renewed)
+  return renewed
 }
 
 function findDestination({ rewriter }: MqttContext, name: string, scope: ClientScope): Destination {

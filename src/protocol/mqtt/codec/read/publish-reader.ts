@@ -44,7 +44,7 @@ export class PublishReader implements PublishView {
     if (at > end) return VIOLATION.truncated
     at += getUint16(bytes, start)
     if (at > end) return VIOLATION.truncated
-    this.bytes = bytes
+    if (this.bytes !== bytes) this.bytes = bytes
     this.topicStart = start + 2
     this.topicEnd = at
     const qos = ((first >> 1) & 0x03) as 0 | 1 | 2
