@@ -19,10 +19,15 @@ export interface ProgramVersion {
 }
 
 const commandsSince: ReadonlyMap<number, number> = new Map(
-  [COMMAND.freezePage, COMMAND.importRows, COMMAND.evictRows, COMMAND.eraseRetained, COMMAND.tenantDelayed].map((type) => [
-    type,
-    FORMAT_9_SINCE,
-  ]),
+  [
+    COMMAND.freezePage,
+    COMMAND.importRows,
+    COMMAND.evictRows,
+    COMMAND.eraseRetained,
+    COMMAND.tenantDelayed,
+    COMMAND.reserveEpochs,
+    COMMAND.storeSession,
+  ].map((type) => [type, FORMAT_9_SINCE]),
 )
 
 export const THIS_PROGRAM: ProgramVersion = Object.freeze({ version: PROGRAM_VERSION, floor: VERSION_FLOOR, commandsSince })

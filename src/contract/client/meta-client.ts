@@ -19,6 +19,11 @@ export interface OpenSessionRequest extends SessionKey {
   readonly nowMs: number
   /** Needs data format 9, and `openOwnSession`. */
   readonly memory?: MemoryOpen
+  /**
+   * The client has no session, and no other node or call can open one meanwhile. `openOwnSession` may then store the session up to a
+   * second later, or never, if a crash would end it without a trace. The indexes of `DutyClient` lag accordingly.
+   */
+  readonly isFirst?: boolean
 }
 
 /** The part of an open that concerns memory sessions. */

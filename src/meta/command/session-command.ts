@@ -8,7 +8,17 @@ import type { CloseSessionRequest, ForeignSession, MemoryOpen, OpenSessionReques
 import type { BrokerIdentity, ExpirySeconds, SessionKey, Subscription } from '#contract/record/session'
 import { FieldReader } from '../codec/field-reader.ts'
 import { FieldWriter } from '../codec/field-writer.ts'
-import { encodeSubscription, encodeWill, readOwner, readUser, type StoredSession, writeOwner, writeUser } from '../codec/session-codec.ts'
+import {
+  decodeSession,
+  encodeSession,
+  encodeSubscription,
+  encodeWill,
+  readOwner,
+  readUser,
+  type StoredSession,
+  writeOwner,
+  writeUser,
+} from '../codec/session-codec.ts'
 import { COMMAND, type Command } from './command.ts'
 
 const VERSION = 1
@@ -69,7 +79,29 @@ export interface ParkCommand extends Omit<UnsubscribeCommand, 'kind'> {
   readonly kind: 'park'
 }
 
-export type SessionCommand = OpenCommand | CloseCommand | TakeWillCommand | EndCommand | SubscribeCommand | UnsubscribeCommand | ParkCommand
+export interface ReserveCommand {
+  readonly kind: 'reserve'
+  /** Only routes the command. */
+  readonly key: SessionKey
+  readonly count: number
+}
+
+export interface StoreCommand {
+  readonly kind: 'store'
+  readonly key: SessionKey
+  readonly session: StoredSession
+}
+
+export type SessionCommand =
+  | ReserveCommand
+  | StoreCommand
+  | OpenCommand
+  | CloseCommand
+  | TakeWillCommand
+  | EndCommand
+  | SubscribeCommand
+  | UnsubscribeCommand
+  | ParkCommand
 
 export interface OpenReply {
   readonly session: StoredSession
@@ -111,6 +143,18 @@ function writeOpen(request: OpenSessionRequest): FieldWriter {
   writeOwner(writer, request.owner)
   return writer.optionalBlob(request.will === undefined ? undefined : encodeWill(request.will))
 }
+
+/** The reply is the first of `count` epochs that no open will take. */
+export const reserveEpochs = (key: SessionKey, count: number): Command<number> => ({
+  type: COMMAND.reserveEpochs,
+  body: writerFor(key).uint32(count).take(),
+})
+
+/** Stores a session that was opened with a reserved epoch. It is fenced if the client has another one. */
+export const storeSession = (key: SessionKey, session: StoredSession): Command<WriteReply> => ({
+  type: COMMAND.storeSession,
+  body: writerFor(key).blob(encodeSession(session)).take(),
+})
 
 export function closeSession(request: CloseSessionRequest): Command<CloseReply> {
   const writer = writerFor(request).uint64(request.epoch).uint64(request.nowMs)
@@ -169,6 +213,10 @@ function decodeFields(type: number, key: SessionKey, reader: FieldReader): Sessi
         ? { ...open, claim }
         : { ...open, claim, memory: { holds: reader.flag(), previousEpoch: reader.uint64() } }
     }
+    case COMMAND.reserveEpochs:
+      return { kind: 'reserve', key, count: reader.uint32() }
+    case COMMAND.storeSession:
+      return { kind: 'store', key, session: decodeSession(reader.blob()) }
     case COMMAND.closeSession: {
       const [epoch, nowMs] = [reader.uint64(), reader.uint64()]
       return { kind: 'close', key, epoch, nowMs, expirySeconds: reader.uint32(), keepWill: reader.flag() }

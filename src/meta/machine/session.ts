@@ -46,6 +46,8 @@ export class SessionMachine implements Machine<SessionCommand> {
   readonly commandTypes = [
     COMMAND.openSession,
     COMMAND.openOwnSession,
+    COMMAND.reserveEpochs,
+    COMMAND.storeSession,
     COMMAND.closeSession,
     COMMAND.takeWill,
     COMMAND.endSession,
@@ -76,7 +78,7 @@ export class SessionMachine implements Machine<SessionCommand> {
   declareReads(command: SessionCommand, reads: ReadSet): void {
     const recordKey = this.#keys.session(command.key)
     reads.key(recordKey)
-    if (command.kind === 'open') reads.key(this.#keys.sessionCounter)
+    if (command.kind === 'open' || command.kind === 'reserve') reads.key(this.#keys.sessionCounter)
     // Closing a persistent session leaves its subscriptions alone. Skip the scan, which would delay every command of the group.
     if (command.kind === 'open' || command.kind === 'end' || (command.kind === 'close' && command.expirySeconds === 0)) {
       reads.items(this.#keys.subscriptions(command.key), { key: recordKey, itemsOf: subscriptionItems })
@@ -92,6 +94,12 @@ export class SessionMachine implements Machine<SessionCommand> {
     switch (command.kind) {
       case 'open':
         return this.#open(command, recordKey, stored, view)
+      case 'reserve':
+        return this.#takeEpochs(command.count, view)
+      case 'store':
+        if (stored !== undefined) return FENCED
+        view.put(recordKey, encodeSession(command.session))
+        return DONE
       case 'close':
         return this.#close(command, recordKey, stored, view)
       case 'takeWill':
@@ -118,8 +126,7 @@ export class SessionMachine implements Machine<SessionCommand> {
     const foreign = foreignUser(command, previous)
     if (foreign !== undefined) return { foreign }
     if (previous !== undefined && isOutdated(command, previous)) return OUTDATED
-    const epoch = decodeCount(view.get(this.#keys.sessionCounter)) + 1
-    view.put(this.#keys.sessionCounter, encodeCount(epoch))
+    const epoch = this.#takeEpochs(1, view)
     const subscriptions = this.#keys.subscriptions(command.key)
     const present = !command.cleanStart && previous !== undefined && isResumable(previous, command.nowMs)
     if (!present) view.deleteItems(subscriptions)
@@ -140,6 +147,13 @@ export class SessionMachine implements Machine<SessionCommand> {
     for (const value of resumed)
       if (isParked(value)) view.putItem(subscriptions, Buffer.from(decodeSubscription(value).filter), withParked(value, false))
     return { session, present, previous, subscriptions: resumed }
+  }
+
+  /** Returns the first one. */
+  #takeEpochs(count: number, view: StateView): number {
+    const last = decodeCount(view.get(this.#keys.sessionCounter))
+    view.put(this.#keys.sessionCounter, encodeCount(last + count))
+    return last + 1
   }
 
   #close(command: CloseCommand, recordKey: Buffer, stored: StoredSession | undefined, view: StateView): CloseReply {

@@ -259,7 +259,7 @@ function createServices(ports: MetaPorts, groups: MetaGroups, program: ProgramVe
   })
   const { data, offset } = shards.routers
   const indexes = new DataIndexes(data.initial.map(withIndex), clock, tables, () => root.leads)
-  const sessions = new SessionService(data, offset, logger, share)
+  const sessions = new SessionService(data, offset, logger, share, clock)
   return {
     clock,
     logger,

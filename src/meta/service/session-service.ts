@@ -6,6 +6,7 @@ import type { LoopShare } from '#base/async/loop-share'
 import { slicesOf } from '#base/collection/slices'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
 import type { KvPair } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import type {
@@ -40,6 +41,7 @@ import type { Command } from '../command/command.ts'
 import { type CursorSave, claimCursors, forgetCursors, saveCursors } from '../command/cursor-command.ts'
 import * as command from '../command/session-command.ts'
 import { mergePages } from '../scan.ts'
+import { DeferredSessions } from './deferred-sessions.ts'
 import type { GroupClient } from './group-client.ts'
 import { SessionLookups } from './session-lookups.ts'
 import { type BulkCommand, type GroupRouter, perGroup } from './split/group-router.ts'
@@ -84,12 +86,14 @@ export class SessionService {
   readonly #groups: SessionGroups
   readonly #logger: Logger
   readonly #share: LoopShare
+  readonly #deferred: DeferredSessions
   readonly #lookupsOf = perGroup((group) => new SessionLookups(group))
 
   /** The highest epoch returned to this node by each group. */
   readonly #lastEpochs = new Map<GroupClient, number>()
 
-  constructor(data: GroupRouter, offset: GroupRouter, logger: Logger, share: LoopShare) {
+  constructor(data: GroupRouter, offset: GroupRouter, logger: Logger, share: LoopShare, clock: Clock) {
+    this.#deferred = new DeferredSessions(data, clock)
     this.#share = share
     this.#data = data
     this.#offset = offset
@@ -102,6 +106,10 @@ export class SessionService {
   }
 
   async openOwn(request: OpenSessionRequest, claim: SessionClaim, displace?: Displace): Promise<OpenedSession | ForeignSession> {
+    checkKey(request)
+    const isDeferrable = request.isFirst === true && request.expirySeconds === 0 && request.will === undefined
+    const session = isDeferrable ? await this.#deferred.open(request, claim.user) : undefined
+    if (session !== undefined) return { session, present: false, previous: undefined, subscriptions: [], cursors: [] }
     const reply = await this.#submitOpen(request, command.openOwnSession(request, claim))
     if ('outdated' in reply) throw new PlatformError(ERROR_CODES.conflict, 'another connection has opened it meanwhile')
     return 'foreign' in reply ? reply : this.#opened(request, reply, displace)
@@ -113,6 +121,8 @@ export class SessionService {
     opening: Command<Reply>,
   ): Promise<Reply | OpenResult> {
     checkKey(request)
+    const storing = this.#deferred.store(request)
+    if (storing !== undefined) await storing
     let target = this.#data.firstFor(BY_SESSION, request)
     const children = this.#data.groups.slice(this.#data.routes.groups.length)
     const epochsBefore = new Map([target, ...children].map((group) => [group, this.#epochBefore(group)]))
@@ -211,6 +221,7 @@ export class SessionService {
   }
 
   async close(request: CloseSessionRequest): Promise<SessionWrite> {
+    if (this.#deferred.close(request)) return DONE
     return this.#ended(await this.#submit(request, command.closeSession(request)))
   }
 
@@ -239,6 +250,7 @@ export class SessionService {
 
   /** Returns a page ordered by the UTF-8 bytes of (tenant, client id). */
   async list(after: SessionKey | undefined, count: number, tenant = DEFAULT_TENANT): Promise<readonly Session[]> {
+    await this.#deferred.storeAll()
     const pages = await this.#data.readAll((group) => this.#page(group, tenant, after, count))
     const merged = mergePages(pages)
     return merged.slice(0, count).map(({ key, value }) => sessionOf(sessionKeyOf(key), decodeSession(value)))
@@ -246,7 +258,8 @@ export class SessionService {
 
   find(key: SessionKey): Promise<StoredSession | undefined> {
     checkKey(key)
-    return readSession(this.#groups, key)
+    const session = this.#deferred.find(key)
+    return session === undefined ? readSession(this.#groups, key) : Promise.resolve({ session, subscriptions: [], cursors: [] })
   }
 
   sharedMembers(after: SessionKey | undefined, count: number, tenant = DEFAULT_TENANT): Promise<readonly StoredSession[]> {
@@ -274,7 +287,7 @@ export class SessionService {
 
   async record(key: SessionKey): Promise<Session | undefined> {
     checkKey(key)
-    const session = await this.#data.atOwner(BY_SESSION, key, (group) => this.#lookupsOf(group).find(key))
+    const session = this.#deferred.find(key) ?? (await this.#data.atOwner(BY_SESSION, key, (group) => this.#lookupsOf(group).find(key)))
     // Thousands of lookups may finish together.
     await this.#share.enter()
     return session
@@ -316,7 +329,8 @@ export class SessionService {
 
   #submit<Reply>(key: SessionKey, sessionCommand: Command<Reply>): Promise<Reply> {
     checkKey(key)
-    return this.#data.submit(BY_SESSION, key, sessionCommand)
+    const submit = (): Promise<Reply> => this.#data.submit(BY_SESSION, key, sessionCommand)
+    return this.#deferred.store(key)?.then(submit) ?? submit()
   }
 }
 

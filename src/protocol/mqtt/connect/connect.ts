@@ -174,6 +174,8 @@ async function openOver(
     expirySeconds,
     will: willToStore(context, packet, access),
     nowMs,
+    // A quota counts the stored sessions.
+    isFirst: stored === undefined && context.membership === undefined && context.quota === undefined,
   }
   let opened = await openOwnSession(context, request, access, stored?.user)
   if (opened === undefined) return undefined
