@@ -35,6 +35,7 @@ import { Forwarding, type MemoryLogs } from './forwarding.ts'
 import { FORWARDING_STREAM } from './forwarding-source.ts'
 import { LogCalls } from './log-calls.ts'
 import { createLogService, encodeLogPosition, fenceLocally, type LedLogs, RETAINED_CALL } from './log-service.ts'
+import { PageStreams } from './page-streams.ts'
 import { type LogReads, type LogSearches, RemoteReads } from './remote-reads.ts'
 import { RemoteSequences, serveSequences } from './remote-sequences.ts'
 import { LAG_CALL, ReplicaLag } from './replica-lag.ts'
@@ -120,6 +121,7 @@ export class EngineCluster {
   readonly #catalogue: Replicas
   readonly #groups = new Map<LogId, ReplicaGroup>()
   readonly #fences: Fences
+  readonly #pages: PageStreams
   readonly #lanes: AppendLanes
   readonly #lag: ReplicaLag
   readonly #logs: LocalLogs
@@ -175,7 +177,8 @@ export class EngineCluster {
     const zone = isInZone && { includes: isInZone, laggingOf: this.#lag.of.bind(this.#lag) }
     this.feed = new FeedClient(client, clock, { node, filters: this.forwarding.filters, hostsOf, zone })
     const nearHostOf = (log: LogId): NodeId | undefined => this.feed.nearSourceOf(log)
-    this.calls = new LogCalls(client, clock, { node, leaderOf, hostsOf, nearHostOf, isWanted })
+    this.#pages = new PageStreams(client, clock)
+    this.calls = new LogCalls(this.#pages, clock, { node, leaderOf, hostsOf, nearHostOf, isWanted })
     this.reads = new RemoteReads(this.calls, clock)
     const catchUp = (hosted: readonly LogId[]): Promise<readonly LogId[]> => this.#replicas.catchUp(hosted)
     this.feedServer = new FeedServer(clock, catchUp)
@@ -374,6 +377,7 @@ export class EngineCluster {
     this.feedServer.stop()
     this.feed.stop()
     this.#lanes.stop()
+    this.#pages.stop()
   }
 
   abandonAppends(isAffected: (log: LogId) => boolean): void {

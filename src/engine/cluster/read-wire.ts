@@ -58,7 +58,9 @@ export interface QueryRequest {
 
 export const decodeQueryRequest = (bytes: Buffer): QueryRequest => parse(bytes) as QueryRequest
 
-export const encodePage = ({ batches, ...rest }: ReadResult): Buffer => encodeBatches(batches, rest)
+export const gatherPage = ({ batches, ...rest }: ReadResult): readonly Buffer[] => gatherBatches(batches, rest)
+
+export const encodePage = (page: ReadResult): Buffer => Buffer.concat(gatherPage(page))
 
 export function decodePage(bytes: Buffer): ReadResult {
   const { batches, value } = decodeBatches(bytes)
@@ -66,11 +68,13 @@ export function decodePage(bytes: Buffer): ReadResult {
   return { ...(value as Omit<ReadResult, 'batches'>), batches }
 }
 
-export function encodeBatches(batches: readonly RecordBatch[], value?: unknown): Buffer {
+export const encodeBatches = (batches: readonly RecordBatch[], value?: unknown): Buffer => Buffer.concat(gatherBatches(batches, value))
+
+function gatherBatches(batches: readonly RecordBatch[], value: unknown): readonly Buffer[] {
   const head = Buffer.from(JSON.stringify({ value, sizes: batches.map((batch) => batch.bytes.length) }))
   const length = Buffer.allocUnsafe(4)
   length.writeUInt32BE(head.length)
-  return Buffer.concat([length, head, ...batches.map((batch) => batch.seal().bytes)])
+  return [length, head, ...batches.map((batch) => batch.seal().bytes)]
 }
 
 /** Throws dataDamaged and dataVersion. */
