@@ -12,8 +12,8 @@ import { batchLengthOf, RecordBatch } from '#contract/record/record-batch'
 /** The estimated memory overhead of a batch's objects and topic names. */
 const BATCH_OVERHEAD_BYTES = 256
 const TOPIC_OVERHEAD_BYTES = 64
-/** Stored batches up to this size are compacted, if one write has stored at least `countMin` of them. */
-const COMPACTION = { batchBytesMax: 4096, countMin: 8 } as const
+/** Batches up to this size are compacted if there are `countMin` of them in one store write, or in a volatile tail's `volatileRun`. */
+const COMPACTION = { batchBytesMax: 4096, countMin: 8, volatileRun: 64 } as const
 
 export class TailEntry {
   readonly base: Position
@@ -143,6 +143,8 @@ export class Tail {
   #storedEnd: Position
   #sizeBytes = 0
   #evictedEnd: Position
+  /** Batches that a volatile tail has appended since it last compacted. */
+  #uncompacted = 0
 
   /** A tail that begins empty at `position`. `volatile`: any batch may be evicted. */
   constructor(budget: TailBudget, position: Position, volatile: boolean) {
@@ -191,6 +193,10 @@ export class Tail {
 
   append(batch: RecordBatch, base: Position, end: Position, writer?: NodeId): void {
     assert(base === this.#end, 'batches enter the tail without a gap')
+    if (this.#storedEnd === Number.POSITIVE_INFINITY && ++this.#uncompacted > COMPACTION.volatileRun) {
+      this.#compact(Math.max(0, this.count - COMPACTION.volatileRun), this.count)
+      this.#uncompacted = 1
+    }
     const sizeBytes = batch.bytes.length + BATCH_OVERHEAD_BYTES + TOPIC_OVERHEAD_BYTES * batch.topics.length
     const order = this.#budget.add(sizeBytes)
     this.#entries.push(new TailEntry(batch, base, end, writer, sizeBytes, order))
@@ -208,16 +214,16 @@ export class Tail {
 
   /** Batches that end at or below `position` may be evicted from now on. */
   storedTo(position: Position): void {
-    this.#compact(this.#storedEnd, position)
+    this.#compact(this.locate(this.#storedEnd), this.locate(position))
     this.#storedEnd = position
     this.#budget.offer(this.#candidate)
     this.#budget.trim()
   }
 
-  /** Packed batches are left alone, because their consumers read them from the tail. */
-  #compact(from: Position, to: Position): void {
+  /** Takes entry indexes. Packed batches are left alone, because their consumers read them from the tail. */
+  #compact(from: number, end: number): void {
     const small: TailEntry[] = []
-    for (let at = this.locate(from), end = this.locate(to); at < end; at++) {
+    for (let at = from; at < end; at++) {
       const entry = this.#entries.at(at) as TailEntry
       if (entry.batch.bytes.length <= COMPACTION.batchBytesMax && !entry.batch.hasPacked) small.push(entry)
     }

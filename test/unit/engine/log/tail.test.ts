@@ -60,3 +60,22 @@ test('small stored batches share one block and read back unchanged', () => {
   const inBlock = [...found.keys()].filter((at) => found[at]?.bytes.buffer === found[0]?.bytes.buffer)
   assert.deepEqual(inBlock, [0, 1, 2, 4, 5, 6, 7, 8, 9])
 })
+
+test('a volatile tail moves its small batches into shared blocks, and returns the same bytes', () => {
+  const tail = new Tail(new TailBudget(Number.POSITIVE_INFINITY, () => {}), 0, true)
+  const builder = new RecordBatchBuilder()
+  const batches = Array.from({ length: 200 }, (_, at) => {
+    const payload = Buffer.from(`message ${at}`)
+    builder.append(builder.topic(`t/${at}`), 1, 7, 0, -1, Buffer.alloc(0), payload, 0, payload.length)
+    const batch = builder.buildUnsealed()
+    batch.stamp(at, 1000 + at, 1)
+    tail.append(batch, at, at + 1)
+    return batch
+  })
+  const read = batches.map((_, at) => tail.entry(tail.locate(at))?.batch)
+  assert.deepEqual(
+    read.map((batch) => [batch?.topics, batch?.seal().bytes]),
+    batches.map((batch) => [batch.topics, batch.seal().bytes]),
+  )
+  assert.equal(read.filter((batch, at) => batch !== batches[at]).length, 192)
+})
