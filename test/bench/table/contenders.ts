@@ -247,6 +247,11 @@ export class Contenders {
   }
 }
 
+/** Lets a broker's processes use all cores. */
+export function unpin({ pids }: Contender): void {
+  if (CAN_PIN) for (const pid of pids) pin(pid, `0-${CORES - 1}`)
+}
+
 /** Returns the path of the file. */
 function writeSettings(directory: string, lines: readonly string[]): string {
   writeFileSync(join(directory, 'settings'), `${lines.join('\n')}\n`)

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { must } from '#base/assert'
 import { Authority } from '../../cluster/certificates.ts'
 import type { TestScope } from '../../cluster/server-process.ts'
-import { type BrokerName, BUILDS, type Build, type Contender, type Contenders } from './contenders.ts'
+import { type BrokerName, BUILDS, type Build, type Contender, type Contenders, unpin } from './contenders.ts'
 import { fsyncTimesMs } from './fsync-times.ts'
 import { gather, idleTally, Peer } from './peer.ts'
 import { type Figures, inScope, percentile, type Readings, type Row } from './row.ts'
@@ -13,9 +13,8 @@ import { connectClients, spentUs, type Traffic, type TrafficCost, type TrafficRu
 const DEVICES = 2000
 /** Messages per second of each device. */
 const RATE = 5
-const CLUSTER_RATE = 1.5
 const WARM_UP_SECONDS = 5
-/** Three nodes compile on one core, and each sees only a part of the traffic. */
+/** Three nodes compile, and each sees only a part of the traffic. */
 const CLUSTER_WARM_UP_SECONDS = 15
 /** Longer, because a first step that fails for JIT compilation would cap the whole search. */
 const SEARCH_WARM_UP_SECONDS = 12
@@ -113,16 +112,16 @@ const steadyRow = (variant: Variant, shape: Shape, qos: 0 | 1): Row => ({
   },
 })
 
-/** Each device's subscriber is on another node. The rate is lower, because the three nodes share one core. */
-const clusterRow = (shape: Shape): Row => ({
-  name: `fleet on three nodes, ${shape}, QoS 1`,
+/** Each device's subscriber is on another node. The nodes use all cores, because three would saturate one. */
+const clusterRow = (shape: Shape, qos: 0 | 1, rate: number): Row => ({
+  name: `fleet on three nodes, ${shape}, QoS ${qos}`,
   seconds: 30,
   measure: async (contenders, seconds) => {
-    const prepare = steadily(
-      (broker) => ({ ...fleetOf(broker, shape, 1), rate: CLUSTER_RATE, isSpread: true }),
-      seconds,
-      CLUSTER_WARM_UP_SECONDS,
-    )
+    const trafficOf = (broker: BrokerName): Traffic => ({ ...fleetOf(broker, shape, qos, 'bursts'), rate, isSpread: true })
+    const prepare: Prepare = (scope, contender, broker) => {
+      unpin(contender)
+      return steadily(trafficOf, seconds, broker === 'NATS' ? WARM_UP_SECONDS : CLUSTER_WARM_UP_SECONDS)(scope, contender, broker)
+    }
     const readings = await measureEach(contenders, prepare, (broker) => contenders.startCluster(broker as Build | 'NATS'), [
       ...BUILDS,
       'NATS',
@@ -213,22 +212,25 @@ async function visit(contender: Contender, seconds: number): Promise<number> {
 
 const visitRow: Row = {
   name: 'connect, publish, disconnect',
-  measure: (contenders, seconds) =>
-    measureEach(contenders, async (_, contender) => {
+  measure: (contenders, seconds) => {
+    const prepare: Prepare = async (_, contender) => {
       await visit(contender, WARM_UP_SECONDS)
       return async () => {
         const beforeUs = spentUs(contender)
         const count = await visit(contender, seconds)
         return { 'processor us a connection': (spentUs(contender) - beforeUs) / count }
       }
-    }),
+    }
+    return measureEach(contenders, prepare, undefined, [...BROKERS, 'bare Node.js'])
+  },
 }
 
 const eachLoad = (rowOf: (shape: Shape, qos: 0 | 1) => Row): Row[] => QOS.flatMap((qos) => SHAPES.map((shape) => rowOf(shape, qos)))
 
 export const FLEET_ROWS: readonly Row[] = [
   ...VARIANTS.flatMap((variant) => eachLoad((shape, qos) => steadyRow(variant, shape, qos))),
-  ...SHAPES.map(clusterRow),
+  clusterRow('pairs', 0, RATE),
+  ...SHAPES.map((shape) => clusterRow(shape, 1, 1.5)),
   ...QOS.map(memoryRow),
   ...eachLoad(highestRateRow),
   ...QOS.map(closedLoopRow),

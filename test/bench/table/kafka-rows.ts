@@ -116,13 +116,17 @@ async function measureProducers(contenders: Contenders, build: Build, mode: Mode
 const produceRow = (name: string, mode: Mode): Row => ({
   name: `Kafka produce, ${name}`,
   measure: async (contenders, seconds) => {
+    const subjects: (readonly [string, Build, Mode])[] = BUILDS.map((build) => [build, build, mode])
+    if (mode !== 'plain') subjects.push(['idempotent', 'RobustMQ', 'idempotent'])
     const readings: Readings = new Map()
-    for (const build of BUILDS) {
-      const figures = await measureProducers(contenders, build, mode, seconds)
-      if (figures !== undefined) readings.set(build, figures)
+    for (const [subject, build, ownMode] of subjects) {
+      // In a virtual machine, the page cache that dd has just freed is much cheaper than untouched memory, so every subject follows it.
+      const dd = measureDd(contenders)
+      const figures = await measureProducers(contenders, build, ownMode, seconds)
+      if (figures !== undefined) readings.set(subject, figures)
+      if (mode === 'plain') readings.set('dd', dd)
     }
-    if (mode === 'plain') return readings.set('dd', measureDd(contenders))
-    return readings.set('idempotent', (await measureProducers(contenders, 'RobustMQ', 'idempotent', seconds)) as Figures)
+    return readings
   },
 })
 

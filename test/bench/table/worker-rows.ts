@@ -3,8 +3,10 @@
 // share of the CPU time bounds the gain on a machine with a core for each. Clients are spread evenly.
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
+import { gzipSync } from 'node:zlib'
 import { FETCH } from '../../../src/protocol/kafka/fetch/fetch-api.ts'
 import { PRODUCE } from '../../../src/protocol/kafka/produce/produce-api.ts'
+import { CODEC } from '../../../src/protocol/kafka/record/compression/decompress.ts'
 import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
 import { METADATA } from '../../../src/protocol/kafka/topic/request/metadata.ts'
 import { MEMORY_VARIABLES } from '../../../src/runtime/program/memory-variables.ts'
@@ -12,7 +14,7 @@ import { connectAmqp, endpointAt, openChannel } from '../../cluster/amqp/amqp-no
 import { readResponse, requestFrame, WireClient } from '../../cluster/kafka/wire-client.ts'
 import { childrenOf, processorUs } from '../../cluster/process-figures.ts'
 import { freePort, freePortsFrom, ServerProcess, type TestScope } from '../../cluster/server-process.ts'
-import { batchesIn, sentBatch } from '../../unit/protocol/kafka/record/sent-batch.ts'
+import { batchesIn, compressed, sentBatch } from '../../unit/protocol/kafka/record/sent-batch.ts'
 import { BulkClient } from '../kafka/bulk-client.ts'
 import { consume, publish } from './amqp-rows.ts'
 import { ALL_CORES, type Contenders } from './contenders.ts'
@@ -75,12 +77,11 @@ const amqp: Workload = async (_, { amqpPort }) => {
 
 /** Like a real client, each flow connects to the leader of its partition. */
 const kafka =
-  (batchRecords: number, recordBytes: number): Workload =>
+  (batchRecords: number, records: Buffer): Workload =>
   async (scope, { kafkaPort }) => {
     const control = await WireClient.connect(scope, kafkaPort)
     await control.call(CREATE_TOPICS, { topics: [{ name: TOPIC, partitionCount: FLOWS }] })
     const { brokers, topics } = await control.call(METADATA, { topics: [{ name: TOPIC }] })
-    const records = sentBatch(Array.from({ length: batchRecords }, () => ({ value: randomBytes(recordBytes) })))
     const flows = await gather(FLOWS, (index) => {
       const leader = brokers.find(({ nodeId }) => nodeId === topics[0]?.partitions[index]?.leader)
       return partitionFlow(scope, leader?.port ?? 0, index, records)
@@ -155,9 +156,21 @@ const workersRow = (name: string, workload: Workload): Row => ({
   },
 })
 
+const reading = (at: number): Buffer =>
+  Buffer.from(JSON.stringify({ device: `sensor-${at}`, temperature: 20 + (at % 97) / 10, status: 'ok' }))
+
+const batchOf = (count: number, payloadAt: (at: number) => Buffer): Buffer =>
+  sentBatch(Array.from({ length: count }, (_, at) => ({ value: payloadAt(at) })))
+
 export const WORKER_ROWS: readonly Row[] = [
   workersRow('MQTT at QoS 1', mqtt),
   workersRow('AMQP', amqp),
-  workersRow('Kafka, batches of 16 KiB', kafka(160, 100)),
-  workersRow('Kafka, batches of 64 KiB', kafka(64, 1024)),
+  workersRow('Kafka, 1,000 JSON readings per gzip batch', kafka(1000, compressed(batchOf(1000, reading), CODEC.gzip, gzipSync))),
+  workersRow(
+    'Kafka, 64 records of 1 KiB per batch',
+    kafka(
+      64,
+      batchOf(64, () => randomBytes(1024)),
+    ),
+  ),
 ]
