@@ -29,6 +29,8 @@ const LOW_LATENCY = 'broker.coalesce = false\ntopic = [{ filter = "#", storage =
 const MEMORY_SESSIONS = 'mqtt.session_storage = "memory"\n'
 
 const BROKERS: readonly BrokerName[] = ['RobustMQ', 'other build', 'Mosquitto', 'NATS', 'RabbitMQ']
+/** These stay for all rounds and share one warm-up. The others start anew, because their backlogs would take CPU time from the rest. */
+const KEPT: readonly BrokerName[] = [...BUILDS, 'Mosquitto', 'bare Node.js']
 const SHAPES = ['fan-in', 'pairs'] as const
 const VARIANTS = ['plain', 'TLS', 'persistent', 'bursts'] as const
 const QOS = [0, 1] as const
@@ -49,10 +51,6 @@ const fleetOf = (broker: BrokerName, shape: Shape, qos: 0 | 1, variant: Variant 
 /** Connects and warms up. The returned function measures one round. */
 type Prepare = (scope: TestScope, contender: Contender, broker: BrokerName) => Promise<() => Promise<Figures>>
 
-/**
- * RobustMQ's processes stay for all rounds, because their JIT compilation takes longer than a round. The other brokers start anew, so
- * that one with a backlog does not take CPU time from the rest.
- */
 async function measureEach(
   contenders: Contenders,
   prepare: Prepare,
@@ -67,7 +65,7 @@ async function measureEach(
       scope.after(contender.stop)
       return await prepare(scope, contender, broker)
     }
-    const figures = BUILDS.some((build) => build === broker)
+    const figures = KEPT.includes(broker)
       ? await (await contenders.kept(broker, setUp))?.()
       : await inScope(async (scope) => await (await setUp(scope))?.())
     if (figures !== undefined) readings.set(broker, figures)
