@@ -115,7 +115,11 @@ const clusterRow = (shape: Shape, qos: 0 | 1, rate: number): Row => ({
   name: `fleet on three nodes, ${shape}, QoS ${qos}`,
   seconds: 30,
   measure: async (contenders, seconds) => {
-    const trafficOf = (broker: BrokerName): Traffic => ({ ...fleetOf(broker, shape, qos, 'bursts'), rate, isSpread: true })
+    const trafficOf = (broker: BrokerName): Traffic => ({
+      ...fleetOf(broker, shape, qos, qos === 0 ? 'plain' : 'bursts'),
+      rate,
+      isSpread: true,
+    })
     const prepare: Prepare = (scope, contender, broker) => {
       unpin(contender)
       return steadily(trafficOf, seconds, broker === 'NATS' ? WARM_UP_SECONDS : CLUSTER_WARM_UP_SECONDS)(scope, contender, broker)

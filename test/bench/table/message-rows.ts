@@ -81,7 +81,10 @@ function clusterRow(name: string, traffic: Traffic, figuresOf: (cost: TrafficCos
         return run
       })
       const cost = await run?.(seconds)
-      if (cost !== undefined) readings.set(subject, { ...figuresOf(cost), 'bytes on the wire a message': cost.wireBytes / cost.sent })
+      if (cost === undefined) continue
+      // Under light traffic, the heartbeats of the idle subjects would distort the byte count.
+      const wire = traffic.rate === undefined && { 'bytes on the wire a message': cost.wireBytes / cost.sent }
+      readings.set(subject, { ...figuresOf(cost), ...wire })
     }
     return readings
   }
