@@ -7,7 +7,13 @@ import type { MetaService } from '#meta'
 import { AuditLog } from '#server'
 import type { NodeView } from '../wiring/admin.ts'
 
-export function composeAudit(ports: Ports, { nodeId }: Config, { process }: NodeView, { kvShards }: MetaService, tenants: TenantDirectory): AuditLog {
+export function composeAudit(
+  ports: Ports,
+  { nodeId }: Config,
+  { process }: NodeView,
+  { kvShards }: MetaService,
+  tenants: TenantDirectory,
+): AuditLog {
   // A broker-only node empties `ports.disk` at every start.
   const audit = new AuditLog(ports, nodeId, kvShards, process?.historyDisk ?? ports.disk, tenants)
   process?.auditReloads?.(audit)

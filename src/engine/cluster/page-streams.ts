@@ -5,8 +5,8 @@
 //   request := id u32 | page request (read-wire)
 //   reply   := id u32 | last u8 | bytes          the answer (read-wire) is the bytes of all replies with the id
 //
-// A last reply without bytes means that the read has failed. The client then repeats it as a call, which reports the error. So it does
-// when the stream ends, as it does at once with an older host.
+// A last reply without bytes means that the read has failed. The client then repeats it as a call, which reports the error. It also
+// falls back to calls when the stream ends, which happens at once if the host runs an earlier release.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'

@@ -55,7 +55,13 @@ export const auditRoute = (
       // A deleted tenant may have had the same name.
       const ownId = caller.tenant === undefined ? undefined : tenants.named(caller.tenant)?.id
       const isVisible = ({ tenantId }: AuditEntry): boolean => caller.tenant === undefined || (ownId !== undefined && tenantId === ownId)
-      const { entries, next } = await log.find({ fromMs, toMs, after, limit, matches: (entry) => isVisible(entry) && matches(entry, query) })
+      const { entries, next } = await log.find({
+        fromMs,
+        toMs,
+        after,
+        limit,
+        matches: (entry) => isVisible(entry) && matches(entry, query),
+      })
       return { data: [...entries], meta: next === undefined ? {} : { next } }
     },
   )

@@ -41,7 +41,13 @@ export class AuditLog implements AuditRecorder, Component {
   #last = { timeMs: 0, counter: 0 }
 
   /** `disk` holds the spool file, and must survive a restart. */
-  constructor(ports: Pick<Ports, 'clock' | 'random' | 'logger'>, nodeId: number, shards: KvShards, disk: Disk, tenants: Pick<TenantDirectory, 'named'>) {
+  constructor(
+    ports: Pick<Ports, 'clock' | 'random' | 'logger'>,
+    nodeId: number,
+    shards: KvShards,
+    disk: Disk,
+    tenants: Pick<TenantDirectory, 'named'>,
+  ) {
     const { clock, logger } = ports
     const kv = shards.of('audit')
     this.#clock = clock
@@ -121,7 +127,8 @@ export class AuditLog implements AuditRecorder, Component {
     return { ...input, tenantId: input.tenant === undefined ? undefined : this.#tenants.named(input.tenant)?.id }
   }
 
-  #entryOf({ tenant = 'default', tenantId, actor, login, address, api, action, target, parameters, before, after }: AuditEvent): AuditEntry {
+  #entryOf(event: AuditEvent): AuditEntry {
+    const { tenant = 'default', tenantId, actor, login, address, api, action, target, parameters, before, after } = event
     const timeMs = Math.floor(this.#clock.realtime())
     this.#last = { timeMs, counter: timeMs === this.#last.timeMs ? this.#last.counter + 1 : 0 }
     return {

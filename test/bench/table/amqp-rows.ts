@@ -7,7 +7,8 @@ import { until } from '../../cluster/eventually.ts'
 import { processorUs, residentKiB } from '../../cluster/process-figures.ts'
 import type { TestScope } from '../../cluster/server-process.ts'
 import { type AmqpBrokerName, BUILDS, type Contenders } from './contenders.ts'
-import { type Figures, inScope, type Readings, type Row } from './row.ts'
+import type { Figures, Readings, Row } from './row.ts'
+import { inScope } from './scope.ts'
 
 const BODY_BYTES = 1024
 const QUEUE = 'bench'

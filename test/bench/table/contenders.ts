@@ -15,7 +15,7 @@ import { until } from '../../cluster/eventually.ts'
 import { MetaCluster } from '../../cluster/meta-cluster.ts'
 import { EXECUTABLE, freePort, ServerProcess, type TestScope } from '../../cluster/server-process.ts'
 import { idleTally, Peer } from './peer.ts'
-import { newScope } from './row.ts'
+import { newScope } from './scope.ts'
 
 /** 'other build': RobustMQ from the executable that `--beside` names. */
 export type BrokerName = Build | 'Mosquitto' | 'NATS' | 'RabbitMQ' | 'Aedes' | 'bare Node.js'

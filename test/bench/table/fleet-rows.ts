@@ -7,7 +7,8 @@ import type { TestScope } from '../../cluster/server-process.ts'
 import { type BrokerName, BUILDS, type Build, type Contender, type Contenders, unpin } from './contenders.ts'
 import { fsyncTimesMs } from './fsync-times.ts'
 import { gather, idleTally, Peer } from './peer.ts'
-import { type Figures, inScope, percentile, type Readings, type Row } from './row.ts'
+import { type Figures, percentile, type Readings, type Row } from './row.ts'
+import { inScope } from './scope.ts'
 import { connectClients, spentUs, type Traffic, type TrafficCost, type TrafficRun } from './traffic.ts'
 
 const DEVICES = 2000

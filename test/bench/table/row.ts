@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // A row of the table of `compare`: one scenario, measured on several subjects.
-import type { TestScope } from '../../cluster/server-process.ts'
 import type { Contenders } from './contenders.ts'
 
 /** Values by name and unit, such as 'p99 ms'. */
@@ -15,20 +14,6 @@ export interface Row {
   readonly seconds?: number
   /** One round. `seconds`: how long a load is measured. */
   measure(contenders: Contenders, seconds: number): Promise<Readings>
-}
-
-/** `stop` runs the cleanups that were registered with `context`, last one first. */
-export function newScope(): { readonly context: TestScope; stop(): Promise<void> } {
-  const cleanups: (() => Promise<void> | void)[] = []
-  const stop = async (): Promise<void> => {
-    for (const cleanup of cleanups.splice(0).reverse()) await cleanup()
-  }
-  return { context: { after: (cleanup) => void cleanups.push(cleanup) }, stop }
-}
-
-export function inScope<T>(use: (scope: TestScope) => Promise<T>): Promise<T> {
-  const { context, stop } = newScope()
-  return use(context).finally(stop)
 }
 
 /** The quantile `part` of values that are sorted in ascending order. */

@@ -7,7 +7,7 @@ import { processorUs } from '../../cluster/process-figures.ts'
 import type { TestScope } from '../../cluster/server-process.ts'
 import type { Contender } from './contenders.ts'
 import { type Endpoint, gather, Peer, type Tally } from './peer.ts'
-import { inScope } from './row.ts'
+import { inScope } from './scope.ts'
 
 export interface Traffic {
   /** 'pairs': each publisher has one subscriber. 'fan': each subscriber gets what all publishers send. */
