@@ -2,6 +2,7 @@
 // Sessions that are open but not stored yet (D-2502). A session that ends with its connection and has no will message leaves nothing
 // that must survive a crash, except that its uid is never reused. It takes an epoch from a reserved block, and is stored only if it
 // lasts for a second or a command needs its row.
+import { waitAtMost } from '#base/async/deadline'
 import { ignoreFailure } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
 import type { CloseSessionRequest, OpenSessionRequest } from '#contract/client/meta-client'
@@ -91,9 +92,11 @@ export class DeferredSessions {
     return deferred?.storing
   }
 
-  /** Ignores failures, so that sessions can be listed on a full disk. */
+  /** Ignores failures and waits only briefly, so that stored sessions can be listed while the disk is full or stalled. */
   async storeAll(): Promise<void> {
-    await Promise.all(Array.from(this.#sessions.values(), ({ session }) => this.store(session)?.catch(ignoreFailure)))
+    if (this.#sessions.size === 0) return
+    const stores = Array.from(this.#sessions.values(), ({ session }) => this.store(session)?.catch(ignoreFailure))
+    await waitAtMost(this.#clock, STORE_AFTER_MS, Promise.all(stores))
   }
 
   async #refill(group: GroupClient, block: Block, key: SessionKey): Promise<void> {

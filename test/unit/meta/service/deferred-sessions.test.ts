@@ -66,6 +66,20 @@ describe('deferred sessions', () => {
     assert.deepEqual([await storedOf(node, 'racing'), await node.service.sessionRecord(session)], [undefined, undefined])
   })
 
+  it('do not block a listing while writes are paused', async () => {
+    const node = await start()
+    const stored = await open(node.service, 'stored', { expirySeconds: 1 })
+    await open(node.service, 'deferred')
+    for (const group of node.data) group.propose = () => {}
+    let listed: readonly Session[] | undefined
+    void node.service.sessions(undefined, 10).then((sessions) => {
+      listed = sessions
+    })
+    for (const timer of node.clock.timers.filter(({ cancelled }) => !cancelled)) timer.fire()
+    await node.idle()
+    assert.deepEqual(listed, [stored])
+  })
+
   it('are taken over by another open, which fences them', async () => {
     const node = await start()
     const first = await open(node.service, 'twice')
