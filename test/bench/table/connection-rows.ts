@@ -41,7 +41,7 @@ async function holdIdle({ port, pids, stop }: Contender, { first, count }: Clien
   const peers = await gather(count, (index) => connect(first + index))
   const figures = {
     'resident KiB each': (residentKiB(broker).now - before.kib) / count,
-    'connects a processor second': (count / (processorUs(broker) - before.us)) * 1e6,
+    'connections per CPU second': (count / (processorUs(broker) - before.us)) * 1e6,
   }
   for (const peer of [...early, ...peers]) peer.close()
   await stop()

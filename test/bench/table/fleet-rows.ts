@@ -84,7 +84,7 @@ const steadily =
   }
 
 const steadyFigures = ({ processorUs, sent, received, timesMs, missing }: TrafficCost): Figures => ({
-  'in and out a processor second': ((sent + received) / processorUs) * 1e6,
+  'messages in and out per CPU second': ((sent + received) / processorUs) * 1e6,
   'p50 ms': percentile(timesMs, 0.5),
   'p99 ms': percentile(timesMs, 0.99),
   'p99.9 ms': percentile(timesMs, 0.999),
@@ -221,7 +221,7 @@ const visitRow: Row = {
       return async () => {
         const beforeUs = spentUs(contender)
         const count = await visit(contender, seconds)
-        return { 'processor us a connection': (spentUs(contender) - beforeUs) / count }
+        return { 'CPU us per connection': (spentUs(contender) - beforeUs) / count }
       }
     }
     return measureEach(contenders, prepare, undefined, [...BROKERS, 'bare Node.js'])

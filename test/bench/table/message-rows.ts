@@ -21,7 +21,7 @@ async function warmUp(contender: Contender): Promise<void> {
   for (const qos of [0, 1] as const) await runTraffic(contender, pairs(1, qos, { rate: 1000 }), 0, 8)
 }
 
-const loneFigures = ({ processorUs, sent, missing }: TrafficCost): Figures => ({ 'processor us a message': processorUs / sent, missing })
+const loneFigures = ({ processorUs, sent, missing }: TrafficCost): Figures => ({ 'CPU us per message': processorUs / sent, missing })
 
 const scatteredFigures = (cost: TrafficCost): Figures => ({
   'p50 ms': percentile(cost.timesMs, 0.5),
@@ -30,7 +30,7 @@ const scatteredFigures = (cost: TrafficCost): Figures => ({
 })
 
 const batchFigures = ({ processorUs, sent, received, missing }: TrafficCost): Figures => ({
-  'in and out a processor second': ((sent + received) / processorUs) * 1e6,
+  'messages in and out per CPU second': ((sent + received) / processorUs) * 1e6,
   missing,
 })
 
@@ -83,7 +83,7 @@ function clusterRow(name: string, traffic: Traffic, figuresOf: (cost: TrafficCos
       const cost = await run?.(seconds)
       if (cost === undefined) continue
       // Under light traffic, the heartbeats of the idle subjects would distort the byte count.
-      const wire = traffic.rate === undefined && { 'bytes on the wire a message': cost.wireBytes / cost.sent }
+      const wire = traffic.rate === undefined && { 'wire bytes per message': cost.wireBytes / cost.sent }
       readings.set(subject, { ...figuresOf(cost), ...wire })
     }
     return readings
