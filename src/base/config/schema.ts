@@ -121,7 +121,7 @@ export const SCHEMA = section('', {
       min: 1,
       max: 5,
       isOdd: true,
-      text: 'Replication factor in a cluster. A message is acknowledged once a quorum of replicas has it on disk, so 3 tolerates one failure and 5 tolerates two. Other nodes follow without voting.',
+      text: 'Replication factor in a cluster. A message is acknowledged once a quorum of replicas has it on disk, so 3 tolerates one failure and 5 tolerates two. Further copies do not vote.',
     }),
     defaultCopies: integer({
       default: 3,
@@ -213,7 +213,7 @@ export const SCHEMA = section('', {
       text: 'Bytes per second of messages, logs and metadata verified in the background to detect corruption early; 0 turns it off.',
     }),
     retention: section(
-      'Retention of stored messages; the first limit reached applies. When disk space runs low (limits.disk_free_min), fully consumed messages are deleted first, then the oldest. Sessions that lose unread messages are notified.',
+      'Retention of stored messages; the first limit reached applies. When disk space runs low (limits.disk_free_min), fully consumed messages are deleted first, then the oldest. The broker logs each session that loses unread messages.',
       {
         maxAge: duration({ default: '7d', min: '1s', max: '36500d', reload: true, text: 'Older messages are deleted.' }),
         maxBytes: size({

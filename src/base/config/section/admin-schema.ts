@@ -8,7 +8,7 @@ import { OIDC } from './oidc-schema.ts'
 const REGISTRY_ACCESS_LEVELS = ['none', 'read', 'register'] as const
 export type RegistryAccessLevel = (typeof REGISTRY_ACCESS_LEVELS)[number]
 
-export const ADMIN = section('The admin API. Operator accounts are separate from MQTT users.', {
+export const ADMIN = section('The admin API. Operator accounts are separate from the users of clients.', {
   password: secret({
     default: '',
     pattern: /^$|^.{8,1024}$/su,

@@ -7,7 +7,7 @@ import { secret } from '../secret-key.ts'
 const URL_PATTERN = /^$|^https?:\/\/[^\s/?#]+\S*$/
 const URL_EXPECTED = 'a URL that begins with http:// or https://, or nothing'
 
-export const ALARM = section('Node alarms: memory, disk, open files, event loop, missing replicas, clock skew.', {
+export const ALARM = section('Notifications of alarms, such as low disk space or missing replicas.', {
   webhook: secret({
     default: '',
     pattern: URL_PATTERN,

@@ -24,8 +24,8 @@ export const SESSION_STORAGE = {
 export const SESSION_RULES = tables(
   'Session storage by client. The first table whose conditions all match applies when a client connects.',
   {
-    users: optional(texts({ example: ['probes'], ...NAMES, text: 'User names. A trailing * matches any rest.' })),
-    clientIds: optional(texts({ example: ['probe-*'], ...NAMES, text: 'Client ids. A trailing * matches any rest.' })),
+    users: optional(texts({ example: ['probes'], ...NAMES, text: 'User names. A trailing * matches any suffix.' })),
+    clientIds: optional(texts({ example: ['probe-*'], ...NAMES, text: 'Client ids. A trailing * matches any suffix.' })),
     listeners: optional(
       texts({
         example: ['ws'],
