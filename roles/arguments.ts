@@ -47,7 +47,8 @@ export type Command =
   | ({ readonly kind: 'recover' } & ConfigOptions)
   | ({ readonly kind: 'archive-restore' } & ArchiveRestoreOptions)
   | ({ readonly kind: 'run' | 'check' | 'print-config' } & ConfigOptions & StartOptions)
-  | { readonly kind: 'version' | 'help' }
+  | { readonly kind: 'help' }
+  | { readonly kind: 'version'; readonly isVerbose: boolean }
   /** Internal: only a node starts workers and the QUIC process. */
   | { readonly kind: 'worker' | 'quic' }
   /** Internal: started by `startNode`. */
@@ -79,7 +80,7 @@ export const HELP = `Usage: robustmq [[--config] FILE] [--set section.key=value]
   --print-config           print the configuration in effect, with the source of each value, and exit
   --hash-password [FORM]   read a password from the terminal or standard input, print its password_hash for [[security.users]], and exit;
                            FORM is scrypt (default), scram-sha-256 or scram-sha-512
-  -V, --version            print the version and exit
+  -V, --version            print the version and exit; with --verbose, also the commit and the build
   -h, --help               print this help and exit
 
 Exit codes: 0 clean stop, 1 failure, 2 invalid usage or configuration.
@@ -93,6 +94,7 @@ const OPTIONS: readonly Option[] = [
   option('printConfig', '--print-config'),
   { ...option('hashPassword', '--hash-password'), arity: (following) => following.length },
   option('version', '-V --version'),
+  option('verbose', '--verbose'),
   option('help', '-h --help'),
 ]
 
@@ -108,7 +110,8 @@ export function parseArguments(argv: readonly string[]): Command {
   const args = new ParsedArgs(tokenize(argv, OPTIONS), hintFor)
   const settings = args.texts('set')
   if (args.has('help')) return { kind: 'help' }
-  if (args.has('version')) return { kind: 'version' }
+  if (args.has('version')) return { kind: 'version', isVerbose: args.has('verbose') }
+  if (args.has('verbose')) return invalidUsage('--verbose needs --version; for a detailed log, use --set log.level=debug')
   // Checked first: the stray argument in `--set key value` may be a secret, which no error message may echo.
   if (settings.some((setting) => !setting.includes('=')))
     return invalidUsage('--set takes section.key=value as one argument; quote it if it contains spaces')

@@ -9,8 +9,9 @@ import { renderEffective } from '#base/config/text/render'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
+import { BUILD, VERSION } from '#base/version'
 import { CTL_USAGE, type CtlCommand, loadImportCommand, runAdminCommand, runBenchCommand, runMessageCommand, type Shell } from '#cli'
-import { createSecretFile, NodeFileReader, readProgramFile, runQuic } from '#runtime'
+import { createSecretFile, NodeFileReader, readProgramCommit, runQuic } from '#runtime'
 import { type Command, type ConfigOptions, type HashAlgorithm, HELP, parseArguments } from './arguments.ts'
 import { hashPassword, readPassword } from './command/hash-password.ts'
 import { promptForPassword } from './command/password-prompt.ts'
@@ -54,7 +55,8 @@ async function main(command: Command): Promise<void> {
       process.stdout.write(HELP)
       return process.exit(EXIT.clean)
     case 'version':
-      process.stdout.write(`robustmq ${version()}\n`)
+      process.stdout.write(`robustmq ${VERSION}\n`)
+      if (command.isVerbose) process.stdout.write(`commit ${readProgramCommit() ?? 'unknown'}\nbuild ${BUILD}\n`)
       return process.exit(EXIT.clean)
     case 'hash-password':
       return process.exit((await hash(command.form)) ? EXIT.clean : EXIT.usage)
@@ -71,7 +73,6 @@ async function main(command: Command): Promise<void> {
         crashPath,
         crash,
         readAgain: (clock, running, runtime) => readAgain({ ...command, runtime }, clock, running),
-        version: version(),
         say: printError,
       })
     }
@@ -79,7 +80,7 @@ async function main(command: Command): Promise<void> {
       return await runEmbedded()
     case 'worker': {
       const { runWorker } = await import('./run-worker.ts')
-      if (await runWorker({ crashPath, crash, version: version(), say: printError })) return
+      if (await runWorker({ crashPath, crash, say: printError })) return
       printError('--worker is for processes that a node starts itself: set broker.workers')
       return process.exit(EXIT.usage)
     }
@@ -131,7 +132,6 @@ async function runEmbedded(): Promise<void> {
     crashPath,
     crash,
     readAgain: (_clock, _running, runtime) => withConnectors(readEmbedded(runtime)),
-    version: version(),
     say: printError,
     onReady: (addresses) => host.ready(portsOf(loaded, addresses)),
   })
@@ -280,8 +280,4 @@ function printError(line: string): void {
 /** Every unhandled error terminates the process. */
 function crash(reason: unknown): void {
   crashPath.crash(reason, EXIT.failure)
-}
-
-function version(): string {
-  return (JSON.parse(readProgramFile('package.json').toString()) as { readonly version: string }).version
 }

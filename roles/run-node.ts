@@ -12,8 +12,18 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isBrokerOnly } from '#base/node-kind'
 import type { Clock } from '#base/port/clock'
+import { VERSION } from '#base/version'
 import { RetryingDisk } from '#raft'
-import { applyMemoryVariables, descriptorLimit, NodeDisk, NodeFileReader, openDescriptors, programFiles, tuneCompiler } from '#runtime'
+import {
+  applyMemoryVariables,
+  descriptorLimit,
+  NodeDisk,
+  NodeFileReader,
+  openDescriptors,
+  programFiles,
+  readProgramCommit,
+  tuneCompiler,
+} from '#runtime'
 import { type ConfigTarget, type ConsoleFile, type MetricsSource, readConsole } from '#server'
 import { withAssignedId } from './cluster/assigned-id.ts'
 import { joinAsBroker } from './cluster/broker-node.ts'
@@ -54,7 +64,6 @@ export interface RunPorts {
   readonly crash: (reason: unknown) => void
   /** Rereads the file, environment and arguments. */
   readonly readAgain: (clock: Clock, ...now: Parameters<RereadConfig>) => Promise<ConfigResult>
-  readonly version: string
   readonly say: (line: string) => void
   /** Called with the addresses of the ready line. */
   readonly onReady?: (addresses: readonly string[]) => void
@@ -87,10 +96,7 @@ export interface WorkerControl {
 }
 
 /** Resolves once the node is serving, or was stopped during startup. */
-export async function runNode(
-  given: LoadedConfig,
-  { crashPath, crash, readAgain, version, say, onReady, worker }: RunPorts,
-): Promise<void> {
+export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain, say, onReady, worker }: RunPorts): Promise<void> {
   applyMemoryVariables()
   // A closed log pipe must not crash the node.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)
@@ -106,7 +112,7 @@ export async function runNode(
   worker?.attach({ stop, reload: () => reloader.request() })
   const { nodeId, roles, dataPath } = given.config
   const hasOwnId = roles.includes('meta') || given.settings.get('node_id')?.source.kind !== 'default'
-  early.logger.log('info', 'starting', { version, ...(hasOwnId && { node: nodeId }), roles: roles.join(' '), data: dataPath })
+  early.logger.log('info', 'starting', { version: VERSION, ...(hasOwnId && { node: nodeId }), roles: roles.join(' '), data: dataPath })
   try {
     await yieldToRecovery({ ...early, crash }, given)
     const files = new NodeFileReader()
@@ -128,7 +134,7 @@ export async function runNode(
     const ports = await openPorts(early, config, crash, worker ?? workers, isStandalone)
     crashPath.closeOnExit(ports.kv)
     early.logger.log('info', 'opened the data', { disk: ports.identity.diskId })
-    declareInfo(ports, config, version)
+    declareInfo(ports, config)
     const disk = new RetryingDisk(ports.disk, ports.clock, async () => {})
     const target = new RuntimeTarget(disk, reloader, read)
     const metrics = workers?.withMetrics(ports.metrics) ?? ports.metrics
@@ -148,7 +154,7 @@ export async function runNode(
     reloader.open()
     // Skipped in a cluster, where JIT compilation would delay acknowledgements whenever a node joins.
     if (worker !== undefined || isStandalone) tuneCompiler()
-    if (worker === undefined) process.stdout.write(`robustmq ${version} ready: ${node.addresses().join(', ')}\n`)
+    if (worker === undefined) process.stdout.write(`robustmq ${VERSION} ready: ${node.addresses().join(', ')}\n`)
     else worker.ready(metrics)
     onReady?.(node.addresses())
   } catch (error) {
@@ -178,6 +184,7 @@ function viewOf(
     process: {
       startedMs: clock.realtime(),
       cpu: { cores: availableParallelism(), seconds: cpuSeconds },
+      commit: readProgramCommit(),
       historyDisk,
       addresses: () => node.addresses(),
       settings: () => listEffective(reloader.running.settings),
@@ -236,7 +243,7 @@ async function stopAndExit(node: Node, say: RunPorts['say']): Promise<void> {
 }
 
 /** The conventional Prometheus info metric, for joining name and version labels to other metrics. */
-function declareInfo({ metrics }: RealPorts, config: Config, version: string): void {
-  const labels = { cluster: config.clusterName, node: String(config.nodeId), version }
+function declareInfo({ metrics }: RealPorts, config: Config): void {
+  const labels = { cluster: config.clusterName, node: String(config.nodeId), version: VERSION }
   metrics.gauge('robustmq_info', 'Always 1; the labels identify the node and its version.', () => 1, labels)
 }

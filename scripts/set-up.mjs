@@ -10,6 +10,7 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { build, isBuilt } from './set-up/build.mjs'
+import { recordCommit } from './set-up/commit.mjs'
 import { removeLinkToTemporaryClone } from './set-up/git-install.mjs'
 import { install, isInstalled } from './set-up/install.mjs'
 import { withLock } from './set-up/lock.mjs'
@@ -26,7 +27,7 @@ async function main(flags) {
   removeLinkToTemporaryClone(ROOT)
   const fresh = flags.includes('--fresh')
   const packagesOnly = flags.includes('--packages')
-  if (!fresh && !packagesOnly && isInstalled(ROOT) && isRocksdbProven(ROOT) && isBuilt(ROOT)) return
+  if (!fresh && !packagesOnly && isInstalled(ROOT) && isRocksdbProven(ROOT) && isBuilt(ROOT)) return recordCommit(ROOT)
 
   const say = (line) => process.stderr.write(`${line}\n`)
   const mention = flags.includes('--quiet') ? () => {} : say
@@ -35,6 +36,7 @@ async function main(flags) {
     await compileWhereNoBinary(ROOT, say)
     if (packagesOnly) return
     if (!isBuilt(ROOT)) await build(ROOT, mention)
+    recordCommit(ROOT)
     if (!isRocksdbProven(ROOT)) await provideRocksdb(ROOT, say)
   })
 }

@@ -33,7 +33,7 @@ spec:
         fsGroup: 1000
       containers:
         - name: robustmq
-          image: "robustmq:0.1.0"
+          image: "robustmq:0.2.0"
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:

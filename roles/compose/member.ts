@@ -8,7 +8,7 @@ import type { Config } from '#base/config/schema'
 import { hasLogs, isBrokerNode } from '#base/node-kind'
 import type { PeerTransport } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
-import { BUILD } from '#base/version'
+import { BUILD, VERSION } from '#base/version'
 import { type ClusterDeps, type ProtocolFactory, TenantTable } from '#broker'
 import type { AuditRecorder } from '#contract/client/audit'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
@@ -129,7 +129,7 @@ export function composeMember(
   const messaging = engine ? composeMessaging(ports, config, engine, services, { clusterDeps, replicas }) : withoutLogs(ports, config, host)
   const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf: statusQuery(client), queries: nodes }
   const placed = { ...all, ...logViewOf(host, engine, replicas, service, () => settings.isSettled) }
-  const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, cluster)
+  const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, cluster, view.process?.commit)
   const time = composeTime(clock, ports, service, cluster, timeViewOf(nodeId, others, metadata.group, host, placement))
   const settings: ClusterSettings = composeSettings(ports, config, view, service.tables, placement.profiles, cluster.worker !== undefined)
   const placementView = serveMembership(ports, cluster, config, view, service, placed, placement, audit)
@@ -323,6 +323,8 @@ function serveMembership(
     unready: view.unready(),
     zones: profiles.zones(),
     known: await placement.members(),
+    release: VERSION,
+    commit: view.process?.commit ?? '',
     build: BUILD,
   })
   const membership = new AdminService(() => meta().map(toAdministeredGroup), service.members, groupCountsOf(config), kept, nodes, health)

@@ -147,6 +147,7 @@ export function composePlacement(
   alarms: Alarms,
   groups: PlacedGroups,
   links: PlacementLinks,
+  commit: string | undefined,
 ): Placement {
   const { routes, replicas, meta, stripes, statusOf, logs, votesMax, knowsLeader, replicaModes: modes } = groups
   const { tables, members } = service
@@ -157,6 +158,7 @@ export function composePlacement(
   const diskPressure = (): DiskPressure | undefined => (service.supportsFormat9 ? groups.diskPressure() : undefined)
   const nodes = new NodeProfiles(ports, tables, incarnations, {
     ...profileOf(config, alarms),
+    commit,
     diskPressure,
     conf: () => root.status().conf,
     leads,

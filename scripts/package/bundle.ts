@@ -15,6 +15,7 @@ export interface Bundle {
 const PROGRAM = 'dist/roles/robustmq.cjs'
 /** Worker thread modules, which cannot import from the main script. */
 const THREADS: readonly string[] = ['dist/roles/config-thread.js', 'dist/roles/search-thread.js']
+const COMMIT = 'dist/program/COMMIT'
 const PAGES = 'dist/console'
 /** The path of the working RocksDB binary after set-up. */
 const ROCKSDB = 'node_modules/rocksdb/build/Release/leveldown.node'
@@ -29,7 +30,7 @@ const REQUIRE = `require = ((builtIn) => (name) => {
 const NO_DEPRECATION = 'process.noDeprecation = true;'
 
 export async function bundleProgram(root: string): Promise<Bundle> {
-  const assets = new Map([['package.json', readFileSync(path.join(root, 'package.json'))]])
+  const assets = new Map([[COMMIT, readFileSync(path.join(root, COMMIT))]])
   for (const page of readdirSync(path.join(root, PAGES))) assets.set(`${PAGES}/${page}`, readFileSync(path.join(root, PAGES, page)))
   const program = await bundle(root, PROGRAM, assets)
   for (const thread of THREADS) assets.set(thread, Buffer.from((await bundle(root, thread, assets)).script))

@@ -17,6 +17,7 @@ import {
   type MetaMember,
   type MetaMembers,
   type NodeHealth,
+  type ProgramIdentity,
 } from '#contract/client/meta-admin-client'
 
 /** RPC access to the cluster's nodes. */
@@ -31,13 +32,12 @@ export interface ClusterAccess {
 }
 
 /** `roles` and `unready` are absent when the node does not answer, or runs an earlier release. */
-export interface NodeSummary extends Partial<Pick<NodeHealth, 'roles' | 'unready'>> {
+export interface NodeSummary extends Partial<Pick<NodeHealth, 'roles' | 'unready'>>, ProgramIdentity {
   readonly node: NodeId
   /** A slow node did not answer in time, but the root leader is getting its heartbeats. */
   readonly state: 'up' | 'slow' | 'down'
-  /** The roles and the build that the node last reported, even if it does not answer. */
+  /** The roles that the node last reported. Like its program, they are known even if it does not answer. */
   readonly knownRoles?: readonly string[]
-  readonly build?: string
   readonly drained?: NonNullable<KnownNode['drained']>
   /** Absent if the node has none, or is a broker-only node that does not answer. */
   readonly zone?: string
@@ -216,12 +216,14 @@ function standingOf(
   known: KnownNode | undefined,
   report: NodeReport | undefined,
   problem: NodeProblem | undefined,
-): Pick<NodeSummary, 'state' | 'knownRoles' | 'build' | 'drained'> {
+): Pick<NodeSummary, 'state' | 'knownRoles' | 'drained' | keyof ProgramIdentity> {
   const state = report !== undefined ? 'up' : problem?.isTimeout === true && known?.isAlive === true ? 'slow' : 'down'
-  const { roles = [], build = '' } = report?.membership.health ?? known ?? {}
+  const { roles = [], release = '', commit = '', build = '' } = report?.membership.health ?? known ?? {}
   return {
     state,
     ...(roles.length > 0 && { knownRoles: roles }),
+    ...(release !== '' && { release }),
+    ...(commit !== '' && { commit }),
     ...(build !== '' && { build }),
     ...(known?.drained && { drained: known.drained }),
   }

@@ -33,6 +33,8 @@ export function clusterText({ clusterVersion, nodes, groups }: ClusterStatus, mo
 const NODE_DETAILS: readonly (readonly [title: string, of: (node: NodeSummary) => string | undefined])[] = [
   ['ZONE', ({ zone }) => zone],
   ['ROLES', ({ knownRoles }) => knownRoles?.join(',')],
+  ['RELEASE', ({ release }) => release],
+  ['COMMIT', ({ commit }) => commit],
   ['BUILD', ({ build }) => build],
   ['DRAINED', ({ drained }) => drained && `by ${drained}`],
 ]

@@ -54,13 +54,19 @@ export interface NodeZone {
   readonly zone: string
 }
 
+/** The program that a node runs. An unknown field is absent or '', as all are for releases before 0.2.0. */
+export interface ProgramIdentity {
+  /** The release number, such as '0.2.0'. */
+  readonly release?: string
+  readonly commit?: string
+  readonly build?: string
+}
+
 /** What the cluster knows about a member, whether or not it responds. */
-export interface KnownNode {
+export interface KnownNode extends ProgramIdentity {
   readonly node: NodeId
   /** Empty if the node has never reported them. */
   readonly roles: readonly string[]
-  /** As last reported; '' if unknown. */
-  readonly build: string
   /** Why the node is drained: by an operator, or for a long outage. */
   readonly drained: 'operator' | 'outage' | undefined
   /** Whether the root leader is getting its heartbeats. False for all nodes if there is no such leader. */
@@ -68,15 +74,14 @@ export interface KnownNode {
 }
 
 /** What a node reports about itself. */
-export interface NodeHealth {
+export interface NodeHealth extends ProgramIdentity {
   readonly roles: readonly string[]
   /** The reasons that /health/ready gives; empty when the node is ready. */
   readonly unready: readonly string[]
   /** The zones of this node and of all storage members, including members that are down. */
   readonly zones?: readonly NodeZone[]
-  /** All members. Absent from earlier releases, like `build`. */
+  /** All members. Absent from earlier releases. */
   readonly known?: readonly KnownNode[]
-  readonly build?: string
 }
 
 export interface MetaMembers {

@@ -8,10 +8,10 @@ import { isPlatformError, messageOf } from '#base/error'
 import { hasLogs, isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
-import { BUILD } from '#base/version'
+import { BUILD, VERSION } from '#base/version'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
-import type { KnownNode, NodeZone } from '#contract/client/meta-admin-client'
+import type { KnownNode, NodeZone, ProgramIdentity } from '#contract/client/meta-admin-client'
 import type { ConfState } from '#raft'
 import type { NodeIncarnations } from './broker-nodes.ts'
 import { COPIES_MIN, type Host } from './placement/balancer.ts'
@@ -20,7 +20,7 @@ export const PROFILES_TABLE = 'nodeDuties'
 export const DRAINED_TABLE = 'drainedNodes'
 const ROUND_MS = 1_000
 
-export interface NodeProfile extends Partial<DiskPressure> {
+export interface NodeProfile extends Partial<DiskPressure>, ProgramIdentity {
   readonly roles: readonly string[]
   /** The disk is nearly full, so the node should not lead any group. */
   readonly isFull?: boolean
@@ -31,7 +31,6 @@ export interface NodeProfile extends Partial<DiskPressure> {
   readonly zone?: string
   /** The node's `meta.replicas`, if it sets a limit. */
   readonly metaReplicas?: number
-  readonly build?: string
 }
 
 /** Why a node is drained. 'operator' lasts until the operator undoes it; 'away' lasts until the node is online again. */
@@ -53,6 +52,7 @@ export interface MemberRoles {
 export interface NodeProfilesDeps {
   readonly self: NodeId
   readonly roles: readonly string[]
+  readonly commit?: string | undefined
   readonly isFull: () => boolean
   /** Undefined if there is nothing to report. */
   readonly diskPressure?: () => DiskPressure | undefined
@@ -213,9 +213,14 @@ export class NodeProfiles implements Component {
     const incarnations = hasLeader ? await this.#incarnations.incarnations() : []
     const alive = new Set(incarnations.filter((incarnation) => !this.#incarnations.isFenced(incarnation)).map(({ node }) => node))
     return this.members().map((node) => {
-      const { roles = isBrokerNode(node) ? ['broker'] : [], build = '' } = this.#profiles.entries.get(String(node)) ?? {}
+      const {
+        roles = isBrokerNode(node) ? ['broker'] : [],
+        release = '',
+        commit = '',
+        build = '',
+      } = this.#profiles.entries.get(String(node)) ?? {}
       const drained = this.#isAway(node) ? 'outage' : this.#isDrained(node) ? 'operator' : undefined
-      return { node, roles, build, drained, isAlive: alive.has(node) }
+      return { node, roles, release, commit, build, drained, isAlive: alive.has(node) }
     })
   }
 
@@ -265,7 +270,7 @@ export class NodeProfiles implements Component {
   }
 
   async #reportProfile(): Promise<void> {
-    const { self, roles, isFull, keepsAll, machine, zone, metaReplicas } = this.#view
+    const { self, roles, isFull, keepsAll, machine, zone, metaReplicas, commit } = this.#view
     if (isBrokerNode(self)) return
     const { isShort, blocksQueues } = this.#view.diskPressure?.() ?? {}
     const own = {
@@ -277,6 +282,8 @@ export class NodeProfiles implements Component {
       ...(metaReplicas > 0 && { metaReplicas }),
       ...(isShort === true && { isShort }),
       ...(blocksQueues === true && { blocksQueues }),
+      release: VERSION,
+      ...(commit !== undefined && { commit }),
       build: BUILD,
     }
     const reported = this.#profiles.entries.get(String(self))
@@ -309,7 +316,7 @@ export class NodeProfiles implements Component {
 const ALL_ROLES: readonly string[] = ['meta', 'broker', 'engine']
 
 function readProfile(value: unknown): NodeProfile | undefined {
-  const { roles, isFull, keepsAll, machine, zone, metaReplicas, isShort, blocksQueues, build } = (value ?? {}) as Partial<
+  const { roles, isFull, keepsAll, machine, zone, metaReplicas, isShort, blocksQueues, release, commit, build } = (value ?? {}) as Partial<
     Record<keyof NodeProfile, unknown>
   >
   if (!Array.isArray(roles) || !roles.every((role) => typeof role === 'string')) return undefined
@@ -322,6 +329,8 @@ function readProfile(value: unknown): NodeProfile | undefined {
     ...(typeof metaReplicas === 'number' && { metaReplicas }),
     ...(isShort === true && { isShort }),
     ...(blocksQueues === true && { blocksQueues }),
+    ...(typeof release === 'string' && { release }),
+    ...(typeof commit === 'string' && { commit }),
     ...(typeof build === 'string' && { build }),
   }
 }

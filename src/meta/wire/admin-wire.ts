@@ -53,10 +53,13 @@ export function encodeMembersReply({ health, ...reply }: MetaMembers): Buffer {
 }
 
 export function decodeMembersReply(message: Buffer): MetaMembers {
-  const { roles, unready, zones, known: nodes, build, ...reply } = proto.MembersReply.decode(message)
+  const { roles, unready, zones, known: nodes, release, commit, build, ...reply } = proto.MembersReply.decode(message)
   if (roles.length === 0) return reply
   const known = nodes.map(({ drained, alive, ...node }) => ({ ...node, drained: DRAIN_REASONS[drained], isAlive: alive }))
-  return { ...reply, health: { roles, unready, ...(zones.length > 0 && { zones }), ...(build !== '' && { build, known }) } }
+  return {
+    ...reply,
+    health: { roles, unready, ...(zones.length > 0 && { zones }), ...(build !== '' && { release, commit, build, known }) },
+  }
 }
 
 export const encodeMovesReply = (moves: readonly ReplicaMove[]): Buffer =>

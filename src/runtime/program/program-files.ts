@@ -4,6 +4,7 @@
 import { readFileSync } from 'node:fs'
 import { getRawAsset, isSea } from 'node:sea'
 import { fileURLToPath } from 'node:url'
+import { isPlatformError } from '#base/error'
 import type { FileReader } from '#base/port/file-reader'
 import { fileError } from '../file/file-error.ts'
 
@@ -15,6 +16,16 @@ export function readProgramFile(name: string): Buffer {
     return isSingleBinary() ? Buffer.from(getRawAsset(name) as ArrayBuffer) : readFileSync(locate(name))
   } catch (cause) {
     throw fileError('read', name, cause as NodeJS.ErrnoException)
+  }
+}
+
+/** The git commit that the program was built from (scripts/set-up/commit.mjs). Undefined if it is unknown. */
+export function readProgramCommit(): string | undefined {
+  try {
+    return readProgramFile('dist/program/COMMIT').toString() || undefined
+  } catch (error) {
+    if (isPlatformError(error)) return undefined
+    throw error
   }
 }
 

@@ -22,6 +22,8 @@ import type { CpuUsage, NodeResources } from '../history/node-history.ts'
 export interface ProcessView {
   /** Has the reloads of the configuration recorded from now on. */
   readonly auditReloads?: (audit: AuditRecorder) => void
+  /** The git commit of the program, if known. */
+  readonly commit?: string | undefined
   readonly startedMs: number
   readonly cpu: CpuUsage
   /** Where the chart history is saved. */
@@ -102,11 +104,14 @@ const ZONE = z.string().optional().describe('Availability zone; absent if the no
 
 const BUILD_ID = z.string().describe('A hash of the sources, which tells apart programs of the same version.')
 
+const COMMIT = z.string().optional().describe('Git commit of the program, with "-dirty" if its sources were modified. Absent if unknown.')
+
 const NODE = z
   .object({
     nodeId: z.number().int(),
     clusterName: z.string(),
     version: z.string(),
+    commit: COMMIT,
     build: BUILD_ID,
     roles: z.array(z.string()),
     zone: ZONE,
@@ -133,6 +138,7 @@ const MEMBER = z
       ),
     drained: z.enum(['operator', 'outage']).optional().describe('Why the node is drained. Absent if it is in service.'),
     version: z.string().optional(),
+    commit: COMMIT,
     build: BUILD_ID.optional(),
     logBytes: z.number().int().optional().describe('Uncompressed size of the replicas of logs on the node.'),
     roles: z.array(z.string()).optional(),
@@ -218,7 +224,7 @@ function membersRoute(nodes: ClusterQueries, info: NodeInfo, clock: Clock): ApiR
       const { answers, missing } = await reports.all('show', [])
       const known = new Map((await info.members?.())?.map((member) => [member.node, member]))
       const silent = missing.map(async (node): Promise<z.input<typeof MEMBER>> => {
-        const { roles = [], zone, build, drained, isAlive = false } = known.get(node) ?? {}
+        const { roles = [], zone, release, commit, build, drained, isAlive = false } = known.get(node) ?? {}
         const state = isAlive && (await isSlow(node)) ? 'slow' : 'down'
         return {
           nodeId: node,
@@ -227,6 +233,8 @@ function membersRoute(nodes: ClusterQueries, info: NodeInfo, clock: Clock): ApiR
           drained,
           ...(roles.length > 0 && { roles: [...roles] }),
           zone,
+          ...(release && { version: release }),
+          ...(commit && { commit }),
           ...(build && { build }),
         }
       })
@@ -245,10 +253,11 @@ function membersRoute(nodes: ClusterQueries, info: NodeInfo, clock: Clock): ApiR
   )
 }
 
-function stateOf({ roles, zone, startedMs, unready, warnings, addresses, resources }: NodeInfo) {
+function stateOf({ commit, roles, zone, startedMs, unready, warnings, addresses, resources }: NodeInfo) {
   const reasons = [...unready()]
   return {
     version: VERSION,
+    commit,
     build: BUILD,
     roles: [...roles],
     ...(zone && { zone }),

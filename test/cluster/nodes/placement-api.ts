@@ -15,6 +15,8 @@ export interface Member {
   readonly drained?: string
   readonly roles?: readonly string[]
   readonly zone?: string
+  readonly version?: string
+  readonly commit?: string
   readonly build?: string
   readonly logBytes?: number
 }

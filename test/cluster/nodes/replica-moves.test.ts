@@ -103,7 +103,7 @@ test('an operator finds topics, watches and limits moves, and drains and removes
   await context.test('a paused node is slow until it misses its heartbeats, and keeps its roles and build when it is down', async () => {
     const { groups } = await picture(cluster)
     const paused = groups[0]?.leader === 3 ? 2 : 3
-    const { build } = (await memberAt(api, paused)) ?? {}
+    const { version, commit, build } = (await memberAt(api, paused)) ?? {}
     assert.match(build ?? '', /^[0-9a-f]{10}$/)
     process.kill(cluster.process(paused).pid, 'SIGSTOP')
     try {
@@ -115,7 +115,7 @@ test('an operator finds topics, watches and limits moves, and drains and removes
         },
         { what: 'the node is down', ...SLOW },
       )
-      assert.deepEqual(down, { nodeId: paused, answers: false, state: 'down', roles: ['meta', 'broker', 'engine'], build })
+      assert.deepEqual(down, { nodeId: paused, answers: false, state: 'down', roles: ['meta', 'broker', 'engine'], version, commit, build })
     } finally {
       process.kill(cluster.process(paused).pid, 'SIGCONT')
     }

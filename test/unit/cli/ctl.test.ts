@@ -56,11 +56,11 @@ describe('ctl cluster status', () => {
     cluster.down.add(3)
     const clock = new WaitingClock()
     const stateWith = async (isAlive: boolean, silenceMs: number): Promise<string | undefined> => {
-      cluster.known = [{ node: 3, roles: ['engine'], build: 'old', drained: 'operator', isAlive }]
+      cluster.known = [{ node: 3, roles: ['engine'], release: '0.2.0', commit: 'c0ffee', build: 'old', drained: 'operator', isAlive }]
       cluster.onSilence = async () => {
         clock.nowMs += silenceMs
       }
-      return /\n3 +h3:1 +(\w+) .* engine +old +by operator\n/.exec((await run(cluster, 'status', clock)).out)?.[1]
+      return /\n3 +h3:1 +(\w+) .* engine +0\.2\.0 +c0ffee +old +by operator\n/.exec((await run(cluster, 'status', clock)).out)?.[1]
     }
     assert.deepEqual([await stateWith(true, 0), await stateWith(false, 3000), await stateWith(true, 3000)], ['down', 'down', 'slow'])
     assert.match((await run(cluster, 'remove 3 --lose-messages', clock)).err, /node 3 is slow, not down/)

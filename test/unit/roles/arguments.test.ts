@@ -39,7 +39,9 @@ describe('arguments', () => {
 
   it('help and version', () => {
     for (const line of ['--help', '-h', '--config c.toml --help']) assert.deepEqual(parse(line), { kind: 'help' })
-    for (const line of ['--version', '-V']) assert.deepEqual(parse(line), { kind: 'version' })
+    for (const line of ['--version', '-V']) assert.deepEqual(parse(line), { kind: 'version', isVerbose: false })
+    for (const line of ['--version --verbose', '--verbose -V']) assert.deepEqual(parse(line), { kind: 'version', isVerbose: true })
+    assert.equal(parse('--verbose').kind, 'misused')
   })
 
   it('a usage error names the wrong argument', () => {

@@ -124,6 +124,7 @@ export const NODE_COMMANDS: readonly Command[] = [
       'ZONE zone',
       'STATE state',
       'DRAINED drained',
+      'COMMIT commit',
       'BUILD build',
     ),
   }),

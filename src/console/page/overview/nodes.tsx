@@ -41,10 +41,11 @@ export const NodeCards = ({ nodes, actionsOf }: NodeCardsProps) => (
 )
 
 /** Also known for a node that does not respond. */
-const Identity = ({ roles, zone, build, drained }: ClusterMember) => (
+const Identity = ({ roles, zone, commit, build, drained }: ClusterMember) => (
   <p class="identity muted small">
     {roles && <span title="Roles">{roles.join(', ')}</span>}
     {zone !== undefined && <span>Zone {zone}</span>}
+    {commit !== undefined && <span>Commit {commit}</span>}
     {build !== undefined && <span>Build {build}</span>}
     {drained !== undefined && <span class="pill warn">{drained === 'outage' ? 'Drained after an outage' : 'Drained'}</span>}
   </p>

@@ -131,6 +131,7 @@ const NodeInfo = ({ node, isClustered }: { readonly node: NodeStatus; readonly i
     <PropertyList
       rows={[
         ['Version', node.version],
+        ['Commit', node.commit ?? 'Unknown'],
         ['Node', String(node.nodeId)],
         ['Roles', node.roles.join(', ')],
         ['Uptime', formatSince(node.startedAt), `since ${formatTime(node.startedAt)}`],
