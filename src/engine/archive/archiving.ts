@@ -194,13 +194,14 @@ export class Archiving {
 
   warnings(): readonly string[] {
     const { access, archives, logs } = this.#context
-    const failures = [...access.warnings(), ...this.#payloads.warnings()]
+    const failures = [...access.warnings(), ...this.#payloads.warnings(), ...this.#series.warnings()]
     if (this.#plan.isEmpty) return failures
     const wanted = new Set(logs.all.flatMap(({ machine }) => [...machine.archive.wanted.keys()]))
     const unknown = [...wanted].filter((name) => archives.get(name) === undefined)
     return [
       ...unknown.map(
-        (name) => `topics name the archive '${name}', of which this node has no [[archive]] table: their messages stay on the local disk`,
+        (name) =>
+          `topics name the archive '${name}', of which this node has no [[archive]] table: their messages stay on the local disk, or are refused if the topic is external`,
       ),
       ...(logs.all.some(({ leading, machine }) => leading && machine.archive.blocksAppends) ? [BACKPRESSURE_WARNING] : []),
       ...failures,

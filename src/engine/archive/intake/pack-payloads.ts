@@ -62,6 +62,11 @@ export class PackPayloads {
     }
   }
 
+  /** Rejects if the log's packs are its only copy, and the archive's table does not lead to the cluster's store. */
+  async verifyStore(log: LogId, archive: string): Promise<void> {
+    if (isExternal(this.#context, log)) await this.#payloads.verify(archive)
+  }
+
   /** Leaves the batches in [from, to) that have lost a payload out of the log's packs. Returns the number of records known to be lost. */
   discard(machine: StripeMachine, from: Position, to: Position): number {
     if (from >= machine.tables.intake.end) return 0

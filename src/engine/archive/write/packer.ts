@@ -6,7 +6,7 @@ import { sleep } from '#base/async/sleep'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { expiryTime } from '#base/port/clock'
-import type { Position } from '#contract/client/engine-client'
+import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { Pack } from '../../log/archived/pack.ts'
 import type { Series } from '../../log/archived/series.ts'
@@ -66,7 +66,8 @@ export class Packer {
     const pack: Pack = { name, from: location.from, to, ...facts }
     let isAccepted = false
     try {
-      isAccepted = (await this.#put(series.archive, name, parts, isWanted)) && (await stripe.changeArchive({ ...extension, pack }))
+      isAccepted =
+        (await this.#put(machine.log, series.archive, name, parts, isWanted)) && (await stripe.changeArchive({ ...extension, pack }))
     } finally {
       if (!isAccepted) this.#sweeper.addCandidate(series.archive, name)
     }
@@ -77,11 +78,15 @@ export class Packer {
   }
 
   /** Retries with the same name and bytes, so that lost responses leave a single object. False if cancelled. */
-  async #put(archive: string, name: string, parts: readonly Buffer[], isWanted: () => boolean): Promise<boolean> {
+  async #put(log: LogId, archive: string, name: string, parts: readonly Buffer[], isWanted: () => boolean): Promise<boolean> {
     const { access, clock, random } = this.#context
     for (let retry = 0; isWanted(); retry++) {
       try {
-        await access.use(archive, 'writing', ({ store }) => store.put(name, parts))
+        await access.use(archive, 'writing', async ({ store }) => {
+          // A reload may have changed the archive's location since the last attempt.
+          await this.#payloads.verifyStore(log, archive)
+          await store.put(name, parts)
+        })
         return true
       } catch (error) {
         if (!isPlatformError(error, ERROR_CODES.notReady)) throw error

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reconciles series with the topic settings. A log's leader opens and closes series and drops expired packs.
 
+import { summarize } from '#base/alarms'
 import { expiryTime } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
+import { externalArchiveOf } from '#contract/client/stripe-set'
 import { archiveIdOf } from '#contract/record/external-record'
 import type { Pack } from '../../log/archived/pack.ts'
 import { PackList } from '../../log/archived/pack-list.ts'
@@ -19,6 +21,8 @@ const DROPPED_MAX = 256
 const NO_SELECTIONS: ReadonlyMap<string, Selection> = new Map()
 /** The size limit of a partition that keeps no record. */
 const KEEPS_NOTHING = 1
+const ARCHIVED_HISTORY =
+  'with external storage it would delete the messages that were archived earlier. Set retention.ms and retention.bytes to -1, or remove those messages with DeleteRecords or max_age'
 
 /** A log's selections under one plan. */
 interface Planned {
@@ -36,6 +40,12 @@ interface Expiry {
   readonly ageMs: number
   readonly oldest: Pack
 }
+
+/** `ALL_OTHERS` also tells the series of external records from those that were archived from a local topic. */
+const externalSelections = (archive: string, filters: readonly string[]): ReadonlyMap<string, Selection> =>
+  new Map([[archive, new Selection([...[...new Set(filters)].sort().map((filter) => ({ filter, isTaken: true })), ALL_OTHERS])]])
+
+const oldestWithPacks = ({ archive }: StripeMachine): Series | undefined => archive.series.find(({ progress }) => progress.packs > 0)
 
 export class SeriesReconciler {
   readonly #context: ArchiveContext
@@ -77,6 +87,19 @@ export class SeriesReconciler {
     for (const series of table.series) if (series.progress.packs > 0) await this.#expire(stripe, series)
   }
 
+  /** Names the external Kafka topics whose retention waits behind archived packs. */
+  warnings(): readonly string[] {
+    const { logs } = this.#context
+    const topics = new Set<string | undefined>()
+    for (const { machine } of logs.all) {
+      if (oldestWithPacks(machine)?.selection.takesAll !== false) continue
+      const { maxAgeMs = 0, maxBytes = 0 } = externalRetentionOf(this.#context, machine.log) ?? {}
+      if (maxAgeMs > 0 || maxBytes > 0) topics.add(logs.describe(machine.log)?.topic)
+    }
+    const problem = summarize([...topics].map((topic) => `the retention of the Kafka topic '${topic}' is suspended`))
+    return problem === undefined ? [] : [`${problem}: ${ARCHIVED_HISTORY}`]
+  }
+
   /** Drops an unreadable pack, from any replica. False if the series does not list it. */
   async dropCorrupt(stripe: Stripe, id: number, pack: Pack): Promise<boolean> {
     const series = stripe.machine.archive.get(id)
@@ -115,13 +138,15 @@ export class SeriesReconciler {
     const { tenant, topic, holdsQueues, holdsPartitions, archive } = this.#context.logs.describe(machine.log) ?? {}
     // The plan is the default tenant's.
     const isExempt = holdsQueues || holdsPartitions || tenant !== undefined
+    const store = topic === undefined || isExempt ? undefined : externalArchiveOf(plan.tableOf(topic))
+    if (store !== undefined && topic !== undefined)
+      return { plan, selections: externalSelections(store, [topic]), interim: undefined, until: 0 }
     if (archive === undefined || topic !== undefined)
       return { plan, selections: isExempt ? NO_SELECTIONS : plan.selections(topic), interim: undefined, until: 0 }
-    const selectionsOf = (filters: readonly string[]): ReadonlyMap<string, Selection> =>
-      new Map([[archive, new Selection([...[...new Set(filters)].sort().map((filter) => ({ filter, isTaken: true })), ALL_OTHERS])]])
     const filters = plan.externalFilters(archive)
     const earlier = machine.archive.openSeries(archive)?.selection.filters ?? []
-    return { plan, selections: selectionsOf(filters), interim: selectionsOf([...filters, ...earlier]), until: machine.end }
+    const interim = externalSelections(archive, [...filters, ...earlier])
+    return { plan, selections: externalSelections(archive, filters), interim, until: machine.end }
   }
 
   /** A topic that has lost its archive still packs its last pointers, next to their objects. */
@@ -130,13 +155,16 @@ export class SeriesReconciler {
     const topic = logs.describe(log)?.topic
     const archive = archives.all().find(({ name }) => archiveIdOf(name) === tables.intake.spans.at(-1)?.archive)
     if (topic === undefined || archive === undefined) return NO_SELECTIONS
-    return new Map([[archive.name, new Selection([{ filter: topic, isTaken: true }])]])
+    return externalSelections(archive.name, [topic])
   }
 
-  /** The number of leading packs that exceed an external partition's retention. Only its oldest series loses packs. */
+  /**
+   * The number of leading packs that exceed an external partition's retention. Only its oldest series loses packs, and not if they were
+   * archived while the topic was local: the retention then meant the local copies alone, and is typically far shorter than the history.
+   */
   #excessOf(machine: StripeMachine, series: Series, packs: readonly Pack[]): number {
     const policy = externalRetentionOf(this.#context, machine.log)
-    if (policy === undefined || machine.archive.series.find(({ progress }) => progress.packs > 0) !== series) return 0
+    if (policy === undefined || oldestWithPacks(machine) !== series || !series.selection.takesAll) return 0
     const { maxAgeMs, maxBytes } = policy
     const expiredBeforeMs = maxAgeMs > 0 ? expiryTime(this.#context.clock) - maxAgeMs : 0
     const packedTo = machine.archive.series.reduce((end, { progress }) => Math.max(end, progress.end), 0)

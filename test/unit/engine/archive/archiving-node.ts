@@ -25,6 +25,7 @@ export class ArchivingNode {
   /** What was written, by log. */
   readonly written = new Map<LogId, SeenRecord[]>()
   node = undefined as unknown as EngineNode
+  #all: readonly Archive[] = []
   #tables: readonly TopicArchiving[] = []
 
   static async start(tables: readonly TopicArchiving[], options: NodeOptions = {}): Promise<ArchivingNode> {
@@ -47,6 +48,11 @@ export class ArchivingNode {
     this.#tables = tables
     this.archives.setTopics(tables)
     this.engine.externalTopics.setTopics(tables)
+  }
+
+  /** Like a reload that gives the archive 'cold' another location. */
+  relocateCold(store: MemoryStore): void {
+    this.#all = this.#all.map((archive) => (archive.name === 'cold' ? { ...archive, store } : archive))
   }
 
   /** Restarts as after a kill: no work of the previous process continues. */
@@ -117,12 +123,12 @@ export class ArchivingNode {
       deleteAfterMs: 5 * SECOND,
       snapshotIntervalMs: NEVER,
     }
-    const all: readonly Archive[] = [
+    this.#all = [
       { name: 'cold', store: this.cold, ...settings },
       { name: 'warm', store: this.warm, ...settings },
     ]
     return {
-      archives: { all: () => all, get: (name) => all.find((archive) => archive.name === name) },
+      archives: { all: () => this.#all, get: (name) => this.#all.find((archive) => archive.name === name) },
       close: async () => {},
       kv: this.root,
       clusterName: 'plant',

@@ -172,6 +172,45 @@ test("a partition's retention time, retention size and trim remove its packs", a
   assert.deepEqual([await trimmed.read(), packsOf(trimmed)], [textsOf(27, 30), 1])
 })
 
+test("a partition's retention spares what was archived while the topic was local, until that is trimmed", async () => {
+  for (const limit of [{ maxAgeMs: 100 * SECOND }, { maxBytes: 100 }]) {
+    const log = await ExternalLog.partition({ ...KEEP_ALL, ...limit })
+    const { node } = log
+    node.setTopics([{ filter: 'orders', archive: 'cold' }])
+    await log.send(textsOf(0, 3))
+    await log.settle()
+    node.setTopics([ORDERS])
+    await log.send(textsOf(3, 9, 1000))
+    await log.settle()
+    node.setTopics([])
+    await node.pass(2 * SECOND)
+    assert.deepEqual(await log.read(), [...textsOf(0, 3), ...textsOf(3, 9, 1000)])
+    assert.match(node.archives.warnings().join(), /retention of the Kafka topic 'orders' is suspended/)
+
+    await node.during(node.engine.partitions.trim(log.id, 3))
+    await node.pass(5 * SECOND)
+    assert.ok(node.engine.extent(log.id).first > 3)
+    assert.deepEqual(node.archives.warnings(), [])
+  }
+})
+
+test('a pack whose upload is being retried does not follow a reload to a wrong store', async () => {
+  const log = await ExternalLog.stripe()
+  const { node } = log
+  await log.send(['kept'])
+  node.cold.isDown = true
+  await node.pass(AT_REST_MS)
+  node.relocateCold(node.warm)
+  await node.pass(3 * EPOCH_MS)
+  assert.deepEqual([...node.warm.objects.keys()], [])
+
+  node.cold.isDown = false
+  node.relocateCold(node.cold)
+  await log.settle()
+  await log.restart()
+  assert.deepEqual(await log.read(), ['kept'])
+})
+
 test('a trim inside an unpacked batch keeps the rest of that batch', async () => {
   const log = await ExternalLog.partition()
   await log.send(['a'])
