@@ -193,10 +193,9 @@ export class ClusterChange {
     return `node ${node} has rejoined and caught up`
   }
 
-  /** Resolves once the cluster has stored the drain. Only a refusal waits for the leaders, since a slow one may be the reason to drain. */
+  /** Resolves once the cluster has stored the drain. */
   async startDrain(node: NodeId): Promise<string> {
-    const isListed = ({ groups }: ClusterStatus): boolean => groups.some((group) => isMember(group, node))
-    if (!isListed(await this.#poll()) && !isListed(await this.#pollLeaders())) throw refused(`node ${node} is not a member`)
+    await this.#requireMember(node)
     await this.#onAnyNode((admin) => admin.drain(node, true))
     return `node ${node} is being drained: its replicas and leaderships move to other nodes, as far as those can take them`
   }
@@ -219,6 +218,7 @@ export class ClusterChange {
   }
 
   async undrain(node: NodeId): Promise<string> {
+    await this.#requireMember(node)
     await this.#onAnyNode((admin) => admin.drain(node, false))
     return `node ${node} is back in service: replicas are rebalanced within minutes`
   }
@@ -257,6 +257,12 @@ export class ClusterChange {
     return `node ${node} leads all groups${after.groups.every(({ leader }) => leader === node) ? '' : ' in which it votes'}`
   }
 
+  /** Only a refusal waits for the leaders, since a slow one may be the reason for a drain. */
+  async #requireMember(node: NodeId): Promise<void> {
+    const isListed = ({ groups }: ClusterStatus): boolean => groups.some((group) => isMember(group, node))
+    if (!isListed(await this.#poll()) && !isListed(await this.#pollLeaders())) throw refused(`node ${node} is not a member`)
+  }
+
   #addLearner(node: NodeId): Promise<ClusterStatus> {
     return this.#converge(
       (now) => [...operatorGroups(now).filter((group) => !isMember(group, node) && canHost(now, node, group)), ...groupsWithout(node, now)],
@@ -269,11 +275,14 @@ export class ClusterChange {
     )
   }
 
-  /** Discards the logs that have no quorum without the node. Throws unless `losesMessages` is set. */
+  /** Discards the logs that can never have a quorum without the node, which is down. Throws unless `losesMessages` is set. */
   async #dropLostLogs(node: NodeId, before: ClusterStatus, losesMessages: boolean): Promise<void> {
     const lost = groupsWithVoteOf(node, before).filter((log) => isLog(log) && !hasQuorum(log, before))
     const slow = before.nodes.find(({ node: other, state }) => state === 'slow' && lost.some(({ voters }) => voters.includes(other)))
     if (slow !== undefined) throw refused(`node ${slow.node} is slow, not down, so its logs are not lost: try again, or stop it first`)
+    // A log with three or more voters regains its quorum when the others return, whatever became of this node.
+    const recoverable = lost.filter(({ voters }) => voters.length > 2 || isRunning(node, before))
+    if (recoverable.length > 0) throw absentVotersError(node, recoverable, before)
     if (lost.length > 0 && !losesMessages) throw quorumLossError(node, lost)
     for (const { group } of lost) {
       await this.#onAnyNode((admin) => admin.dropLog(group), node)
@@ -508,6 +517,13 @@ const quorumLossError = (node: NodeId, lost: readonly GroupSummary[]): PlatformE
   refused(
     `node ${node} is unreachable, and without it ${describeGroups(lost)} would permanently lose quorum. Start the node and then remove it, or discard those messages with --lose-messages`,
   )
+
+/** The error for logs that lack a quorum because nodes other than `node` are down. */
+function absentVotersError(node: NodeId, logs: readonly GroupSummary[], status: ClusterStatus): PlatformError {
+  const absent = [...new Set(logs.flatMap(({ voters }) => voters))].filter((voter) => voter !== node && !isRunning(voter, status))
+  const needed = describeNodes(absent.length > 0 ? absent : [node])
+  return refused(`there is no quorum in ${describeGroups(logs)}: start ${needed} first. If that data is gone, see robustmq recover`)
+}
 
 const describeGroups = (groups: readonly GroupSummary[]): string =>
   groups.length === 1 ? `group ${groups[0]?.group}` : `${groups.length} groups, such as group ${groups[0]?.group}`
