@@ -56,6 +56,27 @@ suite('max_qos of a topic', { concurrency: true }, () => {
     assert.deepEqual(await client.subscribe(filters.map((filter) => ({ filter, options: 2 }))), [0, 0, 0, 1, 2, 2, 2])
   })
 
+  test('a persistent session that subscribes under a cap of 0 has a backlog once the cap is lifted', async () => {
+    const topic = broker.name()
+    const publisher = await broker.client()
+    const configure = async (settings: object): Promise<void> =>
+      assert.equal(
+        (await adminCall(broker.server, 'PUT', `/topic-settings/${topic}`, { settings: { filter: topic, ...settings } })).status,
+        200,
+      )
+    await configure({ max_qos: 0 })
+    const { client, clientId } = await broker.persistent()
+    assert.deepEqual(await client.subscribe(topic, 2), [1])
+    await client.disconnect()
+
+    await publisher.publish(topic, 'capped', { qos: 1 })
+    await configure({ max_qos: 2 })
+    await publisher.publish(topic, 'later', { qos: 1 })
+
+    const { client: resumed } = await broker.persistent({ clientId })
+    assert.deepEqual(factsOf(await resumed.receiveUntil('later')), ['later 1'])
+  })
+
   for (const level of ['zero', 'one'])
     test(`a QoS 2 message to '${level}' that is resent after a reconnect is delivered once`, async () => {
       const base = broker.name()

@@ -192,10 +192,14 @@ async function prepareUpTo(
   return { granted, concerned, reasonCodes, rulesVersion }
 }
 
-/** Lowers the requested QoS to `mqtt.max_qos`, and to the `max_qos` of the filter's topics. */
-function withGrantedQos({ context }: SessionCore, named: ResolvedRequest): ResolvedRequest {
+/**
+ * Lowers the requested QoS to `mqtt.max_qos`, and to the `max_qos` of the filter's topics. The latter leaves a persistent session QoS 1,
+ * because a QoS 0 subscription has no backlog: it would lose the messages that are stored before, despite or after the cap.
+ */
+function withGrantedQos({ context, persistent }: SessionCore, named: ResolvedRequest): ResolvedRequest {
   const { request } = named
-  const qos = Math.min(request.qos, context.config.maxQos, context.router.maxQosOf(parseShared(request.filter)?.filter ?? request.filter))
+  const topicCap = context.router.maxQosOf(parseShared(request.filter)?.filter ?? request.filter)
+  const qos = Math.min(request.qos, context.config.maxQos, Math.max(topicCap, persistent ? 1 : 0))
   return qos === request.qos ? named : { ...named, request: { ...request, qos: qos as typeof request.qos } }
 }
 
