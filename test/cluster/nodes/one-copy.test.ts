@@ -39,6 +39,13 @@ test('a topic with one copy is stored once, survives a drain with a kill, and wa
   await done(cluster.ctl('wait'))
   await subscribeAndLeave(portOf(1), 'reader', 1)
 
+  // Shared Kafka partitions cannot return to three copies, and the nodes say so.
+  const admin = await ConnectorApi.login(cluster.process(1).httpPort)
+  await admin.ask('PUT', '/topic-settings/devices', { settings: { filter: 'devices', replicas: 1, copies: 1 } })
+  await admin.ask('POST', '/kafka/topics', { name: 'devices', settings: { 'robustmq.model': 'shared' } })
+  await admin.ask('DELETE', '/topic-settings/devices')
+  await eventually(async () => assert.match(JSON.stringify(await admin.ask('GET', '/nodes')), /'devices' has fewer replicas or copies/))
+
   // The payload is stored once.
   const diskBytes = (): number => cluster.nodes.reduce((sum, node) => sum + sizeOf(cluster.directoryOf(node)), 0)
   const emptyBytes = diskBytes()

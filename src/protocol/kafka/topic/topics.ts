@@ -8,6 +8,7 @@ import { FilterList } from '#base/collection/filter-list'
 import type { Component } from '#base/component'
 import type { TopicRow } from '#base/config/topic-table'
 import type { LogDescription, LogId } from '#contract/client/engine-client'
+import { parseStripeSetKey } from '#contract/client/stripe-set'
 import type { KafkaContext } from '../context.ts'
 import { LeaderEpochs } from './leader-epochs.ts'
 import { OrphanLogs } from './orphan-logs.ts'
@@ -26,6 +27,7 @@ export interface KnownTopic extends KafkaTopic {
 }
 
 const SWEEP_PAUSE_MS = 60_000
+const FIXED_REDUNDANCY = 'a topic with robustmq.model=shared keeps those of its creation; move its clients to a new topic'
 
 export class Topics implements KafkaTopics, Component {
   readonly name = 'kafka topics'
@@ -115,15 +117,19 @@ export class Topics implements KafkaTopics, Component {
 
   /** A configuration file can have such conflicts, because it is read without knowing the topics. */
   warnings(): readonly string[] {
-    if (!this.#mqttTopics.some((table) => unsharedFeatureOf(table) !== undefined)) return this.#warnings
-    const warningOf = (effect: string, reason: string, isAffected: (topic: KafkaTopic) => boolean): readonly string[] => {
+    const warningOf = (effect: string, reason: string, isAffected: (topic: KnownTopic) => boolean): readonly string[] => {
       const problem = summarize(this.all().flatMap((topic) => (isAffected(topic) ? `the Kafka topic '${topic.name}' ${effect}` : [])))
       return problem === undefined ? [] : [`${problem}: ${reason}`]
     }
+    const general = [
+      ...this.#warnings,
+      ...warningOf('has fewer replicas or copies than configured', FIXED_REDUNDANCY, (topic) => this.#lacksRedundancy(topic)),
+    ]
+    if (!this.#mqttTopics.some((table) => unsharedFeatureOf(table) !== undefined)) return general
     const lacks = (feature: string) => (topic: KafkaTopic) =>
       topic.shared !== undefined && unsharedFeatureOf(this.#tables.first(topic.name)) === feature
     return [
-      ...this.#warnings,
+      ...general,
       ...warningOf('accepts no messages', EXTERNAL_NOT_COMPACTED, ({ name, rules }) => rules.isCompacted && this.isExternal(name)),
       ...warningOf('accepts no messages', notForShared('external storage'), lacks('external storage')),
       ...warningOf('is not archived', notForShared('archives'), lacks('archives')),
@@ -180,6 +186,15 @@ export class Topics implements KafkaTopics, Component {
   /** Whether the topic's [[topic]] table has `storage = "external"`. */
   isExternal(name: string): boolean {
     return this.#tables.first(name)?.storage === 'external'
+  }
+
+  /** Whether a shared topic would get more replicas or copies if it were created now. */
+  #lacksRedundancy({ name, replicas, shared }: KnownTopic): boolean {
+    const { partitions, liveness } = this.#context
+    if (shared === undefined || liveness === undefined) return false
+    const [actual, wanted] = [shared, partitions.shared.layoutOf(name, replicas)].map(({ set }) => parseStripeSetKey(set))
+    if (actual === undefined || wanted === undefined) return false
+    return actual.replicas < wanted.replicas || (actual.copies === 1 && wanted.copies === undefined)
   }
 
   #logsOf({ id, stripes }: View): readonly (LogId | undefined)[] {
