@@ -111,8 +111,8 @@ export async function stored(view: MessagingEngine, filter: string): Promise<rea
   return payloads
 }
 
-export async function enqueue({ queues }: MessagingEngine, queue: QueueId, text: string): Promise<void> {
-  const message = { headers: Buffer.alloc(0), payload: Buffer.from(text), priority: 0, ttlMs: undefined, origin: undefined }
+export async function enqueue({ queues }: MessagingEngine, queue: QueueId, text: string, headerBytes = 0): Promise<void> {
+  const message = { headers: Buffer.alloc(headerBytes), payload: Buffer.from(text), priority: 0, ttlMs: undefined, origin: undefined }
   assert.equal(
     await new Promise((resolve) => queues.enqueue(queue, message, { onEnqueued: (_, outcome) => resolve(outcome) }, 0)),
     'stored',

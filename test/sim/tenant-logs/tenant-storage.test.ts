@@ -198,3 +198,28 @@ it("the queues' disk budget blocks only the tenant that has used it up", async (
   const isBlocked = (tenant: TenantId) => cluster.as(tenant, cluster.host, (view) => view.queues.isBlocked)
   assert.deepEqual([await isBlocked(HOG), await isBlocked(NEIGHBOUR)], [true, false])
 })
+
+it('the headers of a queued message count until it is settled, also across a restart', async () => {
+  const cluster = await TenantCluster.start('a standalone node')
+  const kibibytes = () => cluster.on(cluster.host, (engine) => Math.floor(bytesOf(engine, HOG) / KIB))
+  const queue = await cluster.as(HOG, cluster.host, async (view) => {
+    const placed = await view.queues.place(1)
+    await view.queues.create(placed, { owner: 'test' })
+    for (const size of [1, 2, 4]) await enqueue(view, placed, 'x', size * KIB)
+    await view.queues.openHolder(() => {}).acquire(placed, 1)
+    return placed
+  })
+  const sizes = [await kibibytes()]
+  await cluster.restart()
+  for (const _ of range(0, 3)) {
+    sizes.push(await kibibytes())
+    await cluster.as(HOG, cluster.host, async ({ queues }) => {
+      const holder = queues.openHolder(() => {})
+      const leased = await holder.acquire(queue, 1)
+      assert.ok(leased !== 'deleted')
+      for (const message of leased.messages) holder.settle(queue, message, 'accept')
+      await holder.close()
+    })
+  }
+  assert.deepEqual([...sizes, await kibibytes()], [7, 7, 6, 4, 0])
+})

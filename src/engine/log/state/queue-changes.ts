@@ -76,8 +76,43 @@ export const SETTINGS: Codec<QueueSettings> = {
 }
 
 /** The messages of one priority that were never delivered: all records of the topic in [next, end). Never empty. */
-const BACKLOG = struct({ priority: uint, next: uint, end: uint, count: uint, bytes: uint, hasExpiry: bool })
-export type BacklogRow = ValueOf<typeof BACKLOG>
+export interface BacklogRow {
+  readonly priority: number
+  readonly next: Position
+  readonly end: Position
+  readonly count: number
+  /** Payload bytes. */
+  readonly bytes: number
+  /** For the storage quota, so 0 in the default tenant. Any other value needs data format 9. */
+  readonly headerBytes: number
+  readonly hasExpiry: boolean
+}
+
+/**
+ * A row's enumerated field also says whether `headerBytes` follows it: if so, its index is raised by the number of values. A new value
+ * must therefore get indexes after both halves.
+ */
+const withHeaderFlag = <Value>(values: readonly Value[]) =>
+  [false, true].flatMap((hasHeaderBytes) => values.map((value) => ({ value, hasHeaderBytes })))
+
+const EXPIRY_VARIANTS = withHeaderFlag([false, true])
+
+const BACKLOG: Codec<BacklogRow> = {
+  write(writer, row) {
+    writer.varint(row.priority).varint(row.next).varint(row.end).varint(row.count).varint(row.bytes)
+    if (row.headerBytes > 0) writer.varint(Number(row.hasExpiry) + 2).varint(row.headerBytes)
+    else bool.write(writer, row.hasExpiry)
+  },
+  read(reader) {
+    const priority = reader.varint()
+    const next = reader.varint()
+    const end = reader.varint()
+    const count = reader.varint()
+    const bytes = reader.varint()
+    const { value: hasExpiry, hasHeaderBytes } = reader.oneOf(EXPIRY_VARIANTS)
+    return { priority, next, end, count, bytes, hasExpiry, headerBytes: hasHeaderBytes ? reader.varint() : 0 }
+  },
+}
 
 const DEATH_REASONS = ['rejected', 'expired', 'overflow', 'failures'] as const
 export const DEATH_REASON = oneOf(DEATH_REASONS)
@@ -89,7 +124,8 @@ export const decodeHeld = (headers: Buffer): ValueOf<typeof HELD> =>
   decode(HELD, headers, (reason) => corruptLog(`a held dead letter ${reason}`))
 
 /** A dead letter's status is its reason. 'postponed' is requeued at the back, and needs data format 9. */
-const STATUS = oneOf(['requeued', 'leased', ...DEATH_REASONS, 'postponed'])
+const STATUSES = ['requeued', 'leased', ...DEATH_REASONS, 'postponed'] as const
+const STATUS_VARIANTS = withHeaderFlag(STATUSES)
 
 /** A message that has left the backlog and is not settled. */
 export interface MessageRow {
@@ -97,9 +133,11 @@ export interface MessageRow {
   readonly priority: number
   /** Payload bytes. */
   readonly size: number
+  /** As in `BacklogRow`. */
+  readonly headerBytes: number
   /** 0 for never. */
   readonly expiresMs: number
-  readonly status: ValueOf<typeof STATUS>
+  readonly status: (typeof STATUSES)[number]
   readonly attempt: number
   readonly failures: number
   /** The owner of a lease. */
@@ -115,26 +153,32 @@ export interface MessageRow {
 const MESSAGE: Codec<MessageRow> = {
   write(writer, row) {
     writer.varint(row.position).varint(row.priority).varint(row.size).varint(row.expiresMs)
-    STATUS.write(writer, row.status)
+    const status = STATUSES.indexOf(row.status)
+    if (row.headerBytes > 0) writer.varint(status + STATUSES.length).varint(row.headerBytes)
+    else writer.varint(status)
     writer.varint(row.attempt).varint(row.failures).varint(row.session).varint(row.holder).varint(row.serial)
     if (row.status === 'postponed') writer.varint(row.behind)
   },
   read(reader) {
-    const row = {
-      position: reader.varint(),
-      priority: reader.varint(),
-      size: reader.varint(),
-      expiresMs: reader.varint(),
-      status: STATUS.read(reader),
+    const position = reader.varint()
+    const priority = reader.varint()
+    const size = reader.varint()
+    const expiresMs = reader.varint()
+    const { value: status, hasHeaderBytes } = reader.oneOf(STATUS_VARIANTS)
+    return {
+      position,
+      priority,
+      size,
+      expiresMs,
+      status,
+      headerBytes: hasHeaderBytes ? reader.varint() : 0,
       attempt: reader.varint(),
       failures: reader.varint(),
       session: reader.varint(),
       holder: reader.varint(),
       serial: reader.varint(),
-      behind: 0,
+      behind: status === 'postponed' ? reader.varint() : 0,
     }
-    if (row.status === 'postponed') row.behind = reader.varint()
-    return row
   },
 }
 

@@ -14,6 +14,7 @@ export class Backlog implements BacklogRow {
   end: Position = 0
   count = 0
   bytes = 0
+  headerBytes = 0
   hasExpiry = false
   readonly #queue: Message['queue']
   /** A prefix of the backlog, without gaps. */
@@ -40,13 +41,15 @@ export class Backlog implements BacklogRow {
     this.end = record.position + 1
     this.count++
     this.bytes += record.payload.length
+    this.headerBytes += this.#queue.headerBytesOf(record)
     this.hasExpiry ||= record.expiresMs !== 0
   }
 
   shift(): void {
-    const { position, size } = must(this.#ahead.shift(), 'the head was read')
+    const { position, size, headerBytes } = must(this.#ahead.shift(), 'the head was read')
     this.count--
     this.bytes -= size
+    this.headerBytes -= headerBytes
     this.skipTo(this.head?.position ?? position + 1)
   }
 
@@ -71,7 +74,7 @@ export class Backlog implements BacklogRow {
     this.next = position
     if (position < this.end) return
     this.#truncate(0)
-    this.count = this.bytes = 0
+    this.count = this.bytes = this.headerBytes = 0
     this.hasExpiry = false
   }
 
@@ -87,6 +90,7 @@ export class Backlog implements BacklogRow {
 
   #readAhead(record: QueueRecord, cache: RecordCache): void {
     const message = new Message(this.#queue, record.position, this.priority, record.payload.length, record.expiresMs)
+    message.headerBytes = this.#queue.headerBytesOf(record)
     if (this.#ahead.size === 0) this.next = record.position
     this.#ahead.push(message)
     cache.add(message, record)

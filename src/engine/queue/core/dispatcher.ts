@@ -88,13 +88,14 @@ export class Dispatcher {
     { nowMs, hold }: StepTime,
     limits: QueueLimits,
     listener: LimitListener,
-    source?: RecordSource,
+    { source, countsHeaders }: { readonly source: RecordSource | undefined; readonly countsHeaders: boolean },
   ) {
     this.#listener = listener
     this.#log = {
       limits,
       entry: new EntryBuilder(table.header, end),
       cache: new RecordCache(limits.cacheBytes),
+      countsHeaders,
       unsettled: 0,
       nowMs,
       hold,

@@ -41,6 +41,7 @@ export class Lane implements BacklogRow {
   end: Position = 0
   count = 0
   bytes = 0
+  headerBytes = 0
   /** The letters before this position are being replayed. */
   replayEnd: Position = 0
   /** NEVER while a task is in flight. */
@@ -109,25 +110,27 @@ export class Lanes {
   }
 
   /** After a disaster recovery, a row can reach beyond the end of the log. */
-  restore({ priority, next, end, count, bytes }: BacklogRow): void {
-    const lane = Object.assign(this.#open(priority - LANE_PRIORITY), { end: Math.min(end, this.#entry.end) })
+  restore({ priority, next, end, count, bytes, headerBytes }: BacklogRow): void {
+    const lane = Object.assign(this.#open(priority - LANE_PRIORITY), { end: Math.min(end, this.#entry.end), headerBytes })
     this.#adjust(lane, count, bytes)
     this.skipTo(lane, next)
   }
 
-  hold({ letter, lanes, isCopy }: Forwarded): void {
+  hold({ letter, lanes, isCopy }: Forwarded, headerBytes: number): void {
     const { reason, origin, payload } = letter
     for (const [at, id] of lanes.entries()) {
       const lane = this.#lanes.get(id) ?? this.#open(id)
       const headers = encodeHeld({ reason, sequence: origin.sequence, isCopy: isCopy || at > 0, headers: letter.headers })
       this.#entry.append(lane.topic, { expiresMs: 0, headers, payload })
       lane.end = this.#entry.end
+      lane.headerBytes += headerBytes
       this.#adjust(lane, 1, payload.length)
     }
   }
 
   /** Removes the lane's first letter. */
-  shift(lane: Lane, position: Position, size: number): void {
+  shift(lane: Lane, position: Position, size: number, headerBytes: number): void {
+    lane.headerBytes -= headerBytes
     this.#adjust(lane, -1, -size)
     this.skipTo(lane, position + 1)
   }

@@ -8,6 +8,8 @@ import type { QueueRecord } from './entry-builder.ts'
 
 interface MessageOwner {
   readonly uid: number
+  /** The size of a message's headers, as the table counts it. */
+  headerBytesOf(message: Pick<QueueRecord, 'headers'>): number
   onEvicted(message: Message): void
 }
 
@@ -20,6 +22,7 @@ export class Message implements MessageRow {
   /** Only an unsettled message has a row in the table, and a meaningful `status`. */
   stage: 'backlog' | 'unsettled' | 'gone' = 'backlog'
   status: MessageRow['status'] = 'requeued'
+  headerBytes = 0
   attempt = 0
   failures = 0
   session = 0

@@ -22,6 +22,8 @@ export interface LogState {
   readonly limits: QueueLimits
   readonly entry: EntryBuilder
   readonly cache: RecordCache
+  /** False in the default tenant, which has no storage quota, and whose rows earlier releases must be able to read. */
+  readonly countsHeaders: boolean
   unsettled: number
   /** The expiry time of the current step. */
   nowMs: number
@@ -177,6 +179,10 @@ export class Queue {
     return this.inTransit < this.#unsettledMax() / 2
   }
 
+  headerBytesOf({ headers }: Pick<QueueRecord, 'headers'>): number {
+    return this.#log.countsHeaders ? headers.length : 0
+  }
+
   leases(): Message[] {
     return [...(this.#unsettled?.values() ?? [])].filter(({ status }) => status === 'leased')
   }
@@ -283,8 +289,9 @@ export class Queue {
       const { position, payload } = result.letter
       const message = this.#unsettled?.get(position)
       if (lane === undefined && message === undefined) continue
-      if (result.lanes.length > 0) this.#openLanes().hold(result)
-      if (lane !== undefined) this.#openLanes().shift(lane, position, payload.length)
+      const headerBytes = this.headerBytesOf(result.letter)
+      if (result.lanes.length > 0) this.#openLanes().hold(result, headerBytes)
+      if (lane !== undefined) this.#openLanes().shift(lane, position, payload.length, headerBytes)
       else if (message !== undefined) this.#removeDeadLetter(message)
       this.#log.entry.markDirty(this)
     }
@@ -296,11 +303,13 @@ export class Queue {
     for (const record of records) {
       if (record.position >= lane.replayEnd || !this.canReplay) break
       const message = new Message(this, record.position, lane.priority, record.payload.length, 0)
-      this.#openLanes().shift(lane, message.position, message.size)
+      const held = decodeHeld(record.headers)
+      message.headerBytes = this.headerBytesOf(held)
+      this.#openLanes().shift(lane, message.position, message.size, message.headerBytes)
       this.#log.cache.charge(costOf(record))
       this.#log.cache.add(message, record)
       message.serial = ++this.#lastDeadLetter
-      this.#setStatus(message, decodeHeld(record.headers).reason)
+      this.#setStatus(message, held.reason)
     }
     this.#log.entry.markDirty(this)
   }

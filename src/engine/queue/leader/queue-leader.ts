@@ -11,6 +11,7 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { LogId } from '#contract/client/engine-client'
 import type { QueueId, QueueOwner, QueueSettings, QueueStats } from '#contract/client/queue-client'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { Dispatcher, type LimitListener, type StepOutput, TICK_MS } from '../core/dispatcher.ts'
 import type { QueueLimit, QueueLimits } from '../core/limits.ts'
 import type { Queue, StepTime } from '../core/queue.ts'
@@ -87,7 +88,8 @@ export class QueueLeader {
       onLimit: (limit, queue) => this.#onLimit(limit, queue),
       onSessionTimeout: (node) => this.#limitLog.log('session', node, { log: log.id, node }),
     }
-    this.#dispatcher = new Dispatcher(log.table, log.end, stepTimeOf(deps.ports.clock), deps.limits, listener, log.source)
+    const options = { source: log.source, countsHeaders: (log.tenant ?? DEFAULT_TENANT) !== DEFAULT_TENANT }
+    this.#dispatcher = new Dispatcher(log.table, log.end, stepTimeOf(deps.ports.clock), deps.limits, listener, options)
     this.#submit(() =>
       this.#dispatcher.endSessions(({ node, boot }) => deps.boot === undefined || (node === deps.node && boot !== deps.boot)),
     )

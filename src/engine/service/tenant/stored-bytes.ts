@@ -6,7 +6,7 @@ import { type QueueTable, unsettledOf } from '../../log/state/queue-table.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { LogTable } from '../log-table.ts'
 
-/** The queue table has only the size of a message's payload. This stands for its properties and framing. */
+/** Stands for the framing and the delivery state of a queued message. */
 const QUEUED_OVERHEAD_BYTES = 64
 
 export class StoredBytes {
@@ -52,8 +52,10 @@ export class StoredBytes {
     if (known?.header === table.header) return known.bytes
     let bytes = 0
     for (const queue of table.queues.values()) {
-      for (const backlog of queue.progress?.backlogs ?? []) bytes += backlog.bytes + backlog.count * QUEUED_OVERHEAD_BYTES
-      if (queue.pages !== undefined) for (const { size } of unsettledOf(queue)) bytes += size + QUEUED_OVERHEAD_BYTES
+      for (const backlog of queue.progress?.backlogs ?? [])
+        bytes += backlog.bytes + backlog.headerBytes + backlog.count * QUEUED_OVERHEAD_BYTES
+      if (queue.pages !== undefined)
+        for (const { size, headerBytes } of unsettledOf(queue)) bytes += size + headerBytes + QUEUED_OVERHEAD_BYTES
     }
     this.#queued.set(table, { header: table.header, bytes })
     return bytes
