@@ -59,7 +59,8 @@ export function composeTenants(config: Config, { nodes, cluster, broker, ...deps
   const file = new FileTenants(ports, config, tenants, conflictOf)
   const routes = tenantRoutes({ table: tenants, conflictOf, isInFile: (name) => file.has(name) })
   const usage = usageRoute({ tenants, nodes, logSizes, instanceOf: (id) => instances.ifRunning(id) })
-  return { instances, eraser, routes: [...routes, usage], components: [file, eraser, exchange, monitor, instances] }
+  const components = [file.configuration, file, eraser, exchange, monitor, instances.configuration, instances]
+  return { instances, eraser, routes: [...routes, usage], components }
 }
 
 function sharedCluster(deps: ClusterDeps): TenantHost['cluster'] {

@@ -15,12 +15,20 @@ const RETRY_MS = 2_000
 
 export class FileTenants implements Component {
   readonly name = 'configured tenants'
+  /** Listed before this component, which then starts with the tables that the cluster has agreed on instead of the node's own. */
+  readonly configuration: Component = {
+    name: 'tenant tables',
+    start: async () => {},
+    stop: async () => {},
+    reload: (config) => this.#reload(config),
+  }
   readonly #table: TenantTable
   readonly #conflictOf: (name: string) => string | undefined
   readonly #retries: PeriodicTask
   /** The tables that are not stored yet, with the reason. */
   readonly #pending = new Map<Config['tenant'][number], string>()
   #rows: Config['tenant']
+  #isStarted = false
 
   constructor(
     { clock, crash }: Pick<Ports, 'clock' | 'crash'>,
@@ -39,19 +47,21 @@ export class FileTenants implements Component {
   }
 
   async start(): Promise<void> {
+    this.#isStarted = true
     this.#pending.clear()
     for (const row of this.#rows) this.#pending.set(row, 'in progress')
     await this.#store()
     if (this.#pending.size > 0 && !this.#retries.isRunning) this.#retries.start()
   }
 
-  async reload({ tenant: rows }: Config): Promise<void> {
+  async #reload({ tenant: rows }: Config): Promise<void> {
     if (isSame(rows, this.#rows)) return
     this.#rows = rows
-    await this.start()
+    if (this.#isStarted) await this.start()
   }
 
   async stop(): Promise<void> {
+    this.#isStarted = false
     this.#retries.stop()
   }
 

@@ -45,6 +45,13 @@ export class TenantInstances<Instance extends TenantInstance> implements Compone
   readonly name = 'tenants'
   /** Listed before the broker of `default`, so that a shutdown drains the clients of all tenants at once and waits for them here. */
   readonly drained: Component = { name: 'tenant shutdown', start: async () => {}, stop: () => this.#settled() }
+  /** Listed before this component, so that no instance starts with settings of the node that the cluster overrides. */
+  readonly configuration: Component = {
+    name: 'tenant configuration',
+    start: async () => {},
+    stop: async () => {},
+    reload: (config) => this.#reload(config),
+  }
   readonly #ports: Pick<Ports, 'clock' | 'logger' | 'crash'>
   readonly #table: TenantTable
   readonly #create: (tenant: Tenant, config: Config) => Instance
@@ -79,7 +86,7 @@ export class TenantInstances<Instance extends TenantInstance> implements Compone
     for (const id of [...this.#slots.keys()]) this.#reconcile(id)
   }
 
-  async reload(config: Config): Promise<void> {
+  async #reload(config: Config): Promise<void> {
     this.#config = config
     const problems: string[] = []
     for (const [id, instance] of this.running())

@@ -71,6 +71,19 @@ export const ARCHIVES: ListKey = {
   read: ({ archive }) => archive.map(archiveTerms).sort((a, b) => (a.name < b.name ? -1 : 1)),
 }
 
+export const dropsOldest = ({ onFull }: Config['tenant'][number]): boolean => onFull === 'drop-oldest'
+
+export const TENANTS: ListKey = {
+  kind: 'list',
+  path: 'tenant',
+  isVoter: isEngine,
+  read: ({ tenant }) =>
+    tenant
+      .filter(dropsOldest)
+      .map(({ name, storedBytes = 0 }) => ({ name, storedBytes }))
+      .sort((a, b) => (a.name < b.name ? -1 : 1)),
+}
+
 export const AGREED_KEYS: readonly (LimitKey | ListKey)[] = [
   limit('engine.retention.max_age', isEngine),
   limit('engine.retention.max_bytes', isEngine),
@@ -80,6 +93,7 @@ export const AGREED_KEYS: readonly (LimitKey | ListKey)[] = [
   limit('audit.max_bytes', isEngine),
   TOPICS,
   ARCHIVES,
+  TENANTS,
   limit('mqtt.session_expiry_max', isBroker),
   limit('mqtt.shared_persistent', isBroker),
   limit('mqtt_offline_message.max_age', isBroker),

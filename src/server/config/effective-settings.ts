@@ -6,7 +6,7 @@ import type { TopicRow } from '#base/config/topic-table'
 import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import { hasDurableLogs, hasLogs } from '#base/node-kind'
 import { copiesFor, STRIPE_REPLICAS } from '#contract/client/stripe-set'
-import { ARCHIVES, archiveTerms, isEngine, type LimitKey, type ListKey, TOPICS, valueAt } from './agreed-keys.ts'
+import { ARCHIVES, archiveTerms, dropsOldest, isEngine, type LimitKey, type ListKey, TENANTS, TOPICS, valueAt } from './agreed-keys.ts'
 import { highest, isEndorsed, objections, type Poll, type Vote } from './agreement.ts'
 
 /** The largest values that the keys accept. Unlike infinity, they can be shown to Kafka clients and in reports. */
@@ -38,8 +38,9 @@ export function effectiveSettings(own: Config, states: readonly KeyState[]): Eff
   const defaults = { replicas: Number(values.get('engine.default_replicas')), copies: Number(values.get('engine.default_copies')) }
   for (const state of lists)
     values.set(state.key.path, state.key === TOPICS ? topicsInEffect(own, state, defaults) : usableArchives(own, state))
+  for (const state of states) if (state.key === TENANTS) values.set(TENANTS.path, tenantsInEffect(own, state))
   const isDisputed = lists.some(isListDisputed)
-  const isPending = states.some(({ key, poll }) => key.isVoter === isEngine && poll.agreed === undefined)
+  const isPending = states.some(({ key, poll }) => key.isVoter === isEngine && key !== TENANTS && poll.agreed === undefined)
   const isSuspended = isDisputed || (isPending && hasDurableLogs(own.roles))
   const agreed = withValues(own, values)
   return {
@@ -114,6 +115,10 @@ function usableArchives({ archive }: Config, { rows = [] }: KeyState): Config['a
   })
 }
 
+/** Any node stores its tables for the whole cluster, so those that delete messages are left out until the engines agree on them. */
+const tenantsInEffect = ({ tenant }: Config, state: KeyState): Config['tenant'] =>
+  state.poll.agreed === undefined || isListDisputed(state) ? tenant.filter((row) => !dropsOldest(row)) : tenant
+
 function isListDisputed(state: KeyState): boolean {
   const { own, poll } = state
   if (poll.agreed === undefined) return objections(poll).length > 1
@@ -128,6 +133,8 @@ function differs(config: Config, { key, own, poll }: KeyState): boolean {
 
 function describeDifference(state: KeyState): string {
   const { key, own, poll } = state
+  if (key === TENANTS)
+    return 'the [[tenant]] tables with on_full = "drop-oldest" differ between this node and the engines, so it applies none of them'
   if (key.kind === 'list') {
     const effect = inherits(state) && !isListDisputed(state) ? "the cluster's tables apply" : 'retention is suspended'
     return `the [[${key.path}]] tables of this node differ from the cluster's, so ${effect}`

@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
+import { FileTenants } from '#broker'
 import { ClusterSettings } from '#server'
 import { Node } from '../../../../roles/node.ts'
 import { SILENT } from '../../../../roles/wiring/silent-logger.ts'
@@ -52,6 +53,8 @@ class Cluster {
   readonly clock = new HandClock()
   readonly roles = new Map<number, string>()
   readonly drained: number[] = []
+  /** The storage quota of each [[tenant]] table that a node has stored, in MiB. */
+  readonly storedQuotas: number[] = []
   readonly #tables = { 'node-settings': new SharedTable(), 'agreed-settings': new SharedTable() }
   readonly #members = new Map<number, Member>()
 
@@ -89,7 +92,14 @@ class Cluster {
     const follower = { name: 'engine', start: async () => {}, stop: async () => {}, reload: (config: Config) => void seen.push(config) }
     const member = { node: new Node(this.clock, SILENT), settings, seen, loaded }
     this.#members.set(id, member)
-    await member.node.start([settings, ...settings.followers.add([follower])])
+    const set = async (_: string, change: () => { storedBytes: number }) => this.storedQuotas.push(change().storedBytes / 2 ** 20)
+    const tenants = new FileTenants(
+      { clock: this.clock, crash: assert.fail },
+      loaded.config,
+      { named: () => undefined, set } as never,
+      () => undefined,
+    )
+    await member.node.start([settings, ...settings.followers.add([follower, tenants.configuration, tenants])])
     await this.pass(0)
   }
 
@@ -342,4 +352,20 @@ test('one copy is refused together with more than one replica', () => {
   assert.deepEqual(pathsOf('engine.default_copies=1'), ['engine.default_copies'])
   assert.deepEqual(pathsOf(TOPIC({ copies: 1 })), ['topic[0].copies'])
   assert.deepEqual(pathsOf(...ONE_COPY, TOPIC({ replicas: 3 })), [])
+})
+
+test('the file of one node never makes a tenant drop its messages', async () => {
+  const file = (size: string, onFull = 'drop-oldest') => [
+    `tenant=${JSON.stringify([{ name: 'acme', stored_bytes: size, on_full: onFull }])}`,
+  ]
+  for (const onFull of ['drop-oldest', 'reject']) {
+    const cluster = await Cluster.of(file('50MiB', onFull))
+    await cluster.start(4, file('1MiB'), 'broker')
+    await cluster.start(1, file('2MiB'))
+    await cluster.reload(2, file('2MiB'))
+    assert.deepEqual(new Set(cluster.storedQuotas.splice(0)), new Set([50]))
+    assert.ok(cluster.member(1).settings.isSettled)
+    await cluster.reload(3, file('2MiB'))
+    assert.deepEqual(new Set(cluster.storedQuotas), new Set([2]))
+  }
 })
