@@ -195,6 +195,10 @@ it('a role of single sign-on that names a tenant confines the session to that te
   const refused = await finishLogin(node, await beginLogin(node, issuer, 'bob'))
   assert.deepEqual([refused.status, refused.body.detail], [403, "the tenant 'acme' is suspended or does not exist"])
   await api.ask('PUT', '/tenants/acme', {})
+  const revoked = await signIn(node, issuer, 'bob')
+  assert.match(JSON.stringify(await api.ask('GET', '/sso-sessions')), /"name":"acme\+bob"/)
+  await api.ask('DELETE', `/sso-sessions/${encodeURIComponent('sso acme+bob')}`)
+  assert.equal((await call(node, 'GET', '/me', { token: revoked })).status, 401)
   const token = await signIn(node, issuer, 'bob')
   const statuses = () =>
     Promise.all(['/users', '/nodes', '/sso-sessions'].map(async (path) => (await call(node, 'GET', path, { token })).status))

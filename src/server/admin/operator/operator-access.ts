@@ -122,7 +122,7 @@ export class OperatorAccess implements Component {
     this.operators = tables.table('operators', readOperator)
     this.apiKeys = tables.table('api-keys', readApiKey)
     this.ofTenants = options.ofTenants
-    this.ssoSessions = new SsoSessions(ports, tables)
+    this.ssoSessions = new SsoSessions(ports, tables, this.ofTenants.tenants)
     this.#secrets = tables.table('admin-secrets', (value) => (typeof value === 'string' ? value : undefined))
   }
 

@@ -153,6 +153,7 @@ const sessionRoutes = (sessions: SsoSessions): readonly ApiRoute[] => [
       data: sessions.list().map(([id, { createdMs, expiresMs, ...session }]) => ({
         id,
         ...session,
+        name: sessions.nameOf(session),
         createdAt: formatRfc3339(createdMs),
         expiresAt: formatRfc3339(expiresMs),
       })),

@@ -4,7 +4,9 @@ import { z } from 'zod'
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
+import { qualifiedName } from '#base/tenant-name'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
+import type { TenantDirectory } from '#contract/client/tenant-directory'
 import { ROLES } from '#contract/http/route'
 import { callerNameOf } from './identity.ts'
 
@@ -34,8 +36,10 @@ const SWEEP_MAX = 32
 export class SsoSessions {
   readonly #table: ClusterTable<SsoSession>
   readonly #ports: Pick<Ports, 'clock' | 'random'>
+  readonly #tenants: Pick<TenantDirectory, 'numbered'>
 
-  constructor(ports: Pick<Ports, 'clock' | 'random'>, tables: Pick<ClusterTables, 'table'>) {
+  constructor(ports: Pick<Ports, 'clock' | 'random'>, tables: Pick<ClusterTables, 'table'>, tenants: Pick<TenantDirectory, 'numbered'>) {
+    this.#tenants = tenants
     this.#ports = ports
     this.#table = tables.table('sso-sessions', (value) => SESSION.safeParse(value).data)
   }
@@ -60,6 +64,12 @@ export class SsoSessions {
     return [...this.#table.entries].filter(([, { expiresMs }]) => expiresMs > nowMs).sort(([, a], [, b]) => a.createdMs - b.createdMs)
   }
 
+  /** The person's name as the audit log has it: 'acme+ann' for an operator of a tenant. */
+  nameOf({ name, tenantId }: Pick<SsoSession, 'name' | 'tenantId'>): string {
+    const tenant = tenantId === undefined ? undefined : this.#tenants.numbered(tenantId)
+    return tenant === undefined ? name : qualifiedName(tenant.name, name)
+  }
+
   /** Returns the id of the new session. Rejects with quotaExceeded if the table is full. */
   async open(session: SsoSession): Promise<string> {
     const current = this.list()
@@ -80,7 +90,10 @@ export class SsoSessions {
   /** Ends the session with this id, or all sessions with this name or subject. Returns how many there were. */
   async revoke(selector: string): Promise<number> {
     await this.refresh(selector)
-    const rows = this.list().filter(([id, { name, subject }]) => [id, name, callerNameOf(name), subject].includes(selector))
+    const rows = this.list().filter(([id, session]) => {
+      const names = [session.name, this.nameOf(session)]
+      return [id, session.subject, ...names, ...names.map(callerNameOf)].includes(selector)
+    })
     await this.#remove(rows)
     return rows.length
   }
