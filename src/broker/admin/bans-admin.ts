@@ -9,6 +9,7 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, RequestProblem, TIME, TIME_PARAM, tenantRoute } from '#contract/http/route'
 import { BAN_KINDS, type Ban } from '../security/ban-list.ts'
 import type { ManagedSecurity } from '../security/managed-security.ts'
+import type { Security } from '../security/security.ts'
 
 const KIND = z.enum(BAN_KINDS)
 const VALUE = z.string().min(1).max(1024)
@@ -23,7 +24,7 @@ const BAN = z
   })
   .meta({ id: 'Ban' })
 
-export function banRoutes(managed: ManagedSecurity, clock: Clock): readonly ApiRoute[] {
+export function banRoutes(managed: ManagedSecurity, security: Pick<Security, 'unmatchableUser'>, clock: Clock): readonly ApiRoute[] {
   const common = { tag: 'Bans' } as const
   return [
     tenantRoute(
@@ -53,6 +54,8 @@ export function banRoutes(managed: ManagedSecurity, clock: Clock): readonly ApiR
           throw new RequestProblem([
             { field: 'body.value', message: 'expected an address or network: 192.0.2.1, 192.0.2.0/24, 2001:db8::/32' },
           ])
+        const problem = kind === 'username' ? security.unmatchableUser(value) : undefined
+        if (problem !== undefined) throw new RequestProblem([{ field: 'body.value', message: problem }])
         const ban: Ban = { kind, value, reason, by: caller.name, createdMs: Math.floor(clock.realtime()), untilMs: until ?? 0 }
         await managed.bans.put(nameOf(kind, value), ban)
         await managed.applyNow()

@@ -7,6 +7,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, RequestProblem, tenantRoute } from '#contract/http/route'
 import type { ManagedSecurity, StoredRule, StoredTable } from '../security/managed-security.ts'
+import type { Security } from '../security/security.ts'
 import { splitTags, type User, type UserService } from '../security/user-service.ts'
 
 /** The ACL rules of the configuration file, which are read-only here. */
@@ -152,7 +153,12 @@ function changeRoutes(users: UserService): readonly ApiRoute[] {
   ]
 }
 
-export function ruleRoutes(managed: ManagedSecurity, file: () => FileSecurity, isUpgraded: () => boolean): readonly ApiRoute[] {
+export function ruleRoutes(
+  managed: ManagedSecurity,
+  security: Pick<Security, 'unmatchableUser'>,
+  file: () => FileSecurity,
+  isUpgraded: () => boolean,
+): readonly ApiRoute[] {
   const common = { tag: 'Rules', role: 'admin', params: z.object({ name: z.string().regex(/^[\w.-]{1,128}$/) }) } as const
   return [
     tenantRoute(
@@ -186,6 +192,8 @@ export function ruleRoutes(managed: ManagedSecurity, file: () => FileSecurity, i
         const reading = readRule(rule.table)
         if (reading.kind === 'refused')
           throw new RequestProblem(reading.problems.map(({ key, text }) => ({ field: key === '' ? 'body' : `body.${key}`, message: text })))
+        const problem = table.users?.map((user) => security.unmatchableUser(user)).find(Boolean)
+        if (problem !== undefined) throw new RequestProblem([{ field: 'body.users', message: problem }])
         // An older member would skip the rule as unreadable.
         if (table.groups !== undefined && !isUpgraded())
           throw new RequestProblem([{ field: 'body.groups', message: 'needs every member of the cluster to be upgraded' }])

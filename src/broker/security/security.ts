@@ -214,6 +214,11 @@ export class Security {
     return userNameOf(this.claims.localName(typed))
   }
 
+  /** Says why a rule or ban on this user would match no client. A token or a certificate can carry any name. */
+  unmatchableUser(userName: string): string | undefined {
+    return this.#certifiesAnywhere || this.#settings.authentication.jwt.length > 0 ? undefined : this.claims.prefixProblem(userName)
+  }
+
   /** Checks user name and password, or a token. */
   async login(given: Credentials, admission: ListenerAdmission): Promise<LoginVerdict> {
     if (this.claims.isForeign(given, admission)) return this.#count({ kind: 'refused' })

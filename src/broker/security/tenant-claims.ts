@@ -66,13 +66,13 @@ export class TenantClaims {
   }
 
   /**
-   * Whether the credentials could be meant for a tenant, such as a deleted one. They must be verified even where credentials are
-   * otherwise ignored, or the client would become an anonymous one of `default`.
+   * Whether the credentials could be meant for a tenant, such as a deleted or misspelled one. They must be verified even where
+   * credentials are otherwise ignored, or the client would become an anonymous one of `default`.
    */
   needsVerification({ userName, password }: Claim, admission: ListenerAdmission): boolean {
     if (this.#others === undefined) return this.#prefixOf(userName) === this.own
-    if ((admission.tenant ?? this.own) !== this.own || (this.hasOtherTenants && this.#prefixOf(userName) !== undefined)) return true
-    return password !== undefined && looksLikeToken(password) && this.othersTakeTokens(admission)
+    if ((admission.tenant ?? this.own) !== this.own || (this.hasOtherTenants && userNameOf(userName).includes('+'))) return true
+    return password !== undefined && looksLikeToken(password) && (this.hasOtherTenants || this.othersTakeTokens(admission))
   }
 
   /** Whether the listener has a JWT source of another tenant. */
@@ -84,6 +84,14 @@ export class TenantClaims {
   localName(userName: string): string {
     const split = this.own === DEFAULT_TENANT_NAME ? undefined : splitQualifiedName(userNameOf(userName))
     return split?.tenant === this.own ? split.name : userName
+  }
+
+  /** Says why nobody who logs in with this name has it here. */
+  prefixProblem(userName: string): string | undefined {
+    const local = this.localName(userName)
+    if (local !== userName) return `only a login has the prefix '${this.own}+'; within the tenant, the user is '${local}'`
+    const tenant = this.shadowingTenant(userName)
+    return tenant && `a name that begins with '${tenant}+' logs in to the tenant '${tenant}'; select that tenant, and omit the prefix`
   }
 
   #prefixOf(userName: string): string | undefined {

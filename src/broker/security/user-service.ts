@@ -64,7 +64,7 @@ export interface UserServiceDeps {
   readonly hasOtherLogins: () => boolean
   /** Whether clients of this cluster may log in by signature. */
   readonly hasSignatureLogins: () => boolean
-  readonly claims: Pick<TenantClaims, 'own' | 'shadowingTenant'>
+  readonly claims: Pick<TenantClaims, 'own' | 'prefixProblem'>
 }
 
 /** RabbitMQ's tools write the tags of a user as one string. */
@@ -102,8 +102,7 @@ export class UserService {
 
   /** Says why no user can have this name. */
   nameConflict(name: string): string | undefined {
-    const tenant = this.#deps.claims.shadowingTenant(name)
-    return tenant && `a name that begins with '${tenant}+' logs in to the tenant '${tenant}'; create the user there, without the prefix`
+    return this.#deps.claims.prefixProblem(name)
   }
 
   /** Creates or changes a user. Returns whether it is new. */

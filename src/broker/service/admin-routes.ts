@@ -78,8 +78,8 @@ export function brokerRoutes(
     ...moveRoutes(shared.moves),
     ...schemaRoutes(schemas, guards, new LoopShare(clock)),
     ...userRoutes(services.users, async () => (await allClients.anonymousCount()) + (await connections.anonymousCount())),
-    ...ruleRoutes(managed, file, () => meta.supportsFormat9),
-    ...banRoutes(managed, clock),
+    ...ruleRoutes(managed, shared.scopes.security, file, () => meta.supportsFormat9),
+    ...banRoutes(managed, shared.scopes.security, clock),
     ...protocols.flatMap(({ name, sessionAdmin }) =>
       sessionAdmin ? sessionAdminRoutes(services, sessionAdmin, { names, inspectors, connections, readers, sessionProtocol: name }) : [],
     ),

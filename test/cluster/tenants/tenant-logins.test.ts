@@ -96,12 +96,17 @@ describe('logins of tenants', () => {
     for (const tenant of TENANTS) await fixture.connect(MQTT, loginOf(tenant))
   })
 
-  test("no user of default can have a tenant's prefix", async () => {
+  test('no user, rule or ban can have a prefix that a login would remove', async () => {
     const { api } = started().at()
     const reserved = /logs in to the tenant 'acme'/
     await assert.rejects(api.ask('POST', '/users', { username: 'acme+x', password: 'a long password' }), reserved)
     const definitions = { users: [{ name: 'acme+x', password: 'a long password', tags: [] }] }
     await assert.rejects(api.ask('POST', '/amqp/definitions', definitions), reserved)
+    await assert.rejects(started().createUser('acme', 'acme+x'), /the user is 'x'/)
+    for (const within of [api, started().at(1, 'acme').api]) {
+      await assert.rejects(within.ask('POST', '/bans', { kind: 'username', value: 'acme+x' }), /400.*prefix/)
+      await assert.rejects(within.ask('PUT', '/rules/x', { permission: 'deny', action: 'all', users: ['acme+x'] }), /400.*prefix/)
+    }
     await started().connect(MQTT, await started().createUser('default', 'nobody+x'))
     await started().connect(MQTT, await started().createUser('acme', 'beta+x'))
   })

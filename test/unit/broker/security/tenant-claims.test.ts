@@ -72,6 +72,14 @@ test('a token goes to the source of its issuer and audience, and only to a tenan
 test("a name with a tenant's form is ignored like any other only in a cluster that never had a tenant", () => {
   const needs = (isInUse: boolean, userName: string) => claimsOf([], isInUse, {}).needsVerification({ userName }, DEFAULT_ADMISSION)
   assert.deepEqual([needs(false, 'acme+ann'), needs(true, 'acme+ann'), needs(true, 'ann')], [false, true, false])
+  for (const mistyped of ['Acme+ann', ' acme+ann', 'acme +ann', 'acme_eu+ann', '"acme+ann"', '+ann', 'acme\uff0bann'])
+    assert.deepEqual([needs(false, mistyped), needs(true, mistyped)], [false, true], mistyped)
+})
+
+test("a token is still verified after its tenant's source has left the configuration", () => {
+  const claim = { userName: 'any', password: tokenOf({ iss: 'cloud' }) }
+  const needs = (isInUse: boolean) => claimsOf([], isInUse, {}).needsVerification(claim, DEFAULT_ADMISSION)
+  assert.deepEqual([needs(false), needs(true)], [false, true])
 })
 
 test('each tenant queries only its own sources, in the configured order', () => {
