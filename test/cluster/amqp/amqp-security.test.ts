@@ -109,6 +109,14 @@ test('a node with users', { skip: withoutOpenssl }, async (context) => {
     renewed.updateSecret(Buffer.from(await tokenOf('other', '1h')), 'refresh').catch(() => {})
     assert.equal((await once(renewed, 'error'))[0].code, 530)
   })
+
+  await context.test('update-secret also replaces a token that never expires', async () => {
+    const connection = await login('app', await new SignJWT({ sub: 'app' }).setProtectedHeader({ alg: 'HS256' }).sign(Buffer.from(SECRET)))
+    await connection.updateSecret(Buffer.from(await tokenOf('app', '1h')), 'refresh')
+    const refused = once(connection, 'error').then(([{ code }]) => code)
+    const updated = connection.updateSecret(Buffer.from(await tokenOf('other', '1h')), 'refresh').catch(() => refused)
+    assert.equal(await Promise.race([refused, updated]), 530)
+  })
 })
 
 test('behind a proxy, the real address decides whether a password needs TLS', async (context) => {

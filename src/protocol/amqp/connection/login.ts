@@ -3,6 +3,7 @@
 import { hostOf, unmapped } from '#base/address'
 import { DEFAULT_ADMISSION } from '#base/config/listener'
 import type { Channel, ClientCertificate } from '#base/port/network'
+import { looksLikeToken } from '#base/token/token'
 import { type HandOverFailure, SaslLogin, type SaslPeer, type ScopeClient, type Security, TENANT_UNAVAILABLE } from '#broker'
 import { AmqpError } from '../codec/amqp-error.ts'
 import { decodeTable, stringOf } from '../codec/field-table.ts'
@@ -70,9 +71,10 @@ export class Login implements SaslPeer {
     throw outcome.isOverQuota === true ? new AmqpError('NOT_ALLOWED', outcome.why) : refuse(outcome.why, outcome.isRetriable)
   }
 
-  /** Renews a login that expires, such as a token. Other logins ignore the secret, as in RabbitMQ. */
+  /** Renews a token, even one that never expires. Other logins ignore the secret, as in RabbitMQ. */
   async updateSecret(secret: Buffer, clientId: string): Promise<void> {
-    if (this.sasl.expiresAtMs === Number.POSITIVE_INFINITY) return
+    const isToken = this.sasl.authorizedScope?.access.account?.outside !== undefined && looksLikeToken(secret)
+    if (!isToken && this.sasl.expiresAtMs === Number.POSITIVE_INFINITY) return
     if (this.sasl.isExchanging) throw new AmqpError('COMMAND_INVALID', 'the previous connection.update-secret is still in progress')
     this.sasl.select('PLAIN', clientId)
     const outcome = await this.sasl.respond(plainResponse(this.sasl.name ?? '', secret))
