@@ -284,7 +284,7 @@ export class ClientScope implements Expiring {
 
   /**
    * Accounts for a chunk or request that has been received, and returns whether the next one must wait. The tenant's rates count only
-   * `messageBytes`, so that they do not pause a consumer for its acknowledgements.
+   * `messageBytes`, the payloads with their headers, so that they do not pause a consumer for its acknowledgements.
    */
   charge(messages: number, bytes: number, messageBytes = bytes): Pause {
     if (this.#quota !== undefined && messages > 0) this.#flow.takeQuota(this.#quota, messages, messageBytes)
@@ -316,14 +316,14 @@ export class ClientScope implements Expiring {
     return this.#flow.resumed()
   }
 
-  /** Accounts for deliveries to the client. Returns whether the next ones must wait for the tenant's delivery rate. */
-  sent(messages: number, bytes: number): boolean {
+  /** Accounts for deliveries to the client, like `charge`. Returns whether the next ones must wait for the tenant's delivery rate. */
+  sent(messages: number, bytes: number, messageBytes = bytes): boolean {
     this.messagesOut += messages
     this.bytesOut += bytes
     this.#entry.traffic.sent(messages, bytes)
     if (this.#quota === undefined) return false
     this.#quota.messagesOut += messages
-    this.#deliveryTicket = this.#quota.take('deliveryByteRate', bytes)
+    this.#deliveryTicket = this.#quota.take('deliveryByteRate', messageBytes)
     return this.#deliveryTicket !== 0
   }
 

@@ -55,12 +55,13 @@ export class OperatorMessages implements MessageClient {
     // Deleting a retained message frees space, so an alarm does not prevent it.
     const refusal = retain && payload.length === 0 ? undefined : this.#scope.refusal()
     if (refusal !== undefined) throw new PlatformError(ERROR_CODES.quotaExceeded, `the message was not stored: ${refusal}; try again`)
-    this.#scope.charge(1, payload.length)
+    const outgoing = this.#outgoing(message)
+    this.#scope.charge(1, payload.length, payload.length + outgoing.headers.length)
     const lookup = retain && payload.length > 0 ? this.#scope.prepareRetained(this.#scope.target(topic)) : undefined
     // Messages of one request are submitted in order only if nothing yields.
     if (lookup !== undefined) await lookup
     const outcome = await new Promise<AppendOutcome>((resolve) => {
-      this.#scope.submit(this.#outgoing(message), { published: (_tag, how) => resolve(how) }, 0)
+      this.#scope.submit(outgoing, { published: (_tag, how) => resolve(how) }, 0)
     })
     if (outcome.kind === 'rejected' && outcome.reason === 'invalid') throw new PlatformError(ERROR_CODES.invalid, outcome.problem)
     if (outcome.kind === 'rejected')

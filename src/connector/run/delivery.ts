@@ -231,6 +231,7 @@ export class Delivery {
     scope?.sent(
       count,
       records.reduce((sum, { payload }) => sum + payload.length, 0),
+      records.reduce((sum, { headers, payload }) => sum + headers.length + payload.length, 0),
     )
     if (rate !== Number.POSITIVE_INFINITY) {
       const nowMs = clock.monotonic()

@@ -217,7 +217,7 @@ export class SourceRun implements Run {
       const { publisher } = this.#identity
       this.#waiting++
       const author = { clientId: undefined, address: `connector ${this.#definition.name}` }
-      this.#scope.charge(1, payload.length)
+      this.#scope.charge(1, payload.length, payload.length + headers.length)
       // Other sources acknowledge the message to a system that then deletes it.
       const qosFloor = this.ingest === undefined ? 1 : 0
       return this.#scope.submit({ topic, qos, qosFloor, retain, publisher, expiryMs, sequence, headers, payload, author }, owner, tag)

@@ -43,6 +43,7 @@ export class MarkedWriter {
     scope.charge(
       messages.length,
       messages.reduce((sum, { payload }) => sum + payload.length, 0),
+      messages.reduce((sum, { headers, payload }) => sum + headers.length + payload.length, 0),
     )
     const refused: Refusal[] = []
     for (const [index, outcome] of (await scope.submitAll(messages)).entries()) {

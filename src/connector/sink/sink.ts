@@ -124,9 +124,9 @@ export interface MarkedScope {
   gate(): string
   resumed(): Promise<void>
   /** Accounts for deliveries, and returns whether the next ones must wait for the tenant's rate. */
-  sent(messages: number, bytes: number): boolean
+  sent(messages: number, bytes: number, messageBytes?: number): boolean
   readonly deliveryWaitMs: number
-  charge(messages: number, bytes: number): void
+  charge(messages: number, bytes: number, messageBytes?: number): void
   precheck(message: OutgoingMessage): string | undefined
   submitAll(messages: readonly OutgoingMessage[]): Promise<readonly AppendOutcome[]>
 }

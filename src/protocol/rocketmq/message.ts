@@ -28,6 +28,15 @@ export const SYSTEM_PROPERTIES: ReadonlySet<string> = new Set(Object.values(PROP
 /** Added when the stored topic differs from the RocketMQ topic. */
 export const STORED_TOPIC = ORIGIN_PROPERTY.storedTopic
 
+/** The size of a message's body and of the properties that its producer chooses, as a tenant's rates count it. */
+export function messageBytesOf({ body, userProperties = [], systemProperties: system }: MessageInit<Message>): number {
+  let bytes = body?.length ?? 0
+  for (const entry of userProperties) bytes += Buffer.byteLength(entry?.key ?? '') + Buffer.byteLength(entry?.value ?? '')
+  for (const text of [system?.tag, system?.messageGroup, system?.traceContext, ...(system?.keys ?? [])])
+    bytes += Buffer.byteLength(text ?? '')
+  return bytes
+}
+
 export function storedPropertiesOf({ userProperties, systemProperties: system }: Message): readonly (readonly [string, string])[] {
   const stored = userProperties.map(({ key, value }) => [key, value] as const)
   const add = (name: string, value: string | undefined): void => {

@@ -199,6 +199,19 @@ describe('quotas', () => {
       check(`delivery_byte_rate slows down ${driver.name}`, { delivery_byte_rate: '16KiB' }, transfer)
     }
 
+    check('headers count towards the byte rates', {}, async ({ login }, name) => {
+      const [amqp, rocketmq, text] = [await fixture.connect(AMQP, login), await fixture.connect(ROCKETMQ, login), 'x'.repeat(10 * KIB)]
+      const channel = await amqp.open()
+      await channel.assertQueue('jobs', { durable: true })
+      await amqp.send('', 'jobs', 'x', { headers: { text } })
+      await channel.get('jobs', { noAck: true })
+      const reader = await rocketmq.subscribe('a')
+      await rocketmq.send('a', 'x', { traceContext: text })
+      await until(() => reader.values.length > 0)
+      for (const direction of ['received', 'sent'])
+        await untilMetric(node, `robustmq_tenant_bytes_${direction}_total{tenant="${name}"}`, (bytes) => bytes > 20 * KIB)
+    })
+
     check('HTTP gets 429 beyond a rate', { byte_rate: '1KiB' }, async ({ api }) => {
       await api.ask('POST', '/publish', { topic: 'a', payload: 'x'.repeat(256 * KIB) })
       await assert.rejects(api.ask('POST', '/publish', { topic: 'a', payload: 'x' }), /429.*quota byte_rate/)

@@ -48,7 +48,7 @@ export async function publish(deps: AdminDeps, vhost: string, given: AmqpMessage
   if (refusal !== undefined) throw new PlatformError(ERROR_CODES.quotaExceeded, `the message was not stored: ${refusal}; try again`)
   const problem = scope.checkSize(given.body.length)
   if (problem !== undefined) throw invalid('body.payload', problem)
-  scope.charge(1, given.body.length)
+  scope.charge(1, given.body.length, given.body.length + given.properties.length)
   const targets = topicSpace.targetsOf(authorizer, vhost, given, isMandatory)
   for (const target of targets) if (target.kind === 'destination' && target.refusal !== undefined) throw invalid('body', target.refusal)
   if (targets.length === 0) return { outcome: 'unroutable', targets }

@@ -74,7 +74,7 @@ export async function takeMessages(deps: AdminDeps, queue: Queue, options: TakeO
       receipts.push({ position: message.position, attempt: message.attempt })
       taken.push(copy)
       bytes += message.headers.length + copy.payload.length
-      authorizer?.scope.sent(1, message.payload.length)
+      authorizer?.scope.sent(1, message.payload.length, message.payload.length + message.headers.length)
     }
     if (isAbandoned()) return []
     settleAll(options.settlement)

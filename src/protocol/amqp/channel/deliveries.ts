@@ -329,7 +329,7 @@ export class Deliveries implements ConsumerOwner {
     }
     metrics.sent.add(1)
     const { scope } = this.#host.authorizer
-    if (scope.sent(1, message.payload.length)) this.#host.output.throttle(scope)
+    if (scope.sent(1, message.payload.length, message.payload.length + message.headers.length)) this.#host.output.throttle(scope)
     if (attempt > 1) metrics.redelivered.add(1)
     return tag
   }

@@ -67,7 +67,7 @@ export class Publisher implements EnqueueListener {
     const { deps, vhost, authorizer } = this.#host
     const { exchange, properties, body, isMandatory } = publication
     deps.metrics.received.add(1)
-    authorizer.scope.charge(1, body.length)
+    authorizer.scope.charge(1, body.length, body.length + properties.length)
     authorizer.requirePublish(exchange, peekUserId(properties))
     const problem = authorizer.scope.checkSize(body.length)
     if (problem !== undefined) throw new AmqpError('PRECONDITION_FAILED', problem)

@@ -116,7 +116,8 @@ export class OrderedWriter {
     const first = sent.findIndex((_, at) => outcomes[at] !== 'stored')
     const count = first < 0 ? sent.length : first
     this.#unconfirmed = this.#unconfirmed.slice(count)
-    for (const { message } of sent.slice(0, count)) this.#scope.charge(1, message.body.length)
+    for (const { message } of sent.slice(0, count))
+      this.#scope.charge(1, message.body.length, message.body.length + message.properties.length)
     return first < 0 ? fitting : { count, stop: stopAt(sent[first]?.targets ?? [], outcomes[first]) }
   }
 

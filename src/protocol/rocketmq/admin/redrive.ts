@@ -105,7 +105,7 @@ export class Redrive {
     for (let refusal = scope.refusal(); refusal !== undefined; refusal = scope.refusal())
       if (!(await move.mayRetry('unavailable'))) return move.stop(refusal)
     const appends = Array.from(copies.values(), ({ record: { headers, payload }, target }) => {
-      scope.charge(1, payload.length)
+      scope.charge(1, payload.length, payload.length + headers.length)
       return this.#writer.append({ topic: target.topic.filter, headers, payload })
     })
     const outcomes = await Promise.allSettled(appends)

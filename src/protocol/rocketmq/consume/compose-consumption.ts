@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Builds the methods of consumers, and answers their settings.
+
 import { Semaphore } from '#base/async/semaphore'
 import type { Component } from '#base/component'
 import { ignoreFailure, isPlatformError } from '#base/error'
@@ -14,6 +15,7 @@ import {
 import type { RocketmqContext } from '../context.ts'
 import type { Groups } from '../group/compose-groups.ts'
 import { RETRY_MULTIPLIER } from '../group/group.ts'
+import { messageBytesOf } from '../message.ts'
 import { type Caller, type ConsumerSettings, type Method, streaming, unary } from '../method.ts'
 import { CODE, OK, StatusError } from '../status.ts'
 import { messageQueueOf, readableTopic } from '../topic.ts'
@@ -64,7 +66,7 @@ export function composeConsumption(context: RocketmqContext, writer: TopicWriter
       const messages = await poll.run().catch(refuseAtLimit)
       if (messages.length === 0) return [{ status: { code: CODE.MESSAGE_NOT_FOUND, message: 'no new message' } }]
       metrics.delivered.add(messages.length)
-      for (const { body } of messages) scope.sent(1, body?.length ?? 0)
+      for (const message of messages) scope.sent(1, message.body?.length ?? 0, messageBytesOf(message))
       return [{ status: OK }, ...messages.map((message) => ({ message })), { deliveryTimestamp: timeOf(context.ports.clock.realtime()) }]
     }),
     ...settleMethods(deps),

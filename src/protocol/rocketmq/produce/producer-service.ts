@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The methods that producers call: SendMessage, EndTransaction and RecallMessage.
+
 import type { Counter } from '#base/port/metrics'
 import {
   EndTransactionRequest,
@@ -13,6 +14,7 @@ import {
 } from '#contract/proto/generated/rocketmq'
 import type { MessageInit } from '#contract/proto/message-codec'
 import type { RocketmqContext } from '../context.ts'
+import { messageBytesOf } from '../message.ts'
 import { type Caller, type Method, unary } from '../method.ts'
 import { combinedStatus, OK, StatusError, statusOf } from '../status.ts'
 import { type Topic, writableTopic } from '../topic.ts'
@@ -71,6 +73,7 @@ export class ProducerService {
     caller.scope.charge(
       request.messages.length,
       request.messages.reduce((sum, { body }) => sum + body.length, 0),
+      request.messages.reduce((sum, message) => sum + messageBytesOf(message), 0),
     )
     const entries = await Promise.all(
       this.#validate(request, caller).map(async (message) => {
