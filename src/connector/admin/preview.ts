@@ -9,9 +9,10 @@ import type { Value } from '#base/value/value'
 import type { FoundMessage, SearchClient } from '#contract/client/search-client'
 import type { SchemaCatalog } from '#schema'
 import type { Definition } from '../definition/definition.ts'
-import { decodeRecord, isDeletion, outputsOf, viewOf } from '../definition/transform.ts'
+import { decodeRecord, outputsOf, viewOf } from '../definition/transform.ts'
 import { RecordError } from '../sink/record-error.ts'
 import type { SinkRecord } from '../sink/sink.ts'
+import { isDeletion } from '../sink/template-bytes.ts'
 
 /** The outputs that are shown for one message, and the characters of its payload. */
 const OUTPUTS_SHOWN_MAX = 20

@@ -24,6 +24,7 @@ import { compileExpressions, type Expressions } from './expressions.ts'
 import { resolveTable, type SecretStores, stringsIn } from './secrets.ts'
 import { formatSettingError, settingErrorsIn } from './setting-error.ts'
 import { templateDefects } from './template-defects.ts'
+import { toleratingDeletions } from './transform.ts'
 
 export type ConnectorTable = Readonly<Record<string, unknown>>
 
@@ -186,6 +187,7 @@ function sinkDefinition(common: CommonDefinition, sink: SinkType, data: z.output
   return {
     ...common,
     defects: [...common.defects, ...filterDefects(common.filters), ...(size.records === 1 ? unbatchedDefects(data) : [])],
+    compute: sink.forwardsDeletions?.(common.settings) === true ? toleratingDeletions(common.compute) : common.compute,
     sink,
     key: data.key,
     start: data.start,

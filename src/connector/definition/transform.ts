@@ -7,6 +7,7 @@ import { type CompiledSchema, decodePayload, frameIdOf, type SchemaCatalog } fro
 import { WorkBudget } from '#search'
 import { RecordError } from '../sink/record-error.ts'
 import type { SinkRecord } from '../sink/sink.ts'
+import { isDeletion } from '../sink/template-bytes.ts'
 import type { Expressions } from './expressions.ts'
 
 export const ELEMENTS_MAX = 10_000
@@ -35,8 +36,17 @@ export async function decodeRecord(catalog: SchemaCatalog, choice: string, recor
   throw new RecordError(`decode: ${decoded.problem}`)
 }
 
-/** The removal of a retained message has nothing to decode. */
-export const isDeletion = ({ retain, payload }: SinkRecord): boolean => retain && payload.length === 0
+/** Leaves a deletion without fields if they need a payload, so that it does not become a dead letter. */
+export const toleratingDeletions = (compute: Expressions['compute']): Expressions['compute'] =>
+  compute &&
+  ((record, budget) => {
+    try {
+      return compute(record, budget)
+    } catch (error) {
+      if (error instanceof RecordError && isDeletion(record)) return record.fields
+      throw error
+    }
+  })
 
 /** `only` selects the output of a replayed dead letter, to which `where` does not apply again. Throws a RecordError. */
 export async function outputsOf(

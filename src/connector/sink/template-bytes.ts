@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Templates whose result replaces a stored value, such as a Redis field or a retained message. An empty string for a missing member would erase that value.
+import { parseValue, trimJson } from '#base/value/json'
 import { RecordError } from './record-error.ts'
 import { utf8Text } from './scalar.ts'
 import type { SinkRecord } from './sink.ts'
-import { fillTemplate, type Placeholder, placeholderName, type Template, valueAt } from './template.ts'
+import { fillTemplate, type Placeholder, placeholderName, quotedPlaces, type Template, valueAt } from './template.ts'
+
+/** The `quotedPlaces` of each template; empty unless it is a JSON object or array. */
+const jsonPlaces = new WeakMap<Template, readonly boolean[]>()
 
 /** Throws a RecordError for a value that is missing or null. */
 export function requiredText(value: unknown, placeholder: Placeholder): string {
@@ -12,18 +16,21 @@ export function requiredText(value: unknown, placeholder: Placeholder): string {
   return utf8Text(value)
 }
 
-/** Like `fillTemplate`, but binary data that makes up the whole template keeps its bytes. */
+/** Like `fillTemplate`, but binary data that makes up the whole template keeps its bytes, and no value can break out of JSON. */
 export function fillBytes(template: Template, record: SinkRecord, write = requiredText): string | Buffer {
   const [placeholder] = template.places
   if (placeholder === undefined || template.places.length > 1 || template.texts.join('') !== '')
-    return fillTemplate(template, record, write)
+    return fillTemplate(template, record, escapingJson(template, write))
   const value = valueAt(placeholder, record)
   return Buffer.isBuffer(value) ? value : write(value, placeholder)
 }
 
+/** Whether the message removes a retained one, and so has no payload to read. */
+export const isDeletion = ({ retain, payload }: SinkRecord): boolean => retain && payload.length === 0
+
 /** The payload that a bridge forwards. The deletion of a retained message stays a deletion. */
 export function payloadFor(template: Template | undefined, record: SinkRecord): Buffer {
-  if (template === undefined || (record.retain && record.payload.length === 0)) return record.payload
+  if (template === undefined || isDeletion(record)) return record.payload
   return fillPayload(template, record)
 }
 
@@ -31,4 +38,31 @@ export function payloadFor(template: Template | undefined, record: SinkRecord): 
 export function fillPayload(template: Template, record: SinkRecord): Buffer {
   const filled = fillBytes(template, record, (value, placeholder) => (value === null ? 'null' : requiredText(value, placeholder)))
   return typeof filled === 'string' ? Buffer.from(filled) : filled
+}
+
+/** Wraps `write` for one filling of the template. */
+function escapingJson(template: Template, write: typeof requiredText): typeof requiredText {
+  const quoted = jsonPlacesOf(template)
+  if (quoted.length === 0) return write
+  let at = 0
+  return (value, placeholder) => {
+    const text = write(value, placeholder)
+    if (quoted[at++] === true) return JSON.stringify(text).slice(1, -1)
+    if (typeof value !== 'string' && !Buffer.isBuffer(value)) return text
+    // Text that is one JSON value is inserted as that value: a whole payload, or a number from a topic level.
+    const parsed = parseValue(text)
+    if ('value' in parsed) return trimJson(text)
+    if (parsed.isLimit === true) throw new RecordError(`${placeholderName(placeholder)}: ${parsed.error}`)
+    return JSON.stringify(text)
+  }
+}
+
+function jsonPlacesOf(template: Template): readonly boolean[] {
+  let quoted = jsonPlaces.get(template)
+  if (quoted === undefined) {
+    const sample = template.texts.join('1')
+    quoted = /^\s*[{[]/.test(sample) && 'value' in parseValue(sample) ? quotedPlaces(template) : []
+    jsonPlaces.set(template, quoted)
+  }
+  return quoted
 }

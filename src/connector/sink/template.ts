@@ -127,6 +127,15 @@ export function fillTemplate(
   return text
 }
 
+/** For each placeholder, whether it stands between double quotes. */
+export function quotedPlaces({ texts }: Template): readonly boolean[] {
+  let isInside = false
+  return texts.slice(0, -1).map((text) => {
+    for (const _ of text.matchAll(/(?<!\\)(?:\\\\)*"/g)) isInside = !isInside
+    return isInside
+  })
+}
+
 /** A value as plain text. */
 export const textOf = (value: unknown): string =>
   typeof value === 'string'

@@ -63,6 +63,30 @@ test('rules', async (context) => {
     })
   })
 
+  await context.test('a value cannot change the structure of a JSON payload', async () => {
+    await api.set('json', { type: 'republish', filter: 'names', topic: 'named', payload: '{"quoted":"${payload.v}","bare":${payload.v}}' })
+    const texts = ['a","admin":"yes', '1,"admin":true', 'C:\\new\nline', '']
+    await publishAll(node.port, [
+      ...texts.map((v) => ['names', JSON.stringify({ v })] as const),
+      ['names', '{"v":1.10}'],
+      ['names', '{"v":"7"}'],
+    ])
+    await api.until('json', ({ written }) => written === 6)
+    const named = [...texts.map((v) => JSON.stringify({ quoted: v, bare: v })), '{"quoted":"1.10","bare":1.10}', '{"quoted":"7","bare":7}']
+    assert.deepEqual(await stored('named'), { named })
+  })
+
+  await context.test('deleting a retained input deletes its retained output', async () => {
+    const rule = { type: 'republish', filter: 'state/+', set: { n: 'payload.n' } }
+    await api.set('state', { ...rule, topic: 'mirror/${topic.1}', payload: '${fields.n}', retain: true })
+    await publishAll(
+      node.port,
+      ['{"n":1}', '', '{"n":2}'].map((payload) => ['state/a', payload, { retain: true }]),
+    )
+    await eventually(async () => assert.equal((await stored('mirror/a'))['mirror/a']?.at(-1), '2'))
+    assert.deepEqual(await stored('mirror/a'), { 'mirror/a': ['1', '', '2'] })
+  })
+
   await context.test('two rules that feed each other stop with one dead letter', async () => {
     await api.set('ping', { type: 'republish', filter: 'loop/a', topic: 'loop/b' })
     await api.set('pong', { type: 'republish', filter: 'loop/b', topic: 'loop/a' })

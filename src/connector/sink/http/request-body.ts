@@ -4,7 +4,7 @@ import { parseValue, stringifyValue, trimJson } from '#base/value/json'
 import { payloadOf } from '#contract/record/payload'
 import { utf8Text } from '../scalar.ts'
 import type { SinkRecord } from '../sink.ts'
-import { fillTemplate, type Placeholder, type Template, textOf } from '../template.ts'
+import { fillTemplate, type Placeholder, quotedPlaces, type Template, textOf } from '../template.ts'
 
 interface Body {
   readonly contentType: string
@@ -65,13 +65,4 @@ const looksLikeJson = ({ texts }: Template): boolean => /^\s*(\{|\[\s*["{[])/.te
 function payloadType(record: SinkRecord): string {
   if (record.json !== undefined) return JSON_TYPE
   return typeof payloadOf(record) === 'string' ? 'text/plain; charset=utf-8' : 'application/octet-stream'
-}
-
-/** For each placeholder, whether it stands between double quotes. */
-function quotedPlaces({ texts }: Template): readonly boolean[] {
-  let isInside = false
-  return texts.slice(0, -1).map((text) => {
-    for (const _ of text.matchAll(/(?<!\\)(?:\\\\)*"/g)) isInside = !isInside
-    return isInside
-  })
 }

@@ -9,7 +9,7 @@ import { MarkedWriter } from '../marked-writer.ts'
 import { encodeEach, RecordError } from '../record-error.ts'
 import { type LocalTopics, type Refusal, type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { fillTemplate, TEMPLATE } from '../template.ts'
-import { payloadFor, requiredText } from '../template-bytes.ts'
+import { isDeletion, payloadFor, requiredText } from '../template-bytes.ts'
 import { LEVELS_MAX, STRIP_PREFIX, topicFor } from '../topic-name.ts'
 
 /** A user property for each rule that a message has passed: 'CLUSTER/NAME'. */
@@ -122,7 +122,7 @@ function propertiesOf({ properties: set = {}, payload }: Settings, record: SinkR
   if (path.includes(rule)) throw new RecordError(`the message has returned to the rule '${name}', which would loop`)
   if (path.length >= RULES_MAX) throw new RecordError(`the message has already passed ${RULES_MAX} rules`)
   const userProperties = inherited.filter(([key]) => !isRouteProperty(key) && !Object.hasOwn(set, key))
-  for (const [key, template] of Object.entries(set)) {
+  for (const [key, template] of isDeletion(record) ? [] : Object.entries(set)) {
     const value = fillTemplate(template, record, requiredText)
     if (value.includes('\0') || Buffer.byteLength(value) > PROPERTY_BYTES_MAX)
       throw new RecordError(`the property '${key}' has a NUL or more than ${PROPERTY_BYTES_MAX} bytes`)
@@ -147,6 +147,7 @@ export const REPUBLISH_SINK = sinkType({
   secrets: [],
   needsFormat9: true,
   defects: defectsOf,
+  forwardsDeletions: ({ retain }) => retain,
   batch: () => ({ records: 1000, waitMs: 0 }),
   open: (settings, services) => new RepublishSink(settings, services),
   preview: (settings, record) => {
