@@ -75,7 +75,7 @@ export class SiteSession {
     const filters = peer.hello.down.map(({ filter }) => filter)
     const { link: saved, totals = NO_TOTALS } = found?.progress ?? {}
     const added = filters.filter((filter) => saved?.routes.some((route) => route.filter === filter) !== true)
-    const link = withRoutes(saved, filters, added.length === 0 ? [] : await offsetsAt(deps.store, added, 'latest'))
+    const link = withRoutes(saved, peer.hello.down, added.length === 0 ? [] : await offsetsAt(deps.store, added, 'latest'))
     const owner = deps.incarnation()
     const progress = { owner, filters, places: [], totals, link }
     const revision = await deps.progress.save(connectorNameOf(peer.site), found?.revision ?? 0, progress, owner)
@@ -88,11 +88,11 @@ export class SiteSession {
 
   /** Resolves when the connection has ended and the site is released. */
   async run(): Promise<void> {
-    const { connection, hello } = this.peer
+    const { connection, hello, site } = this.peer
     connection.admit(hello.byteRate)
-    connection.send({ type: 'welcome' })
+    connection.send({ type: 'welcome', site })
     const saving = this.#keepSaving()
-    await this.end.serve(connection)
+    await this.end.serve(connection, site)
     this.#saveSoon()
     await Promise.all([saving, this.end.stop()])
     await this.#save({ ...this.progress, owner: undefined })

@@ -24,6 +24,7 @@ const FIELD_BYTES_MAX = 65_535
 /** Within the years that RFC 3339 can express. */
 const TIME_MS_MAX = 2 ** 47
 const RETAIN = 4
+const INITIAL = 8
 
 export interface LinkMessage {
   readonly input: InputPlace | undefined
@@ -32,6 +33,8 @@ export interface LinkMessage {
   readonly properties: MessageProperties
   readonly qos: number
   readonly retain: boolean
+  /** One of the retained messages with which a route begins. */
+  readonly isInitial: boolean
   /** When the sender stored the message. */
   readonly timeMs: number
   /** The remaining lifetime, because the two clocks may differ; 0 for no expiry. */
@@ -78,7 +81,7 @@ export class BatchBuilder {
   }
 
   /** Throws a RecordError if no batch can carry the message. */
-  add({ input, topic, payload, properties, qos, retain, timeMs, lifetimeMs }: LinkMessage): void {
+  add({ input, topic, payload, properties, qos, retain, isInitial, timeMs, lifetimeMs }: LinkMessage): void {
     const { correlationData } = properties
     const json = JSON.stringify(
       correlationData === undefined ? properties : { ...properties, correlationData: correlationData.toString('base64') },
@@ -92,7 +95,7 @@ export class BatchBuilder {
       source,
       position - this.#position,
       this.#indexIn(this.#topics, topic),
-      qos | (retain ? RETAIN : 0),
+      qos | (retain ? RETAIN : 0) | (isInitial ? INITIAL : 0),
       timeMs - this.#timeMs,
       lifetimeMs,
       this.#indexIn(this.#properties, json),
@@ -138,7 +141,7 @@ export function decodeBatch(content: Buffer): readonly (LinkMessage | RecordErro
     position += step
     timeMs += elapsedMs
     end += size
-    const [origin, topic, parsed, qos] = [sources[source], topics[topicAt], parsedProperties[propertiesAt], flags & ~RETAIN]
+    const [origin, topic, parsed, qos] = [sources[source], topics[topicAt], parsedProperties[propertiesAt], flags & ~(RETAIN | INITIAL)]
     const isInRange =
       within(position, MARK_POSITION_MAX) && within(timeMs, TIME_MS_MAX) && within(lifetimeMs, TIME_MS_MAX) && within(qos, 2)
     if (!isInRange || size < 0 || topic === undefined || parsed === undefined || (origin === undefined && source !== -1))
@@ -146,7 +149,8 @@ export function decodeBatch(content: Buffer): readonly (LinkMessage | RecordErro
     if (!parsed.success) return new RecordError(`the property ${String(parsed.error.issues[0]?.path[0])} is not valid in MQTT`)
     const input = origin && { source: origin[0], floor: origin[1], position, index: 0 }
     const payload = content.subarray(end - size, end)
-    return { input, topic, payload, properties: parsed.data, qos, retain: (flags & RETAIN) !== 0, timeMs, lifetimeMs }
+    const [retain, isInitial] = [(flags & RETAIN) !== 0, (flags & INITIAL) !== 0]
+    return { input, topic, payload, properties: parsed.data, qos, retain, isInitial, timeMs, lifetimeMs }
   })
   if (end !== content.length) throw violation('a batch with a wrong length')
   return messages

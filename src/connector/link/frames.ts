@@ -49,7 +49,7 @@ const CONTROL_FRAME = z.discriminatedUnion('type', [
     byteRate: COUNT.min(BYTE_RATE_MIN).optional(),
     batchMs: COUNT.max(2 ** 30).optional(),
   }),
-  z.object({ type: z.literal('welcome') }),
+  z.object({ type: z.literal('welcome'), site: z.string() }),
   z.object({ type: z.literal('refuse'), reason: REASON, isRetriable: z.boolean() }),
   z.object({
     type: z.literal('state'),

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Stores the batches that the other side of a link sends on one connection. Their origin marks make the logs drop what arrives again.
 import type { Semaphore } from '#base/async/semaphore'
+import { slicesOf } from '#base/collection/slices'
+import { isPlatformError } from '#base/error'
 import type { Ports } from '#base/port/ports'
-import { formatRfc3339 } from '#base/text/rfc3339'
+import { formatRfc3339, parseRfc3339 } from '#base/text/rfc3339'
 import type { OutgoingMessage } from '#messaging'
 import { markedVia } from '../sink/loop-detection.ts'
 import { MarkedWriter } from '../sink/marked-writer.ts'
@@ -17,14 +19,21 @@ import { isLinkable } from './routes.ts'
 /** The user property with the time at which the first cluster stored the message. */
 const TIME_PROPERTY = 'robustmq-time'
 
+const CONCURRENT_LOOKUPS = 32
+
+type TimedMessage = Pick<LinkMessage, 'properties' | 'timeMs'>
+
 export interface InboxDeps {
   readonly ports: Pick<Ports, 'clock' | 'hashing' | 'compression'>
   readonly name: string
+  readonly site: string
   readonly local: LocalTopics
   /** Bounds the inflated batches of all links of this process. */
   readonly inflated: Semaphore
   /** The id of the sending cluster. */
   readonly peer: string
+  /** The retained message of a topic that this side sends too. */
+  readonly retainedOfTwoWay: (topic: string) => Promise<TimedMessage | undefined>
 }
 
 export class Inbox {
@@ -52,10 +61,13 @@ export class Inbox {
   async #store(content: Buffer, isOpen: () => boolean): Promise<{ readonly ack: Ack; readonly count: number }> {
     const refused: [number, string][] = []
     const admitted: { readonly index: number; readonly message: OutgoingMessage }[] = []
-    for (const [index, decoded] of decodeBatch(content).entries()) {
+    const messages = decodeBatch(content)
+    const outdated = await this.#outdatedAmong(messages)
+    if (outdated === undefined) return { ack: { retry: 'the retained messages cannot be read' }, count: 0 }
+    for (const [index, decoded] of messages.entries()) {
       try {
         if (decoded instanceof RecordError) throw decoded
-        admitted.push({ index, message: this.#messageOf(decoded) })
+        if (!outdated.has(decoded)) admitted.push({ index, message: this.#messageOf(decoded) })
       } catch (error) {
         if (!(error instanceof RecordError)) throw error
         refused.push([index, error.message.slice(0, REASON_LENGTH_MAX)])
@@ -67,11 +79,35 @@ export class Inbox {
     return { ack: refused.length === 0 ? {} : { refused }, count: admitted.length - stored.length }
   }
 
+  /**
+   * On a topic that is routed both ways, both sides begin by sending their retained message. Only the newer one is stored, or the two
+   * would swap places. Undefined while the metadata is unavailable.
+   */
+  async #outdatedAmong(messages: readonly (LinkMessage | RecordError)[]): Promise<ReadonlySet<LinkMessage> | undefined> {
+    const initial = messages.filter((one): one is LinkMessage => !(one instanceof RecordError) && one.isInitial && isLinkable(one.topic))
+    const outdated = new Set<LinkMessage>()
+    const compare = async (message: LinkMessage): Promise<void> => {
+      const own = await this.#deps.retainedOfTwoWay(message.topic)
+      if (own !== undefined && firstStoredMs(own) >= firstStoredMs(message)) outdated.add(message)
+    }
+    try {
+      for (const slice of slicesOf(initial, CONCURRENT_LOOKUPS)) await Promise.all(slice.map(compare))
+      return outdated
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      return undefined
+    }
+  }
+
   #messageOf({ input, topic, payload, properties, qos, retain, timeMs, lifetimeMs }: LinkMessage): OutgoingMessage {
     if (!isLinkable(topic)) throw new RecordError('the topic is not one that a link may publish to')
     const userProperties = [...markedVia(properties, this.#deps.peer)]
     if (!userProperties.some(([name]) => name === TIME_PROPERTY)) userProperties.push([TIME_PROPERTY, formatRfc3339(timeMs)])
     const expiryMs = lifetimeMs === 0 ? 0 : this.#deps.ports.clock.realtime() + lifetimeMs
-    return this.#writer.messageOf({ topic, payload, properties: { ...properties, userProperties }, qos, retain, expiryMs }, input)
+    const place = input && { ...input, source: `${input.source}/${this.#deps.site}` }
+    return this.#writer.messageOf({ topic, payload, properties: { ...properties, userProperties }, qos, retain, expiryMs }, place)
   }
 }
+
+const firstStoredMs = ({ properties, timeMs }: TimedMessage): number =>
+  parseRfc3339(properties.userProperties?.find(([name]) => name === TIME_PROPERTY)?.[1] ?? '') ?? Math.floor(timeMs)

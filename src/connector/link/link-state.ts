@@ -2,7 +2,7 @@
 // What each side of a link saves, and how it resumes after either side has lost data (D-2211).
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Checkpoint, FrameOf, SenderReport } from './frames.ts'
-import { filtersOverlap } from './routes.ts'
+import { filtersOverlap, type Route } from './routes.ts'
 
 export type Offsets = readonly (readonly [LogId, Position])[]
 
@@ -11,6 +11,8 @@ export interface RouteState {
   /** Part of the route's origins. */
   readonly id: number
   readonly filter: string
+  /** The route's `strip_prefix` and `prefix`. */
+  readonly renaming: string
   /** Where the route began. */
   readonly start: Offsets
   /** Where it resumes. */
@@ -46,15 +48,16 @@ type Greeting = FrameOf<'state'>
 
 const NEW_LINK: LinkState = Object.freeze({ sequence: 0, generation: 0, routes: [], received: 0, contactMs: 0 })
 
-/** Adapts saved state to the configured filters. A new route takes over the backlog of those it overlaps, or else begins at `latest`. */
-export function withRoutes(state: LinkState = NEW_LINK, filters: readonly string[], latest: Offsets): LinkState {
+/** Adapts saved state to the configured routes. A new route takes over the backlog of those it overlaps, or else begins at `latest`. */
+export function withRoutes(state: LinkState = NEW_LINK, configured: readonly Omit<Route, 'priority'>[], latest: Offsets): LinkState {
   let { sequence } = state
-  const routes = filters.map((filter): RouteState => {
+  const routes = configured.map(({ filter, strip_prefix = '', prefix = '' }): RouteState => {
+    const renaming = `${strip_prefix}#${prefix}`
     const same = state.routes.find((route) => route.filter === filter)
-    if (same !== undefined) return same
+    if (same?.renaming === renaming) return same
     const replaced = state.routes.filter((route) => filtersOverlap(route.filter, filter))
-    const places = replaced.reduce((offsets, route) => earliest(offsets, route.places, true), latest)
-    return { id: ++sequence, filter, start: places, places, needsRetained: true }
+    const places = same?.places ?? replaced.reduce((offsets, route) => earliest(offsets, route.places, true), latest)
+    return { id: ++sequence, filter, renaming, start: places, places, needsRetained: true }
   })
   return { ...state, sequence, routes }
 }

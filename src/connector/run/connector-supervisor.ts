@@ -15,7 +15,7 @@ import type { BrokerIdentity } from '#contract/record/session'
 import { type ConnectorTable, type Definition, exportsAudit, isAuditFilter, readDefinition } from '../definition/definition.ts'
 import type { SecretStores } from '../definition/secrets.ts'
 import { withRoutes } from '../link/link-state.ts'
-import { LINK } from '../link/link-type.ts'
+import { LINK, type LinkSettings } from '../link/link-type.ts'
 import { sinkTypeOf } from '../sink/sink-types.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import { AuditStore } from './audit-store.ts'
@@ -163,7 +163,7 @@ export class ConnectorSupervisor {
     try {
       const owned = this.#owned
       if (owned !== undefined && this.#isOutdated(owned)) await this.#release(owned)
-      else if (owned !== undefined) await this.#save(owned)
+      else if (owned !== undefined) await this.#save(owned, owned.incarnation)
       if (this.#owned === undefined && this.#table !== undefined) await this.#acquire(this.#table)
     } catch (error) {
       if (!isPlatformError(error)) throw error
@@ -207,7 +207,7 @@ export class ConnectorSupervisor {
     const isSame = before.filters.join('\0') === filters.join('\0') && (isLink || before.link === undefined)
     const places = isSame ? before.places : merged(await startOffsets(this.#deps, definition, 'latest'), before.places)
     const { totals, generation } = before
-    const link = isLink ? withRoutes(before.link, filters, places) : undefined
+    const link = isLink ? withRoutes(before.link, (definition.settings as LinkSettings).up, places) : undefined
     const next: Progress = {
       owner: incarnation,
       filters,
@@ -277,7 +277,7 @@ export class ConnectorSupervisor {
   }
 
   /** Saves changed progress and renews the ownership lease. */
-  async #save(owned: Ownership, owner: BrokerIdentity | undefined = owned.incarnation): Promise<void> {
+  async #save(owned: Ownership, owner: BrokerIdentity | undefined): Promise<void> {
     const { filters, remoteFilters } = owned.definition
     const { run, saved } = owned
     const link = run.link?.state()
@@ -311,7 +311,8 @@ export class ConnectorSupervisor {
   async #release(owned: Ownership): Promise<void> {
     await owned.run.stop()
     this.#owned = undefined
-    await this.#save(owned, undefined)
+    // A changed connector stays on its node, which may hold its files.
+    await this.#save(owned, this.#table === undefined ? undefined : owned.incarnation)
   }
 
   /** Stops a connector that was deleted or acquired by another node. */

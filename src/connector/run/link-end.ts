@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // One side of a link. The edge and the hub differ only in how they get a connection and save the state.
 import { isPlatformError } from '#base/error'
-import type { Timer } from '#base/port/clock'
+import { expiryTime, type Timer } from '#base/port/clock'
+import { matches } from '#base/topic-filter'
 import { type MessagePlace, pendingState, type ReaderState } from '#contract/client/message-readers'
 import { type Checkpoint, type FrameOf, type SenderReport, violation } from '../link/frames.ts'
-import { Inbox } from '../link/inbox.ts'
+import { Inbox, type InboxDeps } from '../link/inbox.ts'
 import type { LinkConnection, ReceivedBatch } from '../link/link-connection.ts'
 import { greetingOf, type LinkState, type RouteState, resumed } from '../link/link-state.ts'
 import type { MarkedScope } from '../sink/sink.ts'
@@ -71,8 +72,8 @@ export class LinkEnd implements LinkProgress {
     this.#startSenders(this.#state.routes)
   }
 
-  /** Resolves when the connection has ended. */
-  async serve(connection: LinkConnection): Promise<void> {
+  /** Resolves when the connection has ended. Origins include `site`, because a hub has separate offsets for each. */
+  async serve(connection: LinkConnection, site: string): Promise<void> {
     const own = { ...greetingOf(this.#services.frame.cluster, this.#state), sequence: this.#savedSequence }
     connection.send(own)
     const other = await connection.expect('state')
@@ -84,7 +85,7 @@ export class LinkEnd implements LinkProgress {
     this.#reported = ''
     this.#options.saveSoon?.()
     this.#report(connection)
-    const inbox = this.#inboxFor(other.cluster)
+    const inbox = this.#inboxFor(other.cluster, site)
     for (let frame = await connection.next(); frame !== undefined; frame = await connection.next()) {
       if (frame.type === 'status') this.#noteStatus(frame)
       else if (frame.type === 'batch' && frame.route < this.#options.incomingRoutes) void this.#receive(connection, inbox, frame)
@@ -194,10 +195,17 @@ export class LinkEnd implements LinkProgress {
     this.#state = { ...this.#state, sequence: this.#state.sequence + 1, received: this.#state.received + received }
   }
 
-  #inboxFor(peer: string): Inbox {
-    const { ports, publisher, messageBytesMax, frame, inflatedBatches: inflated } = this.#services
-    const { name, scope } = this.#options
-    return new Inbox({ ports, name, peer, inflated, local: { scope, publisher, messageBytesMax, encode: frame.encode } })
+  #inboxFor(peer: string, site: string): Inbox {
+    const { ports, publisher, messageBytesMax, frame, retained, inflatedBatches: inflated } = this.#services
+    const { name, scope, routes } = this.#options
+    const retainedOfTwoWay: InboxDeps['retainedOfTwoWay'] = async (topic) => {
+      if (!routes.some(({ filter }) => matches(filter, topic))) return undefined
+      const read = await retained.reader(topic)
+      const [value] = (await read(undefined, 1, expiryTime(ports.clock))).values
+      return value && { properties: frame.decode(value.headers), timeMs: value.storedAtMs }
+    }
+    const local = { scope, publisher, messageBytesMax, encode: frame.encode }
+    return new Inbox({ ports, name, site, peer, inflated, local, retainedOfTwoWay })
   }
 
   async #receive(connection: LinkConnection, inbox: Inbox, batch: ReceivedBatch): Promise<void> {

@@ -97,9 +97,10 @@ export class LinkRun implements Run {
     const connection = this.#connect()
     this.#connection = connection
     connection.admit(this.#settings.byte_rate)
-    if ((await connection.expect('welcome')) !== undefined) {
+    const welcome = await connection.expect('welcome')
+    if (welcome !== undefined) {
       this.#status.succeeded()
-      await this.link.serve(connection)
+      await this.link.serve(connection, welcome.site)
     }
     return connection.end as ConnectionEnd
   }

@@ -47,6 +47,9 @@ export interface SenderOptions {
   readonly progressed: () => void
 }
 
+/** One of the retained messages with which a route begins. */
+class InitialRecord extends StoredRecord {}
+
 export class RouteSender implements Sink {
   readonly run: SinkRun
   readonly #index: number
@@ -155,7 +158,17 @@ export class RouteSender implements Sink {
     const input = record.input && { ...record.input, source: `${record.input.source}/${this.#initial.id}` }
     const topic = renamed(this.#options.routes, record.topic)
     const lifetimeMs = expiryMs === 0 ? 0 : Math.ceil(expiryMs - nowMs)
-    builder.add({ input, topic, payload, properties, qos, retain, timeMs: Math.floor(timeMs), lifetimeMs })
+    builder.add({
+      input,
+      topic,
+      payload,
+      properties,
+      qos,
+      retain,
+      isInitial: record instanceof InitialRecord,
+      timeMs: Math.floor(timeMs),
+      lifetimeMs,
+    })
     return true
   }
 
@@ -198,6 +211,6 @@ export class RouteSender implements Sink {
         if (--this.#unfinishedRetained === 0) this.#sleeper.wake()
       },
     }
-    return new StoredRecord(this.#services.frame, origin, position, topic, payload, headers, { ...value, timeMs, retain: true })
+    return new InitialRecord(this.#services.frame, origin, position, topic, payload, headers, { ...value, timeMs, retain: true })
   }
 }

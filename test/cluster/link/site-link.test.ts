@@ -13,7 +13,11 @@ import { FaultProxy } from '../fault-proxy.ts'
 import { addSchema, readStored } from '../transform/transform-fixture.ts'
 import { hubConfig, Installation, linkTo, SITE, untilLink } from './link-fixture.ts'
 
-const USERS = ['site7', 'site8', 'raw'].map((name) => ({ user_name: name, password: SITE.password, link: true }))
+const USERS = ['site7', 'site8', 'twin', 'typo', 'spare', 'old', 'raw'].map((name) => ({
+  user_name: name,
+  password: SITE.password,
+  link: true,
+}))
 const ACL = [
   { permission: 'deny', action: 'publish', users: ['site7'], topics: ['site7/plant/secret'] },
   { permission: 'deny', action: 'subscribe', users: ['site7'], topics: ['private/#'] },
@@ -117,6 +121,57 @@ test('a link', async (context) => {
     await untilLink(hub.api, ({ state }) => state === 'offline', 'site8')
     await hub.api.ask('DELETE', '/links/sites/site8')
     assert.deepEqual(await hub.api.ask('GET', '/links?name=site8'), { data: [], meta: { total: 0 } })
+  })
+
+  const removeLink = async (name: string): Promise<void> => {
+    await edge.api.remove(name)
+    await untilLink(hub.api, ({ state }) => state === 'offline', name)
+  }
+
+  await context.test('does not bring back an old retained value when it is recreated', async () => {
+    const settings = { username: 'twin', up: [{ filter: 'twin/#' }], down: [{ filter: 'twin/#' }] }
+    await hub.publish(['twin/mode', 'old', { retain: true }])
+    await setLink(settings, 'twin')
+    await arrives(edge, 'twin/mode', { 'twin/mode': ['old'] })
+    await removeLink('twin')
+    await hub.publish(['twin/mode', 'new', { retain: true }])
+    await setLink(settings, 'twin')
+    await edge.publish(['twin/last', 'x'])
+    await arrives(hub, 'twin/last', { 'twin/last': ['x'] })
+    assert.deepEqual(await hub.stored('twin/mode'), { 'twin/mode': ['old', 'new'] })
+    await arrives(edge, 'twin/mode', { 'twin/mode': ['old', 'new'] })
+    await removeLink('twin')
+  })
+
+  await context.test('sends the retained messages again when a prefix is corrected', async () => {
+    await Promise.all([edge.publish(['u', 'up', { retain: true }]), hub.publish(['d', 'down', { retain: true }])])
+    for (const prefix of ['wrong/', 'right/']) {
+      await setLink({ username: 'typo', up: [{ filter: 'u', prefix }], down: [{ filter: 'd', prefix }] }, 'typo')
+      await arrives(hub, `${prefix}u`, { [`${prefix}u`]: ['up'] })
+      await arrives(edge, `${prefix}d`, { [`${prefix}d`]: ['down'] })
+    }
+    await removeLink('typo')
+  })
+
+  await context.test('gets the backlog of a site whose user it takes over', async () => {
+    const routes = { up: [], down: [{ filter: 'orders' }] }
+    await setLink({ ...routes, username: 'old' }, 'old')
+    await hub.connected('old')
+    // With the longer history, the old site does not look like a rollback of the spare one.
+    const history = ['1', '2', '3', '4', '5']
+    for (const [at, payload] of history.entries()) {
+      await hub.publish(['orders', payload])
+      await arrives(edge, 'orders', { orders: history.slice(0, at + 1) })
+    }
+    await removeLink('old')
+    await hub.publish(['orders', 'waiting'])
+    await setLink({ ...routes, username: 'spare' }, 'old')
+    await hub.connected('spare')
+    await hub.publish(['orders', 'later'])
+    await arrives(edge, 'orders', { orders: [...history, 'later'] })
+    await setLink({ ...routes, username: 'old' }, 'old')
+    await eventually(async () => assert.ok((await edge.stored('orders'))['orders']?.includes('waiting')))
+    await removeLink('old')
   })
 
   await context.test('sends an urgent route ahead of a backlog', async () => {

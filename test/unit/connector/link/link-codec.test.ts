@@ -23,6 +23,7 @@ const messageOf = (): LinkMessage => ({
   ]),
   qos: random.range(0, 2),
   retain: random.chance(0.5),
+  isInitial: random.chance(0.5),
   timeMs: 1.7e12 + random.range(0, 1e6),
   lifetimeMs: random.pick([0, 4_294_967_295_000]),
 })

@@ -10,7 +10,7 @@ const at = (position: number) => [[4, position] as [number, number]]
 /** A side that has sent up to 90, and has the other's messages up to 50. */
 const sideOf = (peer: string): LinkState => ({
   ...{ sequence: 10, generation: 0, received: 0, contactMs: 0 },
-  routes: [{ id: 1, filter: 'a/#', start: at(5), places: at(90), needsRetained: false }],
+  routes: [{ id: 1, filter: 'a/#', renaming: '#', start: at(5), places: at(90), needsRetained: false }],
   peer: { cluster: peer, generation: 0, sequence: 10, checkpoint: [[1, at(50)]] },
 })
 
@@ -62,7 +62,7 @@ test("a transform's inputs have new origins after a recovery, except those from 
 })
 
 test('a changed filter takes over the backlog of those that it overlaps', () => {
-  const { routes } = withRoutes(sideOf('hub'), ['a/b', 'c'], at(200))
+  const { routes } = withRoutes(sideOf('hub'), [{ filter: 'a/b' }, { filter: 'c' }], at(200))
   assert.deepEqual(
     routes.map(({ id, places }) => [id, places]),
     [
