@@ -6,6 +6,7 @@ import type { Hashing } from '#base/port/hashing'
 import { type ConnectionOwner, type ConnectOptions, RemoteConnection } from '../source/mqtt/remote-connection.ts'
 import type { ReceivedMessage } from '../source/received-message.ts'
 import type { OpenIngress, SourceEnd, SourceServices } from '../source/source.ts'
+import { CrossedRetained } from './crossed-retained.ts'
 import type { Echoes } from './echoes.ts'
 import { type Outbox, type OutgoingMessage, WINDOW_MAX } from './outbox.ts'
 import type { BridgeSettings } from './settings.ts'
@@ -33,6 +34,8 @@ export class BridgeLink implements ConnectionOwner {
   readonly #changes: Sleeper
   #connack: IConnackPacket | undefined
   #subscriptions: Subscriptions | undefined
+  /** Until the backlog from before this connection is sent. */
+  #crossed: CrossedRetained | undefined = new CrossedRetained()
   #pings = 0
   #retainedCount = 0
 
@@ -89,14 +92,33 @@ export class BridgeLink implements ConnectionOwner {
     }
   }
 
+  /**
+   * Once the backlog is sent, the remote broker has the newest retained messages, so those that crossed are fetched again. A deletion
+   * cannot be fetched, and is repeated by `remove`.
+   */
+  async reconcileRetained(isBacklogSent: () => boolean, remove: (remoteTopic: string) => void): Promise<void> {
+    const { localFilters, remoteFilters } = this.#deps.settings.topics
+    const mayCross = localFilters.length > 0 && remoteFilters.length > 0 && !isBacklogSent()
+    if (mayCross && (await this.#until(isBacklogSent, POLL_MS))) {
+      await this.retainedReceived()
+      const crossed = this.connection.isOpen ? (this.#crossed?.list() ?? []) : []
+      for (const { topic, isDeleted } of crossed) if (isDeleted) remove(topic)
+      this.#subscriptions?.repeat(crossed.map(({ topic }) => topic))
+    }
+    this.#crossed = undefined
+  }
+
   /** See `Outbox.publish`. */
-  publish(messages: readonly OutgoingMessage[]): ReturnType<Outbox['publish']> {
+  async publish(messages: readonly OutgoingMessage[]): ReturnType<Outbox['publish']> {
     const { maximumQoS = 2, retainAvailable = true } = this.#connack?.properties ?? {}
     const limited = messages.map(({ id, packet }) => ({
       id,
       packet: { ...packet, qos: Math.min(packet.qos, maximumQoS) as Qos, retain: packet.retain && retainAvailable },
     }))
-    return this.#deps.outbox.publish(limited)
+    const refusals = await this.#deps.outbox.publish(limited)
+    for (const [at, { id, packet }] of limited.entries())
+      if (packet.retain && id !== undefined && refusals?.[at] === undefined) this.#crossed?.onSent(packet)
+    return refusals
   }
 
   /** Like `publish`, for messages that are not written again if the connection ends. */
@@ -140,6 +162,7 @@ export class BridgeLink implements ConnectionOwner {
     const { settings, echoes } = this.#deps
     if (retain) this.#retainedCount++
     if (this.#subscriptions?.isExtraCopy(packet) === true || echoes.take(packet)) return undefined
+    if (retain) this.#crossed?.onReceived(topic)
     return settings.topics.incoming.qosOf(topic, qos)
   }
 

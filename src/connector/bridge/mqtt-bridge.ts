@@ -6,6 +6,7 @@ import type { Hashing } from '#base/port/hashing'
 import { encodeEach, RecordError } from '../sink/record-error.ts'
 import type { Sink, SinkRecord, WriteOutcome } from '../sink/sink.ts'
 import { type ConnectOptions, clientIdOf } from '../source/mqtt/remote-connection.ts'
+import { ReceivedMessage } from '../source/received-message.ts'
 import type { Ingress, OpenIngress, Source, SourceEnd, SourceServices } from '../source/source.ts'
 import { BridgeLink } from './bridge-link.ts'
 import { type LocalMessage, outgoingOf, StateMessage } from './bridge-type.ts'
@@ -28,6 +29,8 @@ export interface BridgeHost {
    * that this bridge has stored.
    */
   retained(): (withReceived: boolean) => AsyncIterable<readonly LocalMessage[]>
+  /** Returns a test of whether the sink has finished all that is stored now. */
+  watchBacklog(): () => boolean
   /** Writes can succeed now. */
   connected(): void
   /** Reports a problem that does not stop the bridge. */
@@ -53,7 +56,7 @@ export class MqttBridge implements Source {
   #nextUrl = 0
   #hasSentRetained = false
   #retainedAttempts = 0
-  #stateIngress: Ingress | undefined
+  #ownIngress: Ingress | undefined
   #state: Buffer | undefined
   #isStopping = false
 
@@ -72,7 +75,7 @@ export class MqttBridge implements Source {
   }
 
   async receive(open: OpenIngress): Promise<SourceEnd> {
-    this.#stateIngress ??= open({ settled: () => {} })
+    this.#ownIngress ??= open({ settled: () => {} })
     this.#publishState(DOWN)
     const options = this.#connectOptions()
     const outbox = options.isOtherServer === true ? new Outbox(this.#services.clock) : this.#outbox
@@ -141,6 +144,7 @@ export class MqttBridge implements Source {
     this.#ready = link
     this.#writeWaits.wake()
     this.#host.connected()
+    await link.reconcileRetained(this.#host.watchBacklog(), (topic) => this.#storeRetained(ReceivedMessage, topic, Buffer.alloc(0)))
     return true
   }
 
@@ -203,7 +207,11 @@ export class MqttBridge implements Source {
   #publishState(state: Buffer): void {
     if (this.#settings.state === 'off' || state === this.#state) return
     this.#state = state
+    this.#storeRetained(StateMessage, this.#stateTopic, state)
+  }
+
+  #storeRetained(Message: typeof ReceivedMessage, topic: string, payload: Buffer): void {
     const flags = { timeMs: this.#services.clock.realtime(), qos: 1, retain: true, expirySeconds: undefined } as const
-    this.#stateIngress?.take(new StateMessage(this.#stateTopic, state, {}, flags), -1, 0)
+    this.#ownIngress?.take(new Message(topic, payload, {}, flags), -1, 0)
   }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A bridge's subscriptions on one connection.
-import type { IPublishPacket, ISubackPacket } from 'mqtt-packet'
+import type { IPublishPacket, ISubackPacket, ISubscribePacket } from 'mqtt-packet'
 import { filterLevels, overlaps } from '#base/filter-relation'
 import type { Hashing } from '#base/port/hashing'
 import { matches } from '#base/topic-filter'
@@ -19,7 +19,7 @@ export class Subscriptions {
   /** Filters by packet id, until SUBACK. */
   readonly #pending = new Map<number, string>()
   /** Requested and not refused, in order. */
-  readonly #filters = new Set<string>()
+  readonly #filters = new Map<string, ISubscribePacket>()
   /** Filters by Subscription Identifier. Empty unless some overlap. */
   readonly #identified = new Map<number, string>()
   /** Derived from all filters, so that the identifiers of messages queued under other settings are unknown. */
@@ -50,18 +50,25 @@ export class Subscriptions {
       if (this.#filters.has(filter)) continue
       const messageId = ++this.#lastPacketId
       const identifier = this.#identifierBase === undefined ? undefined : this.#identifierBase + messageId
-      this.#filters.add(filter)
       this.#pending.set(messageId, filter)
       if (identifier !== undefined) this.#identified.set(identifier, filter)
       // No Local is a protocol error for a shared subscription [MQTT-3.8.3-4].
       const options = this.#isVersion5 ? { rap: true, rh: 0, nl: !filter.startsWith('$share/') } : {}
-      this.#connection.send({
+      const packet: ISubscribePacket = {
         cmd: 'subscribe',
         messageId,
         subscriptions: [{ topic: filter, qos, ...options }],
         ...(identifier !== undefined && { properties: { subscriptionIdentifier: identifier } }),
-      })
+      }
+      this.#filters.set(filter, packet)
+      this.#connection.send(packet)
     }
+  }
+
+  /** Repeats the subscriptions that match the topics, which makes the remote broker send their retained messages again. */
+  repeat(topics: readonly string[]): void {
+    const filters = new Set(topics.map((topic) => this.match(topic)))
+    for (const [filter, packet] of this.#filters) if (filters.has(filter)) this.#connection.send(packet)
   }
 
   /** After the last answer, refused filters are replaced by the lines that they covered. */
@@ -85,7 +92,7 @@ export class Subscriptions {
 
   /** The first subscription that matches a remote topic. */
   match(topic: string): string | undefined {
-    for (const filter of this.#filters) if (matches(filter, topic)) return filter
+    for (const filter of this.#filters.keys()) if (matches(filter, topic)) return filter
     return undefined
   }
 

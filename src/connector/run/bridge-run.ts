@@ -9,6 +9,7 @@ import type { BridgeSettings } from '../bridge/settings.ts'
 import type { BridgeDefinition } from '../definition/definition.ts'
 import type { SourceType } from '../source/source.ts'
 import type { LastError } from './connector-status.ts'
+import { mayHold } from './log-reader.ts'
 import { retainedBefore } from './retained-before.ts'
 import type { Run, RunStats } from './run.ts'
 import { type RunServices, SinkRun } from './sink-run.ts'
@@ -95,6 +96,13 @@ export class BridgeRun implements Run, BridgeHost {
 
   connected(): void {
     this.#outgoing.wake()
+  }
+
+  watchBacklog(): () => boolean {
+    const { store } = this.#services
+    const logs = store.logs().filter((log) => mayHold(log, this.#definition.filters))
+    const ends = new Map(logs.map(({ id }) => [id, store.extent(id).end]))
+    return () => this.offsets().every(([log, next]) => next >= (ends.get(log) ?? 0))
   }
 
   warn(problem: string): void {

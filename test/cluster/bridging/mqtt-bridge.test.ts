@@ -8,7 +8,7 @@ import { PASSWORD } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
 import { FaultProxy } from '../fault-proxy.ts'
 import { freePort, ServerProcess, type TestScope, temporaryDirectory } from '../server-process.ts'
-import { bridgeAt, numbers, payloadsOn, publishAll, startRemote, subscriber, urlOf } from './bridge-fixture.ts'
+import { bridgeAt, numbers, type Peer, payloadsOn, publishAll, startRemote, subscriber, urlOf } from './bridge-fixture.ts'
 import { withoutMosquitto as skip } from './mosquitto.ts'
 
 async function startNode(context: TestScope, config = '') {
@@ -72,6 +72,28 @@ test('older retained messages are sent once, and again to a remote broker that h
   const later = await subscriber(context, remote.port)
   proxy.heal()
   await eventually(() => assert.deepEqual(later.received(), [...expected, 'up 1'].sort()))
+})
+
+test('retained messages that change during an outage end up the same on both sides', { skip }, async (context) => {
+  const remote = await startRemote(context)
+  const proxy = await FaultProxy.open(context, remote.port)
+  const { near, set, api } = await startNode(context)
+  const far = await subscriber(context, remote.port)
+  const retain = (topic: string, payload: string) => near.client.publishAsync(topic, payload, { qos: 1, retain: true })
+  await set({ url: urlOf(proxy.port), topics: 't/# both 1' })
+  await Promise.all([retain('t/changed', 'old'), retain('t/deleted', 'old')])
+  await api.until('b', ({ written }) => written === 2)
+
+  proxy.inject({ kind: 'stop' })
+  await api.until('b', ({ state }) => state === 'retrying')
+  await Promise.all([retain('t/changed', 'new'), retain('t/deleted', '')])
+  proxy.heal()
+
+  const latest = (peer: Peer) => ['t/changed', 't/deleted'].map((topic) => payloadsOn(peer, topic).at(-1))
+  await eventually(() => assert.deepEqual(latest(far), ['new', '']))
+  await publishAll(far, 't/changed/last', [1])
+  await until(() => payloadsOn(near, 't/changed/last').length > 0)
+  await eventually(() => assert.deepEqual(latest(near), ['new', '']))
 })
 
 test('a message that makes an MQTT 3.1.1 broker disconnect becomes a dead letter, and the others cross', { skip }, async (context) => {
