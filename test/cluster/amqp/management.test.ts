@@ -59,6 +59,25 @@ test('a node with users and operators', async (context) => {
       assert.equal(await api.as('', { authorization }).status('GET /whoami'), 401, authorization)
   })
 
+  await context.test('never ignores a misspelled condition or scope', async () => {
+    await api.ask('PUT /queues/%2F/kept')
+    await api.ask('POST /exchanges/%2F/amq.default/publish', {
+      routing_key: 'kept',
+      payload: 'x',
+      payload_encoding: 'string',
+      properties: {},
+    })
+    for (const query of ['if-empty=True', 'if-empty=1', 'if-empty=ture', 'if-empty', 'if_empty=true', 'ifEmpty=true'])
+      assert.equal(await api.status(`DELETE /queues/%2F/kept?${query}`), 400, query)
+    assert.equal(
+      await api.status('PUT /policies/%2F/p', { pattern: 'kept', apply_to: 'streams', definition: { 'max-length-bytes': 0 } }),
+      201,
+    )
+    assert.deepEqual(await payloads(api, 'kept'), ['x'])
+    await api.ask('DELETE /policies/%2F/p')
+    assert.equal(await api.status('DELETE /queues/%2F/kept?if-empty=False'), 204)
+  })
+
   await context.test('applies the roles of operators', async () => {
     const statuses = async (role: string) => {
       const client = api.as(`${role}:${await admin.createKey(role, role)}`)

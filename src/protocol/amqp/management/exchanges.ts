@@ -29,7 +29,7 @@ export const exchangeRoutes: readonly Route[] = [
     handle: async (request) => {
       const { vhost, name } = request.exchange()
       request.caller.authorizer(vhost)?.require('configure', 'exchange', name)
-      await request.deps.topology.deleteExchange(vhost, name, request.query['if-unused'] === 'true')
+      await request.deps.topology.deleteExchange(vhost, name, request.condition('unused'))
       return noContent()
     },
   },

@@ -15,12 +15,19 @@ import { INTEGER, JSON_TABLE, type ManagementRequest, READ, type Route } from '.
 /** RabbitMQ lists policies by priority, which may be negative, and sort keys take no negative numbers. */
 const PRIORITY_OFFSET = 2 ** 31
 
-const POLICY = z.object({
-  pattern: z.string(),
-  definition: JSON_TABLE,
-  'apply-to': z.enum([...APPLY_TO, '']).nullish(),
-  priority: INTEGER.nullish(),
-})
+const SCOPE = z.enum([...APPLY_TO, '']).nullish()
+
+/** Ignoring another spelling of `apply-to` would apply the policy, and its limits, to everything. */
+const POLICY = z
+  .object({
+    pattern: z.string(),
+    definition: JSON_TABLE,
+    'apply-to': SCOPE,
+    apply_to: SCOPE,
+    applyTo: SCOPE,
+    priority: INTEGER.nullish(),
+  })
+  .transform(({ apply_to, applyTo, ...policy }) => ({ ...policy, 'apply-to': policy['apply-to'] ?? apply_to ?? applyTo }))
 
 export const policyRoutes: readonly Route[] = [
   ...routesOf('/policies', (topology) => topology.policies, { role: 'operator', tag: 'policymaker' }),

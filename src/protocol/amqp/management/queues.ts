@@ -27,10 +27,10 @@ export const queueRoutes: readonly Route[] = [
     ...ONE,
     method: 'DELETE',
     handle: async (request) => {
-      const { deps, caller, query } = request
+      const { deps, caller } = request
       const { vhost, name } = request.queue()
       caller.authorizer(vhost)?.require('configure', 'queue', name)
-      const conditions = { ifEmpty: query['if-empty'] === 'true', ifUnused: query['if-unused'] === 'true' }
+      const conditions = { ifEmpty: request.condition('empty'), ifUnused: request.condition('unused') }
       await deps.topology.deleteQueue(vhost, name, conditions, caller.connection)
       return noContent()
     },

@@ -83,6 +83,14 @@ export class ManagementRequest {
     return this.params[name] ?? ''
   }
 
+  /** A query parameter that guards a deletion. Any spelling counts and an unclear value is refused, because ignoring it would lose data. */
+  condition(name: 'empty' | 'unused'): boolean {
+    const [, text = 'false'] = Object.entries(this.query).find(([key]) => key.toLowerCase().replace(/[-_]/, '') === `if${name}`) ?? []
+    const { success, data, error } = FLAG.safeParse(text)
+    if (success) return data
+    throw new RequestProblem(fieldProblems(`if-${name}`, error))
+  }
+
   /** The name of the path, for a new queue or exchange. */
   declaredName(): string {
     const { success, data, error } = NAME.safeParse(this.param('name'))
