@@ -2,6 +2,7 @@
 // Implements the `Shell` of `robustmq ctl`: terminal, HTTP, saved logins and the local node's credentials.
 
 import type { Config } from '#base/config/schema'
+import { decodeText } from '#base/config/text/encoding'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isBrokerOnly } from '#base/node-kind'
@@ -38,7 +39,11 @@ export function openShell({ environment, input, output, errors }: Terminal, load
       const { contentsOf } = await import('#backup')
       return downloadHttp({ ...request, pinnedCertificate }, place, async (name) => JSON.stringify(await contentsOf(readChunks(name))))
     },
-    readText: async (file, bytesMax) => (await new NodeFileReader(bytesMax).read(file)).toString(),
+    readText: async (file, bytesMax) => {
+      const decoded = decodeText(await new NodeFileReader(bytesMax).read(file))
+      if (decoded.kind === 'text') return decoded.text
+      throw new PlatformError(ERROR_CODES.invalid, `${file}${decoded.line === undefined ? '' : `:${decoded.line}`}: ${decoded.problem}`)
+    },
     readLogins: () => logins.read(),
     writeLogins: (text) => logins.write(text),
     promptSecret: async (prompt, isNew) => {

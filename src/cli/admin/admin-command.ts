@@ -91,9 +91,7 @@ async function execute(invocation: Invocation, shell: Shell): Promise<ExitCode> 
 async function readFiles(shell: Shell, { operands }: Command, values: Map<string, unknown>): Promise<void> {
   for (const { key } of operands.filter(({ type }) => type === 'file')) {
     const path = String(values.get(key))
-    const text = await shell.readText(path, key === UPLOAD ? UPLOAD_BYTES_MAX : undefined)
-    if (key === UPLOAD && text.includes('\ufffd')) throw new PlatformError(ERROR_CODES.invalid, `${printable(path)} is not UTF-8`)
-    values.set(key, text)
+    values.set(key, await shell.readText(path, key === UPLOAD ? UPLOAD_BYTES_MAX : undefined))
   }
 }
 

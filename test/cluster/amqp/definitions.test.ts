@@ -40,6 +40,9 @@ const channelOf = async (user: string, vhost = '', password = `${user}-secret`):
 test('a refused import and a dry run change nothing', async () => {
   writeFileSync(`${file}.latin1`, EXPORT, 'latin1')
   await assert.rejects(ctl(api.port, 'definitions', 'import', `${file}.latin1`), /is not UTF-8/)
+  // What `rabbitmqctl export_definitions - > FILE` leaves in Windows PowerShell.
+  writeFileSync(`${file}.utf16`, `\ufeff${EXPORT}`, 'utf16le')
+  await assert.rejects(ctl(api.port, 'definitions', 'import', `${file}.utf16`), /first users/)
   await assert.rejects(importFile(), /first users.*--refuse-anonymous/)
   const queues = [{ name: 'good' }, { name: 'bad', arguments: { 'x-max-length': -1 } }, { name: 'good', durable: false }]
   await assert.rejects(api.ask('POST', '/amqp/definitions', { queues }), /400.*queues\.1.*x-max-length.*queues\.2.*durable/)
@@ -122,6 +125,6 @@ test('an export recreates the topology on another node', async (context) => {
   const copy = await ConnectorApi.login(httpPort)
   for (const path of ['/amqp/exchanges', '/amqp/bindings']) assert.deepEqual(await copy.ask('GET', path), await api.ask('GET', path))
   const declared = async (of: ConnectorApi) =>
-    (await queuesOf(of)).filter(({ name }) => !name.startsWith('amq.')).map((queue) => ({ ...queue, log: 0, stats: 0 }))
+    (await queuesOf(of)).filter(({ name }) => !name.startsWith('amq.')).map((queue) => ({ ...queue, log: 0, group: 0, stats: 0 }))
   assert.deepEqual(await declared(copy), await declared(api))
 })
