@@ -13,8 +13,8 @@ const MODULE = 'dist/roles/search-thread.js'
 const HEAP_BYTES_MAX = 512 * 1024 * 1024
 /** A job takes milliseconds. */
 export const JOB_MS_MAX = 10_000
-/** A check loads the modules that its expressions need, which takes long on a busy machine. */
-const CHECK_MS_MAX = 60_000
+/** A check and a thread's first job load modules, which takes long on a busy machine. */
+const LOADING_MS_MAX = 60_000
 export const IDLE_MS = 60_000
 
 export class SearchWorker {
@@ -50,10 +50,11 @@ export class SearchWorker {
     if (this.#threads === undefined) throw new PlatformError(ERROR_CODES.platformUnsupported, 'searches need threads')
     this.#requireRunning()
     this.#idle?.cancel()
+    const limitMs = job.kind === 'check' || this.#thread === undefined ? LOADING_MS_MAX : JOB_MS_MAX
     this.#thread ??= this.#threads.start(MODULE, HEAP_BYTES_MAX)
     try {
       const asked = this.#thread.run(job, job.kind === 'check' ? [] : [job.records.batches.buffer as ArrayBuffer])
-      const result = await withTimeout(this.#clock, job.kind === 'check' ? CHECK_MS_MAX : JOB_MS_MAX, asked, overrun)
+      const result = await withTimeout(this.#clock, limitMs, asked, overrun)
       this.#requireRunning()
       this.#idle = this.#clock.after(IDLE_MS, () => void this.#end())
       return result

@@ -298,6 +298,19 @@ describe('the thread of searches', () => {
     assert.deepEqual([threads.started, threads.ended, clock.timerCount], [2, 2, 0])
   })
 
+  it('may take longer to start than a job may run', async () => {
+    const { clock, threads, find, fill } = open()
+    fill(5)
+    threads.beforeJob = async () => {
+      threads.beforeJob = async () => {}
+      await turn()
+      clock.pass(JOB_MS_MAX)
+      await turn()
+    }
+    await find()
+    assert.deepEqual([threads.started, threads.ended], [1, 0])
+  })
+
   for (const failure of ['dies', 'overruns']) {
     it(`fails only the offending request when it ${failure}`, async () => {
       const { clock, threads, find, fill } = open()
