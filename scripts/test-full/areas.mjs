@@ -8,6 +8,7 @@ const KAFKA_CLIENTS = ['kcat', 'python3-kafka', 'python3-confluent-kafka', 'pyth
 const AMQP_CLIENTS = ['amqp-tools', 'python3-pika', 'python3-celery', 'php-cli', 'php-amqplib']
 const CLIENTS = ['openssl', ...MQTT_CLIENTS, ...KAFKA_CLIENTS]
 const ROCKETMQ_CLIENT = { 'rocketmq-client-nodejs': '1.0.8' }
+const INSTALLATION = [...CLIENTS, 'amqp-tools', 'iproute2', 'systemd', 'redis-server']
 const DATABASES = ['postgresql', 'mariadb-server', 'redis-server']
 
 /** Fresh in every run, and printed with the commands that use it. */
@@ -70,8 +71,8 @@ export const FULL_AREAS = {
   tenants: { debian: [...CLIENTS, 'chromium', 'openssl'], npm: ROCKETMQ_CLIENT, steps: [files('tenants')] },
   archives: { debian: [...CLIENTS, ...DATABASES], conda: { weed: 'seaweedfs' }, steps: [files('archives')] },
   operation: { debian: [...CLIENTS, 'chromium', 'postgresql', 'haproxy'], npm: ROCKETMQ_CLIENT, steps: [files('operation')] },
-  packaging: { debian: [...CLIENTS, 'iproute2', 'systemd', 'openssl'], conda: { helm: 'kubernetes-helm' }, steps: [files('packaging')] },
-  'node-versions': { debian: ['openssl', 'systemd'], steps: [onNode('22.23.3'), onNode('24.21.0', 'one-file')] },
+  packaging: { debian: INSTALLATION, npm: ROCKETMQ_CLIENT, conda: { helm: 'kubernetes-helm' }, steps: [files('packaging')] },
+  'node-versions': { debian: INSTALLATION, npm: ROCKETMQ_CLIENT, steps: [onNode('22.23.3'), onNode('24.21.0', 'one-file')] },
 }
 
 /** What `.ci/run` adds to the quick tier. Its files also belong to the areas above, so it runs only when named. */

@@ -2,7 +2,7 @@
 // Runs the manual's shell commands as written, in a new network namespace, where the default ports are free.
 import { execFile, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { until } from './eventually.ts'
 import { rememberLog } from './node-logs.ts'
@@ -13,9 +13,18 @@ export const hasNetworkNamespaces = spawnSync('unshare', ['--net', 'ip', 'link']
 /** The output that a command's comment promises. */
 export const printedBy = (command: string): string => command.split('# prints: ')[1] ?? ''
 
-function shellOptions(scope: TestScope) {
+export function codeBlocksAfter(page: string, heading: string): readonly string[] {
+  const [, text = ''] = readFileSync(new URL(`../../../${page}`, import.meta.url), 'utf8').split(`${heading}\n`)
+  return Array.from(text.matchAll(/```\w*\n(.*?)\n```/gs), ([, code = '']) => code)
+}
+
+/** The command that writes a file. */
+export const save = (file: string, text: string): string => `cat > ${file} <<'END'\n${text}\nEND\n`
+
+/** `program` is what the command `robustmq` runs. */
+function shellOptions(scope: TestScope, program: readonly string[] = [process.execPath, EXECUTABLE]) {
   const cwd = temporaryDirectory(scope)
-  writeFileSync(`${cwd}/robustmq`, `#!/bin/sh\nexec "${process.execPath}" "${EXECUTABLE}" "$@"\n`, { mode: 0o755 })
+  writeFileSync(`${cwd}/robustmq`, `#!/bin/sh\nexec "${program.join('" "')}" "$@"\n`, { mode: 0o755 })
   return { cwd, env: { PATH: `${cwd}:${process.env['PATH']}`, HOME: cwd, NODE_PATH: process.env['NODE_PATH'] } }
 }
 
@@ -41,8 +50,8 @@ export async function startManualNode(scope: TestScope, prepare: string, start: 
 }
 
 /** Resolves with a function that runs a command and returns its output. What a command leaves in the background ends with the test. */
-export async function startManualShell(scope: TestScope): Promise<(command: string) => Promise<string>> {
-  const options = shellOptions(scope)
+export async function startManualShell(scope: TestScope, program?: readonly string[]): Promise<(command: string) => Promise<string>> {
+  const options = shellOptions(scope, program)
   const isolation = ['--net', '--pid', '--fork', '--kill-child']
   const holder = spawn('unshare', [...isolation, 'sh', '-ec', 'ip link set lo up; echo; while :; do sleep 1; done'], options)
   const exited = once(holder, 'exit')

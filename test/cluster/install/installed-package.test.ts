@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url'
 import type * as api from '../../../roles/embed/api.d.cts'
 import { RawClient } from '../raw-client.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
+import { testReadmeExamples } from './readme-examples.ts'
 import { ROUND_TRIPS } from './round-trips.ts'
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
@@ -45,6 +46,8 @@ test('an installed package has the command, without maps or sources, and serves 
     assert.equal((await fetch(`http://127.0.0.1:${server.httpPort}/${page}`)).status, 200, page)
   }
   assert.equal(await server.stop(), 0)
+
+  await testReadmeExamples(context, join(directory, 'node_modules/.bin/robustmq'))
 
   await context.test("the manual's embedding examples pass the type checker and run", () => {
     const examplesIn = (page: string): string[] =>

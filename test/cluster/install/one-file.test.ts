@@ -13,6 +13,7 @@ import { messageOf, RocketmqWireClient } from '../rocketmq/wire-client.ts'
 import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
 import { PASSWORD, startRedis } from '../sources/user-servers.ts'
 import { openBareRoot } from './bare-root.ts'
+import { testReadmeExamples } from './readme-examples.ts'
 
 const PACKAGE = fileURLToPath(new URL('../../../scripts/package.js', import.meta.url))
 /** Makes the configuration large enough that a reload parses it in a worker thread. */
@@ -79,6 +80,8 @@ suite('the single binary', { skip: process.platform !== 'linux' && 'it is made f
     assert.match(run(['--print-config', '--config', file]), /level = "debug"/)
     assert.match(run(['--hash-password'], 'secret\n'), /^password_hash = "scrypt/)
   })
+
+  test('the examples of the README run', (context) => testReadmeExamples(context, executable))
 
   test('the drivers for external authentication are bundled', async (context) => {
     const redis = await startRedis(context)
