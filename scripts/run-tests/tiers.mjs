@@ -110,6 +110,7 @@ export const EXCLUSIVE = [
   'cluster/install/compose-split',
   'cluster/install/kubernetes-split',
   'cluster/nodes/split-',
+  'cluster/released/split-upgrade',
 ]
 
 export const isIn = (prefixes, source) => prefixes.some((prefix) => source.startsWith(`test/${prefix}`))

@@ -87,7 +87,7 @@ export class MetaCluster {
     const { release, executable } = options
     const cluster = await MetaCluster.plan(context, options)
     await options.prepare?.(cluster.directoryOf(1))
-    if (options.isAlone === true) await cluster.#spawn(1, [])
+    if (options.isAlone === true) await cluster.#spawn(1, [], undefined, executable)
     else await Promise.all(cluster.nodes.map((node) => cluster.spawn(node, release, executable)))
     await Promise.all(cluster.nodes.map((node) => cluster.process(node).untilReady()))
     return cluster
@@ -97,16 +97,16 @@ export class MetaCluster {
   static async startLayout(
     context: TestScope,
     { founders, joiners = [], brokers = 0 }: RoleLayout,
-    options: Pick<MetaClusterOptions, 'settings' | 'settingsOf' | 'config' | 'reach'> = {},
+    options: Pick<MetaClusterOptions, 'settings' | 'settingsOf' | 'config' | 'reach' | 'executable'> = {},
   ): Promise<MetaCluster> {
     const roles = [...founders, ...joiners]
     const settingsOf = (node: number): readonly string[] => [`roles=${roles[node - 1] ?? 'meta'}`, ...(options.settingsOf?.(node) ?? [])]
     const cluster = await MetaCluster.plan(context, { ...options, nodes: founders.length, settingsOf })
     const having = (role: string): readonly number[] => cluster.nodes.filter((node) => roles[node - 1]?.includes(role))
-    await Promise.all(cluster.nodes.map((node) => cluster.spawn(node)))
+    await Promise.all(cluster.nodes.map((node) => cluster.spawn(node, undefined, options.executable)))
     await cluster.leader()
     for (let node = founders.length + 1; node <= roles.length; node++) {
-      await cluster.spawnJoiner(node, 1)
+      await cluster.spawnJoiner(node, 1, [], options.executable)
       await cluster.mustCtl('add', String(node), cluster.addressOf(node))
     }
     const promoted = having('meta').filter((node) => node > founders.length)
@@ -185,7 +185,7 @@ export class MetaCluster {
   /** Starts a broker-only node. The cluster assigns its id. */
   async spawnBroker(
     name: string,
-    { settings = [], config }: Pick<MetaClusterOptions, 'settings' | 'config'> = {},
+    { settings = [], config, executable = EXECUTABLE }: Pick<MetaClusterOptions, 'settings' | 'config' | 'executable'> = {},
     environment = {},
   ): Promise<ServerProcess> {
     const directory = `${this.#directory}/${name}`
@@ -193,6 +193,7 @@ export class MetaCluster {
     return await ServerProcess.spawn({
       directory,
       environment,
+      executable,
       ...(config !== undefined && { config }),
       settings: [
         ...settings,
