@@ -18,6 +18,8 @@ export interface ReleasedCommit {
   readonly hasTransactions?: boolean
   /** Whether the release stores RocketMQ transactions and groups, and the other state of format 8. */
   readonly hasRocketmq?: boolean
+  /** Whether the release stores tenants, and the other state that completes format 9. */
+  readonly hasTenants?: boolean
 }
 
 const SECOND_RELEASE = 'd2c4ba7c878b0e01dd574e4f6b5163b1f9b70e08'
@@ -119,10 +121,21 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
   {
     commit: '54edf37f9a244ae8e42a9ed52d02cb951ce6cd19',
     reason: 'Format 9: policies, permissions, leader epochs, stripe sets, external records and memory sessions.',
+    isIntermediate: true,
     hasKafka: true,
     hasArchives: true,
     hasAmqp: true,
     hasTransactions: true,
     hasRocketmq: true,
+  },
+  {
+    commit: 'd4c1b87cddeb833bb4683166240f2b56e7986bca',
+    reason: 'Format 9 as of 0.2.0: tenants, split groups and stripes, shared partitions, audit entries and origin marks.',
+    hasKafka: true,
+    hasArchives: true,
+    hasAmqp: true,
+    hasTransactions: true,
+    hasRocketmq: true,
+    hasTenants: true,
   },
 ]

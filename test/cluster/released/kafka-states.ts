@@ -63,6 +63,27 @@ function partitionWithGroup(context: TestScope): StoredState {
   }
 }
 
+export function sharedPartitions(context: TestScope): StoredState {
+  const produce = (port: number, partition: number, lines: string) => runKcat(`127.0.0.1:${port}`, `-P -t devices -p ${partition}`, lines)
+  return {
+    what: 'shared partitions with their offsets',
+    isNeverArchived: true,
+    async write(port) {
+      const wire = await WireClient.connect(context, port)
+      const settings = [{ name: 'robustmq.model', value: 'shared' }]
+      const { topics } = await wire.call(CREATE_TOPICS, { topics: [{ name: 'devices', partitionCount: 20, settings }] })
+      assert.equal(topics[0]?.error, KAFKA_ERROR.none)
+      await produce(port, 17, 'a\nb\n')
+      await produce(port, 3, 'c\n')
+    },
+    async read(port) {
+      await produce(port, 17, 'd\n')
+      const lines = await runKcat(`127.0.0.1:${port}`, '-C -e -q -t devices -f %p,%o,%s\n')
+      assert.deepEqual(lines.toSorted(), ['17,0,a', '17,1,b', '17,2,d', '3,0,c'])
+    },
+  }
+}
+
 function idempotentProducer(context: TestScope): StoredState {
   const offsetOf = async (wire: WireClient, sequence: number): Promise<number | undefined> => {
     const partitions = [{ index: 0, records: sentBatch(['one', 'two'], { producer: 7, sequence }) }]

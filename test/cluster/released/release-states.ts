@@ -5,7 +5,8 @@ import { freePort, type ServerProcess, type TestScope } from '../server-process.
 import { adminStates } from './admin-states.ts'
 import { AMQP_STATES } from './amqp-states.ts'
 import type { ReleasedCommit } from './commits.ts'
-import { kafkaStates, kafkaStatesOfFormat7 } from './kafka-states.ts'
+import { statesOfFormat9 } from './format-9-states.ts'
+import { kafkaStates, kafkaStatesOfFormat7, sharedPartitions } from './kafka-states.ts'
 import { rocketmqState } from './rocketmq-states.ts'
 import { type StoredState, storedStates } from './stored-states.ts'
 
@@ -20,8 +21,8 @@ export async function statesOf(scope: TestScope, release: ReleasedCommit, end: E
   const settings = [...SETTINGS, `kafka.port=${kafkaPort}`]
   const states: StoredState<ServerProcess>[] = []
   const addOnPort = (added: readonly StoredState[], port?: number): void => {
-    for (const { what, write, read } of added)
-      states.push({ what, write: (node) => write(port ?? node.port), read: (node) => read(port ?? node.port) })
+    for (const { write, read, ...state } of added)
+      states.push({ ...state, write: (node) => write(port ?? node.port), read: (node) => read(port ?? node.port) })
   }
   if (release.hasKafka) addOnPort(kafkaStates(scope), kafkaPort)
   if (release.hasTransactions) {
@@ -35,6 +36,10 @@ export async function statesOf(scope: TestScope, release: ReleasedCommit, end: E
   if (release.hasRocketmq) {
     settings.push(`rocketmq.port=${rocketmqPort}`, `admin.password=${PASSWORD}`)
     states.push(rocketmqState(scope, rocketmqPort), ...adminStates(scope, end))
+  }
+  if (release.hasTenants) {
+    addOnPort([sharedPartitions(scope)], kafkaPort)
+    states.push(...statesOfFormat9())
   }
   addOnPort(storedStates())
   return { states, settings, kafkaPort }

@@ -35,8 +35,9 @@ export function testStandaloneUpgrade(release: ReleasedCommit, end: Ending): voi
     const { states, settings, kafkaPort } = await statesOf(context, release, end)
     const withKafka = { ...options, settings }
     const released = await ServerProcess.start({ ...(hasKafka ? withKafka : options), executable })
-    for (const state of states) await state.write(released)
+    for (const state of states) if (!state.isNeverArchived) await state.write(released)
     if (hasArchives) await untilArchived(released)
+    for (const state of states) if (state.isNeverArchived) await state.write(released)
     if (end === 'killed') await released.kill()
     else assert.equal(await released.stop(), 0)
 

@@ -9,6 +9,8 @@ import { type ConnectFields, encodeAck, encodePublish, OPTION, type Properties }
 export interface StoredState<Target = number> {
   /** A short description of the state that must survive. */
   readonly what: string
+  /** Stays in a `rocksdb` log, so it is written after the test has seen archiving empty those logs. */
+  readonly isNeverArchived?: boolean
   write(target: Target): Promise<void>
   read(target: Target): Promise<void>
 }
