@@ -87,9 +87,7 @@ async function errorCodes(executable: string): Promise<Names> {
 async function packageExports(executable: string): Promise<Names> {
   const { bin, exports, scripts } = JSON.parse(read(executable, 'package.json')) as Record<string, object>
   return [
-    ...Object.entries({ bin, exports, scripts }).flatMap(([kind, names = {}]) =>
-      Object.keys(names).map((name) => `${kind} ${name}`),
-    ),
+    ...Object.entries({ bin, exports, scripts }).flatMap(([kind, names = {}]) => Object.keys(names).map((name) => `${kind} ${name}`)),
     ...(read(executable, 'dist/roles/embed/start-node.js').match(/(?<=^export (async )?\w+ )\w+/gm) ?? []),
     ...(read(executable, 'roles/embed/api.d.cts').match(/^export (declare )?\w+ \w+|^ +(readonly )?\w+\??(?=[:(])/gm) ?? []),
   ]

@@ -63,7 +63,7 @@ export function operationsOf({ paths, components: { schemas } }: OpenApiDocument
       [
         ...parameters.flatMap(({ name, required, schema }) => [
           // A parameter that may be repeated still takes a single value.
-...fieldsOf(name, schema.items ?? schema, schemas),
+          ...fieldsOf(name, schema.items ?? schema, schemas),
           ...(required ? [] : [`${name} is optional`]),
         ]),
         ...ofBody('request', requestBody, false),
