@@ -2,6 +2,7 @@
 // Builds the methods of consumers, and answers their settings.
 
 import { Semaphore } from '#base/async/semaphore'
+import { BoundedMap } from '#base/collection/bounded-map'
 import type { Component } from '#base/component'
 import { ignoreFailure, isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -35,6 +36,7 @@ export interface Consumption {
 }
 
 const CONCURRENT_READS_MAX = 32
+const SLOW_QUEUES_MAX = 10_000
 const PUSH_BATCH_SIZE = 32
 /** Short, because a push consumer waits for its polls when it shuts down. */
 const PUSH_POLL_MS = 5000
@@ -47,6 +49,7 @@ export function composeConsumption(context: RocketmqContext, writer: TopicWriter
     metrics,
     deadLetters: new DeadLetters(context, writer, metrics.deadLetters),
     reads: new Semaphore(CONCURRENT_READS_MAX),
+    slowQueues: new BoundedMap(SLOW_QUEUES_MAX),
   }
   const methods = [
     // All consumers share the topic's only queue, so there is no rebalancing.

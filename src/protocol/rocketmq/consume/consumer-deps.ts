@@ -11,4 +11,6 @@ export interface ConsumerDeps extends RocketmqContext, Groups {
   readonly deadLetters: DeadLetters
   /** Limits the responses that are being read from logs. Connections account for a response only once it is written. */
   readonly reads: Semaphore
+  /** The batch size of each queue whose messages were last read too late for their response. */
+  readonly slowQueues: Map<string, number>
 }

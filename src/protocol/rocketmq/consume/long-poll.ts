@@ -2,7 +2,8 @@
 // One ReceiveMessage call. It pulls from the topic's logs in turn until one yields messages, and sleeps while all are drained.
 //
 // A call to a log without a leader takes seconds to fail. The poll leaves such a pull running and tries the other logs. Leases that
-// arrive too late for the response are revoked, which does not count as an attempt.
+// arrive too late for the response are revoked, which does not count as an attempt. The next pull from that log takes half as many
+// messages, and its poll waits for it until the call's deadline, so that a slow log is not starved.
 import { waitAtMost } from '#base/async/deadline'
 import { Sleeper, sleep } from '#base/async/sleep'
 import { errorOf, ignoreFailure, isPlatformError, type PlatformError } from '#base/error'
@@ -93,10 +94,11 @@ export class LongPoll {
     if (waitMs < 0) throw new StatusError('ILLEGAL_POLLING_TIME', 'the long polling timeout must not be negative')
     const limitMs = Math.min(WAIT_MS.max, this.#caller.deadlineMs - clock.realtime() - DEADLINE_MARGIN_MS)
     const idleUntilMs = clock.monotonic() + Math.min(waitMs, limitMs)
+    const deadlineMs = clock.monotonic() + limitMs
     await this.#deps.store.subscribe(this.#subscription)
     await this.#releaseLostResponse()
     try {
-      await this.#poll(idleUntilMs, Math.max(idleUntilMs, clock.monotonic() + BUSY_MS))
+      await this.#poll(idleUntilMs, Math.max(idleUntilMs, clock.monotonic() + BUSY_MS), deadlineMs)
     } finally {
       this.#messages ??= []
     }
@@ -129,7 +131,7 @@ export class LongPoll {
   }
 
   /** The deadlines are monotonic. Starting at a random log keeps one backlog from starving the others. */
-  async #poll(idleUntilMs: number, busyUntilMs: number): Promise<void> {
+  async #poll(idleUntilMs: number, busyUntilMs: number, deadlineMs: number): Promise<void> {
     const { clock, random, crash } = this.#deps.ports
     const { filter } = this.#subscription.topic
     while (this.#isOpen && this.#authorize().topic.filter === filter) {
@@ -141,8 +143,10 @@ export class LongPoll {
       if (leftMs <= 0 || (!isBusy && this.#failures.size > 0)) return
       if (ready.length === 0) await this.#sleep(sources, Math.min(leftMs, RECHECK_MS, throttleMs || RECHECK_MS))
       else {
-        const pull = this.#pullFrom(ready[random.range(0, ready.length - 1)] as Source).catch((error: unknown) => crash(errorOf(error)))
-        await waitAtMost(clock, STRAGGLER_MS, pull)
+        const source = ready[random.range(0, ready.length - 1)] as Source
+        const slowMs = this.#deps.slowQueues.has(source.key) ? Math.ceil(deadlineMs - clock.monotonic()) : 0
+        const pull = this.#pullFrom(source).catch((error: unknown) => crash(errorOf(error)))
+        await waitAtMost(clock, Math.max(STRAGGLER_MS, slowMs), pull)
       }
     }
   }
@@ -173,12 +177,14 @@ export class LongPoll {
   }
 
   async #pullFrom(queue: Source): Promise<void> {
-    const { engine, store } = this.#deps
+    const { engine, store, slowQueues } = this.#deps
     const { key, subscription, log } = queue
+    const count = Math.min(this.#pull.count, slowQueues.get(key) ?? BATCH_SIZE_MAX)
+    slowQueues.delete(key)
     this.#pulling.add(key)
     this.#member?.queues.set(key, queue)
     try {
-      const ranges = await engine.rangeQueues.acquire(queue, this.#policy, this.#pull)
+      const ranges = await engine.rangeQueues.acquire(queue, this.#policy, { ...this.#pull, count })
       if (ranges !== 'deleted') await this.#dispatch(queue, ranges)
       else if (this.#isOpen) await store.openQueue(subscription, log)
     } catch (error) {
@@ -205,6 +211,7 @@ export class LongPoll {
       await this.#revoke(queue, ranges)
       throw error
     })
+    if (!this.#isOpen) this.#deps.slowQueues.set(queue.key, Math.ceil(ranges.length / 2))
     if (!this.#isOpen || this.#isPaused) return await this.#revoke(queue, ranges)
     const found = ranges.filter(({ from }) => records.has(from))
     const missing = ranges.filter(({ from }) => !records.has(from))
