@@ -4,6 +4,7 @@
 // position to resume from. Pointers are returned as they are, and so are the packed records of a page that has one.
 
 import { must } from '#base/assert'
+import { partitionPoint } from '#base/collection/binary-search'
 import type { Counter } from '#base/port/metrics'
 import type { AbortedTransaction, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
@@ -201,10 +202,10 @@ export class CatchUpReader {
     for (const position of positions) {
       if (position <= done || position < this.#log.start || position >= this.#log.stableEnd) continue
       const entry = this.#tailEntryAt(position)
-      const chunk = entry === undefined ? await this.#log.stored?.log.chunkAt(position) : undefined
-      const end = entry?.end ?? chunk?.end
+      const chunks = entry === undefined ? await this.#chunksHolding(positions, position) : []
+      const end = (entry ?? chunks.at(-1))?.end
       if (end === undefined) continue
-      const sets = entry !== undefined ? [[entry.batch]] : chunk !== undefined ? await this.#setsOf([chunk], new Set(chunk.topicIds)) : []
+      const sets = entry !== undefined ? [[entry.batch]] : await this.#setsOf(chunks, new Set(chunks.flatMap(({ topicIds }) => topicIds)))
       const wanted: RecordQuery = { filters: this.#everything, from: position, to: end, positions: set }
       for (const sources of sets) {
         const batch = this.#selection.select(sources, wanted, end)
@@ -214,6 +215,17 @@ export class CatchUpReader {
       done = end - 1
     }
     return batches
+  }
+
+  /** The chunk of `from`, and those of the next few chunks that hold any of the ascending `positions`. */
+  async #chunksHolding(positions: readonly Position[], from: Position): Promise<readonly Chunk[]> {
+    const stored = this.#log.stored?.log
+    const first = await stored?.chunkAt(from)
+    if (stored === undefined || first === undefined) return []
+    const to = Math.min((positions.at(-1) as Position) + 1, this.#log.tail.first, this.#log.stableEnd)
+    const holdsAny = ({ base, end }: Chunk): boolean =>
+      (positions[partitionPoint(0, positions.length, (at) => (positions[at] as Position) < base)] ?? end) < end
+    return [first, ...(await stored.chunks(first.end, to, CHUNKS_FETCHED_MAX - 1)).filter(holdsAny)]
   }
 
   async #pickCommitted(batch: RecordBatch, { from, to }: RecordQuery, positions: ReadonlySet<Position>): Promise<readonly RecordBatch[]> {

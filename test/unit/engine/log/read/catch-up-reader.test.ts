@@ -196,6 +196,22 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       )
     })
 
+    test('a fetch of many positions looks their chunks up together, and skips those between', async (context) => {
+      const node = await EngineNode.start({ tailBytes: 0 })
+      const all = Array.from({ length: 64 }, (_, position) => position)
+      for (const position of all) {
+        await node.write(LOG, [{ topic: `t/${position % 3}`, payload: `value ${position}` }])
+        await node.flush()
+      }
+      const positions = all.filter((position) => position % 5 !== 2)
+      const { mock } = context.mock.method(node.kv, 'scan')
+      assert.deepEqual(
+        recordsOf(await node.engine.fetch(LOG, positions)).map(({ payload }) => payload),
+        positions.map((position) => `value ${position}`),
+      )
+      assert.ok(mock.callCount() <= 10, `${mock.callCount()} scans`)
+    })
+
     test('a memory log keeps batches with QoS 1 or 2 within its bound, nothing of QoS 0, and reports evicted records', async () => {
       const node = await EngineNode.start({ memoryBytes: 2000 })
       await node.write(MEMORY_LOG, [{ topic: 'a', qos: 0 }])
