@@ -39,6 +39,7 @@ export interface ClusterRpc {
 }
 
 const TIMEOUT_MS = 1_000
+const ABSENT_MS = 10_000
 /** Errors that mark a node as missing from the result instead of failing the whole query. */
 const UNAVAILABLE_CODES = [ERROR_CODES.unreachable, ERROR_CODES.outcomeUnknown, ERROR_CODES.notReady, ERROR_CODES.stopping]
 
@@ -70,6 +71,7 @@ export class AllNodes implements ClusterQueries {
   share<Q extends QueryHandlers>(part: QueryServiceName, handlers: Q): ClusterQueryClient<Q> {
     assert(!this.#services.has(part), 'a query service is registered only once')
     this.#services.set(part, handlers)
+    const absentUntilMs = new Map<number, number>()
     const at: ClusterQueryClient<Q>['at'] = async (node, question, parameters, withinMs = TIMEOUT_MS) => {
       const value =
         node === this.self
@@ -79,10 +81,14 @@ export class AllNodes implements ClusterQueries {
     }
     return {
       at,
-      all: async (question, parameters, { node, withinMs = TIMEOUT_MS }: NodeQueryOptions = {}) => {
+      all: async (question, parameters, { node, skipsAbsent = false, withinMs = TIMEOUT_MS }: NodeQueryOptions = {}) => {
         const local = node === undefined || node === this.self ? [at(this.self, question, parameters)] : []
-        const others = this.#remoteTargets(node).map((other) => this.#tryQuery(other, { part, question, parameters }, withinMs))
+        const nowMs = this.#clock.monotonic()
+        for (const [other, untilMs] of absentUntilMs) if (untilMs <= nowMs) absentUntilMs.delete(other)
+        const targets = this.#remoteTargets(node).filter((other) => !(skipsAbsent && absentUntilMs.has(other)))
+        const others = targets.map((other) => this.#tryQuery(other, { part, question, parameters }, withinMs))
         const [first, replies] = await Promise.all([Promise.all(local), Promise.all(others)])
+        for (const { node: other, answer } of replies) if (answer?.isAbsent === true) absentUntilMs.set(other, nowMs + ABSENT_MS)
         const answers = [
           ...first.map((value) => ({ node: this.self, value })),
           ...replies.flatMap(({ node: other, answer }) =>

@@ -84,6 +84,8 @@ export interface NodeResponses<T> {
 export interface NodeQueryOptions {
   /** Queries only this node. Rejects with invalid if it is not a member. */
   readonly node?: number | undefined
+  /** For frequent queries: skips the nodes that have said within the last ten seconds that they do not run the service. */
+  readonly skipsAbsent?: boolean
   /** Timeout per node; one second by default. */
   readonly withinMs?: number
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Failure detector for Kafka brokers. In each round a node sends a heartbeat to all others; both heartbeat and reply carry the
-// sender's endpoints and zone (D-850).
+// Failure detector for Kafka brokers. In each round a node sends a heartbeat to all others that have Kafka on; both heartbeat and
+// reply carry the sender's endpoints and zone (D-850).
 
 import { sleep } from '#base/async/sleep'
 import type { Component } from '#base/component'
@@ -205,7 +205,7 @@ export class LiveBrokers implements Brokers, Component {
   /** Resolves with the number of the round. */
   async #heartbeatAll(): Promise<number> {
     const round = ++this.#round
-    const replies = await this.#others?.all('greet', [this.#heartbeat], { withinMs: REPLY_MS }).catch(ignoreFailure)
+    const replies = await this.#others?.all('greet', [this.#heartbeat], { skipsAbsent: true, withinMs: REPLY_MS }).catch(ignoreFailure)
     for (const { node, value } of replies?.answers ?? []) {
       if (!isHeartbeat(value)) continue
       // A heartbeat received since the round started is newer than this reply.

@@ -38,6 +38,20 @@ it('queries all nodes and lists unresponsive or outdated ones, while a node with
   await assert.rejects(part.at(2, 'greet', ['you', 1]), (error) => isPlatformError(error, ERROR_CODES.unreachable))
 })
 
+it('a frequent query asks a node without the service only every ten seconds', async () => {
+  const hub = new NodeHub()
+  const clock = new HandClock()
+  const part = hub.add(1, clock).share('clients', greeter('one'))
+  const second = hub.add(2, clock)
+  const answering = async (skipsAbsent: boolean) => (await part.all('greet', ['you', 1], { skipsAbsent })).answers.map(({ node }) => node)
+  assert.deepEqual(await answering(true), [1])
+  second.share('clients', greeter('two'))
+  assert.deepEqual(await answering(true), [1])
+  assert.deepEqual(await answering(false), [1, 2])
+  clock.pass(10_000)
+  assert.deepEqual(await answering(true), [1, 2])
+})
+
 it('queries a single node and propagates its error, and an unknown node is a caller error', async () => {
   const hub = new NodeHub()
   const clock = new HandClock()
