@@ -31,6 +31,10 @@ export const FULL_AREAS = {
   extended: { debian: ['openssl'], steps: [{ ...files('extended'), env: { FUZZ_SECONDS: '30' } }] },
   simulator: { steps: [files('simulator')] },
   seeds: { steps: [simulator('--seeds', '100', '--from', SEED)] },
+  soak: {
+    debian: ['gcc', 'libc6-dev', 'postgresql', 'python3-confluent-kafka'],
+    steps: [{ command: ['dist/test/soak/main.js', '--seed', SEED] }],
+  },
   mutants: { steps: [simulator('--mutant-sample', String(DAY))] },
   conformance: { steps: [conformance('3', 1)] },
   'split-conformance': { steps: [conformance('split', 2)] },

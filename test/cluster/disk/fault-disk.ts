@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Failing disks: a file system of a few megabytes, and a libc shim that can fail fsync and tracks synced sizes to simulate a power cut.
+// Failing disks: a file system of a few megabytes, and a libc shim that can fail or stall fsync, and simulate a power cut.
 import { execFileSync, spawnSync } from 'node:child_process'
 import {
   appendFileSync,
@@ -66,7 +66,7 @@ export class SmallDisk {
 
 /**
  * The shim that is preloaded into the server. It records each inode's last synced size. While the trigger file exists, syncing a file whose
- * path contains FAULT_MATCH discards the unsynced bytes and returns EIO.
+ * path contains FAULT_MATCH discards the unsynced bytes and returns EIO. While the file FAULT_STALL exists, every sync hangs.
  */
 const SOURCE = `
 #define _GNU_SOURCE
@@ -106,6 +106,7 @@ static int is_failing(int fd) {
 
 static int sync_through(int fd, int (*real)(int)) {
   struct stat before;
+  while (access(getenv("FAULT_STALL"), F_OK) == 0) usleep(20000);
   if (fstat(fd, &before) != 0 || !S_ISREG(before.st_mode)) return real(fd);
   if (is_failing(fd)) {
     pthread_mutex_lock(&lock);
@@ -135,11 +136,13 @@ int fdatasync(int fd) { return sync_through(fd, (int (*)(int))dlsym(RTLD_NEXT, "
 export class FaultySync {
   readonly #library: string
   readonly #trigger: string
+  readonly #stall: string
   readonly #ledger: string
 
   private constructor(library: string, directory: string) {
     this.#library = library
     this.#trigger = join(directory, 'trigger')
+    this.#stall = join(directory, 'stall')
     this.#ledger = join(directory, 'ledger')
   }
 
@@ -155,12 +158,27 @@ export class FaultySync {
 
   /** Environment variables that load the shim. Only files whose path contains `match` fail. */
   environment(match = ''): Readonly<Record<string, string>> {
-    return { LD_PRELOAD: this.#library, FAULT_TRIGGER: this.#trigger, FAULT_LEDGER: this.#ledger, FAULT_MATCH: match }
+    return {
+      LD_PRELOAD: this.#library,
+      FAULT_TRIGGER: this.#trigger,
+      FAULT_STALL: this.#stall,
+      FAULT_LEDGER: this.#ledger,
+      FAULT_MATCH: match,
+    }
   }
 
   /** From here on every sync fails. */
   breakDisk(): void {
     writeFileSync(this.#trigger, '')
+  }
+
+  /** Every sync hangs until `resume`. */
+  stall(): void {
+    writeFileSync(this.#stall, '')
+  }
+
+  resume(): void {
+    rmSync(this.#stall)
   }
 
   /**

@@ -2,39 +2,19 @@
 // Both directions of a link are exact while its connection is cut, its acknowledgements are lost, and nodes of both sides are killed.
 // The hub is a cluster behind a balancer, so the site moves between its nodes.
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
-import { type AddressInfo, connect, createServer } from 'node:net'
 import { test } from 'node:test'
 import { ConnectorApi } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
 import { FaultProxy } from '../fault-proxy.ts'
 import { MetaCluster } from '../meta-cluster.ts'
-import { freePort, type TestScope } from '../server-process.ts'
+import { freePort } from '../server-process.ts'
+import { openBalancer } from '../tcp-balancer.ts'
 import { byTopic, type Input, publishAll, readStored, SETTINGS } from '../transform/transform-fixture.ts'
 import { edgeConfig, hubConfig, Installation, untilLink } from './link-fixture.ts'
 
 const MESSAGES = Number(process.env['TEST_LINK_MESSAGES'] ?? 20_000)
 const FAULTS = ['cut', 'lost acknowledgement', 'edge killed', 'hub node killed'] as const
 const ROUNDS = Number(process.env['TEST_LINK_FAULTS'] ?? 8)
-
-/** Passes each connection to the next port. */
-async function balance(context: TestScope, ports: readonly number[]): Promise<number> {
-  let count = 0
-  const server = createServer((client) => {
-    const node = connect(ports[count++ % ports.length] as number, '127.0.0.1')
-    for (const [from, to] of [
-      [client, node],
-      [node, client],
-    ] as const)
-      from
-        .on('error', () => {})
-        .on('close', () => to.destroy())
-        .pipe(to)
-  })
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  context.after(() => void server.close())
-  return (server.address() as AddressInfo).port
-}
 
 const inputsOf = (prefix: string, round: number): readonly Input[] =>
   Array.from({ length: MESSAGES / ROUNDS }, (_, n) => [`${prefix}/${n % 16}`, JSON.stringify({ round, n, at: Math.sin(n + round) })])
@@ -45,7 +25,7 @@ test('a hub of three nodes, 300 ms away', { timeout: 590_000 }, async (context) 
   const settings = [...SETTINGS, 'roles=meta,broker,engine', 'engine.stripes=2']
   const hub = await MetaCluster.start(context, { settings, settingsOf, config: hubConfig() })
   const api = await ConnectorApi.login(hub.process(1).httpPort)
-  const proxy = await FaultProxy.open(context, await balance(context, wsPorts))
+  const proxy = await FaultProxy.open(context, await openBalancer(context, wsPorts))
   const delay = () => proxy.inject({ kind: 'delay', ms: 300 })
   delay()
   const edge = await Installation.start(context, edgeConfig(proxy.port))

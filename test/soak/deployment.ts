@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+// The system under test: a meta node, an engine and a broker in each of three zones, a linked edge, PostgreSQL and an archive directory.
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import type { TestContext } from 'node:test'
+import { eventually } from '../cluster/eventually.ts'
+import { untilLink } from '../cluster/link/link-fixture.ts'
+import { cheapHash } from '../cluster/rules/matrix-node.ts'
+import { freePortsFrom } from '../cluster/server-process.ts'
+import { postgresqlUrl } from '../cluster/sinks/sql-servers.ts'
+import { startPostgresql, type UserServer } from '../cluster/sources/user-servers.ts'
+import { openBalancer } from '../cluster/tcp-balancer.ts'
+import { clusterConfig, edgeConfig, LOCAL_TOPICS, RETENTION_MINUTES, RULE, TENANTS, USER } from './configuration.ts'
+import { type NodeOptions, SoakNode, type SoakScope } from './node.ts'
+
+export const ZONES = ['a', 'b', 'c'] as const
+
+export class Deployment {
+  /** The members of the cluster. */
+  readonly nodes = new Set<SoakNode>()
+  /** The nodes of this zone are neither killed nor replaced before the end, so that a leak has time to show. */
+  readonly stableZone: string
+  readonly archivePath: string
+  readonly storeUrl: string
+  edge!: SoakNode
+  readonly #scope: SoakScope
+  readonly #firstMetaPort: number
+  #store: UserServer
+  #created = 0
+
+  static async create(scope: SoakScope, stableZone: string): Promise<Deployment> {
+    const store = await startPostgresql({ after: scope.after, skip: assert.fail } as TestContext, ['-c', 'fsync=on'])
+    return new Deployment(scope, stableZone, store as UserServer, await freePortsFrom(ZONES.length))
+  }
+
+  private constructor(scope: SoakScope, stableZone: string, store: UserServer, firstMetaPort: number) {
+    this.#scope = scope
+    this.stableZone = stableZone
+    this.#store = store
+    this.#firstMetaPort = firstMetaPort
+    this.storeUrl = postgresqlUrl(store.port)
+    this.archivePath = join(scope.directory, 'archive')
+    mkdirSync(this.archivePath)
+  }
+
+  async start(): Promise<void> {
+    await Promise.all(ZONES.map((zone, at) => this.add('meta', zone, { node_id: at + 1, grpc_port: this.#firstMetaPort + at })))
+    await Promise.all(ZONES.map((zone) => this.add('engine', zone)))
+    await Promise.all(ZONES.map((zone) => this.add('broker', zone)))
+    await this.stable('meta').command('ctl', 'cluster', 'wait')
+    await this.#provision()
+    const hubPort = await openBalancer(
+      this.#scope,
+      this.having('broker').map(({ ports }) => ports.ws),
+    )
+    this.edge = await SoakNode.create(this.#scope, { name: 'edge', config: edgeConfig(hubPort) })
+    await this.edge.start()
+    await untilLink(await this.edge.login(), ({ state }) => state === 'connected')
+  }
+
+  having(role: NodeOptions['role']): readonly SoakNode[] {
+    return [...this.nodes].filter((node) => node.role === role)
+  }
+
+  stable(role: NodeOptions['role']): SoakNode {
+    return this.having(role).find(({ zone }) => zone === this.stableZone) as SoakNode
+  }
+
+  /** The node becomes one of `nodes` when it is ready. */
+  async add(role: NonNullable<NodeOptions['role']>, zone: string, keys: object = {}): Promise<SoakNode> {
+    const config = {
+      ...clusterConfig(this.archivePath, this.storeUrl),
+      meta_addrs: Object.fromEntries(ZONES.map((_, at) => [at + 1, `127.0.0.1:${this.#firstMetaPort + at}`])),
+      cluster: { secret: 'the_secret_of_the_soak' },
+      ...keys,
+    }
+    const name = `${role}-${zone}${++this.#created}`
+    const node = await SoakNode.create(this.#scope, { name, role, zone, config, environment: { CONNECTOR_SINK: this.storeUrl } })
+    await node.start()
+    this.nodes.add(node)
+    return node
+  }
+
+  /** Starts a standalone node from a backup. */
+  async restore(file: string): Promise<SoakNode> {
+    const config = clusterConfig(this.archivePath, this.storeUrl)
+    const node = await SoakNode.create(this.#scope, { name: `restored-${++this.#created}`, config })
+    await node.command('restore', file)
+    await node.start()
+    return node
+  }
+
+  /** SIGQUIT makes PostgreSQL exit without a checkpoint, as in a crash. */
+  async stopStore(): Promise<void> {
+    this.#store.process.kill('SIGQUIT')
+    await once(this.#store.process, 'exit')
+  }
+
+  async startStore(): Promise<void> {
+    this.#store = await this.#store.restart()
+  }
+
+  /** Creates what the configuration file does not. */
+  async #provision(): Promise<void> {
+    const api = await this.stable('broker').login()
+    for (const tenant of TENANTS) {
+      const ask = (method: string, path: string, body: object): Promise<unknown> => api.ask(method, `${path}?tenant=${tenant}`, body)
+      const createTopic = (name: string, partitions: number, configs = {}): Promise<unknown> =>
+        ask('POST', '/kafka/topics', { name, partitions, settings: { 'retention.ms': String(RETENTION_MINUTES * 60_000), ...configs } })
+      if (tenant === 'default') await createTopic('logs', 1)
+      else {
+        await api.ask('PUT', `/tenants/${tenant}`, { settings: { connections: 1000, byte_rate: '10MiB', stored_bytes: '10GiB' } })
+        await eventually(() => api.ask('GET', `/users?tenant=${tenant}`), { intervalMs: 1000 })
+        await ask('POST', '/users', { username: USER.username, passwordHash: cheapHash(USER.password), allowAnonymous: false })
+        for (const settings of LOCAL_TOPICS) await ask('PUT', `/topic-settings/${settings.filter.split('/')[0]}`, { settings })
+      }
+      await createTopic('orders', 2)
+      await createTopic('devices', 4, { 'robustmq.model': 'shared' })
+      await ask('PUT', '/connectors/rule', { settings: RULE })
+    }
+  }
+}

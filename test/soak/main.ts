@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+// The soak of all features together; see README.md.
+//
+//   npm run soak -- [--minutes 40] [--seed N] [--hold]
+import assert from 'node:assert/strict'
+import { randomInt } from 'node:crypto'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { parseArgs } from 'node:util'
+import { SPLIT_KINDS } from '#contract/client/cluster/group-split'
+import { SimRandom } from '../sim/world/random.ts'
+import { RETENTION_MINUTES } from './configuration.ts'
+import { Deployment, ZONES } from './deployment.ts'
+import { crash, FAULTS, type Soak } from './faults.ts'
+import type { SoakScope } from './node.ts'
+import { addEngine, backUpAndRestore, faultOnly, type Operation, removeEngine, split } from './operations.ts'
+import { ResourceUse } from './resources.ts'
+import { Traffic } from './traffic.ts'
+
+/** Resource use is judged only in a run that is long enough for retention to replace all data several times. */
+const LEVEL_MINUTES_MIN = 5 * RETENTION_MINUTES
+
+const shuffled = <T>(random: SimRandom, items: readonly T[]): readonly T[] =>
+  items
+    .map((item) => ({ item, rank: random.fraction() }))
+    .sort((a, b) => a.rank - b.rank)
+    .map(({ item }) => item)
+
+/** Splits come first, because every new group takes more resources. */
+function* operations(random: SimRandom): Generator<Operation, never> {
+  for (let cycle = 0; ; cycle++) {
+    const others = SPLIT_KINDS.map((kind) => (cycle < 2 ? split(kind, cycle + 2) : faultOnly))
+    yield addEngine
+    yield* shuffled(random, [...others, removeEngine, backUpAndRestore])
+  }
+}
+
+function* faults(random: SimRandom): Generator<(typeof FAULTS)[number], never> {
+  for (;;) yield* shuffled(random, FAULTS)
+}
+
+async function run(soak: Soak, minutes: number): Promise<void> {
+  const { scope, deployment, traffic, random } = soak
+  await traffic.start()
+  await traffic.verify()
+  const resources = new ResourceUse(deployment)
+  const [nextOperations, nextFaults] = [operations(random.stream('operations')), faults(random.stream('faults'))]
+  for (const endMs = performance.now() + minutes * 60_000; performance.now() < endMs; ) {
+    await traffic.disconnect(0.25)
+    await nextOperations.next().value(soak, () => nextFaults.next().value(soak))
+    await traffic.verify()
+    scope.log(`verified; ${await resources.sample()}`)
+    for (const node of deployment.nodes) node.saveLog()
+  }
+  const gauges = resources.summary()
+  for (const { name, medians } of gauges) scope.log(name.padEnd(22) + medians.map((median) => median.toFixed(1).padStart(8)).join(''))
+  await crash(soak, [...deployment.nodes, deployment.edge])
+  await traffic.verify()
+  scope.log(await traffic.finish())
+  const growing = gauges.filter(({ isLevel }) => !isLevel).map(({ name }) => name)
+  if (minutes < LEVEL_MINUTES_MIN) scope.log(`resource use is judged only in runs of ${LEVEL_MINUTES_MIN} minutes or more`)
+  else assert.ok(growing.length === 0, `still growing: ${growing.join('; ')}`)
+}
+
+const { values } = parseArgs({ options: { minutes: { type: 'string' }, seed: { type: 'string' }, hold: { type: 'boolean' } } })
+const [minutes, seed] = [Number(values.minutes ?? LEVEL_MINUTES_MIN), Number(values.seed ?? randomInt(1_000_000_000))]
+assert.ok(minutes > 0 && Number.isSafeInteger(seed), '--minutes takes a positive number, and --seed an integer')
+
+const cleanups: (() => unknown)[] = []
+const failure = new AbortController()
+const scope: SoakScope = {
+  directory: mkdtempSync(join(tmpdir(), 'robustmq-soak-')),
+  after: (cleanup) => void cleanups.push(cleanup),
+  log: (line) => console.log(new Date().toISOString().slice(11, 19), line),
+  fail: (error) => failure.abort(error),
+}
+for (const event of ['SIGINT', 'uncaughtException']) process.on(event, scope.fail)
+
+scope.log(`seed ${seed}, ${minutes} minutes, in ${scope.directory}`)
+const random = new SimRandom(seed)
+const deployment = await Deployment.create(scope, random.pick(ZONES))
+const finished = deployment
+  .start()
+  .then(() => run({ scope, deployment, random, traffic: new Traffic(scope, deployment, random.stream('traffic')) }, minutes))
+await Promise.race([finished.catch(scope.fail), once(failure.signal, 'abort')])
+
+const { aborted: hasFailed, reason } = failure.signal
+scope.log(hasFailed ? `seed ${seed} FAILED; logs and data are in ${scope.directory}\n${reason?.stack ?? reason}` : `seed ${seed} is clean`)
+if (hasFailed && values.hold && reason !== 'SIGINT') {
+  for (const node of deployment.nodes) node.saveLog()
+  await once(process, 'SIGINT')
+}
+for (const cleanup of cleanups.toReversed()) await cleanup()
+if (!hasFailed) rmSync(scope.directory, { recursive: true })
+process.exit(hasFailed ? 1 : 0)

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+// A node of the soak. It keeps its ports and its disk through restarts, and writes its log to a file.
+import assert from 'node:assert/strict'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { stringify } from 'smol-toml'
+import { ConnectorApi, PASSWORD } from '../cluster/connector-api.ts'
+import { FaultySync } from '../cluster/disk/fault-disk.ts'
+import { GarbageCollection } from '../cluster/process-figures.ts'
+import { freePortsFrom, ServerProcess, type TestScope } from '../cluster/server-process.ts'
+import type { Endpoint } from './client/client.ts'
+
+export interface SoakScope extends TestScope {
+  /** Holds a folder for each node. */
+  readonly directory: string
+  log(line: string): void
+  /** Ends the run. */
+  fail(error: unknown): void
+}
+
+export interface NodeOptions {
+  readonly name: string
+  /** A standalone node has neither. */
+  readonly role?: 'meta' | 'engine' | 'broker'
+  readonly zone?: string
+  /** The tables and keys of the configuration file, without ports and paths. */
+  readonly config: Readonly<Record<string, unknown>>
+  readonly environment?: Readonly<Record<string, string>>
+}
+
+const PORT_NAMES = ['mqtt', 'kafka', 'amqp', 'rocketmq', 'ws', 'http', 'grpc'] as const
+type Ports = Endpoint & Readonly<Record<(typeof PORT_NAMES)[number], number>>
+
+export class SoakNode {
+  readonly name: string
+  readonly role: NodeOptions['role']
+  readonly zone: string | undefined
+  readonly ports: Ports
+  readonly dataPath: string
+  readonly disk: FaultySync
+  readonly #scope: SoakScope
+  readonly #folder: string
+  readonly #arguments: readonly string[]
+  readonly #environment: Readonly<Record<string, string>>
+  readonly #collection: GarbageCollection
+  readonly #processes: ServerProcess[] = []
+  #mayExit = false
+
+  static async create(scope: SoakScope, options: NodeOptions): Promise<SoakNode> {
+    const first = await freePortsFrom(PORT_NAMES.length)
+    return new SoakNode(scope, options, Object.fromEntries(PORT_NAMES.map((name, at) => [name, first + at])) as Ports)
+  }
+
+  private constructor(scope: SoakScope, { name, role, zone, config, environment }: NodeOptions, ports: Ports) {
+    this.name = name
+    this.role = role
+    this.zone = zone
+    this.ports = ports
+    this.#scope = scope
+    this.#folder = join(scope.directory, name)
+    this.dataPath = join(this.#folder, 'data')
+    mkdirSync(this.dataPath, { recursive: true })
+    this.disk = FaultySync.build(this.#folder) ?? assert.fail('the soak needs Linux and a C compiler')
+    this.#collection = new GarbageCollection(scope)
+    this.#environment = { ...environment, ...this.disk.environment(), ...this.#collection.environment }
+    const file = join(this.#folder, 'config.toml')
+    const own = { data_path: this.dataPath, http_port: ports.http, grpc_port: ports.grpc, admin: { password: PASSWORD } }
+    writeFileSync(file, stringify({ ...own, ...(role !== undefined && { roles: [role], zone }), ...config }))
+    this.#arguments = ['--config', file]
+    scope.after(() => this.kill())
+  }
+
+  get process(): ServerProcess {
+    return this.#processes.at(-1) ?? assert.fail(`${this.name} was never started`)
+  }
+
+  /** Resolves when the node is ready. An exit that the soak has not caused fails the run. */
+  async start(): Promise<void> {
+    const { mqtt, kafka, amqp, rocketmq, ws, http } = this.ports
+    const listeners = [`kafka.port=${kafka}`, `amqp.port=${amqp}`, `rocketmq.port=${rocketmq}`, `mqtt.ws_port=${ws}`]
+    const started = await ServerProcess.spawn({
+      directory: this.dataPath,
+      options: this.#arguments,
+      settings: (this.role ?? 'broker') === 'broker' ? listeners : [],
+      ports: { port: mqtt, httpPort: http },
+      environment: this.#environment,
+    })
+    this.#processes.push(started)
+    this.#mayExit = false
+    void started.exited.then((code) => {
+      if (!this.#mayExit) this.#scope.fail(new Error(`${this.name} exited with ${code}:\n${started.stderr.slice(-4000)}`))
+    })
+    await started.untilReady()
+  }
+
+  expectExit(): void {
+    this.#mayExit = true
+  }
+
+  async kill(): Promise<void> {
+    this.expectExit()
+    await this.#processes.at(-1)?.kill()
+    this.saveLog()
+  }
+
+  saveLog(): void {
+    writeFileSync(join(this.#folder, 'log'), this.#processes.map(({ stderr }) => stderr).join('--- restarted\n'))
+  }
+
+  login(): Promise<ConnectorApi> {
+    return ConnectorApi.login(this.ports.http)
+  }
+
+  /** Memory use after a full garbage collection. */
+  liveMemory(): Promise<NodeJS.MemoryUsage> {
+    return this.#collection.collect(this.process)
+  }
+
+  /** Runs a `robustmq` command with this node's configuration, and rejects if it fails. */
+  async command(...words: readonly string[]): Promise<void> {
+    const command = await ServerProcess.run([...words, ...this.#arguments])
+    this.#scope.after(() => command.kill())
+    assert.equal(await command.exited, 0, command.stderr.trim())
+  }
+}

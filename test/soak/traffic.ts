@@ -1,0 +1,195 @@
+// SPDX-License-Identifier: Apache-2.0
+// Runs the workload's clients, and compares their ledgers with what was acknowledged.
+import assert from 'node:assert/strict'
+import { EventEmitter, once } from 'node:events'
+import { setTimeout as pause } from 'node:timers/promises'
+import { qualifiedName } from '#base/tenant-name'
+import type { SimRandom } from '../sim/world/random.ts'
+import { Client, type ConsumerState, type Endpoint, type NextBatch, newConsumerState, type Target } from './client/client.ts'
+import { RETENTION_MINUTES, USER } from './configuration.ts'
+import type { Deployment } from './deployment.ts'
+import { Ledger, type Mark, type Outcome, type Series } from './ledger.ts'
+import type { SoakScope } from './node.ts'
+import { type ConsumerPlan, type Namespace, planWorkload } from './workload.ts'
+
+/** All producers send at each tick, unless their last batch is unanswered. */
+const TICK_MS = 4000
+const MESSAGES_PER_TICK = 10
+/** How long clients may take to catch up once nothing is faulty. */
+const RECOVERY_MS = 180_000
+/** The age up to which a replay must be complete. Older messages could expire before it has read them. */
+const HISTORY_MS = RETENTION_MINUTES * 60_000 - RECOVERY_MS
+
+interface Consumer {
+  readonly plan: ConsumerPlan
+  readonly ledger: Ledger
+  readonly state: ConsumerState
+  readonly client: Client
+}
+
+/** Consumes on a restored node, and rejects unless it has everything that the backup must contain. */
+export type RestoreCheck = (restored: Endpoint) => Promise<number>
+
+export class Traffic {
+  readonly #scope: SoakScope
+  readonly #deployment: Deployment
+  readonly #random: SimRandom
+  readonly #ticks = new EventEmitter().setMaxListeners(0)
+  readonly #series: readonly Series[]
+  readonly #plans: readonly ConsumerPlan[]
+  readonly #producers: readonly Client[]
+  readonly #consumers: readonly Consumer[]
+  /** The mark of each tick. */
+  readonly #history: { readonly atMs: number; readonly mark: Mark }[] = []
+  #ticker: NodeJS.Timeout | undefined
+
+  constructor(scope: SoakScope, deployment: Deployment, random: SimRandom) {
+    this.#scope = scope
+    this.#deployment = deployment
+    this.#random = random
+    const { producers, consumers } = planWorkload(random, deployment.storeUrl)
+    this.#plans = consumers
+    this.#series = producers.flatMap(({ routes }) => routes.map(({ series }) => series))
+    this.#producers = producers.map(({ name, namespace, routes, produce }) => {
+      const nextBatch: NextBatch = async (signal) => {
+        await once(this.#ticks, 'tick', { signal })
+        return routes.flatMap((route) => Array.from({ length: MESSAGES_PER_TICK }, () => ({ ...route, ...route.series.next() })))
+      }
+      return new Client(name, this.#targetOf(namespace), random, (connection) => produce(connection, nextBatch))
+    })
+    this.#consumers = consumers
+      .filter(({ kind }) => kind === 'live' || kind === 'resumable')
+      .map((plan) => this.#startConsumer(plan, new Ledger(plan.name, plan.routes, plan)))
+    scope.after(() => {
+      clearInterval(this.#ticker)
+      for (const producer of this.#producers) void producer.stop()
+    })
+  }
+
+  async start(): Promise<void> {
+    await this.#until(this.#consumers, ({ state, plan }) => (state.isSubscribed ? [] : [`${plan.name} has not subscribed`]))
+    for (const producer of this.#producers) producer.start()
+    this.#ticker = setInterval(() => {
+      this.#history.push({ atMs: performance.now(), mark: this.#mark() })
+      this.#ticks.emit('tick')
+    }, TICK_MS)
+  }
+
+  /** Resolves while a batch of every producer is probably in flight. */
+  async inFlight(): Promise<void> {
+    await once(this.#ticks, 'tick')
+    await pause(this.#random.range(0, 400))
+  }
+
+  /** Disconnects each resumable consumer with this probability, until the next `verify`. */
+  async disconnect(probability: number): Promise<void> {
+    const chosen = this.#ofKind('resumable').filter(() => this.#random.chance(probability))
+    await Promise.all(chosen.map(({ client }) => client.stop()))
+  }
+
+  /** Requires that every producer gets a new message acknowledged, and that every consumer catches up with it. */
+  async verify(): Promise<void> {
+    for (const { client } of this.#consumers) client.start()
+    await this.#catchUp(this.#consumers, await this.#progress())
+  }
+
+  /** Calls `backUp` while the resumable consumers are offline with a backlog. Copies of them continue on the restored node. */
+  async aroundBackup(backUp: () => Promise<void>): Promise<RestoreCheck> {
+    await this.disconnect(1)
+    const mark = await this.#progress()
+    // The edge has acknowledged some messages, which the backup has only once they have crossed the link.
+    await this.#catchUp(this.#ofKind('live'), mark)
+    await backUp()
+    const copies = this.#ofKind('resumable').map(({ plan, ledger, state }) => ({
+      plan,
+      ledger: ledger.copy(`restored ${plan.name}`),
+      state: structuredClone(state),
+    }))
+    for (const { client } of this.#consumers) client.start()
+    return async (restored) => {
+      const consumers = copies.map(({ plan, ledger, state }) => this.#startConsumer(plan, ledger, restored, state))
+      await this.#catchUp(consumers, mark)
+      await Promise.all(consumers.map(({ client }) => client.stop()))
+      return await this.#verifyStored(mark, restored)
+    }
+  }
+
+  /** Stops producing, and accounts for every message. Returns the totals. */
+  async finish(): Promise<string> {
+    clearInterval(this.#ticker)
+    await this.#until([], undefined, ({ outcomes }) => !outcomes.includes('pending'))
+    const mark = new Map([...this.#mark()].filter(([series]) => !series.isVolatile))
+    await this.#catchUp(this.#consumers, mark)
+    const replayed = await this.#verifyStored(mark)
+    const outcomes = this.#series.flatMap((series) => series.outcomes)
+    const count = (outcome: Outcome): string => `${outcomes.filter((other) => other === outcome).length} ${outcome}`
+    const sum = (key: 'deliveries' | 'redeliveries'): string =>
+      `${this.#consumers.reduce((all, { ledger }) => all + ledger[key], 0)} ${key}`
+    return `${count('acknowledged')}, ${count('aborted')}, ${count('unknown')}; ${sum('deliveries')}, ${sum('redeliveries')}, ${replayed} replayed`
+  }
+
+  /** Replays the recent history and reads the retained messages, on the cluster or on `restored`. Returns the number of messages. */
+  async #verifyStored(mark: Mark, restored?: Endpoint): Promise<number> {
+    const recent = this.#history.find(({ atMs }) => atMs > performance.now() - HISTORY_MS)?.mark ?? mark
+    const newest = new Map(this.#series.map((series) => [series, series.outcomes.length - 1]))
+    const starts: Partial<Record<ConsumerPlan['kind'], Mark>> = { history: recent, ...(restored === undefined && { retained: newest }) }
+    const consumers = this.#plans.flatMap((plan) => {
+      const from = starts[plan.kind]
+      if (from === undefined || (restored !== undefined && plan.namespace === 'edge')) return []
+      return this.#startConsumer(plan, new Ledger(`${restored ? 'restored ' : ''}${plan.name}`, plan.routes, { ...plan, from }), restored)
+    })
+    await this.#catchUp(consumers, mark)
+    await Promise.all(consumers.map(({ client }) => client.stop()))
+    return consumers.reduce((sum, { ledger }) => sum + ledger.deliveries, 0)
+  }
+
+  /** Resolves with the end of each series' acknowledged messages, once each has a new one. */
+  async #progress(): Promise<Mark> {
+    const before = this.#mark()
+    await this.#until([], undefined, (series) => series.outcomes.includes('acknowledged', before.get(series)))
+    return new Map(this.#series.map((series) => [series, series.outcomes.lastIndexOf('acknowledged') + 1]))
+  }
+
+  #catchUp(consumers: readonly Consumer[], mark: Mark): Promise<void> {
+    return this.#until(consumers, ({ ledger }) => ledger.missing(mark))
+  }
+
+  async #until(
+    consumers: readonly Consumer[],
+    lacks: (consumer: Consumer) => readonly string[] = () => [],
+    isAnswered: (series: Series) => boolean = () => true,
+  ): Promise<void> {
+    const outstanding = (): readonly string[] => [
+      ...this.#series.filter((series) => !isAnswered(series)).map(({ name }) => `${name} gets no acknowledgement`),
+      ...consumers.flatMap(lacks),
+    ]
+    for (const endMs = performance.now() + RECOVERY_MS; outstanding().length > 0 && performance.now() < endMs; ) await pause(500)
+    const problems = [...outstanding(), ...consumers.flatMap(({ ledger }) => ledger.violations().slice(0, 10))]
+    const errors = [...this.#producers, ...consumers.map(({ client }) => client)]
+      .filter(({ name }) => problems.some((problem) => problem.startsWith(name)))
+      .map(({ name, lastError }) => `last error of ${name}: ${lastError}`)
+    assert.ok(problems.length === 0, [...problems, ...errors].join('\n'))
+  }
+
+  #mark(): Mark {
+    return new Map(this.#series.map((series) => [series, series.outcomes.length]))
+  }
+
+  #ofKind(kind: ConsumerPlan['kind']): readonly Consumer[] {
+    return this.#consumers.filter(({ plan }) => plan.kind === kind)
+  }
+
+  #startConsumer(plan: ConsumerPlan, ledger: Ledger, restored?: Endpoint, state = newConsumerState()): Consumer {
+    const target = { ...this.#targetOf(plan.namespace), ...(restored && { brokers: [restored] }) }
+    const client = new Client(ledger.name, target, this.#random, (connection) => plan.consume(connection, ledger, state))
+    this.#scope.after(() => void client.stop())
+    client.start()
+    return { plan, ledger, state, client }
+  }
+
+  #targetOf(namespace: Namespace): Target {
+    const nodes = namespace === 'edge' ? [this.#deployment.edge] : this.#deployment.having('broker')
+    const username = namespace === 'edge' || namespace === 'default' ? USER.username : qualifiedName(namespace, USER.username)
+    return { ...USER, username, brokers: nodes.map(({ ports }) => ports) }
+  }
+}
