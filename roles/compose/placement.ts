@@ -156,13 +156,8 @@ export function composePlacement(
   const leads = (): boolean => root.isLeader
   const incarnations = { incarnations: () => members.incarnations(), isFenced: liveness.isFenced.bind(liveness) }
   const diskPressure = (): DiskPressure | undefined => (service.supportsFormat9 ? groups.diskPressure() : undefined)
-  const nodes = new NodeProfiles(ports, tables, incarnations, {
-    ...profileOf(config, alarms),
-    commit,
-    diskPressure,
-    conf: () => root.status().conf,
-    leads,
-  })
+  const profile = { ...profileOf(config, alarms), commit, diskPressure, conf: () => root.status().conf, leads }
+  const nodes = new NodeProfiles(ports, tables, incarnations, profile)
   const table = composeTable(config, service, links)
   const { rate, disks, directory, ...exposed } = composeMoves(ports, config, service, groups, table, nodes)
   const planner = new PlacementPlanner(ports, table, nodes, { self, leads, disks })
