@@ -65,6 +65,9 @@ suite('the Helm chart', { skip: withoutHelm }, () => {
       ['layout=both', /layout/],
       ['engine.replicas=4', /engine/],
       ['nodes.replicas=2', /replicas/],
+      ['meta.replicas=5', /no effect in the combined layout: set nodes.replicas/],
+      ['layout=split,nodes.replicas=5', /no effect in the split layout: set meta.replicas/],
+      ['image.repository=registry.example:5000/robustmq:0.2.0', /set image.tag/],
       ['engines.storage=20GB', /storage/],
       ['scaleDown.timeout=30', /timeout/],
       ['layout=split,engines.replicas=2', /must be at least 3/],
@@ -75,6 +78,7 @@ suite('the Helm chart', { skip: withoutHelm }, () => {
         () => render([values]),
         ({ stderr }: { stderr: string }) => cause.test(stderr),
       )
+    assert.throws(() => render([], { release: 'mq.eu' }), /no valid name for a Service/)
   })
 
   test('two releases in a namespace share no name and select no pod of each other', () => {

@@ -2,6 +2,7 @@
 {{- define "robustmq.name" -}}
 {{- $name := contains "robustmq" .Release.Name | ternary .Release.Name (printf "%s-robustmq" .Release.Name) -}}
 {{- if gt (len $name) 45 }}{{ fail (printf "the name %s is too long for its StatefulSets: use at most 45 characters" $name) }}{{ end -}}
+{{- if not (regexMatch "^[a-z][a-z0-9-]*$" $name) }}{{ fail (printf "%s is no valid name for a Service: begin with a letter, and use no dots" $name) }}{{ end -}}
 {{- $name -}}
 {{- end }}
 
@@ -23,6 +24,9 @@ app.kubernetes.io/component: {{ last . }}
 {{/* The StatefulSet of the metadata voters, as YAML. */}}
 {{- define "robustmq.voters" -}}
 {{- $name := include "robustmq.name" . -}}
+{{- $used := eq .Values.layout "split" | ternary "meta" "nodes" -}}
+{{- $unused := eq .Values.layout "split" | ternary "nodes" "meta" -}}
+{{- if ne (int (get .Values $unused).replicas) 3 }}{{ fail (printf "%s.replicas has no effect in the %s layout: set %s.replicas" $unused .Values.layout $used) }}{{ end -}}
 {{- if eq .Values.layout "split" -}}
 {{ merge (dict "component" "meta" "name" (printf "%s-meta" $name) "service" (printf "%s-meta" $name)) .Values.meta | toYaml }}
 {{- else -}}

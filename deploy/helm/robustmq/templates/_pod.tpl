@@ -23,6 +23,7 @@ securityContext:
 {{- end }}
 
 {{- define "robustmq.containerSettings" -}}
+{{- if regexMatch "[:@][^/]*$" .Values.image.repository }}{{ fail "image.repository takes no tag or digest: set image.tag" }}{{ end -}}
 image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
 {{- with .Values.image.pullPolicy }}
 imagePullPolicy: {{ . }}
