@@ -83,13 +83,10 @@ export class Deployment {
     return node
   }
 
-  /** Starts a standalone node from a backup. */
-  async restore(file: string): Promise<SoakNode> {
+  /** An empty standalone node with the cluster's tables. */
+  createRestoreTarget(): Promise<SoakNode> {
     const config = clusterConfig(this.archivePath, this.storeUrl)
-    const node = await SoakNode.create(this.#scope, { name: `restored-${++this.#created}`, config })
-    await node.command('restore', file)
-    await node.start()
-    return node
+    return SoakNode.create(this.#scope, { name: `restored-${++this.#created}`, config })
   }
 
   /** SIGQUIT makes PostgreSQL exit without a checkpoint, as in a crash. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The soak of all features together; see README.md.
 //
-//   npm run soak -- [--minutes 40] [--seed N] [--hold]
+//   npm run soak -- [--minutes 40] [--seed N] [--tick 4] [--hold]
 import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
@@ -41,9 +41,9 @@ function* faults(random: SimRandom): Generator<(typeof FAULTS)[number], never> {
   for (;;) yield* shuffled(random, FAULTS)
 }
 
-async function run(soak: Soak, minutes: number): Promise<void> {
+async function run(soak: Soak, minutes: number, tickSeconds: number): Promise<void> {
   const { scope, deployment, traffic, random } = soak
-  await traffic.start()
+  await traffic.start(tickSeconds * 1000)
   await traffic.verify()
   const resources = new ResourceUse(deployment)
   const [nextOperations, nextFaults] = [operations(random.stream('operations')), faults(random.stream('faults'))]
@@ -64,9 +64,12 @@ async function run(soak: Soak, minutes: number): Promise<void> {
   else assert.ok(growing.length === 0, `still growing: ${growing.join('; ')}`)
 }
 
-const { values } = parseArgs({ options: { minutes: { type: 'string' }, seed: { type: 'string' }, hold: { type: 'boolean' } } })
+const { values } = parseArgs({
+  options: { minutes: { type: 'string' }, seed: { type: 'string' }, tick: { type: 'string' }, hold: { type: 'boolean' } },
+})
 const [minutes, seed] = [Number(values.minutes ?? LEVEL_MINUTES_MIN), Number(values.seed ?? randomInt(1_000_000_000))]
-assert.ok(minutes > 0 && Number.isSafeInteger(seed), '--minutes takes a positive number, and --seed an integer')
+const tickSeconds = Number(values.tick ?? 4)
+assert.ok(minutes > 0 && tickSeconds > 0 && Number.isSafeInteger(seed), '--minutes and --tick take positive numbers, and --seed an integer')
 
 const cleanups: (() => unknown)[] = []
 const failure = new AbortController()
@@ -83,7 +86,7 @@ const random = new SimRandom(seed)
 const deployment = await Deployment.create(scope, random.pick(ZONES))
 const finished = deployment
   .start()
-  .then(() => run({ scope, deployment, random, traffic: new Traffic(scope, deployment, random.stream('traffic')) }, minutes))
+  .then(() => run({ scope, deployment, random, traffic: new Traffic(scope, deployment, random.stream('traffic')) }, minutes, tickSeconds))
 await Promise.race([finished.catch(scope.fail), once(failure.signal, 'abort')])
 
 const { aborted: hasFailed, reason } = failure.signal

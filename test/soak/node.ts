@@ -120,6 +120,6 @@ export class SoakNode {
   async command(...words: readonly string[]): Promise<void> {
     const command = await ServerProcess.run([...words, ...this.#arguments])
     this.#scope.after(() => command.kill())
-    assert.equal(await command.exited, 0, command.stderr.trim())
+    assert.ok((await command.exited) === 0, command.stderr.trim())
   }
 }

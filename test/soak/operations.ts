@@ -75,9 +75,16 @@ export const split =
 export const backUpAndRestore: Operation = async (soak, fault) => {
   const { scope, deployment, traffic } = soak
   const file = join(scope.directory, 'cluster.backup')
-  const check = await traffic.aroundBackup(() => ctl(soak, deployment.stable('broker'), fault, 'backup', file))
-  const restored = await deployment.restore(file)
-  scope.log(`${restored.name} has every consumer's backlog, and a history of ${await check(restored.ports)} messages`)
+  const restored = await deployment.createRestoreTarget()
+  const replayed = await traffic.verifyBackup(
+    () => ctl(soak, deployment.stable('broker'), fault, 'backup', file),
+    async () => {
+      await restored.command('restore', file)
+      await restored.start()
+      return restored.ports
+    },
+  )
+  scope.log(`${restored.name} has every consumer's backlog, and a history of ${replayed} messages`)
   await restored.kill()
   for (const path of [file, restored.dataPath]) rmSync(path, { recursive: true })
 }

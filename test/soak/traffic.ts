@@ -12,8 +12,7 @@ import { Ledger, type Mark, type Outcome, type Series } from './ledger.ts'
 import type { SoakScope } from './node.ts'
 import { type ConsumerPlan, type Namespace, planWorkload } from './workload.ts'
 
-/** All producers send at each tick, unless their last batch is unanswered. */
-const TICK_MS = 4000
+/** Each series gets this many at each tick, unless its last batch is unanswered. */
 const MESSAGES_PER_TICK = 10
 /** How long clients may take to catch up once nothing is faulty. */
 const RECOVERY_MS = 180_000
@@ -27,9 +26,6 @@ interface Consumer {
   readonly client: Client
 }
 
-/** Consumes on a restored node, and rejects unless it has everything that the backup must contain. */
-export type RestoreCheck = (restored: Endpoint) => Promise<number>
-
 export class Traffic {
   readonly #scope: SoakScope
   readonly #deployment: Deployment
@@ -42,6 +38,7 @@ export class Traffic {
   /** The mark of each tick. */
   readonly #history: { readonly atMs: number; readonly mark: Mark }[] = []
   #ticker: NodeJS.Timeout | undefined
+  #isPaused = false
 
   constructor(scope: SoakScope, deployment: Deployment, random: SimRandom) {
     this.#scope = scope
@@ -66,13 +63,14 @@ export class Traffic {
     })
   }
 
-  async start(): Promise<void> {
+  async start(tickMs: number): Promise<void> {
     await this.#until(this.#consumers, ({ state, plan }) => (state.isSubscribed ? [] : [`${plan.name} has not subscribed`]))
     for (const producer of this.#producers) producer.start()
     this.#ticker = setInterval(() => {
+      if (this.#isPaused) return
       this.#history.push({ atMs: performance.now(), mark: this.#mark() })
       this.#ticks.emit('tick')
-    }, TICK_MS)
+    }, tickMs)
   }
 
   /** Resolves while a batch of every producer is probably in flight. */
@@ -93,8 +91,11 @@ export class Traffic {
     await this.#catchUp(this.#consumers, await this.#progress())
   }
 
-  /** Calls `backUp` while the resumable consumers are offline with a backlog. Copies of them continue on the restored node. */
-  async aroundBackup(backUp: () => Promise<void>): Promise<RestoreCheck> {
+  /**
+   * Calls `backUp` while the resumable consumers are offline with a backlog. Copies of them then continue on the node that
+   * `restore` starts, and the producers pause, so that the check ends before the backlog expires. Returns the size of the replayed history.
+   */
+  async verifyBackup(backUp: () => Promise<void>, restore: () => Promise<Endpoint>): Promise<number> {
     await this.disconnect(1)
     const mark = await this.#progress()
     // The edge has acknowledged some messages, which the backup has only once they have crossed the link.
@@ -106,12 +107,14 @@ export class Traffic {
       state: structuredClone(state),
     }))
     for (const { client } of this.#consumers) client.start()
-    return async (restored) => {
-      const consumers = copies.map(({ plan, ledger, state }) => this.#startConsumer(plan, ledger, restored, state))
-      await this.#catchUp(consumers, mark)
-      await Promise.all(consumers.map(({ client }) => client.stop()))
-      return await this.#verifyStored(mark, restored)
-    }
+    this.#isPaused = true
+    const restored = await restore()
+    const consumers = copies.map(({ plan, ledger, state }) => this.#startConsumer(plan, ledger, restored, state))
+    await this.#catchUp(consumers, mark)
+    await Promise.all(consumers.map(({ client }) => client.stop()))
+    const replayed = await this.#verifyStored(mark, restored)
+    this.#isPaused = false
+    return replayed
   }
 
   /** Stops producing, and accounts for every message. Returns the totals. */
