@@ -442,7 +442,12 @@ export const SCHEMA = section('', {
           text: 'Overrides mqtt_offline_message.enable.',
         }),
       ),
-      storeQos0: optional(boolean({ example: false, text: 'Whether QoS 0 messages are stored too, for subscriptions with QoS 1 and 2.' })),
+      storeQos0: optional(
+        boolean({
+          example: false,
+          text: 'Whether QoS 0 messages are stored too, for replay and search. Offline sessions get them only with mqtt_offline_message.store_qos0.',
+        }),
+      ),
       maxQos: optional(
         integer({
           example: 0,
