@@ -31,7 +31,7 @@ export class Deployment {
   #created = 0
 
   static async create(scope: SoakScope, stableZone: string): Promise<Deployment> {
-    const store = await startPostgresql({ after: scope.after, skip: assert.fail } as TestContext, ['-c', 'fsync=on'])
+    const store = await startPostgresql({ after: scope.after, skip: assert.fail } as unknown as TestContext, ['-c', 'fsync=on'])
     return new Deployment(scope, stableZone, store as UserServer, await freePortsFrom(ZONES.length))
   }
 

@@ -8,7 +8,6 @@ import { ConnectorApi, PASSWORD } from '../cluster/connector-api.ts'
 import { FaultySync } from '../cluster/disk/fault-disk.ts'
 import { GarbageCollection } from '../cluster/process-figures.ts'
 import { freePortsFrom, ServerProcess, type TestScope } from '../cluster/server-process.ts'
-import type { Endpoint } from './client/client.ts'
 
 export interface SoakScope extends TestScope {
   /** Holds a folder for each node. */
@@ -29,7 +28,7 @@ export interface NodeOptions {
 }
 
 const PORT_NAMES = ['mqtt', 'kafka', 'amqp', 'rocketmq', 'ws', 'http', 'grpc'] as const
-type Ports = Endpoint & Readonly<Record<(typeof PORT_NAMES)[number], number>>
+type Ports = Readonly<Record<(typeof PORT_NAMES)[number], number>>
 
 export class SoakNode {
   readonly name: string

@@ -2,13 +2,11 @@
 // AMQP publishers and consumers on amqplib.
 import { once } from 'node:events'
 import { type ConfirmChannel, connect } from 'amqplib'
-import { type Connection, type Consume, onAbort, type Produce, sendOnce } from './client.ts'
+import { type Connection, type Consume, type Produce, sendOnce } from './client.ts'
 
-async function openChannel(connection: Connection): Promise<ConfirmChannel> {
-  const { broker, username, password } = connection
-  const socket = new AbortController()
-  onAbort(connection, () => socket.abort())
-  const model = await connect({ hostname: '127.0.0.1', port: broker.amqp, username, password }, { noDelay: true, signal: socket.signal })
+async function openChannel({ broker, username, password, signal }: Connection): Promise<ConfirmChannel> {
+  const socketOptions = { noDelay: true, signal }
+  const model = await connect({ hostname: '127.0.0.1', port: broker.amqp, username, password }, socketOptions)
   model.on('error', () => {})
   return (await model.createConfirmChannel()).on('error', () => {})
 }
