@@ -4,10 +4,7 @@ import { parseValue, trimJson } from '#base/value/json'
 import { RecordError } from './record-error.ts'
 import { utf8Text } from './scalar.ts'
 import type { SinkRecord } from './sink.ts'
-import { fillTemplate, type Placeholder, placeholderName, quotedPlaces, type Template, valueAt } from './template.ts'
-
-/** The `quotedPlaces` of each template; empty unless it is a JSON object or array. */
-const jsonPlaces = new WeakMap<Template, readonly boolean[]>()
+import { fillTemplate, type Placeholder, placeholderName, type Template, valueAt } from './template.ts'
 
 /** Throws a RecordError for a value that is missing or null. */
 export function requiredText(value: unknown, placeholder: Placeholder): string {
@@ -41,13 +38,12 @@ export function fillPayload(template: Template, record: SinkRecord): Buffer {
 }
 
 /** Wraps `write` for one filling of the template. */
-function escapingJson(template: Template, write: typeof requiredText): typeof requiredText {
-  const quoted = jsonPlacesOf(template)
-  if (quoted.length === 0) return write
+function escapingJson({ quotedInJson }: Template, write: typeof requiredText): typeof requiredText {
+  if (quotedInJson === undefined) return write
   let at = 0
   return (value, placeholder) => {
     const text = write(value, placeholder)
-    if (quoted[at++] === true) return JSON.stringify(text).slice(1, -1)
+    if (quotedInJson[at++] === true) return JSON.stringify(text).slice(1, -1)
     if (typeof value !== 'string' && !Buffer.isBuffer(value)) return text
     // Text that is one JSON value is inserted as that value: a whole payload, or a number from a topic level.
     const parsed = parseValue(text)
@@ -55,14 +51,4 @@ function escapingJson(template: Template, write: typeof requiredText): typeof re
     if (parsed.isLimit === true) throw new RecordError(`${placeholderName(placeholder)}: ${parsed.error}`)
     return JSON.stringify(text)
   }
-}
-
-function jsonPlacesOf(template: Template): readonly boolean[] {
-  let quoted = jsonPlaces.get(template)
-  if (quoted === undefined) {
-    const sample = template.texts.join('1')
-    quoted = /^\s*[{[]/.test(sample) && 'value' in parseValue(sample) ? quotedPlaces(template) : []
-    jsonPlaces.set(template, quoted)
-  }
-  return quoted
 }

@@ -7,7 +7,7 @@ import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { stringifyValue } from '#base/value/json'
+import { parseValue, stringifyValue } from '#base/value/json'
 import { isValueObject } from '#base/value/value'
 import { payloadOf } from '#contract/record/payload'
 import { RecordError, requireJson } from './record-error.ts'
@@ -36,6 +36,8 @@ export type Placeholder = readonly string[]
 export interface Template {
   readonly texts: readonly string[]
   readonly places: readonly Placeholder[]
+  /** The `quotedPlaces`, if the template is a JSON object or array. */
+  readonly quotedInJson?: readonly boolean[]
 }
 
 const PLACEHOLDER = /\$\{([^{}]*)\}/g
@@ -59,7 +61,9 @@ export function parseTemplate(text: string): Template {
     end = found.index + found[0].length
   }
   texts.push(text.slice(end))
-  return { texts, places }
+  const sample = texts.join('1')
+  const isJson = /^\s*[{[]/.test(sample) && 'value' in parseValue(sample)
+  return { texts, places, ...(isJson && { quotedInJson: quotedPlaces({ texts, places }) }) }
 }
 
 export const hasAuthorPlaceholder = (text: string): boolean =>
