@@ -386,6 +386,8 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   }
 
   onLeader(term: number): void {
+    // A log that was recovered in the middle of a replay never gets the remaining entries, and new ones take their indexes.
+    this.#tablesIndex = Math.min(this.#tablesIndex, this.#appliedIndex)
     this.#proposals.onLeader(term)
     this.retained.onLeader(this.#end)
   }
@@ -447,7 +449,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.#hash.add(data, 0, BATCH_HEADER_BYTES)
     this.#lastAppendTimeMs = batch.appendTimeMs
     const number = entryNumberOf(data, batch.bytes.length)
-    const operations = this.#tableSet.applyBatch(batch, number)
+    const operations = this.#tableSet.applyBatch(batch, number, index <= this.#tablesIndex)
     if (this.stored !== undefined) {
       this.tail.append(batch, base, end, number?.node)
       this.stored.writer.enqueue({ index, end, batch, operations, writer: number?.node, skipsRecords: this.#skipsRecords() })

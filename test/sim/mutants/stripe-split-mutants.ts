@@ -20,7 +20,7 @@ const INJECTED: readonly SplitMutant[] = [
     name: 'stripe-split-sequence-stays-in-the-child',
     rule: 'Q5',
     file: 'src/engine/log/state/split-table.js',
-    from: 'if (!isLater && position < seal.position',
+    from: 'if (position < seal.position',
     to: 'if (false && position < seal.position',
     scenario: ONE_NODE,
     seedFirst: 6,

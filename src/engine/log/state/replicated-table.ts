@@ -3,7 +3,8 @@
 // entries change the table in memory, and its rows reach the key-value store in the same atomic write as the applied index.
 //
 // Applying must be deterministic and idempotent. A snapshot can pair current tables with an older Raft index, after which the replica
-// replays entries that its tables already reflect. Commands therefore carry absolute values, never increments.
+// replays entries that its tables already reflect. Commands therefore carry absolute values, never increments. A table whose
+// commands depend on its state must skip those entries (`isReplay`), because it would judge them by a later state.
 import type { KvOperation, KvPair, KvRange } from '#base/port/kv'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -38,7 +39,7 @@ export interface ReplicatedTable<Row = unknown, Command = unknown> {
   /** Returns the reply to the proposer. */
   applyCommand?(command: Command, context: CommandContext): unknown
   /** Returns the store operations for a committed batch. Hot path: must not allocate for a batch that does not concern the table. */
-  applyBatch?(batch: RecordBatch, number: EntryNumber | undefined): readonly KvOperation[] | undefined
+  applyBatch?(batch: RecordBatch, number: EntryNumber | undefined, isReplay: boolean): readonly KvOperation[] | undefined
   /** Adds operations to the store write that covers `entries`. Lets a table coalesce rows that change with every batch. */
   write?(entries: readonly WrittenEntry[], operations: KvOperation[]): void
   /** Overrides `range` in snapshots without records; undefined omits the table. A snapshot with records has every key of the log. */

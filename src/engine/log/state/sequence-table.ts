@@ -5,6 +5,9 @@
 // A split's child inherits its parent's sequences. A sequence that several logs hold is released only by a release that covers them all,
 // the oldest log last, so that a crash in between leaves it where every node finds it (D-2124).
 //
+// Entries that are replayed after a snapshot change nothing. Applying them again would not be idempotent: a batch would add its
+// sequence, and the release would be ignored because the table already has the publisher's later epoch.
+//
 //   row     := 's' publisher u64 sequence u32 -> position u64                 2^53 - 1 if inherited
 //            | 's' publisher u64 -> epoch u64
 //   command := (publisher u64 | sequence u32)*                  release
@@ -108,6 +111,8 @@ export class SequenceTable implements ReplicatedTable<Row, Command> {
   /** The newest known connection epoch of each publisher that can move between nodes. */
   readonly #epochs = new Map<number, number>()
   #size = 0
+  /** The end of the last replayed batch. */
+  #replayedTo: Position = 0
 
   constructor(log: LogId, { isStored }: Pick<TableHost, 'isStored'>) {
     this.range = keysOfKind(log, SequenceTable.keyKind)
@@ -199,6 +204,7 @@ export class SequenceTable implements ReplicatedTable<Row, Command> {
     this.#publishers.clear()
     this.#epochs.clear()
     this.#size = 0
+    this.#replayedTo = 0
     for (const row of rows) {
       if ('epoch' in row) this.#epochs.set(row.publisher, row.epoch)
       else this.set(row.publisher, row.sequence, row.position)
@@ -220,6 +226,7 @@ export class SequenceTable implements ReplicatedTable<Row, Command> {
 
   /** The reply to a release says whether each sequence was known. */
   applyCommand(command: Command, context: CommandContext): readonly ReleaseOutcome[] | undefined {
+    if (context.isReplay) return command.kind === 'release' ? command.releases.map((release) => this.#replay(release, context)) : undefined
     const released: PublisherSequence[] = []
     let reply: readonly ReleaseOutcome[] | undefined
     if (command.kind === 'release') {
@@ -232,8 +239,9 @@ export class SequenceTable implements ReplicatedTable<Row, Command> {
     return reply
   }
 
-  applyBatch(batch: RecordBatch): readonly KvOperation[] | undefined {
-    if (!batch.hasSequences) return undefined
+  applyBatch(batch: RecordBatch, _number: unknown, isReplay: boolean): readonly KvOperation[] | undefined {
+    if (isReplay) this.#replayedTo = batch.basePosition + batch.recordCount
+    if (isReplay || !batch.hasSequences) return undefined
     const operations: KvOperation[] = []
     const cursor = this.#cursor
     cursor.reset(batch)
@@ -254,7 +262,7 @@ export class SequenceTable implements ReplicatedTable<Row, Command> {
       if (next?.index === index) {
         for (const { publisher, sequence } of next.released) this.#stored.release(publisher, sequence)
         written++
-      } else if (batch?.hasSequences) {
+      } else if (batch?.hasSequences && batch.basePosition >= this.#replayedTo) {
         cursor.reset(batch)
         while (cursor.next()) if (cursor.sequence >= 0) this.#stored.set(cursor.publisher, cursor.sequence, cursor.position)
       }
@@ -286,10 +294,16 @@ export class SequenceTable implements ReplicatedTable<Row, Command> {
     const position = this.position(publisher, sequence)
     // A sequence in flight stays, because the release was ordered before it.
     if (position === undefined || position >= end) return false
-    if ((position === INHERITED && through === 0) || this.splits?.isInheritedBeyond(position, through, context) === true) return 'shared'
+    if ((position === INHERITED && through === 0) || this.splits?.isInheritedBeyond(position, through) === true) return 'shared'
     released.push(release)
     this.#remove(publisher, sequence)
     return true
+  }
+
+  /** The outcome for a release's proposer. A sequence that has outlived the release is one that it did not cover. */
+  #replay({ publisher, sequence, epoch }: Release, { end }: CommandContext): ReleaseOutcome {
+    if (this.isStaleEpoch(publisher, epoch)) return false
+    return (this.position(publisher, sequence) ?? end) < end ? 'shared' : true
   }
 
   #forget(publisher: number, { end, operations }: CommandContext, released: PublisherSequence[]): void {

@@ -29,7 +29,6 @@ interface SealCommand extends ChildRoute {
 export interface Seal extends SealCommand {
   /** The end of the log at the seal. */
   readonly position: Position
-  readonly entryIndex: number
 }
 
 interface Activation {
@@ -60,12 +59,9 @@ export class SplitTable implements ReplicatedTable<Seal | Activation, SealComman
     return this.seals.find((seal) => seal.child === child)
   }
 
-  /** Whether a child with an index above `through` inherits the sequence at `position`, as of the entry being applied. */
-  isInheritedBeyond(position: Position, through: number, { isReplay, index, end }: CommandContext): boolean {
-    for (const seal of this.seals) {
-      const isLater = isReplay && end <= seal.position && index < seal.entryIndex
-      if (!isLater && position < seal.position && seal.child > through) return true
-    }
+  /** Whether a child with an index above `through` inherits the sequence at `position`. */
+  isInheritedBeyond(position: Position, through: number): boolean {
+    for (const seal of this.seals) if (position < seal.position && seal.child > through) return true
     return false
   }
 
@@ -73,7 +69,7 @@ export class SplitTable implements ReplicatedTable<Seal | Activation, SealComman
     if (key.length === PREFIX_BYTES) return { timeMs: decodeUint64(value) }
     if (key.length !== PREFIX_BYTES + 4 || value.length !== 32) throw corruptLog(`a seal has ${key.length} and ${value.length} bytes`)
     const field = (at: number): number => decodeUint64(value.subarray(8 * at, 8 * at + 8))
-    return { child: key.readUInt32BE(PREFIX_BYTES), modulus: field(0), position: field(1), timeMs: field(2), entryIndex: field(3) }
+    return { child: key.readUInt32BE(PREFIX_BYTES), modulus: field(0), position: field(1), timeMs: field(2) }
   }
 
   load(rows: readonly (Seal | Activation)[]): void {
@@ -99,7 +95,7 @@ export class SplitTable implements ReplicatedTable<Seal | Activation, SealComman
 
   #seal(command: SealCommand, { end, index, operations }: CommandContext): void {
     if (this.sealOf(command.child) !== undefined) return
-    this.seals = [...this.seals, { ...command, position: end, entryIndex: index }]
+    this.seals = [...this.seals, { ...command, position: end }]
     const key = Buffer.concat([this.range.gte], PREFIX_BYTES + 4)
     key.writeUInt32BE(command.child, PREFIX_BYTES)
     operations.push({ key, value: encodeNumbers([command.modulus, end, command.timeMs, index]) })

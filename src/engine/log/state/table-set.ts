@@ -104,10 +104,10 @@ export class TableSet {
     for (const table of this.#all) table.load(must(rows.get(table), 'every table was read'))
   }
 
-  applyBatch(batch: RecordBatch, number: EntryNumber | undefined): readonly KvOperation[] {
+  applyBatch(batch: RecordBatch, number: EntryNumber | undefined, isReplay: boolean): readonly KvOperation[] {
     let operations = NO_OPERATIONS
     for (let at = 0; at < this.#batchTables.length; at++) {
-      const added = this.#batchTables[at]?.applyBatch?.(batch, number)
+      const added = this.#batchTables[at]?.applyBatch?.(batch, number, isReplay)
       if (added !== undefined) operations = operations.length === 0 ? added : operations.concat(added)
     }
     return operations

@@ -21,10 +21,12 @@ async function live(storage: StoredType, seed: number, producerCount: number): P
   const writers = [1, 2, 3].map((node) => new TestWriter(node))
   const producers = Array.from({ length: producerCount }, (_, at) => new TestProducer(at + 1))
   const lanes = [11, 12].map((node) => new TestLane(node))
+  let epoch = 0
   let down: Replica | undefined
   const steps: readonly (readonly [weight: number, step: () => Promise<void> | void])[] = [
     [60, () => writers[random.range(0, 2)]?.append(cluster)],
     [4, () => writers[random.range(0, 2)]?.giveUp()],
+    [15, () => releaseNewest(cluster, random.range(1, 3), ++epoch + random.range(0, 3))],
     [2, () => cluster.wire.isolate(random.range(1, 3))],
     [6, () => cutOffLeader(cluster, writers)],
     [4, () => cluster.wire.heal()],
@@ -77,6 +79,12 @@ async function live(storage: StoredType, seed: number, producerCount: number): P
   }, 'every batch is answered')
   await cluster.agreed()
   await verifyRecovery(cluster, writers, producers)
+}
+
+/** Releases from ever newer connections, and sometimes from a superseded one. */
+function releaseNewest({ leader }: StripeCluster, publisher: number, epoch: number): void {
+  const sequence = leader?.stripe.machine.tables.sequences.committed(publisher, leader.stripe.machine.end).at(-1)
+  if (sequence !== undefined) void leader?.stripe.release(publisher, sequence, epoch).catch(() => {})
 }
 
 /** Each lane sends to any replica that believes it is the leader. A partitioned one has a stale producer table. */

@@ -28,6 +28,17 @@ async function write(cluster: StripeCluster, from: number, count: number, bytes 
   }
 }
 
+async function publish(cluster: StripeCluster, node: number, number: number, epoch: number, payload: string, sequence = 7) {
+  const leader = await cluster.led()
+  let outcome: NumberedOutcome | undefined
+  const batch = batchOf([{ topic: 't', payload, qos: 2, publisher: 5, sequence, epoch }])
+  leader.stripe.appendNumbered({ node, boot: 1, number, lowest: number }, batch, (found) => {
+    outcome = found
+  })
+  await cluster.until(() => outcome !== undefined, `'${payload}' has an outcome`)
+  assert.equal(outcome?.kind, 'appended')
+}
+
 const tablesOf = ({ stripe: { machine } }: Replica): unknown => ({
   end: machine.end,
   writers: machine.tables.writers.all(),
@@ -99,27 +110,17 @@ for (const storage of ['rocksdb', 'segment'] as const) {
 
     test('late appends and releases from an earlier connection are ignored by any leader (Q4)', async () => {
       const cluster = await threeNodes(storage)
-      const publish = async (node: number, number: number, epoch: number, payload: string): Promise<void> => {
-        const leader = await cluster.led()
-        let outcome: NumberedOutcome | undefined
-        const batch = batchOf([{ topic: 't', payload, qos: 2, publisher: 5, sequence: 7, epoch }])
-        leader.stripe.appendNumbered({ node, boot: 1, number, lowest: number }, batch, (found) => {
-          outcome = found
-        })
-        await cluster.until(() => outcome !== undefined, `'${payload}' has an outcome`)
-        assert.equal(outcome?.kind, 'appended')
-      }
       const release = async (epoch: number): Promise<unknown> => (await cluster.led()).stripe.release(5, 7, epoch)
       // Broker 8 hangs with the first copy. The client reconnects to broker 9, which stores the message, and then reuses the packet id.
-      await publish(9, 1, 21, 'first')
+      await publish(cluster, 9, 1, 21, 'first')
       assert.equal(await release(21), true)
       await cluster.agreed()
       const { id } = await cluster.led()
       const stopped = cluster.stop(id)
-      await publish(8, 1, 20, 'first, late')
-      await publish(9, 2, 21, 'second')
+      await publish(cluster, 8, 1, 20, 'first, late')
+      await publish(cluster, 9, 2, 21, 'second')
       await release(20)
-      await publish(9, 3, 21, 'second, again')
+      await publish(cluster, 9, 3, 21, 'second, again')
       const restarted = cluster.restart(stopped, false)
       await cluster.until(() => restarted.stripe.machine.end === 2, 'the node is back')
       await cluster.agreed()
@@ -127,6 +128,26 @@ for (const storage of ['rocksdb', 'segment'] as const) {
       await (await cluster.led()).stripe.forget([5])
       await cluster.agreed()
       for (const { stripe } of cluster.replicas.values()) assert.equal(stripe.machine.tables.sequences.knows(5), false)
+    })
+
+    test("a new replica does not revive a packet id that the publisher's earlier connection has released", async () => {
+      const cluster = await threeNodes(storage)
+      await write(cluster, 1, 60, 400)
+      await publish(cluster, 8, 1, 20, 'first', 100)
+      const leader = await cluster.led()
+      assert.equal(await leader.stripe.release(5, 100, 20), true)
+      await publish(cluster, 8, 2, 21, 'unreleased', 101)
+      await leader.stripe.release(5, 101, 20)
+      await cluster.pass(200)
+      for (const replica of cluster.replicas.values()) await replica.retain(12_000)
+      const added = cluster.begin(4)
+      await leader.group.changeMembers([{ kind: 'addLearner', node: 4 }])
+      await cluster.agreed()
+      assert.deepEqual(tablesOf(added), tablesOf(leader))
+      await added.stripe.machine.persist()
+      const restarted = cluster.restart(cluster.stop(4), false)
+      await cluster.until(() => restarted.stripe.machine.end === leader.stripe.machine.end, 'the node is back')
+      assert.deepEqual(tablesOf(restarted), tablesOf(leader))
     })
 
     test('a new node gets what the log still has, and its tables', async () => {

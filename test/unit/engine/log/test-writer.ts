@@ -35,7 +35,7 @@ export class TestWriter {
     return this.#waiting.length === 0
   }
 
-  /** Some records, one of them with a sequence that is never released. */
+  /** Some records, one of them with a sequence that is never reused. */
   append(cluster: StripeCluster): void {
     const number = ++this.#number
     const count = cluster.random.range(1, 4)
