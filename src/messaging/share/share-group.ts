@@ -137,6 +137,8 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   #isDisplaced = false
   #isClosed = false
   readonly #dirty = new DirtyLogs()
+  /** The sum of all cursors at the last checkpoint. */
+  #checkpointed = 0
   #record: Session | undefined
 
   constructor(number: number, shared: SharedFilter, policy: SharePolicy, services: ShareServices) {
@@ -497,6 +499,18 @@ export class ShareGroup implements ShareSink, JoinedGroup {
 
   saved(mark: number): void {
     this.#dirty.saved(mark)
+  }
+
+  /**
+   * Saves the cursors that moved without a dispatch, past the records of other topics. They would otherwise fall behind retention, and
+   * the next owner would scan those records again or report them as lost.
+   */
+  checkpoint(): void {
+    if (!this.stored || this.#isDisplaced) return
+    const progress = this.progress().filter(({ log }) => this.#services.durableLogs.has(log))
+    const sum = progress.reduce((total, { next }) => total + next, 0)
+    if (sum !== this.#checkpointed) for (const { log } of progress) this.#advanced(log)
+    this.#checkpointed = sum
   }
 
   #advanced(log: LogId): void {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The shared subscriptions that this broker owns: their lifecycle, their records in the meta service, and their offline members.
 import { must } from '#base/assert'
+import { PeriodicTask } from '#base/async/periodic-task'
 import { lowest } from '#base/collection/lowest'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -62,6 +63,8 @@ interface OfflineMember extends OfflineSession {
   timer: Timer | undefined
 }
 
+const CHECKPOINT_INTERVAL_MS = 5 * 60_000
+
 const isUnused = ({ pins, group }: Entry): boolean => pins === 0 && group.memberCount === 0
 
 const takenOver = ({ shared }: ShareGroup): PlatformError =>
@@ -81,6 +84,7 @@ export class ShareGroups implements ShareRegistry {
   readonly #byNumber = new Map<number, Entry>()
   readonly #byUid = new Map<number, ShareGroup>()
   readonly #parking: MemberParking
+  readonly #checkpoints: PeriodicTask
   /** The offline members that are not parked, by session uid. */
   readonly #offline = new Map<number, OfflineMember>()
   readonly #offlineUids = new Map<string, number>()
@@ -106,6 +110,9 @@ export class ShareGroups implements ShareRegistry {
     this.#parking = new MemberParking(meta, services.clock, {
       evicted: (uid) => this.returned(uid),
       emptied: ({ number }) => this.#releaseIfUnused(must(this.#byNumber.get(number), 'a tracked group exists')),
+    })
+    this.#checkpoints = new PeriodicTask(services.clock, CHECKPOINT_INTERVAL_MS, async () => {
+      for (const group of this.#byUid.values()) group.checkpoint()
     })
   }
 
@@ -137,6 +144,7 @@ export class ShareGroups implements ShareRegistry {
 
   async stop(): Promise<void> {
     this.#parking.stop()
+    this.#checkpoints.stop()
     for (const { timer } of this.#offline.values()) timer?.cancel()
   }
 
@@ -303,6 +311,7 @@ export class ShareGroups implements ShareRegistry {
   }
 
   #newEntry(shared: SharedFilter): Entry {
+    if (this.#lastNumber === 0) this.#checkpoints.start()
     this.#lastNumber++
     const policy = createSharePolicy(this.#settings().sharedPolicy, this.#random)
     const group = new ShareGroup(this.#lastNumber, shared, policy, this.#services)

@@ -20,6 +20,7 @@ class RecordingConsumer implements ShareConsumer {
   readonly finished: Position[] = []
   readonly returned: Position[] = []
   resumed = 0
+  next = 7
 
   finish(_log: LogId, position: Position): void {
     this.finished.push(position)
@@ -35,7 +36,7 @@ class RecordingConsumer implements ShareConsumer {
 
   progress(logs: Iterable<LogId> = [LOG, 1]) {
     const all = [
-      { log: LOG, next: 7, open: [3, 5] },
+      { log: LOG, next: this.next, open: [3, 5] },
       { log: 1, next: 9, open: [] },
     ]
     return all.filter(({ log }) => [...logs].includes(log))
@@ -281,6 +282,20 @@ suite('saved state', () => {
     assert.deepEqual(group.unsaved().cursors, [])
     group.record = RECORD
     assert.equal(group.unsaved().cursors.length, 1)
+  })
+
+  test('a checkpoint saves cursors that moved without a dispatch, and nothing while the logs are idle', () => {
+    const { group, consumer } = createGroup()
+    const checkpoint = () => {
+      group.checkpoint()
+      const { cursors, mark } = group.unsaved()
+      group.saved(mark)
+      return cursors.map(({ next }) => next)
+    }
+    group.record = RECORD
+    assert.deepEqual([checkpoint(), checkpoint()], [[7], []])
+    consumer.next = 500
+    assert.deepEqual([checkpoint(), checkpoint()], [[500], []])
   })
 
   test('only a group with a record is saved', () => {
