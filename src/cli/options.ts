@@ -7,6 +7,8 @@ import { parseJson } from '#base/text/json'
 /** How an argument is converted. A range accepts the integers within it, and an array lists the accepted strings. */
 export type ValueType =
   | 'text'
+  /** A regular expression that precedes KEY=VALUE arguments, and must not be mistaken for one. */
+  | 'pattern'
   | 'number'
   /** A path; the command replaces it with the file's contents. */
   | 'file'
@@ -167,6 +169,8 @@ function convert(type: ValueType, text: string, previous: unknown): { readonly v
     case 'text':
     case 'file':
       return { value: text }
+    case 'pattern':
+      return /^[a-z-]+=/.test(text) ? { expected: 'a regular expression, not KEY=VALUE; [=] matches an equals sign' } : { value: text }
     case 'flag':
     case 'secret':
     case 'no':

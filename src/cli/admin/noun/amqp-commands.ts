@@ -169,7 +169,7 @@ export const AMQP_COMMANDS: readonly Command[] = [
   command('policies set', 'PUT /amqp/policies/{name}', "Create or replace a policy: policies set cap '^app\\.' max-length=1000", {
     operands: [
       POLICY,
-      operand('PATTERN', 'body.pattern', 'A regular expression for the names of queues and exchanges'),
+      operand('PATTERN', 'body.pattern', 'A regular expression for the names of queues and exchanges', 'pattern'),
       operand('KEY=VALUE...', 'body.definition', 'The definition, such as message-ttl=60000', 'table'),
     ],
     options: [
