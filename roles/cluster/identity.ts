@@ -4,6 +4,7 @@
 // The file has two lines: JSON {"version", "diskId", "settings"}, and its CRC-32C in hexadecimal. It is written once, before any other
 // data, and is read first at every start.
 import { assert } from '#base/assert'
+import { GROUP_COUNT_KEYS } from '#base/config/group-counts'
 import { type Config, keysOf, SCHEMA, type SchemaKey } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -57,12 +58,13 @@ export function acceptIdentity(bytes: Buffer, config: Config, dataPath: string):
       `${dataPath}/${IDENTITY_FILE} was written by a newer version of RobustMQ: start that version`,
     )
   const mismatches = mismatchesOf(identity, config)
-  if (mismatches.length > 0)
-    throw new PlatformError(
-      ERROR_CODES.configInvalid,
-      `${mismatches.join('; ')}: set what the data in ${dataPath} was created with, or start a new node with an empty data_path`,
-    )
-  return identity
+  if (mismatches.length === 0) return identity
+  const differsInCountsOnly = mismatches.every((text) => Object.values(GROUP_COUNT_KEYS).some((path) => text.startsWith(path)))
+  const advice = differsInCountsOnly ? 'and raise the count with robustmq ctl cluster split' : 'or start a new node with an empty data_path'
+  throw new PlatformError(
+    ERROR_CODES.configInvalid,
+    `${mismatches.join('; ')}: set what the data in ${dataPath} was created with, ${advice}`,
+  )
 }
 
 async function requireNoData(disk: Disk, { dataPath, dataDirectories }: DataLocation): Promise<void> {

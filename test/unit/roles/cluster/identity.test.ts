@@ -62,6 +62,12 @@ describe('identity', () => {
     await open(disk, configOf('cluster_name=one', 'engine.stripes=2', 'mqtt.tcp_port=1'))
   })
 
+  it('an edited count of stripes is answered with the split command, not with an empty disk', async () => {
+    const disk = new SimDisk()
+    await open(disk, configOf('engine.stripes=2'))
+    await assert.rejects(open(disk, configOf('engine.stripes=8')), /created with, and raise the count with robustmq ctl cluster split$/)
+  })
+
   it('that is missing beside existing data fails startup, since a new identity would forget earlier votes', async () => {
     await assert.rejects(
       open(await withData(new SimDisk())),
