@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Iterates over a query's range of one log in slices, forwards or backwards.
+import { isPlatformError } from '#base/error'
 import type { EngineClient, LogDescription, Position } from '#contract/client/engine-client'
 import type { SearchRange } from '#contract/client/search-client'
 import type { RecordBatch } from '#contract/record/record-batch'
@@ -63,11 +64,21 @@ export class LogWalk {
   async #start(): Promise<Position> {
     const { fromMs, fromOffset } = this.#range
     const { id } = this.log
-    return Math.max(fromOffset, this.#source.extent(id).first, fromMs === 0 ? 0 : await this.#source.positionAt(id, fromMs))
+    return Math.max(fromOffset, this.#source.extent(id).first, fromMs === 0 ? 0 : await this.#source.positionAt(id, fromMs, this.#filter))
+  }
+
+  /** The end of the range only shortens the walk. Finding it reads other topics too, whose archive may be down. */
+  async #end(): Promise<Position> {
+    try {
+      return await this.#endOfRange()
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      return this.#source.extent(this.log.id).end
+    }
   }
 
   /** `positionAt` may return an early offset, which is harmless for a start. An end is verified and corrected by binary search. */
-  async #end(): Promise<Position> {
+  async #endOfRange(): Promise<Position> {
     const { toMs } = this.#range
     let late = this.#source.extent(this.log.id).end
     if (!Number.isFinite(toMs)) return late

@@ -229,9 +229,9 @@ export interface EngineClient {
   fetch(log: LogId, positions: readonly Position[]): Promise<readonly RecordBatch[]>
   /**
    * A position at or before every record appended since `timeMs`, or the log's end if there is none. The time index is coarse, so up
-   * to 100 ms of earlier records may come first.
+   * to 100 ms of earlier records may come first. With `filter`, only matching records count, so the archives of other topics are not read.
    */
-  positionAt(log: LogId, timeMs: number): Promise<Position>
+  positionAt(log: LogId, timeMs: number, filter?: string): Promise<Position>
   extent(log: LogId): Extent
   /** The number of positions after the end of the extent, which open transactions hold back. Lag and backlog figures include them. */
   heldBack(log: LogId): number

@@ -38,8 +38,8 @@ export function decodeKeyRequest(bytes: Buffer): KeyReadRequest {
 export const decodePositionsRequest = (bytes: Buffer): { readonly log: LogId; readonly positions: readonly Position[] } =>
   parse(bytes) as { readonly log: LogId; readonly positions: readonly Position[] }
 
-export const decodeTimeRequest = (bytes: Buffer): { readonly log: LogId; readonly timeMs: number } =>
-  parse(bytes) as { readonly log: LogId; readonly timeMs: number }
+export const decodeTimeRequest = (bytes: Buffer): { readonly log: LogId; readonly timeMs: number; readonly filter?: string } =>
+  parse(bytes) as { readonly log: LogId; readonly timeMs: number; readonly filter?: string }
 
 /** JSON has no Infinity: it arrives as null. Older nodes send no `from`. */
 export function decodePackedRequest(bytes: Buffer): { readonly log: LogId; readonly timeMs: number; readonly from: Position } {

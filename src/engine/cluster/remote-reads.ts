@@ -71,8 +71,8 @@ export class RemoteReads implements LogReads, LogSearches {
     return decodeBatches(await this.#request(log, READ_CALL.exactly, encodeReadRequest({ log, positions }))).batches
   }
 
-  async positionAt(log: LogId, timeMs: number): Promise<Position> {
-    return decodeBatches(await this.#request(log, READ_CALL.time, encodeReadRequest({ log, timeMs }))).value as Position
+  async positionAt(log: LogId, timeMs: number, filter?: string): Promise<Position> {
+    return decodeBatches(await this.#request(log, READ_CALL.time, encodeReadRequest({ log, timeMs, filter }))).value as Position
   }
 
   async packedAt(log: LogId, timeMs: number, from: Position = 0): Promise<Position | undefined> {
@@ -109,8 +109,8 @@ export const serveReads = (reads: LogReads): readonly (readonly [string, UnaryHa
   [
     READ_CALL.time,
     async (request) => {
-      const { log, timeMs } = decodeTimeRequest(request)
-      return encodeBatches([], await reads.positionAt(log, timeMs))
+      const { log, timeMs, filter } = decodeTimeRequest(request)
+      return encodeBatches([], await reads.positionAt(log, timeMs, filter))
     },
   ],
 ]

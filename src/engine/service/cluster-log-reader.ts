@@ -40,9 +40,9 @@ export class ClusterLogReader implements ClientReads {
     return this.#table.acrossSwitches(log, (remote) => this.#readsOf(remote).fetch(remote?.log ?? log, positions))
   }
 
-  positionAt(log: LogId, timeMs: number): Promise<Position> {
+  positionAt(log: LogId, timeMs: number, filter?: string): Promise<Position> {
     return this.#table.acrossSwitches(log, async (remote) => {
-      const position = await this.#readsOf(remote).positionAt(remote?.log ?? log, timeMs)
+      const position = await this.#readsOf(remote).positionAt(remote?.log ?? log, timeMs, filter)
       return remote === undefined ? position : Math.min(Math.max(position, remote.first), remote.stableEnd)
     })
   }
@@ -99,6 +99,6 @@ export function readsForPeers(table: LogTable, local: LogReads): LogReads {
     readKey: (request) => hosted(request.log, () => local.readKey(request)),
     readAll: (log, from, bytesMax) => hosted(log, () => local.readAll(log, from, bytesMax)),
     fetch: (log, positions) => hosted(log, () => local.fetch(log, positions)),
-    positionAt: (log, timeMs) => hosted(log, () => local.positionAt(log, timeMs)),
+    positionAt: (log, timeMs, filter) => hosted(log, () => local.positionAt(log, timeMs, filter)),
   }
 }

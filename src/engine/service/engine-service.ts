@@ -548,8 +548,8 @@ export class EngineService implements MessagingEngine, Component {
     return this.#default.fetch(log, positions)
   }
 
-  positionAt(log: LogId, timeMs: number): Promise<Position> {
-    return this.#default.positionAt(log, timeMs)
+  positionAt(log: LogId, timeMs: number, filter?: string): Promise<Position> {
+    return this.#default.positionAt(log, timeMs, filter)
   }
 
   extent(log: LogId): Extent {

@@ -120,7 +120,7 @@ export class LogReader implements LogReads {
     }
   }
 
-  async positionAt(log: LogId, timeMs: number): Promise<Position> {
+  async positionAt(log: LogId, timeMs: number, filter?: string): Promise<Position> {
     const stripe = this.#stripeOf(log)
     if (stripe === undefined || stripe.isHeld) return 0
     const { machine } = stripe
@@ -129,7 +129,7 @@ export class LogReader implements LogReads {
       const oldest = machine.tail.entry(0)
       const isNew = oldest !== undefined && oldest.batch.appendTimeMs < timeMs
       const remote = isNew ? undefined : this.#remote(machine, machine.oldest)
-      const position = remote === undefined ? await this.#localPosition(machine, timeMs) : await remote.positionAt(machine.log, timeMs)
+      const position = await (remote?.positionAt(machine.log, timeMs, filter) ?? this.#localPosition(machine, timeMs, filter))
       // A peer uses the result as its start position, which must be a chunk boundary.
       return this.#readsRemotely ? Math.min(Math.max(position, machine.oldest), machine.stableEnd) : position
     } catch (error) {
@@ -138,9 +138,9 @@ export class LogReader implements LogReads {
     }
   }
 
-  async #localPosition(machine: StripeMachine, timeMs: number): Promise<Position> {
+  async #localPosition(machine: StripeMachine, timeMs: number, filter: string | undefined): Promise<Position> {
     const local = await positionAt(machine, timeMs)
-    return (await this.#archived(machine)?.searches.positionAt(machine, timeMs, local)) ?? local
+    return (await this.#archived(machine)?.searches.positionAt(machine, timeMs, filter, local)) ?? local
   }
 
   #archived(machine: StripeMachine): Archiving | undefined {

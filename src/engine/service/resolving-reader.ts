@@ -94,8 +94,8 @@ export class ResolvingReader implements ClientReads {
     return messages
   }
 
-  positionAt(log: LogId, timeMs: number): Promise<Position> {
-    return this.#deps.reads.positionAt(log, timeMs)
+  positionAt(log: LogId, timeMs: number, filter?: string): Promise<Position> {
+    return this.#deps.reads.positionAt(log, timeMs, filter)
   }
 
   warnings(): readonly string[] {

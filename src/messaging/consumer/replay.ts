@@ -29,13 +29,14 @@ export type ReplayStart =
 export async function replayStarts(
   store: Pick<ShardStore, 'extent' | 'positionAt' | 'lineage'>,
   durableLogs: LogSet,
+  filter: string,
   start: ReplayStart,
   ends: readonly LogPosition[],
 ): Promise<readonly LogPosition[]> {
   const durable = ends.filter(({ log }) => durableLogs.has(log))
   return await Promise.all(
     durable.map(async ({ log, position: end }): Promise<LogPosition> => {
-      const wanted = await wantedPosition(store, start, log, end)
+      const wanted = await wantedPosition(store, filter, start, log, end)
       return { log, position: Math.min(Math.max(wanted, store.extent(log).first), end) }
     }),
   )
@@ -43,6 +44,7 @@ export async function replayStarts(
 
 async function wantedPosition(
   store: Pick<ShardStore, 'positionAt' | 'lineage'>,
+  filter: string,
   start: ReplayStart,
   log: LogId,
   end: Position,
@@ -55,7 +57,7 @@ async function wantedPosition(
     case 'offset':
       return start.offset - offsetBaseOf(store.lineage, log)
     case 'time':
-      return await store.positionAt(log, start.timeMs)
+      return await store.positionAt(log, start.timeMs, filter)
   }
 }
 

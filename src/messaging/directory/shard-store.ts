@@ -55,8 +55,8 @@ export interface ShardStore extends ShardSequences, LogIntakes {
   readKey(request: KeyReadRequest): Promise<ReadResult>
   /** Reads the records at the given positions. */
   fetch(log: LogId, positions: readonly Position[]): Promise<readonly RecordBatch[]>
-  /** Finds the position for a timestamp. */
-  positionAt(log: LogId, timeMs: number): Promise<Position>
+  /** As `EngineClient.positionAt`. */
+  positionAt(log: LogId, timeMs: number, filter?: string): Promise<Position>
   extent(log: LogId): Extent
   /** Absent in a backend without transactions. */
   heldBack?(log: LogId): number

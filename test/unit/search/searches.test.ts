@@ -340,3 +340,15 @@ it('filters and series are exact on 64-bit integers, also after a byte order mar
   ] as const)
     assert.equal((await series({ where: 'payload.n != 9007199254740992', value: 'payload.n', aggregate })).points[0]?.value, value)
 })
+
+it("a time range is searched while the archive of the log's other topics is down", async () => {
+  const { logs, find, fill } = open()
+  fill(3000)
+  logs.beforeRead = ({ filters }) => {
+    if (filters.includes('#')) throw new PlatformError(ERROR_CODES.notReady, 'the archive is down')
+  }
+  for (const isNewestFirst of [false, true]) {
+    const { messages } = await find({ filter: 't', range: { ...ALL, fromMs: 500, toMs: 503, isNewestFirst } })
+    assert.deepEqual(messages.map(({ offset }) => offset).sort(), [500, 501, 502])
+  }
+})

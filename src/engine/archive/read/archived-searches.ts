@@ -27,8 +27,8 @@ export class ArchivedSearches {
   }
 
   /** As `EngineClient.positionAt`. */
-  async positionAt(machine: StripeMachine, timeMs: number, local: Position): Promise<Position> {
-    const all = seriesFor(machine, EVERYTHING, 0)
+  async positionAt(machine: StripeMachine, timeMs: number, filter: string | undefined, local: Position): Promise<Position> {
+    const all = seriesFor(machine, filter === undefined ? EVERYTHING : new FilterSet([filter]), 0)
     // This bound may exceed the end of the series: eviction makes the local search unreliable up to here.
     const to = Math.min(Math.max(machine.start, machine.archive.thinnedTo), machine.end)
     if (all.length === 0 || local > to) return local

@@ -312,8 +312,8 @@ export class TenantView implements TenantEngine, TenantScope {
     return this.#node.reader.fetch(this.own(log), positions)
   }
 
-  positionAt(log: LogId, timeMs: number): Promise<Position> {
-    return this.#node.reader.positionAt(this.own(log), timeMs)
+  positionAt(log: LogId, timeMs: number, filter?: string): Promise<Position> {
+    return this.#node.reader.positionAt(this.own(log), timeMs, filter)
   }
 
   extent(log: LogId): Extent {

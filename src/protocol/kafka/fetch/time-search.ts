@@ -42,7 +42,8 @@ export class TimeSearch {
   async firstSince(partition: TopicPartition, log: LogId, timeMs: number): Promise<TimedOffset | undefined> {
     const { topic, index } = partition
     const { store, partitions, reader, share, slicer } = this.#deps
-    const start = topic.filter === undefined ? await this.#packedAt(partition, log, timeMs) : await store.positionAt(log, timeMs)
+    const start =
+      topic.filter === undefined ? await this.#packedAt(partition, log, timeMs) : await store.positionAt(log, timeMs, topic.filter)
     if (start === undefined) return undefined
     const { first, end } = offsetsOf(partitions, topic, index, log)
     for (let from = Math.max(start, first), bytesMax = 1; from < end; bytesMax = FURTHER_READ_BYTES) {

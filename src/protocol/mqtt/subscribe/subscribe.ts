@@ -268,7 +268,7 @@ async function register(
   const replaying = session.replays.get(filter)
   if (replay !== undefined || replaying !== undefined) {
     // Without a new start position the replay continues, since clients resubscribe on every connect.
-    const begins = replay === undefined ? undefined : await replayStarts(context.store, context.durableLogs, replay, began)
+    const begins = replay === undefined ? undefined : await replayStarts(context.store, context.durableLogs, filter, replay, began)
     const since = begins ?? replaying?.since ?? began
     const subscription = { filter, qos, noLocal, retainAsPublished, identifier, since, replay: true }
     const isExclusive = exclusive || replaying?.exclusive === true

@@ -114,7 +114,9 @@ export class GroupStore implements Component {
   /** Discards leases and attempt counts. Not atomic across logs, but idempotent. */
   async reset(subscription: Subscription, to: ResetTarget): Promise<void> {
     await this.subscribe(subscription)
-    await this.#inEachLog(subscription.topic, async (log) => this.#createQueue(subscription, log, await this.#positionOf(log, to), true))
+    await this.#inEachLog(subscription.topic, async (log) =>
+      this.#createQueue(subscription, log, await this.#positionOf(subscription, log, to), true),
+    )
   }
 
   /** Removes the row last, so that a failed deletion can be repeated. */
@@ -127,11 +129,11 @@ export class GroupStore implements Component {
       throw new PlatformError(ERROR_CODES.conflict, `the group '${group}' changed while it was being deleted; try again`)
   }
 
-  async #positionOf(log: LogId, to: ResetTarget): Promise<Position> {
+  async #positionOf({ topic }: Subscription, log: LogId, to: ResetTarget): Promise<Position> {
     const { engine } = this.#context
     if (to === 'earliest') return 0
     await engine.partitions.catchUp([log])
-    return to === 'latest' ? engine.extent(log).end : await engine.positionAt(log, to)
+    return to === 'latest' ? engine.extent(log).end : await engine.positionAt(log, to, topic.filter)
   }
 
   async #inEachLog({ filter }: Topic, call: (log: LogId) => Promise<void>): Promise<void> {

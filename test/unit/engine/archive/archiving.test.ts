@@ -104,6 +104,20 @@ test('timestamp lookup works in packs, among local records, and in the gap that 
   assert.equal(await one.during(one.engine.partitions.endOfMatching(SEGMENT, 'plant/2')), 40)
 })
 
+test('timestamp lookup for a local topic does not need the archive of another topic', async () => {
+  const one = await ArchivingNode.start([PLANT])
+  await one.write(SEGMENT, MIXED, 1)
+  await one.pass(SECOND / 2)
+  const timeMs = one.node.clock.nowMs
+  await one.write(SEGMENT, MIXED, 1)
+  await one.pass(20 * SECOND)
+  await one.restart()
+  one.cold.isDown = true
+  await assert.rejects(one.during(one.engine.positionAt(SEGMENT, timeMs, 'plant/1')), { code: ERROR_CODES.notReady })
+  const from = await one.during(one.engine.positionAt(SEGMENT, timeMs, 'office/#'))
+  assert.deepEqual(await one.read(SEGMENT, ['office/#'], from), one.expected(SEGMENT, 'office/').slice(1))
+})
+
 test('timestamp lookup works in packs when their series has ended before the log begins', async () => {
   const one = await ArchivingNode.start([PLANT], { retention: { maxAgeMs: 5 * SECOND, maxBytes: 0, intervalMs: SECOND } })
   const timeMs = one.node.clock.nowMs

@@ -52,7 +52,7 @@ describe('D8: where a replay begins', () => {
     positionAt: async (log: number, timeMs: number) => log * 5 + timeMs,
   }
   const starts = async (start: ReplayStart) =>
-    (await replayStarts(store, DURABLE, start, BEGAN)).map(({ log, position }) => [log, position])
+    (await replayStarts(store, DURABLE, '#', start, BEGAN)).map(({ log, position }) => [log, position])
 
   it('earliest: at the first retained record of each durable log', async () => {
     assert.deepEqual(await starts({ kind: 'earliest' }), [
