@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
+import { isBrokerNode } from '#base/node-kind'
 import { eventually } from '../cluster/eventually.ts'
 import { untilLink } from '../cluster/link/link-fixture.ts'
 import { cheapHash } from '../cluster/rules/matrix-node.ts'
@@ -16,6 +17,10 @@ import { clusterConfig, edgeConfig, LOCAL_TOPICS, RETENTION_MINUTES, RULE, TENAN
 import { type NodeOptions, SoakNode, type SoakScope } from './node.ts'
 
 export const ZONES = ['a', 'b', 'c'] as const
+
+const RECOVERY_MS_MAX = 180_000
+
+type Member = { readonly nodeId: number; readonly answers: boolean; readonly ready?: boolean; readonly drained?: string }
 
 export class Deployment {
   /** The members of the cluster. */
@@ -81,6 +86,18 @@ export class Deployment {
     await node.start()
     this.nodes.add(node)
     return node
+  }
+
+  /** A quorum hides a member that has not recovered from the clients. */
+  async verifyMembers(): Promise<void> {
+    const api = await this.stable('meta').login()
+    const check = async (): Promise<void> => {
+      const { data } = (await api.ask('GET', '/nodes')) as { readonly data: readonly Member[] }
+      const members = data.filter(({ nodeId, answers }) => answers || !isBrokerNode(nodeId))
+      const unhealthy = members.filter(({ ready, drained }) => ready !== true || drained !== undefined)
+      assert.deepEqual({ unhealthy, count: members.length }, { unhealthy: [], count: this.nodes.size })
+    }
+    await eventually(check, { intervalMs: 1000, timeoutMs: RECOVERY_MS_MAX })
   }
 
   /** An empty standalone node with the cluster's tables. */

@@ -51,6 +51,7 @@ async function run(soak: Soak, minutes: number, tickSeconds: number): Promise<vo
     await traffic.disconnect(0.25)
     await nextOperations.next().value(soak, () => nextFaults.next().value(soak))
     await traffic.verify()
+    await deployment.verifyMembers()
     scope.log(`verified; ${await resources.sample()}`)
     for (const node of deployment.nodes) node.saveLog()
   }
