@@ -390,7 +390,7 @@ function composeController(
     },
     incarnations: () => members.incarnations(),
   }
-  return new Controller(ports, tables, rpc, view, directory, config.cluster)
+  return new Controller(ports, tables, rpc, view, directory, { ...config.cluster, isMetaOnly: !hasLogs(config.roles) })
 }
 
 /** `early` starts before consensus, `late` needs the metadata. */

@@ -3,7 +3,7 @@
 // the local broker of fencing and isolation.
 import { sleep } from '#base/async/sleep'
 import type { Component } from '#base/component'
-import { errorOf, PlatformError } from '#base/error'
+import { errorOf, ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
@@ -31,6 +31,12 @@ export interface Registration {
   register(): Promise<BrokerIdentity>
 }
 
+export interface ControllerOptions {
+  readonly disconnectWithoutQuorum: boolean
+  /** On other nodes the broker calls `renew` after a fence, once it has disconnected its clients. */
+  readonly isMetaOnly?: boolean
+}
+
 export class Controller implements Component, ClusterLiveness {
   readonly name = 'controller'
   readonly #ports: Pick<Ports, 'clock' | 'crash'>
@@ -43,10 +49,12 @@ export class Controller implements Component, ClusterLiveness {
   /** Undefined if the node keeps its clients without a quorum. */
   readonly #quorum: QuorumWatch | undefined
   readonly #listeners: LivenessListener[] = []
+  readonly #isMetaOnly: boolean
   #timer: Timer | undefined
   #state: 'new' | 'started' | 'stopped' = 'new'
   #loggedProblem: string | undefined
   #isRemoved = false
+  #isRenewing = false
 
   /** The node must have registered before this is started. */
   constructor(
@@ -55,13 +63,14 @@ export class Controller implements Component, ClusterLiveness {
     rpc: { readonly server: RpcServer; readonly client: Pick<RpcClient, 'unary'> },
     view: MetadataView & ContactView & QuorumView,
     registration: Registration,
-    { disconnectWithoutQuorum }: { readonly disconnectWithoutQuorum: boolean },
+    { disconnectWithoutQuorum, isMetaOnly = false }: ControllerOptions,
   ) {
     const { clock } = ports
     this.#ports = ports
     this.#logger = ports.logger.scope('controller')
     this.#registration = registration
     this.#view = view
+    this.#isMetaOnly = isMetaOnly
     this.#fenced = new FencedIncarnations(tables)
     this.#detector = new FailureDetector(clock, this.#logger, view, this.#fenced)
     this.#contact = new HeartbeatSender(clock, rpc.client, view, this.#detector)
@@ -145,9 +154,17 @@ export class Controller implements Component, ClusterLiveness {
   readonly #tick = (): void => {
     if (this.#state === 'stopped') return
     this.#timer = this.#ports.clock.after(HEARTBEAT_INTERVAL_MS, this.#tick)
-    const steps = [this.#sendHeartbeat(), this.#detector.tick(), this.#quorum?.tick(this.#contact.unansweredTicks)]
+    const steps = [this.#sendHeartbeat(), this.#detector.tick(), this.#quorum?.tick(this.#contact.unansweredTicks), this.#renewIfFenced()]
     Promise.all(steps).catch((error: unknown) => this.#ports.crash(errorOf(error)))
     if (this.isIsolated) this.#notifyCutOff()
+  }
+
+  /** A node that stays fenced counts as offline, and is drained. */
+  async #renewIfFenced(): Promise<void> {
+    if (!this.#isMetaOnly || this.#isRenewing || this.#isRemoved || !this.isFenced(this.incarnation)) return
+    this.#isRenewing = true
+    await this.renew().catch(ignoreFailure)
+    this.#isRenewing = false
   }
 
   async #sendHeartbeat(): Promise<void> {

@@ -29,6 +29,16 @@ test('two meta nodes and one node with all roles store messages', async (context
   await untilLogVoters(cluster, [3])
 })
 
+test('a meta-only node that was drained during a pause returns to service without a restart', async (context) => {
+  const founders = ['meta', 'meta', 'meta,broker,engine']
+  const cluster = await MetaCluster.startLayout(context, { founders }, { settingsOf: () => ['cluster.replace_after=10s'] })
+  const untilLogged = (line: RegExp) => eventually(() => assert.match(cluster.process(1).stderr + cluster.process(3).stderr, line))
+  process.kill(cluster.process(2).pid, 'SIGSTOP')
+  await untilLogged(/offline too long.* node=2/)
+  process.kill(cluster.process(2).pid, 'SIGCONT')
+  await eventually(async () => assert.doesNotMatch(await cluster.mustCtl('status'), /by outage/))
+})
+
 test('nodes that start in the wrong order say what they wait for, and are ready only while they can do their job', async (context) => {
   const cluster = await MetaCluster.plan(context, { nodes: 1 })
   const broker = await cluster.spawnBroker('early')

@@ -13,7 +13,8 @@ import { RpcMesh } from '../rpc-mesh.ts'
 const SILENT: Logger = { log: () => undefined, scope: () => SILENT }
 const NODES = [1, 2, 3]
 
-async function createCluster(options = { disconnectWithoutQuorum: true }) {
+async function createCluster({ disconnectWithoutQuorum = true, isMetaOnly = false } = {}) {
+  const options = { disconnectWithoutQuorum, isMetaOnly }
   const meta = await createMetaNode()
   const clock = new ManualClock()
   const mesh = new RpcMesh()
@@ -114,6 +115,19 @@ it('a stalled leader fences nobody for heartbeats missed during its own stall', 
   clock.advance(60_000)
   await pass(3)
   for (const node of NODES) assert.equal(on(1).controller.isFenced(on(node).controller.incarnation), false)
+  await stop()
+})
+
+it('a meta-only node that was fenced during a stall registers again once its disk works', async () => {
+  const { state, on, pass, stop } = await createCluster({ isMetaOnly: true })
+  const isFenced = () => on(1).controller.isFenced(on(3).controller.incarnation)
+  await pass(10)
+  state.hung = 3
+  await pass(20)
+  assert.equal(isFenced(), true)
+  state.hung = 0
+  await pass(20)
+  assert.deepEqual([isFenced(), on(3).controller.incarnation.bootEpoch], [false, 2])
   await stop()
 })
 
