@@ -75,7 +75,7 @@ export class DispatchClientPool {
   #connectionTo(node: number): DispatchClient {
     let connection = this.#connections.get(node)
     if (connection === undefined) {
-      connection = new DispatchClient(this.#client, node, this.#incarnation().bootEpoch, this.#clock, (ended) => {
+      connection = new DispatchClient(this.#client, node, this.#incarnation, this.#clock, (ended) => {
         if (this.#connections.get(node) === ended) this.#connections.delete(node)
         if (!this.#unreachableSince.has(node)) this.#unreachableSince.set(node, this.#clock.monotonic())
       })

@@ -4,6 +4,7 @@ import type { Clock } from '#base/port/clock'
 import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/cluster/rpc'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import type { BrokerIdentity } from '#contract/record/session'
 import type { HeldRecord, SessionEpoch } from '../held-record.ts'
 import type { Dispatcher, Membership } from './dispatcher.ts'
 import {
@@ -39,6 +40,7 @@ const FINISHED_MAX = 3 * 4096
 
 export class DispatchClient implements DuplexListener {
   readonly #clock: Clock
+  readonly #incarnation: () => BrokerIdentity
   readonly #stream: RpcDuplex
   readonly #onEnd: (client: DispatchClient) => void
   readonly #dispatchers = new Map<number, RemoteDispatcher>()
@@ -46,6 +48,8 @@ export class DispatchClient implements DuplexListener {
   readonly #receivers = new Map<number, DispatchReceiver>()
   readonly #pending = new Map<number, ReplyHandler>()
   readonly #record = new RecordCursor()
+  /** The stream can outlive an incarnation, and the owner gives up the records of one that is fenced. */
+  #announcedBoot: number | undefined
   #lastId = 0
   /** Unsent (group, log, position) triples. */
   #finished: number[] = []
@@ -54,11 +58,17 @@ export class DispatchClient implements DuplexListener {
   /** Whether any frame has been received. */
   hasReplied = false
 
-  constructor(client: Pick<RpcClient, 'duplex'>, node: number, boot: number, clock: Clock, onEnd: (line: DispatchClient) => void) {
+  constructor(
+    client: Pick<RpcClient, 'duplex'>,
+    node: number,
+    incarnation: () => BrokerIdentity,
+    clock: Clock,
+    onEnd: (line: DispatchClient) => void,
+  ) {
     this.#clock = clock
+    this.#incarnation = incarnation
     this.#onEnd = onEnd
     this.#stream = client.duplex(node, `${SHARE_SERVICE}/${SHARE_METHOD.dispatch}`, this)
-    this.send({ call: 'hello', boot })
   }
 
   /** Returns 'refused' if the broker does not own the group, and 'gone' if the stream has ended. */
@@ -73,7 +83,11 @@ export class DispatchClient implements DuplexListener {
 
   send(message: MemberCall): void {
     this.#flush()
-    if (!this.#isEnded) this.#stream.write(encodeJson(message))
+    if (this.#isEnded) return
+    const boot = this.#incarnation().bootEpoch
+    if (boot !== this.#announcedBoot) this.#stream.write(encodeJson({ call: 'hello', boot }))
+    this.#announcedBoot = boot
+    this.#stream.write(encodeJson(message))
   }
 
   /** Resolves with undefined if the stream ends first. */

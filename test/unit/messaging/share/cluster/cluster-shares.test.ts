@@ -419,3 +419,26 @@ suite('a shared subscription across nodes', { timeout: 120_000 }, () => {
     cluster.stop()
   })
 })
+
+test('a node that has registered again after a fence keeps its in-flight messages when its stream breaks', async (t) => {
+  const { cluster, members, owner } = await startWith([1])
+  t.after(() => cluster.stop())
+  const [local, remote, holder] = [members[0] as TestMember, cluster.node(2), new TestMember(11)]
+  const untilJoined = () => until(() => owner.own.named(NAME)?.connectedCount === 2)
+  await remote.shares.pin(SHARED)
+  cluster.fence(2)
+  Object.assign(remote.identity, { bootEpoch: 2 })
+  local.hasRoom = false
+  holder.autoAck = false
+  await remote.join(NAME, holder)
+  await untilJoined()
+  cluster.publish(1)
+  await until(() => holder.got.length === 1)
+  local.hasRoom = true
+  owner.own.named(NAME)?.resume()
+  cluster.breakStreams(1, 2)
+  await untilJoined()
+  cluster.publish(2)
+  await until(() => [1, 2].every((position) => sorted([local, holder]).includes(position)))
+  assert.deepEqual(sorted([local, holder]), [0, 1, 2])
+})

@@ -323,7 +323,7 @@ export class ShareNode {
       isIsolated: false,
       incarnation: this.identity,
       renew: async () => this.identity,
-      isFenced: ({ node }: BrokerIdentity) => cluster.fenced.has(node),
+      isFenced: ({ node, bootEpoch }: BrokerIdentity) => cluster.fenced.has(node) && bootEpoch === 1,
       watch: ({ fenced }: { fenced(): void }) => void cluster.fencedListeners.push(fenced),
     }
     const others = (): readonly number[] => [...cluster.nodes.keys()].filter((node) => node !== id)
