@@ -42,6 +42,7 @@ export async function findReplicas(survivor: Survivor, logs: StoredLogs): Promis
         const log = new SurvivingLog(kv, id, kind.storage === 'segment', node)
         const applied = await log.open()
         for await (const entries of unappliedEntries(store, recovered, applied)) log.preview(entries)
+        await log.rewindTables()
         found.set(id, { node, log, directory, applied, last })
       }
     })

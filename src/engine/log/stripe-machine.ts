@@ -197,7 +197,8 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
 
   /** Undefined in a standalone log, which keeps the older state format. */
   get tablesIndex(): number | undefined {
-    return this.tables.writers.isEmpty && this.tables.replicaModes.isEmpty ? undefined : this.#tablesIndex
+    const { writers, replicaModes } = this.tables
+    return this.#tablesIndex === 0 && writers.isEmpty && replicaModes.isEmpty ? undefined : this.#tablesIndex
   }
 
   /** First position that retention has left. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Offline access to a log on a cluster's sole surviving node: its stored state and unapplied Raft entries.
 
-import type { Kv } from '#base/port/kv'
+import type { Kv, KvRange } from '#base/port/kv'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
@@ -9,7 +9,7 @@ import type { Entry } from '#raft'
 import { batchBytesOf } from '../../log/append/append-number.ts'
 import { decodeControl, isBatch } from '../../log/state/control-record.ts'
 import { ReplicaModeTable } from '../../log/state/replica-mode-table.ts'
-import { tableRanges } from '../../log/state/table-set.ts'
+import { TableSet, tableRanges } from '../../log/state/table-set.ts'
 import { DROP_MARKERS, isWithin, LOG_PREFIX_BYTES } from '../../log/store/key-layout.ts'
 import { removeStoredLog } from '../../log/store/log-removal.ts'
 import { StoredLog } from '../../log/store/stored-log.ts'
@@ -21,6 +21,8 @@ export class SurvivingLog {
   readonly #stored: StoredLog
   readonly #replicaModes: ReplicaModeTable
   #tablesIndex = 0
+  #lastIndex = 0
+  #hasTablesAhead = false
   end: Position = 0
   /** The end of the stored state. Entries after it may not have been committed. */
   appliedEnd: Position = 0
@@ -34,9 +36,9 @@ export class SurvivingLog {
     this.#replicaModes = new ReplicaModeTable(log, { node: survivor })
   }
 
-  /** The survivor relied on other nodes for the records. */
+  /** The survivor relied on other nodes for the records, or cannot continue after those that it has. */
   get isPartial(): boolean {
-    return this.#replicaModes.own !== undefined
+    return this.#replicaModes.own !== undefined || this.#hasTablesAhead
   }
 
   /** Resolves with the index that the stored state covers. */
@@ -46,6 +48,7 @@ export class SurvivingLog {
     const { state, lastAppendTimeMs } = loaded
     this.#replicaModes.load(await this.#stored.rowsOf(this.#replicaModes))
     this.#tablesIndex = state.tablesIndex ?? 0
+    this.#lastIndex = state.appliedIndex
     this.end = this.appliedEnd = state.end
     this.newestMs = lastAppendTimeMs
     return state.appliedIndex
@@ -54,6 +57,7 @@ export class SurvivingLog {
   /** Notes what the entries will do when the node applies them. Stores nothing. */
   preview(entries: readonly Entry[]): void {
     for (const { index, term, kind, data } of entries) {
+      this.#lastIndex = index
       if (kind !== 'normal') continue
       if (isBatch(data)) {
         const batch = RecordBatch.parse(batchBytesOf(data))
@@ -68,9 +72,28 @@ export class SurvivingLog {
     }
   }
 
+  /**
+   * Call after `preview`. A replica that was still fetching the entries behind a snapshot has tables that describe positions after its
+   * end, so new records would count as duplicates, trimmed or archived. Deduplication state is dropped, and queues correct themselves.
+   * The other tables cannot be rewound.
+   */
+  async rewindTables(): Promise<void> {
+    if (this.#lastIndex >= this.#tablesIndex) return
+    const tables = new TableSet(this.#stored.log, { node: undefined, isStored: false })
+    tables.load(await tables.read(this.#stored))
+    const { sequences, producers, trim, intake, transactions, splits, archive } = tables.byName
+    const reach = Math.max(trim.position, intake.end, transactions.appliedTo, ...splits.seals.map(({ position }) => position))
+    this.#hasTablesAhead = reach > this.end || archive.series.length > 0
+    await this.#delete([sequences.range, producers.range])
+  }
+
   /** Keeps the log, as the only replica. */
-  async keep(): Promise<void> {
-    for (const range of tableRanges(this.#stored.log, 'never')) {
+  keep(): Promise<void> {
+    return this.#delete(tableRanges(this.#stored.log, 'never'))
+  }
+
+  async #delete(ranges: readonly KvRange[]): Promise<void> {
+    for (const range of ranges) {
       const deletions = (await this.#kv.scan(range)).map(({ key }) => ({ key, value: undefined }))
       await this.#kv.write(deletions, { sync: false })
     }

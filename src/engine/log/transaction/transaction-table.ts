@@ -74,6 +74,10 @@ export class TransactionTable implements ReplicatedTable<Row, TransactionState> 
     return this.#abortedTo
   }
 
+  get appliedTo(): Position {
+    return this.#appliedTo
+  }
+
   /** When the transaction at the last stable offset began. Undefined if no record awaits a marker. */
   get unstableSinceMs(): number | undefined {
     for (const { first, sinceMs } of this.#active.values()) if (first !== undefined && first === this.#firstUnstable) return sinceMs

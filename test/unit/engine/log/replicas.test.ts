@@ -2,8 +2,11 @@
 // One log on three nodes and more, with consensus and log files as in production.
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import { SurvivingLog } from '#engine'
 import type { NumberedOutcome } from '../../../../src/engine/log/append/append-number.ts'
 import { batchOf } from '../engine-node.ts'
+import { ModelKv } from '../model-kv.ts'
+import { standaloneStripe } from './standalone-stripe.ts'
 import { type Replica, type StoredType, StripeCluster } from './stripe-cluster.ts'
 
 async function threeNodes(storage: StoredType, seed = 1): Promise<StripeCluster> {
@@ -170,3 +173,35 @@ for (const storage of ['rocksdb', 'segment'] as const) {
     })
   })
 }
+
+describe('a segment replica that has installed a snapshot, but not replayed the entries behind it', () => {
+  async function install(trimTo = 0) {
+    const cluster = await threeNodes('segment')
+    const { stripe } = await cluster.led()
+    for (let sequence = 1; sequence <= 10; sequence++) stripe.append(batchOf([{ topic: 't', qos: 2, publisher: 5, sequence }]), () => {})
+    await cluster.until(() => stripe.machine.end === 10, 'the batches are committed')
+    await stripe.trim(trimTo)
+    const kv = new ModelKv()
+    const { machine } = standaloneStripe({ storage: 'segment', kv, node: 4 })
+    await machine.install(await stripe.machine.snapshot(4))
+    return { kv, machine, leaderIndex: await stripe.machine.persist() }
+  }
+
+  test('remembers how far its tables are ahead, also without numbered writers', async () => {
+    const { machine, leaderIndex } = await install()
+    await machine.persist()
+    assert.equal((await machine.stored?.log.state())?.tablesIndex, leaderIndex)
+  })
+
+  for (const trimTo of [0, 8])
+    test(`is recovered so that new records are neither duplicates nor trimmed, with a trim position of ${trimTo}`, async () => {
+      const { kv, machine } = await install(trimTo)
+      const log = new SurvivingLog(kv, 0, true, 4)
+      await log.open()
+      await log.rewindTables()
+      assert.equal(log.isPartial, trimTo > 0)
+      await (log.isPartial ? log.reset() : log.keep())
+      await machine.open()
+      assert.deepEqual([machine.end, machine.tables.trim.position, machine.tables.sequences.size], [trimTo, trimTo, 0])
+    })
+})
