@@ -454,8 +454,10 @@ export class EngineService implements MessagingEngine, Component {
     return this.#default.logOf(storage, topic, model)
   }
 
+  /** Covers all tenants, because a failover disconnects the clients of all. */
   abandonAppends(): void {
-    this.#default.abandonAppends()
+    this.#intake.abandon()
+    this.#abandonAppends(() => true)
   }
 
   #abandonAppends(isAffected: (log: LogId) => boolean): void {

@@ -273,3 +273,15 @@ for (const layout of Object.keys(LAYOUTS) as Layout[]) {
     await verifyAll(['first'], [DEFAULT_TENANT, GLOBEX])
   })
 }
+
+it("a failover abandons a tenant's pending appends", async () => {
+  const cluster = await TenantCluster.start('three engines and a broker')
+  const outcome = await cluster.on(cluster.client, async (engine) => {
+    const view = engine.openTenant(ACME)
+    await write(view, view.logOf('segment', 't'), [{ topic: 't', payload: 'first' }])
+    const pending = append(view, view.logOf('segment', 't'), [{ topic: 't', payload: 'stale' }])
+    engine.abandonAppends()
+    return await pending
+  })
+  assert.notEqual(outcome.kind, 'appended')
+})
