@@ -404,8 +404,9 @@ export class EngineService implements MessagingEngine, Component {
     const { log } = stripe.machine
     const wasArchived = (await this.archives?.removeTopic(stripe, topic)) ?? false
     if ((await stripe.machine.findTopic(topic)) === undefined) return wasArchived
-    // The other replicas remove it with their next round of retention.
-    if (this.#cluster?.has(log) === true) await stripe.removeTopic(topic)
+    // The other replicas remove it with their next round of retention. A standalone segment log needs the entry too, because a
+    // replica that is added later replays the topic's batches.
+    if (this.#cluster?.has(log) === true || stripe.machine.entries !== undefined) await stripe.removeTopic(topic)
     return (await this.#maintenance.removeTopic(log, topic)) || wasArchived
   }
 

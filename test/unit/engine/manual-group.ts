@@ -6,6 +6,9 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ProposalWaiter, Proposer } from '#engine'
 import type { Entry, EntryPiece, StateMachine } from '#raft'
+import { encodeRemove } from '../../../src/engine/log/state/topic-deletion-table.ts'
+
+const TOPIC_DELETION = encodeRemove('')
 
 /** Resolves once all runnable promise callbacks have run. The fakes complete within microtasks. */
 export const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
@@ -52,9 +55,11 @@ export class ManualGroup implements Proposer {
     return this.#waiting.length
   }
 
+  /** A topic's deletion commits by itself, with the proposals before it. */
   propose(data: Buffer, waiter: ProposalWaiter): void {
     if (this.refusal !== undefined) waiter.failed(this.refusal)
     else this.#waiting.push({ data, waiter })
+    if (data.subarray(0, TOPIC_DELETION.length).equals(TOPIC_DELETION)) queueMicrotask(() => void this.commit())
   }
 
   /** Compacts the log as far as the state machine allows. */

@@ -5,6 +5,7 @@ import { describe, test } from 'node:test'
 import fc from 'fast-check'
 import { matches } from '#base/topic-filter'
 import { EngineNode, recordsOf, type SeenRecord, STORED_LOGS } from '../engine-node.ts'
+import { ModelKv } from '../model-kv.ts'
 
 const HOUR_MS = 3_600_000
 const FEW_TOPICS = ['a', 'a/b', 'a/c', 'b', 'b/c/d', '$sys']
@@ -146,6 +147,20 @@ for (const { storage, log } of STORED_LOGS) {
     })
   })
 }
+
+test('a topic that was deleted on a standalone node is also deleted by a later replica of its segment log', async () => {
+  const log = 2
+  const node = await EngineNode.start({ retention: { maxAgeMs: 0, maxBytes: 0, intervalMs: HOUR_MS } })
+  await node.write(log, [{ topic: 'here' }, { topic: 'gone' }])
+  await node.engine.removeTopic('segment', 'gone')
+  const replica = await node.restart(new ModelKv())
+  await replica.flush()
+  await replica.clock.pass(HOUR_MS)
+  assert.deepEqual(
+    (await replica.readAll(log, ['#'])).map(({ topic }) => topic),
+    ['here'],
+  )
+})
 
 test('L28: segment entries without readable records are deleted immediately, regardless of age', async () => {
   const log = 2
