@@ -99,6 +99,6 @@ export function readsForPeers(table: LogTable, local: LogReads): LogReads {
     readKey: (request) => hosted(request.log, () => local.readKey(request)),
     readAll: (log, from, bytesMax) => hosted(log, () => local.readAll(log, from, bytesMax)),
     fetch: (log, positions) => hosted(log, () => local.fetch(log, positions)),
-    positionAt: (log, timeMs, filter) => hosted(log, () => local.positionAt(log, timeMs, filter)),
+    positionAt: (log, timeMs, filter?: string) => hosted(log, () => local.positionAt(log, timeMs, filter)),
   }
 }
