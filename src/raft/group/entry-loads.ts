@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads entries that are no longer in memory from the log store, for lagging replicas.
-import { errorOf } from '#base/error'
+import { errorOf, isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { hasVote } from '../core/conf-change.ts'
 import type { EntryLoad, RaftCore } from '../core/raft-core.ts'
 import type { ReadLog } from '../log-store.ts'
@@ -18,7 +19,7 @@ export class EntryLoads {
   readonly #loaded: (core: RaftCore) => void
   #count = 0
 
-  /** `loaded` is called after the core has received the entries, unless the group has halted. */
+  /** `loaded` is called after the core has the outcome of a load, unless the group has halted. */
   constructor(store: ReadLog, options: LoadOptions, applier: { readonly isHalted: boolean }, loaded: (core: RaftCore) => void) {
     this.#store = store
     this.#options = options
@@ -52,7 +53,14 @@ export class EntryLoads {
           // A stopping group waits for the store read, but not for the throttle.
           if (!this.#applier.isHalted) this.#loaded(core)
         },
-        (error: unknown) => crash(errorOf(error)),
+        (error: unknown) => {
+          // A restart rebuilds a corrupt index, but not an entry. The replica waits until that is repaired or compacted (D-422).
+          if (!isPlatformError(error, ERROR_CODES.dataDamaged) || error.detail['isCache'] === true) return crash(errorOf(error))
+          this.#count--
+          if (this.#applier.isHalted) return
+          core.loadFailed(to)
+          this.#loaded(core)
+        },
       )
       .catch((bug: Error) => crash(bug))
   }

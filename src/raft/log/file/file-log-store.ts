@@ -219,6 +219,8 @@ export class FileLogStore implements LogStore {
         await segment.file.write(position - segment.base, [data])
         await segment.file.sync()
       })
+    // Recovery and restore refuse a corrupt active file, but load a closed one from its index.
+    else if (segment === this.#active()) await this.rollSegment()
     return data
   }
 

@@ -158,3 +158,21 @@ test('a trim by any replica holds on all, also on those that are given a snapsho
     [61, 61, 61, 61, 61],
   )
 })
+
+test('a leader survives a corrupt entry that a new replica needs, and sends a snapshot once retention has passed it', async () => {
+  const cluster = new StripeCluster('segment', 1)
+  for (const id of [1, 2, 3]) cluster.begin(id)
+  await write(cluster, 1, 40)
+  await cluster.agreed()
+  const leader = await cluster.led()
+  const { disk } = leader
+  const path = disk.paths().find((name) => name.endsWith('.log') && disk.bytes(name).includes('10.0;'))
+  assert.ok(path)
+  disk.damage(path, disk.bytes(path).indexOf('10.0;'), 1)
+  const fourth = cluster.begin(4)
+  await runUntilDone(cluster, leader.group.changeMembers([{ kind: 'addLearner', node: 4 }]))
+  await cluster.pass(3000)
+  assert.ok(fourth.stripe.machine.end < 80)
+  await runUntilDone(cluster, leader.retain(1))
+  await cluster.until(() => fourth.stripe.machine.end === 80, 'the fourth has caught up')
+})

@@ -94,3 +94,14 @@ describe('a corrupt log with intact replicas', () => {
     assert.ok(restarted.bytes(FIRST).subarray(0, before.length).equals(before))
   })
 })
+
+it('an entry of the active file that was found corrupt does not prevent the next start', async () => {
+  const disk = new SimDisk()
+  const store = await opened(disk)
+  for (let index = 1; index <= 3; index++) await store.write([{ group: 1, entries: [entry(index, 1, DATA(index))] }], SYNC)
+  disk.damage(FIRST, disk.bytes(FIRST).indexOf(DATA(2)) + 7, 0x11)
+  await assert.rejects(store.read(1, 2, 3, 1000), isCorruption)
+  const restarted = await opened(disk.kill())
+  assert.deepEqual((await restarted.read(1, 3, 4, 1000))[0]?.data, DATA(3))
+  await assert.rejects(restarted.read(1, 2, 3, 1000), isCorruption)
+})
