@@ -3,7 +3,7 @@
 // under a name with the tenant's id, and answers notReady while the tenant has no instance here.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { RpcClient, RpcServer, RpcService } from '#contract/client/cluster/rpc'
+import type { DuplexHandler, RpcClient, RpcDuplex, RpcServer, RpcService } from '#contract/client/cluster/rpc'
 import type { TenantId } from '#contract/record/tenant'
 
 export interface TenantRpcLinks {
@@ -26,12 +26,14 @@ export class TenantRpc {
   open(tenant: TenantId): TenantRpcLinks {
     const client = this.#client
     const names: string[] = []
+    const streams = new Set<RpcDuplex>()
     const prefix = `Tenant${tenant}`
     return {
       server: {
         register: (name, service) => {
           names.push(prefix + name)
-          this.#register(prefix + name, service)
+          const duplex = new Map([...(service.duplex ?? [])].map(([method, serve]) => [method, trackedIn(streams, serve)]))
+          this.#register(prefix + name, { ...service, duplex })
         },
       },
       client: {
@@ -41,6 +43,9 @@ export class TenantRpc {
       },
       close: () => {
         for (const name of names.splice(0)) this.#services.set(name, undefined)
+        // The peer would keep using a stream, and never reach the tenant's next instance.
+        for (const stream of streams) stream.end()
+        streams.clear()
       },
     }
   }
@@ -67,3 +72,23 @@ export class TenantRpc {
     })
   }
 }
+
+/** Keeps a handler's streams in `open` until either side ends them. */
+const trackedIn =
+  (open: Set<RpcDuplex>, serve: DuplexHandler): DuplexHandler =>
+  (stream, peer) => {
+    const end: RpcDuplex['end'] = (error) => {
+      open.delete(stream)
+      stream.end(error)
+    }
+    const listener = serve({ write: (frame) => stream.write(frame), pause: () => stream.pause(), resume: () => stream.resume(), end }, peer)
+    open.add(stream)
+    return {
+      onMessage: (frame) => listener.onMessage(frame),
+      onDrain: () => listener.onDrain(),
+      onEnd: (error) => {
+        open.delete(stream)
+        listener.onEnd(error)
+      },
+    }
+  }
