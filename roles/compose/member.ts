@@ -137,7 +137,7 @@ export function composeMember(
   const removal = watchRemoval(ports, nodeId, placement, [metadata.group], { directory, client, liveness: controller })
   const adminView = { ...viewOf(view, host, messaging), ...placementView, audit, tenants, agreedLimits: () => settings.agreedLimits() }
   const backupLinks = { ...cluster, groupRoutes, others, barrier: messaging.transactionBarrier }
-  const splits = composeSplits(ports, service, engine, nodes)
+  const splits = composeSplits(ports, service, engine, nodes, tenants)
   const backups = composeBackups(ports, config, host, service, engine, stores.archives, nodes, splits, backupLinks)
   const advisor = composeSplitAdvisor(ports, config, view, placement.profiles, { host, metaGroups, engine, splits, nodes })
   const components = [...time, settings, ...messaging.components, ...backups.components, ...advisor]

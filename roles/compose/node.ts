@@ -105,7 +105,7 @@ function composeStandalone(
   const audit = composeAudit(ports, config, view, meta, tenants)
   const messaging = composeMessaging(ports, config, engine, { meta, tenants, archives, nodes, alarms, audit, protocols })
   const adminView = { ...viewOf(view, host, messaging), ...standalonePlacement(clock, config, host, engine, nodes), audit, tenants }
-  const splits = composeSplits(ports, meta, engine, nodes)
+  const splits = composeSplits(ports, meta, engine, nodes, tenants)
   const backups = composeBackups(ports, config, host, meta, engine, archives, nodes, splits)
   const watched = { ...adminView, components: [time, ...messaging.components, ...backups.components] }
   const health = composeHealth(ports, config, alarms, nodes, watched, host)

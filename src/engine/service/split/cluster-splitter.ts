@@ -4,13 +4,18 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { GroupSplitter, SplitProgress } from '#contract/client/cluster/group-split'
+import type { TenantDirectory } from '#contract/client/tenant-directory'
 import type { StripeSplits } from './stripe-splits.ts'
 
 const QUERY_MS = 5_000
 const READERS_NAMED_MAX = 10
 
 /** `local` is undefined on a node without an engine. */
-export function clusterStripeSplitter(nodes: ClusterQueries, local: Pick<StripeSplits, 'splitter' | 'lineage'> | undefined): GroupSplitter {
+export function clusterStripeSplitter(
+  nodes: ClusterQueries,
+  local: Pick<StripeSplits, 'splitter' | 'lineage'> | undefined,
+  tenants: Pick<TenantDirectory, 'all'>,
+): GroupSplitter {
   const splitter = local?.splitter
   const engines = nodes.share('stripeSplits', {
     progress: async () => (splitter?.isRunning === true ? await splitter.progress() : undefined),
@@ -24,9 +29,14 @@ export function clusterStripeSplitter(nodes: ClusterQueries, local: Pick<StripeS
     drivesHere: () => splitter?.drivesHere() === true,
     advance: async ({ to }) => (await splitter?.advance(to)) === true,
     progress: () => splitter?.progress() ?? progressOfEngines(),
-    // Each node has its own Kafka views.
-    refusal: async ({ force }) =>
-      force ? undefined : refusalFor(answered((await engines.all('readers', [], { withinMs: QUERY_MS })).answers).flat()),
+    refusal: async ({ force }) => {
+      if (force) return undefined
+      // Each node has its own Kafka views, and knows only those of running tenants.
+      const { answers } = await engines.all('readers', [], { withinMs: QUERY_MS })
+      const suspended = [...tenants.all()].filter(({ state, isUsed }) => state === 'suspended' && isUsed)
+      const unknown = suspended.map(({ name }) => `any Kafka view or RocketMQ group of the suspended tenant '${name}'`)
+      return refusalFor([...answered(answers).flat(), ...unknown])
+    },
   }
 }
 

@@ -5,6 +5,7 @@ import { describe, it } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { GroupSplitter, SplitRequest } from '#contract/client/cluster/group-split'
+import { clusterStripeSplitter } from '#engine'
 import { GroupSplits, isClusterSpecificKey, META_RANGE } from '#meta'
 import { AllNodes } from '#server'
 import { SILENT } from '../../../../roles/wiring/silent-logger.ts'
@@ -153,4 +154,14 @@ describe('splits and backups', () => {
     assert.equal(state.groups, 2)
     await assert.rejects(hold.verify(), /a split started during the backup/)
   })
+})
+
+it('a split of stripes needs force while a tenant is suspended, whose readers are unknown', async () => {
+  const local = { splitter: { isRunning: true }, lineage: { unorderedReaders: async () => [] } }
+  const refusal = (state: 'active' | 'suspended', force: boolean) => {
+    const tenants = { all: () => [{ id: 1, name: 'acme', state, isUsed: true, createdAtMs: 0, settings: {} }] }
+    return clusterStripeSplitter(new AllNodes(1, new HandClock()), local as never, tenants).refusal({ kind: 'stripes', to: 2, force })
+  }
+  assert.match((await refusal('suspended', false)) ?? '', /suspended tenant 'acme'/)
+  assert.deepEqual([await refusal('suspended', true), await refusal('active', false)], [undefined, undefined])
 })
