@@ -4,6 +4,7 @@
 
 import { must } from '#base/assert'
 import type { KvPair } from '#base/port/kv'
+import { LOST_LOG } from '#contract/client/meta-client'
 import type { Cursor } from '#contract/record/session'
 import { decodeCursor, encodeCursor } from './codec/cursor-codec.ts'
 import { keyOfPair, positionTableOf } from './codec/key.ts'
@@ -14,9 +15,6 @@ import { localKeyOf } from './codec/tenant-codec.ts'
 
 /** Returns the position, or the end of the log if that is lower. */
 type Clamp = (log: number, position: number) => number
-
-/** A retained message of another log is compared with a new one by time, and is not expected to reach a new subscriber through the log. */
-const NO_LOG = 0xffff_ffff
 
 /** The value of a pair with all its positions clamped. `rewindItem` does the same for an item of the key-value store, whose format other layers own. */
 export function rewindMeta({ key, value }: KvPair, clamp: Clamp, rewindItem: (item: KvPair, clamp: Clamp) => Buffer): Buffer {
@@ -30,12 +28,12 @@ export function rewindMeta({ key, value }: KvPair, clamp: Clamp, rewindItem: (it
     }
     case 'retainedHead': {
       const head = decodeHead(value)
-      return exists(head.log, head.position, clamp) ? value : encodeHead({ ...head, log: NO_LOG })
+      return exists(head.log, head.position, clamp) ? value : encodeHead({ ...head, log: LOST_LOG })
     }
     case 'retainedBody': {
       const message = decodeBody('', value)
       const { log, position } = message
-      return exists(log, position, clamp) ? value : must(encodeBody({ log: NO_LOG, position, message }), 'a message has a body')
+      return exists(log, position, clamp) ? value : must(encodeBody({ log: LOST_LOG, position, message }), 'a message has a body')
     }
     case 'kvPair': {
       const item = decodePair(value)

@@ -11,7 +11,7 @@ import { type LinkState, withRoutes } from '../link/link-state.ts'
 import type { SupervisorDeps } from '../run/connector-supervisor.ts'
 import { LinkEnd } from '../run/link-end.ts'
 import { addTotals, isUnchanged, NO_TOTALS, type Progress, publisherOf, type SavedProgress } from '../run/progress-store.ts'
-import { offsetsAt } from '../run/start-offsets.ts'
+import { offsetsAt, withNewLogs } from '../run/start-offsets.ts'
 import type { MarkedScope } from '../sink/sink.ts'
 import type { SharedScan } from './shared-scan.ts'
 import { connectorNameOf } from './site-entry.ts'
@@ -75,7 +75,8 @@ export class SiteSession {
     const filters = peer.hello.down.map(({ filter }) => filter)
     const { link: saved, totals = NO_TOTALS } = found?.progress ?? {}
     const added = filters.filter((filter) => saved?.routes.some((route) => route.filter === filter) !== true)
-    const link = withRoutes(saved, peer.hello.down, added.length === 0 ? [] : await offsetsAt(deps.store, added, 'latest'))
+    const latest = added.length === 0 ? [] : await offsetsAt(deps.store, added, 'latest')
+    const link = withRoutes(saved, peer.hello.down, latest, ({ filter, places }) => withNewLogs(deps.store, [filter], places))
     const owner = deps.incarnation()
     const progress = { owner, filters, places: [], totals, link }
     const revision = await deps.progress.save(connectorNameOf(peer.site), found?.revision ?? 0, progress, owner)

@@ -34,7 +34,7 @@ export interface PeerState {
 export interface LinkState {
   /** Grows with every exchange. If the peer knows a higher one, this side's disk was rolled back. */
   readonly sequence: number
-  /** Part of this side's origins. Changes when its logs may assign positions again. */
+  /** Part of this side's origins. Changes after a rollback, which assigns positions again under the same id prefix. */
   readonly generation: number
   readonly routes: readonly RouteState[]
   readonly peer?: PeerState | undefined
@@ -48,15 +48,23 @@ type Greeting = FrameOf<'state'>
 
 const NEW_LINK: LinkState = Object.freeze({ sequence: 0, generation: 0, routes: [], received: 0, contactMs: 0 })
 
-/** Adapts saved state to the configured routes. A new route takes over the backlog of those it overlaps, or else begins at `latest`. */
-export function withRoutes(state: LinkState = NEW_LINK, configured: readonly Omit<Route, 'priority'>[], latest: Offsets): LinkState {
+/**
+ * Adapts saved state to the configured routes. A new route takes over the backlog of those it overlaps, or else begins at `latest`.
+ * `backlogOf` gives a saved route's offset in every log that it matches.
+ */
+export function withRoutes(
+  state: LinkState = NEW_LINK,
+  configured: readonly Omit<Route, 'priority'>[],
+  latest: Offsets,
+  backlogOf: (route: RouteState) => Offsets,
+): LinkState {
   let { sequence } = state
   const routes = configured.map(({ filter, strip_prefix = '', prefix = '' }): RouteState => {
     const renaming = `${strip_prefix}#${prefix}`
     const same = state.routes.find((route) => route.filter === filter)
     if (same?.renaming === renaming) return same
     const replaced = state.routes.filter((route) => filtersOverlap(route.filter, filter))
-    const places = same?.places ?? replaced.reduce((offsets, route) => earliest(offsets, route.places, true), latest)
+    const places = same?.places ?? replaced.reduce((offsets, route) => earliest(offsets, backlogOf(route), true), latest)
     return { id: ++sequence, filter, renaming, start: places, places, needsRetained: true }
   })
   return { ...state, sequence, routes }
@@ -92,9 +100,8 @@ export function resumed(state: LinkState, own: Greeting, other: Greeting): LinkS
 
 /** For a rebuilt cluster, whose logs may be behind its metadata. Without a checkpoint, the peer sends all that it still has. */
 export function afterRecovery(state: LinkState, clamp: (offsets: Offsets) => Offsets): LinkState {
-  const sequence = state.sequence + 1
   const routes = state.routes.map((route) => ({ ...route, start: clamp(route.start), places: clamp(route.places) }))
-  return { ...state, sequence, generation: sequence, routes, peer: state.peer && { ...state.peer, checkpoint: [] } }
+  return { ...state, routes, peer: state.peer && { ...state.peer, checkpoint: [] } }
 }
 
 const isRolledBack = (side: Greeting, { peer }: Greeting): boolean => peer?.cluster === side.cluster && peer.sequence > side.sequence

@@ -14,7 +14,7 @@ import type { Ingest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
 import { type ConnectorTable, type Definition, exportsAudit, isAuditFilter, readDefinition } from '../definition/definition.ts'
 import type { SecretStores } from '../definition/secrets.ts'
-import { withRoutes } from '../link/link-state.ts'
+import { type Offsets, type RouteState, withRoutes } from '../link/link-state.ts'
 import { LINK, type LinkSettings } from '../link/link-type.ts'
 import { sinkTypeOf } from '../sink/sink-types.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
@@ -34,7 +34,7 @@ import {
 import type { LinkProgress, Run, RunStats } from './run.ts'
 import { type RunServices, SinkRun } from './sink-run.ts'
 import { type SourceIdentity, SourceRun } from './source-run.ts'
-import { type StartStore, startOffsets } from './start-offsets.ts'
+import { type StartStore, startOffsets, withNewLogs } from './start-offsets.ts'
 
 /** The ownership lease. A node that cannot confirm ownership for this long stops writing, because failover may follow. */
 const LEASE_MS = 5_000
@@ -202,19 +202,17 @@ export class ConnectorSupervisor {
       totals: NO_TOTALS,
       filters,
     }
-    // Logs that only the new filters match have no offset yet and start at their end.
     const isLink = table['type'] === LINK.type
     const isSame = before.filters.join('\0') === filters.join('\0') && (isLink || before.link === undefined)
-    const places = isSame ? before.places : merged(await startOffsets(this.#deps, definition, 'latest'), before.places)
-    const { totals, generation } = before
-    const link = isLink ? withRoutes(before.link, (definition.settings as LinkSettings).up, places) : undefined
+    const places = isSame ? before.places : await this.#offsetsAfterChange(before, definition)
+    const backlogOf = (route: RouteState): Offsets => withNewLogs(this.#deps.store, [route.filter], route.places)
+    const link = isLink ? withRoutes(before.link, (definition.settings as LinkSettings).up, places, backlogOf) : undefined
     const next: Progress = {
       owner: incarnation,
       filters,
       remoteFilters,
       places: link === undefined ? places : [],
-      totals,
-      generation,
+      totals: before.totals,
       link,
     }
     const askedAtMs = this.#nowMs()
@@ -223,6 +221,13 @@ export class ConnectorSupervisor {
     const filtersBefore = remoteFilters === undefined ? before.filters : (before.remoteFilters ?? [])
     const identity = { publisher: publisherOf(found?.created ?? revision), epoch: revision, filtersBefore }
     this.#start(definition, identity, table, incarnation, next, revision, askedAtMs)
+  }
+
+  /** The logs that the earlier filters matched keep their backlog. Those that only the new filters match start at their end. */
+  async #offsetsAfterChange({ filters, places, link }: Omit<Progress, 'owner'>, definition: Definition): Promise<Offsets> {
+    const latest = await startOffsets(this.#deps, definition, 'latest')
+    const readsLogs = link === undefined && definition.source === undefined && ![filters, definition.filters].some(isAuditFilter)
+    return merged(latest, readsLogs ? withNewLogs(this.#deps.store, filters, places) : places)
   }
 
   /** A connector that runs on every node has a progress record per node. */
@@ -245,8 +250,7 @@ export class ConnectorSupervisor {
     confirmedAtMs: number,
   ): void {
     const mayWrite = (): boolean => this.#nowMs() - owned.confirmedAtMs < LEASE_MS
-    const frame = { ...this.#deps.services.frame, generation: saved.generation }
-    const services = { ...this.#deps.services, frame, mayWrite, publisher: identity.publisher }
+    const services = { ...this.#deps.services, mayWrite, publisher: identity.publisher }
     const run = this.#runOf(definition, identity, saved, services)
     const owned: Ownership = {
       definition,
@@ -287,7 +291,6 @@ export class ConnectorSupervisor {
       remoteFilters,
       places: run.offsets(),
       totals: totalsOf(owned),
-      generation: saved.generation,
       link,
     }
     const key = this.#progressKey(owned.table)

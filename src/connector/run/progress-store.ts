@@ -2,7 +2,7 @@
 // Stores each connector's offsets and owner. Every update is a compare-and-set, which fences a former owner.
 //
 //   key := 'connector/' NAME        value := JSON {"version": 1, "owner"?, "filters", "remoteFilters"?, "places": [[log, next]…], "totals",
-//                                                  "generation"?, "link"?}
+//                                                  "link"?}
 //   'connector/' NAME '/' NODE      the same of a node, for a connector that runs at all of them
 //   'connector/site:' USER          the same of a site that links to this hub
 import type { KvPair } from '#base/port/kv'
@@ -30,8 +30,6 @@ export interface Progress {
   /** The resume offset in each log. */
   readonly places: readonly (readonly [LogId, Position])[]
   readonly totals: Totals
-  /** Counts the recoveries, after each of which the logs assign lost positions again. */
-  readonly generation?: number | undefined
   /** A link's routes have their own offsets. */
   readonly link?: LinkState | undefined
 }
@@ -117,9 +115,9 @@ export const isSameIncarnation = (owner: BrokerIdentity | undefined, { node, boo
 export function rewindProgress({ key, value }: KvPair, clamp: (log: LogId, position: Position) => Position): Buffer {
   if (key.indexOf(keyOf('')) !== 0) return value
   const progress = JSON.parse(value.toString()) as Progress
-  const { places, generation = 0, link } = progress
+  const { places, link } = progress
   const clampAll = (offsets: Offsets): Offsets => offsets.map(([log, next]) => [log, clamp(log, next)])
-  return encode({ ...progress, places: clampAll(places), generation: generation + 1, link: link && afterRecovery(link, clampAll) })
+  return encode({ ...progress, places: clampAll(places), link: link && afterRecovery(link, clampAll) })
 }
 
 const keyOf = (name: string): Buffer => Buffer.from(`connector/${name}`)
@@ -132,7 +130,7 @@ const encode = (progress: Progress): Buffer => Buffer.from(JSON.stringify({ vers
 /** Accepts newer versions, which only add fields. */
 function decode(item: KvItem | undefined): SavedProgress | undefined {
   if (item === undefined) return undefined
-  const { owner, filters, remoteFilters, places, totals, generation, link } = JSON.parse(item.value.toString()) as Progress
-  const progress = { owner, filters, remoteFilters, places, totals, generation, link }
+  const { owner, filters, remoteFilters, places, totals, link } = JSON.parse(item.value.toString()) as Progress
+  const progress = { owner, filters, remoteFilters, places, totals, link }
   return { progress, revision: item.modRevision, created: item.createRevision }
 }

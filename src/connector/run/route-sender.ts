@@ -2,7 +2,7 @@
 // Sends one route of a link. A `SinkRun` of its own reads the logs, so that no other route's backlog delays it.
 import { Sleeper } from '#base/async/sleep'
 import { isPlatformError } from '#base/error'
-import type { RetainedValue } from '#contract/client/meta-client'
+import { LOST_LOG, type RetainedValue } from '#contract/client/meta-client'
 import type { SinkDefinition } from '../definition/definition.ts'
 import { BatchBuilder } from '../link/batch-codec.ts'
 import { BatchCompression } from '../link/batch-compression.ts'
@@ -203,9 +203,11 @@ export class RouteSender implements Sink {
 
   #recordOf(value: RetainedValue, isMarked: boolean): StoredRecord {
     const { log, position, topic, payload, headers, storedAtMs: timeMs } = value
+    // A recovery gives the retained messages of all lost logs one log id, in which positions are not unique.
+    const isUnique = log !== LOST_LOG
     const origin: Origin = {
       log,
-      ...(isMarked && { finishedUpTo: 0 }),
+      ...(isMarked && isUnique && { finishedUpTo: 0 }),
       start: () => void this.#unfinishedRetained++,
       finish: () => {
         if (--this.#unfinishedRetained === 0) this.#sleeper.wake()

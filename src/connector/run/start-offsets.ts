@@ -23,15 +23,18 @@ export async function startOffsets(
 }
 
 export async function offsetsAt(store: StartStore, filters: readonly string[], start: 'latest' | 'earliest'): Promise<Offsets> {
-  const logs = (): readonly LogId[] =>
-    store
-      .logs()
-      .filter((log) => isDurable(log) && mayHold(log, filters))
-      .map(({ id }) => id)
-  if (start === 'earliest') return logs().map((log) => [log, store.extent(log).first])
-  const known = logs()
+  const known = matchingLogs(store, filters)
+  if (start === 'earliest') return known.map((log) => [log, store.extent(log).first])
   const registered = await Promise.all(filters.map((filter) => store.register(filter)))
   for (const filter of filters) store.deregister(filter)
   const ends = new Map<LogId, Position>(registered.flat().map(({ log, position }) => [log, position]))
   return known.map((log) => [log, ends.get(log) ?? store.extent(log).end])
 }
+
+/** Adds the start of the matching logs that were created after `places` were saved. */
+export const withNewLogs = (store: StartStore, filters: readonly string[], places: Offsets): Offsets => [
+  ...new Map<LogId, Position>([...matchingLogs(store, filters).map((log) => [log, 0] as const), ...places]),
+]
+
+const matchingLogs = (store: StartStore, filters: readonly string[]): readonly LogId[] =>
+  store.logs().flatMap((log) => (isDurable(log) && mayHold(log, filters) ? log.id : []))

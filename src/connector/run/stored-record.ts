@@ -103,10 +103,9 @@ export class StoredRecord implements SinkRecord {
   get input(): InputPlace | undefined {
     const floor = this.origin.finishedUpTo
     if (floor === undefined) return undefined
-    const { cluster, generation = 0 } = this.#frame
-    const source = this.#source
-    const suffix = generation > 0 && source.startsWith(cluster) ? `.${generation}` : ''
-    return { source: source + suffix, position: this.position, index: this.index ?? 0, floor: Math.min(floor, this.position) }
+    const { generation = 0 } = this.#frame
+    const source = generation > 0 ? `${this.#source}.${generation}` : this.#source
+    return { source, position: this.position, index: this.index ?? 0, floor: Math.min(floor, this.position) }
   }
 
   get #source(): string {

@@ -113,6 +113,9 @@ export interface RetainedMessage {
   readonly payload: Buffer
 }
 
+/** The log of a retained message whose record a recovery has lost. It is compared with a new one by time, and no reader finds it in a log. */
+export const LOST_LOG = 0xffff_ffff
+
 /** A retained message with its log position, which prevents a duplicate live delivery. */
 export interface RetainedValue extends RetainedMessage {
   readonly log: number

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { LOST_LOG } from '#contract/client/meta-client'
 import { greetingOf, type LinkState, resumed, withRoutes } from '../../../../src/connector/link/link-state.ts'
 import { NO_TOTALS, type Progress, rewindProgress } from '../../../../src/connector/run/progress-store.ts'
+import { RouteSender } from '../../../../src/connector/run/route-sender.ts'
 import { StoredRecord } from '../../../../src/connector/run/stored-record.ts'
+import { HandClock } from '../../hand-clock.ts'
 
 const at = (position: number) => [[4, position] as [number, number]]
 
@@ -34,7 +37,16 @@ test('a reconnect changes neither offsets nor origins', () => {
 
 test('a restored peer gets all since its checkpoint, and a new one only the retained messages', () => {
   assert.deepEqual(resumeOf(meet(sideOf('hub'), sideOf('edge'), 'restored').edge), [50, false])
-  assert.deepEqual(resumeOf(meet(sideOf('hub'), withRoutes(undefined, [], []), 'new').edge), [90, true])
+  assert.deepEqual(
+    resumeOf(
+      meet(
+        sideOf('hub'),
+        withRoutes(undefined, [], [], () => []),
+        'new',
+      ).edge,
+    ),
+    [90, true],
+  )
 })
 
 test('both sides agree on the generation of a rolled-back one, also if it never saved the handshake', () => {
@@ -45,24 +57,45 @@ test('both sides agree on the generation of a rolled-back one, also if it never 
   assert.deepEqual(resumeOf(first.hub), [50, false])
 })
 
-test('a recovered side has new origins, and gets all that its peer still has', () => {
+test('a recovered side gets all that its peer still has', () => {
   const hub = recovered({ link: sideOf('edge') }, 70).link as LinkState
-  assert.deepEqual([resumeOf(hub), hub.generation], [[70, false], 11])
-  assert.deepEqual(resumeOf(meet(sideOf('hub'), hub).edge), [5, true])
+  assert.deepEqual(resumeOf(hub), [70, false])
+  assert.deepEqual(resumeOf(meet(sideOf('hub'), hub, 'recovered').edge), [5, true])
 })
 
-test("a transform's inputs have new origins after a recovery, except those from before a restore", () => {
-  const sourceOf = (position: number, generation?: number): string | undefined => {
-    const frame = { cluster: 'new', generation, decode: () => ({}), inheritedPrefix: () => (position < 10 ? 'old' : undefined) }
+test('a record keeps its origin through a restore or recovery', () => {
+  const sourceOf = (cluster: string, inherited: string | undefined, generation: number | undefined) => {
+    const frame = { cluster, generation, decode: () => ({}), inheritedPrefix: () => inherited }
     const origin = { log: 4, finishedUpTo: 0, start: () => {}, finish: () => {} }
-    return new StoredRecord(frame, origin, position, 't', Buffer.of(), Buffer.of(), { timeMs: 0, qos: 1, retain: false }).input?.source
+    return new StoredRecord(frame, origin, 3, 't', Buffer.of(), Buffer.of(), { timeMs: 0, qos: 1, retain: false }).input?.source
   }
-  const { generation } = recovered({ places: at(20) }, 15)
-  assert.deepEqual([sourceOf(17), sourceOf(17, generation), sourceOf(3, generation)], ['new-4', 'new-4.1', 'old-4'])
+  const { generation } = recovered({ link: { ...sideOf('hub'), generation: 7 } }, 70).link as LinkState
+  const sources = [sourceOf('old', undefined, 7), sourceOf('new', 'old', generation), sourceOf('new', undefined, generation)]
+  assert.deepEqual(sources, ['old-4.7', 'old-4.7', 'new-4.7'])
+})
+
+test('the retained messages of lost logs are not marked as duplicates of each other', async () => {
+  const stored = { log: LOST_LOG, position: 0, qos: 1, storedAtMs: 0, payload: Buffer.of(1), headers: Buffer.of() }
+  const values = ['a/1', 'a/2'].map((topic) => ({ ...stored, topic }))
+  const services = {
+    ports: { clock: new HandClock(), random: { stream() {} }, sources: {} },
+    store: { logs: () => [], describe: () => undefined },
+    retained: { reader: async () => async () => ({ values, isLast: true }) },
+    ...{ logger: { log() {} }, frame: { cluster: 'c' }, scopes: {}, counters: {}, bufferBytes: () => 1024 },
+  }
+  const route = { id: 1, filter: 'a/#', renaming: '#', start: [], places: [], needsRetained: true }
+  const marks: unknown[] = []
+  await new Promise<void>((progressed) => {
+    const options = { name: 'l', routes: [], batchMs: 0, redact: String, session: () => undefined, progressed }
+    const sender = new RouteSender(0, route, options as never, services as never)
+    sender.run.take = ({ input }) => void marks.push(input)
+    sender.start()
+  })
+  assert.deepEqual(marks, [undefined, undefined])
 })
 
 test('a changed filter takes over the backlog of those that it overlaps', () => {
-  const { routes } = withRoutes(sideOf('hub'), [{ filter: 'a/b' }, { filter: 'c' }], at(200))
+  const { routes } = withRoutes(sideOf('hub'), [{ filter: 'a/b' }, { filter: 'c' }], at(200), ({ places }) => places)
   assert.deepEqual(
     routes.map(({ id, places }) => [id, places]),
     [
