@@ -167,13 +167,13 @@ export class PartitionFetch {
     const { reader } = this.#deps
     const start = reader.privateStartOf(this.#options.caller, this.topic, log, this.offset)
     this.#isFiltered = start !== undefined
-    return start ?? reader.startOf(this.topic, log, this.offset)
+    return start ?? reader.startOf(this, log, this.offset)
   }
 
   #noteEmpty(log: LogId): void {
     const { reader } = this.#deps
     if (this.#isFiltered) reader.noteWithheld(this.#options.caller, this.topic, log, this.offset, this.#next)
-    else reader.noteEmpty(this.topic, log, this.offset, this.#next)
+    else reader.noteEmpty(this, log, this.offset, this.#next)
   }
 
   /** Returns false if the batch does not fit. */

@@ -95,13 +95,13 @@ export class PartitionReader {
   }
 
   /** Where to begin to read for a consumer that asks for `offset`. */
-  startOf(topic: KafkaTopic, log: LogId, offset: Position): Position {
-    return this.#skips.size === 0 ? offset : (this.#skips.get(`${topic.id}/${log}/${offset}`) ?? offset)
+  startOf({ topic, index }: TopicPartition, log: LogId, offset: Position): Position {
+    return this.#skips.size === 0 ? offset : (this.#skips.get(`${topic.id}/${index}/${log}/${offset}`) ?? offset)
   }
 
-  /** The topic has no message in [offset, next). */
-  noteEmpty(topic: KafkaTopic, log: LogId, offset: Position, next: Position): void {
-    this.#skips.set(`${topic.id}/${log}/${offset}`, next)
+  /** The partition has no message in [offset, next). */
+  noteEmpty({ topic, index }: TopicPartition, log: LogId, offset: Position, next: Position): void {
+    this.#skips.set(`${topic.id}/${index}/${log}/${offset}`, next)
   }
 
   /** Like `startOf`. Undefined unless a scan from `offset` has withheld messages from the caller. */

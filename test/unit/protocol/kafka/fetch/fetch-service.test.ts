@@ -17,12 +17,14 @@ import { BrokerLossNotifier } from '../../../../../src/protocol/kafka/fetch/brok
 import { DelayedFetches } from '../../../../../src/protocol/kafka/fetch/delayed-fetches.ts'
 import { FetchService } from '../../../../../src/protocol/kafka/fetch/fetch-service.ts'
 import { PartitionEnds } from '../../../../../src/protocol/kafka/fetch/partition-ends.ts'
+import { PartitionFetch } from '../../../../../src/protocol/kafka/fetch/partition-fetch.ts'
 import { PartitionLookup } from '../../../../../src/protocol/kafka/fetch/partition-lookup.ts'
 import { PartitionReader } from '../../../../../src/protocol/kafka/fetch/partition-reader.ts'
+import { emptiedBatch } from '../../../../../src/protocol/kafka/record/compact-batch.ts'
 import { ViewBatches } from '../../../../../src/protocol/kafka/record/view-batches.ts'
 import { SimMetrics } from '../../../../sim/port/metrics.ts'
 import { HandClock } from '../../../hand-clock.ts'
-import { FakeCaller, FakeLogs, NO_SHARED_PARTITIONS, settled, storedBatch } from '../record/fake-logs.ts'
+import { FakeCaller, FakeLogs, NO_SHARED_PARTITIONS, RULES, settled, storedBatch } from '../record/fake-logs.ts'
 import { batchesIn, messagesIn, sentBatch } from '../record/sent-batch.ts'
 
 const WAIT_MS = 500
@@ -380,4 +382,34 @@ test('a read-committed response ends with a page that lacks the marker of an abo
   logs.aborted = [{ producer: 1, first: 0, last: 1 }]
   assert.deepEqual(offsetsOf(await begin([0], { isolation: 1 })()), [[0]])
   assert.deepEqual(offsetsOf(await begin([1], { isolation: 1 })()), [[1, 2]])
+})
+
+test('a gap in a shared partition hides nothing in the other partitions of its log', async () => {
+  const { clock, logs, caller } = rig()
+  const topic = { name: 'orders', id: '1'.repeat(32), partitionCount: 2, filter: undefined, rules: RULES, shared: { set: '3', logs: 1 } }
+  const stored = [[emptiedBatch(sentBatch(['invalid'])).payload], [sentBatch(['a']), sentBatch(['b'])]]
+  const endOf = (index: number): number => stored[index]?.length ?? 0
+  const shared: typeof NO_SHARED_PARTITIONS = {
+    ...NO_SHARED_PARTITIONS,
+    offsetsOf: (_log, { index }) => ({ first: 0, stableEnd: endOf(index), end: endOf(index), bytes: 0 }),
+    read: async (_log, { index }, from) => ({
+      batches: (stored[index] ?? []).map((payload, offset) => ({ payload, offset, count: 1, position: index + offset })).slice(from),
+      next: endOf(index),
+    }),
+  }
+  const topics = { logOf: () => 0 }
+  const unused = (): never => assert.fail('the partitions are shared')
+  const ends = new PartitionEnds(
+    { shared, offsetsOf: unused, catchUp: unused, endOfMatching: unused },
+    topics,
+    new ViewScanner(clock, logs),
+  )
+  const reader = new PartitionReader(clock, logs, shared, new ViewBatches(), epochs)
+  const deps = { clock, topics, ends, reader, share: new LoopShare(clock) }
+  const fetched = async (index: number) => {
+    const fetch = new PartitionFetch(deps, topic, { index, offset: 0, bytesMax: KIB }, { caller, isReadCommitted: false })
+    await Promise.all([fetch.read({ takenBytes: 0, bytesMax: KIB }, Number.POSITIVE_INFINITY), settled(clock)])
+    return messagesIn(fetch.pieces()).map(({ offset }) => offset)
+  }
+  assert.deepEqual([await fetched(0), await fetched(1)], [[], [0, 1]])
 })
