@@ -104,6 +104,8 @@ interface MemberEntry {
 const READ_BYTES_MIN = 4 * 1024
 const READ_BYTES_MAX = 256 * 1024
 const RETRY_MS = 1_000
+/** Saved while no durable log matches, because a record without cursors starts at the ends of the logs. No log has this id. */
+const PLACEHOLDER_CURSOR = Object.freeze({ log: 2 ** 29, next: 0, seen: 0, inFlight: [] })
 const NO_RECORDS: readonly HeldRecord[] = Object.freeze([])
 
 export class ShareGroup implements ShareSink, JoinedGroup {
@@ -494,7 +496,8 @@ export class ShareGroup implements ShareSink, JoinedGroup {
         seen: next,
         inFlight: open.map((position, order): InFlight => ({ position, packetId: 0, order, qos: 1, released: false })),
       }))
-    return { cursors, mark: this.#dirty.count }
+    const hasNoLog = cursors.length === 0 && this.#dirty.all && this.#consumer !== undefined
+    return { cursors: hasNoLog ? [PLACEHOLDER_CURSOR] : cursors, mark: this.#dirty.count }
   }
 
   saved(mark: number): void {

@@ -12,6 +12,7 @@ import { mergeSubscriptions, type Subscriber, type Target } from '../../../../sr
 import { parseShared, type SharedFilter } from '../../../../src/messaging/share/share-filter.ts'
 import { ShareGroup, type ShareMember } from '../../../../src/messaging/share/share-group.ts'
 import { createSharePolicy } from '../../../../src/messaging/share/share-policy.ts'
+import { progressOf } from '../../../../src/messaging/share/stored-shares.ts'
 import { ManualClock } from '../../engine/engine-node.ts'
 
 const LOG = 0
@@ -296,6 +297,14 @@ suite('saved state', () => {
     assert.deepEqual([checkpoint(), checkpoint()], [[7], []])
     consumer.next = 500
     assert.deepEqual([checkpoint(), checkpoint()], [[500], []])
+  })
+
+  test("lets the next owner read a tenant's first stripe from its start", () => {
+    const { group, consumer } = createGroup()
+    consumer.progress = () => []
+    group.record = RECORD
+    const stripe = { id: 12, storage: 'rocksdb', model: 'shared', replicas: 3, index: 0 } as const
+    assert.deepEqual(progressOf(group.unsaved().cursors, 't', [stripe]).at(-1), { log: stripe.id, next: 0, open: [] })
   })
 
   test('only a group with a record is saved', () => {
