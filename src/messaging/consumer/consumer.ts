@@ -2,6 +2,7 @@
 // Tracks one subscriber's progress through the logs. At the tail it is fed from memory. Under backpressure it keeps only a position,
 // and later reads from the log until it has caught up.
 import { LazyMap, LazySet } from '#base/collection/lazy-map'
+import { isSameList } from '#base/collection/same-list'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Loss } from '#contract/client/loss'
 import { lossBefore, PageReader } from '#contract/client/page-reader'
@@ -301,13 +302,16 @@ export class Consumer {
           break
         }
         const { credit: recordsMax, reader } = this.#sink
+        const { end } = this.#store.extent(log)
         const result = await readAhead.read({ log, from, filters, bytesMax: this.#sink.creditBytes(), recordsMax, reader })
         if (this.#closed) return
         if (this.#isBlocked(log)) break
         const loss = lossBefore(result, from)
         if (loss !== undefined) this.#sink.missed(log, from, result.from, loss)
         const page = new PageReader(result.batches)
-        const isAccepted = this.#offerAll(progress, page)
+        // The page lacks the records of a subscription that began during the read.
+        const until = isSameList(filters, this.#sink.filters()) ? Number.POSITIVE_INFINITY : Math.max(end, result.from)
+        const isAccepted = this.#offerAll(progress, page, until)
         this.#reportDrops()
         if (!isAccepted) {
           readAhead.keep(log, filters, result, page.batchIndex)
@@ -317,7 +321,7 @@ export class Consumer {
         }
         // Reported only for a fully consumed page, because rereading would count the records twice.
         if (result.removed !== undefined) this.#sink.removed?.(result.removed)
-        progress.next = result.next
+        progress.next = Math.min(result.next, until)
         if (this.#isAtEnd(progress)) this.#goLive(progress)
         this.#sink.advanced?.(log)
         if (this.#hasBlocked) this.#readBehind()
@@ -380,8 +384,8 @@ export class Consumer {
   }
 
   /** Returns false under backpressure, leaving `progress` at the refused record. */
-  #offerAll(progress: LogProgress, page: PageReader): boolean {
-    while (page.next(progress.next)) {
+  #offerAll(progress: LogProgress, page: PageReader, until: Position): boolean {
+    while (page.next(progress.next) && page.record.position < until) {
       const { batch, topic, record: cursor } = page
       const { position } = cursor
       const target = this.#sink.targetFor(topic, progress.log, position)

@@ -380,3 +380,22 @@ test('D-2012 a resumed session gets no QoS 0 message that waited since before it
   const batch = batchOf('t', ['x'])
   assert.deepEqual([consumer.liveQos0(0, DURABLE, batch, 2), consumer.liveQos0(0, DURABLE, batch, 3)], [false, true])
 })
+
+test('a subscription that begins during a read gets the records committed after it', async () => {
+  const store = new FakeShardStore()
+  store.readCount = 100
+  store.store(DURABLE, batchOf('t', ['a']))
+  const receiver = new Receiver(store, 't')
+  let open = (): void => undefined
+  store.readGate = new Promise((resolve) => {
+    open = resolve
+  })
+  receiver.consumer.restore(DURABLE, 0, 0)
+  receiver.consumer.resume()
+  receiver.manyFilters = ['t', 'u']
+  store.store(DURABLE, batchOf('u', ['b']))
+  store.store(DURABLE, batchOf('t', ['c']))
+  open()
+  await settled()
+  assert.deepEqual(receiver.received, ['a', 'b', 'c'])
+})

@@ -9,6 +9,7 @@
 // During a migration the group also has classic members. They follow the same steps: JoinGroup reports what a member owns and reconciles
 // it, SyncGroup delivers its assignment, and Heartbeat asks for another join. The generation is the member's epoch, and nobody is leader.
 import { must } from '#base/assert'
+import { isSameList } from '#base/collection/same-list'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { ASSIGNORS, DEFAULT_ASSIGNOR } from './assignors.ts'
 import { hasCommonProtocol, type Join, type JoinResult, joinError, type Sync, type SyncResult, syncError } from './classic-member.ts'
@@ -22,7 +23,6 @@ import {
   EPOCH,
   type HeartbeatResult,
   type HeartbeatRules,
-  isSameList,
   isSameSubscription,
   type Matches,
   type MemberProfile,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Members of a KIP-848 consumer group and their heartbeats.
+import { isSameList } from '#base/collection/same-list'
 import type { KafkaError } from '../../codec/kafka-error.ts'
 import { type MemberMetadata, protocolBytes } from './classic-member.ts'
 import { type GroupLimits, MEMBER_BYTES } from './membership.ts'
@@ -109,9 +110,6 @@ export function profileAfter(heartbeat: ConsumerHeartbeat, before: MemberProfile
     assignor: heartbeat.assignor ?? before?.assignor ?? null,
   }
 }
-
-export const isSameList = (one: readonly string[], other: readonly string[]): boolean =>
-  one === other || (one.length === other.length && one.every((name, at) => name === other[at]))
 
 export const isSameSubscription = (one: MemberProfile, other: MemberProfile): boolean =>
   one.regex === other.regex && one.assignor === other.assignor && isSameList(one.topicNames, other.topicNames)

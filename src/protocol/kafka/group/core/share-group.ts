@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Membership of a share group (KIP-932). Locks decide who gets a record, so every member is assigned all partitions of its topics, and
 // nothing has to be revoked (D-1262).
+import { isSameList } from '#base/collection/same-list'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
-import { bytesOfStrings, EPOCH, type HeartbeatRules, isSameList, type TopicCatalogue } from './consumer-member.ts'
+import { bytesOfStrings, EPOCH, type HeartbeatRules, type TopicCatalogue } from './consumer-member.ts'
 import { type GroupState, MEMBER_BYTES, type Membership, type Sender, type TopicPartitions } from './membership.ts'
 
 export interface ShareMember {
