@@ -127,7 +127,8 @@ export class Publisher {
   /** The distance of a shard's next message from its batch's base position. Like `append`, it follows an uncommitted predecessor. */
   nextIndexOf(shard: Shard, qos: number): number {
     const last = shard.lastLog === shard.transient ? undefined : this.#laneOf(shard.lastLog)
-    const log = last !== undefined && shard.lastBatch > last.settled ? this.#successorOf(last.log, shard) : shard.logFor(qos)
+    const follows = last !== undefined && shard.lastBatch > last.settled && !this.#hasLeftArchive(shard, last)
+    const log = follows ? this.#successorOf(last.log, shard) : shard.logFor(qos)
     return this.#laneOf(log)?.builder.recordCount ?? 0
   }
 
@@ -318,6 +319,11 @@ export class Publisher {
     return successor
   }
 
+  /** A busy external topic always has an uncommitted message, so following that would keep it in its old archive for good. */
+  #hasLeftArchive(shard: Shard, { log, intake }: Lane): boolean {
+    return intake !== undefined && shard.retained !== log && this.#store.intakeOf?.(shard.retained) !== this.#store.intakeOf?.(log)
+  }
+
   #forget(log: LogId): void {
     if (log < PROVISIONAL_LOGS) this.#lanes[log] = undefined
     else this.#provisional.delete(log)
@@ -330,7 +336,7 @@ export class Publisher {
   #logInOrder(shard: Shard, log: LogId): LogId {
     const { lastLog, lastBatch, transient } = shard
     const last = this.#laneOf(lastLog)
-    const isStored = lastLog !== transient && last !== undefined
+    const isStored = lastLog !== transient && last !== undefined && !this.#hasLeftArchive(shard, last)
     if (isStored) shard.storedLog = lastLog
     const isRouteCurrent = isStored && lastBatch > last.splitAt
     if (isStored && lastBatch > last.settled) {

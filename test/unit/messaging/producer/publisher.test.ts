@@ -270,3 +270,25 @@ test('appends in flight to a removed log are rejected, and later ones go to a ne
   store.commit()
   assert.deepEqual(settled, ['lost rejected', 'next appended'])
 })
+
+test('a topic that always has an upload in flight leaves its external log when its settings change', () => {
+  const { store, router, publish, endTurn } = setUp()
+  const uploads: (() => void)[] = []
+  const intake = { isFull: false, failure: undefined, beforeUpload: (submit: () => void) => void uploads.push(submit) }
+  Object.assign(store, { intakeOf: (log: number) => (log === DURABLE ? intake : undefined) })
+  const send = (text: string): void => {
+    publish(text)
+    endTurn()
+    for (const submit of uploads.splice(0)) submit()
+  }
+  send('before')
+  router.setTopics([{ filter: 't', model: 'independent' }])
+  for (const text of ['a', 'b', 'c']) {
+    send(text)
+    store.commit()
+  }
+  assert.deepEqual(
+    store.appends.map(({ log }) => log),
+    [store.logOf('rocksdb', 't', 'independent')],
+  )
+})
