@@ -57,6 +57,7 @@ export type AccountFactory = (
 const NAME_CHARACTERS_MAX = 1024
 const UNRESTRICTED = 'a token carries no permissions under rights_claim, so only the ACL rules restrict its client; see rights_required'
 const UNLIMITED = 'a token has no exp claim, so it never expires; see expiry_required'
+const OTHER_ISSUER = 'a token is ignored: its iss claim and the configured issuer differ by a trailing slash'
 const LOG_INTERVAL_MS = 600_000
 const NO_PERMISSIONS: SourcePermissions = Object.freeze({ superuser: false, rules: [] })
 
@@ -67,6 +68,7 @@ export class TokenSource implements UserSource {
   readonly #clock: Ports['clock']
   readonly #unrestrictedLog: RateLimitedLog
   readonly #unlimitedLog: RateLimitedLog
+  readonly #issuerLog: RateLimitedLog
   readonly #accept: AccountFactory
 
   constructor(settings: TokenSettings, keys: TokenKeys, ports: Pick<Ports, 'clock' | 'logger'>, accept: AccountFactory) {
@@ -75,13 +77,14 @@ export class TokenSource implements UserSource {
     this.#clock = ports.clock
     this.#unrestrictedLog = new RateLimitedLog(ports, 'warn', UNRESTRICTED, LOG_INTERVAL_MS)
     this.#unlimitedLog = new RateLimitedLog(ports, 'warn', UNLIMITED, LOG_INTERVAL_MS)
+    this.#issuerLog = new RateLimitedLog(ports, 'warn', OTHER_ISSUER, LOG_INTERVAL_MS)
     this.#accept = accept
   }
 
   async check({ password }: Credentials): Promise<Verdict> {
-    const { name, issuer, userClaim, groupsClaim, expiryRequired, leewayMs } = this.#settings
+    const { name, userClaim, groupsClaim, expiryRequired, leewayMs } = this.#settings
     const token = await this.#reader.read(password)
-    if (token === undefined || (issuer !== undefined && token.claims['iss'] !== issuer)) return { kind: 'unknown' }
+    if (token === undefined || !this.#isOfIssuer(token)) return { kind: 'unknown' }
     if (!(await this.#isSigned(token))) return distrusted('is not signed by a key of its issuer')
     const error = this.#validate(token)
     if (error !== undefined) return distrusted(error)
@@ -100,6 +103,14 @@ export class TokenSource implements UserSource {
       if (expiryRequired === undefined) this.#unlimitedLog.log({ source: name, user: userName })
     }
     return this.#accept(userNameOf(userName), permissions, { expiresAtMs, groups })
+  }
+
+  /** Another source may serve another issuer, so only a likely typo is logged. */
+  #isOfIssuer({ claims: { iss } }: Token): boolean {
+    const { name, issuer } = this.#settings
+    if (issuer === undefined || iss === issuer) return true
+    if (typeof iss === 'string' && (iss === `${issuer}/` || `${iss}/` === issuer)) this.#issuerLog.log({ source: name, issuer, iss })
+    return false
   }
 
   /** Returns why the token is refused, if it is. */

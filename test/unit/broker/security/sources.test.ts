@@ -222,6 +222,12 @@ suite('tokens', () => {
     assert.throws(() => newSecurity(context, { jwt: [{ name: 'tokens', issuer: 'http://login.example' }] }), /only on loopback/)
   })
 
+  test('the log names a trailing slash that only the configured issuer has', async (context) => {
+    const { kind, lines } = newSecurity(context, { jwt: [{ ...jwt, issuer: 'https://login.example/' }] })
+    assert.equal(await kind(sign({ sub: 'ann', iss: 'https://login.example' })), 'refused')
+    assert.match(lines.join(), /differ by a trailing slash/)
+  })
+
   test('expiry_required decides about tokens without exp, which cause a warning while it is unset', async (context) => {
     const outcomes = []
     for (const setting of [{}, { expiry_required: false }, { expiry_required: true }]) {
