@@ -328,7 +328,7 @@ function serveMembership(
     build: BUILD,
   })
   const membership = new AdminService(() => meta().map(toAdministeredGroup), service.members, groupCountsOf(config), kept, nodes, health)
-  server.register(KV_SERVICE, kvRpcService(service.kv))
+  server.register(KV_SERVICE, kvRpcService(service.kvOfAllTenants))
   server.register(ADMIN_SERVICE, membership.rpcService({ logger: logger.scope('audit'), recorder: audit }))
   return { ...placement, openChanges: membershipChanges(clock, config.nodeId, membership, client) }
 }

@@ -84,6 +84,8 @@ const BUFFER_BYTES_MAX = 8 * 1024 * 1024
 const INFLATED_BYTES_MAX = 64 * 1024 * 1024
 /** A busy node waits up to this many reconciliations before acquiring an unowned connector, so that idle nodes go first. */
 const ACQUIRE_DELAY_MAX = 3
+/** Standalone nodes of earlier releases saved their start time as the boot epoch, which no fence reaches. */
+const BOOT_EPOCH_MAX = 2 ** 32
 
 export class Connectors implements Component {
   readonly name = 'connectors'
@@ -98,7 +100,7 @@ export class Connectors implements Component {
   readonly #storage: StorageType
   readonly #runsHere: boolean
   readonly #supervisors = new Map<string, ConnectorSupervisor>()
-  /** The incarnation of a standalone node. */
+  /** The incarnation of a standalone node. Its boot epoch counts as fenced in a cluster that the node's data becomes part of. */
   readonly #ownIncarnation: BrokerIdentity
   readonly #retentionMs: number
   readonly #messageBytesMax: number
@@ -119,7 +121,7 @@ export class Connectors implements Component {
     const { defaultStorage } = config.engine
     this.#storage = defaultStorage === 'memory' ? 'segment' : defaultStorage
     this.#runsHere = config.roles.includes('broker')
-    this.#ownIncarnation = { node: config.nodeId, bootEpoch: ports.clock.realtime() }
+    this.#ownIncarnation = { node: config.nodeId, bootEpoch: 0 }
     this.entries = host.tables.table('connectors', readEntry)
     this.progress = new ProgressStore(host.kv)
     this.#retentionMs = config.engine.retention.maxAge
@@ -324,7 +326,7 @@ export class Connectors implements Component {
       audit: this.#host.audit,
       supportsFormat9: this.#host.supportsFormat9,
       incarnation: () => liveness?.incarnation ?? this.#ownIncarnation,
-      isDead: (owner) => liveness?.isFenced(owner) ?? true,
+      isDead: (owner) => liveness === undefined || liveness.isFenced(owner) || owner.bootEpoch > BOOT_EPOCH_MAX,
       acquireDelay: () => (liveness === undefined ? 0 : Math.min(ACQUIRE_DELAY_MAX, this.#runningCount)),
       services: {
         ports: this.#ports,

@@ -106,6 +106,11 @@ export class MetaService extends TenantClient implements LogCatalogueClient, Com
     )
   }
 
+  /** The key-value store with the prefixed keys of all tenants, for other nodes. */
+  get kvOfAllTenants(): KvService {
+    return this.#services.kv
+  }
+
   get #groups(): readonly GroupClient[] {
     return [this.#services.root, ...this.shards.clients]
   }

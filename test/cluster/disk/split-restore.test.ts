@@ -14,6 +14,7 @@ import { rememberLog } from '../node-logs.ts'
 import { type Broker, chooseListeners, listenerSettings, ProtocolTraffic } from '../protocol-traffic.ts'
 import { Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
 import { AMQP_STATES } from '../released/amqp-states.ts'
+import { statesOfFormat9 } from '../released/format-9-states.ts'
 import { kafkaStates } from '../released/kafka-states.ts'
 import { type StoredState, storedStates, topicTables } from '../released/stored-states.ts'
 import { EXECUTABLE, freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
@@ -36,6 +37,7 @@ class SplitCluster {
   readonly directory: string
   readonly #context: TestContext
   readonly #processes = new Map<string, ServerProcess>()
+  #httpPort = 0
   #listeners = { mqtt: 0, kafka: 0, amqp: 0, rocketmq: 0 }
 
   static async plan(context: TestContext, metas: readonly string[], tables = TABLES): Promise<SplitCluster> {
@@ -46,12 +48,15 @@ class SplitCluster {
     cluster.#listeners = { mqtt: await freePort(), ...(await chooseListeners()) }
     const { mqtt, ...others } = cluster.#listeners
     for (const [name, port] of ports) {
+      const httpPort = await freePort()
+      if (name === 'broker') cluster.#httpPort = httpPort
       const lines = [
         `roles = ["${name.replace(/\d/, '')}"]`,
         ...(metas.includes(name) ? [`node_id = ${metas.indexOf(name) + 1}`] : []),
         `data_path = "${cluster.directory}/${name}"`,
         `grpc_port = ${port}`,
-        `http_port = ${await freePort()}`,
+        `http_port = ${httpPort}`,
+        `admin.password = "${PASSWORD}"`,
         `meta_addrs = { ${addresses} }`,
         'cluster.secret = "a_secret_of_this_test"',
         'meta = { heartbeat_interval = "300ms", election_timeout = "3s" }',
@@ -89,7 +94,7 @@ class SplitCluster {
   }
 
   get broker(): Broker {
-    return { ...this.#listeners, process: { port: this.#listeners.mqtt } as ServerProcess }
+    return { ...this.#listeners, process: { port: this.#listeners.mqtt, httpPort: this.#httpPort } as ServerProcess }
   }
 
   async untilReady(): Promise<void> {
@@ -253,6 +258,22 @@ for (const { what, layout, options } of SOURCES)
     await cluster.untilReady()
     await assertStates(context, states, cluster)
   })
+
+test('tenants, transforms, the audit log and split groups are restored into split roles', TIMEOUT, async (context) => {
+  const [old, cluster, states] = [
+    await startOld(context, undefined, ''),
+    await SplitCluster.plan(context, ['meta1'], ''),
+    statesOfFormat9(),
+  ]
+  for (const state of states) await state.write(old.broker.process)
+  await cluster.run(`${old.ctl} backup monday.backup`)
+  await old.stop()
+
+  await cluster.run('robustmq restore monday.backup meta1.toml; robustmq restore monday.backup engine1.toml')
+  await cluster.spawn('meta1', 'engine1', 'broker')
+  await cluster.untilReady()
+  for (const state of states) await context.test(state.what, () => state.read(cluster.broker.process))
+})
 
 test('an archive is restored into split roles', TIMEOUT, async (context) => {
   const tables = `[[archive]]\nname = "cold"\ntype = "directory"\npath = "${temporaryDirectory(context)}"\n\n[[topic]]\nfilter = "load/#"\narchive = "cold"\n`
