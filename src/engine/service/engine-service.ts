@@ -403,7 +403,8 @@ export class EngineService implements MessagingEngine, Component {
   async #removeFromReplica(stripe: Stripe, topic: string): Promise<boolean> {
     const { log } = stripe.machine
     const wasArchived = (await this.archives?.removeTopic(stripe, topic)) ?? false
-    if ((await stripe.machine.findTopic(topic)) === undefined) return wasArchived
+    // Other replicas may still have copies that this one has evicted.
+    if (!wasArchived && (await stripe.machine.findTopic(topic)) === undefined) return false
     // The other replicas remove it with their next round of retention. A standalone segment log needs the entry too, because a
     // replica that is added later replays the topic's batches.
     if (this.#cluster?.has(log) === true || stripe.machine.entries !== undefined) await stripe.removeTopic(topic)

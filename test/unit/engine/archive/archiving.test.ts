@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
+import { TopicDeletionTable } from '../../../../src/engine/log/state/topic-deletion-table.ts'
 import { recordsOf, STORED_LOGS } from '../engine-node.ts'
 import { JsonFormat } from '../packed-samples.ts'
 import { partitionOf, produce } from '../service/partition/partition-node.ts'
@@ -183,4 +184,17 @@ test('a partition keeps its first offset when its own retention removes the loca
   await one.during(engine.partitions.trim(log, 9))
   await one.pass(10 * SECOND)
   assert.deepEqual([engine.extent(log).first, one.cold.objects.size], [9, 0])
+})
+
+test('the deletion of a fully evicted topic is logged, for the replicas that still have copies', async (context) => {
+  const { mock: applied } = context.mock.method(TopicDeletionTable.prototype, 'applyCommand')
+  const one = await ArchivingNode.start([PLANT])
+  await one.write(SEGMENT, ['plant/1'], 20)
+  await one.pass(30 * SECOND)
+  assert.equal(one.localBytes(SEGMENT), 0)
+  assert.equal(await one.during(one.engine.removeTopic('segment', 'plant/1')), true)
+  assert.deepEqual(
+    applied.calls.map((call) => call.arguments[0]),
+    ['plant/1'],
+  )
 })
