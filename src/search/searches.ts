@@ -95,7 +95,10 @@ export class Searches implements SearchClient, Component {
     try {
       const isAbandoned = (): boolean => this.#isStopped || query.isAbandoned()
       const scan = new Scan(this.#deps, { ...query, isAbandoned }, bookmark, budget)
-      await this.#deps.store.refreshExtents?.(scan.walks.map(({ log }) => log.id))
+      const { store } = this.#deps
+      // A log that has never responded looks empty, so no read would fail.
+      const silent = (await store.refreshExtents?.(scan.walks.map(({ log }) => log.id)))?.find((log) => store.extent(log).end === 0)
+      if (silent !== undefined) throw new PlatformError(ERROR_CODES.notReady, `log ${silent} does not respond; try again`)
       return (await scan.check()) ?? (await work(scan))
     } finally {
       this.#requests--

@@ -258,7 +258,8 @@ async function showSeries(shell: Shell, target: Target, command: Command, values
 }
 
 function warnSkipped(shell: Shell, count: number): void {
-  if (count > 0) shell.err(`skipped ${count} that the expressions cannot evaluate: not JSON, or a field is missing\n`)
+  if (count > 0)
+    shell.err(`skipped ${count} that the expressions cannot evaluate: not JSON, not decodable with --decode, or a field is missing\n`)
 }
 
 /** Warns that the result is incomplete if a node did not respond, and returns true in that case. */

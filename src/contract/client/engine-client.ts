@@ -241,9 +241,9 @@ export interface EngineClient {
   isExternal(log: LogId): boolean
   /**
    * Makes `extent` and reads reflect everything acknowledged before the call. Only logs that other nodes host need this: their extents
-   * lag unless this node writes or subscribes to the new records. Logs without a leader are skipped.
+   * lag unless this node writes or subscribes to the new records. Resolves with the logs that did not respond in time.
    */
-  refreshExtents?(logs: readonly LogId[]): Promise<void>
+  refreshExtents?(logs: readonly LogId[]): Promise<readonly LogId[]>
   /**
    * Resolves once meta holds the retained values of all records before `position`. If the log has lost its leader, only acknowledged
    * records are awaited.

@@ -398,9 +398,9 @@ export class EngineCluster {
     })
   }
 
-  /** Waits until this node has everything committed to the available logs before the call, or times out. */
-  async catchUp(logs: readonly LogId[]): Promise<void> {
-    await this.#catchUp(this.#available(logs))
+  /** Waits until this node has everything committed to the available logs before the call. Resolves with those that timed out. */
+  async catchUp(logs: readonly LogId[]): Promise<readonly LogId[]> {
+    return await this.#catchUp(this.#available(logs))
   }
 
   #available(logs: readonly LogId[]): readonly LogId[] {

@@ -572,7 +572,7 @@ export class EngineService implements MessagingEngine, Component {
     return this.#default.isUnavailable(log)
   }
 
-  refreshExtents(logs: readonly LogId[]): Promise<void> {
+  refreshExtents(logs: readonly LogId[]): Promise<readonly LogId[]> {
     return this.#default.refreshExtents(logs)
   }
 

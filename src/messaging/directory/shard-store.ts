@@ -65,7 +65,7 @@ export interface ShardStore extends ShardSequences, LogIntakes {
   /** Whether the log's payloads are in an external store. */
   isExternal?(log: LogId): boolean
   /** Absent in a backend whose extents never lag. */
-  refreshExtents?(logs: readonly LogId[]): Promise<void>
+  refreshExtents?(logs: readonly LogId[]): Promise<readonly LogId[]>
   /** Absent in a backend that must be polled. */
   onceGrown?(listener: () => void): void
   /** Absent in a backend without origin marks. */

@@ -352,3 +352,12 @@ it("a time range is searched while the archive of the log's other topics is down
     assert.deepEqual(messages.map(({ offset }) => offset).sort(), [500, 501, 502])
   }
 })
+
+it('a log that has never responded is not taken for an empty one', async () => {
+  const { logs, find } = open()
+  logs.add(1, 't', 1, '{}')
+  Object.assign(logs, { refreshExtents: async () => [1] })
+  assert.equal((await find()).messages.length, 1)
+  Object.assign(logs, { refreshExtents: async () => [0, 1] })
+  await assert.rejects(find(), { code: ERROR_CODES.notReady })
+})

@@ -335,8 +335,8 @@ export class TenantView implements TenantEngine, TenantScope {
     return this.#node.cluster?.unavailable.has(this.own(log)) === true
   }
 
-  async refreshExtents(logs: readonly LogId[]): Promise<void> {
-    await this.#node.cluster?.catchUp(logs.filter((log) => this.#table.remote(this.own(log)) !== undefined))
+  async refreshExtents(logs: readonly LogId[]): Promise<readonly LogId[]> {
+    return (await this.#node.cluster?.catchUp(logs.filter((log) => this.#table.remote(this.own(log)) !== undefined))) ?? []
   }
 
   retainedUpTo(log: LogId, position: Position): Promise<void> {
