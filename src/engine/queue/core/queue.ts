@@ -269,6 +269,12 @@ export class Queue {
     this.#log.entry.remove(this, { kind: 'deleted', uid: this.uid })
   }
 
+  /** Follows the clock in microseconds, because after a recovery the targets may remember serials that this log has lost. */
+  #nextDeadLetterSerial(): number {
+    this.#lastDeadLetter = Math.max(this.#lastDeadLetter + 1, Math.min(Math.floor(this.#log.nowMs) * 1000, 2 ** 52))
+    return this.#lastDeadLetter
+  }
+
   /** The first dead letters in transit, as far as their records are in memory. */
   nextDeadLetters(): DeadLetter[] {
     const letters: DeadLetter[] = []
@@ -308,7 +314,7 @@ export class Queue {
       this.#openLanes().shift(lane, message.position, message.size, message.headerBytes)
       this.#log.cache.charge(costOf(record))
       this.#log.cache.add(message, record)
-      message.serial = ++this.#lastDeadLetter
+      message.serial = this.#nextDeadLetterSerial()
       this.#setStatus(message, held.reason)
     }
     this.#log.entry.markDirty(this)
@@ -484,7 +490,7 @@ export class Queue {
   #discard(message: Message, reason: DeadLetter['reason']): void {
     if (reason === 'overflow' || reason === 'failures') this.#log.onLimit(reason === 'overflow' ? 'dropHead' : reason, this)
     if (this.settings.hasDeadLetters === true) {
-      message.serial = ++this.#lastDeadLetter
+      message.serial = this.#nextDeadLetterSerial()
       this.#setStatus(message, reason)
     } else this.#remove(message)
   }

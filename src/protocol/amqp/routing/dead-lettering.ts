@@ -138,16 +138,23 @@ export class DeadLettering implements Component, QueueOwner {
     if (lane === DESTINATIONS_LANE) return await this.#retryDestinations(source, letters)
     const target = this.#topology.catalog.queueById(uidOfLane(lane))
     if (target === undefined) return letters.map(withoutTarget)
-    if (isOversizedLane(lane)) return []
+    // A policy can change the target's limit in either direction.
+    const wasOversized = isOversizedLane(lane)
     const copies: (Copy & { readonly letter: HeldLetter })[] = []
     for (const letter of letters) {
       await this.#share.enter()
       const { message } = this.#recordDeath(source, decodeMessage(letter.headers, letter.payload), letter.reason)
-      copies.push({ letter, target, message, origin: letter.origin })
+      if (wasOversized && this.#isOversized(source, target, message)) break
+      // Later letters have passed an oversized one, so the target would take its sequence for a repeat.
+      const origin = wasOversized ? { id: oversizedLaneOf(source), sequence: letter.position + 1 } : letter.origin
+      copies.push({ letter, target, message, origin })
     }
     const outcomes = await this.#sender.send(copies)
+    const [head] = copies
+    if (!wasOversized && head !== undefined && outcomes.get(head) === 'full' && this.#isOversized(source, target, head.message))
+      return [{ letter: head.letter, lanes: [oversizedLaneOf(target)], isCopy: head.letter.isCopy }]
     const firstKept = copies.findIndex((copy) => outcomes.get(copy) === 'deleted' || this.#mustHold(source, target, outcomes.get(copy)))
-    return letters.slice(0, firstKept < 0 ? letters.length : firstKept).map((letter) => ({ letter, lanes: [], isCopy: true }))
+    return letters.slice(0, firstKept < 0 ? copies.length : firstKept).map((letter) => ({ letter, lanes: [], isCopy: true }))
   }
 
   async canRoute(id: QueueId, letters: readonly DeadLetter[]): Promise<boolean> {
@@ -285,7 +292,7 @@ export class DeadLettering implements Component, QueueOwner {
   }
 }
 
-const isAtLeastOnce = (source: Queue): boolean => source.deadLetter?.isAtLeastOnce === true
+const isAtLeastOnce = (source: Queue): boolean => (source.deadLetter ?? NO_EXCHANGE).isAtLeastOnce
 
 /** The only copy of a letter is routed again when its target is gone. */
 const withoutTarget = (letter: HeldLetter): Forwarded => ({ letter, lanes: letter.isCopy ? [] : [UNROUTABLE], isCopy: false })

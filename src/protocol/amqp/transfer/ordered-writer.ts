@@ -43,6 +43,8 @@ export interface Prefix {
 
 interface Sequenced extends Pick<Routed, 'key' | 'targets'> {
   readonly sequence: number
+  /** Also set by a late answer. A repeat then needs no capacity. */
+  isStored?: boolean
 }
 
 interface Capacity {
@@ -89,9 +91,10 @@ export class OrderedWriter {
     if (refusal !== undefined) return { count: 0, stop: unavailable(refusal) }
     if (this.#unanswered > 0) return { count: 0, stop: NO_ANSWER }
     const capacities = new Map<Target, Capacity | undefined>()
+    const firstNew = batch.findIndex((routed, at) => !isRepeat(routed, this.#unconfirmed[at]) || this.#unconfirmed[at]?.isStored !== true)
     for (const [count, { message, targets }] of batch.entries())
       for (const target of targets) {
-        if (target.kind !== 'queue') continue
+        if (target.kind !== 'queue' || firstNew < 0 || count < firstNew) continue
         try {
           if (!capacities.has(target)) capacities.set(target, await this.#capacityOf(target))
         } catch (error) {
@@ -129,6 +132,8 @@ export class OrderedWriter {
     const answered = new Promise<void>((resolve) => {
       const onEnqueued = (at: number, outcome: EnqueueOutcome): void => {
         outcomes[at] = outcome
+        const sent = sequenced[at] as Sequenced
+        sent.isStored ||= outcome === 'stored'
         if (--this.#unanswered === 0) resolve()
       }
       const listener = { onEnqueued }

@@ -181,8 +181,11 @@ for (let seed = 1; seed <= SEEDS; seed++)
 
     // The target of dead letters drops a retry by its sequence.
     const forwarded: string[] = []
-    for (const { origin, payload, reason } of cluster.deadLetters)
-      if (origin.sequence > forwarded.length) forwarded.push(`${payload} ${reason}`)
+    let last = 0
+    for (const { origin, payload, reason } of cluster.deadLetters) {
+      if (origin.sequence > last) forwarded.push(`${payload} ${reason}`)
+      last = Math.max(last, origin.sequence)
+    }
     assert.deepEqual(forwarded.sort(), settings.hasDeadLetters ? model.deadLetters.sort() : [])
     cluster.save()
     assert.equal(cluster.records.length, model.ready.length + model.leased.size)

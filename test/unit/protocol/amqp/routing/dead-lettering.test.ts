@@ -7,9 +7,10 @@ import { type EnqueueOutcome, UNROUTABLE } from '#contract/client/queue-client'
 import { integerField, stringField } from '../../../../../src/protocol/amqp/codec/field-table.ts'
 import { causeOf } from '../../../../../src/protocol/amqp/routing/dead-letter-lanes.ts'
 import type { Queue } from '../../../../../src/protocol/amqp/topology/model.ts'
+import { OrderedWriter } from '../../../../../src/protocol/amqp/transfer/ordered-writer.ts'
 import { SimRandom } from '../../../../sim/world/random.ts'
 import { numbers, QueueCluster, textsOf } from '../../../engine/queue/queue-cluster.ts'
-import { bindingOf, messageTo, queueNamed, topologyNodes } from '../topology/topology-nodes.ts'
+import { bindingOf, messageTo, policyOf, queueNamed, topologyNodes } from '../topology/topology-nodes.ts'
 
 const SEEDS = Number(process.env['QUEUE_MODEL_SEEDS'] ?? 6)
 const EXCHANGE = 'amq.direct'
@@ -62,7 +63,7 @@ async function setUp(sourceArguments: Arguments = AT_LEAST_ONCE, cluster = new Q
     return letters.map(({ payload, lane, reason }) => `${payload} ${reason} ${causeOf(lane)}`)
   }
   const remove = (name: string): Promise<number> => cluster.run(topology.deleteQueue('/', name, {}, 1))
-  return { cluster, lines, source, declare, remove, publish, settle, take, waiting }
+  return { cluster, topology, router, lines, source, declare, remove, publish, settle, take, waiting }
 }
 
 const to = (key: string, texts: Iterable<string>) => Array.from(texts, (text) => [key, text] as const)
@@ -248,3 +249,53 @@ for (let seed = 1; seed <= SEEDS; seed++)
       )
     }
   })
+
+test('letters for a full target stay held when the policy with their exchange is deleted', async () => {
+  const { cluster, topology, declare, publish, settle } = await setUp()
+  const definition = { 'dead-letter-exchange': EXCHANGE, 'dead-letter-routing-key': 'out', 'dead-letter-strategy': 'at-least-once' }
+  await cluster.run(topology.policies.put(policyOf('p', definition, { pattern: '^governed' })))
+  const governed = await declare('governed', { 'x-queue-type': 'quorum', 'x-message-ttl': 0 }, 'in')
+  await declare('full', bounded(0), 'out')
+  await publish(...to('in', 'abc'))
+  assert.equal((await cluster.stats(governed.id)).deadLetters, 3)
+  await cluster.run(topology.policies.delete('/', 'p'))
+  await settle(12)
+  assert.equal((await cluster.stats(governed.id)).deadLetters, 3)
+})
+
+test("held letters follow a policy that changes their target's byte limit", async () => {
+  const { cluster, topology, declare, publish, settle, take } = await setUp()
+  const target = await declare('target', { 'x-overflow': 'reject-publish' }, 'key')
+  const limit = async (definition: Arguments): Promise<void> => {
+    await cluster.run(topology.policies.put(policyOf('p', definition, { pattern: '^target' })))
+    await settle(8)
+  }
+  await limit({ 'max-length': 0 })
+  await publish(['key', 'large'], ['key', 'a'])
+  await limit({ 'max-length-bytes': 3 })
+  assert.deepEqual(await take(target), ['a'])
+  await limit({ 'max-length-bytes': 100 })
+  assert.deepEqual(await take(target), ['large'])
+})
+
+test('the letters of a queue that a recovery has lost are not taken for its earlier ones', async () => {
+  const { cluster, source, declare, publish, take } = await setUp()
+  const target = await declare('target', {}, 'key')
+  await publish(...to('key', 'ab'))
+  await cluster.run(cluster.node(1).delete(source.id, {}))
+  assert.deepEqual([await publish(['key', 'c']), await publish(['key', 'c'])], [['failed'], ['stored']])
+  assert.deepEqual(await take(target), [...'abc'])
+})
+
+test("a move's batch that was stored late needs no capacity for its retry", async () => {
+  const { cluster, topology, router, declare, settle, take } = await setUp()
+  const target = await declare('target', bounded(2))
+  const deps = { topology, router, engine: { queues: cluster.node(1) }, ports: { clock: cluster.clock, random: new SimRandom(2) } }
+  const writer = new OrderedWriter(deps as never, { refusal: () => undefined, charge: () => 'none' } as never)
+  const batch = Array.from('ab', (key) => ({ key, targets: [target], message: { ...messageTo('', 'target'), body: Buffer.from(key) } }))
+  cluster.isDiskFull = true
+  assert.equal((await cluster.run(writer.write(batch))).count, 0)
+  cluster.isDiskFull = false
+  await settle()
+  assert.deepEqual([(await cluster.run(writer.write(batch))).count, await take(target)], [2, ['a', 'b']])
+})
