@@ -13,7 +13,7 @@ import { RANGE_QUEUES_MAX } from '#contract/client/range-queue-client'
 import type { RocketmqContext } from '../context.ts'
 import type { Topic } from '../topic.ts'
 import { type Group, type GroupSettings, NEW_GROUP, queueOf, type Subscription } from './group.ts'
-import { redriveSubscriptionOf, retrySubscriptionOf } from './retry-topic.ts'
+import { isRetryTopic, redriveSubscriptionOf, retrySubscriptionOf } from './retry-topic.ts'
 
 /** A number is a time. */
 export type ResetTarget = 'earliest' | 'latest' | number
@@ -87,6 +87,7 @@ export class GroupStore implements Component {
   /** Creates the group if necessary, as do `configure` and `reset`. */
   async subscribe({ group, topic }: Subscription): Promise<void> {
     if (hasTopic(this.get(group), topic)) return
+    if (isRetryTopic(topic.filter)) await this.#skipEarlierRetries({ group, topic })
     await this.#update(group, (stored) => {
       if (hasTopic(stored, topic)) return stored
       if (stored.topics.length >= TOPICS_MAX)
@@ -127,6 +128,16 @@ export class GroupStore implements Component {
       await this.#inEachLog(subscription.topic, (log) => rangeQueues.delete(queueOf(subscription, log)))
     if (!(await this.#commit(group, revision, undefined)))
       throw new PlatformError(ERROR_CODES.conflict, `the group '${group}' changed while it was being deleted; try again`)
+  }
+
+  /** A deleted group of the same name may have left records. This group writes none before it has subscribed. */
+  #skipEarlierRetries(subscription: Subscription): Promise<void> {
+    const { group, topic } = subscription
+    return this.#inEachLog(topic, async (log) => {
+      const end = await this.#positionOf(subscription, log, 'latest')
+      await this.current()
+      if (!hasTopic(this.get(group), topic)) await this.#createQueue(subscription, log, end, false)
+    })
   }
 
   async #positionOf({ topic }: Subscription, log: LogId, to: ResetTarget): Promise<Position> {
