@@ -21,7 +21,7 @@ export function composeQuotas(config: Config, { ports, engine, tenants, nodes, c
     new Map(
       Array.from(engine.tenantBytes(), ([tenant, logs]) => [
         tenant,
-        [...logs].flatMap(([log, bytes]): LogSize[] => (bytes === 0 ? [] : [[log, bytes, engine.holdsQueues(log)]])),
+        Array.from(logs, ([log, bytes]): LogSize => [log, bytes, engine.holdsQueues(log)]),
       ]),
     )
   const peers = (): readonly number[] =>

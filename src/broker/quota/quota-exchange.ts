@@ -128,7 +128,9 @@ export class QuotaExchange implements Component {
       const use = this.#useOf(id)
       const { storedBytes, onFull } = use.settings
       this.#quotas.get(id)?.update(use)
-      storage.set(id, { bytesMax: storedBytes, dropsOldest: onFull === 'drop-oldest', usedBytes: use.stored.all })
+      const dropsOldest = onFull === 'drop-oldest'
+      const usedBytes = dropsOldest ? keptBytesOf(this.#logs.get(id) ?? [], use.reports) : use.stored.all
+      storage.set(id, { bytesMax: storedBytes, dropsOldest, usedBytes })
     }
     if (storage.size > 0) this.#deps.setStorage(storage)
   }
@@ -223,4 +225,12 @@ export class QuotaExchange implements Component {
     const silentCount = peers.filter(({ heardMs }) => Math.max(heardMs, this.#sinceMs.get(id) ?? heardMs) < oldestMs).length
     return { settings: this.#settingsOf(id), reports, silentCount, stored: storedBytesOf([...reports, { logs: this.#logs.get(id) ?? [] }]) }
   }
+}
+
+/** Counts each log by this node's replica, or else by its smallest: a node that was down still has what the others have dropped. */
+function keptBytesOf(own: readonly LogSize[], reports: readonly QuotaReport[]): number {
+  const sizes = new Map<number, number>()
+  for (const { logs } of reports) for (const [log, bytes] of logs) sizes.set(log, Math.min(bytes, sizes.get(log) ?? bytes))
+  for (const [log, bytes] of own) sizes.set(log, bytes)
+  return [...sizes.values()].reduce((sum, bytes) => sum + bytes, 0)
 }

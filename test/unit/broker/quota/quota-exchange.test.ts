@@ -197,3 +197,13 @@ test('concurrent creations get exactly the quota, and a failed one makes way', a
   await Promise.all([pass(300), ...[0, 1, 2, 3, 4, 5].map(create)])
   assert.deepEqual(created, [0, 2, 3])
 })
+
+test('a replica that has yet to drop its excess makes no other node drop', async () => {
+  const { state, storage, pass } = await cluster({ storedBytes: 1000, onFull: 'drop-oldest' })
+  state.logs = [[[1, 800, false]], [[2, 200, false]], [[1, 1600, false]]]
+  await pass(2100)
+  assert.deepEqual(
+    storage.map((use) => use?.usedBytes),
+    [1000, 1000, 1800],
+  )
+})
