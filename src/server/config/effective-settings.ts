@@ -72,7 +72,8 @@ interface Redundancy {
 /** Tables that differ from the agreed ones apply, but with no fewer replicas or copies than the cluster gives their topics. */
 function topicsInEffect(own: Config, state: KeyState, defaults: Redundancy): readonly TopicRow[] {
   const agreed = (state.rows ?? []) as readonly TopicRow[]
-  if (inherits(state)) return agreed
+  // A broker keeps storing topics where it did while the engines disagree. The dispute lifts the limits.
+  if (inherits(state) || (!isEngine(own) && state.own.origin === 'default')) return agreed
   if (state.own.value === state.poll.agreed || !isListDisputed(state)) return own.topic
   const byFilter = new Map(agreed.toReversed().map((row) => [row.filter, row]))
   const rows = own.topic.map((row) => {

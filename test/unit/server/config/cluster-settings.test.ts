@@ -369,3 +369,10 @@ test('the file of one node never makes a tenant drop its messages', async () => 
     assert.deepEqual(new Set(cluster.storedQuotas), new Set([2]))
   }
 })
+
+test('a broker keeps the inherited tables when half of the engines omit them', async () => {
+  const cluster = await Cluster.of([TOPIC({ max_age: '365d', model: 'independent' })])
+  await cluster.start(100, [], 'broker')
+  for (const id of [4, 5, 6]) await cluster.start(id, [])
+  assert.deepEqual(cluster.config(100).topic, [{ filter: 'a/#', maxAge: LIFTED, model: 'independent' }])
+})
