@@ -29,6 +29,15 @@ export async function auditOffsets(feed: AuditFeed, start: 'latest' | 'earliest'
   return (await feed.extents()).map(({ first, end }, stream) => [logOf(stream), start === 'earliest' ? first : end])
 }
 
+/** A recovery can leave a stream shorter than its offset. It is then exported again, because its positions are reused. */
+export async function withinAudit(feed: AuditFeed, places: Offsets): Promise<Offsets> {
+  const extents = await feed.extents()
+  return places.map(([log, next]) => {
+    const extent = extents[streamOf(log)]
+    return [log, extent !== undefined && next > extent.end ? extent.first : next]
+  })
+}
+
 export class AuditStore implements ReadStore {
   readonly idlePollMs = REFRESH_MS
   readonly #feed: AuditFeed

@@ -18,7 +18,7 @@ import { type Offsets, type RouteState, withRoutes } from '../link/link-state.ts
 import { LINK, type LinkSettings } from '../link/link-type.ts'
 import { sinkTypeOf } from '../sink/sink-types.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
-import { AuditStore } from './audit-store.ts'
+import { AuditStore, withinAudit } from './audit-store.ts'
 import { BridgeRun } from './bridge-run.ts'
 import { LinkRun } from './link-run.ts'
 import {
@@ -52,6 +52,8 @@ export interface SupervisorDeps {
   readonly isDead: (owner: BrokerIdentity) => boolean
   /** How many reconciliations to leave an unowned connector to other nodes. */
   readonly acquireDelay: () => number
+  /** Grows with each restore, whose logs may know a source by a later revision than its metadata has reached. */
+  readonly epochBase: () => number
   readonly services: Omit<RunServices, 'mayWrite' | 'publisher'>
   readonly supportsFormat9: () => boolean
 }
@@ -204,7 +206,8 @@ export class ConnectorSupervisor {
     }
     const isLink = table['type'] === LINK.type
     const isSame = before.filters.join('\0') === filters.join('\0') && (isLink || before.link === undefined)
-    const places = isSame ? before.places : await this.#offsetsAfterChange(before, definition)
+    const kept = isSame ? before.places : await this.#offsetsAfterChange(before, definition)
+    const places = exportsAudit(table) ? await withinAudit(this.#deps.audit, kept) : kept
     const backlogOf = (route: RouteState): Offsets => withNewLogs(this.#deps.store, [route.filter], route.places)
     const link = isLink ? withRoutes(before.link, (definition.settings as LinkSettings).up, places, backlogOf) : undefined
     const next: Progress = {
@@ -219,7 +222,7 @@ export class ConnectorSupervisor {
     const revision = await progress.save(key, found?.revision ?? 0, next, incarnation)
     if (revision === undefined) return
     const filtersBefore = remoteFilters === undefined ? before.filters : (before.remoteFilters ?? [])
-    const identity = { publisher: publisherOf(found?.created ?? revision), epoch: revision, filtersBefore }
+    const identity = { publisher: publisherOf(found?.created ?? revision), epoch: this.#deps.epochBase() + revision, filtersBefore }
     this.#start(definition, identity, table, incarnation, next, revision, askedAtMs)
   }
 

@@ -86,6 +86,7 @@ const INFLATED_BYTES_MAX = 64 * 1024 * 1024
 const ACQUIRE_DELAY_MAX = 3
 /** Standalone nodes of earlier releases saved their start time as the boot epoch, which no fence reaches. */
 const BOOT_EPOCH_MAX = 2 ** 32
+const EPOCHS_PER_RESTORE = 2 ** 32
 
 export class Connectors implements Component {
   readonly name = 'connectors'
@@ -327,6 +328,7 @@ export class Connectors implements Component {
       supportsFormat9: this.#host.supportsFormat9,
       incarnation: () => liveness?.incarnation ?? this.#ownIncarnation,
       isDead: (owner) => liveness === undefined || liveness.isFenced(owner) || owner.bootEpoch > BOOT_EPOCH_MAX,
+      epochBase: () => (this.#host.supportsFormat9() ? this.#idHistory.length * EPOCHS_PER_RESTORE : 0),
       acquireDelay: () => (liveness === undefined ? 0 : Math.min(ACQUIRE_DELAY_MAX, this.#runningCount)),
       services: {
         ports: this.#ports,

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { PROVISIONAL_LOGS } from '#contract/client/engine-client'
 import { ConnectorSupervisor, type SupervisorDeps } from '../../../../src/connector/run/connector-supervisor.ts'
 import type { Progress, SavedProgress } from '../../../../src/connector/run/progress-store.ts'
+import { RemoteConnection } from '../../../../src/connector/source/mqtt/remote-connection.ts'
 
 const TABLE = { type: 'republish', filter: 'in', topic: 'out', start: 'earliest' }
 
@@ -18,7 +20,13 @@ test('another node takes over a connector that a live node has given up, but not
   const ports = { clock, random: { stream() {} }, sources: {} }
   const services = { ports, store, logger: { log() {} }, frame: {}, scopes: {}, counters: {} }
   const supervisorOn = (node: number): ConnectorSupervisor => {
-    const cluster = { incarnation: () => ({ node, bootEpoch: 1 }), isDead: () => false, acquireDelay: () => 0, supportsFormat9: () => true }
+    const cluster = {
+      incarnation: () => ({ node, bootEpoch: 1 }),
+      isDead: () => false,
+      acquireDelay: () => 0,
+      epochBase: () => 0,
+      supportsFormat9: () => true,
+    }
     const deps = { ...cluster, progress: { read, readStale: read, save }, secrets: { environment: {} }, store, services }
     return new ConnectorSupervisor('c', deps as unknown as SupervisorDeps)
   }
@@ -36,19 +44,47 @@ test('another node takes over a connector that a live node has given up, but not
   assert.deepEqual(await runningWith(undefined), [false, true])
 })
 
-test('a changed filter keeps the backlog of a log that was created during a pause', async () => {
-  const paused = { filters: ['in'], places: [[1, 5]], totals: { written: 0, deadLetters: 0, lost: 0 } }
-  const read = async () => ({ progress: paused, revision: 1, created: 1 })
+/** Takes over a connector, and resolves with the offsets that it claims. Without `revision`, the claim fails and nothing runs. */
+async function acquire(table: Record<string, unknown>, progress: object | undefined, given: Record<string, unknown>, revision?: number) {
+  const read = async () => progress && { progress, revision: 1, created: 1 }
   const saves: Progress[] = []
-  const save = async (_name: string, _revision: number, progress: Progress) => void saves.push(progress)
+  const save = async (_name: string, _revision: number, next: Progress) => {
+    saves.push(next)
+    return revision
+  }
+  const clock = { monotonic: () => 0, realtime: () => 0, after: () => ({ cancel() {} }) }
+  const ports = { clock, random: { stream() {} }, sources: {} }
+  const services = { ...given, ports, logger: { log() {} }, frame: {}, scopes: { connector: { refusal() {} } }, counters: {} }
+  const cluster = { incarnation: () => ({ node: 1, bootEpoch: 1 }), acquireDelay: () => 0, supportsFormat9: () => true }
+  const deps = { ...cluster, progress: { read, readStale: read, save }, secrets: { environment: {} }, services, ...given }
+  const supervisor = new ConnectorSupervisor('c', deps as unknown as SupervisorDeps)
+  supervisor.set(table as never)
+  await supervisor.reconcile()
+  return Object.fromEntries(saves[0]?.places ?? [])
+}
+
+test('a changed filter keeps the backlog of a log that was created during a pause', async () => {
   const logs = [{ id: 1 }, { id: 2 }, { id: 3, topic: 'more' }].map((log) => ({ ...log, storage: 'segment' }))
   const store = { logs: () => logs, extent: () => ({ first: 0, end: 9 }), register: async () => [], deregister() {} }
-  const clock = { monotonic: () => 0, realtime: () => 0, after: () => ({ cancel() {} }) }
-  const cluster = { incarnation: () => ({ node: 1, bootEpoch: 1 }), acquireDelay: () => 0, supportsFormat9: () => true }
-  const services = { ports: { clock }, logger: { log() {} } }
-  const deps = { ...cluster, progress: { read, readStale: read, save }, secrets: { environment: {} }, store, services }
-  const supervisor = new ConnectorSupervisor('c', deps as unknown as SupervisorDeps)
-  supervisor.set({ ...TABLE, filter: ['in', 'more'] })
-  await supervisor.reconcile()
-  assert.deepEqual(Object.fromEntries(saves[0]?.places ?? []), { 1: 5, 2: 0, 3: 9 })
+  const places = await acquire({ ...TABLE, filter: ['in', 'more'] }, { filters: ['in'], places: [[1, 5]] }, { store })
+  assert.deepEqual(places, { 1: 5, 2: 0, 3: 9 })
+})
+
+test('an audit export starts over in a stream that a recovery has lost', async () => {
+  const [lost, kept] = [PROVISIONAL_LOGS - 1, PROVISIONAL_LOGS - 2]
+  const progress = { filters: ['$audit'], places: [lost, kept].map((log) => [log, 7]) }
+  const audit = { extents: async () => [2, 7].map((end) => ({ first: 0, end })) }
+  assert.deepEqual(await acquire({ type: 'file', filter: '$audit', file: 'audit.jsonl' }, progress, { audit }), { [lost]: 0, [kept]: 7 })
+})
+
+test('a restored source has a higher epoch than a newer copy of a log can know', async (context) => {
+  context.mock.method(RemoteConnection.prototype, 'receive', (open: Parameters<RemoteConnection['receive']>[0]) => {
+    void open({ settled() {} }).release(1)
+    return new Promise<never>(() => {})
+  })
+  const epoch = await new Promise((resolve) => {
+    const store = { release: async (...given: unknown[]) => resolve(given[3]) }
+    void acquire({ type: 'mqtt-source', url: 'mqtt://remote.invalid', filter: 'in' }, undefined, { store, epochBase: () => 1000 }, 5)
+  })
+  assert.equal(epoch, 1005)
 })
