@@ -93,7 +93,7 @@ export class OperatorMessages implements MessageClient {
     const found: Entry[] = []
     const positions: Positions = new Map()
     for (const log of logs) {
-      const from = start.kind === 'newest' ? undefined : await this.#placeOf(log, start)
+      const from = start.kind === 'newest' ? undefined : await this.#placeOf(log, filter, start)
       const isEarly = unreadAncestor(this.#store.lineage, log, { position: (read) => positions.get(read) ?? 0 }) !== undefined
       if (from !== undefined && isEarly) {
         positions.set(log, from)
@@ -110,14 +110,14 @@ export class OperatorMessages implements MessageClient {
     return { messages: found, next: encodePositions(positions) }
   }
 
-  async #placeOf(log: LogId, start: Exclude<ReadStart, { readonly kind: 'newest' }>): Promise<Position> {
+  async #placeOf(log: LogId, filter: string, start: Exclude<ReadStart, { readonly kind: 'newest' }>): Promise<Position> {
     switch (start.kind) {
       case 'earliest':
         return 0
       case 'offset':
         return start.offset
       case 'time':
-        return await this.#store.positionAt(log, start.timeMs)
+        return await this.#store.positionAt(log, start.timeMs, filter)
       case 'after':
         return decodePositions(start.cursor).get(log) ?? 0
     }
