@@ -403,18 +403,14 @@ export class EngineService implements MessagingEngine, Component {
   async #removeFromReplica(stripe: Stripe, topic: string): Promise<boolean> {
     const { log } = stripe.machine
     const wasArchived = (await this.archives?.removeTopic(stripe, topic)) ?? false
-    // Other replicas may still have copies that this one has evicted.
     if (!wasArchived && (await stripe.machine.findTopic(topic)) === undefined) return false
-    // The other replicas remove it with their next round of retention. A standalone segment log needs the entry too, because a
-    // replica that is added later replays the topic's batches.
+    // Other replicas may have copies that this one has evicted, and a later replica of a segment log replays the topic's batches.
     if (this.#cluster?.has(log) === true || stripe.machine.entries !== undefined) await stripe.removeTopic(topic)
-    return (await this.#maintenance.removeTopic(log, topic)) || wasArchived
+    await this.#maintenance.removeTopic(log, topic)
+    return true
   }
 
-  /**
-   * Removes corrupt records in [from, to) to unblock readers, which see a loss as with retention. Resolves with the known number of
-   * records lost.
-   */
+  /** Removes corrupt records in [from, to) to unblock readers, which see a loss. Resolves with the known number of records lost. */
   async removeCorrupt(log: LogId, from: Position, to: Position): Promise<number> {
     return (await this.#maintenance.removeCorrupt(log, from, to)) + ((await this.archives?.removeCorrupt(log, from, to)) ?? 0)
   }
