@@ -195,7 +195,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     return this.#lastAppendTimeMs
   }
 
-  /** Undefined in a standalone log, which keeps the older state format. */
+  /** Undefined in a standalone log, which keeps the older state format unless it came from a snapshot. */
   get tablesIndex(): number | undefined {
     const { writers, replicaModes } = this.tables
     return this.#tablesIndex === 0 && writers.isEmpty && replicaModes.isEmpty ? undefined : this.#tablesIndex

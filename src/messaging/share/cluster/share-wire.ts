@@ -32,7 +32,7 @@ export type WireRecord = readonly [log: LogId, position: Position, qos: 1 | 2]
 type WireSessionRecord = readonly [uid: number, log: LogId, position: Position]
 
 export type MemberCall =
-  /** The first call. `boot` is the caller's boot epoch. */
+  /** The first call of each incarnation. `boot` is the caller's boot epoch. */
   | { readonly call: 'hello'; readonly boot: number }
   /** The reply has `record`, or `refused` if the broker does not own the group. */
   | { readonly call: 'join'; readonly id: number; readonly group: number; readonly name: string }
