@@ -39,6 +39,7 @@ import { SharePartitions } from './share/share-partitions.ts'
 import { topicServices } from './topic/request/topic-services.ts'
 import { topicDepsOf } from './topic/topic-deps.ts'
 import { Topics } from './topic/topics.ts'
+import { viewHolds } from './topic/view.ts'
 import type { ClusterTransactions } from './transaction/cluster-transactions.ts'
 import { composeTransactions } from './transaction/compose-transactions.ts'
 
@@ -124,6 +125,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
     recordFormat: new KafkaFormat(context.ports, engine),
     transactionBarrier: transactions.barrier,
     locate: kafkaLocator(topics),
+    reportRetentionHolds: viewHolds(nodes, context.config),
     setTopics: (rows) => topics.setMqttTopics(rows),
     validateTopic: (table, earlier) => topics.conflictWith(table, earlier),
   }

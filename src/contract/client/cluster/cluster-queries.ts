@@ -59,6 +59,7 @@ export const QUERY_SERVICES = Object.freeze([
   'kafkaStagedOffsets',
   'kafkaTransactions',
   'kafkaTransactionBarrier',
+  'kafkaViews',
   'rocketmqConsumers',
   'tenants',
   'tenantQuotas',

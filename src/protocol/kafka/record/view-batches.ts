@@ -58,7 +58,11 @@ export class ViewBatches {
     if (batch.topics.some(isCopyTopic)) return this.#convert(batch, nowMs, mayRead).batches
     this.#cursor.reset(batch)
     this.#cursor.next()
-    const key = `${viewId}/${log}/${this.#cursor.position}/${batch.recordCount}`
+    const first = this.#cursor.position
+    let last = first
+    // After a deletion, as many records from the same position may be different ones.
+    while (this.#cursor.next()) last = this.#cursor.position
+    const key = `${viewId}/${log}/${first}/${last}/${batch.recordCount}`
     const known = this.#cache.get(key)
     if (known !== undefined && nowMs < known.untilMs) return known.batches
     const converted = this.#convert(batch, nowMs)

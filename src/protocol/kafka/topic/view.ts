@@ -4,7 +4,9 @@ import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
 import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import type { Hashing } from '#base/port/hashing'
+import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { LogDescription, LogId, StorageType } from '#contract/client/engine-client'
+import type { RetentionHoldSource } from '#contract/client/retention-holds'
 import { copiesFor, externalArchiveOf, STRIPE_REPLICAS, stripeSetKeyOf } from '#contract/client/stripe-set'
 
 /** One set of stripes. */
@@ -75,4 +77,16 @@ function exclusionReason(shown: Stripes, theirs: Stripes, hasOwnLogs: boolean): 
   if (theirs.storage !== shown.storage) return `they are stored in "${theirs.storage}", and it shows "${shown.storage}"`
   if (theirs.replicas !== shown.replicas) return 'they have another number of replicas'
   return theirs.set === shown.set ? undefined : 'they have another number of copies or another external store'
+}
+
+/** As in a partition, all messages of a view count as unread (D-812). An engine's file may lack the brokers' views. */
+export function viewHolds(nodes: ClusterQueries, config: () => Config): RetentionHoldSource {
+  const views = nodes.share('kafkaViews', { filters: async () => config().kafka.topic.map(({ filter }) => filter) })
+  const known = new Map<number, readonly string[]>()
+  return async (sink) => {
+    const { answers, missing } = await views.all('filters', [])
+    for (const node of known.keys()) if (!missing.includes(node)) known.delete(node)
+    for (const { node, value } of answers) known.set(node, value)
+    for (const filter of new Set([...known.values()].flat())) sink.offline(filter, new Map())
+  }
 }

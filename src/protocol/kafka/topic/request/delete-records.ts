@@ -55,7 +55,8 @@ async function trim({ topics, context }: TopicDeps, name: string, index: number,
   const { first, end } = offsetsOf(partitions, topic, index, log)
   const position = offset === END ? end : offset
   if (position < 0 || position > end) return failed(KAFKA_ERROR.offsetOutOfRange)
-  if (log !== undefined && position > first)
+  // Low disk space raises the start of an independent partition on one replica only.
+  if (log !== undefined && position > (topic.shared === undefined ? 0 : first))
     await (topic.shared === undefined ? partitions.trim(log, position) : partitions.shared.trim(log, partitionOf(topic, index), position))
   return { firstOffset: Math.max(first, position), error: KAFKA_ERROR.none }
 }

@@ -413,3 +413,17 @@ test('a gap in a shared partition hides nothing in the other partitions of its l
   }
   assert.deepEqual([await fetched(0), await fetched(1)], [[], [0, 1]])
 })
+
+test('a view does not serve a cached batch for other records with the same start and count', () => {
+  const views = new ViewBatches()
+  const served = (...positions: number[]) => {
+    const builder = new RecordBatchBuilder()
+    for (const at of positions)
+      builder.append(builder.topic('s/1'), 1 | ATTRIBUTE.headers, 0, 0, -1, encodeMessageProperties({}), Buffer.from(`${at}`), 0, 1, at)
+    const batch = builder.build()
+    batch.stamp(0, 77, 1)
+    return messagesIn(views.of('view', 0, batch, 100).map(({ bytes }) => bytes)).map(({ value }) => value)
+  }
+  assert.deepEqual(served(0, 1), ['0', '1'])
+  assert.deepEqual(served(0, 2), ['0', '2'])
+})

@@ -4,6 +4,8 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { KAFKA_ERROR } from '../../../../../src/protocol/kafka/codec/kafka-error.ts'
 import { Refusal } from '../../../../../src/protocol/kafka/topic/refusal.ts'
+import { deleteRecordsService } from '../../../../../src/protocol/kafka/topic/request/delete-records.ts'
+import { FakeCaller } from '../record/fake-logs.ts'
 import { configOf, topicNodes } from './topic-nodes.ts'
 
 const errorOf = (outcome: unknown): number => (outcome instanceof Refusal ? outcome.error : KAFKA_ERROR.none)
@@ -107,4 +109,19 @@ describe('changes of topics', () => {
     assert.equal(errorOf(await changes.create({ name: 'a_b' })), KAFKA_ERROR.invalidTopic)
     assert.equal(errorOf(await changes.create({ name: 'a-b' })), KAFKA_ERROR.none)
   })
+})
+
+it('DeleteRecords is replicated although this replica has already purged the records', async () => {
+  const trims: number[] = []
+  const topic = { name: 'orders', id: '1'.repeat(32), partitionCount: 1, settings: {} }
+  const topics = { upToDate: async () => {}, byName: () => topic, logOf: () => 7 }
+  const partitions = {
+    catchUp: async () => {},
+    offsetsOf: () => ({ first: 1000, stableEnd: 2000, end: 2000 }),
+    trim: async (_log: number, position: number) => void trims.push(position),
+  }
+  const service = deleteRecordsService({ topics, context: { partitions, config: () => configOf() } } as never)
+  const request = { topics: [{ name: 'orders', partitions: [{ index: 0, offset: 800 }] }], timeoutMs: 1000 }
+  await service.answer(request as never, new FakeCaller().call(2))
+  assert.deepEqual(trims, [800])
 })

@@ -5,7 +5,8 @@ import { describe, it } from 'node:test'
 import { must } from '#base/assert'
 import type { LogDescription } from '#contract/client/engine-client'
 import { NodeHashing } from '#runtime'
-import { logsOf, type View, viewsOf } from '../../../../../src/protocol/kafka/topic/view.ts'
+import { RetentionHoldTable } from '../../../../../src/engine/interest/retention-hold-table.ts'
+import { logsOf, type View, viewHolds, viewsOf } from '../../../../../src/protocol/kafka/topic/view.ts'
 import { configOf } from './topic-nodes.ts'
 
 function viewOf(filter: string, topics: readonly object[] = [], ...settings: readonly string[]): View {
@@ -62,4 +63,19 @@ describe('a view', () => {
     assert.deepEqual(logsOf({ storage: 'segment', set: undefined }, logs), [8, 9])
     assert.deepEqual([...logsOf({ storage: 'segment', set: '5' }, logs)], [undefined, 13])
   })
+})
+
+it("an engine holds the messages of a broker's view, also while that broker is silent", async () => {
+  const replies = [
+    { answers: [{ node: 2, value: ['s/#'] }], missing: [] },
+    { answers: [], missing: [2] },
+    { answers: [{ node: 2, value: [] }], missing: [] },
+  ]
+  const report = viewHolds({ share: () => ({ all: async () => replies.shift() }) } as never, configOf)
+  const none = Number.POSITIVE_INFINITY
+  for (const from of [0, 0, none]) {
+    const table = new RetentionHoldTable(new Map([[0, 10]]))
+    await report(table)
+    assert.deepEqual([table.heldFrom(0, 's/1'), table.heldFrom(0, 'other')], [from, none])
+  }
 })
