@@ -36,3 +36,10 @@ export interface ExpiryClock {
 
 /** The time by which stored data expires. It equals `realtime`, except that it follows a jump only after a hold. */
 export const expiryTime = (clock: Pick<Clock, 'realtime' | 'expiry'>): number => clock.expiry?.expiryTime() ?? clock.realtime()
+
+/** The time from which a message's remaining lifetime counts. After a jump, the message may have time left only on the held clock. */
+export function lifetimeBase(clock: Pick<Clock, 'realtime' | 'expiry'>, expiryMs = 0): number {
+  if (expiryMs === 0) return 0
+  const nowMs = clock.realtime()
+  return expiryMs > nowMs ? nowMs : expiryTime(clock)
+}

@@ -2,6 +2,7 @@
 // A bridge to another MQTT broker: a source that keeps one connection open, and a sink that publishes on it (D-1970).
 import { Sleeper } from '#base/async/sleep'
 import { isPlatformError } from '#base/error'
+import { lifetimeBase } from '#base/port/clock'
 import type { Hashing } from '#base/port/hashing'
 import { encodeEach, RecordError } from '../sink/record-error.ts'
 import type { Sink, SinkRecord, WriteOutcome } from '../sink/sink.ts'
@@ -178,7 +179,7 @@ export class MqttBridge implements Source {
 
   #retainedPacket(message: LocalMessage): OutgoingMessage['packet'] | undefined {
     try {
-      return outgoingOf(this.#settings, message, this.#services.clock.realtime())?.packet
+      return outgoingOf(this.#settings, message, lifetimeBase(this.#services.clock, message.expiryMs))?.packet
     } catch (error) {
       if (!(error instanceof RecordError)) throw error
       this.#host.warn(`a retained message is not forwarded: ${error.message}`)
@@ -190,8 +191,8 @@ export class MqttBridge implements Source {
     if (this.#ready?.connection.isOpen !== true && !this.#isStopping) await this.#writeWaits.sleep(CONNECTION_MS_MAX)
     const link = this.#ready
     if (link?.connection.isOpen !== true) return { kind: 'retry', reason: this.#lastEnd }
-    const nowMs = this.#services.clock.realtime()
-    const { encoded, refused } = encodeEach(records, (record) => outgoingOf(this.#settings, record, nowMs))
+    const { clock } = this.#services
+    const { encoded, refused } = encodeEach(records, (record) => outgoingOf(this.#settings, record, lifetimeBase(clock, record.expiryMs)))
     const messages = encoded.flatMap(({ index, value }) => (value === undefined ? [] : { index, ...value }))
     const refusals = await link.publish(messages)
     // An MQTT 3 broker can reject a message only by disconnecting.

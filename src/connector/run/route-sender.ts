@@ -2,6 +2,7 @@
 // Sends one route of a link. A `SinkRun` of its own reads the logs, so that no other route's backlog delays it.
 import { Sleeper } from '#base/async/sleep'
 import { isPlatformError } from '#base/error'
+import { lifetimeBase } from '#base/port/clock'
 import { LOST_LOG, type RetainedValue } from '#contract/client/meta-client'
 import type { SinkDefinition } from '../definition/definition.ts'
 import { BatchBuilder } from '../link/batch-codec.ts'
@@ -132,13 +133,13 @@ export class RouteSender implements Sink {
     const { ports } = this.#services
     const compression = this.#compressions.get(connection) ?? new BatchCompression(ports.compression)
     this.#compressions.set(connection, compression)
-    const [builder, nowMs] = [new BatchBuilder(), ports.clock.realtime()]
+    const builder = new BatchBuilder()
     const refused: Refusal[] = []
     const sent: number[] = []
     let end = start
     for (; end < records.length && !builder.isFull; end++) {
       try {
-        if (this.#add(builder, records[end] as SinkRecord, peer, nowMs)) sent.push(end)
+        if (this.#add(builder, records[end] as SinkRecord, peer)) sent.push(end)
       } catch (error) {
         if (!(error instanceof RecordError)) throw error
         refused.push({ index: end, reason: error.message })
@@ -152,8 +153,9 @@ export class RouteSender implements Sink {
   }
 
   /** Skips a message that has expired, or that came through the receiver. */
-  #add(builder: BatchBuilder, record: SinkRecord, peer: string, nowMs: number): boolean {
+  #add(builder: BatchBuilder, record: SinkRecord, peer: string): boolean {
     const { payload, properties, qos, retain, timeMs, expiryMs = 0 } = record
+    const nowMs = lifetimeBase(this.#services.ports.clock, expiryMs)
     if ((expiryMs !== 0 && expiryMs <= nowMs) || hasPassed(properties, peer)) return false
     const input = record.input && { ...record.input, source: `${record.input.source}/${this.#initial.id}` }
     const topic = renamed(this.#options.routes, record.topic)

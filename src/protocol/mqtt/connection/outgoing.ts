@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The sending half of a connection: packets gather in one buffer and leave with one write at the end of the loop turn.
 
-import { expiryTime } from '#base/port/clock'
+import { lifetimeBase } from '#base/port/clock'
 import type { Channel } from '#base/port/network'
 import type { ClientScope, Congestible, Flushable, ListenerTraffic, Stallable } from '#broker'
 import type { RetainedMessage } from '#contract/client/meta-client'
@@ -290,10 +290,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   /** The remaining Message Expiry Interval [MQTT-3.3.2-6]; -1 for none. */
   #remainingSeconds(expiryMs: number): number {
     if (expiryMs === 0) return -1
-    const { clock } = this.#context
-    const leftMs = expiryMs - clock.realtime()
-    // After a jump of the time, a message that is still delivered has time left on the held clock.
-    return Math.max(0, Math.ceil((leftMs > 0 ? leftMs : expiryMs - expiryTime(clock)) / 1000))
+    return Math.max(0, Math.ceil((expiryMs - lifetimeBase(this.#context.clock, expiryMs)) / 1000))
   }
 
   // ---- answers

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LOST_LOG } from '#contract/client/meta-client'
+import { decodeBatch, type LinkMessage } from '../../../../src/connector/link/batch-codec.ts'
 import { greetingOf, type LinkState, resumed, withRoutes } from '../../../../src/connector/link/link-state.ts'
 import { NO_TOTALS, type Progress, rewindProgress } from '../../../../src/connector/run/progress-store.ts'
 import { RouteSender } from '../../../../src/connector/run/route-sender.ts'
@@ -103,4 +104,25 @@ test('a changed filter takes over the backlog of those that it overlaps', () => 
       [12, at(200)],
     ],
   )
+})
+
+test('a jump of the time expires no backlog during the hold', async () => {
+  const clock = Object.assign(new HandClock(1e9), { expiry: { expiryTime: () => 1_000, hold: () => undefined } })
+  const services = {
+    ports: { clock, random: { stream() {} }, sources: {}, compression: { deflateRaw: (content: Buffer) => content } },
+    store: { logs: () => [], describe: () => undefined },
+    ...{ logger: { log() {} }, frame: { cluster: 'c' }, scopes: {}, counters: {}, bufferBytes: () => 1024 },
+  }
+  const lifetimes: number[] = []
+  const transfer = async (_route: number, _priority: number, batch: Buffer) => {
+    for (const message of decodeBatch(batch.subarray(4))) lifetimes.push((message as LinkMessage).lifetimeMs)
+    return {}
+  }
+  const session = () => ({ connection: { transfer }, peer: 'hub' })
+  const options = { name: 'l', routes: [{ filter: 'a/#' }], batchMs: 0, redact: String, session, progressed() {} }
+  const route = { id: 1, filter: 'a/#', renaming: '#', start: [], places: [], needsRetained: false }
+  const record = { topic: 'a/1', payload: Buffer.of(1), properties: {}, qos: 1, retain: false, timeMs: 0 }
+  const records = [500, 61_000, 1e9 + 5_000].map((expiryMs) => ({ ...record, expiryMs }))
+  await new RouteSender(0, route, options as never, services as never).write(records as never)
+  assert.deepEqual(lifetimes, [60_000, 5_000])
 })
