@@ -9,6 +9,8 @@ import type { TimerClock } from '#contract/client/duty-client'
 import { STEP_MS_MAX } from './trusted-time.ts'
 
 const OFFSET = 'offset'
+/** 1 during a hold that began while the cluster was running, and so hides no downtime. */
+const STEPPED = 'stepped'
 /** Smaller differences are not worth a commit. */
 export const DRIFT_MS_MAX = 1_000
 
@@ -62,22 +64,31 @@ export class SteadyClock implements TimerClock {
 
   /** Run by the metadata leader. Counts the downtime after a hold, and commits the difference from the wall clock if it has changed. */
   async reconcile(): Promise<void> {
-    if (this.isProvisional || this.#clock.expiry?.hold() !== undefined) return
+    if (this.isProvisional) return
+    if (this.#clock.expiry?.hold() !== undefined) {
+      if (!this.#isHeld && !this.#isStepped) await this.#table.put(STEPPED, 1)
+      return
+    }
     if (this.#isBehind()) this.set(this.now() + this.#lagMs)
     this.#isHeld = false
     const offsetMs = Math.round(this.now() - expiryTime(this.#clock))
     if (Math.abs(offsetMs - this.#offsetMs) > DRIFT_MS_MAX) await this.#table.put(OFFSET, offsetMs)
+    if (this.#isStepped) await this.#table.put(STEPPED, 0)
   }
 
   /** A follower stays behind until it has adopted the leader's step. */
   #isBehind(): boolean {
-    this.#isHeld &&= this.#clock.expiry?.hold() !== undefined || this.#lagMs > STEP_MS_MAX
+    this.#isHeld &&= !this.#isStepped && (this.#clock.expiry?.hold() !== undefined || this.#lagMs > STEP_MS_MAX)
     return this.#isHeld
   }
 
   /** How far this clock is behind the time at which a start would set it, if the wall clock is right. */
   get #lagMs(): number {
     return Math.floor(this.#clock.realtime() + this.#offsetMs - this.now())
+  }
+
+  get #isStepped(): boolean {
+    return this.#table.entries.get(STEPPED) === 1
   }
 
   get #offsetMs(): number {

@@ -124,3 +124,15 @@ test('a duration that starts during a hold keeps its length, whether it ends bef
   await pass(13)
   assert.deepEqual(leftOf(1), [0, 0])
 })
+
+test('a restart during the hold does not turn a step of the running clock into downtime', async () => {
+  const start = await createNode()
+  const first = await start(NOW_MS)
+  await first.pass(1)
+  first.step(MONTH_MS)
+  await first.pass(2)
+  const { timers, pass } = await start(NOW_MS + 3 * MINUTE_MS + MONTH_MS)
+  assert.equal(timers.acrossHold(15 * MINUTE_MS), 15 * MINUTE_MS)
+  await pass(10)
+  assert.equal(timers.now() - NOW_MS, 13 * MINUTE_MS)
+})
