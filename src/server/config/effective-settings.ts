@@ -73,7 +73,7 @@ interface Redundancy {
 function topicsInEffect(own: Config, state: KeyState, defaults: Redundancy): readonly TopicRow[] {
   const agreed = (state.rows ?? []) as readonly TopicRow[]
   // A broker keeps storing topics where it did while the engines disagree. The dispute lifts the limits.
-  if (inherits(state) || (!isEngine(own) && state.own.origin === 'default')) return agreed
+  if (inherits(state) || (!isEngine(own) && state.own.origin === 'default' && state.own.replaces !== state.poll.agreed)) return agreed
   if (state.own.value === state.poll.agreed || !isListDisputed(state)) return own.topic
   const byFilter = new Map(agreed.toReversed().map((row) => [row.filter, row]))
   const rows = own.topic.map((row) => {
