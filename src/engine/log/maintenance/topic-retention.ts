@@ -70,21 +70,18 @@ export class TopicRetention {
 
   /**
    * Removes a topic and its records, including corrupt ones. A replicated deletion covers only the records before its position.
-   * Records that have not reached the retained view stay. Resolves with false for an unknown topic.
+   * Records that have not reached the retained view stay.
    */
-  removeTopic(name: string): Promise<boolean> {
+  removeTopic(name: string): Promise<void> {
     return this.#machine.replacement.runExclusive(() => this.#removeTopic(name))
   }
 
-  async #removeTopic(name: string): Promise<boolean> {
+  async #removeTopic(name: string): Promise<void> {
     if (this.#machine.isPartial) return await this.#forgetName(name)
     const deleteBefore = this.#machine.tables.topicDeletions.pending.get(name)
     await this.#store.writer.flush()
     const topic = await this.#store.dictionary.find(name)
-    if (topic === undefined) {
-      this.#completeDeletion(name, deleteBefore)
-      return false
-    }
+    if (topic === undefined) return this.#completeDeletion(name, deleteBefore)
     await this.#store.writer.persist()
     const bound = Math.min(this.#removal.bound, deleteBefore ?? Number.POSITIVE_INFINITY)
     this.#machine.tail.evictStored(bound)
@@ -99,19 +96,15 @@ export class TopicRetention {
     if (deleteBefore !== undefined && cleared >= deleteBefore) this.#completeDeletion(name, deleteBefore)
     // The topic stays if it has records in chunks that cannot be removed yet, or that were written meanwhile.
     if ((await this.#store.writer.removeTopics([name], cleared)) > 0) await this.#store.writer.persist()
-    return true
   }
 
-  /**
-   * On a partial replica, drops only the topic's name; the deletion stays pending until the replica is full. Returns false if the
-   * topic is unknown or has newer records.
-   */
-  async #forgetName(name: string): Promise<boolean> {
+  /** On a partial replica, drops only the topic's name; the deletion stays pending until the replica is full. */
+  async #forgetName(name: string): Promise<void> {
     const { dictionary, writer } = this.#store
     const deleteBefore = this.#machine.tables.topicDeletions.pending.get(name) ?? 0
     await writer.flush()
     const topic = await dictionary.find(name)
-    return topic !== undefined && topic.last < deleteBefore && (await writer.removeTopics([name], deleteBefore)) > 0
+    if (topic !== undefined && topic.last < deleteBefore) await writer.removeTopics([name], deleteBefore)
   }
 
   /** Does nothing if the topic was deleted again meanwhile. */

@@ -146,9 +146,8 @@ export class Maintenance {
     await stripes.run(nowMs, stopped)
   }
 
-  /** False when the log does not know the topic, or is not stored. */
-  removeTopic(log: LogId, topic: string): Promise<boolean> {
-    return this.runExclusive(async () => (await this.#logs.get(log)?.topics.removeTopic(topic)) ?? false)
+  removeTopic(log: LogId, topic: string): Promise<void> {
+    return this.runExclusive(async () => await this.#logs.get(log)?.topics.removeTopic(topic))
   }
 
   /** Removes corrupt records in [from, to). Resolves with the known number of records lost. */
