@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // `robustmq restore`: restores a backup into an empty data directory, or only verifies it.
 
-import { type BackupHead, bootstrapGroups, contentsOf, restoreBackup } from '#backup'
+import { type BackupHead, contentsOf, restoreBackup } from '#backup'
 import { findCountMismatch, groupCountsOf, withGroupCounts } from '#base/config/group-counts'
 import type { LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
@@ -15,12 +15,13 @@ import { NodeClock, NodeDisk, NodeFileReader, readChunks, sizeOfFile } from '#ru
 import { withAssignedId } from '../cluster/assigned-id.ts'
 import { openStore } from '../ports.ts'
 import { droppedDirectoryOf } from './log-directory.ts'
-import { reconcile, replayMeta } from './recover/reconcile.ts'
+import { finishImage, reconcile } from './recover/reconcile.ts'
 import { type SurvivorReport, survivorText } from './recover/report.ts'
 import type { Survivor } from './recover/surviving-replicas.ts'
 import { RestoredEpochs } from './restored-epochs.ts'
 import { createGroupLogs, finishCollected } from './restored-groups.ts'
 import { RestoredIds } from './restored-ids.ts'
+import { releaseDelayedPacketIds, releasePacketIds } from './restored-packet-ids.ts'
 import { identify, isMetaKey, keepPart, outcomeOf, partOf, type RestoredPart, soleMemberOf, sourceOf } from './restored-part.ts'
 
 export async function checkBackup(file: string): Promise<string> {
@@ -86,7 +87,10 @@ export async function restoreInto(
       try {
         if (head?.isCollected) await finishCollected(ports.kv, config, head, groups)
         else if (head?.isAsItIs) report = await reconcile({ ...ports, node: head.nodeId }, config, otherSurvivors)
-        else await bootstrapGroups(ports, config.nodeId, (await replayMeta(ports, config, () => true)).restarted)
+        else await finishImage(ports, config, head?.clusterId === undefined ? undefined : ids.appliedEnds)
+        if (head?.isCollected || head?.isAsItIs) await ports.kv.write(ids.rebuildPairs(), { sync: false })
+        await releaseDelayedPacketIds(ports, config)
+        if (part !== 'metadata') await releasePacketIds(ports)
         const ends = new Map(report?.logs.map(({ log, appliedEnd }) => [log, appliedEnd] as const) ?? ids.appliedEnds)
         await ports.kv.write([...ids.pairs(ends), ...(part === 'all' ? epochs.pairs(ends, clock.realtime()) : [])], { sync: true })
         const source = sourceOf(`the backup of ${head?.createdAt}`, [head, contents])

@@ -51,8 +51,13 @@ export async function finishCollected(kv: Kv, config: Config, { createdAt }: Bac
 }
 
 /** Removes the old cluster's nodes and deleted logs from the metadata, and skips the ids that newer copies of the logs may contain. */
-export async function adaptMeta(kv: Kv, config: Config, deletedGroups: ReadonlySet<number> = new Set()): Promise<StoredLogs> {
-  const meta = new RestoredMeta(config.nodeId, GROUP)
+export async function adaptMeta(
+  kv: Kv,
+  config: Config,
+  deletedGroups: ReadonlySet<number> = new Set(),
+  producerIdsSkipped?: number,
+): Promise<StoredLogs> {
+  const meta = new RestoredMeta(config.nodeId, GROUP, producerIdsSkipped)
   await rewritePairs(kv, keysOfMetaGroup(GROUP.metadata), (pair) => {
     const log = cataloguedLogOf(pair)
     return log !== undefined && deletedGroups.has(GROUP.log + log.id) ? undefined : meta.take(pair)?.value

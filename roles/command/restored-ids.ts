@@ -3,7 +3,7 @@
 import type { KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { storedEndOf } from '#engine'
-import { extendIdHistory, ID_HISTORY_KEY, ID_PREFIX_KEY } from '#messaging'
+import { extendIdHistory, ID_HISTORY_KEY, ID_PREFIX_KEY, nextRebuildCount, REBUILD_COUNT_KEY } from '#messaging'
 import { RestoredItem } from '#meta'
 import { GROUP } from '../wiring/group-ids.ts'
 import { PerTenant } from './per-tenant.ts'
@@ -12,13 +12,15 @@ export class RestoredIds {
   readonly #tenants = new PerTenant((tenant) => ({
     prefix: new RestoredItem(GROUP.metadata, ID_PREFIX_KEY, tenant),
     history: new RestoredItem(GROUP.metadata, ID_HISTORY_KEY, tenant),
+    rebuilds: new RestoredItem(GROUP.metadata, REBUILD_COUNT_KEY, tenant),
   }))
   /** Only applied records count: the old cluster may have replaced an uncommitted one. */
   readonly appliedEnds = new Map<LogId, Position>()
 
   /** Called with every pair of the old cluster. */
   take(pair: KvPair): void {
-    const { prefix, history } = this.#tenants.take(pair)
+    const { prefix, history, rebuilds } = this.#tenants.take(pair)
+    rebuilds.take(pair)
     prefix.take(pair)
     history.take(pair)
     const stored = storedEndOf(pair)
@@ -31,5 +33,10 @@ export class RestoredIds {
       .split(ends)
       .filter(([, { prefix, history }]) => prefix.value !== undefined || history.value !== undefined)
       .map(([, { prefix, history }, own]) => history.pairWith(extendIdHistory(history.value, prefix.value, own)))
+  }
+
+  /** What to store as well if the logs may be from different times. */
+  rebuildPairs(): readonly KvPair[] {
+    return this.#tenants.split(this.appliedEnds).map(([, { rebuilds }]) => rebuilds.pairWith(nextRebuildCount(rebuilds.value)))
   }
 }

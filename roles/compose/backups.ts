@@ -6,6 +6,7 @@ import {
   ExportService,
   GroupCollector,
   GroupExporter,
+  QueueBarrier,
   RemoteGroupSource,
   reportArchiveAlarms,
   SeriesMarks,
@@ -61,11 +62,13 @@ export function composeBackups(
   const exportPorts = { ...ports, random: ports.random.stream('exports') }
   const exports = cluster ? [exporter, new ExportService(exportPorts, cluster.server, exporter)] : []
   const archiving = engine?.archives
-  if (archiving === undefined) return { components: exports, routes: archiveRoutes(nodes, undefined) }
+  if (engine === undefined || archiving === undefined) return { components: exports, routes: archiveRoutes(nodes, undefined) }
+  const hosts = (): readonly number[] => [config.nodeId, ...(cluster?.others() ?? []).filter((node) => !isBrokerNode(node))]
+  const barrier = cluster?.barrier && new QueueBarrier(exportPorts.random, cluster.barrier, nodes, hosts, engine.nodeQueues)
   const collector = new GroupCollector(
     exportPorts,
     exporter,
-    backupGroups(config, meta, () => peersOf(cluster)),
+    backupGroups(config, meta, () => peersOf(cluster), barrier),
   )
   const marks = new SeriesMarks(
     ports,
@@ -94,7 +97,7 @@ export function composeBackups(
   }
   const collecting = {
     collector: () => (isStarted && cluster?.groupRoutes.isPlaced ? collector : undefined),
-    barrier: () => (isStarted && meta.supportsFormat9 ? cluster?.barrier : undefined),
+    barrier: () => (isStarted && meta.supportsFormat9 ? barrier : undefined),
     clusterId: () => cluster?.guard?.peers.lineage.clusterId,
     splits,
   }

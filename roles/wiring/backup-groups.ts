@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists a cluster's Raft groups and their keys, for backups, archive snapshots and restores.
-import type { BackupGroups, GroupLayout } from '#backup'
+import type { BackupGroups, GroupLayout, QueueBarrier } from '#backup'
 import type { Config } from '#base/config/schema'
 import type { Kv } from '#base/port/kv'
-import { type EngineService, isTransactionRow, keysOfLog, kindOfLog, logIndexOf, logTablePairs, STORAGE_TYPES } from '#engine'
+import { type EngineService, isQueueRow, isTransactionRow, keysOfLog, kindOfLog, logIndexOf, logTablePairs, STORAGE_TYPES } from '#engine'
 import { cataloguedLogOf, keysOfMetaGroup, type MetaGroupKind, type MetaService, metaIndexOf, storedGroupCount } from '#meta'
 import { GROUP, initialCountOf } from './group-ids.ts'
 
@@ -23,7 +23,12 @@ export async function storedMetaGroups(kv: Kv, config: Config, kind: MetaGroupKi
 export const initialLogsOf = ({ engine }: Config): readonly number[] =>
   Array.from({ length: STORAGE_TYPES.length * engine.stripes }, (_, log) => log)
 
-export const backupGroups = (config: Config, meta: Pick<MetaService, 'logs' | 'shards'>, peers: BackupGroups['peers']): BackupGroups => ({
+export const backupGroups = (
+  config: Config,
+  meta: Pick<MetaService, 'logs' | 'shards'>,
+  peers: BackupGroups['peers'],
+  barrier: Pick<QueueBarrier, 'leasedLogs'> | undefined,
+): BackupGroups => ({
   meta: async () => {
     const { catalogue } = meta.shards
     await catalogue.upToDate()
@@ -41,10 +46,12 @@ export const backupGroups = (config: Config, meta: Pick<MetaService, 'logs' | 's
     const { logs } = await meta.logs()
     const groupsOf = (flag: 'holdsQueues' | 'isPartition'): readonly number[] =>
       logs.filter((log) => kindOfLog(log.id, config.engine.stripes, log)?.[flag]).map(({ id }) => GROUP.log + id)
+    const existing = [...initialLogsOf(config), ...logs.map(({ id }) => id)]
+    const leased = existing.filter((log) => barrier?.leasedLogs.has(log)).map((log) => GROUP.log + log)
     // A RocketMQ half message is removed from its queue only after it is in its partition.
-    return [groupsOf('holdsQueues'), groupsOf('isPartition')]
+    return [groupsOf('holdsQueues'), [...new Set([...groupsOf('isPartition'), ...leased])]]
   },
-  isTransactional: ({ key }) => isTransactionRow(key),
+  isTransactional: ({ key }) => isTransactionRow(key) || isQueueRow(key),
   peers,
 })
 

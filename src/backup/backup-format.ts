@@ -44,7 +44,7 @@ export interface BackupHead {
   readonly numbers: Readonly<Record<string, number>>
   /** Taken without a quorum, so the Raft groups may be stale and inconsistent with each other. */
   readonly isAsItIs?: true
-  /** Set with `isAsItIs` on a member of a cluster. */
+  /** Set in the image of a member of a cluster. Releases before 0.2.0 set it only with `isAsItIs`. */
   readonly clusterId?: string
   /** The groups were copied one after another, from several nodes. */
   readonly isCollected?: true

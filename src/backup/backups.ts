@@ -74,8 +74,7 @@ export class Backups {
     this.#isBusy = true
     try {
       if (!isAsItIs) return await this.#current()
-      const clusterId = this.#source.clusterId?.()
-      return this.#image(await this.#copy(), { isAsItIs, ...(clusterId && { clusterId }) })
+      return this.#image(await this.#copy(), { isAsItIs })
     } catch (error) {
       this.#release()
       throw error
@@ -147,7 +146,8 @@ export class Backups {
     const files = copy.logs.flatMap((log) => log.files)
     const bytes = files.reduce((sum, { size }) => sum + size, kv.tableBytes?.() ?? 0)
     const createdAt = formatRfc3339(clock.realtime())
-    const chunks = throttled(clock, this.#encode(imageRecords(copy.view, files), createdAt, flags))
+    const clusterId = this.#source.clusterId?.()
+    const chunks = throttled(clock, this.#encode(imageRecords(copy.view, files), createdAt, { ...flags, ...(clusterId && { clusterId }) }))
     return { createdAt, bytes, chunks: this.#stream(chunks, copy) }
   }
 

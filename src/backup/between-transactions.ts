@@ -43,7 +43,10 @@ async function captureOnce<Capture>(
   try {
     opened = { capture: await open(), pause }
     if (await pause.isUnchanged()) return opened
-    throw new PlatformError(ERROR_CODES.notReady, 'Kafka transactions did not pause: a broker is unreachable, or the cluster is too slow')
+    throw new PlatformError(
+      ERROR_CODES.notReady,
+      'queues or Kafka transactions did not pause: a node is unreachable, or the cluster is too slow',
+    )
   } catch (error) {
     if (opened !== undefined) await close(opened.capture)
     throw error

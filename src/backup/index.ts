@@ -13,6 +13,7 @@ export { GroupExporter, type GroupLayout } from './group/group-exporter.ts'
 export { GroupLogs } from './group/group-logs.ts'
 export type { Inventory } from './inventory.ts'
 export { closedLogFiles, dedicatedLogDirectories, logDirectories, removeDirectory } from './log-files.ts'
+export { QueueBarrier } from './queue-barrier.ts'
 export { RESTORED_LOGS_FILE, type RestoreTarget, refuseUnfinished, removeRestored, requireEmpty, restoreBackup } from './restore.ts'
 export {
   chooseCluster,

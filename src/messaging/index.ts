@@ -22,6 +22,9 @@ export {
   inheritedPrefix,
   loadIdHistory,
   loadIdPrefix,
+  loadRebuildCount,
+  nextRebuildCount,
+  REBUILD_COUNT_KEY,
 } from './directory/id-history.ts'
 export { MatchingLogs, startPositionIn } from './directory/matching-logs.ts'
 export type { GuardOf, MessageAuthor, OnInvalid, PayloadGuard, Shard } from './directory/shard.ts'

@@ -37,11 +37,15 @@ const PRODUCER_IDS = Buffer.from('kafka-producer-ids')
 const EPOCHS_SKIPPED = 2 ** 32
 
 const APPLIED_TABLE = new GroupKeys(0).applied[GROUP_PREFIX_BYTES]
+const RECEIPT_TABLE = new GroupKeys(0).delayedReceipts().gte[GROUP_PREFIX_BYTES]
 const CATALOGUE_TABLE = new GroupKeys(0).catalogueLogs().gte[GROUP_PREFIX_BYTES]
 
 const tableOf = (key: Buffer): number | undefined => (key[0] === META_RANGE.gte[0] ? key[GROUP_PREFIX_BYTES] : undefined)
 
 export const keysOfMetaGroup = (group: number): KvRange => new GroupKeys(group).all()
+
+/** The keys of the QoS 2 packet ids of delayed messages. */
+export const receiptsOfMetaGroup = (group: number): KvRange => new GroupKeys(group).delayedReceipts()
 
 /** Undefined unless the pair holds the applied index of a meta group. */
 export const metaIndexOf = ({ key, value }: KvPair): number | undefined =>
@@ -75,11 +79,13 @@ export class RestoredMeta {
   /** The logs of the catalogue. */
   readonly logs = new Map<number, { readonly storage: StorageType; readonly topic: string }>()
   readonly #node: number
+  readonly #producerIdsSkipped: number
   readonly #keys: GroupKeys
   /** Whether each tenant with pairs in the root store has assigned producer ids. */
   readonly #hasProducerIds = new Map<TenantId, boolean>([[DEFAULT_TENANT, false]])
 
-  constructor(node: number, first: FirstGroups) {
+  constructor(node: number, first: FirstGroups, producerIdsSkipped = PRODUCER_IDS_SKIPPED) {
+    this.#producerIdsSkipped = producerIdsSkipped
     this.#node = node
     this.#keys = new GroupKeys(first.metadata)
   }
@@ -87,7 +93,7 @@ export class RestoredMeta {
   /** Returns the pair to store, or undefined if it is not metadata or is specific to the old cluster. */
   take(pair: KvPair): KvPair | undefined {
     const { key, value } = pair
-    if (key[0] !== META_RANGE.gte[0] || isClusterSpecificKey(key)) return undefined
+    if (key[0] !== META_RANGE.gte[0] || isClusterSpecificKey(key) || tableOf(key) === RECEIPT_TABLE) return undefined
     if (tableOf(key) === APPLIED_TABLE) this.applied.set(groupOfKey(key), decodeApplied(value).index)
     else if (isPairKey(key) && groupOfKey(key) === this.#keys.group) return this.#takeRootPair(pair)
     else if (tableOf(key) === CATALOGUE_TABLE) return this.#rewriteCatalogueEntry(pair)
@@ -117,7 +123,7 @@ export class RestoredMeta {
     this.#hasProducerIds.set(tenant, true)
     const key = this.#keys.kvPair(Buffer.concat([keyPrefixOf(tenant), PRODUCER_IDS]))
     const pair = decodePair(stored)
-    return { key, value: encodePair({ ...pair, value: uint64Bytes(readUint64(pair.value, 0) + PRODUCER_IDS_SKIPPED) }) }
+    return { key, value: encodePair({ ...pair, value: uint64Bytes(readUint64(pair.value, 0) + this.#producerIdsSkipped) }) }
   }
 
   /** A log that is absent from the snapshot is bootstrapped by the voters in its catalogue entry, so this node replaces the old ones. */

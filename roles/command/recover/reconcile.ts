@@ -39,6 +39,23 @@ import {
 
 const FIRST_ENTRY: Entry = { index: 1, term: 1, kind: 'empty', data: Buffer.alloc(0) }
 
+/** Far fewer than PRODUCER_IDS_SKIPPED, which would make the coordinators abort the open transactions. */
+const IMAGE_PRODUCER_IDS_SKIPPED = 2 ** 26
+
+/**
+ * Completes the restore of an image that was taken with a quorum. `ends` is given for a member of a cluster, whose metadata can have
+ * overtaken its logs between catching up and being copied.
+ */
+export async function finishImage(ports: DataPorts, config: Config, ends: ReadonlyMap<number, number> | undefined): Promise<void> {
+  const { restarted } = await replayMeta(ports, config, () => true)
+  const logs = await adaptMeta(ports.kv, config, new Set(), IMAGE_PRODUCER_IDS_SKIPPED)
+  if (ends !== undefined) {
+    const clamp = (log: number, position: number): number => (logs.has(log) ? Math.min(position, ends.get(log) ?? 0) : position)
+    await rewritePairs(ports.kv, META_RANGE, (pair) => rewindMeta(pair, clamp, (item) => rewindProgress(item, clamp, true)))
+  }
+  await bootstrapGroups(ports, config.nodeId, restarted)
+}
+
 /** `others` contribute only logs. Rejects with dataDamaged if `own` lacks the root metadata group. */
 export async function reconcile(own: Survivor, config: Config, others?: AsyncIterable<Survivor>): Promise<SurvivorReport> {
   const { kv } = own

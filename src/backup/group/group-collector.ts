@@ -4,7 +4,7 @@
 // Groups commit independently, so each kind is copied after the kinds that refer to it. The logs come last, and therefore extend past
 // every cursor, committed offset and retained message. They are those of the copied catalogue, whatever is created meanwhile.
 //
-// A backup captures the metadata and the logs that transactions span as one cut, in the same order, and reads them afterwards (D-1661).
+// A backup captures the metadata and the logs of transactions and queues as one cut, in the same order, and reads them later (D-1661).
 import { sleep } from '#base/async/sleep'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -31,7 +31,7 @@ export interface BackupGroups {
   catalogued(): Promise<readonly GroupId[]>
   /** The groups that are captured between transactions, by kind and in capture order. */
   captured(): Promise<readonly (readonly GroupId[])[]>
-  /** Whether the pair shows that its log has had transactions. */
+  /** Whether the pair shows that its log has queues, or has had transactions. */
   isTransactional(pair: KvPair): boolean
   /** The other nodes that can export groups. */
   peers(): ReadonlyMap<NodeId, GroupSource>
@@ -138,7 +138,7 @@ export class GroupCollector {
     }
   }
 
-  /** Groups that the cut lacks or has lost are copied as they are now, which is valid unless transactions have changed them. */
+  /** Groups that the cut lacks or has lost are copied as they are now, which is valid unless transactions or queues have changed them. */
   async *#collectCut(
     { capture: cut, pause }: Captured<Cut>,
     groups: readonly GroupId[],
@@ -157,7 +157,10 @@ export class GroupCollector {
       yield record
       if (record.kind !== 'group' || !hasTransactions) continue
       if (!(await pause.isUnchanged()))
-        throw cannotCopy([decodeGroupEnd(record.bytes).group], 'the replica moved or failed while Kafka transactions went on; try again')
+        throw cannotCopy(
+          [decodeGroupEnd(record.bytes).group],
+          'the replica moved or failed while queues or Kafka transactions went on; try again',
+        )
       hasTransactions = isMeta
     }
   }

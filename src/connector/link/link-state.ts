@@ -98,10 +98,10 @@ export function resumed(state: LinkState, own: Greeting, other: Greeting): LinkS
   }
 }
 
-/** For a rebuilt cluster, whose logs may be behind its metadata. Without a checkpoint, the peer sends all that it still has. */
-export function afterRecovery(state: LinkState, clamp: (offsets: Offsets) => Offsets): LinkState {
+/** For a cluster whose logs may be behind its metadata. Unless they had just caught up, the peer must send all that it still has. */
+export function afterRecovery(state: LinkState, clamp: (offsets: Offsets) => Offsets, isCaughtUp = false): LinkState {
   const routes = state.routes.map((route) => ({ ...route, start: clamp(route.start), places: clamp(route.places) }))
-  return { ...state, routes, peer: state.peer && { ...state.peer, checkpoint: [] } }
+  return { ...state, routes, peer: isCaughtUp ? state.peer : state.peer && { ...state.peer, checkpoint: [] } }
 }
 
 const isRolledBack = (side: Greeting, { peer }: Greeting): boolean => peer?.cluster === side.cluster && peer.sequence > side.sequence

@@ -112,12 +112,12 @@ export const isSameIncarnation = (owner: BrokerIdentity | undefined, { node, boo
   owner?.node === node && owner.bootEpoch === bootEpoch
 
 /** For a rebuilt cluster: the value of an item of the key-value store, with its positions clamped if it is the progress of a connector. */
-export function rewindProgress({ key, value }: KvPair, clamp: (log: LogId, position: Position) => Position): Buffer {
+export function rewindProgress({ key, value }: KvPair, clamp: (log: LogId, position: Position) => Position, isCaughtUp = false): Buffer {
   if (key.indexOf(keyOf('')) !== 0) return value
   const progress = JSON.parse(value.toString()) as Progress
   const { places, link } = progress
   const clampAll = (offsets: Offsets): Offsets => offsets.map(([log, next]) => [log, clamp(log, next)])
-  return encode({ ...progress, places: clampAll(places), link: link && afterRecovery(link, clampAll) })
+  return encode({ ...progress, places: clampAll(places), link: link && afterRecovery(link, clampAll, isCaughtUp) })
 }
 
 const keyOf = (name: string): Buffer => Buffer.from(`connector/${name}`)

@@ -8,7 +8,7 @@ export interface TransactionBarrier {
 }
 
 export interface TransactionPause {
-  /** Whether no transaction has taken a step since the pause began. Reads the stored states, so it trusts neither nodes nor clocks. */
+  /** Whether no transaction has taken a step since the pause began. */
   isUnchanged(): Promise<boolean>
   resume(): Promise<void>
 }

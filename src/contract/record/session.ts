@@ -48,6 +48,7 @@ export interface Will {
   readonly author?: WillAuthor | undefined
 }
 
+export const PACKET_ID_MAX = 0xffff
 /** Above all packet ids, so that a will message never collides with a publish of its session. */
 const WILL_SEQUENCE = 0x10000
 /** Keeps will sequences below 2^31, where delayed messages start. Epochs this far apart never have pending wills at once. */

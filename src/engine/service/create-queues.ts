@@ -2,6 +2,7 @@
 // Connects the queue service to this node's queue logs and to the cluster.
 
 import { must } from '#base/assert'
+import { WriteGate } from '#base/async/write-gate'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
@@ -31,6 +32,9 @@ export interface QueueWiring {
 
 export interface NodeQueues {
   readonly server: QueueServer
+  readonly gate: WriteGate
+  /** The local replicas with range queues. */
+  leasedLogs(): readonly LogId[]
   /** Creates a tenant's client. */
   readonly open: (tenant: TenantId) => QueueService
 }
@@ -45,6 +49,7 @@ export function createQueues(ports: EnginePorts, { node, table, logs, cluster, p
       'robustmq_kafka_share_discarded_total',
       'Records that share groups dropped at their delivery limit, in the logs that this node leads.',
     ),
+    gate: new WriteGate(ports, 'queues'),
     supportsFormat9: () => peers?.supportsFormat9() ?? true,
     lastFenced: (other) => peers?.incarnations.lastFenced(other) ?? 0,
     tryReserve: (log, bytes) => logs.tryReserve(log, bytes),
@@ -75,7 +80,8 @@ export function createQueues(ports: EnginePorts, { node, table, logs, cluster, p
       server,
       tenant,
     )
-  return { server, open }
+  const leasedLogs = (): LogId[] => table.all.flatMap(({ machine }) => (machine.tables.queues.rangeQueues.size > 0 ? machine.log : []))
+  return { server, gate: deps.gate, leasedLogs, open }
 }
 
 /** Finds the leaders of the logs for which `exists` is true. */

@@ -58,11 +58,10 @@ import type { EntryReader } from '../log/store/entry-batches.ts'
 import { Stripe } from '../log/stripe.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import { tenantOf } from '../log/tenant-name.ts'
-import type { QueueServer } from '../queue/leader/queue-server.ts'
 import { ClusterLogReader, readsForPeers } from './cluster-log-reader.ts'
 import { type CommitListeners, createCommitListeners } from './commit-listeners.ts'
 import { createArchiving } from './create-archiving.ts'
-import { createQueues } from './create-queues.ts'
+import { createQueues, type NodeQueues } from './create-queues.ts'
 import { createRangeQueues } from './create-range-queues.ts'
 import { createDynamicLogs } from './dynamic/create-dynamic-logs.ts'
 import type { DynamicLogs, LogGroups, LogLifecycle } from './dynamic/dynamic-logs.ts'
@@ -118,7 +117,7 @@ export class EngineService implements MessagingEngine, Component {
   readonly #sharedPartitions: SharedPartitions
   readonly queueLogs: QueueLogs
   readonly splits: StripeSplits
-  readonly #queueServer: QueueServer
+  readonly nodeQueues: NodeQueues
   /** Undefined on a node without data. */
   readonly archives: Archiving | undefined
   readonly externalTopics = new ExternalTopics()
@@ -208,7 +207,7 @@ export class EngineService implements MessagingEngine, Component {
     this.placement = new LogPlacement({ ...deps, partitions, peers: cluster, retention: this.#retention })
     const queueWiring = { ...common, logs: this.queueLogs, peers: cluster }
     const queues = createQueues(ports, queueWiring)
-    this.#queueServer = queues.server
+    this.nodeQueues = queues
     const openRangeQueues = createRangeQueues(ports, { ...queueWiring, server: queues.server })
     this.#views = this.#createViews({ ...common, partitions, openQueues: queues.open, openRangeQueues }, create)
     this.#default = this.#views.default
@@ -274,7 +273,7 @@ export class EngineService implements MessagingEngine, Component {
     this.#retentionTimer?.cancel()
     this.payloads.stop()
     this.#views.stop()
-    this.#queueServer.stop()
+    this.nodeQueues.server.stop()
     this.#replicas?.stop()
     this.#cluster?.stop()
     for (const stripe of this.#table.all) stripe.stop()

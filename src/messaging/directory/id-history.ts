@@ -4,6 +4,7 @@
 //
 //   'connector-ids'          the prefix of this cluster
 //   'connector-id-history'   JSON [{"prefix", "ends": {LOG: POSITION}}…], the oldest cluster first
+//   'rebuild-count'          in decimal digits, how many of those restores had logs from different times
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Random } from '#base/port/random'
@@ -14,12 +15,19 @@ const PREFIX_BYTES = 5
 
 export const ID_PREFIX_KEY = Buffer.from('connector-ids')
 export const ID_HISTORY_KEY = Buffer.from('connector-id-history')
+export const REBUILD_COUNT_KEY = Buffer.from('rebuild-count')
 
 export type IdHistory = readonly { readonly prefix: string; readonly ends: Readonly<Record<LogId, Position>> }[]
 
 const decodeIdHistory = (value: Buffer | undefined): IdHistory => (value === undefined ? [] : (JSON.parse(value.toString()) as IdHistory))
 
 export const loadIdHistory = async (kv: KvClient): Promise<IdHistory> => decodeIdHistory((await kv.get(ID_HISTORY_KEY)).item?.value)
+
+const decodeRebuildCount = (value: Buffer | undefined): number => Number(value?.toString() ?? 0)
+
+export const loadRebuildCount = async (kv: KvClient): Promise<number> => decodeRebuildCount((await kv.get(REBUILD_COUNT_KEY)).item?.value)
+
+export const nextRebuildCount = (value: Buffer | undefined): Buffer => Buffer.from(String(decodeRebuildCount(value) + 1))
 
 /** The cluster's record id prefix, in hex digits. The first caller generates it. */
 export async function loadIdPrefix(kv: KvClient, random: Random): Promise<string> {

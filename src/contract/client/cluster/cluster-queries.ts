@@ -65,6 +65,7 @@ export const QUERY_SERVICES = Object.freeze([
   'tenantQuotas',
   'tenantUsage',
   'tenantCapacity',
+  'queueBarrier',
   'archives',
   'archiveSeries',
 ] as const)

@@ -269,10 +269,10 @@ export class Queue {
     this.#log.entry.remove(this, { kind: 'deleted', uid: this.uid })
   }
 
-  /** Follows the clock in microseconds, because after a recovery the targets may remember serials that this log has lost. */
+  /** Starts at the time in microseconds, because targets remember the serials of a queue that was lost and created again. */
   #nextDeadLetterSerial(): number {
-    this.#lastDeadLetter = Math.max(this.#lastDeadLetter + 1, Math.min(Math.floor(this.#log.nowMs) * 1000, 2 ** 52))
-    return this.#lastDeadLetter
+    this.#lastDeadLetter ||= Math.min(Math.floor(this.#log.nowMs) * 1000, 2 ** 52)
+    return ++this.#lastDeadLetter
   }
 
   /** The first dead letters in transit, as far as their records are in memory. */

@@ -2,6 +2,7 @@
 // Runs a dispatcher while this node leads a queue log. One entry is in flight at a time. Inputs that arrive meanwhile form the next
 // step, so acknowledgements, new messages and the grants that they allow share a commit.
 import { must } from '#base/assert'
+import type { WriteGate } from '#base/async/write-gate'
 import { Ring } from '#base/collection/ring'
 import { errorOf, isPlatformError, messageOf } from '#base/error'
 import { type Clock, expiryTime, type Timer } from '#base/port/clock'
@@ -35,6 +36,8 @@ export interface LeaderDeps {
   readonly limits: QueueLimits
   /** Counts the records that range queues drop at their limit of attempts. */
   readonly discarded: Counter
+  /** A backup delays all entries here. */
+  readonly gate: WriteGate
   supportsFormat9(): boolean
   /** A node's latest fenced incarnation, or 0. */
   lastFenced(node: NodeId): number
@@ -192,12 +195,18 @@ export class QueueLeader {
     if (clock.monotonic() >= this.#tickAtMs) this.#tick()
     const output = this.#dispatcher.finish()
     if (output.entry === undefined) this.#perform(output)
-    else
-      this.#log.propose(output.entry, (isCommitted) => {
-        if (this.#state === 'stopped') return
-        if (isCommitted) this.#perform(output)
-        else this.#onEnded()
-      })
+    else this.#propose(output.entry, output)
+  }
+
+  #propose(entry: NonNullable<StepOutput['entry']>, output: StepOutput): void {
+    const { gate } = this.#deps
+    if (this.#state === 'stopped') return
+    if (!gate.tryPass()) return void gate.resumed().then(() => this.#propose(entry, output))
+    this.#log.propose(entry, (isCommitted) => {
+      if (this.#state === 'stopped') return
+      if (isCommitted) this.#perform(output)
+      else this.#onEnded()
+    })
   }
 
   #tick(): void {

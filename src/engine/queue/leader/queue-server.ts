@@ -104,6 +104,7 @@ export class QueueServer {
   stop(): void {
     this.#isStopped = true
     for (const log of this.#replicas.keys()) this.remove(log)
+    this.#deps.gate.resumeAll()
   }
 
   /** Closes the connection unless its first request attaches to a log that this node leads. */

@@ -76,7 +76,7 @@ export class DeadLettering implements Component, QueueOwner {
     this.#context = context
     this.#topology = topology
     this.#router = router
-    this.#sender = new DeadLetterSender(context.ports.clock, router)
+    this.#sender = new DeadLetterSender(context, router)
     this.#share = new LoopShare(context.ports.clock)
     const onChanged = (): void => void this.routesVersion++
     topology.catalog.watch({ onAdded: onChanged, onRemoved: onChanged })

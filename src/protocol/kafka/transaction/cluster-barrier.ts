@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Pauses the transaction coordinators of all nodes for a backup, and verifies that the pause held (D-1661).
+
+import type { WriteGate } from '#base/async/write-gate'
 import type { Random } from '#base/port/random'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { KvRevision, KvShard, KvShards } from '#contract/client/kv-client'
@@ -7,7 +9,6 @@ import type { TransactionBarrier, TransactionPause } from '#contract/client/tran
 import { READ, readAll } from '../group/store/claimed-keys.ts'
 import { spanOf } from '../group/store/group-keys.ts'
 import { SLOT_COUNT, SLOT_KEYS } from './slot.ts'
-import type { WriteGate } from './write-gate.ts'
 
 type Calls = { pause(id: string): Promise<void>; resume(id: string): Promise<void> }
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Wires up the transaction coordinator and its request handlers.
+
+import type { WriteGate } from '#base/async/write-gate'
 import type { Component } from '#base/component'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { KafkaContext } from '../context.ts'
@@ -18,7 +20,6 @@ import { producerServices } from './service/producer-services.ts'
 import { txnOffsetCommitService } from './service/txn-offset-commit.ts'
 import { slotOfId } from './slot.ts'
 import { Slots } from './slots.ts'
-import type { WriteGate } from './write-gate.ts'
 
 export interface TransactionComponents {
   /** To be started after the groups. */

@@ -5,6 +5,8 @@
 //   state := 'kafka/transaction/' length u16 | slot | transactional id           slot: in decimal digits
 //
 // As in a group, changes apply to memory at once, and nothing may act on them before `saved`. A failed write unloads the slot (D-841).
+
+import type { WriteGate } from '#base/async/write-gate'
 import { crc32c } from '#base/binary/crc32c'
 import { isPlatformError, type PlatformError } from '#base/error'
 import { type Claim, releaseClaim } from '../group/store/claim-store.ts'
@@ -12,7 +14,6 @@ import type { Change, ClaimedKeys } from '../group/store/claimed-keys.ts'
 import type { KeySpace } from '../group/store/group-keys.ts'
 import { decodeState, encodeState } from './state-codec.ts'
 import { isOpen, isPrepared, type TransactionState } from './transaction-state.ts'
-import type { WriteGate } from './write-gate.ts'
 
 export const SLOT_COUNT = 32
 export const SLOT_KEYS: KeySpace = { claims: 'kafka/transaction-claim/', states: 'kafka/transaction/' }

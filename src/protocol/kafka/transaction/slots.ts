@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The slots that this node coordinates: claims them on demand or when their coordinator has failed, and releases idle ones.
+
+import { WriteGate } from '#base/async/write-gate'
 import { ignoreFailure, isPlatformError, messageOf, type PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Brokers } from '../cluster/brokers.ts'
@@ -7,7 +9,6 @@ import type { CoordinatorContext } from '../group/coordinator.ts'
 import { ClaimStore, type Consistency, coordinatorOf, type StoredClaim } from '../group/store/claim-store.ts'
 import type { ProducerIds } from '../produce/producer-ids.ts'
 import { SLOT_KEYS, Slot } from './slot.ts'
-import { WriteGate } from './write-gate.ts'
 
 /** Idle time after which a slot returns to its preferred coordinator. */
 const RELEASED_AFTER_MS = 60_000
@@ -26,7 +27,7 @@ export class Slots {
   #isClosed = false
 
   constructor(context: CoordinatorContext, brokers: Brokers, producerIds: ProducerIds) {
-    this.gate = new WriteGate(context.ports)
+    this.gate = new WriteGate(context.ports, 'transactions')
     this.#context = context
     this.#brokers = brokers
     this.#producerIds = producerIds

@@ -8,7 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Access, ClientScope } from '#broker'
 import type { LogPosition } from '#contract/client/engine-client'
 import type { OpenedSession } from '#contract/client/meta-client'
-import type { Cursor, Subscription } from '#contract/record/session'
+import { type Cursor, PACKET_ID_MAX, type Subscription } from '#contract/record/session'
 import { DELAYED_LOG, isShared, MatchingLogs } from '#messaging'
 import type { MqttContext } from '../context.ts'
 import { isMemoryLog, type MemoryState } from '../memory/memory-state.ts'
@@ -18,8 +18,6 @@ import { SessionCore } from '../session/session-core.ts'
 import { prepareAutomatic } from '../subscribe/automatic-subscriptions.ts'
 import { activateSubscriptions, feedFor } from '../subscribe/subscribe.ts'
 import { releaseExclusive } from '../subscribe/unsubscribe.ts'
-
-const PACKET_ID_MAX = 0xffff
 
 /** `state` is that of a memory session, and replaces what the meta service has returned. */
 export async function resumeSession(

@@ -2,9 +2,8 @@
 // A session's in-flight outgoing messages, in send order and indexed by packet id (MQTT 5 sections 4.3, 4.4, 4.9).
 import { assert } from '#base/assert'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { InFlight } from '#contract/record/session'
+import { type InFlight, PACKET_ID_MAX } from '#contract/record/session'
 
-const PACKET_ID_MAX = 65_535
 const FREE = 0
 /** The fields of a slot. */
 const FIELD = { packetId: 0, state: 1, log: 2, position: 3, group: 4 } as const

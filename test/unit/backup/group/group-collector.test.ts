@@ -233,7 +233,7 @@ test('a partition that moves after the cut is followed only if no transaction ha
       second.groups = [LOG]
     })
     if (steps === 0) assert.deepEqual((await copies).slice(3), ['4@3', '5@4'])
-    else await assert.rejects(copies, /cannot copy raft groups 5: the replica moved or failed while Kafka transactions went on/)
+    else await assert.rejects(copies, /cannot copy raft groups 5: the replica moved or failed while queues or Kafka transactions went on/)
   }
 })
 

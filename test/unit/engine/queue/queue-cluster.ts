@@ -2,6 +2,7 @@
 // Queue services of three nodes around one log in memory, in virtual time. Clients, RPC formats, leaders and the table are real.
 
 import assert from 'node:assert/strict'
+import { WriteGate } from '#base/async/write-gate'
 import { asOneBuffer } from '#base/binary/gathered'
 import { Heap } from '#base/collection/heap'
 import { PlatformError } from '#base/error'
@@ -170,6 +171,7 @@ export class QueueCluster {
           this.discarded += count
         },
       },
+      gate: new WriteGate({ clock: this.clock, logger }, 'queues'),
       tryReserve: () => !this.isDiskFull,
       isOverBudget: () => this.isOverBudget,
       leaderOf: (log) => (log === LOG ? this.leader : undefined),

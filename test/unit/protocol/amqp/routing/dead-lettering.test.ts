@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
 import { type EnqueueOutcome, UNROUTABLE } from '#contract/client/queue-client'
+import { nextRebuildCount, REBUILD_COUNT_KEY } from '#messaging'
 import { integerField, stringField } from '../../../../../src/protocol/amqp/codec/field-table.ts'
 import { causeOf } from '../../../../../src/protocol/amqp/routing/dead-letter-lanes.ts'
 import type { Queue } from '../../../../../src/protocol/amqp/topology/model.ts'
@@ -23,7 +24,7 @@ type Arguments = Readonly<Record<string, string | number>>
 async function setUp(sourceArguments: Arguments = AT_LEAST_ONCE, cluster = new QueueCluster({ unsettledMax: 20 })) {
   const lines: string[] = []
   const logger = { log: (_level: string, text: string) => void lines.push(text), scope: () => logger }
-  const { topology, router, owner } = await topologyNodes({ queues: cluster.node(1), clock: cluster.clock, logger })
+  const { topology, router, owner, meta } = await topologyNodes({ queues: cluster.node(1), clock: cluster.clock, logger })
   for (const node of [1, 2, 3]) cluster.node(node).setOwner('amqp', owner)
   const declare = async (name: string, table: Arguments, ...keys: readonly string[]): Promise<Queue> => {
     const fields = Object.entries(table).map(
@@ -63,7 +64,7 @@ async function setUp(sourceArguments: Arguments = AT_LEAST_ONCE, cluster = new Q
     return letters.map(({ payload, lane, reason }) => `${payload} ${reason} ${causeOf(lane)}`)
   }
   const remove = (name: string): Promise<number> => cluster.run(topology.deleteQueue('/', name, {}, 1))
-  return { cluster, topology, router, lines, source, declare, remove, publish, settle, take, waiting }
+  return { cluster, topology, router, meta, lines, source, declare, remove, publish, settle, take, waiting }
 }
 
 const to = (key: string, texts: Iterable<string>) => Array.from(texts, (text) => [key, text] as const)
@@ -285,6 +286,16 @@ test('the letters of a queue that a recovery has lost are not taken for its earl
   await cluster.run(cluster.node(1).delete(source.id, {}))
   assert.deepEqual([await publish(['key', 'c']), await publish(['key', 'c'])], [['failed'], ['stored']])
   assert.deepEqual(await take(target), [...'abc'])
+})
+
+test('a rebuilt cluster forwards letters whose sequences the target has seen in the old one', async () => {
+  const { cluster, router, meta, source, declare, publish, take } = await setUp()
+  const target = await declare('target', {}, 'key')
+  const old = { ...messageTo('', 'target'), body: Buffer.from('old') }
+  await cluster.run(new Promise((onEnqueued) => router.deliver([target], old, { onEnqueued }, 0, { id: source.uid, sequence: 2 ** 52 })))
+  await meta.kv.put(REBUILD_COUNT_KEY, nextRebuildCount(undefined))
+  await publish(['key', 'new'])
+  assert.deepEqual(await take(target), ['old', 'new'])
 })
 
 test("a move's batch that was stored late needs no capacity for its retry", async () => {

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { must } from '#base/assert'
+import { PAUSE_MS_MAX, type WriteGate } from '#base/async/write-gate'
 import { uint64Bytes } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -24,7 +25,6 @@ import {
   PARTITIONS_MAX,
   type TransactionState,
 } from '../../../../../src/protocol/kafka/transaction/transaction-state.ts'
-import { PAUSE_MS_MAX, type WriteGate } from '../../../../../src/protocol/kafka/transaction/write-gate.ts'
 import { SimRandom } from '../../../../sim/world/random.ts'
 import { GroupWorld, type Tap } from '../group/group-nodes.ts'
 

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Delays this node's writes of transaction states while a backup captures the cluster (D-1661). A coordinator acts only on stored
-// states, so no transaction begins, is decided or completes meanwhile.
-import type { Clock } from '#base/port/clock'
-import type { Logger } from '#base/port/logger'
+// Delays one kind of this node's writes while a backup captures the cluster (D-1661).
+import type { Clock } from '../port/clock.ts'
+import type { Logger } from '../port/logger.ts'
 
 /** Ends the pause of a backup that has failed or stalled. Well below the request timeouts of Kafka clients. */
 export const PAUSE_MS_MAX = 10_000
@@ -13,19 +12,35 @@ interface Pause {
 }
 
 export class WriteGate {
+  /** How many writes have passed. */
+  writeCount = 0
+  readonly #what: string
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #pauses = new Map<string, Pause>()
   readonly #writes = new Set<Promise<void>>()
 
-  constructor({ clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
+  constructor({ clock, logger }: { readonly clock: Clock; readonly logger: Logger }, what: 'transactions' | 'queues') {
+    this.#what = what
     this.#clock = clock
     this.#logger = logger
   }
 
+  /** For a write that a pause need not wait for. If false, call again after `resumed`. */
+  tryPass(): boolean {
+    if (this.#pauses.size > 0) return false
+    this.writeCount++
+    return true
+  }
+
+  /** Resolves when the present pauses have ended. */
+  resumed(): Promise<unknown> {
+    return Promise.all(Array.from(this.#pauses.values(), ({ ended }) => ended))
+  }
+
   /** Starts the write once no pause is in force. */
   async pass(write: () => Promise<void>): Promise<void> {
-    while (this.#pauses.size > 0) await Promise.all(Array.from(this.#pauses.values(), ({ ended }) => ended))
+    while (!this.tryPass()) await this.resumed()
     const writing = write()
     this.#writes.add(writing)
     try {
@@ -55,7 +70,7 @@ export class WriteGate {
       resolve = settle
     })
     const timer = this.#clock.after(PAUSE_MS_MAX, () => {
-      this.#logger.log('warn', 'a backup has delayed transactions for too long; resuming them', { delayMs: PAUSE_MS_MAX })
+      this.#logger.log('warn', `a backup has delayed ${this.#what} for too long; resuming them`, { delayMs: PAUSE_MS_MAX })
       end()
     })
     const end = (): void => {

@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: Apache-2.0
+// Work that is in flight during a backup, or that follows it, costs no message after the restore.
+import assert from 'node:assert/strict'
+import { writeFile } from 'node:fs/promises'
+import { type TestContext, test } from 'node:test'
+import { readChunks } from '#runtime'
+import { isMetaKey } from '../../../roles/command/restored-part.ts'
+import { BackupWriter, decodePairs, encodePairs, readBackup } from '../../../src/backup/backup-format.ts'
+import { connectAmqp, openChannel, startAmqpNode, startAmqpSplit } from '../amqp/amqp-nodes.ts'
+import { eventually, until } from '../eventually.ts'
+import { startKafkaNode } from '../kafka/kafka-nodes.ts'
+import { WireClient } from '../kafka/wire-client.ts'
+import { WireProducer } from '../kafka/wire-producer.ts'
+import { readAll, subscribeAndLeave } from '../publisher.ts'
+import { RawClient } from '../raw-client.ts'
+import { ServerProcess, temporaryDirectory } from '../server-process.ts'
+
+async function run(...words: readonly string[]): Promise<void> {
+  const command = await ServerProcess.run(words)
+  assert.equal(await command.exited, 0, command.stderr)
+}
+
+async function backUp(context: TestContext, { httpPort }: ServerProcess, directory: string): Promise<string> {
+  const file = `${temporaryDirectory(context)}/backup`
+  await run('ctl', 'backup', file, '--set', `data_path=${directory}`, '--set', `http_port=${httpPort}`)
+  return file
+}
+
+async function restore(context: TestContext, file: string): Promise<string> {
+  const directory = temporaryDirectory(context)
+  await run('restore', file, '--set', `data_path=${directory}`)
+  return directory
+}
+
+/** Uses the packet ids from 1, and releases none. */
+async function publish({ port }: ServerProcess, clientId: string, topics: readonly string[], payload: string): Promise<void> {
+  const { client } = await RawClient.connectPatiently(port, clientId, { clean: false })
+  for (const [at, topic] of topics.entries()) {
+    client.send({ cmd: 'publish', topic, payload, qos: 2, dup: false, retain: false, messageId: at + 1 })
+    await client.next('pubrec')
+  }
+  await client.disconnect()
+}
+
+async function assertBacklog({ port }: ServerProcess, expected: readonly string[]): Promise<void> {
+  const received = await readAll(port, 'reader', (all) => all.length >= expected.length)
+  assert.deepEqual(received.map(({ topic, payload }) => `${topic} ${payload}`).sort(), expected)
+}
+
+test('QoS 2 packet ids that were unreleased in the backup carry new messages', async (context) => {
+  const config = '[[topic]]\nfilter = "load/rocksdb"\nstorage = "rocksdb"\n'
+  const topics = ['$delayed/1/load/delayed', 'load/rocksdb', 'load/segment']
+  const directory = temporaryDirectory(context)
+  const old = await ServerProcess.start({ directory, config, context })
+  await subscribeAndLeave(old.port, 'reader', 1)
+  await publish(old, 'sensor', topics, 'old')
+  const file = await backUp(context, old, directory)
+
+  const node = await ServerProcess.start({ directory: await restore(context, file), config, context })
+  await publish(node, 'sensor', topics, 'new')
+  await assertBacklog(
+    node,
+    ['delayed', 'rocksdb', 'segment'].flatMap((name) => [`load/${name} new`, `load/${name} old`]),
+  )
+})
+
+test('a Kafka producer id that was issued after the backup is not issued again', async (context) => {
+  const idFrom = async ({ kafkaPort }: { readonly kafkaPort: number }): Promise<number> => {
+    const producer = new WireProducer(await WireClient.connect(context, kafkaPort), 'orders')
+    assert.equal(await producer.init(), 0)
+    return producer.sender.producer
+  }
+  const directory = temporaryDirectory(context)
+  const old = await startKafkaNode(context, { directory })
+  const file = await backUp(context, old.process, directory)
+  assert.notEqual(await idFrom(old), await idFrom(await startKafkaNode(context, { directory: await restore(context, file) })))
+})
+
+/** The image of a cluster member whose `segment` logs are those of `older`, and whose metadata is that of `newer`. */
+async function* withLaggingLogs(older: string, newer: string): AsyncGenerator<Buffer> {
+  const writer = new BackupWriter()
+  for (const file of [older, newer]) {
+    const isMeta = file === newer
+    let isKept = false
+    for await (const { kind, bytes } of readBackup(readChunks(file))) {
+      if (kind === 'file') isKept = JSON.parse(String(bytes)).path.startsWith('wal/') === isMeta
+      if (kind === 'head' && !isMeta) yield writer.start({ ...JSON.parse(String(bytes)), clusterId: 'cluster' })
+      else if (kind === 'pairs') yield* writer.record(kind, encodePairs(decodePairs(bytes).filter(({ key }) => isMetaKey(key) === isMeta)))
+      else if (isKept || kind === 'contents') yield* writer.record(kind, bytes)
+    }
+  }
+  yield writer.end()
+}
+
+test("a subscription that is ahead of a follower's log skips no new message", async (context) => {
+  const directory = temporaryDirectory(context)
+  const old = await ServerProcess.start({ directory, context })
+  const older = await backUp(context, old, directory)
+  await publish(old, 'first', ['load/a'], 'not replicated')
+  await subscribeAndLeave(old.port, 'reader', 1)
+  const file = `${temporaryDirectory(context)}/lagging`
+  await writeFile(file, withLaggingLogs(older, await backUp(context, old, directory)))
+
+  const node = await ServerProcess.start({ directory: await restore(context, file), context })
+  await publish(node, 'second', ['load/a'], 'new')
+  await assertBacklog(node, ['load/a new'])
+})
+
+test('a collected backup has every message that is being dead-lettered from queue to queue', async (context) => {
+  const queues = Array.from({ length: 8 }, (_, at) => `ring${at}`)
+  const bodies = Array.from({ length: 200 }, (_, at) => `message ${at}`).sort()
+  const settings = ['meta.data_groups=1']
+  const { cluster, brokers } = await startAmqpSplit(context, { settings }, { founders: ['meta'], joiners: ['engine', 'engine'] })
+  const channel = await openChannel(await connectAmqp(brokers[0]))
+  for (const [at, queue] of queues.entries())
+    await channel.assertQueue(queue, { deadLetterExchange: '', deadLetterRoutingKey: `ring${(at + 1) % queues.length}` })
+  for (const [at, body] of bodies.entries()) channel.sendToQueue(`ring${at % queues.length}`, Buffer.from(body))
+  await channel.waitForConfirms()
+  await channel.prefetch(2)
+  let rejected = 0
+  for (const queue of queues)
+    await channel.consume(queue, (message) => {
+      if (message === null || rejected < 0) return
+      channel.reject(message, false)
+      rejected++
+    })
+  const files: string[] = []
+  while (files.length < 3) {
+    rejected = 0
+    await until(() => rejected > bodies.length)
+    files.push(await backUp(context, cluster.process(2), cluster.directoryOf(2)))
+  }
+  rejected = -1
+
+  for (const file of files) {
+    const reader = await openChannel(await connectAmqp(await startAmqpNode(context, { directory: await restore(context, file) })))
+    const received = new Set<string>()
+    for (const queue of queues) await reader.consume(queue, (message) => received.add(String(message?.content)), { noAck: true })
+    await eventually(() => assert.deepEqual([...received].sort(), bodies))
+  }
+})
