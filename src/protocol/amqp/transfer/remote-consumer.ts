@@ -55,6 +55,8 @@ export class RemoteConnection implements RemoteConsumer, SocketHandler, FrameHan
   #content: RemoteContent | undefined
   #unackedBytes = 0
   #isAskingDepth = false
+  /** Whether the previous answer showed no consumers. */
+  #wasUnused = false
 
   constructor(context: Pick<AmqpContext, 'ports' | 'config'>, remote: RemoteQueue, listener: RemoteListener) {
     const { clock, sources } = context.ports
@@ -219,7 +221,10 @@ export class RemoteConnection implements RemoteConsumer, SocketHandler, FrameHan
     this.#isAskingDepth = false
     this.#listener.onDepth(messageCount)
     if (this.#state !== 'waiting') return
-    if (consumerCount > 0 && this.#context.ports.clock.monotonic() - this.#startMs < PREDECESSOR_MS_MAX) return
+    // A quorum queue that is still recovering can report no consumers before it has requeued their messages, so one answer is not enough.
+    const isFree = consumerCount === 0 && this.#wasUnused
+    this.#wasUnused = consumerCount === 0
+    if (!isFree && this.#context.ports.clock.monotonic() - this.#startMs < PREDECESSOR_MS_MAX) return
     this.#state = 'consuming'
     const options = { consumerTag: '', noLocal: false, noAck: false, exclusive: false, nowait: false, arguments: EMPTY_TABLE }
     this.#frames.method(CHANNEL, { name: 'basic.consume', ticket: 0, queue: this.#remote.queue, ...options })
