@@ -118,24 +118,21 @@ test('a collected backup has every message that is being dead-lettered from queu
   await channel.waitForConfirms()
   await channel.prefetch(2)
   let rejected = 0
+  let isStopped = false
   for (const queue of queues)
     await channel.consume(queue, (message) => {
-      if (message === null || rejected < 0) return
+      if (message === null || isStopped) return
       channel.reject(message, false)
       rejected++
     })
-  const files: string[] = []
-  while (files.length < 3) {
-    rejected = 0
-    await until(() => rejected > bodies.length)
-    files.push(await backUp(context, cluster.process(2), cluster.directoryOf(2)))
-  }
-  rejected = -1
+  await until(() => rejected > bodies.length)
+  const file = await backUp(context, cluster.process(2), cluster.directoryOf(2))
+  const afterBackup = rejected
+  await until(() => rejected > afterBackup + bodies.length)
+  isStopped = true
 
-  for (const file of files) {
-    const reader = await openChannel(await connectAmqp(await startAmqpNode(context, { directory: await restore(context, file) })))
-    const received = new Set<string>()
-    for (const queue of queues) await reader.consume(queue, (message) => received.add(String(message?.content)), { noAck: true })
-    await eventually(() => assert.deepEqual([...received].sort(), bodies))
-  }
+  const reader = await openChannel(await connectAmqp(await startAmqpNode(context, { directory: await restore(context, file) })))
+  const received = new Set<string>()
+  for (const queue of queues) await reader.consume(queue, (message) => received.add(String(message?.content)), { noAck: true })
+  await eventually(() => assert.deepEqual([...received].sort(), bodies))
 })

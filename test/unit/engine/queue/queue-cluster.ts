@@ -99,6 +99,7 @@ class EventClock implements Clock {
 }
 
 export class QueueCluster {
+  readonly gates = new Map<number, WriteGate>()
   readonly clock = new EventClock()
   readonly entries: (RecordBatch | Buffer)[] = []
   readonly rows = new Map<string, KvPair>()
@@ -157,6 +158,8 @@ export class QueueCluster {
     this.#servers.get(node)?.stop()
     const logger: Logger = { log: (_level, text, fields) => this.lines.push(`${fields?.['queue']}: ${text}`), scope: () => logger }
     const duplex = (to: number, call: string, listener: DuplexListener): RpcDuplex => this.#connect(node, to, call, listener)
+    const gate = new WriteGate({ clock: this.clock, logger }, 'queues')
+    this.gates.set(node, gate)
     const deps: QueueServiceDeps & LeaderDeps = {
       ports: { clock: this.clock, logger, crash: assert.ifError },
       node,
@@ -171,7 +174,7 @@ export class QueueCluster {
           this.discarded += count
         },
       },
-      gate: new WriteGate({ clock: this.clock, logger }, 'queues'),
+      gate,
       tryReserve: () => !this.isDiskFull,
       isOverBudget: () => this.isOverBudget,
       leaderOf: (log) => (log === LOG ? this.leader : undefined),

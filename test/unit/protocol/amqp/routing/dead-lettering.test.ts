@@ -298,6 +298,20 @@ test('a rebuilt cluster forwards letters whose sequences the target has seen in 
   assert.deepEqual(await take(target), ['old', 'new'])
 })
 
+test('no letter moves while a backup pauses the leaders, and all do afterwards', async () => {
+  const { cluster, declare, publish, settle, take } = await setUp()
+  const target = await declare('target', {}, 'out')
+  await declare('delay', { 'x-message-ttl': 2000, 'x-dead-letter-exchange': EXCHANGE, 'x-dead-letter-routing-key': 'out' }, 'in')
+  await publish(...to('in', 'ab'))
+  const before = [...cluster.records]
+  for (const gate of cluster.gates.values()) await gate.pause('backup')
+  await settle(3)
+  assert.deepEqual(cluster.records, before)
+  for (const gate of cluster.gates.values()) gate.resume('backup')
+  await settle()
+  assert.deepEqual(await take(target), [...'ab'])
+})
+
 test("a move's batch that was stored late needs no capacity for its retry", async () => {
   const { cluster, topology, router, declare, settle, take } = await setUp()
   const target = await declare('target', bounded(2))
