@@ -6,15 +6,7 @@ export { storageRoutes } from './admin/storage-admin.ts'
 export { topicRoutes } from './admin/topics-admin.ts'
 export type { ArchiveReport } from './archive/archive-report.ts'
 export type { ArchiveOptions } from './archive/archiving.ts'
-export {
-  appendTimeOf,
-  isNodeRow,
-  isQueueRow,
-  isTransactionRow,
-  packetIdReleases,
-  rewindRetainedMark,
-  withoutNodes,
-} from './archive/restore/copied-log.ts'
+export { appendTimeOf, isNodeRow, isQueueRow, isTransactionRow, rewindRetainedMark, withoutNodes } from './archive/restore/copied-log.ts'
 export { logTablePairs, SnapshotLogs } from './archive/restore/log-tables.ts'
 export { continuesPacks, type PackLoss, type PacksFound, searchPacks } from './archive/restore/pack-search.ts'
 export { RESTORED_INDEX, RestoredLog } from './archive/restore/restored-log.ts'

@@ -40,7 +40,6 @@ export {
   RestoredItem,
   RestoredMeta,
   RestoredTable,
-  receiptsOfMetaGroup,
   skipSessionEpochs,
   tenantOfItem,
 } from './meta-snapshot.ts'

@@ -6,6 +6,7 @@ import type { Kv, KvPair, KvRange } from '#base/port/kv'
 import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
 import type { StorageType } from '#contract/client/engine-client'
 import { PRODUCER_IDS_SKIPPED } from '#contract/record/packed-record'
+import { EPOCHS_SKIPPED } from '#contract/record/session'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { decodeApplied } from './codec/applied-codec.ts'
 import { decodeCount, encodeCount } from './codec/count-codec.ts'
@@ -33,19 +34,15 @@ export interface FirstGroups {
 
 /** Key of the next unassigned Kafka producer id. */
 const PRODUCER_IDS = Buffer.from('kafka-producer-ids')
-/** More sessions than a data group can have opened between the copies of two groups. */
-const EPOCHS_SKIPPED = 2 ** 32
 
 const APPLIED_TABLE = new GroupKeys(0).applied[GROUP_PREFIX_BYTES]
+/** An archive has no QoS 2 packet ids of the logs, so those of delayed messages are dropped too. */
 const RECEIPT_TABLE = new GroupKeys(0).delayedReceipts().gte[GROUP_PREFIX_BYTES]
 const CATALOGUE_TABLE = new GroupKeys(0).catalogueLogs().gte[GROUP_PREFIX_BYTES]
 
 const tableOf = (key: Buffer): number | undefined => (key[0] === META_RANGE.gte[0] ? key[GROUP_PREFIX_BYTES] : undefined)
 
 export const keysOfMetaGroup = (group: number): KvRange => new GroupKeys(group).all()
-
-/** The keys of the QoS 2 packet ids of delayed messages. */
-export const receiptsOfMetaGroup = (group: number): KvRange => new GroupKeys(group).delayedReceipts()
 
 /** Undefined unless the pair holds the applied index of a meta group. */
 export const metaIndexOf = ({ key, value }: KvPair): number | undefined =>

@@ -48,6 +48,9 @@ export interface Will {
   readonly author?: WillAuthor | undefined
 }
 
+/** A restore skips this many epochs: more sessions than a data group can have opened between the copies of two groups. */
+export const EPOCHS_SKIPPED = 2 ** 32
+
 export const PACKET_ID_MAX = 0xffff
 /** Above all packet ids, so that a will message never collides with a publish of its session. */
 const WILL_SEQUENCE = 0x10000

@@ -1,19 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// Adapts a restored log, which may have been copied later than the metadata (D-1051) and is older than the state of its clients.
+// Adapts a log that was copied later than the metadata with which it is restored (D-1051).
 
 import { readUint64 } from '#base/binary/bytes'
-import { slicesOf } from '#base/collection/slices'
 import type { Kv } from '#base/port/kv'
 import type { LogId } from '#contract/client/engine-client'
-import { RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { PACKET_ID_MAX } from '#contract/record/session'
+import { RecordBatch } from '#contract/record/record-batch'
 import type { Entry } from '#raft'
 import { batchBytesOf } from '../../log/append/append-number.ts'
 import { decodeControl, isBatch } from '../../log/state/control-record.ts'
 import { QueueTable } from '../../log/state/queue-table.ts'
 import { ReplicaModeTable } from '../../log/state/replica-mode-table.ts'
-import { encodeRelease, type Release, SequenceTable } from '../../log/state/sequence-table.ts'
-import type { PublisherSequence } from '../../log/state/stored-sequences.ts'
 import { WriterTable } from '../../log/state/writer-table.ts'
 import { encodeState, kindOfKey, PREFIX_BYTES } from '../../log/store/key-layout.ts'
 import { StoredLog } from '../../log/store/stored-log.ts'
@@ -25,9 +21,6 @@ import { TransactionTable } from '../../log/transaction/transaction-table.ts'
  */
 const NODE_TABLES = [WriterTable, ReplicaModeTable]
 
-const ALL_STRIPES = 0xffff_ffff
-const RELEASES_PER_ENTRY = 10_000
-
 export const isNodeRow = (key: Buffer): boolean => NODE_TABLES.some(({ keyKind }) => kindOfKey(key) === keyKind)
 
 /** Only a log that has had transactions has such rows. */
@@ -35,28 +28,6 @@ export const isTransactionRow = (key: Buffer): boolean => kindOfKey(key) === Tra
 
 /** Uid 0 has the rows that outlive the log's last queue. */
 export const isQueueRow = (key: Buffer): boolean => kindOfKey(key) === QueueTable.keyKind && readUint64(key, PREFIX_BYTES) !== 0
-
-/** The commands that release every MQTT packet id in a log's stored state and in the entries after it. */
-export async function packetIdReleases(
-  kv: Kv,
-  log: LogId,
-  entriesAfter: (applied: number) => AsyncIterable<readonly Entry[]>,
-): Promise<readonly Buffer[]> {
-  const stored = new StoredLog(log, kv, false)
-  const releases = new Map<string, Release>()
-  const add = ({ publisher, sequence }: PublisherSequence): void => {
-    if (sequence > 0 && sequence <= PACKET_ID_MAX)
-      releases.set(`${publisher}/${sequence}`, { publisher, sequence, epoch: 0, through: ALL_STRIPES })
-  }
-  for (const row of await stored.rowsOf(new SequenceTable(log, { isStored: false }))) if ('sequence' in row) add(row)
-  const cursor = new RecordCursor()
-  for await (const entries of entriesAfter((await stored.state())?.appliedIndex ?? 0))
-    for (const { kind, data } of entries) {
-      const batch = kind === 'normal' && isBatch(data) ? RecordBatch.parse(batchBytesOf(data)) : undefined
-      if (batch?.hasSequences) for (cursor.reset(batch); cursor.next(); ) add(cursor)
-    }
-  return Array.from(slicesOf([...releases.values()], RELEASES_PER_ENTRY), encodeRelease)
-}
 
 /** Removes all mention of nodes from an entry, because replicas that join later replay it. */
 export function withoutNodes(entry: Entry): Entry {

@@ -8,12 +8,13 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Access, ClientScope } from '#broker'
 import type { LogPosition } from '#contract/client/engine-client'
 import type { OpenedSession } from '#contract/client/meta-client'
-import { type Cursor, PACKET_ID_MAX, type Subscription } from '#contract/record/session'
+import { type Cursor, EPOCHS_SKIPPED, PACKET_ID_MAX, type Subscription } from '#contract/record/session'
 import { DELAYED_LOG, isShared, MatchingLogs } from '#messaging'
 import type { MqttContext } from '../context.ts'
 import { isMemoryLog, type MemoryState } from '../memory/memory-state.ts'
 import { withoutFeed } from '../retained/retained-feed.ts'
 import type { Link } from '../session/link.ts'
+import { releaseInLog } from '../session/publish-acks.ts'
 import { SessionCore } from '../session/session-core.ts'
 import { prepareAutomatic } from '../subscribe/automatic-subscriptions.ts'
 import { activateSubscriptions, feedFor } from '../subscribe/subscribe.ts'
@@ -38,6 +39,7 @@ export async function resumeSession(
     if (present) {
       await restoreSubscriptions(session, own, cursors, concerned, state?.isPortable === true)
       await restoreReleases(session)
+      if (previous !== undefined && opened.session.epoch - previous.epoch >= EPOCHS_SKIPPED) await releaseFromBackup(session)
       for (const { packetId, log } of state?.unreleased ?? []) session.releases.restore(packetId, log)
     } else if (previous !== undefined) {
       context.shares.ended([previous.uid])
@@ -118,6 +120,15 @@ async function restoreReleases({ context, uid, releases }: SessionCore): Promise
     releases.isIncomplete = true
   }
   for (const packetId of await context.delayed.unreleased(uid)) releases.restore(packetId, DELAYED_LOG)
+}
+
+/** On the first connection after a restore. The client may have completed these exchanges since the backup, and use their ids again. */
+async function releaseFromBackup(session: SessionCore): Promise<void> {
+  const releasing = Array.from(session.releases.entries(), async ([packetId, release]) => {
+    await releaseInLog(session, packetId, release.log)
+    release.isFromBackup = true
+  })
+  await Promise.all(releasing)
 }
 
 /** Returns the stored subscriptions that the ACL still allows, and deletes the others. */

@@ -135,9 +135,13 @@ function refuseFeature(session: SessionCore, { qos }: PublishView): number {
 }
 
 /** Returns false if the QoS 2 message is new. */
-function acknowledgeDuplicate(session: SessionCore, { packetId, payloadStart, payloadEnd }: PublishView): boolean {
+function acknowledgeDuplicate(session: SessionCore, { packetId, dup, payloadStart, payloadEnd }: PublishView): boolean {
   const release = session.releases.get(packetId)
   if (release === undefined) return false
+  if (release.isFromBackup && !dup) {
+    session.releases.end(packetId)
+    return false
+  }
   session.context.metrics.messagesReceived.add(2, payloadEnd - payloadStart)
   const tag = session.inbound.push(packetId, PACKET.pubrec)
   if (release.stored) {

@@ -68,18 +68,24 @@ export function drainInbound(session: PublishingSession): void {
   }
 }
 
+export const releaseInLog = (
+  { context, uid, publishEpoch }: PublishingSession,
+  packetId: number,
+  log: LogId | undefined,
+): Promise<unknown> =>
+  log === DELAYED_LOG ? context.delayed.release(uid, packetId) : context.store.release(uid, packetId, log, publishEpoch)
+
 /**
  * Completes a PUBREL. PUBCOMP is sent only after the log has released the packet id, or the next message with that id would count as a
  * duplicate. While a log that may hold the id is unavailable, only this PUBCOMP waits: a disconnect would stop the client's other topics.
  */
 export async function settleRelease(session: PublishingSession, packetId: number, log: LogId | undefined): Promise<void> {
-  const { context, uid, releases } = session
+  const { context, releases } = session
   const release = releases.get(packetId)
   if (release?.isRetrying) return
   for (let isFirst = true; ; isFirst = false) {
     try {
-      if (log === DELAYED_LOG) await context.delayed.release(uid, packetId)
-      else await context.store.release(uid, packetId, log, session.publishEpoch)
+      await releaseInLog(session, packetId, log)
       releases.end(packetId)
       session.link.sendAck(PACKET.pubcomp, packetId, REASON.success)
       return

@@ -15,6 +15,8 @@ export interface InboundRelease {
   releasing: boolean
   /** The release waits for an unavailable log, so a repeated PUBREL starts no second one. */
   isRetrying?: true
+  /** The log has released the id, and only a PUBLISH with the DUP flag repeats its message (D-2505). */
+  isFromBackup?: true
   /** Inbound window tags of duplicates that arrived before the original was stored. Each gets a PUBREC. */
   readonly duplicateTags: number[]
 }
