@@ -148,7 +148,10 @@ test('data_path outlives the node and its ports, and invalid options are reporte
   await assert.rejects(startNode({ config: 'config.toml' as never }), /config must be an object/)
   await first.stop()
   const second = await start(context, { config })
-  assert.equal(await ROUND_TRIPS.mqtt(second.ports, 'kept'), 'retained')
+  const client = await connect(context, second.ports)
+  const received: string[] = []
+  await client.on('message', (_topic, payload) => received.push(String(payload))).subscribeAsync('kept')
+  assert.equal(await until(() => received[0] ?? false), 'retained')
   await second.stop()
 })
 
