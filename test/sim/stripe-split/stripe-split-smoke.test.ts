@@ -11,3 +11,7 @@ for (const [name, seed] of Object.entries(SEEDS))
     const probes = await new StripeSplitSimulation({ seed }).run()
     assert.ok(probes.has(`run.${name}`) && probes.has('stripe-split.routed'))
   })
+
+it('a node whose slow disk outlasts the faults serves the final readers afterwards', async () => {
+  assert.ok((await new StripeSplitSimulation({ seed: 607_974_075 }).run()).has('stripe-split.routed'))
+})

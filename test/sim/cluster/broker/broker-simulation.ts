@@ -140,6 +140,9 @@ export class BrokerSimulation {
     await this.#allServe()
     const end = new FinalChecks(world, this.#network, this.#oracle, this.#clientPool)
     await end.awaitDeliveries()
+    // A slow disk's last operation can outlast the faults, and its node refuses clients meanwhile.
+    const unready = (): readonly string[] => this.#cluster.servers().flatMap((node) => node.unready)
+    if (unready().length > 0) await this.#until('all brokers are ready', () => unready().length === 0, unready)
     const reader = world.random.stream('reader')
     const anyPort = (): number => portOf(reader.pick(this.#cluster.servers()).id)
     await end.checkKept(anyPort(), anyPort())
