@@ -15,7 +15,7 @@ const read = (name: string): string => readFileSync(new URL(`../../../../deploy/
 const objects = <T>(name: string): readonly T[] => parseAllDocuments(read(name)).map((document) => document.toJS() as T)
 
 test('three pods form a cluster although their DNS names appear late and still have stale addresses', async (context) => {
-  const [nodes] = objects<StatefulSet>('nodes.yaml') as [StatefulSet]
+  const nodes = objects<StatefulSet>('nodes.yaml').find(({ kind }) => kind === 'StatefulSet') ?? assert.fail()
   const links = serviceLinks(objects<Service>('services.yaml'))
   const environments = [0, 1, 2].map((index) => ({ ...IMAGE_ENVIRONMENT, ...links, ...environmentOf(nodes, index) }))
   const names = environments.map((environment) => (environment as Readonly<Record<string, string>>)['ROBUSTMQ_NODE_IP'] as string)
