@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+// The data of earlier formats after a clean stop, on a cluster that is upgraded all at once.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { PROGRAM_VERSION } from '#meta'
+import { eventually } from '../eventually.ts'
+import { MetaCluster } from '../meta-cluster.ts'
+import { RELEASED_COMMITS } from './commits.ts'
+import { buildReleased } from './program.ts'
+import { SETTINGS, statesOf } from './release-states.ts'
+import { topicTables } from './stored-states.ts'
+
+async function upgradeAllAtOnce(cluster: MetaCluster): Promise<void> {
+  // Node 1 has the clients. Without a quorum it could not close their sessions, and would exit without saving its chart history.
+  assert.equal(await cluster.process(1).stop(), 0)
+  await Promise.all(cluster.nodes.slice(1).map((node) => cluster.process(node).stop()))
+  await Promise.all(cluster.nodes.map(async (node) => (await cluster.spawn(node)).untilReady()))
+  await eventually(async () => assert.equal((await cluster.admin(1).members()).clusterVersion, PROGRAM_VERSION))
+}
+
+for (const release of RELEASED_COMMITS) {
+  const { commit, hasKafka = false } = release
+  test(`a cluster of the released ${commit.slice(0, 7)} keeps its data when it is upgraded all at once`, async (context) => {
+    const { executable } = buildReleased(commit)
+    // The first release, which also lacks Kafka, replicates only metadata.
+    const { states, settings } = hasKafka ? await statesOf(context, release, 'stopped') : { states: [], settings: [] }
+    const settingsOf = (node: number) => (hasKafka ? ['roles=meta,broker,engine', ...(node === 1 ? settings : SETTINGS)] : [])
+    const cluster = await MetaCluster.start(context, { executable, settingsOf, config: topicTables() })
+    for (const state of states) await state.write(cluster.process(1))
+
+    await upgradeAllAtOnce(cluster)
+
+    for (const state of states) await context.test(state.what, () => state.read(cluster.process(1)))
+  })
+}
