@@ -147,7 +147,7 @@ test('an operator finds topics, watches and limits moves, and drains and removes
     assert.ok(first.every(({ source }) => source === 3))
     await adminCall(api, 'PATCH', '/config', { values: { 'engine.move_rate': '1MiB' } })
     const [status, listed] = await Promise.all([cluster.mustCtl('status'), ctlAt(api, 'groups moves')])
-    assert.match(status, /^3 +\S+ +up .* meta,broker,engine +[0-9a-f]{10} +by operator$/m)
+    assert.match(status, /^3 +\S+ +up .* meta,broker,engine +[\d.]+ +\S+ +[0-9a-f]{10} +by operator$/m)
     assert.match(status, /^\d+ +3 +4 +copying +[\d.]+ \w+ +[\d.]+ MiB +[\d.]+ \w+\/s +\d/m)
     assert.match(listed, /^ *\d+ +3 +4 +copying /m)
 
