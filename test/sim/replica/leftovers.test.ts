@@ -48,6 +48,8 @@ for (const moment of ['at its start', 'while it runs'] as const)
     await run.finish('the replicas return', returning)
 
     await run.until('the node serves', () => node.serving)
+    // A drain does not wait for a successor that is down.
+    await run.finish('the remaining replicas return', moveReplicas(other, node))
     assert.deepEqual([...hosted()].sort(), [...groups].sort())
     assert.ok(probe.counts().has('raft.replica.leftover'))
     await cluster.produceToAll([node])
