@@ -16,6 +16,8 @@ const SEEDS = [
   27,
   // A subscriber of '#' resumes during the outage with external messages in flight, which must not hold back local ones.
   12326391,
+  // A new subscription's retained message must not overtake a postponed one of its topic.
+  607974042,
 ]
 const PATHS = ['pinned', 'late-pointer', 'released', 'closed', 'unpinned', 'swept'].map((path) => `engine.intake.${path}`)
 

@@ -232,7 +232,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     if (subscription.noLocal && publisher === this.uid) return true
     if (!this.access.mayReceive(value.topic, subscription.qos)) return true
     const qos = Math.min(subscription.qos, stored)
-    if (!this.link.isBelowHighWater || (qos > 0 && (this.outbound.full || this.#resends?.pending === true))) return false
+    if (!this.link.isBelowHighWater || (qos > 0 && (this.outbound.full || this.#resends?.blocks(value.log) === true))) return false
     const packetId = qos === 0 ? 0 : this.outbound.push(value.log, value.position, qos as 1 | 2, 0, true)
     const identifiers = subscription.identifier === 0 ? NO_IDENTIFIERS : [subscription.identifier]
     if (!this.#sendRetained(value, qos, packetId, identifiers) && qos > 0) this.outbound.finish(packetId)
