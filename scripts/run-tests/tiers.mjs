@@ -105,6 +105,7 @@ export const DETERMINISTIC = [
 
 /** Files that run alone: they measure memory, or keep eight nodes busy. */
 export const EXCLUSIVE = [
+  'cluster/amqp/client-kills',
   'cluster/clients/memory',
   'cluster/clients/slow-subscribers',
   'cluster/install/compose-split',
