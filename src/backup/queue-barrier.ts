@@ -24,7 +24,7 @@ type Calls = {
 const REPLY_MS = 2_000
 
 export class QueueBarrier implements TransactionBarrier {
-  /** Those of all nodes, as of the last pause. */
+  /** The logs with RocketMQ or share groups, as all nodes reported them at the last pause. */
   leasedLogs: ReadonlySet<LogId> = new Set()
   readonly #random: Random
   readonly #transactions: TransactionBarrier
