@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { generate } from 'mqtt-packet'
 import { Bystander } from '../bystander.ts'
 import { GarbageCollection, metric, residentKiB, untilMetric } from '../process-figures.ts'
@@ -172,6 +173,8 @@ test('a subscriber that never reads and keeps reconnecting does not block publis
     while (flooding) {
       await publisher.sendAndFlush(burst('flood/0', 0, 0))
       bursts++
+      // Writes that complete at once would keep this process from reading the other clients' sockets.
+      await setImmediate()
     }
     return bursts
   })()
