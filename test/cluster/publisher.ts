@@ -27,6 +27,8 @@ const FILLING = createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16)
 export class Publisher {
   readonly name: string
   readonly acknowledged = new Set<number>()
+  /** The sequences that were sent again after a reconnect. */
+  readonly resent = new Set<number>()
   /** When set, in-flight messages are completed and no new ones are sent. */
   stopping = false
   sent = 0
@@ -101,6 +103,7 @@ export class Publisher {
 
   #send(messageId: number, sequence: number, dup: boolean): void {
     const { qos, payloadBytes = 0, topicOf } = this.#options
+    if (dup) this.resent.add(sequence)
     const name = `${this.name}:${sequence}.`
     const from = (sequence * 997) % (FILLING_BYTES - payloadBytes)
     const payload =
@@ -220,7 +223,9 @@ export function assertDelivery(
     assert.ok(publisher !== undefined && sequence >= 1 && sequence <= publisher.sent, `nothing that was never sent: ${text}`)
     assert.equal(topic, `load/${name}`)
     const already = seen.get(name) as Set<number>
-    if (already.has(sequence)) {
+    const [oldestKept = 0] = already
+    // Retention can remove the first copy of a resent message, and keep later first copies.
+    if (already.has(sequence) || (oldestRemoved && sequence < oldestKept && publisher.resent.has(sequence))) {
       assert.equal(qos, 1, `QoS 2 came twice: ${name}:${sequence}`)
       continue
     }
