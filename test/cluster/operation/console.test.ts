@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The console in a real browser against three nodes: every page with real data, operator actions and the API reference.
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -11,7 +12,7 @@ import { ConnectorApi } from '../connector-api.ts'
 import { logIn as fillLogin, launchChromium, openPage, untilCarried } from '../console-browser.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
-import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
+import { EXECUTABLE, freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 const PASSWORD = 'correct horse'
 const MARKUP = '<img src=x onerror=alert(1)>'
@@ -62,6 +63,15 @@ describe('the console', () => {
     await page.getByLabel('Password').waitFor()
     await page.reload()
     await page.getByLabel('Password').waitFor()
+  })
+
+  it('shows the commit of every node', async (context) => {
+    const version = execFileSync(process.execPath, [EXECUTABLE, '--version', '--verbose'], { encoding: 'utf8' })
+    const commit = /^commit (.+)$/m.exec(version)?.[1] ?? assert.fail(version)
+    const page = await open(context, '/')
+    await logIn(page)
+    await page.getByRole('definition').filter({ hasText: commit }).first().waitFor()
+    await page.getByText(`Commit ${commit}`, { exact: true }).nth(2).waitFor()
   })
 
   it('shows the message rate', async (context) => {
