@@ -33,3 +33,6 @@ it('a seed with Kafka clients gives the same run twice', async () => {
   await second.run()
   assert.equal(first.world.trace.hash(), second.world.trace.hash())
 })
+
+it('a stopping broker answers ListOffsets for every partition', () =>
+  assert.doesNotReject(new SharedKafkaSimulation({ seed: 607974015 }).run()))

@@ -100,11 +100,12 @@ export class OffsetService {
       const partitions: Outcome[] = []
       for (const one of byTopic[at] ?? []) {
         if (++answered % SLICE_ITEMS === 0) await this.#deps.share.enter()
-        if (caller.isClosed) break
+        // A stopping node still sends the response, which must cover every partition.
+        const error = caller.isClosed ? KAFKA_ERROR.notLeaderOrFollower : failure
         const found =
           'error' in one
             ? one.error
-            : (failure ?? (await find(one.topic, one.partition).catch((error: unknown) => codeOfFailure(error, caller))))
+            : (error ?? (await find(one.topic, one.partition).catch((cause: unknown) => codeOfFailure(cause, caller))))
         partitions.push({ index: one.index, ...(typeof found === 'number' ? { error: found } : { error: KAFKA_ERROR.none, ...found }) })
       }
       topics.push({ name, partitions })
