@@ -9,6 +9,8 @@ import type { BrokerProgram } from '../cluster/broker/broker-program.ts'
 import { SimFailure, type World } from '../world/world.ts'
 
 const POLL_MS = 100
+/** A node that lost a replica while it was down serves before it has marked the replica for deletion. */
+const MARK_MS_MAX = 2_000
 
 class LeftoverViolation extends SimFailure {
   readonly checker = 'leftover'
@@ -21,6 +23,8 @@ export class LeftoverChecker {
   readonly #nodes: () => readonly BrokerNode[]
   /** By node: the groups that it has hosted, and whether it does now. */
   readonly #hosted = new Map<number, Map<number, boolean>>()
+  /** When each process began to serve, and the groups that only its predecessor has hosted. */
+  readonly #starts = new WeakMap<BrokerProgram, { readonly atMs: number; readonly inherited: Set<number> }>()
 
   constructor(world: World, nodes: () => readonly BrokerNode[]) {
     this.#world = world
@@ -39,13 +43,17 @@ export class LeftoverChecker {
     const hosted = this.#hosted.get(node.id) ?? new Map<number, boolean>()
     this.#hosted.set(node.id, hosted)
     const { replicas } = program.host
+    const { nowMs } = this.#world
+    const start = this.#starts.get(program) ?? { atMs: nowMs, inherited: new Set([...hosted.keys()].filter((group) => hosted.get(group))) }
+    this.#starts.set(program, start)
     for (const group of replicas.keys()) {
+      start.inherited.delete(group)
       const name = `returned ${kindOf(group, program)}`
       if (hosted.get(group) === false) this.counts.set(name, (this.counts.get(name) ?? 0) + 1)
       hosted.set(group, true)
     }
     for (const group of hosted.keys()) {
-      if (replicas.has(group)) continue
+      if (replicas.has(group) || (start.inherited.has(group) && nowMs < start.atMs + MARK_MS_MAX)) continue
       hosted.set(group, false)
       const key = group < GROUP.log ? new GroupKeys(group).applied : new LogKeys(group - GROUP.log).state
       if (node.stored.get(key.toString('latin1')) !== undefined && !isDropping(node, group))

@@ -22,3 +22,6 @@ it('replicas of every kind leave and return while nodes die, and no state outliv
   const missing = ['stripe', 'partition', 'queue log', 'meta group'].filter((kind) => !reached.has(`returned ${kind}`))
   assert.deepEqual(missing, [])
 })
+
+it('a node deletes a replica that moved away while it was down', () =>
+  assert.doesNotReject(new ReturnSimulation({ seed: 607974071 }).run()))
