@@ -75,6 +75,8 @@ export class QueueLedger {
   /** A purge without a response may take effect at any later time. */
   readonly #purges: { readonly sentAt: number; doneAt: number }[] = []
   readonly #deliveryLimit: number | undefined
+  /** When grants were revoked, unless they have explained a late delivery. */
+  readonly #revocations: number[] = []
   #time = 0
 
   constructor(deliveryLimit: number | undefined) {
@@ -111,6 +113,11 @@ export class QueueLedger {
     return { name, queue, isAlone, openedAt: this.now(), flows: new Map(), isClean: false }
   }
 
+  /** A message whose grant never reached its broker returns to the queue undelivered. Other consumers may have got later ones meanwhile. */
+  onGrantRevoked(): void {
+    this.#revocations.push(this.now())
+  }
+
   receive(session: Session, content: Content, isRedelivered: boolean): Delivery {
     const message = this.#messages[Number(content.body.toString('latin1', 0, ID_DIGITS))]
     if (message === undefined || !isIntact(message, session.queue, content))
@@ -122,8 +129,10 @@ export class QueueLedger {
     if (!isRedelivered && deliveries.some((other) => other.session.queue === session.queue && !other.isRedelivered))
       throw violation('duplicate', message, `had a second first delivery, to ${session.name}`)
     if (session.queue !== 'dead' && (!isRedelivered || session.isAlone)) {
-      if (id < (session.flows.get(flow) ?? 0)) throw violation('order', message, `reached ${session.name} after ${session.flows.get(flow)}`)
-      session.flows.set(flow, id)
+      const last = session.flows.get(flow) ?? 0
+      if (id >= last) session.flows.set(flow, id)
+      else if (session.isAlone || (this.#revocations.pop() ?? 0) < session.openedAt)
+        throw violation('order', message, `reached ${session.name} after ${last}`)
     }
     if (message.queue === 'purged' && this.#purges.some(({ sentAt, doneAt }) => sentAt > message.confirmedAt && doneAt < NEVER))
       throw violation('settled', message, 'was delivered after a purge')

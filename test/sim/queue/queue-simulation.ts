@@ -50,6 +50,9 @@ export class QueueSimulation {
     this.#cluster = new BrokerCluster(world, cluster, network, this.log, this.#probe)
     this.#run = new WorkloadRun(this.#cluster, this.#random, () => this.#describe())
     this.#ledger = new QueueLedger(deliveryLimit)
+    this.#probe.watch((name) => {
+      if (name === 'engine.queue.grant-revoked' && !this.configuration.hasSingleActiveConsumer) this.#ledger.onGrantRevoked()
+    })
     this.#clients = new QueueClients(this.#cluster, network, this.configuration, this.#ledger)
   }
 

@@ -39,10 +39,11 @@ export interface StepOutput extends RangeOutput {
   readonly peeks: { readonly client: ClientEndpoint; readonly operation: OperationOf<'peek' | 'peekDeadLetters'> }[]
 }
 
-/** Called each time that a limit acts, which can be once per message. */
-export interface LimitListener {
+/** Called each time that a limit acts or a grant is revoked, which can be once per message. */
+export interface DispatchListener {
   onLimit(limit: QueueLimit, queue: Queue): void
   onSessionTimeout(node: number): void
+  onGrantRevoked(): void
 }
 
 interface Wakeup {
@@ -67,7 +68,7 @@ const emptyOutput = (): StepOutput => ({
 
 export class Dispatcher {
   readonly #log: LogState
-  readonly #listener: LimitListener
+  readonly #listener: DispatchListener
   readonly #queues = new Map<number, QueueDispatcher>()
   /** Undefined in a queue log. */
   readonly #ranges: RangeQueues | undefined
@@ -87,7 +88,7 @@ export class Dispatcher {
     end: Position,
     { nowMs, hold }: StepTime,
     limits: QueueLimits,
-    listener: LimitListener,
+    listener: DispatchListener,
     { source, countsHeaders }: { readonly source: RecordSource | undefined; readonly countsHeaders: boolean },
   ) {
     this.#listener = listener
@@ -460,5 +461,6 @@ export class Dispatcher {
   #endLease(holder: Holder, message: Message, settlement: Settlement | 'revoke'): void {
     holder.leases.delete(message)
     this.#touch(message.queue.uid)?.queue.settle(message, settlement)
+    if (settlement === 'revoke') this.#listener.onGrantRevoked()
   }
 }

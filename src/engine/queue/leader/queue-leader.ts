@@ -13,7 +13,7 @@ import type { Ports } from '#base/port/ports'
 import type { LogId } from '#contract/client/engine-client'
 import type { QueueId, QueueOwner, QueueSettings, QueueStats } from '#contract/client/queue-client'
 import { DEFAULT_TENANT } from '#contract/record/tenant'
-import { Dispatcher, type LimitListener, type StepOutput, TICK_MS } from '../core/dispatcher.ts'
+import { Dispatcher, type DispatchListener, type StepOutput, TICK_MS } from '../core/dispatcher.ts'
 import type { QueueLimit, QueueLimits } from '../core/limits.ts'
 import type { Queue, StepTime } from '../core/queue.ts'
 import type { Task, TaskOutcome } from '../core/queue-dispatcher.ts'
@@ -29,7 +29,7 @@ const ENTRY_BYTES = 2 * 1024 * 1024
 const WARNING_INTERVAL_MS = 10_000
 
 export interface LeaderDeps {
-  readonly ports: Pick<Ports, 'clock' | 'logger' | 'crash'>
+  readonly ports: Pick<Ports, 'clock' | 'logger' | 'crash' | 'probe'>
   readonly node: NodeId
   /** Increases with every start of this node. Undefined on a standalone node, where no session outlives the leader. */
   readonly boot: number | undefined
@@ -87,9 +87,10 @@ export class QueueLeader {
       tryReserve: (bytes) => deps.tryReserve(log.id, bytes),
       isStopped: () => this.#state === 'stopped',
     })
-    const listener: LimitListener = {
+    const listener: DispatchListener = {
       onLimit: (limit, queue) => this.#onLimit(limit, queue),
       onSessionTimeout: (node) => this.#limitLog.log('session', node, { log: log.id, node }),
+      onGrantRevoked: () => deps.ports.probe.reached('engine.queue.grant-revoked'),
     }
     const options = { source: log.source, countsHeaders: (log.tenant ?? DEFAULT_TENANT) !== DEFAULT_TENANT }
     this.#dispatcher = new Dispatcher(log.table, log.end, stepTimeOf(deps.ports.clock), deps.limits, listener, options)

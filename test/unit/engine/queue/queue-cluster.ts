@@ -161,7 +161,7 @@ export class QueueCluster {
     const gate = new WriteGate({ clock: this.clock, logger }, 'queues')
     this.gates.set(node, gate)
     const deps: QueueServiceDeps & LeaderDeps = {
-      ports: { clock: this.clock, logger, crash: assert.ifError },
+      ports: { clock: this.clock, logger, crash: assert.ifError, probe: { reached: () => {}, fault: () => false } },
       node,
       boot: ++this.#boots,
       limits: this.#limits,
