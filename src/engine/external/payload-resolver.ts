@@ -5,6 +5,7 @@ import { Semaphore } from '#base/async/semaphore'
 import { untilAborted } from '#base/async/until-aborted'
 import { crc32c } from '#base/binary/crc32c'
 import { groupBy } from '#base/collection/group-by'
+import { IdleKeys } from '#base/collection/idle-keys'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Counter } from '#base/port/metrics'
@@ -49,6 +50,7 @@ export class PayloadResolver implements Payloads {
   readonly #stores: Stores
   /** By `keyOf` the object. */
   readonly #cache: Lru<string, Extents>
+  readonly #idle: IdleKeys<string>
   /** By archive id. */
   readonly #lanes = new Map<number, Lane>()
   readonly #calls = new Set<AbortController>()
@@ -60,7 +62,8 @@ export class PayloadResolver implements Payloads {
     const { metrics } = ports
     this.#ports = ports
     this.#stores = stores
-    this.#cache = new Lru(cacheBytesMax, (extents) => extents.reduce((sum, { bytes }) => sum + bytes.length + EXTENT_OVERHEAD_BYTES, 0))
+    this.#cache = new Lru(cacheBytesMax, sizeOf, (_, key) => this.#idle.forget(key))
+    this.#idle = new IdleKeys(ports.clock, (key) => this.#cache.delete(key))
     this.#requests = metrics.counter('robustmq_external_reads_total', 'Ranges read from intake objects.')
     this.#readBytes = metrics.counter('robustmq_external_read_bytes_total', 'Bytes read from intake objects.')
     metrics.gauge('robustmq_external_cache_bytes', 'Memory of the cached payloads of external topics.', () => this.#cache.weight)
@@ -68,7 +71,7 @@ export class PayloadResolver implements Payloads {
 
   /** Caches an object that this node has uploaded. `bytes` must not change afterwards. */
   remember(object: IntakeObject, bytes: Buffer): void {
-    this.#cache.set(keyOf(object.archive, intakeNameOf(object)), [{ offset: 0, bytes }])
+    this.#keep(keyOf(object.archive, intakeNameOf(object)), [{ offset: 0, bytes }])
   }
 
   cached(batch: RecordBatch): RecordBatch | undefined {
@@ -99,6 +102,17 @@ export class PayloadResolver implements Payloads {
     for (const call of this.#calls) call.abort(stopping())
   }
 
+  #keep(key: string, extents: Extents): void {
+    this.#idle.touch(key)
+    this.#cache.set(key, extents)
+  }
+
+  #extentsOf(key: string): Extents {
+    const extents = this.#cache.get(key)
+    if (extents !== undefined) this.#idle.touch(key)
+    return extents ?? []
+  }
+
   /** Has the payloads of the runs that are cached. */
   #runsOf(batch: RecordBatch): readonly Run[] {
     const runs: Run[] = []
@@ -109,7 +123,7 @@ export class PayloadResolver implements Payloads {
       else runs.push({ archive: object.archive, name: intakeNameOf(object), pointers: [pointer], payloads: undefined })
       last = object
     }
-    for (const run of runs) run.payloads = this.#payloadsIn(this.#cache.get(keyOf(run.archive, run.name)) ?? [], run)
+    for (const run of runs) run.payloads = this.#payloadsIn(this.#extentsOf(keyOf(run.archive, run.name)), run)
     return runs
   }
 
@@ -151,10 +165,10 @@ export class PayloadResolver implements Payloads {
   #laneOf(archive: number): Lane {
     const known = this.#lanes.get(archive)
     if (known !== undefined) return known
-    const cached = (name: string): Extents => this.#cache.get(keyOf(archive, name)) ?? []
+    const cached = (name: string): Extents => this.#extentsOf(keyOf(archive, name))
     const fetch = async (name: string, ranges: readonly ByteRange[]): Promise<Extents> => {
       const extents = await this.#fetch(archive, name, ranges)
-      this.#cache.set(keyOf(archive, name), mergeExtents(cached(name), extents))
+      this.#keep(keyOf(archive, name), mergeExtents(cached(name), extents))
       if (lane.failure !== undefined) this.#ports.logger.log('info', 'external payloads are readable again')
       lane.failure = undefined
       return extents
@@ -199,6 +213,8 @@ export class PayloadResolver implements Payloads {
 }
 
 const keyOf = (archive: number, name: string): string => `${archive} ${name}`
+
+const sizeOf = (extents: Extents): number => extents.reduce((sum, { bytes }) => sum + bytes.length + EXTENT_OVERHEAD_BYTES, 0)
 
 const stopping = (): PlatformError => new PlatformError(ERROR_CODES.stopping, 'the engine of this node is stopping')
 

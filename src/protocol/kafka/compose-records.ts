@@ -36,7 +36,7 @@ export function composeRecords({ ports, shared, partitions, liveness }: KafkaCon
   const ends = new PartitionEnds(partitions, topics, new ViewScanner(clock, store))
   const slicer = new Slicer(clock)
   const lookup = new PartitionLookup(topics, liveness, slicer)
-  const reader = new PartitionReader(clock, store, partitions.shared, new ViewBatches(), epochs)
+  const reader = new PartitionReader(clock, store, partitions.shared, new ViewBatches(clock), epochs)
   const share = new LoopShare(clock)
   const waiters = new DelayedFetches(partitions, store)
   topics.watch((removed) => {

@@ -5,6 +5,7 @@
 import { must } from '#base/assert'
 import { LoopShare } from '#base/async/loop-share'
 import { attempt, type Sliced, Slicer } from '#base/async/slicer'
+import { IdleKeys } from '#base/collection/idle-keys'
 import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { PackedFormat, Unpacked } from '#contract/client/partition-client'
@@ -43,6 +44,7 @@ export class Unpacker {
   /** Unpacked ranges by `keyOf` their record, least recently used first. */
   readonly #cache = new Map<string, Unpacked[]>()
   #cacheBytes = 0
+  readonly #idle: IdleKeys<string>
   readonly #builder = new RecordBatchBuilder(256)
   readonly #slicer: Slicer
   /** Reads from memory never wait, so a reader could otherwise go through a whole log in one turn. */
@@ -54,6 +56,7 @@ export class Unpacker {
     this.#slicer = new Slicer(clock)
     this.#share = new LoopShare(clock)
     this.#cacheBytesMax = cacheBytesMax
+    this.#idle = new IdleKeys(clock, (key) => this.#drop(key))
   }
 
   /** Passes the messages of a batch to `take` synchronously, while that is cheap. Returns the position at which it stopped, or undefined when done. */
@@ -164,6 +167,7 @@ export class Unpacker {
     if (ranges === undefined) return undefined
     this.#cache.delete(key)
     this.#cache.set(key, ranges)
+    this.#idle.touch(key)
     return ranges.find(({ from, to }) => from <= at && at < to)
   }
 
@@ -173,6 +177,7 @@ export class Unpacker {
     const key = keyOf(log, record)
     this.#evictFor(sizeOf(range))
     this.#cache.set(key, [...(this.#cache.get(key) ?? []), range])
+    this.#idle.touch(key)
     return range
   }
 
@@ -184,8 +189,14 @@ export class Unpacker {
         if (this.#cacheBytes <= this.#cacheBytesMax) return
         this.#cacheBytes -= sizeOf(ranges.shift() as Unpacked)
       }
-      this.#cache.delete(key)
+      this.#drop(key)
     }
+  }
+
+  #drop(key: string): void {
+    for (const range of this.#cache.get(key) ?? []) this.#cacheBytes -= sizeOf(range)
+    this.#cache.delete(key)
+    this.#idle.forget(key)
   }
 
   /** The record in a batch of its own, which begins at its position. */

@@ -3,6 +3,8 @@
 // timestamp. Results are cached, since several groups often read the same range.
 
 import { must } from '#base/assert'
+import { IdleKeys } from '#base/collection/idle-keys'
+import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { isCopyTopic } from '#contract/record/copy-origin'
 import { decodeMessageProperties } from '#contract/record/message-properties'
@@ -45,11 +47,13 @@ export class ViewBatches {
   /** The oldest first. */
   readonly #cache = new Map<string, Converted>()
   #cacheBytes = 0
+  readonly #idle: IdleKeys<string>
   /** The previous message's headers, which the next usually shares. */
   #last = { properties: Buffer.alloc(0), kind: -1, headers: Buffer.alloc(0) as Buffer }
 
-  constructor(cacheBytesMax = CACHE_BYTES_MAX) {
+  constructor(clock: Pick<Clock, 'monotonic'>, cacheBytesMax = CACHE_BYTES_MAX) {
     this.#cacheBytesMax = cacheBytesMax
+    this.#idle = new IdleKeys(clock, (key) => this.#drop(key))
   }
 
   /** `batch`: as a read of `log` with the filter of the view has returned it. Messages that have expired at `nowMs` are left out; no batch is empty. */
@@ -63,6 +67,7 @@ export class ViewBatches {
     // After a deletion, as many records from the same position may be different ones.
     while (this.#cursor.next()) last = this.#cursor.position
     const key = `${viewId}/${log}/${first}/${last}/${batch.recordCount}`
+    this.#idle.touch(key)
     const known = this.#cache.get(key)
     if (known !== undefined && nowMs < known.untilMs) return known.batches
     const converted = this.#convert(batch, nowMs)
@@ -74,11 +79,16 @@ export class ViewBatches {
 
   /** Evicts a quarter at a time, because iterating a Map rescans its deleted leading slots. */
   #evict(): void {
-    for (const [key, { sizeBytes }] of this.#cache) {
+    for (const key of this.#cache.keys()) {
       if (this.#cacheBytes <= 0.75 * this.#cacheBytesMax) return
-      this.#cache.delete(key)
-      this.#cacheBytes -= sizeBytes
+      this.#drop(key)
     }
+  }
+
+  #drop(key: string): void {
+    this.#cacheBytes -= this.#cache.get(key)?.sizeBytes ?? 0
+    this.#cache.delete(key)
+    this.#idle.forget(key)
   }
 
   #convert(batch: RecordBatch, nowMs: number, mayRead?: CopyFilter): Converted {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { CACHE_IDLE_MS } from '#base/collection/idle-keys'
 import { ERROR_CODES } from '#base/error-code'
 import type { Archive } from '#contract/client/pack-store'
 import { externalPayloadsOf, intakeNameOf, withPointers } from '#contract/record/external-record'
@@ -133,4 +134,17 @@ test('live batches wait within a budget, beyond which subscribers read the log f
   await clock.pass(1_000)
   assert.deepEqual(events, ['2: read from 1', '1: a', '2: e'])
   assert.deepEqual([waiting.has(1), waiting.has(2)], [false, false])
+})
+
+test('unused payloads leave the cache, and are read from the store again', async () => {
+  const { resolver, clock, upload } = setUp()
+  const [hot, cold] = [upload('hot'), upload('cold')]
+  for (const { object, bytes } of [hot, cold]) resolver.remember(object, bytes)
+  const cached = (batches: readonly RecordBatch[]) => textsIn(batches.map((batch) => resolver.cached(batch)))
+  for (let round = 0; round < 2; round++) {
+    await clock.pass(CACHE_IDLE_MS)
+    assert.deepEqual(cached(hot.batches), ['hot'])
+  }
+  assert.deepEqual(cached(cold.batches), [])
+  assert.deepEqual(textsIn(await resolver.resolve(cold.batches)), ['cold'])
 })

@@ -6,11 +6,11 @@ export class Lru<Key, Value> {
   readonly #values = new Map<Key, Value>()
   readonly #weightMax: number
   readonly #weightOf: (value: Value) => number
-  readonly #evicted: ((value: Value) => void) | undefined
+  readonly #evicted: ((value: Value, key: Key) => void) | undefined
   #weight = 0
 
   /** `evicted` is called for each value that is not kept, unless `delete` has removed it. */
-  constructor(weightMax: number, weightOf: (value: Value) => number, evicted?: (value: Value) => void) {
+  constructor(weightMax: number, weightOf: (value: Value) => number, evicted?: (value: Value, key: Key) => void) {
     this.#weightMax = weightMax
     this.#weightOf = weightOf
     this.#evicted = evicted
@@ -37,7 +37,7 @@ export class Lru<Key, Value> {
   set(key: Key, value: Value): void {
     this.delete(key)
     if (this.#weightOf(value) > this.#weightMax / 2) {
-      this.#evicted?.(value)
+      this.#evicted?.(value, key)
       return
     }
     this.#values.set(key, value)
@@ -60,7 +60,7 @@ export class Lru<Key, Value> {
     for (const [key, value] of this.#values) {
       if (this.#weight <= weight) return
       this.delete(key)
-      this.#evicted?.(value)
+      this.#evicted?.(value, key)
     }
   }
 }

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { CACHE_IDLE_MS } from '#base/collection/idle-keys'
 import type { LogId } from '#contract/client/engine-client'
 import { Unpacker } from '../../../../../src/engine/log/read/unpacker.ts'
 import { HandClock } from '../../../hand-clock.ts'
@@ -118,4 +119,21 @@ test('unpacked records are kept within a bound, the last one whatever its size',
       undefined,
     )
   assert.equal(format.unpacked, 3)
+})
+
+test('unpacked records leave the cache when they are no longer read', () => {
+  const [clock, format, batch] = [new HandClock(), new JsonFormat(), packedBatch('t', ['a=1'])]
+  const unpacker = new Unpacker(clock)
+  unpacker.format = format
+  const unpacked = [1, 2, 2, 2, 1].map((log) => {
+    unpacker.feed(
+      log,
+      batch,
+      () => true,
+      () => {},
+    )
+    clock.pass(CACHE_IDLE_MS)
+    return format.unpacked
+  })
+  assert.deepEqual(unpacked, [1, 2, 2, 2, 3])
 })

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LoopShare } from '#base/async/loop-share'
 import { Slicer } from '#base/async/slicer'
+import { CACHE_IDLE_MS } from '#base/collection/idle-keys'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ReadRequest } from '#contract/client/engine-client'
@@ -53,7 +54,7 @@ function rig(filter?: string) {
       topics,
       new ViewScanner(clock, logs),
     ),
-    reader: new PartitionReader(clock, logs, NO_SHARED_PARTITIONS, new ViewBatches(), epochs),
+    reader: new PartitionReader(clock, logs, NO_SHARED_PARTITIONS, new ViewBatches(clock), epochs),
     brokers: { self: 1, live: [1, 2], rackOf: (broker) => `zone-${broker}` },
     partitions: { replicaSetOf: () => ({ leader: 1, replicas: [1, 2] }) },
     share: new LoopShare(clock),
@@ -404,7 +405,7 @@ test('a gap in a shared partition hides nothing in the other partitions of its l
     topics,
     new ViewScanner(clock, logs),
   )
-  const reader = new PartitionReader(clock, logs, shared, new ViewBatches(), epochs)
+  const reader = new PartitionReader(clock, logs, shared, new ViewBatches(clock), epochs)
   const deps = { clock, topics, ends, reader, share: new LoopShare(clock) }
   const fetched = async (index: number) => {
     const fetch = new PartitionFetch(deps, topic, { index, offset: 0, bytesMax: KIB }, { caller, isReadCommitted: false })
@@ -415,7 +416,7 @@ test('a gap in a shared partition hides nothing in the other partitions of its l
 })
 
 test('a view does not serve a cached batch for other records with the same start and count', () => {
-  const views = new ViewBatches()
+  const views = new ViewBatches(new HandClock())
   const served = (...positions: number[]) => {
     const builder = new RecordBatchBuilder()
     for (const at of positions)
@@ -426,4 +427,21 @@ test('a view does not serve a cached batch for other records with the same start
   }
   assert.deepEqual(served(0, 1), ['0', '1'])
   assert.deepEqual(served(0, 2), ['0', '2'])
+})
+
+test('converted batches leave the cache when they are no longer fetched', () => {
+  const clock = new HandClock()
+  const views = new ViewBatches(clock)
+  const builder = new RecordBatchBuilder()
+  builder.append(builder.topic('s/1'), 1 | ATTRIBUTE.headers, 0, 0, -1, encodeMessageProperties({}), Buffer.from('a'), 0, 1, 0)
+  const batch = builder.build()
+  batch.stamp(0, 77, 1)
+  const served = (view: string) => views.of(view, 0, batch, 100)
+  const [hot, cold] = [served('hot'), served('cold')]
+  for (let round = 0; round < 2; round++) {
+    clock.pass(CACHE_IDLE_MS)
+    assert.equal(served('hot'), hot)
+  }
+  assert.notEqual(served('cold'), cold)
+  assert.deepEqual(served('cold'), cold)
 })
