@@ -8,6 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import type { EngineClient } from '#contract/client/engine-client'
+import type { ExtentSource } from '#contract/client/known-extents'
 import type { InvalidQuery, SearchQuery, SearchRange, SeriesQuery } from '#contract/client/search-client'
 import type { SchemaCatalog } from '#schema'
 import { planDecoding } from './job-decoder.ts'
@@ -18,7 +19,7 @@ import type { SearchWorker } from './search-worker.ts'
 
 export interface ScanDeps {
   readonly clock: Clock
-  readonly store: LogSource & Pick<EngineClient, 'logs' | 'refreshExtents'>
+  readonly store: LogSource & ExtentSource & Pick<EngineClient, 'logs'>
   readonly thread: Pick<SearchWorker, 'run'>
   readonly schemas: () => SchemaCatalog
 }

@@ -4,6 +4,7 @@ import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
+import { requireExtents } from '#contract/client/known-extents'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { QuotaGuard } from '#contract/client/quota-guard'
 import type {
@@ -95,10 +96,8 @@ export class Searches implements SearchClient, Component {
     try {
       const isAbandoned = (): boolean => this.#isStopped || query.isAbandoned()
       const scan = new Scan(this.#deps, { ...query, isAbandoned }, bookmark, budget)
-      const { store } = this.#deps
-      // A log that has never responded looks empty, so no read would fail.
-      const silent = (await store.refreshExtents?.(scan.walks.map(({ log }) => log.id)))?.find((log) => store.extent(log).end === 0)
-      if (silent !== undefined) throw new PlatformError(ERROR_CODES.notReady, `log ${silent} does not respond; try again`)
+      const logs = scan.walks.map(({ log }) => log.id)
+      await requireExtents(this.#deps.store, logs)
       return (await scan.check()) ?? (await work(scan))
     } finally {
       this.#requests--

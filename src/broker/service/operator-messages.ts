@@ -7,6 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { isValidTopic, matches } from '#base/topic-filter'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
+import { requireExtents } from '#contract/client/known-extents'
 import type { MessageClient, MessagePage, NewMessage, ReadStart } from '#contract/client/message-client'
 import { unreadAncestor } from '#contract/client/stripe-lineage'
 import { encodeMessageProperties } from '#contract/record/message-properties'
@@ -89,7 +90,7 @@ export class OperatorMessages implements MessageClient {
       .logs()
       .filter(({ topic }) => topic === undefined || matches(filter, topic))
       .map(({ id }) => id)
-    await this.#store.refreshExtents?.(logs)
+    await requireExtents(this.#store, logs)
     const found: Entry[] = []
     const positions: Positions = new Map()
     for (const log of logs) {

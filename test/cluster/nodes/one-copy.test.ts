@@ -138,6 +138,31 @@ test('a topic with one copy is stored once, survives a drain with a kill, and wa
   after.destroy()
 })
 
+test('a node that starts while the only copy is down does not take the log for empty', {
+  timeout: 300_000,
+}, async (context) => {
+  const cluster = await MetaCluster.start(context, { settings: ['roles=meta,broker,engine'], config: CONFIG })
+  await done(cluster.ctl('wait'))
+  for (const topic of ['load/shared', 'load/dedicated']) await publish(cluster.process(1).port, topic, 'stored')
+  const [stripe] = await settledLogs(cluster)
+  const host = stripe?.voters[0] as number
+  const survivor = otherThan(cluster, host)
+  await cluster.process(host).kill()
+  await cluster.process(survivor).kill()
+  await (await cluster.spawn(survivor)).untilReady()
+  const api = await ConnectorApi.login(cluster.process(survivor).httpPort)
+  const find = async (query: string): Promise<string[]> => {
+    const { data } = (await api.ask('GET', `/messages?topic=load/shared${query}`)) as { data: { payload: string }[] }
+    return data.map(({ payload }) => payload)
+  }
+  const queries = ['&order=newest', '']
+
+  for (const query of queries) await assert.rejects(find(query), /503 .*log \d+ does not respond/, `query '${query}'`)
+
+  await (await cluster.spawn(host)).untilReady()
+  for (const query of queries) await eventually(async () => assert.deepEqual(await find(query), ['stored']), SLOW)
+})
+
 const otherThan = (cluster: MetaCluster, node: number): number => cluster.nodes.find((other) => other !== node) as number
 
 /** The stripe and the dedicated log, once each has exactly one member. */
