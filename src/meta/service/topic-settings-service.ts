@@ -138,8 +138,9 @@ export class TopicSettingsService implements TopicSettingsClient {
       try {
         this.#watch = this.#kv.watch({ ...SPAN, fromRevision: seen + 1 })
         for await (const message of this.#watch) {
-          if (message.kind !== 'compacted') seen = message.revision
+          // A change counts as seen only after the read, so that the next watch repeats it if the read fails.
           if (message.kind !== 'progress') seen = Math.max(seen, await this.#notify())
+          if (message.kind !== 'compacted') seen = Math.max(seen, message.revision)
         }
       } catch (error) {
         if (!isPlatformError(error)) throw error

@@ -2,10 +2,12 @@
 // Topic settings stored in the cluster: validation, ordering and change notification.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { isPlatformError } from '#base/error'
+import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { TOPIC_ENTRIES_MAX, type TopicEntry, type TopicSettingsClient } from '#contract/client/topic-settings-client'
-import { createMetaNode } from '../meta-node.ts'
+import { TopicSettingsService } from '../../../../src/meta/service/topic-settings-service.ts'
+import { eventually } from '../../../cluster/eventually.ts'
+import { createMetaNode, SILENT, StoppedClock } from '../meta-node.ts'
 
 const entry = (name: string, filter: string, order = 0): TopicEntry => ({ name, order, table: { filter, max_age: '1h' } })
 const names = (entries: readonly TopicEntry[]): string => entries.map(({ name }) => name).join(' ')
@@ -107,6 +109,22 @@ describe('topic settings', () => {
     await settled()
     assert.deepEqual(notified, ['elsewhere'])
     assert.equal(others.at(-1), 'elsewhere')
+  })
+
+  it("a watcher gets another node's change although the first read of it fails", async (context) => {
+    const { kv } = (await createMetaNode()).service
+    const clock = new StoppedClock()
+    const settings = new TopicSettingsService(kv, clock, SILENT)
+    context.after(() => settings.stop())
+    const notified: string[] = []
+    await settings.watch((entries) => notified.push(names(entries)))
+    context.mock.method(kv, 'range', () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'no leader')), { times: 1 })
+
+    await kv.put(Buffer.from('topic-settings/a'), Buffer.from(JSON.stringify({ version: 1, order: 0, table: { filter: 'a' } })))
+    await eventually(() => assert.equal(clock.timers.length, 1))
+    clock.timers[0]?.fire()
+
+    await eventually(() => assert.deepEqual(notified, ['', 'a']))
   })
 
   it('of a later version are left out', async () => {
