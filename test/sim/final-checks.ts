@@ -45,8 +45,12 @@ export class FinalChecks {
   async awaitDeliveries(): Promise<void> {
     const left = (): number => this.#clientPool.backlog + this.#oracle.missingCount
     const settled = (): boolean => this.#clientPool.isSettled && left() === 0
-    for (let least = Number.POSITIVE_INFINITY; !(await this.#world.reaches(STANDSTILL_MS_MAX, POLL_MS, settled)); least = left()) {
-      if (left() >= least) throw new SimFailure(this.#unsettled())
+    let leastBacklog = Number.POSITIVE_INFINITY
+    for (let before = Number.POSITIVE_INFINITY; !(await this.#world.reaches(STANDSTILL_MS_MAX, POLL_MS, settled)); before = left()) {
+      // One publish can owe many deliveries, so the total may grow while throttled publishers make progress.
+      const { backlog } = this.#clientPool
+      if (left() >= before && backlog >= leastBacklog) throw new SimFailure(this.#unsettled())
+      leastBacklog = Math.min(leastBacklog, backlog)
     }
     await this.#world.runFor(Math.max(0, this.#oracle.lastDueMs - this.#world.nowMs) + this.#quietMs)
   }
