@@ -226,7 +226,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: 'this.#unconfirmed.push({ read: ++this.#lastRead, index: commit, round: this.#round });',
     hunt: 'cluster',
     expected: LIVENESS,
-    seedFirst: 516,
+    seedFirst: 1341,
     seedsMax: 1500,
   },
   {
