@@ -236,12 +236,12 @@ export class SessionService {
 
   async subscribe(key: SessionKey, epoch: number, subscriptions: readonly Subscription[]): Promise<SessionWrite> {
     for (const { filter } of subscriptions) checkName(filter, 'topic filter')
-    return await repeatWhileUnknown(() => this.#submit(key, command.subscribe(key, epoch, subscriptions)))
+    return await repeatWhileUnknown(() => this.#submit(key, command.subscribe(key, epoch, subscriptions)), isDone)
   }
 
   async unsubscribe(key: SessionKey, epoch: number, filters: readonly string[]): Promise<SessionWrite> {
     for (const filter of filters) checkName(filter, 'topic filter')
-    return await repeatWhileUnknown(() => this.#submit(key, command.unsubscribe(key, epoch, filters)))
+    return await repeatWhileUnknown(() => this.#submit(key, command.unsubscribe(key, epoch, filters)), isDone)
   }
 
   async saveCursors(saves: readonly CursorSave[]): Promise<readonly number[]> {
@@ -336,17 +336,26 @@ export class SessionService {
 
 /**
  * Repeats an idempotent command whose leader has failed, so that a failover disconnects no client. A node's commands enter the log in
- * order or not at all, so no earlier attempt can overwrite what the caller writes next.
+ * order or not at all, so no earlier attempt can overwrite what the caller writes next. A retry that is refused or fenced says nothing
+ * about the earlier attempts, so the outcome stays unknown.
  */
-async function repeatWhileUnknown<Reply>(submit: () => Promise<Reply>): Promise<Reply> {
-  for (let attempt = 1; ; attempt++) {
+async function repeatWhileUnknown<Reply>(submit: () => Promise<Reply>, isApplied?: (reply: Reply) => boolean): Promise<Reply> {
+  let unknown: unknown
+  for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
     try {
-      return await submit()
+      const reply = await submit()
+      if (attempt === 1 || isApplied?.(reply) !== false) return reply
+      break
     } catch (error) {
-      if (!isPlatformError(error, ERROR_CODES.outcomeUnknown) || attempt === ATTEMPTS_MAX) throw error
+      if (!isPlatformError(error)) throw error
+      if (error.code !== ERROR_CODES.outcomeUnknown) throw unknown ?? error
+      unknown = error
     }
   }
+  throw unknown
 }
+
+const isDone = ({ kind }: SessionWrite): boolean => kind === 'done'
 
 function checkKey({ tenant, clientId }: SessionKey): void {
   checkName(tenant, 'tenant')

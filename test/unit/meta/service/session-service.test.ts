@@ -138,6 +138,25 @@ describe('opening a session', () => {
     assert.deepEqual((await service.findSession(client('c')))?.subscriptions, [subscription('b')])
   })
 
+  for (const retry of ['fenced', 'refused'])
+    it(`leaves the outcome of an applied subscribe unknown if its retry is ${retry}`, async () => {
+      const { service, data } = await createMetaNode()
+      const { session } = await service.openSession(opening('c'))
+      const [group] = data as [FakeGroup]
+      const propose = group.propose.bind(group)
+      const spoilRetry = async (): Promise<void> => {
+        if (retry === 'fenced') await service.openSession(opening('c', { owner: B }))
+        else group.propose = (_, waiter) => waiter.failed(new PlatformError(ERROR_CODES.stopping, 'the node is stopping'))
+      }
+      group.propose = (bytes, waiter) => {
+        group.propose = propose
+        const giveUp = (): void => waiter.failed(new PlatformError(ERROR_CODES.outcomeUnknown, 'the leader has failed'))
+        propose(bytes, { committed: () => void spoilRetry().then(giveUp), failed: giveUp })
+      }
+      await assert.rejects(service.subscribe(client('c'), session.epoch, [subscription('a')]), { code: ERROR_CODES.outcomeUnknown })
+      assert.deepEqual((await service.findSession(client('c')))?.subscriptions, [subscription('a')])
+    })
+
   for (const wasDone of [true, false])
     it(`with a will, and no session to be found, is ${wasDone ? 'not tried again when it may have been done and ended' : 'tried again when nothing was opened since'}`, async () => {
       const { service, data } = await createMetaNode()
