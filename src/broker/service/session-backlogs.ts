@@ -5,7 +5,8 @@ import { LoopShare } from '#base/async/loop-share'
 import { FilterList } from '#base/collection/filter-list'
 import { type Clock, expiryTime } from '#base/port/clock'
 import type { LogBacklog, QueuedPage } from '#contract/client/directory/session-directory'
-import type { Position } from '#contract/client/engine-client'
+import type { LogId, Position } from '#contract/client/engine-client'
+import { type ExtentSource, findSilentLogs, requireExtents } from '#contract/client/known-extents'
 import type { StoredSession } from '#contract/client/meta-client'
 import type { PageReader } from '#contract/client/page-reader'
 import type { Subscription } from '#contract/record/session'
@@ -18,7 +19,9 @@ const SUMMARY_MESSAGES_MAX = 1000
 const SUMMARY_BYTES_MAX = 4 * 1024 * 1024
 const PAGE_BYTES_PER_LOG_MAX = 4 * 1024 * 1024
 
-type Store = Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'heldBack' | 'read' | 'refreshExtents'>
+type Store = ExtentSource & Pick<ShardStore, 'logs' | 'describe' | 'heldBack' | 'read'>
+
+const logOf = ({ log }: BacklogRange): LogId => log
 
 export class SessionBacklogs {
   readonly #store: Store
@@ -32,13 +35,24 @@ export class SessionBacklogs {
   }
 
   async count(stored: StoredSession): Promise<readonly LogBacklog[]> {
-    return await countBacklogs(this.#store, await this.#rangesOf(stored), new ScanBudget(this.#clock), COUNTED_PER_LOG_MAX)
+    return await this.#count(stored, (ranges) => countBacklogs(this.#store, ranges, new ScanBudget(this.#clock), COUNTED_PER_LOG_MAX))
   }
 
   /** A count that is cheap enough for every row of a list. */
   async summarize(stored: StoredSession): Promise<readonly LogBacklog[]> {
     const budget = new ScanBudget(this.#clock, { bytesMax: SUMMARY_BYTES_MAX })
-    return await countBacklogs(this.#store, await this.#rangesOf(stored), budget, SUMMARY_MESSAGES_MAX, SUMMARY_MESSAGES_MAX)
+    return await this.#count(stored, (ranges) => countBacklogs(this.#store, ranges, budget, SUMMARY_MESSAGES_MAX, SUMMARY_MESSAGES_MAX))
+  }
+
+  /** A silent log makes the count a lower bound. */
+  async #count(
+    stored: StoredSession,
+    countIn: (ranges: readonly BacklogRange[]) => Promise<readonly LogBacklog[]>,
+  ): Promise<readonly LogBacklog[]> {
+    const ranges = await this.#rangesOf(stored)
+    const silent = new Set(await findSilentLogs(this.#store, ranges.map(logOf)))
+    const counts = await countIn(ranges.filter(({ log }) => !silent.has(log)))
+    return [...counts, ...Array.from(silent, (log) => ({ log, messages: 0, isMore: true }))]
   }
 
   async page(stored: StoredSession, after: string | undefined, limit: number, payloadBytesMax: number): Promise<QueuedPage> {
@@ -46,7 +60,9 @@ export class SessionBacklogs {
     const messages: Entry[] = []
     const budget = new ScanBudget(this.#clock, { mustProgress: true })
     let hasMore = false
-    for (const range of await this.#rangesOf(stored)) {
+    const ranges = await this.#rangesOf(stored)
+    await requireExtents(this.#store, ranges.map(logOf))
+    for (const range of ranges) {
       const { log } = range
       const from = Math.max(range.from, positions.get(log) ?? 0)
       const described = this.#store.describe(log) ?? { id: log }
@@ -73,7 +89,6 @@ export class SessionBacklogs {
     const filters = durable.items.map(({ filter }) => filter)
     if (filters.length === 0) return []
     const logs = this.#store.logs().flatMap(({ id, topic }) => (topic === undefined || durable.first(topic) !== undefined ? [id] : []))
-    await this.#store.refreshExtents?.(logs)
     const nowMs = expiryTime(this.#clock)
     const cursorsByLog = new Map(cursors.map((cursor) => [cursor.log, cursor]))
     return logs.map((log) => {

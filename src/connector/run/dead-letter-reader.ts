@@ -3,6 +3,7 @@
 // describes the format.
 
 import type { LogId, Position } from '#contract/client/engine-client'
+import { type ExtentSource, requireExtents } from '#contract/client/known-extents'
 import type { MessageProperties } from '#contract/client/message-client'
 import { PageReader } from '#contract/client/page-reader'
 import { authorOf, type RecordAuthor } from '#contract/record/record-author'
@@ -26,7 +27,7 @@ export interface DeadLetter {
   readonly author?: RecordAuthor | undefined
 }
 
-type LetterStore = Pick<ShardStore, 'logs' | 'extent' | 'refreshExtents' | 'read'>
+type LetterStore = ExtentSource & Pick<ShardStore, 'logs' | 'read'>
 
 interface RecordLocation {
   readonly log: LogId
@@ -51,9 +52,12 @@ export class DeadLetterReader {
   /** The location of each dead letter by id, oldest first. */
   async locations(): Promise<ReadonlyMap<string, RecordLocation>> {
     const locations = new Map<string, RecordLocation>()
-    const logs = this.#store.logs().filter((known) => isDurable(known) && mayHold(known, [this.#topic]))
-    await this.#store.refreshExtents?.(logs.map(({ id }) => id))
-    for (const { id: log } of logs) {
+    const logs = this.#store
+      .logs()
+      .filter((known) => isDurable(known) && mayHold(known, [this.#topic]))
+      .map(({ id }) => id)
+    await requireExtents(this.#store, logs)
+    for (const log of logs) {
       const { first, end } = this.#store.extent(log)
       await this.#read(log, first, end, (letter, position) => {
         locations.delete(letter.id)

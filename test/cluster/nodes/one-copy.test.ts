@@ -143,7 +143,11 @@ test('a node that starts while the only copy is down does not take the log for e
 }, async (context) => {
   const cluster = await MetaCluster.start(context, { settings: ['roles=meta,broker,engine'], config: CONFIG })
   await done(cluster.ctl('wait'))
+  await subscribeAndLeave(cluster.process(1).port, 'reader', 1)
   for (const topic of ['load/shared', 'load/dedicated']) await publish(cluster.process(1).port, topic, 'stored')
+  const { data: before } = (await (await ConnectorApi.login(cluster.process(1).httpPort)).ask('GET', '/messages?topic=load/shared')) as {
+    data: { id: string }[]
+  }
   const [stripe] = await settledLogs(cluster)
   const host = stripe?.voters[0] as number
   const survivor = otherThan(cluster, host)
@@ -158,6 +162,9 @@ test('a node that starts while the only copy is down does not take the log for e
   const queries = ['&order=newest', '']
 
   for (const query of queries) await assert.rejects(find(query), /503 .*log \d+ does not respond/, `query '${query}'`)
+  for (const path of [`/message-status/${before[0]?.id}`, '/sessions/reader/messages'])
+    await assert.rejects(api.ask('GET', path), /503 .*log \d+ does not respond/, path)
+  assert.match(JSON.stringify(await api.ask('GET', '/sessions/reader')), /"waiting":\{"messages":\d,"isMore":true/)
 
   await (await cluster.spawn(host)).untilReady()
   for (const query of queries) await eventually(async () => assert.deepEqual(await find(query), ['stored']), SLOW)
