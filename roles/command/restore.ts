@@ -21,6 +21,7 @@ import type { Survivor } from './recover/surviving-replicas.ts'
 import { RestoredEpochs } from './restored-epochs.ts'
 import { createGroupLogs, finishCollected } from './restored-groups.ts'
 import { RestoredIds } from './restored-ids.ts'
+import { releaseDelayedPacketIds, retirePacketIds } from './restored-packet-ids.ts'
 import { identify, isMetaKey, keepPart, outcomeOf, partOf, type RestoredPart, soleMemberOf, sourceOf } from './restored-part.ts'
 
 export async function checkBackup(file: string): Promise<string> {
@@ -88,6 +89,8 @@ export async function restoreInto(
         else if (head?.isAsItIs) report = await reconcile({ ...ports, node: head.nodeId }, config, otherSurvivors)
         else await finishImage(ports, config, head?.clusterId === undefined ? undefined : ids.appliedEnds)
         if (head?.isCollected || head?.isAsItIs) await ports.kv.write(ids.rebuildPairs(), { sync: false })
+        await releaseDelayedPacketIds(ports, config)
+        if (part !== 'metadata') await retirePacketIds(ports)
         const ends = new Map(report?.logs.map(({ log, appliedEnd }) => [log, appliedEnd] as const) ?? ids.appliedEnds)
         await ports.kv.write([...ids.pairs(ends), ...(part === 'all' ? epochs.pairs(ends, clock.realtime()) : [])], { sync: true })
         const source = sourceOf(`the backup of ${head?.createdAt}`, [head, contents])

@@ -6,7 +6,15 @@ export { storageRoutes } from './admin/storage-admin.ts'
 export { topicRoutes } from './admin/topics-admin.ts'
 export type { ArchiveReport } from './archive/archive-report.ts'
 export type { ArchiveOptions } from './archive/archiving.ts'
-export { appendTimeOf, isNodeRow, isQueueRow, isTransactionRow, rewindRetainedMark, withoutNodes } from './archive/restore/copied-log.ts'
+export {
+  appendTimeOf,
+  isNodeRow,
+  isQueueRow,
+  isTransactionRow,
+  packetIdRetirements,
+  rewindRetainedMark,
+  withoutNodes,
+} from './archive/restore/copied-log.ts'
 export { logTablePairs, SnapshotLogs } from './archive/restore/log-tables.ts'
 export { continuesPacks, type PackLoss, type PacksFound, searchPacks } from './archive/restore/pack-search.ts'
 export { RESTORED_INDEX, RestoredLog } from './archive/restore/restored-log.ts'
@@ -31,6 +39,7 @@ export { kindOfLog, type LogKind } from './service/log-kind.ts'
 export { STORAGE_TYPES } from './service/log-table.ts'
 export { topicLimits } from './service/maintenance/maintenance.ts'
 export { NodeScrubber } from './service/maintenance/node-scrubber.ts'
+export { partitionNamed } from './service/partition/partition-name.ts'
 export { ReplicaCounts } from './service/replica-counts.ts'
 export { clusterStripeSplitter } from './service/split/cluster-splitter.ts'
 export type { LogReport } from './service/storage-report.ts'

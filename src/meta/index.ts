@@ -40,6 +40,7 @@ export {
   RestoredItem,
   RestoredMeta,
   RestoredTable,
+  receiptsOfMetaGroup,
   skipSessionEpochs,
   tenantOfItem,
 } from './meta-snapshot.ts'

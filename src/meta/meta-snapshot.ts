@@ -36,13 +36,15 @@ export interface FirstGroups {
 const PRODUCER_IDS = Buffer.from('kafka-producer-ids')
 
 const APPLIED_TABLE = new GroupKeys(0).applied[GROUP_PREFIX_BYTES]
-/** An archive has no QoS 2 packet ids of the logs, so those of delayed messages are dropped too. */
 const RECEIPT_TABLE = new GroupKeys(0).delayedReceipts().gte[GROUP_PREFIX_BYTES]
 const CATALOGUE_TABLE = new GroupKeys(0).catalogueLogs().gte[GROUP_PREFIX_BYTES]
 
 const tableOf = (key: Buffer): number | undefined => (key[0] === META_RANGE.gte[0] ? key[GROUP_PREFIX_BYTES] : undefined)
 
 export const keysOfMetaGroup = (group: number): KvRange => new GroupKeys(group).all()
+
+/** The keys of the QoS 2 packet ids of delayed messages. */
+export const receiptsOfMetaGroup = (group: number): KvRange => new GroupKeys(group).delayedReceipts()
 
 /** Undefined unless the pair holds the applied index of a meta group. */
 export const metaIndexOf = ({ key, value }: KvPair): number | undefined =>

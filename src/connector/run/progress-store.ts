@@ -8,7 +8,7 @@
 import type { KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { KvClient, KvItem, KvRevision, KvSpan } from '#contract/client/kv-client'
-import type { BrokerIdentity } from '#contract/record/session'
+import { type BrokerIdentity, SESSION_UIDS_END } from '#contract/record/session'
 import { afterRecovery, type LinkState, type Offsets } from '../link/link-state.ts'
 
 /** Since the connector was created. */
@@ -63,8 +63,8 @@ export const isUnchanged = (a: Progress, b: Progress): boolean =>
 export const cursorsOf = ({ filters, places, link }: Progress): readonly { readonly filter: string; readonly places: Offsets }[] =>
   link?.routes ?? filters.map((filter) => ({ filter, places }))
 
-/** A connector's publisher id, from the revision that created its progress. Sessions have lower ids. */
-export const publisherOf = (created: KvRevision): number => 2 ** 52 + created
+/** A connector's publisher id, from the revision that created its progress. */
+export const publisherOf = (created: KvRevision): number => SESSION_UIDS_END + created
 
 export class ProgressStore {
   readonly #kv: KvClient

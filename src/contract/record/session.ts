@@ -56,6 +56,10 @@ export const PACKET_ID_MAX = 0xffff
 const WILL_SEQUENCE = 0x10000
 /** Keeps will sequences below 2^31, where delayed messages start. Epochs this far apart never have pending wills at once. */
 const WILL_EPOCHS = 0x7fff0000
+/** A restore retires an unreleased packet id by adding this, so that the id deduplicates no new message (D-2505). */
+export const RETIRED_SEQUENCE = 0xffff_0000
+/** Publisher ids from here on belong to connectors. */
+export const SESSION_UIDS_END = 2 ** 52
 
 /** The deduplication sequence of a connection's will message. */
 export const willSequenceOf = (epoch: number): number => WILL_SEQUENCE + (epoch % WILL_EPOCHS)

@@ -20,6 +20,7 @@ import type { DutyClient } from '#contract/client/duty-client'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { QuotaGuard } from '#contract/client/quota-guard'
+import { RETIRED_SEQUENCE } from '#contract/record/session'
 import type { ShardStore } from '../directory/shard-store.ts'
 import { Duty } from '../nodes/duty.ts'
 import type { PublishOwner } from '../producer/batch-owners.ts'
@@ -305,7 +306,7 @@ export class DelayedMessages {
   }
 }
 
-const sequenceOf = ({ id }: DelayedKey): number => SEQUENCE_FIRST + (id % SEQUENCE_FIRST)
+const sequenceOf = ({ id }: DelayedKey): number => SEQUENCE_FIRST + (id % (RETIRED_SEQUENCE - SEQUENCE_FIRST))
 
 /** Splits a page so that about BATCH_BYTES of payloads are in memory at a time. */
 function* batchesOf(page: readonly DelayedEntry[]): Generator<readonly DelayedEntry[], void> {

@@ -13,6 +13,7 @@ import { MetaCluster, type RoleLayout } from '../meta-cluster.ts'
 import { rememberLog } from '../node-logs.ts'
 import { type Broker, chooseListeners, listenerSettings, ProtocolTraffic } from '../protocol-traffic.ts'
 import { Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
+import { RawClient } from '../raw-client.ts'
 import { AMQP_STATES } from '../released/amqp-states.ts'
 import { statesOfFormat9 } from '../released/format-9-states.ts'
 import { kafkaStates } from '../released/kafka-states.ts'
@@ -236,6 +237,43 @@ test('the backup of a standalone node is restored despite careless use and kills
     await traffic.verify()
   })
 })
+
+test(
+  'a QoS 2 packet id of the backup carries a new message, although its log was down at the first connection',
+  TIMEOUT,
+  async (context) => {
+    const publish = async (port: number, clientId: string, payload: string, dup = false): Promise<void> => {
+      const { client } = await RawClient.connectPatiently(port, clientId, { clean: false })
+      client.send({ cmd: 'publish', topic: 'load/a', payload, qos: 2, dup, retain: false, messageId: 1 })
+      await client.next('pubrec')
+      await client.disconnect()
+    }
+    const [old, cluster] = [await startOld(context, undefined, ''), await SplitCluster.plan(context, ['meta1'], '')]
+    await subscribeAndLeave(old.broker.process.port, 'reader', 1)
+    await publish(old.broker.process.port, 'early', 'old')
+    await publish(old.broker.process.port, 'late', 'resent')
+    await cluster.run(`${old.ctl} backup monday.backup`)
+    await old.stop()
+    await cluster.run('for node in meta1 engine1; do robustmq restore monday.backup $node.toml; done')
+    await cluster.spawn('meta1', 'engine1', 'broker')
+    await cluster.untilReady()
+    const { port } = cluster.broker.process
+
+    await cluster.node('engine1').kill()
+    await (await RawClient.connectPatiently(port, 'early', { clean: false })).client.disconnect()
+    await cluster.spawn('engine1')
+    await cluster.untilReady()
+    await publish(port, 'early', 'new')
+    await publish(port, 'late', 'resent', true)
+    await publish(port, 'other', 'last')
+
+    const received = await readAll(port, 'reader', (all) => String(all.at(-1)?.payload) === 'last')
+    assert.deepEqual(
+      received.map(({ payload }) => String(payload)),
+      ['old', 'resent', 'new', 'last'],
+    )
+  },
+)
 
 const COMBINED: RoleLayout = { founders: ['meta,broker,engine', 'meta,broker,engine', 'meta,broker,engine'] }
 const SOURCES = [

@@ -1,15 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// Adapts a log that was copied later than the metadata with which it is restored (D-1051).
+// Adapts a restored log, which may have been copied later than the metadata (D-1051) and is older than the state of its clients.
 
 import { readUint64 } from '#base/binary/bytes'
+import { slicesOf } from '#base/collection/slices'
 import type { Kv } from '#base/port/kv'
 import type { LogId } from '#contract/client/engine-client'
-import { RecordBatch } from '#contract/record/record-batch'
+import { RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { PACKET_ID_MAX, SESSION_UIDS_END } from '#contract/record/session'
 import type { Entry } from '#raft'
 import { batchBytesOf } from '../../log/append/append-number.ts'
 import { decodeControl, isBatch } from '../../log/state/control-record.ts'
 import { QueueTable } from '../../log/state/queue-table.ts'
 import { ReplicaModeTable } from '../../log/state/replica-mode-table.ts'
+import { encodeRetire, type Release, SequenceTable } from '../../log/state/sequence-table.ts'
+import type { PublisherSequence } from '../../log/state/stored-sequences.ts'
 import { WriterTable } from '../../log/state/writer-table.ts'
 import { encodeState, kindOfKey, PREFIX_BYTES } from '../../log/store/key-layout.ts'
 import { StoredLog } from '../../log/store/stored-log.ts'
@@ -21,6 +25,8 @@ import { TransactionTable } from '../../log/transaction/transaction-table.ts'
  */
 const NODE_TABLES = [WriterTable, ReplicaModeTable]
 
+const PACKET_IDS_PER_ENTRY = 10_000
+
 export const isNodeRow = (key: Buffer): boolean => NODE_TABLES.some(({ keyKind }) => kindOfKey(key) === keyKind)
 
 /** Only a log that has had transactions has such rows. */
@@ -28,6 +34,28 @@ export const isTransactionRow = (key: Buffer): boolean => kindOfKey(key) === Tra
 
 /** Uid 0 has the rows that outlive the log's last queue. */
 export const isQueueRow = (key: Buffer): boolean => kindOfKey(key) === QueueTable.keyKind && readUint64(key, PREFIX_BYTES) !== 0
+
+/** The commands that retire every packet id of an MQTT session, in a log's stored state and in the entries after it. */
+export async function packetIdRetirements(
+  kv: Kv,
+  log: LogId,
+  entriesAfter: (applied: number) => AsyncIterable<readonly Entry[]>,
+): Promise<readonly Buffer[]> {
+  const stored = new StoredLog(log, kv, false)
+  const packetIds = new Map<string, Release>()
+  const add = ({ publisher, sequence }: PublisherSequence): void => {
+    if (publisher < SESSION_UIDS_END && sequence > 0 && sequence <= PACKET_ID_MAX)
+      packetIds.set(`${publisher}/${sequence}`, { publisher, sequence, epoch: 0 })
+  }
+  for (const row of await stored.rowsOf(new SequenceTable(log, { isStored: false }))) if ('sequence' in row) add(row)
+  const cursor = new RecordCursor()
+  for await (const entries of entriesAfter((await stored.state())?.appliedIndex ?? 0))
+    for (const { kind, data } of entries) {
+      const batch = kind === 'normal' && isBatch(data) ? RecordBatch.parse(batchBytesOf(data)) : undefined
+      if (batch?.hasSequences) for (cursor.reset(batch); cursor.next(); ) add(cursor)
+    }
+  return Array.from(slicesOf([...packetIds.values()], PACKET_IDS_PER_ENTRY), encodeRetire)
+}
 
 /** Removes all mention of nodes from an entry, because replicas that join later replay it. */
 export function withoutNodes(entry: Entry): Entry {

@@ -10,7 +10,7 @@
 //
 //   row     := 's' publisher u64 sequence u32 -> position u64                 2^53 - 1 if inherited
 //            | 's' publisher u64 -> epoch u64
-//   command := (publisher u64 | sequence u32)*                  release
+//   command := (publisher u64 | sequence u32)*                  release, or retire
 //            | (publisher u64 | sequence u32 | epoch u64)*      release with epochs
 //            | publisher u64 *                                  forget
 //            | 0 u8 (publisher u64 | sequence u32 | epoch u64 | through u32)*      release across a split
@@ -19,6 +19,7 @@ import { readUint64, uint64Bytes, writeUint64 } from '#base/binary/bytes'
 import type { KvOperation, KvPair, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { PACKET_ID_MAX, RETIRED_SEQUENCE } from '#contract/record/session'
 import { corruptLog, decodeUint64, keysOfKind, PREFIX_BYTES } from '../store/key-layout.ts'
 import { type ControlRecord, corruptEntry, encodeControl, readSafeInteger, requireLength } from './control-record.ts'
 import type { CommandContext, ReplicatedTable, TableHost, WrittenEntry } from './replicated-table.ts'
@@ -31,6 +32,7 @@ const RELEASE_WITH_EPOCHS = 6
 const SPLIT = 16
 const SPLIT_RELEASE = 0
 const SPLIT_INHERIT = 1
+const RETIRE = 19
 
 /** The position of a sequence whose record is in an ancestor. */
 const INHERITED: Position = -1
@@ -50,6 +52,7 @@ type Row = (PublisherSequence & { readonly position: Position }) | { readonly pu
 type Command =
   | { readonly kind: 'release'; readonly releases: readonly Release[] }
   | { readonly kind: 'inherit'; readonly rows: readonly Release[] }
+  | { readonly kind: 'retire'; readonly packetIds: readonly PublisherSequence[] }
   | { readonly kind: 'forget'; readonly publishers: readonly number[] }
 
 const ITEM_BYTES = { plain: 12, withEpoch: 20, withThrough: 24 } as const
@@ -92,12 +95,15 @@ export function encodeRelease(releases: readonly Release[]): Buffer {
   )
 }
 
+export const encodeRetire = (packetIds: readonly Release[]): Buffer =>
+  encodeControl(RETIRE, encodeItems(packetIds, ITEM_BYTES.plain), packetIds.length)
+
 export const encodeForget = (publishers: readonly number[]): Buffer =>
   encodeControl(FORGET, Buffer.concat(publishers.map(uint64Bytes)), publishers.length)
 
 export class SequenceTable implements ReplicatedTable<Row, Command> {
   static readonly keyKind = 's'
-  static readonly commandKinds = [RELEASE, FORGET, RELEASE_WITH_EPOCHS, SPLIT]
+  static readonly commandKinds = [RELEASE, FORGET, RELEASE_WITH_EPOCHS, SPLIT, RETIRE]
   static readonly restore = 'withRecords'
   readonly range: KvRange
   /** The split table of this table's log. */
@@ -217,6 +223,7 @@ export class SequenceTable implements ReplicatedTable<Row, Command> {
       requireLength(items, count * 8)
       return { kind: 'forget', publishers: Array.from({ length: count }, (_, at) => readSafeInteger(items, at * 8)) }
     }
+    if (kind === RETIRE) return { kind: 'retire', packetIds: decodeItems(items, count, ITEM_BYTES.plain) }
     if (kind !== SPLIT)
       return { kind: 'release', releases: decodeItems(items, count, ITEM_BYTES[kind === RELEASE ? 'plain' : 'withEpoch']) }
     if (items[0] === SPLIT_RELEASE) return { kind: 'release', releases: decodeItems(items.subarray(1), count, ITEM_BYTES.withThrough) }
@@ -233,6 +240,7 @@ export class SequenceTable implements ReplicatedTable<Row, Command> {
       reply = command.releases.map((release) => this.#release(release, context, released))
       context.digest = Buffer.from(reply.map((outcome) => (outcome === 'shared' ? 2 : Number(outcome))))
     } else if (command.kind === 'inherit') this.#inherit(command.rows, context)
+    else if (command.kind === 'retire') for (const packetId of command.packetIds) this.#retire(packetId, context, released)
     else for (const publisher of command.publishers) this.#forget(publisher, context, released)
     if (this.#isStored) this.#unwrittenReleases.push({ index: context.index, released })
     context.deferredOperations = released.length
@@ -274,15 +282,26 @@ export class SequenceTable implements ReplicatedTable<Row, Command> {
   #inherit(rows: readonly Release[], { operations }: CommandContext): void {
     if (this.splits?.activatedAtMs !== undefined) return
     for (const { publisher, sequence, epoch } of rows) {
-      if (epoch !== 0) {
-        this.#raiseEpoch(publisher, epoch, operations)
-        continue
-      }
-      this.set(publisher, sequence, INHERITED)
-      if (!this.#isStored) continue
-      this.#stored.add(publisher, sequence)
-      operations.push({ key: sequenceKey(this.range, publisher, sequence), value: uint64Bytes(INHERITED_ON_DISK) })
+      if (epoch !== 0) this.#raiseEpoch(publisher, epoch, operations)
+      else this.#insert(publisher, sequence, INHERITED, operations)
     }
+  }
+
+  #retire({ publisher, sequence }: PublisherSequence, { end, operations }: CommandContext, released: PublisherSequence[]): void {
+    const position = this.position(publisher, sequence)
+    if (position === undefined || position >= end || sequence > PACKET_ID_MAX) return
+    released.push({ publisher, sequence })
+    this.#remove(publisher, sequence)
+    this.#insert(publisher, RETIRED_SEQUENCE + sequence, position, operations)
+  }
+
+  /** Adds a sequence that no record of this log carries. */
+  #insert(publisher: number, sequence: number, position: Position, operations: KvOperation[]): void {
+    this.set(publisher, sequence, position)
+    if (!this.#isStored) return
+    this.#stored.add(publisher, sequence)
+    const value = uint64Bytes(position === INHERITED ? INHERITED_ON_DISK : position)
+    operations.push({ key: sequenceKey(this.range, publisher, sequence), value })
   }
 
   #release(release: Release, context: CommandContext, released: PublisherSequence[]): ReleaseOutcome {

@@ -3,12 +3,12 @@
 //
 // A session may have 100,000 subscriptions, so they are restored over many event-loop turns while it receives no messages. It then
 // goes live in one step, and reads what it missed from the logs (D-577).
-import { isPlatformError } from '#base/error'
+import { ignoreFailure, isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Access, ClientScope } from '#broker'
 import type { LogPosition } from '#contract/client/engine-client'
 import type { OpenedSession } from '#contract/client/meta-client'
-import { type Cursor, EPOCHS_SKIPPED, PACKET_ID_MAX, type Subscription } from '#contract/record/session'
+import { type Cursor, EPOCHS_SKIPPED, PACKET_ID_MAX, RETIRED_SEQUENCE, type Subscription } from '#contract/record/session'
 import { DELAYED_LOG, isShared, MatchingLogs } from '#messaging'
 import type { MqttContext } from '../context.ts'
 import { isMemoryLog, type MemoryState } from '../memory/memory-state.ts'
@@ -38,8 +38,7 @@ export async function resumeSession(
   try {
     if (present) {
       await restoreSubscriptions(session, own, cursors, concerned, state?.isPortable === true)
-      await restoreReleases(session)
-      if (previous !== undefined && opened.session.epoch - previous.epoch >= EPOCHS_SKIPPED) await releaseFromBackup(session)
+      await restoreReleases(session, previous !== undefined && opened.session.epoch - previous.epoch >= EPOCHS_SKIPPED)
       for (const { packetId, log } of state?.unreleased ?? []) session.releases.restore(packetId, log)
     } else if (previous !== undefined) {
       context.shares.ended([previous.uid])
@@ -111,24 +110,23 @@ function memoryLogStarter({ store }: MqttContext): (subscription: Subscription, 
 }
 
 /** Restores the QoS 2 packet ids that still await PUBREL. */
-async function restoreReleases({ context, uid, releases }: SessionCore): Promise<void> {
+async function restoreReleases(session: SessionCore, isFirstAfterRestore: boolean): Promise<void> {
+  const { context, uid, releases } = session
   try {
-    for (const { sequence, log } of await context.store.unreleased(uid)) if (sequence <= PACKET_ID_MAX) releases.restore(sequence, log)
+    for (const { sequence, log } of await context.store.unreleased(uid)) {
+      if (sequence <= PACKET_ID_MAX) releases.restore(sequence, log)
+      else if (sequence > RETIRED_SEQUENCE) {
+        if (isFirstAfterRestore) releases.restoreRetired(sequence - RETIRED_SEQUENCE, log)
+        // The next connection tries again.
+        releaseInLog(session, sequence, log).catch(ignoreFailure)
+      }
+    }
   } catch (error) {
     // One unavailable log must not keep every persistent session from resuming.
     if (!isPlatformError(error, ERROR_CODES.notReady)) throw error
     releases.isIncomplete = true
   }
   for (const packetId of await context.delayed.unreleased(uid)) releases.restore(packetId, DELAYED_LOG)
-}
-
-/** On the first connection after a restore. The client may have completed these exchanges since the backup, and use their ids again. */
-async function releaseFromBackup(session: SessionCore): Promise<void> {
-  const releasing = Array.from(session.releases.entries(), async ([packetId, release]) => {
-    await releaseInLog(session, packetId, release.log)
-    release.isFromBackup = true
-  })
-  await Promise.all(releasing)
 }
 
 /** Returns the stored subscriptions that the ACL still allows, and deletes the others. */

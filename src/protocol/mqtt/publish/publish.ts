@@ -138,7 +138,7 @@ function refuseFeature(session: SessionCore, { qos }: PublishView): number {
 function acknowledgeDuplicate(session: SessionCore, { packetId, dup, payloadStart, payloadEnd }: PublishView): boolean {
   const release = session.releases.get(packetId)
   if (release === undefined) return false
-  if (release.isFromBackup && !dup) {
+  if (release.isRetired && !dup) {
     session.releases.end(packetId)
     return false
   }

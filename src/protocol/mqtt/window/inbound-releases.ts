@@ -15,11 +15,20 @@ export interface InboundRelease {
   releasing: boolean
   /** The release waits for an unavailable log, so a repeated PUBREL starts no second one. */
   isRetrying?: true
-  /** The log has released the id, and only a PUBLISH with the DUP flag repeats its message (D-2505). */
-  isFromBackup?: true
+  /** A restore has retired the id, so only a PUBLISH with the DUP flag repeats its message (D-2505). */
+  readonly isRetired?: true
   /** Inbound window tags of duplicates that arrived before the original was stored. Each gets a PUBREC. */
   readonly duplicateTags: number[]
 }
+
+const storedIn = (log: LogId | undefined): InboundRelease => ({
+  log,
+  counted: false,
+  isDuplicate: false,
+  stored: true,
+  releasing: false,
+  duplicateTags: [],
+})
 
 export class InboundReleases {
   /** The logs may remember packet ids that are missing here, because one was unavailable when the session resumed. */
@@ -56,7 +65,11 @@ export class InboundReleases {
 
   /** A message of an earlier connection, which its log remembers. */
   restore(packetId: number, log: LogId | undefined): void {
-    this.#releases.set(packetId, { log, counted: false, isDuplicate: false, stored: true, releasing: false, duplicateTags: [] })
+    this.#releases.set(packetId, storedIn(log))
+  }
+
+  restoreRetired(packetId: number, log: LogId): void {
+    this.#releases.set(packetId, { ...storedIn(log), isRetired: true })
   }
 
   end(packetId: number): void {
