@@ -5,7 +5,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { groupOfLog } from '#contract/client/cluster/replica-directory'
 import { GROUP_ID } from '#contract/http/replicas'
-import { type ApiRoute, COUNT_PARAM, MISSING_NODES, missingIn, NODE_QUERY, route } from '#contract/http/route'
+import { type ApiRoute, COUNT_PARAM, FLAG_PARAM, MISSING_NODES, missingIn, NODE_QUERY, route } from '#contract/http/route'
 
 interface LogReport {
   readonly log: number
@@ -27,7 +27,7 @@ interface LogReport {
 
 export interface Storage {
   storage(): readonly LogReport[]
-  removeCorrupt(log: number, from: number, to: number): Promise<number>
+  removeCorrupt(log: number, from: number, to: number, relocates?: boolean): Promise<number>
 }
 
 const RANGE = z.object({ from: z.number().int(), to: z.number().int() })
@@ -90,19 +90,25 @@ const removeCorruptRoute = (storage: Storage, soundOn: (log: number, from: numbe
       role: 'admin',
       isNodeScoped: true,
       params: z.object({ log: COUNT_PARAM }),
-      query: z.object({ from: COUNT_PARAM, to: COUNT_PARAM }),
+      query: z.object({
+        from: COUNT_PARAM,
+        to: COUNT_PARAM,
+        relocate: FLAG_PARAM.optional().describe(
+          'Also copy all earlier messages to RocksDB, so that a `segment` log can be replicated again.',
+        ),
+      }),
       reply: z.object({
         lost: z.number().int().describe('Messages that this node has lost, as far as it is known.'),
         soundOn: z
           .array(z.number().int())
           .describe('Other nodes with an intact copy. If there are any, replacing this node loses nothing.'),
       }),
-      failures: [ERROR_CODES.notFound],
+      failures: [ERROR_CODES.notFound, ERROR_CODES.diskFull],
     },
-    async ({ params: { log }, query: { from, to } }) => {
+    async ({ params: { log }, query: { from, to, relocate } }) => {
       // Query first: after the removal this node reports no corruption and would appear intact.
       const intact = await soundOn(log, from, to)
-      return { lost: await storage.removeCorrupt(log, from, to), soundOn: intact }
+      return { lost: await storage.removeCorrupt(log, from, to, relocate), soundOn: intact }
     },
   )
 

@@ -410,8 +410,10 @@ export class EngineService implements MessagingEngine, Component {
   }
 
   /** Removes corrupt records in [from, to) to unblock readers, which see a loss. Resolves with the known number of records lost. */
-  async removeCorrupt(log: LogId, from: Position, to: Position): Promise<number> {
-    return (await this.#maintenance.removeCorrupt(log, from, to)) + ((await this.archives?.removeCorrupt(log, from, to)) ?? 0)
+  async removeCorrupt(log: LogId, from: Position, to: Position, relocates = false): Promise<number> {
+    const lost = await this.#maintenance.removeCorrupt(log, from, to)
+    if (relocates) await this.#maintenance.relocate(log, to, () => this.diskPressure.isShort)
+    return lost + ((await this.archives?.removeCorrupt(log, from, to)) ?? 0)
   }
 
   /** The mode of a node's replica. Authoritative only on the log's leader. */
@@ -774,7 +776,6 @@ export class EngineService implements MessagingEngine, Component {
       excessBytes: () => this.#quotas.excessBytes(),
       relieve: async (missingBytes) => (await this.archives?.relieveDiskPressure(missingBytes)) === true || this.queueLogs.mayFreeSpace,
       queueUsage: () => this.queueLogs.usage,
-      mayDrop: (log) => this.#cluster?.isQuorumShortOfSpace(log) !== false || this.#table.get(log)?.machine.isPartial === true,
       pause: () => this.#gate.pause(),
       resume: () => this.#openGate(),
     })

@@ -84,7 +84,10 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       operand('FROM', 'query.from', 'First corrupt offset', 'number'),
       operand('TO', 'query.to', 'Offset after the last corrupt one', 'number'),
     ],
-    options: [OTHER_NODE],
+    options: [
+      OTHER_NODE,
+      option('relocate', 'query.relocate', 'Copy all earlier messages to RocksDB, for new replicas and backups', 'flag'),
+    ],
   }),
 ]
 

@@ -16,10 +16,10 @@ import type { Maintenance } from './maintenance.ts'
 import { type DiskSpaceDeps, type DiskSpaceOptions, SpaceReclaimer } from './space-reclaimer.ts'
 
 export interface DiskSpaceWiring
-  extends Pick<DiskSpaceDeps, 'pause' | 'resume' | 'relieve' | 'queueUsage' | 'mayDrop' | 'holdSources' | 'excessBytes'> {
+  extends Pick<DiskSpaceDeps, 'pause' | 'resume' | 'relieve' | 'queueUsage' | 'holdSources' | 'excessBytes'> {
   readonly table: LogTable
   /** Undefined on a standalone node. */
-  readonly cluster: () => Pick<EngineCluster, 'has' | 'retainedUpTo'> | undefined
+  readonly cluster: () => Pick<EngineCluster, 'has' | 'retainedUpTo' | 'isQuorumShortOfSpace'> | undefined
   readonly maintenance: Maintenance
   /** The files that the stripes of type segment share. */
   readonly segments: SegmentStore
@@ -33,6 +33,7 @@ export function createSpaceReclaimer({ kv, clock, logger }: EnginePorts, options
     clock,
     logger,
     runExclusive: (work) => maintenance.runExclusive(work),
+    mayDrop: (log) => cluster()?.isQuorumShortOfSpace(log) !== false || table.get(log)?.machine.isPartial === true,
     tenantOf: (log) => table.tenantOf(log),
     endsOf: (tenant) => new Map(table.replicasOf(tenant).flatMap(({ isHeld, machine }) => (isHeld ? [] : [[machine.log, machine.end]]))),
     advanceMarks: () => advanceMarks(table.all, cluster()),

@@ -3,11 +3,12 @@
 
 import { FilterList } from '#base/collection/filter-list'
 import type { Config } from '#base/config/schema'
-import { isPlatformError } from '#base/error'
+import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Metrics } from '#base/port/metrics'
 import type { LogId, Position, ReadRequest, StorageType } from '#contract/client/engine-client'
 import { CorruptionRemoval } from '../../log/maintenance/corruption-removal.ts'
+import { PrefixRelocation } from '../../log/maintenance/prefix-relocation.ts'
 import { LedgerCache } from '../../log/maintenance/run-ledgers.ts'
 import { RunRemoval } from '../../log/maintenance/run-removal.ts'
 import { Scrubber, type ScrubberPorts, type ScrubTargets } from '../../log/maintenance/scrubber.ts'
@@ -159,6 +160,19 @@ export class Maintenance {
       await this.scrubber.reverify(entry.machine, from, to)
       return count
     })
+  }
+
+  /** Relocates the records before `to` to the key-value store. Other maintenance runs between the steps, and a repeated call resumes. */
+  async relocate(log: LogId, to: Position, isDiskShort: () => boolean): Promise<void> {
+    const entry = this.#logs.get(log)
+    if (entry === undefined) return
+    const relocation = new PrefixRelocation(entry.machine, to)
+    for (let hasMore = true; hasMore; )
+      hasMore = await this.runExclusive(async () => {
+        if (this.#stopping) throw new PlatformError(ERROR_CODES.stopping, 'the node is stopping; repeat the command after its restart')
+        if (isDiskShort()) throw new PlatformError(ERROR_CODES.diskFull, 'there is too little disk space to relocate the messages')
+        return this.#logs.get(log) === entry && (await relocation.step())
+      })
   }
 
   /** If the read hits corruption, scrubs that position at once and records the blocked reader. */

@@ -2,6 +2,7 @@
 // A session with a corrupt record in its backlog waits until an operator removes exactly that record.
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import { ERROR_CODES } from '#base/error-code'
 import type { ShareSink } from '#contract/client/share-client'
 import { corruptEntry, corruptRecordsOf, corruptReference } from '../../corrupt-records.ts'
 import { batchOf, EngineNode, recordsOf, STORED_LOGS, settled } from '../../engine-node.ts'
@@ -142,6 +143,24 @@ describe('removal of corrupt entries', () => {
     assert.equal(await node.engine.removeCorrupt(SEGMENT_LOG, 0, 9), 2)
     assert.deepEqual(await payloadsOf(node, SEGMENT_LOG, '#'), ['a0', 'c0', 'a2', 'c2'])
     assert.deepEqual(await payloadsOf(await node.restart(), SEGMENT_LOG, '+'), ['a0', 'c0', 'a2', 'c2'])
+  })
+
+  test('relocation stops at corruption that was not discarded, and then resumes', async () => {
+    const node = await EngineNode.start({ tailBytes: 0 })
+    const payloads = Array.from({ length: 50 }, (_, at) => String(at))
+    for (const payload of payloads) {
+      await node.write(SEGMENT_LOG, [{ topic: 'a', payload }])
+      await node.flush()
+    }
+    for (const position of [20, 40]) await corruptRecordsOf(node, SEGMENT_LOG, position)
+    await assert.rejects(node.engine.removeCorrupt(SEGMENT_LOG, 40, 41, true), { code: ERROR_CODES.dataDamaged })
+    assert.equal(await node.engine.removeCorrupt(SEGMENT_LOG, 0, 41, true), 1)
+    // Relocated records no longer need their entries.
+    for (const entry of [5, 30]) corruptEntry(node, SEGMENT_LOG, entry)
+    assert.deepEqual(
+      await payloadsOf(await node.restart(), SEGMENT_LOG, '#'),
+      payloads.filter((payload) => !['20', '40'].includes(payload)),
+    )
   })
 
   test('a chunk whose entries are all corrupt is removed entirely', async () => {
