@@ -8,7 +8,7 @@ import { type AppendOutcome, type LogId, PROVISIONAL_LOGS } from '#contract/clie
 import type { LogIntake } from '#contract/client/log-intake'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { AUTHOR_ATTRIBUTES, encodeAuthor } from '#contract/record/record-author'
-import { ATTRIBUTE } from '#contract/record/record-batch'
+import { ATTRIBUTE, type RecordBatch } from '#contract/record/record-batch'
 import { type MessageAuthor, NO_LOG, type Shard } from '../directory/shard.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
 import { BatchOwners, type PublishOwner } from './batch-owners.ts'
@@ -16,6 +16,7 @@ import type { Draft } from './draft.ts'
 import { LagTracker } from './lag-tracker.ts'
 import type { RetainedQuota } from './retained-quota.ts'
 import { RetainedWrites } from './retained-writes.ts'
+import { TopicMoves } from './topic-moves.ts'
 import { TopicTraffic } from './topic-traffic.ts'
 
 /** Records the time from arrival to commit: `count` messages took `delayMs` each. */
@@ -80,6 +81,7 @@ export class Publisher {
   /** Lanes of provisional ids, which would make the array sparse. */
   readonly #provisional = new Map<LogId, Lane>()
   readonly #encodedAuthors = new WeakMap<MessageAuthor, Buffer<ArrayBuffer>>()
+  readonly #moves = new TopicMoves<Lane>((lane) => this.#refuseOpenBatch(lane))
   #open: Lane[] = []
   /** Set during `together`: the lanes to submit afterwards. */
   #fullLanes: Set<Lane> | undefined
@@ -128,7 +130,7 @@ export class Publisher {
   nextIndexOf(shard: Shard, qos: number): number {
     const last = shard.lastLog === shard.transient ? undefined : this.#laneOf(shard.lastLog)
     const follows = last !== undefined && shard.lastBatch > last.settled && !this.#hasLeftArchive(shard, last)
-    const log = follows ? this.#successorOf(last.log, shard) : shard.logFor(qos)
+    const log = follows ? (this.#moveTarget(shard, last)?.log ?? this.#successorOf(last.log, shard)) : shard.logFor(qos)
     return this.#laneOf(log)?.builder.recordCount ?? 0
   }
 
@@ -279,17 +281,29 @@ export class Publisher {
       // Flush what accumulated meanwhile, unless the lane is already queued. After a failed batch, refuse the next one too: the
       // publishers resend both, and the second must not overtake the first.
       const isOvertaking = outcome.kind === 'unknown' || (outcome.kind === 'rejected' && outcome.reason === 'busy')
+      this.#moves.settled(lane, number, isOvertaking)
       if (lane.successors !== undefined) this.#settleSuccessors(lane, isOvertaking)
       if (isOvertaking && lane.builder.recordCount > 0) this.#submit(lane, BUSY)
       else if (!lane.queued && lane.builder.recordCount > 0) this.#submit(lane)
       else if (isRemoved && lane.appends === 0 && !lane.queued) this.#forget(lane.log)
     }
-    if (refusal === undefined) this.#store.append(lane.log, batch, settle)
+    const held = refusal === undefined ? this.#moves.heldFor(lane) : undefined
+    if (held === undefined) this.#send(lane.log, batch, settle, refusal)
+    else held.push((isOvertaking) => this.#send(lane.log, batch, settle, isOvertaking ? BUSY : undefined))
+  }
+
+  #send(log: LogId, batch: RecordBatch, settle: (outcome: AppendOutcome) => void, refusal: AppendOutcome | undefined): void {
+    if (refusal === undefined) this.#store.append(log, batch, settle)
     else queueMicrotask(() => settle(refusal))
+  }
+
+  #refuseOpenBatch(lane: Lane): void {
+    if (lane.builder.recordCount > 0) this.#submit(lane, BUSY)
   }
 
   /** The store keeps a topic's appends in call order across a split, so every batch that was built for the old routes is appended now. */
   #beforeSplit(): void {
+    this.#moves.releaseAll()
     for (const lane of [...this.#lanes, ...this.#provisional.values()]) {
       if (lane === undefined || lane.isInMemory) continue
       if (lane.builder.recordCount > 0) this.#submit(lane)
@@ -300,7 +314,7 @@ export class Publisher {
   }
 
   #settleSuccessors(lane: Lane, isOvertaking: boolean): void {
-    if (isOvertaking) for (const successor of lane.successors ?? []) if (successor.builder.recordCount > 0) this.#submit(successor, BUSY)
+    if (isOvertaking) for (const successor of lane.successors ?? []) this.#refuseOpenBatch(successor)
     if (lane.unsplit === 0) lane.successors = undefined
   }
 
@@ -324,6 +338,21 @@ export class Publisher {
     return intake !== undefined && shard.retained !== log && this.#store.intakeOf?.(shard.retained) !== this.#store.intakeOf?.(log)
   }
 
+  /** The stored log that a shard with an uncommitted message is to move to now, if any. `together` must not be cut in two. */
+  #moveTarget(shard: Shard, last: Lane): Lane | undefined {
+    const log = shard.retained
+    if (log === last.log || log === shard.transient || log === this.#successorOf(last.log, shard)) return undefined
+    if (this.#fullLanes !== undefined && last.builder.recordCount > 0) return undefined
+    const target = this.#laneOf(log) ?? this.#newLane(log)
+    return this.#moves.isDue(shard, last, target) ? target : undefined
+  }
+
+  #move(shard: Shard, last: Lane, target: Lane): LogId {
+    if (shard.lastBatch === last.batch) this.#submit(last)
+    this.#moves.begin(shard, last, target)
+    return target.log
+  }
+
   #forget(log: LogId): void {
     if (log < PROVISIONAL_LOGS) this.#lanes[log] = undefined
     else this.#provisional.delete(log)
@@ -340,7 +369,9 @@ export class Publisher {
     if (isStored) shard.storedLog = lastLog
     const isRouteCurrent = isStored && lastBatch > last.splitAt
     if (isStored && lastBatch > last.settled) {
-      if (!isRouteCurrent) shard.lastLog = this.#follow(shard, lastLog)
+      const target = this.#moveTarget(shard, last)
+      if (target !== undefined) shard.lastLog = this.#move(shard, last, target)
+      else if (!isRouteCurrent) shard.lastLog = this.#follow(shard, lastLog)
       return shard.lastLog
     }
     const isOvertaking = log === transient && shard.storedLog !== NO_LOG && this.#lagTracker.mayBeOvertaken(shard.storedLog)
