@@ -9,6 +9,7 @@
 // else, including what that broker failed to do. If two nodes both publish a will message, its sequence number deduplicates it.
 
 import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { BrokerEvents } from '#broker'
@@ -121,26 +122,29 @@ export class OfflineSessions {
     })
   }
 
-  /** Retries until it succeeds, because no other node closes a live broker's sessions. */
+  /** No other node closes a live broker's sessions, so this outlasts a tenant's suspension, and ends only when the node stops. */
   #closeLater(leaving: Disconnect): void {
     this.#clock.after(RETRY_MS, () => {
-      if (!this.#stopped) this.#close(leaving).catch(() => this.#closeLater(leaving))
+      const closing = this.#stopped ? this.#storeClose(leaving) : this.#close(leaving)
+      closing.catch((error: unknown) => {
+        if (!this.#stopped || (isPlatformError(error) && error.code !== ERROR_CODES.stopping)) this.#closeLater(leaving)
+      })
     })
   }
 
-  async #close({ session, keepWill, nowMs }: Disconnect): Promise<boolean> {
+  async #close(leaving: Disconnect): Promise<boolean> {
+    const closed = await this.#storeClose(leaving)
+    if (closed !== undefined) await this.#runImmediate(closed)
+    return closed !== undefined
+  }
+
+  /** Undefined if another connection has the session. */
+  async #storeClose({ session, keepWill, nowMs }: Disconnect): Promise<Session | undefined> {
     const { tenant, clientId, epoch } = session
     const expirySeconds = Math.min(Math.ceil(this.#meta.duties.clock.acrossHold(session.expirySeconds * 1000) / 1000), EXPIRY_NEVER)
     const written = await this.#meta.closeSession({ tenant, clientId, epoch, nowMs, expirySeconds, keepWill })
-    if (written.kind === 'fenced') return false
-    await this.#runImmediate({
-      ...session,
-      owner: undefined,
-      expirySeconds,
-      disconnectedAtMs: nowMs,
-      will: keepWill ? session.will : undefined,
-    })
-    return true
+    if (written.kind === 'fenced') return undefined
+    return { ...session, owner: undefined, expirySeconds, disconnectedAtMs: nowMs, will: keepWill ? session.will : undefined }
   }
 
   /** Resolves after the first attempt. Retries by itself, because a session that has ended has no timer. */

@@ -148,6 +148,24 @@ test('a failed session close is retried until the metadata accepts it, and the w
   assert.deepEqual(scenario, ['append', 'take', 'release'])
 })
 
+for (const [cause, code, isClosed] of [
+  ['its tenant is suspended', ERROR_CODES.notLeader, true],
+  ['the node stops', ERROR_CODES.stopping, false],
+] as const)
+  test(`a failed session close is ${isClosed ? 'still retried' : 'given up'} when ${cause}`, async () => {
+    const { scenario, meta, offline, open, pass } = await setUp()
+    const { closeSession } = meta
+    const session = await open(willOf())
+    meta.closeSession = () => Promise.reject(new PlatformError(code, cause))
+    await assert.rejects(offline.leave(session, true), { code })
+    await offline.stop()
+    await pass(1_000)
+    meta.closeSession = closeSession
+    await pass(1_000)
+    const stored = await meta.sessionRecord(session)
+    assert.deepEqual([stored?.owner === undefined, stored?.will?.topic, scenario], [isClosed, 'w', []])
+  })
+
 test('Q13 a clean start while the will comes due waits for the same publish', async () => {
   const { scenario, prepareOpen, leave, pass, commit } = await setUp()
   await leave(willOf({ delaySeconds: 5 }))
