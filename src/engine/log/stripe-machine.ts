@@ -237,6 +237,10 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     return this.retained.upTo(this.#end)
   }
 
+  get pendingDeletions(): ReadonlyMap<string, Position> {
+    return this.tables.topicDeletions.pending
+  }
+
   /** Queries the dictionary once it has the topics of everything applied so far. Undefined for a log without a store. */
   async readTopics<Result>(query: (dictionary: TopicDictionary) => Promise<Result>): Promise<Result | undefined> {
     const { stored } = this

@@ -16,7 +16,7 @@ import type { RecordSet, StoredRecords } from '../store/stored-records.ts'
 import type { Tail, TailEntry } from '../tail.ts'
 import type { Topic } from '../topic/topic.ts'
 import type { TopicDictionary } from '../topic/topic-dictionary.ts'
-import { type AbortedIndex, withoutAborted } from '../transaction/aborted-index.ts'
+import { type AbortedIndex, filterBatch, withoutAborted } from '../transaction/aborted-index.ts'
 import { FilterSet } from './filter-set.ts'
 import { hasPointers, payloadBytesOf, positionAfter } from './payloads.ts'
 import { type RecordQuery, RecordSelection } from './record-selection.ts'
@@ -54,6 +54,9 @@ export interface ReadableLog {
   readonly missedBefore: Position
   /** Raft entries before this index may have been compacted. */
   readonly neededFrom: number
+  /** By topic, the position before which its records are deleted, but possibly still stored. */
+  readonly pendingDeletions: ReadonlyMap<string, Position>
+  readonly retainedUpTo: Position
   /** Throws notReady when records from this position on must be read from another node. */
   requireLocal(from: Position): void
   readonly tail: Tail
@@ -164,7 +167,7 @@ export class CatchUpReader {
       this.#log.requireLocal(from)
       if (!asStored && progress.batches.some(hasPacked)) await this.#unpack(progress, first, aborted)
       const result = {
-        batches: progress.batches,
+        batches: withoutDeleted(this.#log, progress.batches),
         next: progress.at,
         atEnd: progress.at >= this.#endFor(asStored),
         ...(asStored === 'stable' && aborted.length > 0 && { aborted }),
@@ -496,4 +499,13 @@ class RecentChunks {
     for (const chunk of this.#chunks) if (chunk.base <= position && position < chunk.end) return chunk
     return undefined
   }
+}
+
+/** Hides what the next retention round removes: a replica that is new, or was down, has the records of deleted topics until then. */
+export function withoutDeleted(log: ReadableLog, batches: RecordBatch[]): RecordBatch[] {
+  if (log.pendingDeletions.size === 0) return batches
+  return batches.flatMap((batch) => {
+    const keptFrom = batch.topics.map((topic) => Math.min(log.pendingDeletions.get(topic) ?? 0, log.retainedUpTo))
+    return filterBatch(batch, ({ topic, position }) => position >= (keptFrom[topic] ?? 0)) ?? []
+  })
 }

@@ -2,7 +2,7 @@
 // Reads the records of one topic that have a given key, using the key index for stored records and a scan for the tail.
 import type { KeyReadRequest, Position, ReadResult } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
-import type { CatchUpReader, ReadableLog } from './catch-up-reader.ts'
+import { type CatchUpReader, type ReadableLog, withoutDeleted } from './catch-up-reader.ts'
 import { FilterSet } from './filter-set.ts'
 import { payloadBytesOf } from './payloads.ts'
 import { type RecordQuery, RecordSelection } from './record-selection.ts'
@@ -40,12 +40,12 @@ export class KeyReads {
     const first = Math.min(Math.max(from, this.#log.start), this.#log.tail.end)
     const progress: Progress = { filters: new FilterSet([topic]), key, batches: [], bytes: 0, at: first }
     if (isIndexed && !(await this.#readStored(progress, topic, bytesMax)))
-      return { batches: progress.batches, next: progress.at, atEnd: false, from: first }
+      return { batches: withoutDeleted(this.#log, progress.batches), next: progress.at, atEnd: false, from: first }
     const bytesLeft = Math.max(1, bytesMax - progress.bytes)
     const rest = await this.#catchUp.read({ from: progress.at, filters: [topic], bytesMax: bytesLeft }, progress.filters)
     for (const batch of rest.batches) this.#take(progress, [batch], Number.POSITIVE_INFINITY)
     return {
-      batches: progress.batches,
+      batches: withoutDeleted(this.#log, progress.batches),
       next: rest.next,
       atEnd: rest.next >= this.#log.stableEnd,
       from: this.#log.stored === undefined ? rest.from : first,

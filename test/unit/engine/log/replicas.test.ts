@@ -104,9 +104,11 @@ for (const storage of ['rocksdb', 'segment'] as const) {
       const restarted = cluster.restart(cluster.stop(follower.id), false)
       await cluster.until(() => restarted.stripe.machine.end === 12, 'the follower is back')
       for (const replica of cluster.replicas.values()) {
+        const beforeRetention = await replica.records()
         await replica.retainTopics()
         const numbers = (await replica.records()).map((line) => Number.parseInt(line.split(' ')[2] as string, 10))
         assert.deepEqual(numbers, [2, 3, 5, 6, 8, 9, 10, 11, 12], `node ${replica.id}`)
+        assert.deepEqual(beforeRetention, await replica.records())
         assert.equal(replica.stripe.machine.tables.topicDeletions.pending.size, 0)
       }
     })
