@@ -2,11 +2,12 @@
 // Composes the metadata service and its Raft groups, and adapts groups for the membership RPCs.
 import { must } from '#base/assert'
 import type { Config } from '#base/config/schema'
-import { PlatformError } from '#base/error'
+import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isBrokerOnly } from '#base/node-kind'
 import type { Ports } from '#base/port/ports'
 import type { Founders } from '#contract/client/cluster/group-routes'
+import type { MemberChange } from '#contract/client/meta-admin-client'
 import {
   type AddedGroup,
   type AdministeredGroup,
@@ -115,6 +116,19 @@ export function membersOf(group: RaftGroup): readonly number[] {
   return [...new Set([...voters, ...learners, ...outgoing])]
 }
 
+/** Raft refuses a change without effect, which is what a retry becomes if the attempt that timed out is committed just before it. */
+async function changeMembers(group: RaftGroup, change: MemberChange, nodes: readonly number[]): Promise<void> {
+  try {
+    await group.changeMembers(nodes.map((node) => ({ kind: change === 'promote' ? 'addVoter' : change, node })))
+  } catch (error) {
+    if (!isPlatformError(error, ERROR_CODES.invalid)) throw error
+    const { voters, learners } = group.status().conf
+    const isDone = (node: number): boolean =>
+      voters.includes(node) === (change === 'promote') && learners.includes(node) === (change === 'addLearner')
+    if (nodes.length === 0 || !nodes.every(isDone)) throw error
+  }
+}
+
 export const toAdministeredGroup = (group: RaftGroup): AdministeredGroup => ({
   id: group.id,
   status: () => {
@@ -125,7 +139,7 @@ export const toAdministeredGroup = (group: RaftGroup): AdministeredGroup => ({
     await group.readIndex()
     return membersOf(group)
   },
-  changeMembers: (change, nodes) => group.changeMembers(nodes.map((node) => ({ kind: change === 'promote' ? 'addVoter' : change, node }))),
+  changeMembers: (change, nodes) => changeMembers(group, change, nodes),
   transferLeadership: (to) => group.transferLeadership(to),
 })
 

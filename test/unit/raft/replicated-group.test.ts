@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CONFLICTING_ENTRY, type InstalledSnapshot } from '#raft'
+import { toAdministeredGroup } from '../../../roles/compose/meta.ts'
 import { isPlatformError, PlatformError } from '../../../src/base/error.ts'
 import { ERROR_CODES } from '../../../src/base/error-code.ts'
 import { RecordingMachine } from './fakes.ts'
@@ -184,6 +185,16 @@ test('a new node is a learner first, is promoted, and may then be the majority t
   propose(leader, 'b')
   await allApplied(cluster, 'a', 'b')
   assert.deepEqual(joining.group.status().conf.voters, [leader.id, followers[1].id, 4].sort())
+})
+
+test("an operator's change of members succeeds if it has already been made", async () => {
+  const { leader } = await startCluster()
+  const group = toAdministeredGroup(leader.group)
+  await group.changeMembers('promote', [2, 3])
+  await group.changeMembers('remove', [4])
+  for (const change of ['remove', 'addLearner'] as const)
+    await assert.rejects(group.changeMembers(change, [1, 2, 3]), { code: ERROR_CODES.invalid })
+  assert.deepEqual(group.status().voters, [1, 2, 3])
 })
 
 test('leadership can be handed to another voter, and a stopping leader hands it over by itself (R37)', async () => {
