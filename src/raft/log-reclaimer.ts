@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Bounds the size of a log store: the groups that pin its oldest segment persist their state and compact their logs. Runs concurrently
+// Bounds the size of a log store: the groups that pin its oldest segments persist their state and compact their logs. Runs concurrently
 // with writes and never blocks them.
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -53,7 +53,7 @@ export class LogReclaimer {
     const pressure = this.#store.pressure()
     if (pressure.bytes <= this.#options.bytesMax) return
     this.#probe.reached('raft.log.reclaim')
-    this.#begin(this.#reclaim('oldest'))
+    this.#begin(this.#reclaim('oldest', pressure.bytes - this.#options.bytesMax))
   }
 
   /** Reclaims as much as possible, regardless of the store's size. */
@@ -93,8 +93,8 @@ export class LogReclaimer {
     }
   }
 
-  async #reclaim(extent: 'oldest' | 'all'): Promise<void> {
-    const { bytes: before, holders } = this.#store.pressure()
+  async #reclaim(extent: 'oldest' | 'all', excessBytes = 0): Promise<void> {
+    const { bytes: before, holders } = this.#store.pressure(excessBytes)
     // A group that is not running keeps its log: data is dropped only by an explicit deletion.
     // The others compact together, so that thousands of them share their fsyncs.
     await Promise.all(holders.map(({ group, compactTo }) => this.#options.group(group)?.compact(extent === 'all' ? undefined : compactTo)))

@@ -43,10 +43,7 @@ export interface EntryPiece {
 }
 
 /** The read side of a store, as a running group uses it. */
-export interface ReadLog extends Pick<LogStore, 'term' | 'read'> {
-  /** See `LogLocation.isProvisional`. */
-  readonly isProvisional?: boolean
-}
+export type ReadLog = Pick<LogStore, 'term' | 'read'>
 
 export interface LogStore {
   /** What `open` has discarded, if anything. */

@@ -348,8 +348,8 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
   async compact(required = Number.POSITIVE_INFINITY): Promise<void> {
     const core = this.#restored()
     const covered = await this.#machine.persist()
-    // The snapshot of a provisional log has all its records, so entries that a follower lacks stay as long as possible.
-    const wanted = this.#store.isProvisional === true ? Math.max(required, core.firstUnacknowledged - 1) : core.applied
+    // Entries that a follower lacks stay as long as possible. It would need a snapshot, and another if it is receiving one.
+    const wanted = Math.max(required, core.firstUnacknowledged - 1)
     // During an apply, the state machine may cover more than it has reported.
     const index = Math.min(covered, core.applied, wanted, this.#neededFrom() - 1)
     if (!core.compact(index)) return

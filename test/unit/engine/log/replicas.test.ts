@@ -207,3 +207,24 @@ describe('a segment replica that has installed a snapshot, but not replayed the 
       assert.deepEqual([machine.end, machine.tables.trim.position, machine.tables.sequences.size], [trimTo, trimTo, 0])
     })
 })
+
+test('a follower needs a snapshot only if it lags by the whole write-ahead log, which stays within its limit', async () => {
+  const walBytesMax = 200_000
+  const cluster = new StripeCluster('rocksdb', 1, { walBytesMax })
+  for (const id of [1, 2, 3]) cluster.begin(id)
+  const { id, disk } = await cluster.led()
+  let written = 0
+  const needsSnapshotAfter = async (batches: number): Promise<boolean> => {
+    const stopped = cluster.stop((id % 3) + 1)
+    await write(cluster, written + 1, batches, 3000)
+    written += batches
+    const walBytes = disk.paths().reduce((sum, path) => sum + (path.startsWith('wal/') ? disk.bytes(path).length : 0), 0)
+    assert.ok(walBytes < walBytesMax * 1.2, `the log has ${walBytes} bytes`)
+    const follower = cluster.restart(stopped, false)
+    await cluster.agreed()
+    return follower.reported.some(({ how, to }) => how === 'skipped' && to > written - batches)
+  }
+  const outcomes: boolean[] = []
+  for (const batches of [30, 30, 30, 120]) outcomes.push(await needsSnapshotAfter(batches))
+  assert.deepEqual(outcomes, [false, false, false, true])
+})

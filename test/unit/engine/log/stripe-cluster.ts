@@ -25,6 +25,10 @@ const TICK_MS = 100
 const SEGMENT_BYTES = 4000
 const NO_GATE = (): undefined => undefined
 
+interface WalLimit {
+  readonly walBytesMax?: number
+}
+
 /** One run of a node's process. */
 export class Replica {
   readonly id: NodeId
@@ -39,7 +43,17 @@ export class Replica {
   readonly reported: { readonly from: Position; readonly to: Position; readonly how: 'committed' | 'skipped' }[] = []
   readonly #storage: StoredType
 
-  constructor(id: NodeId, storage: StoredType, wire: Wire, disk: SimDisk, kv: CrashKv, clock: ManualClock, meta: FakeMeta, seed: number) {
+  constructor(
+    id: NodeId,
+    storage: StoredType,
+    wire: Wire,
+    disk: SimDisk,
+    kv: CrashKv,
+    clock: ManualClock,
+    meta: FakeMeta,
+    seed: number,
+    limits: WalLimit = {},
+  ) {
     this.id = id
     this.disk = disk
     this.kv = kv
@@ -58,7 +72,7 @@ export class Replica {
     const ports = { clock, disk, kv, logger, random: new SimRandom(seed * 10 + id), metrics, probe, crash } as unknown as Ports
     const store = (directory: string): FileLogStore => new FileLogStore(disk, clock, { directory, segmentBytes: SEGMENT_BYTES })
     const stores = { durable: store('wal'), retained: store('segments') }
-    this.host = new RaftHost(ports, stores, { nodeId: id, tickMs: TICK_MS, trailingBytes: 0 }, wire.transport(id))
+    this.host = new RaftHost(ports, stores, { nodeId: id, tickMs: TICK_MS, trailingBytes: 0, ...limits }, wire.transport(id))
     const kind = storage === 'segment' ? 'retained' : 'durable'
     this.group = this.host.createGroup({ id: GROUP, machine: this.stripe.machine, store: kind, voters: [1, 2, 3] })
     this.stripe.connect(this.group, this.host.locations.reader(this.group), true)
@@ -108,8 +122,10 @@ export class StripeCluster {
   readonly random: SimRandom
   readonly #storage: StoredType
   readonly #seed: number
+  readonly #limits: WalLimit
 
-  constructor(storage: StoredType, seed: number) {
+  constructor(storage: StoredType, seed: number, limits: WalLimit = {}) {
+    this.#limits = limits
     this.#storage = storage
     this.#seed = seed
     this.random = new SimRandom(seed)
@@ -189,7 +205,7 @@ export class StripeCluster {
   }
 
   #add(id: NodeId, disk: SimDisk, kv: CrashKv, clock: ManualClock): Replica {
-    const replica = new Replica(id, this.#storage, this.wire, disk, kv, clock, this.meta, this.#seed)
+    const replica = new Replica(id, this.#storage, this.wire, disk, kv, clock, this.meta, this.#seed, this.#limits)
     this.replicas.set(id, replica)
     return replica
   }
