@@ -113,6 +113,7 @@ export function composeMessaging(
       clock,
       () => settings().fanOutTurn,
       () => host.flush(),
+      lagTracker,
     ),
     saver,
     shares: shareDeps === undefined ? shares : new ClusterShares(shares, meta, services, shareDeps),

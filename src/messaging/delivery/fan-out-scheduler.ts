@@ -9,6 +9,12 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Route, Subscriber, Target } from './subscription-table.ts'
 
+/** Learns which logs QoS 0 messages must not overtake. */
+interface LagListener {
+  add(log: LogId): void
+  remove(log: LogId): void
+}
+
 /** A node in the singly linked batch queue. It is garbage collected once every subscriber has passed it. */
 interface QueuedBatch {
   readonly log: LogId
@@ -49,6 +55,9 @@ export class FanOutScheduler {
   /** Flushes buffered output to subscribers. */
   readonly #flush: () => void
   readonly #queuedBytesMax: number
+  readonly #lagTracker: LagListener | undefined
+  /** Logs with queued QoS 1 or 2 records, at which a subscriber may yet fall behind. They count as lagging until the queue is empty. */
+  readonly #laggingLogs = new Set<LogId>()
   /** Longest-waiting subscriber first. */
   readonly #progress = new Map<Subscriber, QueuePosition>()
   #last: QueuedBatch | undefined
@@ -66,7 +75,8 @@ export class FanOutScheduler {
   /** Last measured time per subscriber. Starts high, because the code is not JIT-compiled yet. */
   #eachMs: number = TURN_MS.max
 
-  constructor(clock: Clock, widthMax: () => number, flush: () => void, queuedBytesMax = QUEUED_BYTES_MAX) {
+  constructor(clock: Clock, widthMax: () => number, flush: () => void, lagTracker?: LagListener, queuedBytesMax = QUEUED_BYTES_MAX) {
+    this.#lagTracker = lagTracker
     this.#clock = clock
     this.#widthMax = widthMax
     this.#flush = flush
@@ -109,6 +119,10 @@ export class FanOutScheduler {
     if (last !== undefined) last.next = queued
     this.#last = queued
     this.#lastOrders.set(log, queued.order)
+    if (batch.qosMax > 0 && !this.#laggingLogs.has(log)) {
+      this.#laggingLogs.add(log)
+      this.#lagTracker?.add(log)
+    }
     for (const route of wide)
       for (const { subscriber } of route) if (!this.#progress.has(subscriber)) this.#progress.set(subscriber, { queued, position: 0 })
     if (this.queuedBytes > this.#queuedBytesMax) this.#pausePublishers(batch, routes)
@@ -180,6 +194,8 @@ export class FanOutScheduler {
     else {
       this.#last = undefined
       this.#lastOrders.clear()
+      for (const log of this.#laggingLogs) this.#lagTracker?.remove(log)
+      this.#laggingLogs.clear()
     }
   }
 

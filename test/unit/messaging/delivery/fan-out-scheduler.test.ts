@@ -9,6 +9,7 @@ import { Consumer, type ConsumerSink } from '../../../../src/messaging/consumer/
 import { Delivery } from '../../../../src/messaging/delivery/delivery.ts'
 import { FanOutScheduler } from '../../../../src/messaging/delivery/fan-out-scheduler.ts'
 import { type Subscriber, SubscriptionTable, type Target } from '../../../../src/messaging/delivery/subscription-table.ts'
+import { LagTracker } from '../../../../src/messaging/producer/lag-tracker.ts'
 import { HandClock } from '../../hand-clock.ts'
 import { batchOf, DURABLE, FakeShardStore, IN_MEMORY, payloadOf, settled } from '../shard-store-fake.ts'
 
@@ -20,11 +21,13 @@ function setUp(manySubscribers = 10, waitingBytesMax = Number.POSITIVE_INFINITY)
   const clock = new HandClock()
   const store = new FakeShardStore()
   const table = new SubscriptionTable()
+  const lagTracker = new LagTracker()
   let writes = 0
   const late = new FanOutScheduler(
     clock,
     () => WIDTH,
     () => void writes++,
+    lagTracker,
     waitingBytesMax,
   )
   store.attach(new Delivery(table, late, clock))
@@ -39,7 +42,7 @@ function setUp(manySubscribers = 10, waitingBytesMax = Number.POSITIVE_INFINITY)
       // Drain the queue.
     }
   }
-  return { clock, store, table, late, join, listeners, endTurns, writes: () => writes }
+  return { clock, store, table, late, lagTracker, join, listeners, endTurns, writes: () => writes }
 }
 
 class Listener implements Subscriber {
@@ -275,4 +278,13 @@ test('records that a subscriber has already read from the log are not delivered 
   store.store(DURABLE, batchOf('crowd', ['d']))
   endTurns()
   assert.deepEqual(reader.received, ['a', 'b', 'c', 'd'])
+})
+
+test('QoS 0 messages follow through the stored log until a fan-out has shown who falls behind (Q18)', () => {
+  const { store, lagTracker, endTurns } = setUp()
+  for (const payload of ['a', 'b']) store.store(DURABLE, batchOf('crowd', [payload]))
+  store.store(IN_MEMORY, batchOf('crowd', ['c'], 0))
+  assert.deepEqual([lagTracker.mayBeOvertaken(DURABLE), lagTracker.mayBeOvertaken(IN_MEMORY)], [true, false])
+  endTurns()
+  assert.equal(lagTracker.any, false)
 })
