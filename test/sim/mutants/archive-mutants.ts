@@ -62,7 +62,7 @@ const INJECTED: readonly ArchiveMutant[] = [
     from: "content === 'tables' ? this.range : this.keys.all",
     to: 'undefined',
     expected: ['lost', 'liveness', 'objects', 'time'],
-    seedFirst: 28,
+    seedFirst: 33,
   },
   {
     name: 'archive-is-swept-before-the-series-has-passed',

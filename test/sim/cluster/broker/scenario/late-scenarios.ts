@@ -125,7 +125,13 @@ export const LATE_SCENARIOS: readonly BrokerScenario[] = [
       nodes: 4,
       // The Raft log is compacted past the replica: by size, or by retention if it holds the records.
       host: { segmentBytes: 16_384, walBytesMax: 32_768, trailingBytes: 4096 },
-      settings: [...oneLog(storage), 'engine.segment_bytes=1MiB', 'engine.retention.max_age=3s', 'engine.retention.check_interval=1s'],
+      settings: [
+        ...oneLog(storage),
+        'meta.replicas=0',
+        'engine.segment_bytes=1MiB',
+        'engine.retention.max_age=3s',
+        'engine.retention.check_interval=1s',
+      ],
       play: async (stage) => {
         const { log, meta, leader, follower: behind, learners } = await leadApart(stage, storage)
         const deaf = must(learners[0], 'three of four nodes vote')
