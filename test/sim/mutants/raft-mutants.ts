@@ -325,7 +325,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     to: '',
     hunt: 'cluster',
     expected: LIVENESS,
-    seedFirst: 17,
+    seedFirst: 53,
     seedsMax: 800,
   },
   {
