@@ -230,6 +230,13 @@ export const SCHEMA = section('', {
           reload: true,
           text: 'Interval between retention checks.',
         }),
+        changeHold: duration({
+          default: '24h',
+          min: '0s',
+          max: '365d',
+          reload: true,
+          text: 'How long messages are still kept when a change of settings would delete them as a side effect. See robustmq ctl changes.',
+        }),
       },
     ),
   }),

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+// Changes whose side effects wait for `engine.retention.change_hold`, so that an operator can undo them.
+import type { Effect } from './effect.ts'
+
+export interface HeldChange {
+  /** Unique within a tenant, and safe in a path. Starts with a word that is specific to the holder: 'topics-3'. */
+  readonly id: string
+  /** What was changed: "the link 'hub' lost a route". */
+  readonly summary: string
+  /** Both in ms since 1970. The hold ends by `expiryTime`. */
+  readonly changedMs: number
+  readonly untilMs: number
+  /** What happens when the hold ends. */
+  readonly effects: readonly Effect[]
+}
+
+/** A node never edits the operator's file, so for a change made there it returns the lines to put back, and the hold continues. */
+export type UndoOutcome = { readonly kind: 'restored' } | { readonly kind: 'edit-file'; readonly lines: string }
+
+/** A component that holds changes. It stores each hold with its own state, where release 0.2.0 ignores it. */
+export interface ChangeHolder {
+  /** From this node's cache. */
+  heldChanges(): readonly HeldChange[]
+  /** Ends the hold now. False if this holder has no such change. */
+  confirmChange(id: string): Promise<boolean>
+  /** Undefined if this holder has no such change. Rejects with conflict if a later change stands in the way. */
+  undoChange(id: string): Promise<UndoOutcome | undefined>
+}
