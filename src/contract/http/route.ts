@@ -5,9 +5,12 @@
 import { z } from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
 import { fromPathSegment } from '#base/text/path-segment'
 import { parseRfc3339 } from '#base/text/rfc3339'
+import type { Effect } from '../change/effect.ts'
 import { issueMessage } from './issue-message.ts'
+import { effectsOfChange, effectsOfDryRun, type PreviewContext } from './preview.ts'
 
 /** Each role includes the previous ones: viewers read, operators manage clients and messages, admins manage access. */
 export const ROLES = ['viewer', 'operator', 'admin'] as const
@@ -49,9 +52,14 @@ export interface RawRequest {
   readonly caller: Caller
   /** Absent when the request came from another node. */
   readonly isAbandoned?: () => boolean
+  /** Limits the time that a preview may take. */
+  readonly clock?: Clock
 }
 
 export type Method = 'get' | 'post' | 'put' | 'patch' | 'delete'
+
+/** What a request can do at worst. 'data-loss' includes lost backlogs, fewer copies, and archiving or validation that ends. */
+export type Risk = 'none' | 'data-loss' | 'access' | 'both'
 
 interface Description {
   readonly method: Method
@@ -87,6 +95,9 @@ interface Description {
 
 /** A schema is undefined if the route takes no such input. */
 export interface ApiRoute extends Description {
+  readonly risk: Risk
+  /** What `?dryRun=true` answers with: only the effects, or the usual reply. Undefined if the route has no dry run. */
+  readonly dryRun: 'effects' | 'reply' | undefined
   readonly params: z.ZodObject | undefined
   readonly query: z.ZodObject | undefined
   readonly body: z.ZodType | undefined
@@ -100,6 +111,9 @@ export interface ApiRoute extends Description {
 
 /** 'GET /clients/{clientId}' */
 export const routeName = ({ method, path }: Pick<ApiRoute, 'method' | 'path'>): string => `${method.toUpperCase()} ${path}`
+
+export const isDryRun = ({ dryRun }: Pick<ApiRoute, 'dryRun'>, query: unknown): boolean =>
+  dryRun !== undefined && (query as Readonly<Record<string, unknown>>)['dryRun'] === 'true'
 
 /** A validation error in one field, such as 'body.qos' or 'query.limit'. */
 export interface FieldProblem {
@@ -147,15 +161,47 @@ type Handler<P extends z.ZodObject, Q extends z.ZodObject, B extends z.ZodType, 
   request: RouteRequest<z.output<P>, z.output<Q>, z.output<B>>,
 ) => Promise<R>
 
+type RiskDeclaration<Request> =
+  | { readonly risk?: 'none'; readonly preview?: never }
+  | {
+      readonly risk: Exclude<Risk, 'none'>
+      /**
+       * Describes the request without changing anything, and rejects as the handler would. It also runs before the change, unless the
+       * route has no reply, or its `reply` has `effects` for the handler to fill. 'handler' is for a route that has both those `effects`
+       * and a `dryRun` parameter of its own.
+       */
+      readonly preview: ((request: Request & PreviewContext) => Promise<readonly Effect[]>) | 'handler'
+    }
+
 /** A route with a JSON response. */
 export function route<
   P extends z.ZodObject = Nothing,
   Q extends z.ZodObject = Nothing,
   B extends z.ZodType = z.ZodUndefined,
   R extends z.ZodType = z.ZodVoid,
->(options: RouteOptions<P, Q, B, R>, handle: Handler<P, Q, B, z.input<R>>): ApiRoute {
-  return { ...complete(options), form: 'json', handle: async (request) => handle(check(options, request)) }
+>(
+  { risk = 'none', preview, ...options }: RouteOptions<P, Q, B, R> & RiskDeclaration<RouteRequest<z.output<P>, z.output<Q>, z.output<B>>>,
+  handle: Handler<P, Q, B, z.input<R>>,
+): ApiRoute {
+  if (typeof preview !== 'function') return { ...complete(options), risk, form: 'json', handle: async (raw) => handle(check(options, raw)) }
+  const dryRun = hasMember(options.query, 'dryRun') ? 'reply' : 'effects'
+  const extended =
+    dryRun === 'reply' ? options : { ...options, query: (options.query ?? NOTHING).safeExtend(DRY_RUN_QUERY) as z.ZodObject as Q }
+  const handleWithEffects = async (raw: RawRequest): Promise<unknown> => {
+    const request = check(extended, raw)
+    const describe = async (context: PreviewContext) => await preview({ ...request, ...context })
+    if (isDryRun({ dryRun }, raw.query)) {
+      const effects = await effectsOfDryRun(raw.clock, describe)
+      return { ...(dryRun === 'reply' ? ((await handle(request)) as object) : { dryRun: true }), effects }
+    }
+    if (options.reply === undefined || hasMember(options.reply, 'effects')) return await handle(request)
+    const effects = await effectsOfChange(raw.clock, describe)
+    return { ...((await handle(request)) as object), ...(effects !== undefined && { effects }) }
+  }
+  return { ...complete(extended), risk, dryRun, form: 'json', handle: handleWithEffects }
 }
+
+export const hasMember = (schema: z.ZodType | undefined, name: string): boolean => schema instanceof z.ZodObject && name in schema.shape
 
 /** A route that streams events until the caller disconnects. */
 export function eventRoute<
@@ -190,6 +236,8 @@ export function fileRoute<P extends z.ZodObject = Nothing, Q extends z.ZodObject
 /** Query schemas are strict, so that a misspelled parameter is rejected instead of ignored. */
 const complete = ({ params, query, body, reply, ...description }: RouteOptions<z.ZodObject, z.ZodObject, z.ZodType, z.ZodType>) => ({
   ...description,
+  risk: 'none' as const,
+  dryRun: hasMember(query, 'dryRun') ? ('reply' as const) : undefined,
   params,
   query: query?.strict(),
   body,
@@ -253,6 +301,8 @@ export const COUNT_PARAM = z
 
 /** A boolean query parameter. */
 export const FLAG_PARAM = z.enum(['true', 'false']).transform((text) => text === 'true')
+
+export const DRY_RUN_QUERY = { dryRun: FLAG_PARAM.optional().describe('Validate and report without changing anything.') }
 
 /** Any JSON. It needs no validation: a body has been parsed as JSON, and a reply may hold exact numbers. */
 export const JSON_VALUE = z.unknown().meta({ type: ['string', 'number', 'boolean', 'object', 'array', 'null'] })

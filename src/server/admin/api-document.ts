@@ -5,7 +5,8 @@ import { z } from 'zod'
 import type { LoopShare } from '#base/async/loop-share'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import { VERSION } from '#base/version'
-import type { ApiRoute } from '#contract/http/route'
+import { DRY_RUN_REPLY, EFFECTS } from '#contract/http/preview'
+import { type ApiRoute, hasMember } from '#contract/http/route'
 import { PROBLEM_TYPE } from './problem.ts'
 
 const DESCRIPTION =
@@ -106,7 +107,7 @@ const INGEST_PATHS = [
 )
 
 function pathOf(route: ApiRoute, basePath: string): RouteConfig {
-  const { method, path, tag, summary, role, params, query, body, reply, form, failures = [] } = route
+  const { method, path, tag, summary, role, params, query, body, reply, form, risk, failures = [] } = route
   const possible = [
     ERROR_CODES.invalid,
     ...(body === undefined ? [] : [ERROR_CODES.tooLarge]),
@@ -116,7 +117,8 @@ function pathOf(route: ApiRoute, basePath: string): RouteConfig {
     ...(query?.shape['tenant'] === undefined ? [] : [ERROR_CODES.notFound, ERROR_CODES.conflict]),
   ]
   const type = { events: 'text/event-stream', file: 'application/octet-stream', json: 'application/json' }[form]
-  const responseSchema = form === 'file' ? FILE : reply
+  const responseSchema = form === 'file' ? FILE : replySchemaOf(route)
+  const isEmpty = form !== 'file' && reply === undefined
   return {
     method,
     path: basePath + path,
@@ -124,16 +126,28 @@ function pathOf(route: ApiRoute, basePath: string): RouteConfig {
     summary,
     description: role === 'anyone' ? 'Needs no login.' : `Role: ${role}.`,
     ...(role !== 'anyone' && { security: [{ token: [] }, { apiKey: [] }] }),
+    ...(method !== 'get' && { 'x-risk': risk }),
     request: {
       ...(params && { params }),
       ...(query && { query }),
       ...(body && { body: { required: true, content: { 'application/json': { schema: body } } } }),
     },
     responses: {
-      ...(responseSchema === undefined
-        ? { 204: { description: 'Success.' } }
-        : { 200: { description: 'Success.', content: { [type]: { schema: responseSchema } } } }),
+      ...(responseSchema && { 200: { description: isEmpty ? 'A dry run.' : 'Success.', content: { [type]: { schema: responseSchema } } } }),
+      ...(isEmpty && { 204: { description: 'Success.' } }),
       ...errorResponsesOf(possible),
     },
   }
+}
+
+function replySchemaOf({ reply, risk, dryRun }: ApiRoute): z.ZodType | undefined {
+  if (risk === 'none') return reply
+  if (reply === undefined) return DRY_RUN_REPLY
+  const effects = EFFECTS.optional().describe('What the change does to stored data and to access. Absent if that could not be determined.')
+  const changed = hasMember(reply, 'effects')
+    ? reply
+    : reply instanceof z.ZodObject
+      ? reply.extend({ effects })
+      : reply.and(z.object({ effects }))
+  return dryRun === 'reply' ? changed : z.union([changed, DRY_RUN_REPLY])
 }

@@ -11,7 +11,7 @@ import type { Logger } from '#base/port/logger'
 import type { AuditRecorder } from '#contract/client/audit'
 import { BODY_BYTES_MAX, readJson, writeJson } from '#contract/http/json-body'
 import { RequestBodies } from '#contract/http/request-bodies'
-import { type ApiRoute, type Caller, type FileReply, hasRole } from '#contract/http/route'
+import { type ApiRoute, type Caller, type FileReply, hasRole, isDryRun } from '#contract/http/route'
 import { requestEntry } from '../audit/audited-routes.ts'
 import { apiDocument } from './api-document.ts'
 import { eventStream } from './event-stream.ts'
@@ -108,6 +108,7 @@ class ApiRoutes {
   async #respond(route: ApiRoute, context: Context, caller: Caller): Promise<Response> {
     try {
       const { req } = context
+      const { clock } = this.#options
       const isAbandoned = (): boolean => req.raw.signal.aborted
       const reply = await this.#bodies.use(req.raw, route.bodyBytesMax ?? BODY_BYTES_MAX, async (bytes) => {
         const body =
@@ -120,15 +121,15 @@ class ApiRoutes {
         if (caller.tenant !== undefined && !(await this.#isStillAuthorized(route, context, caller)))
           throw new PlatformError(ERROR_CODES.notAuthenticated, 'the credentials were revoked during the request')
         const lists = Object.fromEntries((route.listParams ?? []).map((name) => [name, req.queries(name) ?? []]))
-        return await route.handle({ params: req.param(), query: { ...req.query(), ...lists }, body, caller, isAbandoned })
+        return await route.handle({ params: req.param(), query: { ...req.query(), ...lists }, body, caller, isAbandoned, clock })
       })
       this.#logAudit(route, context, caller, 'done')
       if (route.form === 'events') {
         const permission = { isGranted: () => this.#isStillAuthorized(route, context, caller), watch: this.#options.watchCallers }
-        return eventStream(context, reply as AsyncIterable<unknown>, this.#options.clock, permission)
+        return eventStream(context, reply as AsyncIterable<unknown>, clock, permission)
       }
       if (route.form === 'file') return fileResponse(reply as FileReply, () => this.#isStillAuthorized(route, context, caller))
-      if (route.reply === undefined) return new Response(null, { status: 204 })
+      if (route.reply === undefined && !isDryRun(route, req.query())) return new Response(null, { status: 204 })
       return new Response(writeJson(reply, this.#share), { headers: { 'content-type': 'application/json', ...missingHeader(reply) } })
     } catch (thrown) {
       const problem = thrownProblem(thrown)
@@ -172,7 +173,7 @@ class ApiRoutes {
     // Logins are logged by the code that checks them. Privileged streams and downloads expose client data, so they are audited like
     // changes.
     const isPlainRead = route.method === 'get' && (route.form === 'json' || route.role === 'viewer')
-    if (isPlainRead || route.role === 'anyone') return
+    if (isPlainRead || route.role === 'anyone' || isDryRun(route, context.req.query())) return
     const { method, path, url } = context.req
     const query = new URL(url).search.slice(1)
     this.#audit.log('info', 'request', { operator: name, address, method, path, ...(query !== '' && { query }), outcome })

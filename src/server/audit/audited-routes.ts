@@ -8,7 +8,7 @@ import { TENANT_NAME } from '#base/tenant-name'
 import { isJsonObject } from '#base/text/json'
 import { fromPathSegment } from '#base/text/path-segment'
 import { type AuditInput, type AuditRecorder, actorOf, OUTCOME, outcomeOfError, settingsIn, withAuditEntry } from '#contract/client/audit'
-import type { ApiRoute, Caller, RawRequest } from '#contract/http/route'
+import { type ApiRoute, type Caller, isDryRun, type RawRequest } from '#contract/http/route'
 
 /** The previous settings are worth only a short delay. */
 const BEFORE_MS_MAX = 500
@@ -58,8 +58,9 @@ export function withAudit(routes: readonly ApiRoute[], { clock, audit, policyOf 
   return routes.map((route): ApiRoute => {
     const policy = policyOf(route)
     if (policy.kind === 'none') return route
-    if (policy.kind === 'event') return { ...route, handle: (request) => handleEvent(audit, route, request) }
     const handle = async (request: RawRequest): Promise<unknown> => {
+      if (isDryRun(route, request.query)) return await route.handle(request)
+      if (policy.kind === 'event') return await handleEvent(audit, route, request)
       const input = { ...changeEntry(route, request), before: await readBefore(policy, request), isRepair: policy.kind === 'repair' }
       return await withAuditEntry(audit, input, () => route.handle(request))
     }
