@@ -3,6 +3,7 @@
 
 import { Agent as PlainAgent, request as requestPlain } from 'node:http'
 import { request as requestTls, Agent as TlsAgent } from 'node:https'
+import { urlEndpoint } from '#base/allowed-hosts'
 import { isPlatformError } from '#base/error'
 import type { Dialer } from '#base/port/dialer'
 import type { HttpClient, HttpOutcome, HttpRequest } from '#base/port/http'
@@ -55,7 +56,7 @@ export class NodeHttp implements HttpClient {
   #attempt({ method, url, headers, body, timeoutMs }: HttpRequest, signal: AbortSignal): Promise<HttpOutcome | 'stale'> {
     const isTls = url.startsWith('https:')
     const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) }
-    const options = { method, headers: { ...headers, ...length }, signal, ...this.#dialer?.options(new URL(url).hostname) }
+    const options = { method, headers: { ...headers, ...length }, signal, ...this.#dialer?.options(urlEndpoint(new URL(url))) }
     return new Promise((resolve) => {
       const fail = (error: NodeJS.ErrnoException): void =>
         resolve({

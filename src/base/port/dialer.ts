@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Outbound connections that are confined to a tenant's hosts.
+import type { Endpoint } from '../allowed-hosts.ts'
 
 /** Options for Node.js's `net.connect`, which client libraries pass on. */
 export interface DialOptions {
@@ -16,10 +17,10 @@ export interface DialOptions {
 
 /** Confines the client libraries that open their own sockets. A refusal is a PlatformError with configInvalid. */
 export interface Dialer {
-  /** Throws if `host` is refused without DNS. The options only check names, so the library must not connect to any other address. */
-  options(host: string): DialOptions
-  /** A permitted address of `host`, for a library that takes no options. */
-  resolve(host: string): Promise<string>
+  /** Throws if `endpoint` is refused without DNS. The options only check names, so the library must use no other address or port. */
+  options(endpoint: Endpoint): DialOptions
+  /** A permitted address of `endpoint`, for a library that takes no options. */
+  resolve(endpoint: Endpoint): Promise<string>
   /** A Node.js socket, for a library that connects to the hosts that a server advertises. A refusal is its 'error' event. */
   connect(host: string, port: number, tls: object | undefined, connected?: () => void): unknown
 }

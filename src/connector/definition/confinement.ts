@@ -2,7 +2,7 @@
 // What a tenant's connectors may not be given: anything of the node's, such as files, variables and credentials, and hosts outside the
 // tenant's list. These checks give the reason early. The sockets check the hosts again when they connect (D-2450).
 
-import type { AllowedHosts } from '#base/allowed-hosts'
+import { type AllowedHosts, type Endpoint, endpointOf } from '#base/allowed-hosts'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Dialer } from '#base/port/dialer'
@@ -39,8 +39,8 @@ export function checkConfinement(table: Table, allowed: AllowedHosts): void {
       .map((key) => `${key}: a tenant's connector cannot use \${env:…} or \${file:…}; give the value itself`),
   ]
   if (problems.length === 0) problems.push(...urlProblems(table).map((problem) => `url: ${problem}`))
-  for (const [key, host] of problems.length === 0 ? hostsIn(table) : []) {
-    const reason = allowed.refusalOf(host)
+  for (const [key, endpoint] of problems.length === 0 ? endpointsIn(table) : []) {
+    const reason = allowed.refusalOf(endpoint)
     if (reason !== undefined) problems.push(`${key}: ${reason}`)
   }
   if (problems.length > 0) throw new PlatformError(ERROR_CODES.configInvalid, problems.join('; '))
@@ -48,8 +48,8 @@ export function checkConfinement(table: Table, allowed: AllowedHosts): void {
 
 /** Rejects with configInvalid if a host now resolves to no permitted address. A name that does not resolve yet is accepted. */
 export async function checkResolvedHosts(table: Table, dialer: Dialer): Promise<void> {
-  for (const [key, host] of hostsIn(table)) {
-    await dialer.resolve(host).catch((error: unknown) => {
+  for (const [key, endpoint] of endpointsIn(table)) {
+    await dialer.resolve(endpoint).catch((error: unknown) => {
       if (isPlatformError(error)) throw new PlatformError(error.code, `${key}: ${error.message}`)
     })
   }
@@ -71,11 +71,12 @@ function urlProblems({ type, url }: Table): readonly string[] {
     .map((name) => `a tenant's connector cannot use the parameter '${name}', only ${known.join(', ')}`)
 }
 
-function hostsIn(table: Table): readonly (readonly [key: string, host: string])[] {
-  const listIn = (key: string, text: string): string | undefined => (key === 'brokers' ? text : PLAIN_URL.exec(text)?.[3])
+function endpointsIn(table: Table): readonly (readonly [key: string, Endpoint])[] {
   return ['url', 'fallback_urls', 'brokers'].flatMap((key) =>
-    stringsIn(table[key])
-      .flatMap((text) => listIn(key, text)?.split(',') ?? [])
-      .map((server) => [key, server.trim().replace(/:\d+$/, '')] as const),
+    stringsIn(table[key]).flatMap((text) => {
+      const url = PLAIN_URL.exec(text)
+      const [scheme, servers] = key === 'brokers' ? ['kafka', text] : [url?.[1], url?.[3]]
+      return servers?.split(',').map((server) => [key, endpointOf(server.trim(), scheme)] as const) ?? []
+    }),
   )
 }

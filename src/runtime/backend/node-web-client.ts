@@ -3,6 +3,7 @@
 
 import { type IncomingMessage, Agent as PlainAgent, request as requestPlain } from 'node:http'
 import { request as requestTls, Agent as TlsAgent } from 'node:https'
+import { urlEndpoint } from '#base/allowed-hosts'
 import type { WebClient, WebRequest, WebResponse } from '#base/port/backends'
 import type { Dialer } from '#base/port/dialer'
 
@@ -22,7 +23,7 @@ export class NodeWebClient implements WebClient {
   send({ method, url, headers, body, answerBytesMax }: WebRequest, signal: AbortSignal): Promise<WebResponse> {
     const length = method === 'PUT' ? { 'content-length': body.reduce((sum, part) => sum + part.length, 0) } : {}
     return new Promise((resolve, reject) => {
-      const options = { method, headers: { ...headers, ...length }, signal, ...this.#dialer?.options(url.hostname) }
+      const options = { method, headers: { ...headers, ...length }, signal, ...this.#dialer?.options(urlEndpoint(url)) }
       const request =
         url.protocol === 'https:'
           ? requestTls(url, { ...options, agent: this.#tls })

@@ -4,7 +4,7 @@
 import { type LookupAddress, lookup as lookUpName } from 'node:dns'
 import { isIP, Socket, type TcpNetConnectOpts } from 'node:net'
 import { connect as connectTls } from 'node:tls'
-import { type AllowedHosts, withoutBrackets } from '#base/allowed-hosts'
+import type { AllowedHosts, Endpoint } from '#base/allowed-hosts'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Dialer, DialOptions } from '#base/port/dialer'
@@ -18,27 +18,27 @@ export class NodeDialer implements Dialer {
     this.#hosts = hosts
   }
 
-  options(host: string): DialOptions {
-    const reason = this.#hosts().refusalOf(host)
+  options(endpoint: Endpoint): DialOptions {
+    const reason = this.#hosts().refusalOf(endpoint)
     if (reason !== undefined) throw refusal(reason)
     return {
       lookup: (name, { all, family, hints }, done) =>
-        void this.#addressesOf(name, { family, hints }).then(
+        void this.#addressesOf({ host: name, port: endpoint.port }, { family, hints }).then(
           (found) => (all === true ? done(null, found) : done(null, found[0].address, found[0].family)),
           (error: Error) => done(error, ''),
         ),
     }
   }
 
-  async resolve(host: string): Promise<string> {
-    const [{ address }] = await this.#addressesOf(withoutBrackets(host), {})
+  async resolve(endpoint: Endpoint): Promise<string> {
+    const [{ address }] = await this.#addressesOf(endpoint, {})
     return address
   }
 
   connect(host: string, port: number, tls: object | undefined, connected?: () => void): Socket {
     if (tls === undefined) return this.socket().connect({ host, port }, connected)
     try {
-      return connectTls({ host, port, ...(isIP(host) === 0 && { servername: host }), ...tls, ...this.options(host) }, connected)
+      return connectTls({ host, port, ...(isIP(host) === 0 && { servername: host }), ...tls, ...this.options({ host, port }) }, connected)
     } catch (error) {
       return new Socket().destroy(error as Error)
     }
@@ -49,14 +49,14 @@ export class NodeDialer implements Dialer {
     return new ConfinedSocket(this)
   }
 
-  async #addressesOf(name: string, options: Parameters<DialOptions['lookup']>[1]): Promise<[LookupAddress, ...LookupAddress[]]> {
-    const reason = this.#hosts().refusalOf(name)
+  async #addressesOf(endpoint: Endpoint, options: Parameters<DialOptions['lookup']>[1]): Promise<[LookupAddress, ...LookupAddress[]]> {
+    const reason = this.#hosts().refusalOf(endpoint)
     if (reason !== undefined) throw refusal(reason)
     const found = await new Promise<LookupAddress[]>((resolve, reject) =>
-      lookUpName(name, { ...options, all: true }, (error, addresses) => (error === null ? resolve(addresses) : reject(error))),
+      lookUpName(endpoint.host, { ...options, all: true }, (error, addresses) => (error === null ? resolve(addresses) : reject(error))),
     )
-    const [first, ...others] = found.filter(({ address }) => this.#hosts().permits(name, address))
-    if (first === undefined) throw refusal(this.#hosts().resolvedRefusalOf(name))
+    const [first, ...others] = found.filter(({ address }) => this.#hosts().permits(endpoint, address))
+    if (first === undefined) throw refusal(this.#hosts().resolvedRefusalOf(endpoint))
     return [first, ...others]
   }
 }
@@ -74,7 +74,7 @@ class ConfinedSocket extends Socket {
     if (typeof host !== 'string' || typeof port !== 'number') return this.destroy(refusal("a tenant's connector cannot use a Unix socket"))
     if (typeof second === 'function') this.once('connect', second as () => void)
     try {
-      return super.connect({ host, port, ...this.#dialer.options(host) })
+      return super.connect({ host, port, ...this.#dialer.options({ host, port }) })
     } catch (error) {
       return this.destroy(error as Error)
     }

@@ -2,6 +2,7 @@
 // An outbound WebSocket, as a byte stream.
 
 import { WebSocket } from 'ws'
+import { urlEndpoint } from '#base/allowed-hosts'
 import { messageOf } from '#base/error'
 import type { Dialer } from '#base/port/dialer'
 import type { OutgoingSocket, SocketHandler, WebSocketAddress } from '#base/port/source-client'
@@ -22,7 +23,7 @@ export function openWebSocket(
   let reason: string | undefined
   try {
     const options = { ca, cert, key, handshakeTimeout: HANDSHAKE_MS_MAX, maxPayload: MESSAGE_BYTES_MAX, perMessageDeflate: false }
-    socket = new WebSocket(url, subprotocol, { ...options, ...dialer?.options(new URL(url).hostname) })
+    socket = new WebSocket(url, subprotocol, { ...options, ...dialer?.options(urlEndpoint(new URL(url))) })
   } catch (error) {
     // A malformed URL or key, or a refused host.
     queueMicrotask(() => handler.closed(messageOf(error)))

@@ -98,6 +98,7 @@ it('every type is refused on saving, with the reason, unless its host is listed'
   for (const [hosts, host, reason] of [
     [[], '127.0.0.1', /127\.0\.0\.1 is not in the tenant's connector_hosts/],
     [['127.0.0.2/31'], 'localhost', /localhost is not in the tenant's connector_hosts/],
+    [[`127.0.0.1:${port - 1}`], '127.0.0.1', /port \d+ of 127\.0\.0\.1 is not in/],
     [['localhost'], 'localhost', /localhost resolves to an internal address/],
   ] as const) {
     await allow('saving', ...hosts)
@@ -145,11 +146,10 @@ it("a tenant's connector gets nothing of the node's", async (context) => {
 })
 
 it('running connectors check the resolved address, and follow a change of the list', async (context) => {
-  await allow('running', 'localhost', '127.0.0.1')
   const servers = new Map<string, Awaited<ReturnType<typeof silentServer>>>()
-  for (const name of Object.keys(dialling(''))) {
-    const target = await silentServer(context)
-    servers.set(name, target)
+  for (const name of Object.keys(dialling(''))) servers.set(name, await silentServer(context))
+  await allow('running', 'localhost', ...[...servers.values()].map(({ port }) => `127.0.0.1:${port}`))
+  for (const [name, target] of servers) {
     const { status, body } = await save('running', name, dialling(`localhost:${target.port}`)[name] as Settings)
     assert.ok(status < 300, `${name}: ${JSON.stringify(body)}`)
   }

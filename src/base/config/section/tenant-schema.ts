@@ -47,7 +47,7 @@ export const TENANTS = tables(
       texts({
         example: ['db.acme.example', '10.1.0.0/16'],
         pattern: { test: (text) => text.length <= 255 && isHostEntry(text) },
-        expected: 'a host name, an IP address or a CIDR range',
+        expected: 'a host name, an IP address or a CIDR range, optionally with a port, as in db:5432 or [fd00::1]:5432',
         text: 'The hosts that connectors and links of the tenant may reach. Default: none.',
       }),
     ),

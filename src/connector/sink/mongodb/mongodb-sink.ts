@@ -2,6 +2,7 @@
 // Inserts messages into a MongoDB collection. The record id is the document's `_id`, which makes retries idempotent.
 
 import { z } from 'zod'
+import { urlEndpoint } from '#base/allowed-hosts'
 import { loadOptional } from '#base/optional-package'
 import type { Dialer } from '#base/port/dialer'
 import { type Encoded, encodeEach } from '../record-error.ts'
@@ -104,7 +105,7 @@ async function connect({ url, ca, timeout }: Settings, dialer: Dialer | undefine
     socketTimeoutMS: 2 * timeout,
     ...(ca !== undefined && { tls: true, ca }),
     // The driver offers no way to check the addresses that a replica set advertises.
-    ...(dialer && { directConnection: true, ...dialer.options(new URL(url).hostname) }),
+    ...(dialer && { directConnection: true, ...dialer.options(urlEndpoint(new URL(url))) }),
   })
   // Pending operations reject with the same error.
   client.on('error', () => undefined)

@@ -3,7 +3,7 @@
 
 import type { IClientOptions, IClientPublishOptions, IConnackPacket, MqttClient } from 'mqtt'
 import { z } from 'zod'
-import { withoutBrackets } from '#base/allowed-hosts'
+import { urlEndpoint } from '#base/allowed-hosts'
 import { PlatformError } from '#base/error'
 import { parseIpAddress } from '#base/ip-network'
 import { loadOptional } from '#base/optional-package'
@@ -254,10 +254,11 @@ class MqttSink implements Sink {
 }
 
 /** MQTT.js passes socket options on only for a WebSocket, so other transports are given the address itself. */
-async function confinedOptions({ protocol, hostname }: URL, dialer: Dialer): Promise<IClientOptions> {
-  if (protocol.startsWith('ws')) return { hostname, wsOptions: dialer.options(hostname) }
-  const address = await dialer.resolve(hostname)
-  return { host: address, hostname: address, ...(parseIpAddress(withoutBrackets(hostname)) === undefined && { servername: hostname }) }
+async function confinedOptions(url: URL, dialer: Dialer): Promise<IClientOptions> {
+  const { host, port } = urlEndpoint(url)
+  if (url.protocol.startsWith('ws')) return { hostname: url.hostname, port, wsOptions: dialer.options({ host, port }) }
+  const address = await dialer.resolve({ host, port })
+  return { host: address, hostname: address, port, ...(parseIpAddress(host) === undefined && { servername: host }) }
 }
 
 /** The rejections among the first `count` records. */

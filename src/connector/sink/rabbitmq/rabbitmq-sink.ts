@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Publishes to a RabbitMQ queue or exchange with publisher confirms. The record id is the message id.
+
 import type { ChannelModel, ConfirmChannel } from 'amqplib'
 import { z } from 'zod'
+import { urlEndpoint } from '#base/allowed-hosts'
 import { loadOptional } from '#base/optional-package'
 import { type Encoded, encodeEach } from '../record-error.ts'
 import { utf8Text } from '../scalar.ts'
@@ -147,7 +149,7 @@ async function openConnection(
   lost: () => void,
 ): Promise<Connection> {
   const { connect } = await loadOptional('amqplib', () => import('amqplib'))
-  const model = await connect(url, { timeout, ...(ca !== undefined && { ca: [ca] }), ...dialer?.options(new URL(url).hostname) })
+  const model = await connect(url, { timeout, ...(ca !== undefined && { ca: [ca] }), ...dialer?.options(urlEndpoint(new URL(url))) })
   const connection: Connection = { model, idle: [], blockedBy: undefined }
   model.on('error', lost).on('close', lost)
   model.on('blocked', (reason: string) => {

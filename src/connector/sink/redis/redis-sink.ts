@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes messages to Redis or Valkey, as stream entries or with a custom command. A server-side set of recent ids deduplicates
 // retries.
+
 import { z } from 'zod'
+import { urlEndpoint } from '#base/allowed-hosts'
 import { loadOptional } from '#base/optional-package'
 import { payloadOf } from '#contract/record/payload'
 import { encodeEach } from '../record-error.ts'
@@ -120,7 +122,7 @@ function commandOf({ stream, max_length, command }: Settings, record: SinkRecord
 
 async function connect({ url, ca, timeout }: Settings, { clock, dialer }: SinkServices, lost: () => void) {
   const { createClient } = await loadOptional('redis', () => import('redis'))
-  const socket = { connectTimeout: timeout, reconnectStrategy: false as const, ...dialer?.options(new URL(url).hostname) }
+  const socket = { connectTimeout: timeout, reconnectStrategy: false as const, ...dialer?.options(urlEndpoint(new URL(url))) }
   const trust = ca === undefined ? {} : { tls: true as const, ca }
   // A maintenance notification would move the client to an address of the server's choice.
   const pinned = dialer && { maintNotifications: 'disabled' as const }
