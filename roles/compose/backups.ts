@@ -97,7 +97,7 @@ export function composeBackups(
   }
   const collecting = {
     collector: () => (isStarted && cluster?.groupRoutes.isPlaced ? collector : undefined),
-    barrier: () => (isStarted && meta.supportsFormat9 ? barrier : undefined),
+    barrier: () => (isStarted ? barrier : undefined),
     clusterId: () => cluster?.guard?.peers.lineage.clusterId,
     splits,
   }

@@ -50,7 +50,6 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
     storeAuthors: (filters) => router.storeAuthors(filters),
     scopes: broker.shared.scopes,
     schemas: broker.catalog,
-    supportsFormat9: () => meta.supportsFormat9,
     amqp: broker.protocols.find(({ amqpGateway }) => amqpGateway)?.amqpGateway,
   }
   const connectors = new Connectors(ports, config, host)
@@ -59,7 +58,6 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
   broker.otherReaders.push(...connectorReaders(connectors, sites, nodes))
   const service = new ConnectorService(connectors, ports.clock, nodes, {
     schemas: host.schemas,
-    supportsFormat9: host.supportsFormat9,
     searches,
     quota: broker.shared.quota,
   })

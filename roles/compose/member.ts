@@ -123,12 +123,12 @@ export function composeMember(
   const nodes = new AllNodes(nodeId, ports.clock, { server, client, others })
   const engineDeps = { service, controller, root: metadata.group, others, replicas, routes: groupRoutes, placement: () => placement }
   const engine = hasLogs(roles) ? composeReplicatedEngine(ports, config, host, stores, cluster, engineDeps) : undefined
-  const tenants = new TenantTable(clock, service.tables, () => service.supportsFormat9)
+  const tenants = new TenantTable(clock, service.tables)
   const audit = composeAudit(ports, config, view, service, tenants)
   const services = { meta: service, tenants, archives: stores.archives, nodes, alarms, audit, protocols }
   const messaging = engine ? composeMessaging(ports, config, engine, services, { clusterDeps, replicas }) : withoutLogs(ports, config, host)
   const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf: statusQuery(client), queries: nodes }
-  const placed = { ...all, ...logViewOf(host, engine, replicas, service, () => settings.isSettled) }
+  const placed = { ...all, ...logViewOf(host, engine, replicas, () => settings.isSettled) }
   const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, cluster, view.process?.commit)
   const time = composeTime(clock, ports, service, cluster, timeViewOf(nodeId, others, metadata.group, host, placement))
   const settings: ClusterSettings = composeSettings(ports, config, view, service.tables, placement.profiles, cluster.worker !== undefined)
@@ -212,7 +212,6 @@ function composeReplicatedEngine(
     server,
     client,
     directory: service.logDirectory,
-    supportsFormat9: () => service.supportsFormat9,
     backfillRate: () => placement().backfillRate(),
     isInZone: config.zone === '' ? undefined : (node: number) => placement().zoneOf(node) === config.zone,
   }
@@ -243,7 +242,7 @@ const composeTime = (
   links: ClusterLinks,
   view: ClockSyncView,
 ): readonly Component[] => [
-  new ClockCheckpoints(clock, service.tables, () => view.leader() === view.self && service.supportsFormat9),
+  new ClockCheckpoints(clock, service.tables, () => view.leader() === view.self),
   new ClockSync(clock, logger, links, view),
   new SteadyClockSync(clock, service.duties, links, view),
 ]
@@ -271,7 +270,6 @@ function logViewOf(
   host: RaftHost,
   engine: EngineService | undefined,
   replicas: ReplicaCounts,
-  meta: Pick<MetaService, 'supportsFormat9'>,
   isSettled: () => boolean,
 ): LogSettings & Pick<PlacedGroups, 'knowsLeader' | 'diskPressure' | 'replicaModes' | 'storage'> {
   const redundancyOf = (group: number) => engine?.placement.redundancyOf(group - GROUP.log) ?? replicas.ofLog({})
@@ -282,7 +280,7 @@ function logViewOf(
     votesMax: (group) => redundancyOf(group).replicas,
     mayShrink: (group) => engine?.placement.mayShrink(group - GROUP.log, isSettled()) ?? isSettled(),
     copiesOf: (group) => redundancyOf(group).copies,
-    mayDropCopies: () => isSettled() && meta.supportsFormat9,
+    mayDropCopies: isSettled,
     knowsLeader: (group) => engine?.placement.knowsLeader(group - GROUP.log) === true,
   }
 }

@@ -9,7 +9,6 @@ import type { TopicRow } from '#base/config/topic-table'
 import type { Ports } from '#base/port/ports'
 import type { Broker, ClusterDeps, Destinations, ProtocolFactory, TenantTable } from '#broker'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
-import { COPIES_NOT_UPGRADED } from '#contract/client/stripe-set'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
 import { type EngineService, type ReplicaCounts, storageRoutes } from '#engine'
@@ -54,7 +53,7 @@ export function composeMessaging(
   { meta, tenants, archives, nodes, alarms, audit, protocols }: NodeServices,
   cluster?: { readonly clusterDeps: ClusterDeps; readonly replicas: ReplicaCounts },
 ): MessagingComponents {
-  const storageProblem = (row: TopicRow) => archives.conflictOf(row) ?? copiesProblem(row, config, meta, cluster?.replicas)
+  const storageProblem = (row: TopicRow) => archives.conflictOf(row) ?? copiesProblem(row, config, cluster?.replicas)
   const common = { ports, meta, engine, nodes, audit, protocols, storageProblem, cluster: cluster?.clusterDeps }
   const destinations: Destinations = async (name, listener) => (await openTenant(name)).stack.broker.destinationOf(listener)
   const stack = composeStack(config, {
@@ -89,10 +88,8 @@ const locatorsOf = ({ protocols, shared }: Broker, engine: EngineService): Other
 })
 
 /** Why run-time settings cannot have their `copies`. The cluster's default replica count replaces this node's. */
-function copiesProblem(row: TopicRow, { engine }: Config, meta: MetaService, replicas?: ReplicaCounts): string | undefined {
-  if (hasTooFewCopies(row, replicas?.defaultCount ?? engine.defaultReplicas)) return `copies = 1: expected ${COPIES_EXPECTED}`
-  // An older member would ignore the whole table.
-  return row.copies === undefined || meta.supportsFormat9 ? undefined : COPIES_NOT_UPGRADED
+function copiesProblem(row: TopicRow, { engine }: Config, replicas?: ReplicaCounts): string | undefined {
+  return hasTooFewCopies(row, replicas?.defaultCount ?? engine.defaultReplicas) ? `copies = 1: expected ${COPIES_EXPECTED}` : undefined
 }
 
 /** Adds the Raft groups and the broker's counters to the admin server's view of the node. */

@@ -89,7 +89,6 @@ export function composeMemberMeta(
     voters: () => root.raft.status().conf.voters,
   })
   host.allowQuiescence(GROUP.log)
-  host.allowDiskComparison(() => service.supportsFormat9)
   return { service, metadata: { group: root.raft, signal: root.signal }, metaGroups }
 }
 

@@ -101,7 +101,7 @@ function composeStandalone(
   const time = new ClockCheckpoints(clock, meta.tables, () => true)
   const engine = composeEngine(ports, config, host, meta, segments, undefined, archiveOptions(stores, config, meta))
   const nodes = new AllNodes(config.nodeId, ports.clock)
-  const tenants = new TenantTable(clock, meta.tables, () => true)
+  const tenants = new TenantTable(clock, meta.tables)
   const audit = composeAudit(ports, config, view, meta, tenants)
   const messaging = composeMessaging(ports, config, engine, { meta, tenants, archives, nodes, alarms, audit, protocols })
   const adminView = { ...viewOf(view, host, messaging), ...standalonePlacement(clock, config, host, engine, nodes), audit, tenants }

@@ -155,11 +155,11 @@ export function composePlacement(
   const [root] = meta() as readonly [RaftGroup, ...RaftGroup[]]
   const leads = (): boolean => root.isLeader
   const incarnations = { incarnations: () => members.incarnations(), isFenced: liveness.isFenced.bind(liveness) }
-  const diskPressure = (): DiskPressure | undefined => (service.supportsFormat9 ? groups.diskPressure() : undefined)
+  const diskPressure = (): DiskPressure | undefined => groups.diskPressure()
   const profile = { ...profileOf(config, alarms), commit, diskPressure, conf: () => root.status().conf, leads }
   const nodes = new NodeProfiles(ports, tables, incarnations, profile)
   const table = composeTable(config, service, links)
-  const { rate, disks, directory, ...exposed } = composeMoves(ports, config, service, groups, table, nodes)
+  const { rate, disks, directory, ...exposed } = composeMoves(ports, config, groups, table, nodes)
   const planner = new PlacementPlanner(ports, table, nodes, { self, leads, disks })
   const policy = new AssignedMembership(table, nodes, modes, groups)
   const followed = (): readonly RaftGroup[] => (routes.isPlaced ? [root] : meta())
@@ -201,30 +201,22 @@ export function composePlacement(
     isMoving,
     fullNodes: () => nodes.fullEngines(),
     isFull: (node) => nodes.isFull(node),
-    diskPressureOf: (node) => (service.supportsFormat9 ? nodes.diskPressureOf(node) : undefined),
+    diskPressureOf: (node) => nodes.diskPressureOf(node),
     dismiss: (node) => brokers.dismiss(node),
     isLeaving: () => brokers.isLeaving,
   }
 }
 
 /** What limits moves and what reports on them. */
-function composeMoves(
-  ports: Ports,
-  config: Config,
-  service: MetaService,
-  groups: PlacedGroups,
-  table: PlacementTable,
-  nodes: NodeProfiles,
-) {
+function composeMoves(ports: Ports, config: Config, groups: PlacedGroups, table: PlacementTable, nodes: NodeProfiles) {
   const { queries, storage } = groups
-  const isSupported = (): boolean => service.supportsFormat9
-  const rate = new MoveRate(ports.clock, queries, config.engine.moveRate, isSupported)
+  const rate = new MoveRate(ports.clock, queries, config.engine.moveRate)
   groups.limitCatchUp(rate)
-  const disks = new DiskSurvey(ports, { queries, localLogs: storage.logSizes, freeMinBytes: config.limits.diskFreeMin, isSupported })
-  const directory = new ClusterReplicas(ports.clock, queries, storage, rate, { table, isSupported })
+  const disks = new DiskSurvey(ports, { queries, localLogs: storage.logSizes, freeMinBytes: config.limits.diskFreeMin })
+  const directory = new ClusterReplicas(ports.clock, queries, storage, rate, { table })
   const members = async () =>
     (await nodes.known(groups.meta()[0]?.hearsLeader === true)).map((known) => ({ ...known, zone: nodes.zoneOf(known.node) }))
-  const view = { replicas: directory, members, logBytes: () => logBytesOf(storage), isUpgraded: isSupported }
+  const view = { replicas: directory, members, logBytes: () => logBytesOf(storage) }
   return { rate, disks, directory, view, survey: disks, backfillRate: () => rate.backfillRate() }
 }
 

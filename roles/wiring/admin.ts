@@ -82,8 +82,6 @@ export interface NodeView {
 export interface PlacementView extends Pick<NodeInfo, 'members' | 'logBytes'> {
   readonly replicas: ReplicaDirectory
   readonly openChanges?: ((timeoutMs: number) => MembershipChanges) | undefined
-  /** Whether every member's version supports data format 9. */
-  readonly isUpgraded?: () => boolean
 }
 
 /** Adds the state that is only available once the node is composed. */
@@ -242,7 +240,7 @@ function composeProcessAdmin(
 ): { readonly routes: readonly ApiRoute[]; readonly watchers: readonly Component[] } {
   const { process } = view
   if (process === undefined) return { routes: [], watchers: [] }
-  const runtime = new RuntimeConfig(ports.clock, tables, process.config, view.isUpgraded)
+  const runtime = new RuntimeConfig(ports.clock, tables, process.config)
   const history = new NodeHistory({ ...ports, cpu: process.cpu, disk: process.historyDisk }, view.traffic)
   const info = { ...view, ...process, nodeId, clusterName, roles, zone, resources: () => history.resources() }
   const differences = differencesRoute(nodes, () => ({ roles, settings: process.settings() }), view.agreedLimits ?? (() => new Map()))
@@ -276,13 +274,7 @@ function clientAddresses({ logger }: Ports, { admin, security }: Config): (reque
   return (request) => forwardedFor.hostOf(request)
 }
 
-function accessOf(
-  ports: Ports,
-  config: Config,
-  tables: ClusterTables,
-  ofTenants: TenantAccounts,
-  { audit, isUpgraded = () => true }: PlacementView & { readonly audit: AuditLog },
-) {
+function accessOf(ports: Ports, config: Config, tables: ClusterTables, ofTenants: TenantAccounts, { audit }: { readonly audit: AuditLog }) {
   const { clock, logger } = ports
   const { loginAttemptsMax, loginBackoffMax, passwordQueueMax } = config.security
   const throttle = new LoginThrottle(clock, {
@@ -300,7 +292,7 @@ function accessOf(
     audit,
     byAccessToken: async (token, address) => await sso?.identify(token, address),
   })
-  const sso = oidc.issuer === '' ? undefined : new SingleSignOn(oidc, { ...ports, access, logRefusal, isUpgraded })
+  const sso = oidc.issuer === '' ? undefined : new SingleSignOn(oidc, { ...ports, access, logRefusal })
   return { access, sso }
 }
 

@@ -19,6 +19,8 @@ export interface Component {
   unready?(): string | undefined
   /** Conditions that need attention but do not affect readiness. */
   warnings?(): readonly string[]
+  /** What a rollback to the previous release would delete or break, one sentence each. Asked only until the upgrade is finalized. */
+  rollbackRisks?(): readonly string[]
   /** Raises and clears the component's alarms. Called once a second, possibly before `start`. */
   reportAlarms?(alarms: Alarms): void
   /** Bound addresses for the ready line: 'mqtt 127.0.0.1:1883'. */

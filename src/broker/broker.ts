@@ -180,9 +180,7 @@ export class Broker implements Component {
 
   /** Returns an error message if the topic settings refer to an unknown schema, or do not suit a protocol's topic. */
   validateTopic(table: TopicRow, earlier: readonly TopicRow[]): string | undefined {
-    const { schema, maxQos } = table
-    // An older node would ignore the whole entry.
-    if (maxQos !== undefined && !this.#deps.meta.supportsFormat9) return 'max_qos needs every member of the cluster to be upgraded'
+    const { schema } = table
     if (table.archive !== undefined && this.#deps.tenancy.kind === 'tenant')
       return 'archives and external storage are not available to tenants'
     if (schema !== undefined && !this.schemas.subjects.has(schema)) return `there is no schema '${schema}'`
@@ -201,9 +199,9 @@ export class Broker implements Component {
   }
 
   #securityServices(): Pick<BrokerServices, 'managedSecurity' | 'users' | 'permissions'> {
-    const { ports, meta } = this.#deps
+    const { ports } = this.#deps
     const managed = this.#managedSecurity
-    const permissions = new PermissionService(managed, () => meta.supportsFormat9)
+    const permissions = new PermissionService(managed)
     const fileUsers = () => this.#config.security.users
     const hasOtherLogins = () => this.shared.scopes.security.hasOtherLogins
     const { claims } = this.shared.scopes.security

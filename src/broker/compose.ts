@@ -56,7 +56,8 @@ export interface BrokerDeps {
     readonly tables: ClusterTables
     readonly kv: KvClient
     readonly kvShards: KvShards
-    readonly supportsFormat9: boolean
+    readonly supportsFormat10: boolean
+    readonly isUpgraded: boolean
   }
   readonly engine: ShardStore &
     ShareClient &

@@ -2,13 +2,12 @@
 // Version numbers for rolling upgrades. The cluster version is the lowest program version among the members. A feature stays disabled
 // until the cluster version reaches it, because a replica must stop when it encounters an unknown command.
 import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
-import { COMMAND } from './command/command.ts'
 
 /** Increment once per release that adds a command or snapshot format. */
-export const PROGRAM_VERSION = 10
+export const PROGRAM_VERSION = 11
 
-/** Earlier versions would stop at, or apply differently, the entries and rows that data format 9 adds. */
-export const FORMAT_9_SINCE = 10
+/** Earlier versions would stop at, or apply differently, the entries and rows that data format 10 adds. */
+export const FORMAT_10_SINCE = 11
 
 export interface ProgramVersion {
   readonly version: number
@@ -18,16 +17,4 @@ export interface ProgramVersion {
   readonly commandsSince: ReadonlyMap<number, number>
 }
 
-const commandsSince: ReadonlyMap<number, number> = new Map(
-  [
-    COMMAND.freezePage,
-    COMMAND.importRows,
-    COMMAND.evictRows,
-    COMMAND.eraseRetained,
-    COMMAND.tenantDelayed,
-    COMMAND.reserveEpochs,
-    COMMAND.storeSession,
-  ].map((type) => [type, FORMAT_9_SINCE]),
-)
-
-export const THIS_PROGRAM: ProgramVersion = Object.freeze({ version: PROGRAM_VERSION, floor: VERSION_FLOOR, commandsSince })
+export const THIS_PROGRAM: ProgramVersion = Object.freeze({ version: PROGRAM_VERSION, floor: VERSION_FLOOR, commandsSince: new Map() })

@@ -150,11 +150,6 @@ export class RaftHost implements Component {
     must(this.#hub, 'only replicated groups have heartbeats').ticker.firstQuiescentGroup = firstGroup
   }
 
-  /** Lets this node hand over leadership while its disk is stalled, once every peer understands the messages for that. */
-  allowDiskComparison(isSupported: () => boolean): void {
-    must(this.#hub, 'only a cluster member has peers').disks.isSupported = isSupported
-  }
-
   /** Sets the rate at which learners get old entries and snapshots. */
   limitCatchUp(limit: CatchUpLimit): void {
     must(this.#hub, 'only a cluster member has peers').throttle.limit = limit

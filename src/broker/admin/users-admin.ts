@@ -157,7 +157,6 @@ export function ruleRoutes(
   managed: ManagedSecurity,
   security: Pick<Security, 'unmatchableUser'>,
   file: () => FileSecurity,
-  isUpgraded: () => boolean,
 ): readonly ApiRoute[] {
   const common = { tag: 'Rules', role: 'admin', params: z.object({ name: z.string().regex(/^[\w.-]{1,128}$/) }) } as const
   return [
@@ -194,9 +193,6 @@ export function ruleRoutes(
           throw new RequestProblem(reading.problems.map(({ key, text }) => ({ field: key === '' ? 'body' : `body.${key}`, message: text })))
         const problem = table.users?.map((user) => security.unmatchableUser(user)).find(Boolean)
         if (problem !== undefined) throw new RequestProblem([{ field: 'body.users', message: problem }])
-        // An older member would skip the rule as unreadable.
-        if (table.groups !== undefined && !isUpgraded())
-          throw new RequestProblem([{ field: 'body.groups', message: 'needs every member of the cluster to be upgraded' }])
         await managed.rules.put(name, rule)
         await managed.applyNow()
       },

@@ -20,13 +20,11 @@ export type UserPermission = VhostPermission & { readonly user: string }
 
 export class PermissionService {
   readonly #managed: ManagedSecurity
-  readonly #supportsFormat9: () => boolean
   /** The changes of one node would only make each other retry. */
   readonly #changes = new Semaphore(1)
 
-  constructor(managed: ManagedSecurity, supportsFormat9: () => boolean) {
+  constructor(managed: ManagedSecurity) {
     this.#managed = managed
-    this.#supportsFormat9 = supportsFormat9
   }
 
   /** By user name. */
@@ -106,19 +104,6 @@ export class PermissionService {
     return (await this.#change(user, () => undefined)) !== undefined
   }
 
-  /** False while a member of the cluster would ignore permissions, or could not read a user with tags or a signing key. */
-  get isSupported(): boolean {
-    return this.#supportsFormat9()
-  }
-
-  requireSupport(): void {
-    if (!this.isSupported)
-      throw new PlatformError(
-        ERROR_CODES.notReady,
-        'permissions, tags, links and signing keys need every node of the cluster to be upgraded',
-      )
-  }
-
   /**
    * Replaces a record by compare-and-set, and returns the previous one. Checks no pattern, and leaves it to the caller to apply the
    * change.
@@ -129,8 +114,6 @@ export class PermissionService {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const before = table.entries.get(userName)
       const after = change(before)
-      if (after === undefined && !this.#supportsFormat9()) return before
-      this.requireSupport()
       if (Buffer.byteLength(JSON.stringify(after ?? '')) > RECORD_BYTES_MAX)
         throw new PlatformError(ERROR_CODES.tooLarge, `the permissions of one user are limited to ${RECORD_BYTES_MAX} bytes`)
       if (await table.commitIf(new Map([[userName, table.revisionOf(userName)]]), new Map([[userName, after]]))) return before

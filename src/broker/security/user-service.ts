@@ -154,17 +154,16 @@ export class UserService {
 
   /** Rejects with RequestProblem unless exactly one of password and hash is given. */
   async credentialsOf({ password, passwordHash, signingKey }: UserChange): Promise<StoredCredentials> {
-    const { ports, hasSignatureLogins, permissions } = this.#deps
+    const { ports, hasSignatureLogins } = this.#deps
     const { hashing, random } = ports
     if (signingKey === true && password === undefined)
       throw new RequestProblem([{ field: 'body.signingKey', message: 'expected a password too: the key cannot be derived from a hash' }])
-    if (signingKey === true) permissions.requireSupport()
     if ((password === undefined) === (passwordHash === undefined) || password === '')
       throw new RequestProblem([{ field: 'body.password', message: 'expected either password or passwordHash' }])
     if (hasReference(password ?? '')) throw new RequestProblem([{ field: 'body.password', message: REFERENCE_REFUSED }])
     if (password !== undefined) {
       const secret = Buffer.from(password)
-      const isSigning = signingKey ?? (hasSignatureLogins() && permissions.isSupported)
+      const isSigning = signingKey ?? hasSignatureLogins()
       const hash = formatStoredPassword(await hashWithScrypt(hashing, secret, random.bytes(SALT_BYTES)))
       return { passwordHash: hash, signingKey: isSigning ? signingKeyOf(hashing, secret) : undefined }
     }
@@ -213,7 +212,6 @@ export class UserService {
   ): UserEntry {
     const conflict = this.nameConflict(userName)
     if (conflict !== undefined) throw new PlatformError(ERROR_CODES.conflict, conflict)
-    if (tags.length > 0 || link) this.#deps.permissions.requireSupport()
     const reading = readUser({
       userName,
       passwordHash,

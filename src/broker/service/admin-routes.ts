@@ -78,7 +78,7 @@ export function brokerRoutes(
     ...moveRoutes(shared.moves),
     ...schemaRoutes(schemas, guards, new LoopShare(clock)),
     ...userRoutes(services.users, async () => (await allClients.anonymousCount()) + (await connections.anonymousCount())),
-    ...ruleRoutes(managed, shared.scopes.security, file, () => meta.supportsFormat9),
+    ...ruleRoutes(managed, shared.scopes.security, file),
     ...banRoutes(managed, shared.scopes.security, clock),
     ...protocols.flatMap(({ name, sessionAdmin }) =>
       sessionAdmin ? sessionAdminRoutes(services, sessionAdmin, { names, inspectors, connections, readers, sessionProtocol: name }) : [],

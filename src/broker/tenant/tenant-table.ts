@@ -34,15 +34,13 @@ export class TenantTable implements TenantDirectory, Component {
   readonly name = 'tenant table'
   readonly #clock: Clock
   readonly #table: VersionedTable<Entry>
-  readonly #isUpgraded: () => boolean
   readonly #byId = new Map<TenantId, Tenant>()
   /** As of the last update, to find the id of a row that is gone. */
   readonly #byKey = new Map<string, Tenant>()
   readonly #listeners: ((id: TenantId) => void)[] = []
 
-  constructor(clock: Clock, tables: ClusterTables, isUpgraded: () => boolean) {
+  constructor(clock: Clock, tables: ClusterTables) {
     this.#clock = clock
-    this.#isUpgraded = isUpgraded
     this.#table = tables.versionedTable('tenants', (value) => (isCount(value) || isTenant(value) ? (value as Entry) : undefined))
   }
 
@@ -86,7 +84,6 @@ export class TenantTable implements TenantDirectory, Component {
   /** Creates the tenant if necessary. `change` gets its current settings, and may be called again after a conflict. */
   async set(name: string, change: (current: TenantSettings | undefined) => TenantSettings): Promise<Tenant> {
     if (name === DEFAULT_TENANT_NAME) throw new PlatformError(ERROR_CODES.invalid, "the tenant 'default' has no settings")
-    if (!this.#isUpgraded()) throw new PlatformError(ERROR_CODES.notReady, 'tenants need every member of the cluster to be upgraded')
     for (;;) {
       const current = this.named(name)
       const tenant = { ...(current ?? this.#newTenant(name)), settings: change(current?.settings) }

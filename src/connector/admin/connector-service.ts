@@ -5,11 +5,10 @@ import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import { AUDIT_FILTER } from '#contract/client/audit'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { QuotaGuard } from '#contract/client/quota-guard'
 import { roundRate } from '#contract/http/route'
-import { type ConnectorTable, type Definition, exportsAudit, needsFormat9, readDefinition } from '../definition/definition.ts'
+import { type ConnectorTable, type Definition, readDefinition } from '../definition/definition.ts'
 import { keepSecrets, withoutSecrets, withReferences } from '../definition/secrets.ts'
 import type { LastError } from '../run/connector-status.ts'
 import type { ConnectorStats } from '../run/connector-supervisor.ts'
@@ -34,7 +33,6 @@ export interface ConnectorState extends Totals {
 }
 
 export interface ConnectorServiceDeps extends Omit<PreviewDeps, 'share'> {
-  readonly supportsFormat9: () => boolean
   readonly quota?: QuotaGuard | undefined
 }
 
@@ -108,11 +106,6 @@ export class ConnectorService {
       throw new PlatformError(ERROR_CODES.quotaExceeded, `there are ${CONNECTORS_MAX} connectors already`)
     const nested = nest(given)
     const type = String(nested['type'])
-    if (needsFormat9(nested) && !this.#cluster.supportsFormat9())
-      throw new PlatformError(
-        ERROR_CODES.notReady,
-        `${exportsAudit(nested) ? AUDIT_FILTER : type} needs every member of the cluster to be upgraded`,
-      )
     const table = keepSecrets(nested, before?.table ?? {}, secretsOf(type))
     const definition = await readDefinition(name, table, secrets, new LoopShare(this.#clock))
     // Tools that apply an existing definition again keep working.
@@ -166,7 +159,7 @@ export class ConnectorService {
     const { entries, known } = this.#connectors
     rejectIfFileDefined(name, known.get(name))
     const isRemoved = await entries.remove(name)
-    if (isRemoved) await this.#connectors.forget(name, this.#cluster.supportsFormat9())
+    if (isRemoved) await this.#connectors.forget(name)
     return isRemoved
   }
 

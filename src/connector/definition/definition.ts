@@ -248,12 +248,5 @@ export const exportsAudit = (table: ConnectorTable): boolean =>
 
 export const isAuditFilter = (filters: readonly string[]): boolean => filters.length === 1 && filters[0] === AUDIT_FILTER
 
-/** Whether nodes of an earlier release would misread the definition, or what the connector writes. */
-export function needsFormat9(table: ConnectorTable): boolean {
-  const { type } = table
-  const known = sourceTypeOf(String(type)) ?? sinkTypeOf(String(type))
-  return twoWayTypeOf(type) !== undefined || known?.needsFormat9 === true || exportsAudit(table)
-}
-
 /** Reads the unparsed table, because every broker must know the answer, even one that lacks the connector's secrets. */
 export const needsAuthor = (table: ConnectorTable): boolean => stringsIn(table).some(hasAuthorPlaceholder)

@@ -2,8 +2,7 @@
 // The hub's end of links: admits each site on one node at a time, and keeps the messages of offline sites in the logs.
 import { type Alarms, summarize } from '#base/alarms'
 import type { Component } from '#base/component'
-import { isPlatformError, messageOf, PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
+import { isPlatformError, messageOf } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Channel } from '#base/port/network'
@@ -134,7 +133,7 @@ export class Sites implements Component {
     await this.entries.refresh(site)
     if (!this.entries.entries.has(site)) return false
     await this.#nodes.all('release', [site, undefined], { withinMs: RELEASE_MS_MAX })
-    await this.#connectors.forget(connectorNameOf(site), true)
+    await this.#connectors.forget(connectorNameOf(site))
     await this.entries.remove(site)
     return true
   }
@@ -182,7 +181,6 @@ export class Sites implements Component {
   async #claimAndRun(peer: SiteConnection): Promise<void> {
     const { site, hello, connection, address } = peer
     const deps = await this.#connectors.supervisorDeps()
-    if (!deps.supportsFormat9()) throw new PlatformError(ERROR_CODES.notReady, 'links need every member of the hub to be upgraded')
     if (!this.entries.entries.has(site) && this.entries.entries.size >= SITES_MAX)
       return connection.refuse(`the hub has ${SITES_MAX} sites already`, false)
     const found = await this.#takeOver(peer)

@@ -4,9 +4,9 @@
 
 import type { AllowedHosts } from '#base/allowed-hosts'
 import { LoopShare } from '#base/async/loop-share'
-import { isPlatformError, messageOf, PlatformError } from '#base/error'
+import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { AUDIT_FILTER, type AuditFeed } from '#contract/client/audit'
+import type { AuditFeed } from '#contract/client/audit'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { KvRevision } from '#contract/client/kv-client'
 import type { MessagePlace, ReaderState } from '#contract/client/message-readers'
@@ -16,7 +16,6 @@ import { type ConnectorTable, type Definition, exportsAudit, isAuditFilter, read
 import type { SecretStores } from '../definition/secrets.ts'
 import { type Offsets, type RouteState, withRoutes } from '../link/link-state.ts'
 import { LINK, type LinkSettings } from '../link/link-type.ts'
-import { sinkTypeOf } from '../sink/sink-types.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import { AuditStore, withinAudit } from './audit-store.ts'
 import { BridgeRun } from './bridge-run.ts'
@@ -55,7 +54,6 @@ export interface SupervisorDeps {
   /** Grows with each restore, whose logs may know a source by a later revision than its metadata has reached. */
   readonly epochBase: () => number
   readonly services: Omit<RunServices, 'mayWrite' | 'publisher'>
-  readonly supportsFormat9: () => boolean
 }
 
 interface Ownership {
@@ -188,11 +186,6 @@ export class ConnectorSupervisor {
     if (!isFree) this.#problem = undefined
     this.#freeCount = isFree ? this.#freeCount + 1 : 0
     if (this.#freeCount <= (isFree ? this.#deps.acquireDelay() : 0)) return
-    if ((writesMarks(table) || exportsAudit(table)) && !this.#deps.supportsFormat9())
-      throw new PlatformError(
-        ERROR_CODES.platformUnsupported,
-        `${exportsAudit(table) ? AUDIT_FILTER : table['type']} needs every member of the cluster to be upgraded`,
-      )
     const definition = await readDefinition(this.#name, table, this.#deps.secrets, new LoopShare(this.#deps.services.ports.clock))
     this.#problem = undefined
     const found = await progress.read(key)
@@ -337,8 +330,6 @@ export class ConnectorSupervisor {
     this.#deps.services.logger.log(level, message, { connector: this.#name, ...(error && { reason: error.message }) })
   }
 }
-
-const writesMarks = ({ type }: ConnectorTable): boolean => type === LINK.type || sinkTypeOf(String(type))?.needsFormat9 === true
 
 const totalsOf = ({ run, before }: Ownership): Totals => addTotals(before, run.stats())
 

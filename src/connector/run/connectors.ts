@@ -69,7 +69,6 @@ export interface ConnectorHost {
   storeAuthors(filters: readonly string[]): void
   readonly scopes: RunServices['scopes']
   readonly schemas: RunServices['schemas']
-  readonly supportsFormat9: () => boolean
   readonly decompress: SourceServices['decompress']
   /** Undefined on a node that runs without AMQP. */
   readonly amqp: AmqpGateway | undefined
@@ -226,8 +225,8 @@ export class Connectors implements Component {
   }
 
   /** Deletes a connector's progress, and its origin marks. Marks that a log without a leader keeps are harmless. */
-  async forget(name: string, hasMarks: boolean): Promise<void> {
-    const saved = hasMarks ? await this.progress.read(name) : undefined
+  async forget(name: string): Promise<void> {
+    const saved = await this.progress.read(name)
     await this.progress.remove(name)
     if (saved === undefined) return
     // The owner may still write until its lease ends.
@@ -325,10 +324,9 @@ export class Connectors implements Component {
       secrets: this.secrets,
       store,
       audit: this.#host.audit,
-      supportsFormat9: this.#host.supportsFormat9,
       incarnation: () => liveness?.incarnation ?? this.#ownIncarnation,
       isDead: (owner) => liveness === undefined || liveness.isFenced(owner) || owner.bootEpoch > BOOT_EPOCH_MAX,
-      epochBase: () => (this.#host.supportsFormat9() ? this.#idHistory.length * EPOCHS_PER_RESTORE : 0),
+      epochBase: () => this.#idHistory.length * EPOCHS_PER_RESTORE,
       acquireDelay: () => (liveness === undefined ? 0 : Math.min(ACQUIRE_DELAY_MAX, this.#runningCount)),
       services: {
         ports: this.#ports,

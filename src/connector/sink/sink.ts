@@ -184,8 +184,6 @@ export interface SinkType<Settings = unknown> {
   readonly secrets: readonly string[]
   /** Why settings that the schema accepts can never work; each entry begins with its key. */
   defects?(settings: Settings, filters: readonly string[]): string[]
-  /** A node of an earlier release could not apply what the sink writes. */
-  readonly needsFormat9?: boolean
   /** Whether the sink repeats the deletion of a retained message, for which `set` has no payload to read. */
   forwardsDeletions?(settings: Settings): boolean
   /** The destination is the node's data directory. */

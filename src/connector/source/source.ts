@@ -115,8 +115,6 @@ export interface SourceType<Settings = unknown> {
   readonly isEverywhere?: boolean
   /** The remote system has no topics to select from, so there is no `filter` setting. */
   readonly hasNoFilter?: boolean
-  /** A node of an earlier release would take the definition for a sink's. */
-  readonly needsFormat9?: boolean
   /** Connects to nothing: `receive` does. */
   open(settings: Settings, filters: readonly string[], services: SourceServices): Source
   /** Builds the local message, or throws a PlatformError. `cluster` is '' for a preview. */

@@ -2,8 +2,6 @@
 // What publishers need to know about an external log, whose appends first wait for an upload.
 import type { LogId } from './engine-client.ts'
 
-export const EXTERNAL_NEEDS_UPGRADE = 'storage = "external" needs every node of the cluster to be upgraded first'
-
 /** Shared by all logs of one archive, on one broker. */
 export interface LogIntake {
   /** The batches without an outcome have used up the archive's budget, so its publishers should pause. */

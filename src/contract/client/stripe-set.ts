@@ -27,8 +27,6 @@ export interface TopicStorage {
 /** The `copies` setting applies only to logs with one voter, because every voter has a copy. */
 export const copiesFor = (replicas: number, setting: number): 1 | undefined => (replicas === 1 && setting === 1 ? 1 : undefined)
 
-export const COPIES_NOT_UPGRADED = 'the setting copies needs every node of the cluster to be upgraded first'
-
 export const externalArchiveOf = (row: TopicStorage | undefined): string | undefined =>
   row?.storage === 'external' ? row.archive : undefined
 

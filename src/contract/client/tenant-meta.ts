@@ -28,8 +28,10 @@ export interface TenantMeta extends MetaClient {
   readonly kv: KvClient
   readonly kvShards: KvShards
   readonly topicSettings: TopicSettingsClient
-  /** Whether every member runs a version with data format 9. */
-  readonly supportsFormat9: boolean
+  /** Whether data that 0.2.0 cannot read may be written: the installation is new, or its upgrade has been finalized. */
+  readonly supportsFormat10: boolean
+  /** Whether 0.2.0 or an earlier release created the installation. Equal on all nodes, and unchanged by finalizing or a restore. */
+  readonly isUpgraded: boolean
   /** The admin routes for the tenant's topic settings. */
   routes(): readonly ApiRoute[]
   /** Valid once `duties.start` has resolved, and lags as DutyClient does. */

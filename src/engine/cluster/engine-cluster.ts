@@ -17,7 +17,6 @@ import type { LogDirectory, LogReplication, NewLog, Redundancy } from '#contract
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { AppendOutcome, LogDescription, LogId, Position } from '#contract/client/engine-client'
 import type { LogReplicaSet } from '#contract/client/partition-client'
-import { COPIES_NOT_UPGRADED } from '#contract/client/stripe-set'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { TenantId } from '#contract/record/tenant'
 import type { Stripe } from '../log/stripe.ts'
@@ -74,8 +73,6 @@ export interface EngineClusterOptions {
     ofTopic(topic: string, chosen: number | undefined, tenant: TenantId): Redundancy
     ofLog(log: Omit<LogDescription, 'id' | 'storage' | 'model'>, chosen?: number): Redundancy
   }
-  /** Whether every member's version supports data format 9. */
-  readonly supportsFormat9: () => boolean
 }
 
 /** The local logs, as exposed to other nodes. */
@@ -172,7 +169,7 @@ export class EngineCluster {
       whenForwarded: (topics, done, log) => this.forwarding.whenForwarded(tenantOf(logs.table.describe(log) ?? {}), topics, done),
     })
     this.forwarding = new Forwarding({ clock, metrics }, client, logs.inMemory)
-    const peers = (): readonly NodeId[] => (options.supportsFormat9() ? options.others().filter((peer) => !isBrokerNode(peer)) : [])
+    const peers = (): readonly NodeId[] => options.others().filter((peer) => !isBrokerNode(peer))
     this.#lag = new ReplicaLag(client, clock, { node, groups: this.#groups, peers, onChange: () => this.feed.reviewSources() })
     const zone = isInZone && { includes: isInZone, laggingOf: this.#lag.of.bind(this.#lag) }
     this.feed = new FeedClient(client, clock, { node, filters: this.forwarding.filters, hostsOf, zone })
@@ -286,11 +283,10 @@ export class EngineCluster {
 
   /**
    * Chooses the members of a new log, preferring reachable nodes as voters. The first voter campaigns first; it rotates, or with
-   * `isLedHere` is this node if possible. Throws notReady without engines, or if an older member would misread the log.
+   * `isLedHere` is this node if possible. Throws notReady without engines.
    */
   replicate({ replicas, copies }: Redundancy, isLedHere = false): LogReplication {
-    const { node, placeLog, supportsFormat9 } = this.#options
-    if (copies === 1 && !supportsFormat9()) throw new PlatformError(ERROR_CODES.notReady, COPIES_NOT_UPGRADED)
+    const { node, placeLog } = this.#options
     const isReachable = (engine: number): boolean => engine === node || this.forwarding.isResponsive(engine)
     return placeLog({ replicas, ...(copies && { copies }), leader: isLedHere ? node : undefined, isReachable })
   }

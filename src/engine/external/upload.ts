@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The upload of one intake object. Publishers wait for it, so it has a short deadline, and a slow attempt gets a second one beside it.
 // All attempts write the same bytes under the same name, so it does not matter which of them reach the store.
-import { errorOf, isPlatformError, PlatformError } from '#base/error'
+import { errorOf, isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
-import { EXTERNAL_NEEDS_UPGRADE } from '#contract/client/log-intake'
 import { archiveIdOf, type IntakeObject, intakeNameOf } from '#contract/record/external-record'
 import type { ExternalStores } from './external-stores.ts'
 import type { IntakeMetrics } from './intake-metrics.ts'
@@ -16,8 +15,6 @@ export interface UploadDeps {
   readonly stores: Pick<ExternalStores, 'find' | 'verified'>
   /** Names a new object of the current epoch. */
   readonly newObject: () => Promise<Omit<IntakeObject, 'archive'>>
-  /** Whether every member of the cluster can read pointers. */
-  readonly isUpgraded: () => boolean
 }
 
 export type UploadResult = { readonly kind: 'stored'; readonly object: IntakeObject } | { readonly kind: 'failed'; readonly reason: string }
@@ -87,8 +84,7 @@ export class Upload {
   }
 
   async #put(): Promise<IntakeObject | undefined> {
-    const { stores, newObject, isUpgraded } = this.#deps
-    if (!isUpgraded()) throw new PlatformError(ERROR_CODES.configInvalid, EXTERNAL_NEEDS_UPGRADE)
+    const { stores, newObject } = this.#deps
     const { store } = await stores.verified(this.#archive)
     const name = this.#object ?? (await newObject())
     if (this.#done === undefined) return undefined

@@ -33,8 +33,7 @@ const SLAB_BYTES = 64 * 1024
 const WARNING_INTERVAL_MS = 60_000
 
 /** `connect` is used only for other nodes. */
-export type QueueServiceDeps = Pick<LeaderDeps, 'ports' | 'node' | 'supportsFormat9'> &
-  SessionDeps & { readonly logs: { place(uid: number): Promise<LogId> } }
+export type QueueServiceDeps = Pick<LeaderDeps, 'ports' | 'node'> & SessionDeps & { readonly logs: { place(uid: number): Promise<LogId> } }
 
 export class QueueService implements QueueClient {
   pendingBytes = 0
@@ -99,8 +98,7 @@ export class QueueService implements QueueClient {
     return { log: await this.#deps.logs.place(uid), uid }
   }
 
-  async create({ log, uid }: QueueId, wanted: QueueSettings): Promise<void> {
-    const settings = this.#deps.supportsFormat9() ? wanted : { ...wanted, highPriorityMin: undefined, keepsActiveConsumer: undefined }
+  async create({ log, uid }: QueueId, settings: QueueSettings): Promise<void> {
     await this.#sessionOf(log).call({ kind: 'create', uid, settings })
   }
 
@@ -124,7 +122,7 @@ export class QueueService implements QueueClient {
   }
 
   openHolder(onLost: () => void): LeaseHolder {
-    return new ClientHolder(++this.#lastHolder, this.#sessionOf, this.#deps, onLost)
+    return new ClientHolder(++this.#lastHolder, this.#sessionOf, onLost)
   }
 
   stats(queue: QueueId): Promise<QueueStats | 'deleted'> {
@@ -142,7 +140,6 @@ export class QueueService implements QueueClient {
   }
 
   async peekDeadLetters({ log, uid }: QueueId, count: number, bytesMax: number): Promise<readonly WaitingLetter[] | 'deleted'> {
-    this.#requireFormat9()
     const session = this.#sessionOf(log)
     const limits = { count: saturate(count), bytesMax: saturate(bytesMax) }
     const answer = await session.query({ kind: 'peekDeadLetters', uid, query: session.nextId(), ...limits })
@@ -150,13 +147,7 @@ export class QueueService implements QueueClient {
   }
 
   async purgeDeadLetters({ log, uid }: QueueId, lane?: number): Promise<number | 'deleted'> {
-    this.#requireFormat9()
     return await this.#sessionOf(log).call<number | 'deleted'>({ kind: 'purgeDeadLetters', uid, lane })
-  }
-
-  #requireFormat9(): void {
-    if (this.#deps.supportsFormat9()) return
-    throw new PlatformError(ERROR_CODES.notReady, 'dead letters can be listed and purged once all members of the cluster are upgraded')
   }
 
   async #stats({ log, uid }: QueueId, isUse: boolean): Promise<QueueStats | 'deleted'> {

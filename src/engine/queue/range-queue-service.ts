@@ -24,7 +24,6 @@ import type { Operation } from './protocol.ts'
 const IDLE_MS = 30_000
 
 export interface RangeServiceDeps extends SessionDeps {
-  readonly supportsFormat9: () => boolean
   logsOf(filter: string): readonly LogId[]
   progress(log: LogId, name: string): Promise<RangeProgress | undefined>
   stateOf(log: LogId, name: string, position: Position): Promise<RangeState | undefined>
@@ -77,7 +76,7 @@ export class RangeQueueService implements RangeQueueClient {
   async acquire({ log, name }: RangeQueueId, policy: LeasePolicy, pull: Pull): ReturnType<RangeQueueClient['acquire']> {
     const used = this.#use(log, pull.isDetached ? 0 : policy.leaseMs)
     const query = used.session.nextId()
-    const answer = await used.session.query({ kind: 'rangeAcquire', name, query, policy: this.#compatible(policy), pull })
+    const answer = await used.session.query({ kind: 'rangeAcquire', name, query, policy, pull })
     if (answer === 'deleted') return answer
     if (!answer.hasMore) this.#awaitReady(used, name, policy).catch((error: unknown) => this.#deps.ports.crash(errorOf(error)))
     return answer.ranges
@@ -114,17 +113,12 @@ export class RangeQueueService implements RangeQueueClient {
   }
 
   suspend({ log, name }: RangeQueueId, receipt: Receipt, leaseMs: number): Promise<SettleOutcome> {
-    return settleIn(this.#use(log), { kind: this.#deps.supportsFormat9() ? 'rangeSuspend' : 'rangeDefer', name, receipt, leaseMs })
+    return settleIn(this.#use(log), { kind: 'rangeSuspend', name, receipt, leaseMs })
   }
 
   async revoke({ log, name }: RangeQueueId, owner: string, messages: readonly LeasedRange[]): Promise<void> {
     const { session } = this.#use(log)
-    if (this.#deps.supportsFormat9()) {
-      await session.call({ kind: 'rangeRevoke', name, receipts: messages.map(({ from, attempt }) => ({ owner, position: from, attempt })) })
-      return
-    }
-    const settlements = messages.map(({ from, to }): RangeSettlement => ({ from, to, action: 'revoke' }))
-    await session.call({ kind: 'rangeSettle', name, owner, leaseMs: 0, settlements })
+    await session.call({ kind: 'rangeRevoke', name, receipts: messages.map(({ from, attempt }) => ({ owner, position: from, attempt })) })
   }
 
   async releaseAll({ log, name }: RangeQueueId, owner: string): Promise<void> {
@@ -144,14 +138,9 @@ export class RangeQueueService implements RangeQueueClient {
     const key = watchKeyOf(name, policy)
     if (drained.has(key)) return
     drained.add(key)
-    await session.query({ kind: 'rangeWatch', name, query: session.nextId(), policy: this.#compatible(policy) }).catch(ignoreFailure)
+    await session.query({ kind: 'rangeWatch', name, query: session.nextId(), policy }).catch(ignoreFailure)
     drained.delete(key)
     for (const wake of watchers.get(name) ?? []) wake()
-  }
-
-  /** A leader of an earlier version would discard single messages at the limit. */
-  #compatible(policy: LeasePolicy): LeasePolicy {
-    return policy.properties === undefined || this.#deps.supportsFormat9() ? policy : { ...policy, attemptsMax: Number.MAX_SAFE_INTEGER }
   }
 
   #use(log: LogId, leaseMs = 0): UsedLog {

@@ -50,7 +50,6 @@ export function createQueues(ports: EnginePorts, { node, table, logs, cluster, p
       'Records that share groups dropped at their delivery limit, in the logs that this node leads.',
     ),
     gate: new WriteGate(ports, 'queues'),
-    supportsFormat9: () => peers?.supportsFormat9() ?? true,
     lastFenced: (other) => peers?.incarnations.lastFenced(other) ?? 0,
     tryReserve: (log, bytes) => logs.tryReserve(log, bytes),
     isOverBudget: (log) => logs.isOverBudget(log),

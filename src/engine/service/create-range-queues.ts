@@ -31,7 +31,6 @@ export interface RangeQueueWiring extends QueueWiring {
 export function createRangeQueues(ports: EnginePorts, wiring: RangeQueueWiring): (tenant: TenantId) => RangeQueueService {
   const { node, table, cluster, peers, server, queries, growth } = wiring
   const isTopicLog = (log: LogId): boolean => table.describe(log) !== undefined && !table.holdsQueues(log)
-  const supportsFormat9 = (): boolean => peers?.supportsFormat9() ?? true
   const limitLogs = limitLogsOf(ports)
   let isWatching = false
   server.openOnDemand = (log) => {
@@ -41,7 +40,7 @@ export function createRangeQueues(ports: EnginePorts, wiring: RangeQueueWiring):
     isWatching = true
     stripe.onLeadershipChanged = () => server.remove(log)
     const report = ({ kind, fields }: LimitNotice): void => limitLogs[kind].log({ ...fields, log })
-    return Object.assign(queueLogOf(stripe, table), { source: { ...sourceOf(wiring, log), supportsParking: supportsFormat9, report } })
+    return Object.assign(queueLogOf(stripe, table), { source: { ...sourceOf(wiring, log), report } })
   }
   const connect = peers && multiplexedConnector(peers.client)
   const progress = queries.define('rangeQueueProgress', [isString], async ({ machine }, name: string) =>
@@ -54,7 +53,6 @@ export function createRangeQueues(ports: EnginePorts, wiring: RangeQueueWiring):
     const isOwn = (log: LogId): boolean => isTopicLog(log) && table.tenantOf(log) === tenant
     return new RangeQueueService({
       ports,
-      supportsFormat9,
       logsOf: (filter) => table.matchingIds(tenant, filter).filter((log) => table.describe(log)?.storage !== 'memory'),
       boot: peers?.boot,
       incarnation: () => peers?.incarnations.own() ?? 0,

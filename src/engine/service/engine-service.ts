@@ -184,8 +184,7 @@ export class EngineService implements MessagingEngine, Component {
     this.#maintenance = this.#createMaintenance(logger)
     this.#bytes = new StoredBytes(this.#table)
     this.#quotas = this.#createQuotas()
-    const isUpgraded = cluster?.supportsFormat9 ?? (() => true)
-    this.#compactor = new Compactor({ ...ports, logger }, this.#partitionRegistry, this.#maintenance, this.#unpacker, isUpgraded)
+    this.#compactor = new Compactor({ ...ports, logger }, this.#partitionRegistry, this.#maintenance, this.#unpacker)
     const wiring = { table: this.#table, meta, partitions: this.#partitionRegistry, unpacker: this.#unpacker, metricsOf }
     const archiving = { ...wiring, payloads: this.payloads, stores: this.externalStores }
     this.archives = options.archives && createArchiving(ports, options.archives, archiving, this.#maintenance, () => this.#cluster)
@@ -195,8 +194,8 @@ export class EngineService implements MessagingEngine, Component {
     if (this.#cluster !== undefined && options.keepsRecords !== false)
       this.#replicas = this.#createReconciler(logger, this.#cluster, cluster?.backfillRate)
     this.queueLogs = this.#createQueueLogs()
-    this.#dynamicLogs = this.#createDynamicLogs(meta, groups, segments, create, isUpgraded)
-    this.#intake = this.#createIntake(logger, isUpgraded)
+    this.#dynamicLogs = this.#createDynamicLogs(meta, groups, segments, create)
+    this.#intake = this.#createIntake(logger)
     const deps = { table: this.#table, logs: this.#dynamicLogs, cluster: this.#cluster, growth: this.#growth }
     const queries = new LogQueries(this.#table, this.#cluster?.calls, cluster?.server)
     this.#reader = this.#createReader(logger, queries)
@@ -663,18 +662,12 @@ export class EngineService implements MessagingEngine, Component {
     })
   }
 
-  #createDynamicLogs(
-    meta: EngineMeta,
-    groups: LogGroups,
-    segments: SegmentStore,
-    create: LogLifecycle['create'],
-    isUpgraded: () => boolean,
-  ): DynamicLogs {
+  #createDynamicLogs(meta: EngineMeta, groups: LogGroups, segments: SegmentStore, create: LogLifecycle['create']): DynamicLogs {
     const { logger, metrics } = this.#ports
     const countMax = this.#options.independentLogsMax
     return createDynamicLogs(
       { ...this.#ports, logger: logger.scope('engine'), refused: createRefusalCounter(metrics) },
-      { meta, groups, table: this.#table, cluster: this.#cluster, countMax, isUpgraded, append: this.#appendToLog },
+      { meta, groups, table: this.#table, cluster: this.#cluster, countMax, append: this.#appendToLog },
       {
         create,
         maintenance: this.#maintenance,
@@ -697,13 +690,12 @@ export class EngineService implements MessagingEngine, Component {
     return new ReplicaReconciler({ ...this.#ports, logger }, this.#table, reads, this.#options.relocateLog, backfillRate)
   }
 
-  #createIntake(logger: Logger, isUpgraded: () => boolean): Intake {
+  #createIntake(logger: Logger): Intake {
     return new Intake(
       { ...this.#ports, logger },
       {
         topics: this.externalTopics,
         stores: this.externalStores,
-        isUpgraded,
         newObject: async () => ({
           ...(await must(this.intakeEpochs, 'an engine with an archive has epochs').current()),
           stamp: must(this.#options.external, 'the archive came with these options').random.bytes(STAMP_BYTES).toString('hex'),

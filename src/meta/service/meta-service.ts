@@ -13,7 +13,7 @@ import type { LogCatalogueClient } from '#contract/client/meta-client'
 import type { TenantMeta } from '#contract/client/tenant-meta'
 import { DEFAULT_TENANT, TENANT_ID_MAX, type TenantId } from '#contract/record/tenant'
 import type { MetaGroupKind } from '../codec/applied-codec.ts'
-import { FORMAT_9_SINCE, type ProgramVersion, THIS_PROGRAM } from '../program-version.ts'
+import { type ProgramVersion, THIS_PROGRAM } from '../program-version.ts'
 import { DataIndexes } from './duty/data-indexes.ts'
 import { IndexedGroup } from './duty/indexed-group.ts'
 import { Leftovers } from './duty/leftovers.ts'
@@ -143,7 +143,9 @@ export class MetaService extends TenantClient implements LogCatalogueClient, Com
   }
 
   async start(): Promise<void> {
+    // Loading the catalogue also brings the root replica up to date.
     await this.shards.load()
+    await this.#services.nodes.load()
     await Promise.all(this.#groups.map((group) => group.loadCounters()))
     await this.#collectFirst()
     this.#state = 'started'
@@ -259,7 +261,6 @@ function createServices(ports: MetaPorts, groups: MetaGroups, program: ProgramVe
     source: groups,
     tables,
     clientOf,
-    supportsFormat9: () => gate.clusterVersion >= FORMAT_9_SINCE,
     onAdded: ({ kind, ordinal }, group) => kind === 'data' && indexes.add(withIndex(group, ordinal)),
   })
   const { data, offset } = shards.routers

@@ -73,7 +73,6 @@ const contextOf = ({
   tables: meta.tables,
   nodes,
   isConfined: tenancy.kind === 'tenant',
-  supportsFormat9: () => meta.supportsFormat9,
   parent: cluster?.parent,
   liveness: cluster?.liveness,
   roster: cluster?.roster,

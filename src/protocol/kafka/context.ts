@@ -27,8 +27,6 @@ export interface KafkaContext extends Pick<BrokerServices, 'shared' | 'managedSe
   readonly isConfined?: boolean
   /** The node that started this process, if it is a worker. */
   readonly parent?: number | undefined
-  /** False until every node supports data format 9. */
-  readonly supportsFormat9: () => boolean
   /** Undefined on a standalone node. */
   readonly liveness: ClusterLiveness | undefined
   /** Undefined on a standalone node. */

@@ -127,7 +127,6 @@ function createContext(services: BrokerServices, yields: SessionTakeovers | unde
     memorySessions,
     sessionReader: new SessionReader(meta, memorySessions.holders, { self: nodes.self, store, clock }),
     allLogs: { has: (log) => store.describe(log) !== undefined },
-    supportsFormat9: () => meta.supportsFormat9,
     wills,
     rewriter: new TopicRewriter(topicLevelsMax, settings.rewrite),
     autoSubscriber: new AutoSubscriber(settings.autoSubscribe),

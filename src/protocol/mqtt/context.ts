@@ -59,7 +59,6 @@ export interface MqttContext
   readonly sessionReader: SessionReader
   /** Every log that exists, durable or not. */
   readonly allLogs: LogSet
-  readonly supportsFormat9: () => boolean
   readonly wills: WillPublisher
   readonly rewriter: TopicRewriter
   readonly autoSubscriber: AutoSubscriber

@@ -49,8 +49,6 @@ interface Report {
 }
 
 export class PeerDisks {
-  /** Whether every peer understands the messages. Until then no node counts as stalled. */
-  isSupported: () => boolean = () => false
   readonly #options: PeerDisksOptions
   readonly #reports = new Map<NodeId, Report>()
   /** The nodes that are told of a slow disk, and those of them that it is compared with. */
@@ -126,7 +124,6 @@ export class PeerDisks {
 
   #announce(): void {
     const { electionTicks, send } = this.#options
-    if (!this.isSupported()) return
     if (this.#slowTicks++ % electionTicks === 0) this.#findPeers()
     for (const to of this.#members) send(to, { kind: 'slowDisk', latencyMs: this.#latencyMs })
   }

@@ -35,21 +35,17 @@ export interface ConfigTarget {
 
 /** The length of the history. */
 const VERSIONS_MAX = 100
-/** An older member would reject all overrides because of such a key. */
-const FORMAT_9_KEYS: readonly string[] = ['engine.move_rate']
 
 export class RuntimeConfig implements Component {
   readonly name = 'run-time configuration'
   readonly #clock: Clock
   readonly #versions: ClusterTable<ConfigVersion>
   readonly #target: ConfigTarget
-  readonly #isUpgraded: () => boolean
   #applying: Promise<void> = Promise.resolve()
   #appliedVersion: number | undefined
   #errors: readonly string[] = []
 
-  constructor(clock: Clock, tables: ClusterTables, target: ConfigTarget, isUpgraded = (): boolean => true) {
-    this.#isUpgraded = isUpgraded
+  constructor(clock: Clock, tables: ClusterTables, target: ConfigTarget) {
     this.#clock = clock
     this.#versions = tables.table('config-versions', readVersion)
     this.#target = target
@@ -106,9 +102,6 @@ export class RuntimeConfig implements Component {
       const values = next(newest.values)
       const changes = changesOf(newest.values, values)
       if (changes.length === 0) return { ...newest, changes }
-      const early = changes.find(({ path, after }) => after !== null && FORMAT_9_KEYS.includes(path) && !this.#isUpgraded())
-      if (early !== undefined)
-        throw new PlatformError(ERROR_CODES.configInvalid, `${early.path} can be set once all members have started and are upgraded`)
       const version = newest.version + 1
       const errors = await this.#target.check({ version, values })
       if (errors.length > 0) throw new PlatformError(ERROR_CODES.configInvalid, errors.join('\n'))

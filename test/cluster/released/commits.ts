@@ -24,12 +24,13 @@ export interface ReleasedCommit {
 
 const SECOND_RELEASE = 'd2c4ba7c878b0e01dd574e4f6b5163b1f9b70e08'
 const THIRD_RELEASE = 'ccdd0363c38abe6368208a442bbb30f29331fc2f'
+const RELEASE_0_2_0 = '58700186ec9d88dc9186ed8c69bf9bca1a063378'
 
 /** The newest release that can no longer share a cluster with today's program. */
-export const BELOW_FLOOR = SECOND_RELEASE
+export const BELOW_FLOOR = THIRD_RELEASE
 
 /** A cluster on each of these commits is upgraded to today's program node by node. The first is the latest release. */
-export const ROLLING_UPGRADE_FROM: readonly string[] = [THIRD_RELEASE]
+export const ROLLING_UPGRADE_FROM: readonly string[] = [RELEASE_0_2_0]
 
 /** Add a row for each release and each new format, and remove none: a user may skip any number of versions. */
 export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
@@ -141,7 +142,18 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
   },
   {
     commit: '468f401527e30b50c3944b93bf3ea80383020e74',
-    reason: 'Format 9 as of 0.2.0.',
+    reason: 'Format 9, shortly before 0.2.0.',
+    isIntermediate: true,
+    hasKafka: true,
+    hasArchives: true,
+    hasAmqp: true,
+    hasTransactions: true,
+    hasRocketmq: true,
+    hasTenants: true,
+  },
+  {
+    commit: RELEASE_0_2_0,
+    reason: 'Format 9: release 0.2.0.',
     hasKafka: true,
     hasArchives: true,
     hasAmqp: true,

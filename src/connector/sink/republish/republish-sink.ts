@@ -145,7 +145,6 @@ export const REPUBLISH_SINK = sinkType({
   summary: 'Publishes transformed messages to other topics of this cluster, each exactly once.',
   schema: SCHEMA,
   secrets: [],
-  needsFormat9: true,
   defects: defectsOf,
   forwardsDeletions: ({ retain }) => retain,
   batch: () => ({ records: 1000, waitMs: 0 }),

@@ -69,7 +69,6 @@ export const RABBITMQ_SOURCE = sourceType({
   schema: RABBITMQ_SETTINGS,
   secrets: ['password', 'client_key'],
   hasNoFilter: true,
-  needsFormat9: true,
   open: (settings, _filters, services) => new RabbitmqSource(settings, services),
   destinationOf: ({ topic }, message) => (topic === undefined ? '#' : destinationFor(topic, message)),
   publishedAs: ({ topic, payload }, message) => ({

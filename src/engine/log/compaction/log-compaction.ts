@@ -27,8 +27,6 @@ export interface CompactionDeps {
   readonly files: SegmentStore
   /** Called when a pass has removed values that must not remain anywhere on the disk. */
   readonly onErased?: () => void
-  /** False while a replica of an older version could copy aborted records whose index row is gone. */
-  readonly expiresMarkers: () => boolean
   /** The maximum number of keys per pass. */
   readonly keysMax?: number
 }
@@ -128,8 +126,7 @@ export class LogCompaction {
     const { tombstones } = this.#state
     const expiredMs = expiryTime(clock) - tombstoneMs
     const isArchived = this.#machine.archive.series.length > 0
-    const expiresMarkers = this.#deps.expiresMarkers()
-    const survivors = new Survivors({ ...keyMap, last: this.#machine.end - 1, tombstones, expiredMs, isArchived, expiresMarkers })
+    const survivors = new Survivors({ ...keyMap, last: this.#machine.end - 1, tombstones, expiredMs, isArchived })
     const sum = { before: 0, kept: 0, leftFiles: 0, leftStore: 0 }
     for (let from: Position | undefined = 0; from < to; ) {
       const at: Position = from

@@ -21,7 +21,6 @@ export interface SurvivorRules {
   readonly expiredMs: number
   /** Packs may have older values, which no pass can remove. Tombstones then stay. */
   readonly isArchived: boolean
-  readonly expiresMarkers: boolean
 }
 
 export class Survivors {
@@ -43,7 +42,7 @@ export class Survivors {
 
   /** A marker expires like a tombstone, counting from the pass that removed its transaction's records (D-1203). */
   keepsAbortMarker(position: Position): boolean {
-    return position >= this.#rules.to || !this.#rules.expiresMarkers || this.#keepsTombstone(position)
+    return position >= this.#rules.to || this.#keepsTombstone(position)
   }
 
   #keepsTombstone(position: Position): boolean {

@@ -28,15 +28,13 @@ interface Usage {
 export class ClientHolder implements LeaseHolder {
   readonly #id: number
   readonly #sessionOf: (log: LogId) => LogSession
-  readonly #cluster: { supportsFormat9(): boolean }
   readonly #onLost: () => void
   readonly #usages = new Map<LogSession, Usage>()
   #closing: Promise<void> | undefined
 
-  constructor(id: number, sessionOf: (log: LogId) => LogSession, cluster: { supportsFormat9(): boolean }, onLost: () => void) {
+  constructor(id: number, sessionOf: (log: LogId) => LogSession, onLost: () => void) {
     this.#id = id
     this.#sessionOf = sessionOf
-    this.#cluster = cluster
     this.#onLost = onLost
   }
 
@@ -78,9 +76,8 @@ export class ClientHolder implements LeaseHolder {
     }
   }
 
-  settle({ log, uid }: QueueId, { position, attempt }: Receipt, wanted: Settlement): void {
+  settle({ log, uid }: QueueId, { position, attempt }: Receipt, settlement: Settlement): void {
     if (this.#closing !== undefined) return
-    const settlement = wanted === 'postpone' && !this.#cluster.supportsFormat9() ? 'release' : wanted
     this.#sessionOf(log).submit({ operation: { kind: 'settle', uid, holder: this.#id, position, attempt, settlement }, isEnded: false })
   }
 

@@ -19,7 +19,6 @@ const READ_BYTES_PER_LETTER = 4 * 1024
 const LANE_TASKS_MAX = 16
 
 export interface ForwardingDeps {
-  supportsFormat9(): boolean
   tryReserve(bytes: number): boolean
   isStopped(): boolean
 }
@@ -77,7 +76,6 @@ export class Forwarding {
     if (bytes === 0) return results
     const refuse = (reason: string): PlatformError =>
       new PlatformError(ERROR_CODES.notReady, `dead letters that no target takes cannot be set aside: ${reason}`)
-    if (!this.#deps.supportsFormat9()) throw refuse('a member of the cluster is not upgraded yet')
     if (new Set([...existing, ...results.flatMap(({ lanes }) => lanes)]).size > LANES_MAX)
       throw refuse(`they wait for more than ${LANES_MAX} targets`)
     if (bytes > HELD_BYTES_MAX) throw refuse(`their copies exceed ${HELD_BYTES_MAX} bytes`)

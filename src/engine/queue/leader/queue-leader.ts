@@ -38,7 +38,6 @@ export interface LeaderDeps {
   readonly discarded: Counter
   /** A backup delays all entries here. */
   readonly gate: WriteGate
-  supportsFormat9(): boolean
   /** A node's latest fenced incarnation, or 0. */
   lastFenced(node: NodeId): number
   /** Whether the disk has space for more messages. If so, they are counted as stored. */
@@ -83,7 +82,6 @@ export class QueueLeader {
     this.#onEnded = onEnded
     this.#limitLog = new LimitLog(deps.ports)
     this.#forwarding = new Forwarding(log, {
-      supportsFormat9: () => deps.supportsFormat9(),
       tryReserve: (bytes) => deps.tryReserve(log.id, bytes),
       isStopped: () => this.#state === 'stopped',
     })

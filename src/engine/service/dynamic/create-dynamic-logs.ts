@@ -50,16 +50,15 @@ export interface DynamicLogsDeps {
   /** Undefined on a standalone node. */
   readonly cluster: EngineCluster | undefined
   readonly countMax: number
-  readonly isUpgraded: () => boolean
   readonly append: EngineClient['append']
 }
 
 export function createDynamicLogs(ports: DynamicLogsPorts, deps: DynamicLogsDeps, lifecycleDeps: LifecycleDeps): DynamicLogs {
-  const { meta, groups, table, cluster, countMax, isUpgraded, append } = deps
+  const { meta, groups, table, cluster, countMax, append } = deps
   const lifecycle = createLifecycle(table, lifecycleDeps)
   if (cluster === undefined) return new StandaloneLogs(ports, meta, groups, table, lifecycle, countMax)
   const hosting = new LogHosting(ports, cluster, groups, table, lifecycle)
-  return new ReplicatedLogs(ports, { directory: cluster.directory, cluster, countMax, isUpgraded, append }, table, hosting)
+  return new ReplicatedLogs(ports, { directory: cluster.directory, cluster, countMax, append }, table, hosting)
 }
 
 function createLifecycle(table: LogTable, lifecycleDeps: LifecycleDeps): LogLifecycle {

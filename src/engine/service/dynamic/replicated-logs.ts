@@ -14,7 +14,6 @@ import {
   PROVISIONAL_LOGS,
   type StorageType,
 } from '#contract/client/engine-client'
-import { EXTERNAL_NEEDS_UPGRADE } from '#contract/client/log-intake'
 import { stripeSetKeyOf } from '#contract/client/stripe-set'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { TenantId } from '#contract/record/tenant'
@@ -33,8 +32,6 @@ export interface ReplicatedLogsOptions {
   readonly directory: LogDirectory
   readonly cluster: Pick<EngineCluster, 'replicate' | 'redundancyOf' | 'defaultReplicas'>
   readonly countMax: number
-  /** Whether every member knows the stripes of external topics. */
-  readonly isUpgraded: () => boolean
   /** Submits the batches that were queued during creation. */
   readonly append: (log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void) => void
 }
@@ -243,8 +240,6 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
     pending.isInFlight = true
     const entry = { firstId: this.#table.firstDynamicId, storage, topic: name, createdAtMs }
     const enter = async (): Promise<unknown> => {
-      if (stripeNamed(name)?.archive !== undefined && !this.#options.isUpgraded())
-        throw new PlatformError(ERROR_CODES.notReady, EXTERNAL_NEEDS_UPGRADE)
       return await directory.addLog({ ...entry, replication: cluster.replicate(redundancy) })
     }
     const settle = (reason: string): void => {

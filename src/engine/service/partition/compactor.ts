@@ -16,25 +16,17 @@ export class Compactor {
   readonly #registry: PartitionRegistry
   readonly #maintenance: Maintenance
   readonly #unpacker: Unpacker
-  readonly #expiresMarkers: () => boolean
   readonly #compactions = new WeakMap<StripeMachine, LogCompaction>()
   readonly #bytes: Counter
   /** The partitions whose erased values may remain in the write-ahead log. */
   readonly #erased = new Set<WalResidence>()
   #isRunning = false
 
-  constructor(
-    ports: EnginePorts,
-    registry: PartitionRegistry,
-    maintenance: Maintenance,
-    unpacker: Unpacker,
-    expiresMarkers: () => boolean,
-  ) {
+  constructor(ports: EnginePorts, registry: PartitionRegistry, maintenance: Maintenance, unpacker: Unpacker) {
     this.#ports = ports
     this.#registry = registry
     this.#maintenance = maintenance
     this.#unpacker = unpacker
-    this.#expiresMarkers = expiresMarkers
     this.#bytes = ports.metrics.counter('robustmq_engine_compaction_bytes_total', 'Bytes removed by the compaction of partitions.')
   }
 
@@ -58,7 +50,7 @@ export class Compactor {
       const rules = policy()?.compaction
       if (rules === undefined) continue
       const onErased = (): void => void (files.wal && this.#erased.add(files.wal))
-      const deps = { kv, clock, files, onErased, expiresMarkers: this.#expiresMarkers }
+      const deps = { kv, clock, files, onErased }
       const compaction = this.#compactions.get(machine) ?? new LogCompaction(machine, deps)
       this.#compactions.set(machine, compaction)
       try {

@@ -3,8 +3,6 @@
 // is the rate of the move, and that of the leader is what the move has to outrun.
 import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
-import { PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { ClusterQueries, ClusterQueryClient, NodeResponses } from '#contract/client/cluster/cluster-queries'
@@ -34,8 +32,6 @@ export interface LocalGroups {
 
 export interface ReplicaPlacement {
   readonly table: Pick<PlacementTable, 'groups' | 'assignmentOf' | 'changedGroups'>
-  /** Whether every member's version reports its replicas. */
-  readonly isSupported: () => boolean
 }
 
 interface Sample {
@@ -51,7 +47,6 @@ export class ClusterReplicas implements ReplicaDirectory, Component {
   readonly #self: NodeId
   readonly #local: LocalGroups
   readonly #table: ReplicaPlacement['table'] | undefined
-  readonly #isSupported: () => boolean
   readonly #limit: { readonly bytesPerSecond: number }
   readonly #hosts: ClusterQueryClient<{ report: (groups: readonly number[]) => Promise<Reports>; moving: () => Promise<Reports> }>
   readonly #sampling: PeriodicTask
@@ -71,7 +66,6 @@ export class ClusterReplicas implements ReplicaDirectory, Component {
     this.#local = local
     this.#limit = limit
     this.#table = placement?.table
-    this.#isSupported = placement?.isSupported ?? (() => true)
     this.#hosts = queries.share('replicas', {
       report: async (groups: readonly number[]) => this.#reports(groups),
       moving: async () => this.#movingReports(),
@@ -104,7 +98,6 @@ export class ClusterReplicas implements ReplicaDirectory, Component {
   }
 
   async describe(groups: readonly number[]): Promise<Collected<GroupReplicas>> {
-    this.#requireSupport()
     const responses = await this.#hosts.all('report', [groups], { withinMs: QUERY_MS })
     const reports = byGroup(responses)
     const existing = groups.filter((group) => reports.has(group) || this.#table?.groups.has(group) === true)
@@ -112,7 +105,6 @@ export class ClusterReplicas implements ReplicaDirectory, Component {
   }
 
   async moves(): Promise<Collected<ReplicaMove>> {
-    this.#requireSupport()
     const responses = await this.#hosts.all('moving', [], { withinMs: QUERY_MS })
     const reports = byGroup(responses)
     const hasLeavingHost = (group: number): boolean => (this.#table?.assignmentOf(group)?.leaving.length ?? 0) > 0
@@ -120,11 +112,6 @@ export class ClusterReplicas implements ReplicaDirectory, Component {
     const isLed = (group: number): boolean => [...(reports.get(group)?.values() ?? [])].some(({ isLeader }) => isLeader)
     const moving = (this.#table?.changedGroups() ?? []).filter((group) => hasLeavingHost(group) || isLed(group)).sort((a, b) => a - b)
     return { entries: moving.flatMap((group) => movesOf(this.#reported(group, reports))), missing: responses.missing }
-  }
-
-  #requireSupport(): void {
-    if (!this.#isSupported())
-      throw new PlatformError(ERROR_CODES.notReady, 'replicas can be listed once all members have started and are upgraded')
   }
 
   #reported(group: number, reports: ReadonlyMap<number, ReportedGroup['reports']>): ReportedGroup {

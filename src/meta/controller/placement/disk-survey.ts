@@ -33,8 +33,6 @@ export interface DiskSurveyOptions {
   readonly localLogs: () => LocalLogSizes
   /** `limits.disk_free_min`. */
   readonly freeMinBytes: number
-  /** Whether every member's version reports its disk. */
-  readonly isSupported: () => boolean
 }
 
 /** Starts after the engine, whose logs look empty until they are open. */
@@ -68,15 +66,15 @@ export class DiskSurvey implements Component {
     this.#freeMinBytes = limits.diskFreeMin
   }
 
-  /** As of the last `refresh`. Undefined until all members are upgraded. */
-  get usage(): DiskUsage | undefined {
-    return this.#options.isSupported() ? { disks: this.#disks, sizes: this.#sizes } : undefined
+  /** As of the last `refresh`. */
+  get usage(): DiskUsage {
+    return { disks: this.#disks, sizes: this.#sizes }
   }
 
   /** Queries the engines unless that was done within `ageMsMax`, and returns whether it did. A silent engine keeps its last report. */
   async refresh(engines: readonly Host[], ageMsMax: number): Promise<boolean> {
     const { clock } = this.#ports
-    if (!this.#options.isSupported() || clock.monotonic() - this.#surveyedAtMs < ageMsMax) return false
+    if (clock.monotonic() - this.#surveyedAtMs < ageMsMax) return false
     const reports = await Promise.all(
       engines.map(({ id, isDown }) => (isDown ? undefined : this.#engines.at(id, 'report', [], QUERY_MS).catch(ignoreFailure))),
     )

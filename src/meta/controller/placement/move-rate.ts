@@ -24,7 +24,6 @@ export class MoveRate implements CatchUpLimit, Component {
   readonly name = 'move rate'
   readonly #clock: Pick<Clock, 'monotonic'>
   readonly #self: NodeId
-  readonly #isSupported: () => boolean
   readonly #targets: ClusterQueryClient<{ register: (sender: NodeId) => Promise<number> }>
   /** By target. */
   readonly #registrations = new Map<NodeId, Registration>()
@@ -32,17 +31,10 @@ export class MoveRate implements CatchUpLimit, Component {
   readonly #senders = new Map<NodeId, number>()
   #bytesPerSecond: number
 
-  /** `isSupported`: whether every member's version counts its senders. */
-  constructor(
-    clock: Pick<Clock, 'monotonic'>,
-    queries: Pick<ClusterQueries, 'self' | 'share'>,
-    bytesPerSecond: number,
-    isSupported: () => boolean,
-  ) {
+  constructor(clock: Pick<Clock, 'monotonic'>, queries: Pick<ClusterQueries, 'self' | 'share'>, bytesPerSecond: number) {
     this.#clock = clock
     this.#self = queries.self
     this.#bytesPerSecond = bytesPerSecond
-    this.#isSupported = isSupported
     this.#targets = queries.share('moveRate', { register: async (sender: NodeId) => this.#register(sender) })
   }
 
@@ -64,7 +56,7 @@ export class MoveRate implements CatchUpLimit, Component {
   }
 
   sendersTo(target: NodeId): number | undefined {
-    if (isBrokerNode(target) || !this.#isSupported()) return undefined
+    if (isBrokerNode(target)) return undefined
     const nowMs = this.#clock.monotonic()
     const known = this.#registrations.get(target)
     if (known !== undefined && nowMs - known.sentMs < REGISTER_MS) return known.senders

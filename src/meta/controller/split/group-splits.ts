@@ -32,15 +32,11 @@ type SplitQueries = { readonly activity: () => Promise<NodeActivity> }
 
 interface SplitMeta {
   readonly tables: ClusterTables
-  readonly supportsFormat9: boolean
 }
-
-const NEEDS_UPGRADE = 'splits need data format 9: upgrade every node of the cluster first'
 
 export class GroupSplits implements Component, SplitExclusion {
   readonly name = 'splits'
   readonly #clock: Clock
-  readonly #meta: SplitMeta
   readonly #splitters: Splitters
   readonly #table: SplitTable
   readonly #driver: SplitDriver
@@ -52,7 +48,6 @@ export class GroupSplits implements Component, SplitExclusion {
 
   constructor(ports: SplitPorts, meta: SplitMeta, nodes: ClusterQueries, splitters: Splitters) {
     this.#clock = ports.clock
-    this.#meta = meta
     this.#splitters = splitters
     this.#table = new SplitTable(meta.tables)
     this.#driver = new SplitDriver(ports, this.#table, splitters, async () => (await this.#activity()).some(isCopying))
@@ -100,7 +95,7 @@ export class GroupSplits implements Component, SplitExclusion {
 
   /** Undefined unless the kind can be split. */
   async groupsOf(kind: SplitKind): Promise<number | undefined> {
-    return this.#meta.supportsFormat9 ? (await this.#splitters[kind]?.progress())?.groups : undefined
+    return (await this.#splitters[kind]?.progress())?.groups
   }
 
   /** One entry per kind. */
@@ -139,7 +134,6 @@ export class GroupSplits implements Component, SplitExclusion {
   async #validate(request: SplitRequest): Promise<number> {
     const { kind, to } = request
     const splitter = this.#splitters[kind]
-    if (!this.#meta.supportsFormat9) throw conflict(NEEDS_UPGRADE)
     if (splitter === undefined) throw conflict(unsupported(kind))
     const { groups } = await splitter.progress()
     if (to < groups) throw conflict(`the cluster has ${groups} ${groupsNoun(kind)}, and they cannot be merged`)

@@ -11,6 +11,7 @@ import { decodeNode } from '../../codec/node-codec.ts'
 import { type RegisterReply, raiseClusterVersion, registerNode } from '../../command/node-command.ts'
 import { scanRange } from '../../scan.ts'
 import type { GroupClient } from '../group-client.ts'
+import { Installation } from './installation.ts'
 import type { VersionGate } from './version-gate.ts'
 
 /** The current membership of the root metadata group. */
@@ -23,6 +24,7 @@ export interface RootMembership {
 export class NodeService {
   readonly #group: GroupClient
   readonly #gate: VersionGate
+  readonly #installation: Installation
   readonly #membership: RootMembership
   readonly #stopListening: () => void
   readonly #crash: (reason: Error) => void
@@ -33,9 +35,21 @@ export class NodeService {
   constructor(group: GroupClient, gate: VersionGate, signal: AppliedSignal, membership: RootMembership, crash: (reason: Error) => void) {
     this.#group = group
     this.#gate = gate
+    this.#installation = new Installation(group, gate.programVersion)
     this.#membership = membership
     this.#crash = crash
     this.#stopListening = signal.listen(() => this.#onApplied())
+  }
+
+  /** The program version that created the installation, or 0 up to release 0.2.0. */
+  get createdAtVersion(): number {
+    return this.#installation.version
+  }
+
+  /** Reads the versions from the local replica, which must have caught up. Rejects with `dataVersion` if this program is too old. */
+  async load(): Promise<void> {
+    await this.#installation.load()
+    await this.#readClusterVersion()
   }
 
   stop(): void {
@@ -54,6 +68,7 @@ export class NodeService {
   async register(node: number, nowMs: number): Promise<BrokerIdentity> {
     for (let isFirst = true; ; isFirst = false) {
       try {
+        await this.#installation.record()
         const done = isFirst ? undefined : await this.#registered(node, nowMs)
         const reply = done ?? (await this.#group.submit(registerNode(node, nowMs, this.#gate.programVersion)))
         this.#gate.raise(reply.clusterVersion)
@@ -112,9 +127,13 @@ export class NodeService {
   async #read(): Promise<void> {
     while (this.#isDirty) {
       this.#isDirty = false
-      this.#gate.raise(decodeClusterVersion(await this.#group.kv.get(this.#group.keys.clusterVersion)))
+      await this.#readClusterVersion()
     }
     this.#reading = false
+  }
+
+  async #readClusterVersion(): Promise<void> {
+    this.#gate.raise(decodeClusterVersion(await this.#group.kv.get(this.#group.keys.clusterVersion)))
   }
 }
 

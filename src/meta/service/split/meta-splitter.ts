@@ -24,7 +24,6 @@ export interface MetaSplitterOptions {
   readonly router: GroupRouter
   /** Resolves when the router has every group in the catalogue. */
   readonly opened: () => Promise<void>
-  readonly supportsFormat9: () => boolean
   /** The replica set for the child of a group, or undefined while placement has not begun. Absent on a standalone node. */
   readonly foundersFor: ((parent: number) => LogReplication | undefined) | undefined
 }
@@ -88,8 +87,7 @@ export class MetaSplitter implements GroupSplitter {
   }
 
   #refusalOf({ parent }: Split): string | undefined {
-    const { kind, router, supportsFormat9, foundersFor } = this.#options
-    if (!supportsFormat9()) return `${kind} groups can split once every node runs this release; finish the upgrade first`
+    const { router, foundersFor } = this.#options
     const group = router.groups[parent]?.keys.group
     const isPlaced = group !== undefined && (foundersFor === undefined || foundersFor(group) !== undefined)
     return isPlaced ? undefined : 'the cluster has not assigned its groups to nodes yet; try again in a moment'

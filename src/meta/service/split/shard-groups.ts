@@ -21,7 +21,7 @@ export interface ShardSource {
   readonly foundersFor?: MetaSplitterOptions['foundersFor']
 }
 
-export interface ShardGroupsOptions extends Pick<MetaSplitterOptions, 'supportsFormat9'> {
+export interface ShardGroupsOptions {
   readonly source: ShardSource
   readonly tables: ClusterTables
   readonly clientOf: (kind: SplittableKind, access: GroupAccess) => GroupClient
@@ -45,11 +45,11 @@ export class ShardGroups {
   #isStopped = false
 
   constructor(ports: ShardPorts, options: ShardGroupsOptions) {
-    const { source, tables, clientOf, supportsFormat9 } = options
+    const { source, tables, clientOf } = options
     const initial = byKind((kind) => source[kind].length)
     const catalogue = new GroupCatalogue(tables, initial)
     const clientsOf = (kind: SplittableKind): readonly GroupClient[] => source[kind].map((access) => clientOf(kind, access))
-    const shared = { catalogue, opened: () => this.#opening, supportsFormat9, foundersFor: source.foundersFor }
+    const shared = { catalogue, opened: () => this.#opening, foundersFor: source.foundersFor }
     this.#ports = ports
     this.#options = options
     this.catalogue = catalogue

@@ -5,7 +5,6 @@ import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { ExclusiveClient } from '#contract/client/exclusive-client'
 import type { KvClient, KvShards } from '#contract/client/kv-client'
-import { EXTERNAL_NEEDS_UPGRADE } from '#contract/client/log-intake'
 import type {
   CloseSessionRequest,
   Displace,
@@ -27,7 +26,7 @@ import type { BrokerIdentity, Session, SessionKey, Subscription, Will } from '#c
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { topicSettingsRoutes } from '../../admin/topic-settings-admin.ts'
 import type { CursorSave } from '../../command/cursor-command.ts'
-import { FORMAT_9_SINCE } from '../../program-version.ts'
+import { FORMAT_10_SINCE } from '../../program-version.ts'
 import { DelayedService } from '../delayed-service.ts'
 import type { DataIndexes } from '../duty/data-indexes.ts'
 import { DutyService } from '../duty/duty-service.ts'
@@ -90,7 +89,6 @@ export class TenantClient implements TenantMeta {
     this.tables = store.tables
     this.kvShards = tenantKvShards(shared.kvShards, tenant)
     this.topicSettings = new TopicSettingsService(store.kv, shared.clock, shared.logger)
-    this.topicSettings.validateWith(({ storage }) => (storage === 'external' && !this.supportsFormat9 ? EXTERNAL_NEEDS_UPGRADE : undefined))
     this.delayed = new DelayedService(shared.indexes.initial, tenant)
     this.duties = new DutyService(shared.indexes, tenant)
     this.exclusive = tenantExclusive(shared.exclusive, tenant)
@@ -99,8 +97,12 @@ export class TenantClient implements TenantMeta {
     this.#retained = new RetainedService(shared.data, tenant, this.#totals, shared.share)
   }
 
-  get supportsFormat9(): boolean {
-    return this.#shared.gate.clusterVersion >= FORMAT_9_SINCE
+  get isUpgraded(): boolean {
+    return this.#shared.nodes.createdAtVersion < FORMAT_10_SINCE
+  }
+
+  get supportsFormat10(): boolean {
+    return this.#shared.gate.clusterVersion >= FORMAT_10_SINCE
   }
 
   routes(): readonly ApiRoute[] {

@@ -40,8 +40,6 @@ export class Deliveries implements ConsumerOwner {
   /** Opened on first use, and undefined again after `close`. */
   #holder: LeaseHolder | undefined
   #prefetch = 0
-  /** The consumers' limits stand in for a channel limit that was set during a rolling upgrade. */
-  #hasInterimPrefetch = false
   #reply: { readonly consumer: Consumer; readonly address: string } | undefined
   #closing: Promise<void> | undefined
 
@@ -74,15 +72,9 @@ export class Deliveries implements ConsumerOwner {
     if (prefetchSize !== 0) throw new AmqpError('NOT_IMPLEMENTED', `prefetch_size!=0 (${prefetchSize})`)
     const { client, deps } = this.#host
     const isGlobal = global || (client.assumesChannelPrefetch && deps.config().amqp.product !== RABBITMQ_PRODUCT)
-    if (isGlobal && !deps.meta.supportsFormat9) {
-      // An older leader can neither ask for credit nor give it back, so each consumer gets the whole limit.
-      this.#prefetch = prefetchCount
-      for (const consumer of this.consumers) consumer.setPrefetch(prefetchCount)
-      this.#hasInterimPrefetch = true
-    } else if (isGlobal) await this.#setChannelLimit(prefetchCount)
+    if (isGlobal) await this.#setChannelLimit(prefetchCount)
     else {
       this.#prefetch = prefetchCount
-      this.#hasInterimPrefetch = false
       this.#liftChannelLimit()
     }
     return { name: 'basic.qos-ok' }
@@ -221,11 +213,6 @@ export class Deliveries implements ConsumerOwner {
   async #setChannelLimit(limit: number): Promise<void> {
     if (limit === 0) this.#liftChannelLimit()
     else this.pool ??= new ChannelPrefetch(this)
-    if (this.#hasInterimPrefetch) {
-      this.#hasInterimPrefetch = false
-      this.#prefetch = 0
-      for (const consumer of this.consumers) if (consumer.isLimitable) consumer.setPrefetch(0)
-    }
     await this.pool?.setLimit(limit, this.consumers)
   }
 

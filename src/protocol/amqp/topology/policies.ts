@@ -48,7 +48,6 @@ export class Policies {
     const store = this.#store
     let created = 0
     await store.upToDate()
-    store.requireFormat9('policies')
     for (const slice of slicesOf(rows, ROWS_PER_COMMIT)) {
       let added = 0
       await store.update(() => {

@@ -103,11 +103,11 @@ export class SettingsSync {
   }
 
   async #pass(): Promise<void> {
-    const { meta, engine, ports } = this.#context
+    const { engine, ports } = this.#context
     const { configurator } = engine.queues
     const { catalog } = this.#store
     // With unreadable rows, a policy that seems to be deleted may not be.
-    if (this.#isStopped || !meta.supportsFormat9 || !this.#store.isComplete) return
+    if (this.#isStopped || !this.#store.isComplete) return
     const logs = await this.#takeNewLogs()
     const [changed, queues] = [this.#changed, this.#newQueues]
     this.#changed = new Map()

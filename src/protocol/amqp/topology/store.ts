@@ -96,12 +96,6 @@ export class TopologyStore {
     if (isDeleting || !(this.hasVhost(vhost) || this.catalog.isUsed(vhost))) throw new AmqpError('NOT_FOUND', `vhost '${vhost}' not found`)
   }
 
-  /** An older node cannot read the rows of `what`. */
-  requireFormat9(what: string): void {
-    if (!this.#context.meta.supportsFormat9)
-      throw new PlatformError(ERROR_CODES.notReady, `${what} can be changed once all members of the cluster are upgraded`)
-  }
-
   load(): Promise<void> {
     return this.#table.watch((keys) => {
       this.catalog.apply(keys)

@@ -9,19 +9,10 @@ import { ERROR_CODES } from '#base/error-code'
 import type { DeleteConditions, QueueId } from '#contract/client/queue-client'
 import { AmqpError, describeResource } from '../codec/amqp-error.ts'
 import type { AmqpContext } from '../context.ts'
-import { routingTypeOf, withDefaultType } from './arguments.ts'
+import { withDefaultType } from './arguments.ts'
 import type { Catalog } from './catalog.ts'
 import { ExclusiveQueues } from './exclusive-queues.ts'
-import {
-  type BindingDeclaration,
-  CONSISTENT_HASH_TYPE,
-  type ConnectionId,
-  type Exchange,
-  type ExchangeDeclaration,
-  type ExclusiveOwner,
-  type Queue,
-  type QueueDeclaration,
-} from './model.ts'
+import type { BindingDeclaration, ConnectionId, Exchange, ExchangeDeclaration, ExclusiveOwner, Queue, QueueDeclaration } from './model.ts'
 import { Policies } from './policies.ts'
 import { QueueLifecycle, type StreamStorage } from './queue-lifecycle.ts'
 import { bindingKeyOf, bindingRowOf, declaredRowOf, type ExchangeRow, keyOf, markerKeyOf, type NewBinding, vhostKeyOf } from './rows.ts'
@@ -133,8 +124,6 @@ export class Topology implements Component {
         return undefined
       }
       validateExchange(declaration)
-      if (routingTypeOf(declaration) === CONSISTENT_HASH_TYPE && !this.#context.meta.supportsFormat9)
-        throw new AmqpError('PRECONDITION_FAILED', `the exchange type '${CONSISTENT_HASH_TYPE}' needs all nodes to be upgraded`)
       this.#store.checkCapacity('exchange')
       const row: ExchangeRow = { kind: 'exchange', ...declaredRowOf(declaration, this.#store.newUid()), type, isInternal }
       return { reads: [keyOf(row), vhostKeyOf(vhost)], writes: [[keyOf(row), row]] }

@@ -106,7 +106,6 @@ export class VirtualHosts {
       const current = this.describe(name)
       const { description = current.description, tags = current.tags, defaultQueueType = current.defaultQueueType } = change
       if (!isNew && JSON.stringify(current) === JSON.stringify({ name, description, tags, defaultQueueType })) return undefined
-      store.requireFormat9('virtual hosts')
       if (row === undefined) store.checkCapacity('vhost')
       const state = isNew ? 'created' : (row?.state ?? 'configured')
       const next: VhostRow = { kind: 'vhost', name, uid: row?.uid ?? store.newUid(), state, description, tags, defaultQueueType }
@@ -128,7 +127,6 @@ export class VirtualHosts {
       throw new AmqpError('PRECONDITION_FAILED', `vhost '${name}' is listed in amqp.virtual_hosts; remove it there, then delete it`)
     await store.upToDate()
     if (!store.catalog.vhostRows.has(name) && !store.catalog.isUsed(name)) return false
-    store.requireFormat9('virtual hosts')
     await store.update(() => {
       if (store.catalog.vhostRows.get(name)?.state === 'deleting') return undefined
       return { reads: [key], writes: [[key, { kind: 'vhost', ...this.describe(name), uid: store.newUid(), state: 'deleting' }]] }

@@ -27,7 +27,7 @@ export type CoordinatorContext = Pick<KafkaContext, 'config' | 'kvShards' | 'liv
   readonly ports: Pick<KafkaContext['ports'], 'clock' | 'logger' | 'crash' | 'metrics' | 'random'>
 }
 
-export interface GroupCoordinatorContext extends CoordinatorContext, Pick<KafkaContext, 'supportsFormat9'> {
+export interface GroupCoordinatorContext extends CoordinatorContext {
   readonly groupSettings: Pick<GroupSettings, 'consumerTimeoutsOf'>
 }
 
@@ -78,7 +78,6 @@ export class Coordinator implements Component {
       shares,
       settings: () => this.settings,
       consumerTimeoutsOf: (groupId) => context.groupSettings.consumerTimeoutsOf(groupId),
-      mixesProtocols: context.supportsFormat9,
       freeBytes: () => this.freeBytes,
       grown: (bytes) => {
         this.#bytes += bytes
@@ -90,11 +89,6 @@ export class Coordinator implements Component {
 
   get settings(): Config['kafka'] {
     return this.#context.config().kafka
-  }
-
-  /** False while the cluster has nodes of the previous release, which may become the next coordinator. */
-  get isClusterUpgraded(): boolean {
-    return this.#context.supportsFormat9()
   }
 
   /** Bytes left in this node's memory budget for groups. */

@@ -32,8 +32,6 @@ export interface GroupHost {
   readonly shares: ShareState
   settings(): Config['kafka']
   consumerTimeoutsOf(groupId: string): GroupTimeouts
-  /** False while the cluster has nodes that would misread a group with members of both protocols. */
-  mixesProtocols(): boolean
   /** Bytes by which all groups together may still grow. */
   freeBytes(): number
   grown(bytes: number): void
@@ -125,8 +123,7 @@ export class LoadedGroup {
   /** The group that a classic client joins, if any. An empty consumer group changes its protocol. */
   forClassicJoin(): ClassicGroup | ConsumerGroup | undefined {
     if (this.#members.type === 'consumer' && this.#members.size === 0) this.#replace(new ClassicGroup(this.#members.generation))
-    if (this.#members.type === 'consumer' && this.#host.mixesProtocols()) return this.#members
-    return this.#members.type === 'classic' ? this.#members : undefined
+    return this.#members.type === 'share' ? undefined : this.#members
   }
 
   /** Runs a heartbeat as a step. A classic group is upgraded only if that admits the sender. Returns the reason if it cannot be. */
@@ -199,9 +196,7 @@ export class LoadedGroup {
     const members = this.#members
     if (members.type !== 'classic') return members.type === 'consumer' ? members : 'it is a share group'
     if (members.size === 0) return new ConsumerGroup(this.#host.catalogue, members.generation)
-    const upgraded = this.#host.mixesProtocols()
-      ? upgrade(members, this.#host.catalogue, nowMs)
-      : 'the cluster has nodes of an older version'
+    const upgraded = upgrade(members, this.#host.catalogue, nowMs)
     return typeof upgraded === 'string' ? `the classic group must be empty to change its protocol, because ${upgraded}` : upgraded
   }
 

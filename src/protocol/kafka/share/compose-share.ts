@@ -19,12 +19,10 @@ export function shareServices(context: KafkaContext, deps: Omit<FetcherDeps, 'to
   const { coordinator } = deps
   const nodes = context.nodes.share('kafkaShareGroups', {
     topics: (groupId: string) => storedTopics(coordinator, groupId),
-    topicIds: async (groupId: string) => (await storedTopics(coordinator, groupId)).map(({ id }) => id),
   })
   const topicsOf = async (groupId: string): Promise<readonly TrackedTopic[]> => {
     const node = await coordinator.nodeOf(groupId)
-    if (context.supportsFormat9()) return (await nodes.at(node, 'topics', [groupId], REPLY_MS)) ?? []
-    return ((await nodes.at(node, 'topicIds', [groupId], REPLY_MS)) ?? []).map((id) => ({ id }))
+    return (await nodes.at(node, 'topics', [groupId], REPLY_MS)) ?? []
   }
   const sessions = new ShareSessions(context)
   const fetcher = new ShareFetcher({ ...deps, topicsOf, lastAttempts: new LastAttempts(context, sessions) })

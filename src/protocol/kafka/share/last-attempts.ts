@@ -7,7 +7,7 @@ import type { ClusterQueryClient } from '#contract/client/cluster/cluster-querie
 import type { KafkaContext } from '../context.ts'
 import type { ShareSession, ShareSessions } from './share-sessions.ts'
 
-type Context = Pick<KafkaContext, 'ports' | 'nodes' | 'supportsFormat9'>
+type Context = Pick<KafkaContext, 'ports' | 'nodes'>
 type Queries = { isHeld(groupId: string, memberId: string): Promise<boolean> }
 
 /** A broker that takes longer is assumed to hold nothing. */
@@ -26,8 +26,7 @@ export class LastAttempts {
 
   /** Returns false if the member has a last attempt from another broker. A claim ends with the member's acknowledgement or the lock. */
   async claim(session: ShareSession, leaseMs: number): Promise<boolean> {
-    const { ports, nodes, supportsFormat9 } = this.#context
-    if (!supportsFormat9()) return true
+    const { ports, nodes } = this.#context
     session.lastAttemptUntilMs = ports.clock.monotonic() + leaseMs
     const { answers } = await this.#nodes.all('isHeld', [session.groupId, session.memberId], { withinMs: REPLY_MS })
     return answers.every(({ node, value }) => node === nodes.self || !value)

@@ -38,13 +38,11 @@ export interface EpochEnd {
 
 export class LeaderEpochs {
   readonly #table: Pick<ClusterTable<EpochEntry>, 'entries' | 'watch'>
-  readonly #supportsFormat9: () => boolean
   /** The epochs after 0, newest first. */
   #restores: readonly EpochEntry[] = []
 
-  constructor({ tables, supportsFormat9 }: Pick<KafkaContext, 'tables' | 'supportsFormat9'>) {
+  constructor({ tables }: Pick<KafkaContext, 'tables'>) {
     this.#table = tables.table(LEADER_EPOCHS_TABLE, readEntry)
-    this.#supportsFormat9 = supportsFormat9
   }
 
   load(): Promise<void> {
@@ -55,9 +53,8 @@ export class LeaderEpochs {
     })
   }
 
-  /** -1 while older nodes report -1: a client that has seen a higher epoch may ignore their metadata. */
   get current(): number {
-    return this.#restores[0]?.epoch ?? (this.#supportsFormat9() ? 0 : NONE)
+    return this.#restores[0]?.epoch ?? 0
   }
 
   /** Translates the positions at which a shared log was restored to the offsets of one of its partitions. */

@@ -47,7 +47,7 @@ export interface ChangesHost {
   /** The feature of the topic's [[topic]] table that shared partitions lack, if any. */
   unsharedFeatureOf(name: string): string | undefined
   /** Undefined until every node supports shared partitions. */
-  sharedLayoutOf(name: string, replicas: number | undefined): SharedLayout | undefined
+  sharedLayoutOf(name: string, replicas: number | undefined): SharedLayout
   /** A topic has been removed by this node. */
   removed(): void
 }
@@ -200,8 +200,6 @@ export class TopicChanges {
     const feature = this.#unsharedFeatureOf(name, entry.settings)
     if (feature !== undefined) return unsupported(name, feature)
     const shared = this.#host.sharedLayoutOf(name, entry.replicas)
-    if (shared === undefined)
-      return new Refusal(KAFKA_ERROR.policyViolation, `${MODEL}=shared needs every node of the cluster to be upgraded first.`)
     return { ...entry, shared, settings: { ...entry.settings, [MODEL]: 'shared' } }
   }
 

@@ -63,7 +63,7 @@ export class Topics implements KafkaTopics, Component {
       isView: (name) => this.#views.has(name),
       isExternal: (name) => this.isExternal(name),
       unsharedFeatureOf: (name) => unsharedFeatureOf(this.#tables.first(name)),
-      sharedLayoutOf: (name, replicas) => (context.supportsFormat9() ? partitions.shared.layoutOf(name, replicas) : undefined),
+      sharedLayoutOf: (name, replicas) => partitions.shared.layoutOf(name, replicas),
       removed: () => void this.#orphans.sweep(),
     })
     this.#mqttTopics = config().topic

@@ -6,12 +6,13 @@ import type { OpenedSession } from '#contract/client/meta-client'
 import { type ExpirySeconds, type Session, TENANT, type Will } from '#contract/record/session'
 import { type ConnectPacket, REASON } from '../codec/index.ts'
 import { type MqttContext, PROTOCOL_NAME } from '../context.ts'
+import { sessionStorageOf } from '../memory/storage-rules.ts'
 import { willTopicOf } from '../session/destination.ts'
 import type { Link } from '../session/link.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import { resumeSession } from './resume-session.ts'
 import { mayTakeOver, openOwnSession } from './session-ownership.ts'
-import { moveToMemory, planResume, planWithoutState, wantsMemory } from './session-storage.ts'
+import { moveToMemory, planResume, planWithoutState } from './session-storage.ts'
 
 /** The result of an accepted CONNECT. */
 export interface Accepted {
@@ -154,10 +155,10 @@ async function openOver(
 ): Promise<Accepted | undefined> {
   const { access } = scope
   const { config, memorySessions } = context
-  const { clientId, userName, address } = access.principal
+  const { clientId, userName } = access.principal
   const expirySeconds = Math.min(packet.sessionExpirySeconds, config.sessionExpiryMaxSeconds)
   if (stored?.user !== undefined && !mayTakeOver(context, access, stored.user)) return undefined
-  const inMemory = expirySeconds > 0 && wantsMemory(context, { clientId, userName, listener }, address)
+  const inMemory = expirySeconds > 0 && sessionStorageOf(context.config, { clientId, userName, listener }) === 'memory'
   const plan =
     stored?.holder === undefined || packet.cleanStart
       ? planWithoutState(packet.cleanStart, inMemory)

@@ -8,24 +8,12 @@ import type { OpenedSession, OpenSessionRequest } from '#contract/client/meta-cl
 import type { Session } from '#contract/record/session'
 import type { MqttContext } from '../context.ts'
 import type { MemoryState } from '../memory/memory-state.ts'
-import { type ConnectingClient, sessionStorageOf } from '../memory/storage-rules.ts'
 import { COMMIT_FILTERS_MAX, storedForm } from '../session/stored-subscription.ts'
 
 /** How to open a session. */
 export interface StoragePlan extends Pick<OpenSessionRequest, 'cleanStart' | 'memory'> {
   /** The state fetched from the holder. */
   readonly state?: MemoryState
-}
-
-/** Whether the rules put the client's persistent session in memory. An older node could not read its record. */
-export function wantsMemory({ config, supportsFormat9, refusals }: MqttContext, client: ConnectingClient, address: string): boolean {
-  if (sessionStorageOf(config, client) === 'disk') return false
-  if (supportsFormat9()) return true
-  refusals.log(
-    { clientId: undefined, address },
-    'a session is kept on disk: memory sessions need every member of the cluster to be upgraded',
-  )
-  return false
 }
 
 /** The plan for a client that starts clean, or whose stored session is not in memory. */

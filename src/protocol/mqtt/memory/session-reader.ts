@@ -16,7 +16,7 @@ const SCAN_MS = 3_000
 /** How long the later pages of a listing rely on the answer that no holder has more sessions. */
 const EXHAUSTED_MS = 2_000
 
-type Meta = Pick<MetaClient, 'findSession' | 'subscribers' | 'sessionRecord'> & { readonly supportsFormat9: boolean }
+type Meta = Pick<MetaClient, 'findSession' | 'subscribers' | 'sessionRecord'>
 
 interface LocalNode {
   readonly self: number
@@ -55,7 +55,7 @@ export class SessionReader {
     const { clock } = this.#local
     const from = after?.clientId ?? ''
     const isExhausted = from > this.#exhausted.after && clock.monotonic() < this.#exhausted.untilMs
-    if (isExhausted || !this.#meta.supportsFormat9) return onDisk
+    if (isExhausted) return onDisk
     const { answers } = await this.#holders.all('page', [after?.clientId, count, false])
     const pages = answers.map(({ value }) => value)
     if (pages.every(({ sessions }) => sessions.length === 0)) {
@@ -83,7 +83,6 @@ export class SessionReader {
 
   /** The states of all memory sessions of the cluster, connected or not. */
   async *memoryStates(): AsyncIterable<MemoryState> {
-    if (!this.#meta.supportsFormat9) return
     const { answers } = await this.#holders.all('page', [undefined, SCAN_PAGE, true], { withinMs: SCAN_MS })
     for (const { node, value } of answers)
       for (let page: typeof value | undefined = value; page !== undefined; ) {

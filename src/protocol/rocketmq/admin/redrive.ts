@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Sends a group's dead letters to its retry topics. A range queue on the dead-letter topic leases each letter, and accepts it after its
 // copy is stored, so a letter is sent back once however often this runs. The dead-letter topic itself is not changed.
-import { ignoreFailure, PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
+import { ignoreFailure } from '#base/error'
 import { matches } from '#base/topic-filter'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Move } from '#contract/client/move'
@@ -46,10 +45,8 @@ export class Redrive {
 
   /** Fixes which letters `run` takes, and resolves with their number. */
   async begin(): Promise<number> {
-    const { engine, meta } = this.#context
+    const { engine } = this.#context
     const { partitions, rangeQueues } = engine
-    if (!meta.supportsFormat9)
-      throw new PlatformError(ERROR_CODES.notReady, 'dead letters can be sent back once all members of the cluster are upgraded')
     await partitions.catchUp([])
     const logs = rangeQueues.logsOf(this.#source.topic.filter)
     await partitions.catchUp(logs)

@@ -28,8 +28,6 @@ export interface SsoLogin {
 export interface SsoDeps extends Pick<Ports, 'clock' | 'random' | 'hashing' | 'sources' | 'logger'> {
   readonly access: Pick<OperatorAccess, 'digest' | 'ofTenants' | 'openSsoSession' | 'recordLogin'>
   readonly logRefusal: LogRefusal
-  /** Whether every member's version knows the sessions. */
-  readonly isUpgraded: () => boolean
 }
 
 type Flow = 'code' | 'device'
@@ -141,8 +139,6 @@ export class SingleSignOn implements Component {
 
   /** Runs one exchange with the issuer. */
   async #step<T>(address: string, exchange: () => Promise<T>): Promise<T> {
-    if (!this.#deps.isUpgraded())
-      throw new PlatformError(ERROR_CODES.configInvalid, 'single sign-on works once all members have started and are upgraded')
     if (this.#steps >= STEPS_MAX) throw new PlatformError(ERROR_CODES.quotaExceeded, 'too many logins wait for the issuer: try again')
     this.#steps++
     try {

@@ -25,7 +25,6 @@ test('another node takes over a connector that a live node has given up, but not
       isDead: () => false,
       acquireDelay: () => 0,
       epochBase: () => 0,
-      supportsFormat9: () => true,
     }
     const deps = { ...cluster, progress: { read, readStale: read, save }, secrets: { environment: {} }, store, services }
     return new ConnectorSupervisor('c', deps as unknown as SupervisorDeps)
@@ -55,7 +54,7 @@ async function acquire(table: Record<string, unknown>, progress: object | undefi
   const clock = { monotonic: () => 0, realtime: () => 0, after: () => ({ cancel() {} }) }
   const ports = { clock, random: { stream() {} }, sources: {} }
   const services = { ...given, ports, logger: { log() {} }, frame: {}, scopes: { connector: { refusal() {} } }, counters: {} }
-  const cluster = { incarnation: () => ({ node: 1, bootEpoch: 1 }), acquireDelay: () => 0, supportsFormat9: () => true }
+  const cluster = { incarnation: () => ({ node: 1, bootEpoch: 1 }), acquireDelay: () => 0 }
   const deps = { ...cluster, progress: { read, readStale: read, save }, secrets: { environment: {} }, services, ...given }
   const supervisor = new ConnectorSupervisor('c', deps as unknown as SupervisorDeps)
   supervisor.set(table as never)

@@ -45,7 +45,7 @@ function rig(flushBytes?: number) {
   const topics = new ExternalTopics()
   topics.setTopics([{ filter: 'own', storage: 'external', archive: 'lake' }])
   const logger = { log: () => {}, scope: () => logger }
-  const cluster = { isUpgraded: true, stamps: 0, answers: true }
+  const cluster = { stamps: 0, answers: true }
   /** What reached the logs, with each pointer looked up in its store at that moment. */
   const appended: string[] = []
   const answers: ((outcome: AppendOutcome) => void)[] = []
@@ -63,7 +63,6 @@ function rig(flushBytes?: number) {
     {
       topics,
       stores: new ExternalStores(archivesOf(stores, flushBytes)),
-      isUpgraded: () => cluster.isUpgraded,
       newObject: async () => ({ owner: 'a1b2c3d4e5f6', epoch: 1, stamp: String(++cluster.stamps).padStart(20, '0') }),
       remember: () => {},
       describe: (log) => LOGS.get(log),
@@ -193,19 +192,6 @@ test('a stopping node uploads what it has', async () => {
   append(STRIPE, 'late')
   await pass(0)
   assert.deepEqual([outcomes, clock.timerCount], [['last appended', 'late stopping'], 0])
-})
-
-test('nothing is written until every node is upgraded', async () => {
-  const { lake, cluster, intake, appended, outcomes, append, pass } = rig()
-  cluster.isUpgraded = false
-  append(DEDICATED, 'early')
-  await pass(5_000)
-  assert.deepEqual([outcomes, appended, lake.objects.size], [['early busy'], [], 0])
-  assert.match(intake.failures().join(), /every node of the cluster to be upgraded/)
-  cluster.isUpgraded = true
-  append(DEDICATED, 'later')
-  await pass(FLUSH_MS)
-  assert.deepEqual([appended, intake.failures()], [['->later'], []])
 })
 
 function clientRig() {

@@ -44,13 +44,11 @@ test('a requeued message precedes both priorities, and a postponed one follows b
   assert.equal(await drain(cluster, queue), 'abBcA')
 })
 
-test('a queue that was created before all members were upgraded gets its priorities later', async () => {
+test('a queue that was created without priorities gets them later', async () => {
   const cluster = new QueueCluster()
-  cluster.supportsFormat9 = false
-  const queue = await cluster.create({ highPriorityMin: 5 })
+  const queue = await cluster.create()
   await cluster.publish(queue, ...messagesOf('aA'))
   assert.equal(cluster.table.queues.get(queue.uid)?.settings.highPriorityMin, undefined)
-  cluster.supportsFormat9 = true
   await cluster.run(cluster.node(1).configurator.configure(queue.log, new Map([[queue.uid, { owner: 'test', highPriorityMin: 5 }]])))
   await cluster.publish(queue, ...messagesOf('bB'))
   cluster.save()

@@ -111,7 +111,6 @@ export class QueueCluster {
   isDiskFull = false
   isOverBudget = false
   isCorrupt = false
-  supportsFormat9 = true
   isForwardingDown = false
   readonly isolated = new Set<number>()
   readonly fenced = new Map<number, number>()
@@ -166,7 +165,6 @@ export class QueueCluster {
       boot: ++this.#boots,
       limits: this.#limits,
       logs: { place: async () => LOG },
-      supportsFormat9: () => this.supportsFormat9,
       incarnation: () => 1,
       lastFenced: (other) => this.fenced.get(other) ?? 0,
       discarded: {
@@ -190,7 +188,6 @@ export class QueueCluster {
       new RangeQueueService({
         ...deps,
         connect,
-        supportsFormat9: () => this.#source?.supportsParking() === true,
         logsOf: () => [LOG],
         progress: async (_log, name) => progressIn(this.table, name, 0),
         stateOf: async (_log, name, position) => stateIn(this.table, name, position),

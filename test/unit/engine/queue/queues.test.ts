@@ -258,7 +258,7 @@ test('the queues of a log that does not exist count as deleted', async () => {
   assert.deepEqual([await cluster.publish(queue, 'a'), await cluster.run(cluster.node(3).stats(queue))], [['deleted'], 'deleted'])
 })
 
-test('postponed messages take turns behind the others, also after an election, but not during an upgrade', async () => {
+test('postponed messages take turns behind the others, also after an election', async () => {
   const cluster = new QueueCluster()
   const queue = await cluster.create()
   await cluster.publish(queue, ...'ab')
@@ -273,9 +273,6 @@ test('postponed messages take turns behind the others, also after an election, b
     }
     return seen
   }
-  cluster.supportsFormat9 = false
-  assert.equal(await postpone(2), 'aa')
-  cluster.supportsFormat9 = true
   assert.equal(await postpone(3), 'aba')
   await cluster.publish(queue, 'c')
   cluster.save()

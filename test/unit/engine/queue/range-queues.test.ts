@@ -19,7 +19,6 @@ const positionsIn = (from: number, to: number): number[] => Array.from({ length:
 class World {
   readonly spans: Span[] = []
   readonly notices: LimitNotice[] = []
-  isUpgraded = true
   stableEnd = Number.POSITIVE_INFINITY
   spansPerScan = 4096
   scanned = 0
@@ -27,7 +26,6 @@ class World {
     {},
     {
       endOf: (isReadCommitted) => Math.min(this.end, isReadCommitted ? this.stableEnd : this.end),
-      supportsParking: () => this.isUpgraded,
       report: (notice) => void this.notices.push(notice),
       scan: async ({ from }) => {
         const at = partitionPoint(0, this.spans.length, (index) => (this.spans[index] as Span).to <= from)
@@ -377,20 +375,11 @@ test('100,000 messages behind a blocked key hold up no other key, take few rows,
   assert.deepEqual([...cluster.rows.values()].map((pair) => cluster.table.decodeRow(pair).kind).sort(), ['header', 'session'])
 })
 
-test('no key is parked until every node is upgraded, and the limit that then acts is reported', async () => {
+test('the limit of unsettled messages is reported when it holds a message back', async () => {
   const world = await World.create()
-  world.isUpgraded = false
-  for (const key of [...new Array<number>(POLICY.unsettledMax).fill(1), 2]) world.appendMessage({ key })
-  assert.deepEqual(
-    (await world.receive()).map(({ position }) => position),
-    [0],
-  )
+  for (let key = 0; key <= POLICY.unsettledMax; key++) world.appendMessage({ key })
+  assert.equal((await world.receive()).length, POLICY.unsettledMax)
   assert.deepEqual(world.notices, [{ kind: 'unsettled', fields: { queue: 'workers', topic: 'jobs', limit: POLICY.unsettledMax } }])
-  world.isUpgraded = true
-  assert.deepEqual(
-    (await world.receive()).map(({ position }) => position),
-    [POLICY.unsettledMax],
-  )
 })
 
 test('a release that fails for lack of a leader takes effect after the election', async () => {

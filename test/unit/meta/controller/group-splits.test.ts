@@ -20,7 +20,7 @@ async function cluster() {
   const clock = new HandClock()
   const mesh = new RpcMesh()
   const gauges = new Map<string, () => number>()
-  const state = { groups: 1, driver: 1, isUpgraded: true, error: '', refusal: undefined as string | undefined, steps: [] as number[] }
+  const state = { groups: 1, driver: 1, error: '', refusal: undefined as string | undefined, steps: [] as number[] }
   const start = async (node: number): Promise<GroupSplits> => {
     const splitter: GroupSplitter = {
       drivesHere: () => state.driver === node,
@@ -41,9 +41,6 @@ async function cluster() {
     }
     const view = {
       tables: meta.another(() => false).tables,
-      get supportsFormat9() {
-        return state.isUpgraded
-      },
     }
     const nodes = new AllNodes(node, clock, { ...mesh.endpoint(node), others: () => [3 - node] } as never)
     const splits = new GroupSplits({ clock, logger: SILENT, metrics, crash: assert.ifError }, view, nodes, { data: splitter })
@@ -84,8 +81,6 @@ describe('a split request', () => {
     await assert.rejects(one.request({ ...data(8), kind: 'stripes' }), /cannot split stripes/)
     state.refusal = 'not today'
     await assert.rejects(one.request(data(4)), /not today/)
-    state.isUpgraded = false
-    await assert.rejects(one.request(data(4)), /upgrade every node/)
     assert.deepEqual(await status(), [2, undefined, undefined])
   })
 

@@ -13,7 +13,7 @@ const confOf = (voters: readonly number[], learners: readonly number[] = []): Co
 })
 
 /** Node 1 is meta-only, and 2 to 4 are engines. */
-function setUp(isSupported = true) {
+function setUp() {
   const root = confOf([1], [2, 3, 4])
   const sent: string[] = []
   const nodes = [1, 2, 3, 4].map((node) => {
@@ -30,7 +30,6 @@ function setUp(isSupported = true) {
       },
       onFasterPeer: () => {},
     })
-    disks.isSupported = () => isSupported
     return { local, disks }
   })
   const at = (node: number) => nodes[node - 1] as (typeof nodes)[number]
@@ -77,13 +76,6 @@ test('requests wait longer only while they depend on a slow disk', () => {
   setLatency(4, 2_000)
   tick()
   assert.equal(of(3).timeoutFactorOf(3, conf), 5)
-})
-
-test('nothing is sent while a member runs a release that cannot decode it', () => {
-  const { sent, setLatency, tick, of } = setUp(false)
-  setLatency(2, 2_000)
-  tick()
-  assert.deepEqual([sent, of(2).stall], [[], undefined])
 })
 
 test('a full engine gives up its clients only while the others form a quorum with space', () => {

@@ -168,7 +168,7 @@ export class RangeDispatcher {
   /** How many more positions may leave the backlog. Waiting messages have a limit of their own once their keys can be parked. */
   #capacity({ unsettledMax }: LeasePolicy): number {
     const { unsettled, keys } = this.queue
-    return unsettledMax - unsettled - keys.starvedCount + (keys.waiting > 0 && this.#source.supportsParking() ? keys.waiting : 0)
+    return unsettledMax - unsettled - keys.starvedCount + keys.waiting
   }
 
   #isReady(policy: LeasePolicy, end: Position): boolean {
@@ -223,13 +223,12 @@ export class RangeDispatcher {
   #admitMessages(grant: Grant, isWanted: (span: Span) => boolean, policy: LeasePolicy): void {
     const { queue } = this
     const { keys } = queue
-    const mayPark = this.#source.supportsParking()
     for (let span = this.#ahead.at(0); span !== undefined; span = this.#ahead.at(0)) {
       const { key } = span
       if (key !== undefined && keys.parked.has(key)) queue.parkMessage(span, key)
       else if (isWanted(span)) {
         if (grant.capacity(1, span.bytes) <= 0 || this.#capacity(policy) <= 0) return
-        if (key === undefined || !mayPark || keys.hasRoom(key, policy.unsettledMax)) queue.admitMessage(span, grant)
+        if (key === undefined || keys.hasRoom(key, policy.unsettledMax)) queue.admitMessage(span, grant)
         else {
           queue.parkMessage(span, key)
           this.#notify('parked', { offset: keys.firstOf(key) })

@@ -33,8 +33,6 @@ export interface ScanResult {
 export interface RecordSource {
   /** The last stable offset, or the end of the log. */
   endOf(isReadCommitted: boolean): Position
-  /** False during a rolling upgrade from a version that cannot store parked ordering keys. */
-  supportsParking(): boolean
 }
 
 /** A limit has acted on a queue: on its attempts, its unsettled records, the waiting messages of an ordering key, or its log's retention. */

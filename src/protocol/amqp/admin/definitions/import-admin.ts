@@ -77,8 +77,6 @@ async function runImport(deps: AdminDeps, bytes: Buffer, options: ImportOptions)
   await topology.validate()
   await users.validate()
   report.throwIfRefused()
-  if (!deps.meta.supportsFormat9 && !(vhosts.isEmpty && policies.isEmpty))
-    throw new PlatformError(ERROR_CODES.notReady, 'policies and virtual hosts can be imported once all members of the cluster are upgraded')
   if (users.createsFirstUser && options.allowAnonymous === undefined) {
     if (!options.dryRun)
       throw new PlatformError(

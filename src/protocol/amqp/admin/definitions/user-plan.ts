@@ -61,9 +61,7 @@ export class UserPlan {
       if (!seen.has(name)) this.#extendRecord(name)
     })
     this.#warnings.finish()
-    if (this.#changedRecords.length === 0) return
-    this.#deps.permissions.requireSupport()
-    this.#warnOfRules()
+    if (this.#changedRecords.length > 0) this.#warnOfRules()
   }
 
   /**

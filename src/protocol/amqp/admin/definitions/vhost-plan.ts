@@ -69,7 +69,6 @@ export class VhostPlan {
     const isTypeChanged = (defaultQueueType ?? 'classic') !== (current.defaultQueueType ?? 'classic')
     if (isTypeChanged) this.#report.warn(`vhost '${name}'`, `its default queue type becomes ${defaultQueueType}`)
     if (!isTypeChanged && description === current.description && tags.join('\n') === current.tags.join('\n')) return
-    if (isTypeChanged || this.#deps.meta.supportsFormat9) this.#changes.set(name, change)
-    else this.#report.warn(`vhost '${name}'`, 'its description and tags are not imported until all members of the cluster are upgraded')
+    this.#changes.set(name, change)
   }
 }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // ConsumerGroupHeartbeat: how KIP-848 members join, stay in and leave a group.
 
-import { LinearRegex, REGEX_RULE } from '#base/text/linear-regex'
 import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Call, type Caller, type Service, serve } from '../../service.ts'
@@ -44,7 +43,7 @@ export function consumerHeartbeatService(groupDeps: GroupDeps): Service {
   return serve(CONSUMER_GROUP_HEARTBEAT, heartbeat, { feature: { name: 'group.version', level: 1 } })
 }
 
-function check({ topics, coordinator }: GroupDeps, request: Request, { caller, version }: Call): Response | undefined {
+function check({ topics }: GroupDeps, request: Request, { caller, version }: Call): Response | undefined {
   const { groupId, memberId, epoch, instanceId, topicNames, regex, assignor } = request
   const refusal = (error: KafkaError, message: string): Response => ({ error, message })
   const invalid = (message: string): Response => refusal(KAFKA_ERROR.invalidRequest, message)
@@ -57,8 +56,6 @@ function check({ topics, coordinator }: GroupDeps, request: Request, { caller, v
   if (epoch < 0) return undefined
   if (assignor !== null && !ASSIGNORS.has(assignor))
     return refusal(KAFKA_ERROR.unsupportedAssignor, `the assignors are ${[...ASSIGNORS.keys()].join(' and ')}`)
-  if (regex && !coordinator.isClusterUpgraded && LinearRegex.compile(regex) === undefined)
-    return invalidPattern(`while the cluster has nodes of an older version, ${REGEX_RULE}`)
   const denied = topicNames?.find((name) => !caller.permissions.may('read', 'topic', name, topics.byName(name)?.filter))
   return denied === undefined ? undefined : refusal(KAFKA_ERROR.topicAuthorizationFailed, `the ACL rules do not allow reading '${denied}'`)
 }

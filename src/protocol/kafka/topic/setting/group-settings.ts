@@ -28,7 +28,7 @@ export interface ShareSettings extends LeasePolicy, GroupTimeouts {
   readonly mayRenew: boolean
 }
 
-type Context = Pick<KafkaContext, 'config' | 'supportsFormat9' | 'tables'> & {
+type Context = Pick<KafkaContext, 'config' | 'tables'> & {
   readonly ports: Pick<KafkaContext['ports'], 'clock' | 'logger'>
 }
 
@@ -81,8 +81,6 @@ const TYPES: ReadonlyMap<string, SettingType> = new Map([
   ['consumer.session.timeout.ms', SESSION_TIMEOUT],
   ...Object.entries(SETTINGS).map(([name, [type]]) => [name, type] as const),
 ])
-/** Nodes of the previous release would ignore these. */
-const NEEDS_FORMAT_9 = ['consumer.heartbeat.interval.ms', 'consumer.session.timeout.ms', 'share.renew.acknowledge.enable']
 
 export class GroupSettings implements Component {
   readonly name = 'kafka group settings'
@@ -160,9 +158,6 @@ export class GroupSettings implements Component {
       return new Refusal(KAFKA_ERROR.invalidRequest, `The name of a group must have 1 to ${GROUP_ID_BYTES_MAX} bytes.`)
     const values = valuesOf(changes)
     if (values instanceof Refusal) return values
-    const early = this.#context.supportsFormat9() ? undefined : NEEDS_FORMAT_9.find((name) => values.get(name) !== undefined)
-    if (early !== undefined)
-      return new Refusal(KAFKA_ERROR.policyViolation, `${early} can be set once all nodes of the cluster are upgraded.`)
     await this.upToDate()
     return await this.#writes.run(() => this.#store(groupId, values, options))
   }

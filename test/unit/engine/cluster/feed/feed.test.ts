@@ -15,9 +15,6 @@ import { decodeFeedEvent, decodeFeedRequest, encodeFeedEvent } from '../../../..
 import { firstDropMarker, storedLogs } from '../../../../../src/engine/log/store/log-removal.ts'
 import { batchOf, EngineNode, ManualClock, recordsOf, settled } from '../../engine-node.ts'
 
-const CURRENT_VERSION = {
-  supportsFormat9: () => true,
-}
 const HOST = 1
 const CLIENT = 2
 const LOG = 0
@@ -104,7 +101,6 @@ async function setUp(tailBytes = 1 << 20) {
       },
     },
     replicas: new ReplicaCounts(3, []),
-    ...CURRENT_VERSION,
   })
   const pass = async (ms: number): Promise<void> => {
     await settled()

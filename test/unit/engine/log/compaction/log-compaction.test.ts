@@ -19,7 +19,6 @@ class Partition {
   readonly cluster: StripeCluster
   /** The written messages, by position. */
   readonly written: string[] = []
-  isUpgraded = true
   #number = 0
 
   constructor(seed = 1) {
@@ -61,7 +60,7 @@ class Partition {
   /** Compacts as after a restart: earlier passes are known only from the store. */
   compact(replica: Replica, rules: Partial<Compaction> = {}, keysMax = KEYS_MAX, step: Step = (work) => work()): Promise<number> {
     const files = { pressure: () => ({ bytes: 0, freedBytes: 0, holders: [] }), reclaim: () => replica.reclaim() }
-    const deps = { kv: replica.kv, clock: replica.clock, files, keysMax, expiresMarkers: () => this.isUpgraded }
+    const deps = { kv: replica.kv, clock: replica.clock, files, keysMax }
     const compaction = new LogCompaction(replica.stripe.machine, deps)
     return runUntilDone(this.cluster, compaction.run({ ...EAGER, ...rules }, new JsonFormat(), step))
   }
@@ -275,19 +274,17 @@ describe('compaction', () => {
       (await runUntilDone(cluster, fourth.stripe.machine.aborted.overlapping(0, 4))).length > 0
     await partition.abort('a=aborted')
     await partition.write(['b=1'])
-    for (const isUpgraded of [false, true]) {
-      partition.isUpgraded = isUpgraded
-      await partition.write(['b=2'])
-      await cluster.agreed()
-      for (const _ of ['removes the records', 'may remove the marker']) await partition.compact(fourth, { tombstoneMs: 0 })
-      assert.equal(await isIndexed(), !isUpgraded)
-    }
+    await partition.write(['b=2'])
+    await cluster.agreed()
+    assert.equal(await isIndexed(), true)
+    for (const _ of ['removes the records', 'may remove the marker']) await partition.compact(fourth, { tombstoneMs: 0 })
+    assert.equal(await isIndexed(), false)
     await order(cluster, 'partial')
     await order(cluster, 'backfilling')
     await cluster.agreed()
     await fill(cluster, fourth, 100)
     await cluster.agreed()
-    assert.deepEqual([await isIndexed(), await partition.shown(fourth)], [false, ['0 a=1', '3 b=1', '4 b=2', '5 b=2']])
+    assert.deepEqual([await isIndexed(), await partition.shown(fourth)], [false, ['0 a=1', '3 b=1', '4 b=2']])
   })
 
   for (let seed = 1; seed <= SEEDS; seed++)

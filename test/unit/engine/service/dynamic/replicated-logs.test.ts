@@ -50,7 +50,6 @@ const startNode = (
   directory: FakeDirectory,
   options: Partial<Parameters<typeof EngineNode.start>[0]> = {},
   replicas = new ReplicaCounts(3, []),
-  isUpgraded = true,
 ): Promise<EngineNode> =>
   EngineNode.start({
     ...options,
@@ -77,7 +76,6 @@ const startNode = (
       },
       directory,
       replicas,
-      supportsFormat9: () => isUpgraded,
     },
   })
 
@@ -302,11 +300,4 @@ test('one copy applies to stripes, dedicated logs and partitions with one replic
     directory.logs.map(({ replication }) => `${replication?.replicas}/${replication?.copies ?? 3}`),
     ['1/1', '1/3', '1/1', '1/1', '3/3', '1/3', '1/3'],
   )
-})
-
-test('a log with one copy is refused until every member is upgraded', async () => {
-  const directory = new FakeDirectory()
-  const { engine } = await startNode(directory, {}, new ReplicaCounts(1, [], 1), false)
-  await assert.rejects(engine.partitions.create(partitionOf('orders', 0), undefined), /copies needs every node .* upgraded/)
-  assert.deepEqual(directory.logs, [])
 })

@@ -75,11 +75,7 @@ function network(): (self: number) => Pick<ClusterQueries, 'self' | 'share'> {
 test('the senders to one target learn their number, which falls when one stops', async () => {
   const clock = new HandClock()
   const queriesOf = network()
-  const [one, two, target] = [1, 2, 3].map((node) => new MoveRate(clock, queriesOf(node), 900, () => true)) as [
-    MoveRate,
-    MoveRate,
-    MoveRate,
-  ]
+  const [one, two, target] = [1, 2, 3].map((node) => new MoveRate(clock, queriesOf(node), 900)) as [MoveRate, MoveRate, MoveRate]
   const send = async (seconds: number, ...senders: readonly MoveRate[]) => {
     for (let second = 0; second < seconds; second++) {
       clock.pass(1000)
@@ -98,10 +94,7 @@ test('a disk is surveyed only once its engine runs, and the space of a deleted r
   const clock = new HandClock()
   const state = { freeBytes: 100, logs: [[4100, 60, 180]] as LocalLogSizes }
   const disk = { space: async () => ({ freeBytes: state.freeBytes, sizeBytes: 1000 }) } as never
-  const survey = new DiskSurvey(
-    { clock, disk },
-    { queries: network()(1), localLogs: () => state.logs, freeMinBytes: 0, isSupported: () => true },
-  )
+  const survey = new DiskSurvey({ clock, disk }, { queries: network()(1), localLogs: () => state.logs, freeMinBytes: 0 })
   const surveyed = async () => {
     clock.pass(1000)
     await survey.refresh(

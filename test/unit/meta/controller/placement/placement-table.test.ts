@@ -71,7 +71,7 @@ async function started({ voters = [1, 2, 3, 4], clusterId = 'one', placement = n
   const planner = new PlacementPlanner(ports, table, nodes, {
     self: 1,
     leads: () => isElected,
-    disks: { usage: undefined, refresh: async () => false },
+    disks: { usage: { disks: new Map(), sizes: new Map() }, refresh: async () => false },
   })
   await planner.start()
   isElected = true

@@ -4,7 +4,7 @@ import { describe, it, type TestContext } from 'node:test'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Session } from '#contract/record/session'
-import { completeSplits, groupsImpliedBy, keysOfMetaGroup, type MetaService, PROGRAM_VERSION, storedGroupCount } from '#meta'
+import { completeSplits, groupsImpliedBy, keysOfMetaGroup, type MetaService, storedGroupCount } from '#meta'
 import { GroupTree } from '../../../../../src/meta/group-tree.ts'
 import { MemoryKv } from '../../memory-kv.ts'
 import { A, B, client, cursor, NOW_MS, opening, retainedWrite, subscription, will } from '../../meta-node.ts'
@@ -293,14 +293,6 @@ describe('splits of data and offset groups', () => {
       recovered += Number(isRecovered === true)
     }
     assert.ok(recovered > 0)
-  })
-
-  it('is refused until every node has the format', async (t) => {
-    const program = { version: PROGRAM_VERSION - 1, floor: 1, commandsSince: new Map() }
-    const { data } = (await clusterOf(t, 1).start({ program })).shards.splitters
-    assert.match((await data.refusal()) ?? '', /upgrade/)
-    await assert.rejects(data.advance({ kind: 'data', to: 2, force: false }), /upgrade/)
-    assert.deepEqual(await data.progress(), { groups: 1 })
   })
 })
 

@@ -2,7 +2,6 @@
 // Dead letters that their targets do not take, with the real topology, router and queue engine in virtual time.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ERROR_CODES } from '#base/error-code'
 import { type EnqueueOutcome, UNROUTABLE } from '#contract/client/queue-client'
 import { nextRebuildCount, REBUILD_COUNT_KEY } from '#messaging'
 import { integerField, stringField } from '../../../../../src/protocol/amqp/codec/field-table.ts'
@@ -177,23 +176,16 @@ test("held letters count towards the source's length limit until they are purged
   assert.deepEqual([cluster.records.length, await publish(['full', 'd'])], [0, ['stored']])
 })
 
-test('during an upgrade no lane is stored, and nothing is lost', async () => {
-  const { cluster, source, declare, publish, settle, take } = await setUp()
-  const healthy = await declare('healthy', {}, 'healthy')
-  cluster.supportsFormat9 = false
-  await publish(['healthy', 'a'], ['missing', 'b'], ['healthy', 'c'])
-  await assert.rejects(cluster.node(3).purgeDeadLetters(source.id), { code: ERROR_CODES.notReady })
-  assert.deepEqual([await take(healthy), cluster.table.queues.get(source.uid)?.progress?.backlogs], [['a'], []])
-  cluster.supportsFormat9 = true
-  await settle(6)
-  assert.deepEqual([await take(healthy), (await cluster.stats(source.id)).deadLetters], [['c'], 1])
-})
-
-test('a dead letter with an uncommitted hold is not mistaken for a duplicate by a target that has later ones', async () => {
+test('a dead letter with an uncommitted hold is not mistaken for a duplicate by a target that has later ones', async (context) => {
   const { cluster, declare, publish, settle, take } = await setUp()
   await declare('target', {}, 'early')
-  cluster.supportsFormat9 = false
+  context.mock.method(cluster, 'fails', (point: string) => {
+    cluster.isDiskFull ||= point === 'commit'
+    return false
+  })
   await publish(['early', 'a'], ['late', 'b'], ['early', 'c'])
+  context.mock.restoreAll()
+  cluster.isDiskFull = false
   const target = await declare('target', {}, 'late')
   await settle(6)
   assert.deepEqual(await take(target), [...'abc'])

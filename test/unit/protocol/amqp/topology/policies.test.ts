@@ -66,7 +66,7 @@ test('the index selects what testing every pattern selects', () => {
 })
 
 test('invalid policies are refused with their cause', async () => {
-  const { topology, meta } = await topologyNodes()
+  const { topology } = await topologyNodes()
   const refusals: readonly (readonly [PolicyDeclaration, RegExp])[] = [
     [policyOf('p', {}), /empty/],
     [policyOf('p', { 'x-max-length': 1 }), /use 'max-length'/],
@@ -78,8 +78,6 @@ test('invalid policies are refused with their cause', async () => {
   ]
   for (const [policy, cause] of refusals) await assert.rejects(topology.policies.put(policy), cause)
   await assert.rejects(topology.operatorPolicies.put(policyOf('p', { 'dead-letter-exchange': 'x' })), /operator policy cannot/)
-  meta.supportsFormat9 = false
-  await assert.rejects(topology.policies.put(policyOf('p', { expires: 1 })), /upgraded/)
   assert.deepEqual(topology.policies.list(), [])
 })
 

@@ -105,7 +105,7 @@ export async function topologyNodes(real?: Pick<Ports, 'clock' | 'logger'> & { r
   const clock = new HandClock()
   const ports = { clock, memory: {}, random: new SimRandom(1), hashing: new NodeHashing(1), logger: SILENT, ...real }
   const start = async (node: number, bootEpoch = 1) => {
-    const meta = { kv, tables: new KvTables(kv, clock, SILENT), supportsFormat9: true }
+    const meta = { kv, tables: new KvTables(kv, clock, SILENT) }
     const amqp = { virtualHosts: [] as string[] }
     const context = {
       ports,

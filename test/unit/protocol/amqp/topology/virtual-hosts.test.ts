@@ -98,9 +98,7 @@ test('the default queue type goes to the declarations that can have it', async (
     assert.equal(await typeOf(name, rest), 'classic')
 })
 
-test('nothing is stored while an older node could not read it', async () => {
-  const { topology, meta, rowCount } = await topologyNodes()
-  meta.supportsFormat9 = false
-  await assert.rejects(topology.vhosts.put({ name: vhost }), /upgraded/)
+test('nothing is stored for a change without effect', async () => {
+  const { topology, rowCount } = await topologyNodes()
   assert.deepEqual([await topology.vhosts.put({ name: '/' }), await rowCount()], [false, 0])
 })

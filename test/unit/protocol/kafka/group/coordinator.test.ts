@@ -421,17 +421,14 @@ describe('requests about groups', () => {
     assert.equal(await listed(one), '')
   })
 
-  it('change the protocol of a group only while it is empty if older nodes remain, and its offsets stay', async () => {
+  it('change the protocol of a group that is empty, and its offsets stay', async () => {
     const world = await GroupWorld.create()
-    world.isUpgraded = false
     const one = await world.node(1)
     const sender = await member(one)
     await commit(one, 5, sender)
-    assert.equal((await one.call(CONSUMER_GROUP_HEARTBEAT, CONSUMER)).error, KAFKA_ERROR.groupIdNotFound)
     await one.call(LEAVE_GROUP, { groupId: 'g', members: [{ memberId: sender.memberId, instanceId: null }] })
     assert.equal((await one.call(CONSUMER_GROUP_HEARTBEAT, CONSUMER)).error, 0)
     const two = await world.node(2)
-    assert.equal((await two.call(JOIN_GROUP, JOIN)).error, KAFKA_ERROR.inconsistentGroupProtocol)
     assert.equal(await committed(two), 5)
     const [modern] = (await two.call(CONSUMER_GROUP_DESCRIBE, { groupIds: ['g'] })).groups
     assert.deepEqual(
@@ -451,9 +448,6 @@ describe('requests about groups', () => {
       { name: 'consumer.heartbeat.interval.ms', operation: 'set', value: '7000' },
     ] as const
     const alter = () => world.settle(one.groupSettings.alter('g', changes, { validateOnly: false, replacesAll: false }))
-    world.isUpgraded = false
-    assert.match((await alter())?.message ?? '', /once all nodes of the cluster are upgraded/)
-    world.isUpgraded = true
     assert.equal(await alter(), undefined)
     assert.equal((await one.call(CONSUMER_GROUP_HEARTBEAT, CONSUMER)).heartbeatIntervalMs, 7000)
     await world.settle(one.side.coordinator.stop())
@@ -469,9 +463,6 @@ describe('requests about groups', () => {
     const world = await GroupWorld.create()
     const one = await world.node(1)
     const join = { ...CONSUMER, topicNames: null, regex: '(?i)a|B.' }
-    world.isUpgraded = false
-    assert.match((await one.call(CONSUMER_GROUP_HEARTBEAT, join)).message ?? '', /older version/)
-    world.isUpgraded = true
     assert.equal((await one.call(CONSUMER_GROUP_HEARTBEAT, { ...join, regex: 'a)(b' })).error, KAFKA_ERROR.invalidRegularExpression)
     assert.equal((await one.call(CONSUMER_GROUP_HEARTBEAT, { ...join, assignor: 'other' })).error, KAFKA_ERROR.unsupportedAssignor)
     const { epoch } = await one.call(CONSUMER_GROUP_HEARTBEAT, join)

@@ -58,8 +58,6 @@ export class GroupWorld {
   readonly clock = new HandClock(NOW_MS)
   readonly topics = new FakeTopics()
   readonly meta: MetaNode
-  /** False while the cluster has nodes of the previous release. */
-  isUpgraded = true
   /** A table is opened once, so all nodes use the settings of the first. */
   groupSettings: GroupSettings | undefined
 
@@ -160,7 +158,7 @@ export class GroupNode {
       pick: () => this.#picked,
       watch: (changed) => void this.#followers.push(changed),
     }
-    const shared = { ports, config: () => loaded.config, supportsFormat9: () => world.isUpgraded }
+    const shared = { ports, config: () => loaded.config }
     world.groupSettings ??= new GroupSettings({ ...shared, tables: world.meta.service.tables })
     this.groupSettings = world.groupSettings
     this.context = {

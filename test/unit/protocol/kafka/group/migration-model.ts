@@ -63,7 +63,6 @@ export class ModelCoordinator {
       shares: NO_SHARES,
       settings: () => loaded.config.kafka,
       consumerTimeoutsOf: () => ({ sessionTimeoutMs: SESSION_MS, heartbeatIntervalMs: 1000 }),
-      mixesProtocols: () => true,
       freeBytes: () => Number.POSITIVE_INFINITY,
       grown: () => {},
       rebalanced: () => {},

@@ -10,11 +10,11 @@ const NOW_MS = Date.UTC(2027, 0)
 const CALLER = { refused: () => {} }
 
 /** Each restore is its time, and the ends of the logs. */
-async function after(restores: readonly (readonly [number, Readonly<Record<number, number>>])[], isUpgraded = true) {
+async function after(restores: readonly (readonly [number, Readonly<Record<number, number>>])[]) {
   const entries = new Map<string, unknown>()
   const numbers: number[] = []
   const table = { entries, watch: async (changed: () => void) => changed() }
-  const epochs = new LeaderEpochs({ tables: { table: () => table } as unknown as ClusterTables, supportsFormat9: () => isUpgraded })
+  const epochs = new LeaderEpochs({ tables: { table: () => table } as unknown as ClusterTables })
   for (const [nowMs, ends] of restores) {
     const byLog = new Map(Object.entries(ends).map(([log, end]) => [Number(log), end]))
     for (const [name, entry] of entriesOfRestore([...entries.keys()], byLog, nowMs)) entries.set(name, entry)
@@ -24,12 +24,10 @@ async function after(restores: readonly (readonly [number, Readonly<Record<numbe
   return { epochs, numbers, entries }
 }
 
-test('the epoch is unknown and unchecked until every node is upgraded, and then 0', async () => {
-  const { epochs } = await after([], false)
-  assert.deepEqual([epochs.current, epochs.at(1, 5), epochs.check(0, CALLER)], [-1, -1, undefined])
+test('the epoch is 0 until the first restore', async () => {
+  const { epochs } = await after([])
+  assert.deepEqual([epochs.current, epochs.at(1, 5), epochs.check(0, CALLER)], [0, 0, undefined])
   assert.deepEqual(epochs.endOf(1, 0, 9), { leaderEpoch: 0, endOffset: 9 })
-  const upgraded = (await after([])).epochs
-  assert.deepEqual([upgraded.current, upgraded.at(1, 5), upgraded.check(0, CALLER)], [0, 0, undefined])
 })
 
 test('a restore that goes back further also cuts the earlier epochs', async () => {

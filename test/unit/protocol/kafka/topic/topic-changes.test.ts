@@ -25,8 +25,8 @@ describe('changes of topics', () => {
     const create = (name: string, partitionCount: number, model = 'shared', { changes } = one) =>
       changes.create({ name, partitionCount, settings: set('robustmq.model', model) })
     const { none, invalidTopic, policyViolation } = KAFKA_ERROR
-    const first = [create('own', 2, 'independent'), create('a.b', 6), create('a_b', 1), create('large', 5), create('before-upgrade', 1)]
-    assert.deepEqual((await Promise.all(first)).map(errorOf), [none, none, invalidTopic, policyViolation, policyViolation])
+    const first = [create('own', 2, 'independent'), create('a.b', 6), create('a_b', 1), create('large', 5)]
+    assert.deepEqual((await Promise.all(first)).map(errorOf), [none, none, invalidTopic, policyViolation])
     assert.equal(errorOf(await other.changes.grow('a.b', 11)), policyViolation)
     const second = [create('c', 1, 'shared', other), other.changes.remove('a.b'), create('a_b', 9, 'shared', other)]
     assert.deepEqual((await Promise.all(second)).map(errorOf), [none, none, none])

@@ -27,7 +27,7 @@ export async function topicNodes(config = configOf()) {
       isView: (name: string) => name === 'a-view',
       isExternal: (name: string) => name.startsWith('external'),
       unsharedFeatureOf: (name: string) => (name.startsWith('external') ? 'external storage' : undefined),
-      sharedLayoutOf: (name: string) => (name === 'before-upgrade' ? undefined : { set: '3', logs: 4 }),
+      sharedLayoutOf: () => ({ set: '3', logs: 4 }),
       removed: () => {},
     }
     return { table, changes: new TopicChanges({ random: new CryptoRandom(), logger: SILENT, clock }, () => config, table, host) }

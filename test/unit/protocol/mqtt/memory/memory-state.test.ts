@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Subscription } from '#contract/record/session'
-import { wantsMemory } from '../../../../../src/protocol/mqtt/connect/session-storage.ts'
 import type { MqttContext } from '../../../../../src/protocol/mqtt/context.ts'
 import { HeldSessions } from '../../../../../src/protocol/mqtt/memory/held-sessions.ts'
 import { decodeState, encodeState, type MemoryState } from '../../../../../src/protocol/mqtt/memory/memory-state.ts'
@@ -84,7 +83,7 @@ test('retention holds include the connected and offline memory sessions of every
     }),
     at: async (node: number, _: string, request: PageRequest) => holders[node]?.held.page(...request),
   }
-  const meta = { supportsFormat9: true, subscribers: async () => [] }
+  const meta = { subscribers: async () => [] }
   const sessionReader = new SessionReader(...([meta, queries, { self: 0 }] as unknown as ConstructorParameters<typeof SessionReader>))
   const context = { meta, sessionReader, sessions: new Map(), config: { storeQos0: false } } as unknown as MqttContext
 
@@ -107,16 +106,4 @@ test('a table applies if all its conditions match', () => {
   assert.deepEqual([storageOf('x', 'probes', 'ws'), storageOf('a'), storageOf('abc'), storageOf('exact')], Array(4).fill('memory'))
   assert.deepEqual([storageOf('x', 'probes'), storageOf('x', undefined, 'ws'), storageOf('exactly')], Array(3).fill('disk'))
   assert.throws(() => configOf({ mqtt: { session: [{ listeners: ['wss2'], storage: 'memory' }] } }), /names of listeners/)
-})
-
-test('sessions stay on disk until every member is upgraded', () => {
-  const { mqtt: config } = configOf({ mqtt: { session_storage: 'memory' } })
-  const lines: string[] = []
-  const refusals = { log: (_: unknown, line: string) => lines.push(line) }
-  const wants = (isUpgraded: boolean): boolean => {
-    const context = { config, refusals, supportsFormat9: () => isUpgraded } as unknown as MqttContext
-    return wantsMemory(context, { clientId: 'c', userName: undefined, listener: 'tcp' }, '10.0.0.1')
-  }
-  assert.deepEqual([wants(false), wants(true)], [false, true])
-  assert.match(lines.join(), /kept on disk.*upgraded/)
 })

@@ -46,7 +46,7 @@ function laggingTable<Entry>(stored: Map<string, Entry>): ClusterTable<Entry> {
 function newCluster() {
   const clock = new HandClock()
   const stored = new Map<string, Map<string, unknown>>()
-  const state = { isUpgraded: true, respond: async (_url: string): Promise<HttpOutcome> => answer(METADATA) }
+  const state = { respond: async (_url: string): Promise<HttpOutcome> => answer(METADATA) }
   const table = (name: string) => laggingTable(stored.set(name, stored.get(name) ?? new Map()).get(name) as Map<string, unknown>)
   const sources = { http: () => ({ send: ({ url }: { url: string }) => state.respond(url), close: () => {} }) } as unknown as SourceClients
   const ports = { clock, random: new CryptoRandom(), hashing: new NodeHashing(4), logger: SILENT, sources, disk: undefined as never }
@@ -62,7 +62,7 @@ function newCluster() {
     await access.start()
     const outcome = load(OIDC)
     assert.ok(outcome.kind === 'loaded')
-    const sso = new SingleSignOn(outcome.config.admin.oidc, { ...ports, access, logRefusal: () => {}, isUpgraded: () => state.isUpgraded })
+    const sso = new SingleSignOn(outcome.config.admin.oidc, { ...ports, access, logRefusal: () => {} })
     const open = async (subject: string): Promise<string> =>
       (await access.openSsoSession({ issuer: ISSUER, subject, name: subject, role: 'admin', address: '' })).token
     const nameOf = async (token: string) => (await access.identify(`Bearer ${token}`, ''))?.name
@@ -99,7 +99,7 @@ test("one session too many ends that person's oldest, and a full table refuses o
   await assert.rejects(open('bob'), /has 10000 SSO sessions/)
 })
 
-test('a login must finish within ten minutes, and waits for the upgrade of all members', async () => {
+test('a login must finish within ten minutes', async () => {
   const { clock, state, startNode } = newCluster()
   const { sso } = await startNode()
   const { url, ticket } = await sso.startCode('')
@@ -110,9 +110,6 @@ test('a login must finish within ten minutes, and waits for the upgrade of all m
   await assert.rejects(sso.finishCode(ticket, query, ''), /invalid_grant/)
   clock.pass(10 * 60_000)
   await assert.rejects(sso.finishCode(ticket, query, ''), /took too long/)
-  state.isUpgraded = false
-  for (const step of [() => sso.startCode(''), () => sso.startDevice(''), () => sso.finishCode(ticket, query, '')])
-    await assert.rejects(step, /all members have started and are upgraded/)
 })
 
 test('an unusable issuer is reported with the cause, and a silent one holds only 32 logins', async () => {
