@@ -8,6 +8,7 @@ import { NO_RUNTIME_VALUES, type RuntimeValues } from '#base/config/runtime-keys
 import type { Config } from '#base/config/schema'
 import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
+import { accessEffects } from '#contract/change/access-effects'
 import { type AuditRecorder, OUTCOME } from '#contract/client/audit'
 import type { ConfigResult } from './configuration.ts'
 import { RELOAD, reloadEntry } from './reload-entry.ts'
@@ -104,6 +105,7 @@ export class Reloader {
     // Runtime settings have an entry of the request that set them, but they also make the node pick up an edited file.
     const edited = applied.filter((path) => [this.#running, outcome].every(({ settings }) => settings.get(path)?.source.kind !== 'runtime'))
     const change = isRequested || edited.length > 0 ? await this.audit?.begin(reloadEntry(this.#running, outcome, edited)) : undefined
+    for (const { kind, message } of accessEffects(this.#running.config, outcome.config)) this.#logger.log('warn', message, { effect: kind })
     this.#running = outcome
     // Runs even if no key changed, because referenced files such as certificates may have.
     const problems = await this.#target.reload(outcome.config)
