@@ -56,7 +56,7 @@ export function composeTenants(config: Config, { nodes, cluster, broker, ...deps
     broker.shared.scopes.security.hasUserWithPrefix(qualifiedName(name, ''))
       ? `a user of 'default' has a name that begins with '${name}+', and could no longer log in`
       : undefined
-  const file = new FileTenants(ports, config, tenants, conflictOf)
+  const file = new FileTenants(ports, config, tenants, conflictOf, deps.audit)
   const routes = tenantRoutes({ table: tenants, conflictOf, isInFile: (name) => file.has(name) })
   const usage = usageRoute({ tenants, nodes, logSizes, instanceOf: (id) => instances.ifRunning(id) })
   const components = [file.configuration, file, eraser, exchange, monitor, instances.configuration, instances]

@@ -17,6 +17,8 @@ const REPAIRS: ReadonlySet<string> = new Set([
   'POST /connectors/{name}/resume',
   'POST /archives/snapshot',
   'POST /bans',
+  'POST /logout',
+  'PUT /tenants/{name}/suspend',
 ])
 
 /** Requests that publish or expose data, and change no settings. Scripts may send them at a high rate. */
@@ -71,6 +73,8 @@ const BEFORE: ReadonlyMap<string, Before> = new Map([
   itself('/rocketmq/groups/{name}', 'settings'),
   itself('/amqp/policies/{name}'),
   itself('/amqp/vhosts/{name}', 'description', 'tags', 'defaultQueueType'),
+  itself('/tenants/{name}', 'state', 'settings'),
+  ['/tenants/{name}/suspend', itself('/tenants/{name}', 'state')[1]],
   listed('/operators/{username}'),
   listed('/api-keys/{name}'),
   listed('/users/{username}', 'username'),

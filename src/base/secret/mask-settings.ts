@@ -6,12 +6,13 @@ import { isUrl, MASK, maskSecret, maskUrl } from './mask.ts'
 
 /** Names are compared in lower case, without punctuation and without AMQP's prefix 'x-'. */
 const PUBLIC_NAMES: ReadonlySet<string> = new Set(
-  `action address after alternateexchange applyto archive by cleanuppolicy clientid clientids compatibility compatibilitylevel
-  compressiontype configure consumetimeout createdat database deadletterexchange deadletterroutingkey decode defaultqueuetype description
-  destination destinationtype entity exchange expiresat file filter format from group groupid host id ip kind level listener mechanism
-  messagetimestamptype method mode model name operation origin overflow path pattern patterntype permission principal protocol queue
-  queuetype read reason resourcetype retrydelay retrydelaymax role routingkey schematype source start state storage subject table tags
-  tenant to topic topics tovhost type until url user username users vhost write`.split(/\s+/),
+  `action address after alternateexchange applyto archive by byterate cleanuppolicy clientid clientids compatibility compatibilitylevel
+  compressiontype configure connectorhosts consumetimeout createdat database deadletterexchange deadletterroutingkey decode
+  defaultqueuetype deliverybyterate description destination destinationtype entity exchange expiresat file filter format from group
+  groupid host id ip kind level listener mechanism messagetimestamptype method mode model name onfull operation origin overflow path
+  pattern patterntype permission principal protocol queue queuetype read reason resourcetype retrydelay retrydelaymax role routingkey
+  schematype source start state storage storedbytes subject table tags tenant to topic topics tovhost type until url user username users
+  vhost write`.split(/\s+/),
 )
 
 /** Nothing below such a name is kept, except flags and references to secrets. */

@@ -8,10 +8,12 @@ import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
-import { settingsOfRow } from './tenant-settings.ts'
+import { type AuditRecorder, OUTCOME } from '#contract/client/audit'
+import { settingsOfRow, tableOfSettings } from './tenant-settings.ts'
 import type { TenantTable } from './tenant-table.ts'
 
 const RETRY_MS = 2_000
+const BY_FILE = { api: 'node', action: 'configure tenant', actor: '', login: 'local', address: '', isRepair: true } as const
 
 export class FileTenants implements Component {
   readonly name = 'configured tenants'
@@ -24,6 +26,7 @@ export class FileTenants implements Component {
   }
   readonly #table: TenantTable
   readonly #conflictOf: (name: string) => string | undefined
+  readonly #audit: AuditRecorder
   readonly #retries: PeriodicTask
   /** The tables that are not stored yet, with the reason. */
   readonly #pending = new Map<Config['tenant'][number], string>()
@@ -35,7 +38,9 @@ export class FileTenants implements Component {
     config: Config,
     table: TenantTable,
     conflictOf: (name: string) => string | undefined,
+    audit: AuditRecorder,
   ) {
+    this.#audit = audit
     this.#rows = config.tenant
     this.#table = table
     this.#conflictOf = conflictOf
@@ -71,14 +76,8 @@ export class FileTenants implements Component {
 
   async #store(): Promise<void> {
     for (const row of [...this.#pending.keys()]) {
-      const settings = settingsOfRow(row)
       try {
-        if (!isSame(this.#table.named(row.name)?.settings, settings))
-          await this.#table.set(row.name, (current) => {
-            const conflict = current === undefined ? this.#conflictOf(row.name) : undefined
-            if (conflict !== undefined) throw new PlatformError(ERROR_CODES.conflict, conflict)
-            return settings
-          })
+        await this.#storeRow(row)
         this.#pending.delete(row)
       } catch (error) {
         if (!isPlatformError(error)) throw error
@@ -86,5 +85,25 @@ export class FileTenants implements Component {
       }
     }
     if (this.#pending.size === 0) this.#retries.stop()
+  }
+
+  async #storeRow(row: Config['tenant'][number]): Promise<void> {
+    const { name } = row
+    const [previous, settings] = [this.#table.named(name)?.settings, settingsOfRow(row)]
+    if (isSame(previous, settings)) return
+    const [before, after] = [previous, settings].map((one) => one && { settings: tableOfSettings(one) })
+    const change = await this.#audit.begin({ ...BY_FILE, tenant: name, target: `/tenants/${name}`, before, after })
+    try {
+      await this.#table.set(name, (current) => {
+        const conflict = current === undefined ? this.#conflictOf(name) : undefined
+        if (conflict !== undefined) throw new PlatformError(ERROR_CODES.conflict, conflict)
+        return settings
+      })
+    } catch (error) {
+      // A refused table is retried, which must not fill the log.
+      if (!isPlatformError(error, ERROR_CODES.outcomeUnknown)) change.cancel()
+      throw error
+    }
+    await change.finish(OUTCOME.done)
   }
 }

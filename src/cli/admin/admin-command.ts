@@ -16,7 +16,7 @@ import { type CommandLine, type CommonOptions, parseCommandLine, type Values } f
 import { completionOf } from './completion.ts'
 import { helpText } from './help.ts'
 import { eventText, ListOutput } from './list-output.ts'
-import { deleteLogin, FIRST_OPERATOR, findTarget, findUrl, type LoginResult, logIn, saveLogin } from './login.ts'
+import { FIRST_OPERATOR, findTarget, findUrl, type LoginResult, logIn, logOut, saveLogin } from './login.ts'
 import { followMove, type MoveReply, shortfallOf } from './move-progress.ts'
 import { SeriesMerger, type SeriesRow } from './series-merger.ts'
 import type { Shell } from './shell.ts'
@@ -69,7 +69,7 @@ async function execute(invocation: Invocation, shell: Shell): Promise<ExitCode> 
   if (command.words === 'login') return runLogin(invocation, shell)
   if (command.words === 'logout') {
     const { url } = await findUrl(shell, common)
-    shell.out((await deleteLogin(shell, url)) ? `logged out of ${printable(url)}\n` : `there was no login at ${printable(url)}\n`)
+    shell.out((await logOut(shell, url)) ? `logged out of ${printable(url)}\n` : `there was no login at ${printable(url)}\n`)
     return 0
   }
   const values = await withSecrets(invocation, shell)

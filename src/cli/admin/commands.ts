@@ -31,7 +31,7 @@ const LOGIN_COMMANDS: readonly Command[] = [
     options: [option('sso', 'local.sso', 'Log in through the OpenID Connect issuer, with a browser on any machine')],
     secrets: [{ to: 'body.password', prompt: 'Password', isNew: false }],
   }),
-  command('logout', '', 'Delete the saved token'),
+  command('logout', 'POST /logout', 'End the saved login on every node, and delete its token'),
   command('completion', '', 'Print a shell completion script: source <(robustmq ctl completion bash)', {
     operands: [operand('SHELL', 'path.shell', 'bash or zsh', SHELLS)],
   }),

@@ -98,12 +98,23 @@ export async function saveLogin(shell: Shell, url: string, { username, token, ex
   await write(shell, { url, logins: { ...logins, [url]: { username, token, expiresAt, isSso } } })
 }
 
-/** Returns whether a login was saved for the address. */
-export async function deleteLogin(shell: Shell, url: string): Promise<boolean> {
+/** Deletes the saved token even if the cluster cannot end it. Returns whether a login was saved for the address. */
+export async function logOut(shell: Shell, url: string): Promise<boolean> {
   const { logins, ...last } = await readLogins(shell)
   const others = Object.fromEntries(Object.entries(logins).filter(([address]) => address !== url))
   await write(shell, { ...last, logins: others })
-  return url in logins
+  const login = logins[url]
+  if (login === undefined) return false
+  const command = must(findCommand('logout'), 'the table of commands has "logout"')
+  const answer = await callAdmin(shell, { url, token: login.token, advice: '' }, command, {
+    method: 'POST',
+    path: '/logout',
+    query: {},
+    body: undefined,
+  })
+  if (answer.kind === 'failed' && answer.code !== 'not-authenticated')
+    shell.err(`robustmq: warning: the token is deleted here, but may be valid until it expires: ${answer.problem}\n`)
+  return true
 }
 
 const write = (shell: Shell, logins: Logins): Promise<void> => shell.writeLogins(`${JSON.stringify(logins, undefined, 2)}\n`)

@@ -28,6 +28,12 @@ export async function logIn(username: string, password: string): Promise<Login> 
   return { username, role, token, tenant }
 }
 
+/** Ends the token on every node. One that is no longer valid counts as ended. */
+export async function logOut({ token }: Login): Promise<void> {
+  const response = await request('POST', '/logout', { token })
+  if (!response.ok && response.status !== 401) throw await errorOf(response)
+}
+
 /** The resources of the cluster, which take no `tenant`. */
 const OF_CLUSTER =
   /^\/(?:alarms|archives|backup|config|groups|history|locations|log-level|logs|me|nodes?|replica-moves|splits|sso-sessions|tenants)(?:[/?]|$)/

@@ -3,7 +3,7 @@
 
 import type { FunctionComponent } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import { AdminApi, type Login } from '../api/admin-api.ts'
+import { AdminApi, type Login, logOut } from '../api/admin-api.ts'
 import { readLogin, readSelectedTenant, storeLogin, storeSelectedTenant } from '../api/login-storage.ts'
 import { useTraffic } from '../api/traffic.ts'
 import { AccessPage } from './access/access.tsx'
@@ -108,16 +108,23 @@ const ALWAYS_AVAILABLE: readonly string[] = ['cluster', 'configuration', 'tenant
 export function App() {
   const [login, setLogin] = useState(readLogin)
   const [selected, setSelected] = useState(readSelectedTenant)
+  const [notice, setNotice] = useState('')
   const select = (next: string | undefined): void => {
     storeSelectedTenant(next)
     setSelected(next)
   }
   const change = (next: Login | undefined): void => {
-    if (next === undefined) select(undefined)
+    setNotice('')
+    if (next === undefined && login !== undefined) {
+      select(undefined)
+      logOut(login).catch(({ message }: Error) =>
+        setNotice(`This browser is logged out, but its token may be valid until it expires. ${message}`),
+      )
+    }
     storeLogin(next)
     setLogin(next)
   }
-  if (login === undefined) return <LoginPage onLogin={change} />
+  if (login === undefined) return <LoginPage notice={notice} onLogin={change} />
   const tenant = login.tenant ?? selected
   // The key discards all that was loaded for another tenant.
   return <Console key={tenant ?? ''} login={login} tenant={tenant} onChange={change} selectTenant={select} />

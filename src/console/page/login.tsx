@@ -9,9 +9,9 @@ interface LoginProps {
   readonly onLogin: (login: Login) => void
 }
 
-export const LoginPage = ({ onLogin }: LoginProps) => (
+export const LoginPage = ({ notice, onLogin }: LoginFormProps) => (
   <main class="login">
-    <LoginForm notice="" onLogin={onLogin} />
+    <LoginForm notice={notice} onLogin={onLogin} />
   </main>
 )
 

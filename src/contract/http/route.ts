@@ -33,6 +33,8 @@ export interface Caller {
   readonly login: 'password' | 'api-key' | 'sso' | 'local' | 'none'
   /** The only tenant that the caller may see. Undefined for an operator of the cluster. */
   readonly tenant?: string | undefined
+  /** The login that issued the caller's token, if it can be logged out. */
+  readonly session?: { readonly id: string; readonly expiresMs: number }
 }
 
 export interface RouteRequest<P, Q, B> {

@@ -74,6 +74,7 @@ async function call({ method, path, body }: ApiRequest, who: string): Promise<Re
   // A stream of events has no end.
   const text = type.startsWith('text/event-stream') ? '' : await response.text()
   ending.abort()
+  if (path.startsWith('/api/v1/logout') && response.ok) credentials.set(who, await login(who))
   return { status: response.status, type, text }
 }
 

@@ -77,6 +77,7 @@ it('ctl creates, suspends and deletes a tenant, whose operators and keys follow 
     const lines = (await json(port, bo, 'GET', '/api/v1/audit')).data.map(({ tenant, actor, action }) => `${tenant}, ${actor}, ${action}`)
     assert.deepEqual(lines.filter((line) => !/GET|login/.test(line)).sort(), [
       'acme, acme+bo, POST /api-keys',
+      'acme, admin, PATCH /tenants/{name}',
       'acme, admin, POST /operators',
       'acme, admin, POST /users',
     ])
@@ -101,6 +102,9 @@ it('ctl creates, suspends and deletes a tenant, whose operators and keys follow 
   assert.deepEqual(await statuses(port), [401, 401, 200])
   const newBo = await logIn(port, 'acme+bo', PASSWORD)
   assert.doesNotMatch((await send(port, newBo, 'GET', '/api/v1/audit')).text, /api-keys|users/)
+  const leaving = await logIn(port, 'acme+bo', PASSWORD)
+  await json(port, leaving, 'POST', '/api/v1/logout')
+  await eventually(async () => assert.equal(await statusOf(brokerPort, leaving, 'GET', '/api/v1/me'), 401))
   await json(port, newBo, 'PUT', '/api/v1/me/password', { oldPassword: PASSWORD, newPassword: 'a new password' })
   await logIn(port, 'acme+bo', 'a new password')
 })

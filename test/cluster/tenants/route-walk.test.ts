@@ -268,7 +268,8 @@ it("a tenant's administrator gets only its own data from every route, and change
       )
   }
 
-  const operations = await operationsOf(port)
+  // A logout would end the walker's token.
+  const operations = (await operationsOf(port)).filter(({ path }) => path !== '/api/v1/logout')
   // Only their methods and paths are used.
   const registry = registryRoutes({} as never, {} as never)
   for (const isRead of [true, false]) {

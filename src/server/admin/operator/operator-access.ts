@@ -2,7 +2,7 @@
 // Authenticates admin API requests by login token, API key or the issuer's access token. All are valid on every node of the cluster.
 //
 //   Authorization: Bearer token    Authorization: Bearer key-name ':' secret    Authorization: Basic base64(key-name ':' secret)
-//   token := base64url(JSON {"name", "revision", "expires": seconds since 1970}) '.' base64url(HMAC-SHA256)
+//   token := base64url(JSON {"name", "revision", "expires": seconds since 1970, "id"}) '.' base64url(HMAC-SHA256)
 //
 // The name in the token of a single sign-on is the id of its session. A tenant's operators and keys are named 'acme+bo'.
 
@@ -23,6 +23,7 @@ import { type SsoSession, SsoSessions } from '../sso/sso-sessions.ts'
 import { ensureFirstOperator, FIRST_OPERATOR } from './first-operator.ts'
 import { LocalToken } from './local-token.ts'
 import { type ApiKey, type Operator, readApiKey, readOperator } from './operator.ts'
+import { RevokedTokens } from './revoked-tokens.ts'
 import type { Accounts, TenantAccounts, TenantAccountTable } from './tenant-accounts.ts'
 
 /** Throttles password guessing. */
@@ -47,7 +48,9 @@ export type Login =
   /** Too many wrong passwords, or too many logins at once. */
   | { readonly kind: 'throttled' }
 
-const TOKEN = z.object({ name: z.string(), revision: z.string(), expires: z.number() })
+/** The tokens of 0.2.0 have no id. */
+const TOKEN = z.object({ name: z.string(), revision: z.string(), expires: z.number(), id: z.string().optional() })
+const TOKEN_ID_BYTES = 12
 const TOKEN_KEY = 'token-key'
 /** The revision of a token that stands in for a node's local token. Those of operators are hexadecimal. */
 const LOCAL_REVISION = 'local'
@@ -108,6 +111,7 @@ export class OperatorAccess implements Component {
   readonly #options: AccessOptions
   /** Holds the token signing key that all nodes share. */
   readonly #secrets: ClusterTable<string>
+  readonly #revoked: RevokedTokens
   readonly #watchers = new Set<() => void>()
   #logins = 0
   #isStarted = false
@@ -123,6 +127,7 @@ export class OperatorAccess implements Component {
     this.apiKeys = tables.table('api-keys', readApiKey)
     this.ofTenants = options.ofTenants
     this.ssoSessions = new SsoSessions(ports, tables, this.ofTenants.tenants)
+    this.#revoked = new RevokedTokens(ports.clock, tables)
     this.#secrets = tables.table('admin-secrets', (value) => (typeof value === 'string' ? value : undefined))
   }
 
@@ -133,7 +138,7 @@ export class OperatorAccess implements Component {
       for (const watcher of this.#watchers) watcher()
     }
     this.ofTenants.watch(changed)
-    await Promise.all([this.operators, this.apiKeys, this.ssoSessions, this.#secrets].map((table) => table.watch(changed)))
+    await Promise.all([this.operators, this.apiKeys, this.ssoSessions, this.#revoked, this.#secrets].map((table) => table.watch(changed)))
     if (!this.#secrets.entries.has(TOKEN_KEY)) await this.#secrets.add(TOKEN_KEY, random.bytes(KEY_BYTES).toString('hex'))
     await ensureFirstOperator(this, this.#ports, this.#options.adminPassword)
     this.#isStarted = true
@@ -143,7 +148,7 @@ export class OperatorAccess implements Component {
     this.#isStarted = false
   }
 
-  /** Reports changes of tenants, operators, API keys and SSO sessions, made on any node, until the returned function is called. */
+  /** Reports changes of tenants, operators, API keys and logins, made on any node, until the returned function is called. */
   watch(changed: () => void): () => void {
     this.#watchers.add(changed)
     return () => void this.#watchers.delete(changed)
@@ -163,6 +168,14 @@ export class OperatorAccess implements Component {
     const login = await this.#attempt(userName, password, address)
     if (login.kind === 'throttled') await sleep(this.#ports.clock, THROTTLED_MS)
     return login
+  }
+
+  /** Ends the caller's token on every node. Rejects with conflict for credentials that no login has issued. */
+  async logout({ name, login, session }: Caller): Promise<void> {
+    if (session === undefined)
+      throw new PlatformError(ERROR_CODES.conflict, 'only the token of a login can be logged out; to end an API key, delete it')
+    if (login === 'sso') await this.ssoSessions.revoke(session.id)
+    else await this.#revoked.add(session.id, { revision: this.findOperator(name)?.entry.revision ?? '', expiresMs: session.expiresMs })
   }
 
   /** Adds a login to the audit log. A refused one has the login method 'none'. */
@@ -300,16 +313,23 @@ export class OperatorAccess implements Component {
   #byToken(token: string, address: string): Caller | undefined {
     const data = this.#readToken(token)
     if (data === undefined) return undefined
-    if (data.revision === SSO_REVISION) {
-      const session = this.ssoSessions.find(data.name)
-      if (session?.tenantId === undefined) return session && ssoCaller(session, address)
-      const tenant = this.ofTenants.tenants.numbered(session.tenantId)
-      return tenant?.state === 'active' ? ssoCaller({ ...session, tenant: tenant.name }, address) : undefined
+    const { name, revision, expires, id = `${revision} ${expires}` } = data
+    const expiresMs = expires * 1000
+    if (revision === SSO_REVISION) {
+      const caller = this.#bySsoSession(name, address)
+      return caller && { ...caller, session: { id: name, expiresMs } }
     }
-    if (data.revision === LOCAL_REVISION) return { name: data.name, role: 'admin', address, login: 'local' }
-    const found = this.findOperator(data.name)
-    if (found?.entry.revision !== data.revision) return undefined
-    return { name: data.name, role: found.entry.role, address, login: 'password', ...inTenant(found) }
+    if (revision === LOCAL_REVISION) return { name, role: 'admin', address, login: 'local' }
+    const found = this.findOperator(name)
+    if (found?.entry.revision !== revision || this.#revoked.has(id)) return undefined
+    return { name, role: found.entry.role, address, login: 'password', session: { id, expiresMs }, ...inTenant(found) }
+  }
+
+  #bySsoSession(id: string, address: string): Caller | undefined {
+    const session = this.ssoSessions.find(id)
+    if (session?.tenantId === undefined) return session && ssoCaller(session, address)
+    const tenant = this.ofTenants.tenants.numbered(session.tenantId)
+    return tenant?.state === 'active' ? ssoCaller({ ...session, tenant: tenant.name }, address) : undefined
   }
 
   #byKey([name = '', secret = '']: readonly string[], address: string): Caller | undefined {
@@ -322,7 +342,8 @@ export class OperatorAccess implements Component {
   }
 
   #tokenOf(name: string, { revision }: Pick<Operator, 'revision'>, expiresMs: number): string {
-    const content = Buffer.from(JSON.stringify({ name, revision, expires: Math.floor(expiresMs / 1000) })).toString('base64url')
+    const id = this.#ports.random.bytes(TOKEN_ID_BYTES).toString('hex')
+    const content = Buffer.from(JSON.stringify({ name, revision, expires: Math.floor(expiresMs / 1000), id })).toString('base64url')
     return `${content}.${this.#sign(content).toString('base64url')}`
   }
 

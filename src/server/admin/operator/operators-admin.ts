@@ -67,7 +67,7 @@ async function realmOf(
 }
 
 export function operatorRoutes(access: OperatorAccess): readonly ApiRoute[] {
-  return [...loginRoutes(access), ...operatorTableRoutes(access), ...apiKeyRoutes(access)]
+  return [...loginRoutes(access), logoutRoute(access), ...operatorTableRoutes(access), ...apiKeyRoutes(access)]
 }
 
 const operatorResponse = (username: string, { role, createdMs }: Operator) => ({
@@ -135,6 +135,21 @@ function loginRoutes(access: OperatorAccess): readonly ApiRoute[] {
     ),
   ]
 }
+
+const logoutRoute = (access: OperatorAccess): ApiRoute =>
+  route(
+    {
+      method: 'post',
+      path: '/logout',
+      tag: 'Login',
+      summary: 'Log out: end the token of this request on every node',
+      role: 'viewer',
+      tenancy: 'aware',
+      risk: 'none',
+      failures: [ERROR_CODES.conflict, ERROR_CODES.quotaExceeded],
+    },
+    ({ caller }) => access.logout(caller),
+  )
 
 function operatorTableRoutes(access: OperatorAccess): readonly ApiRoute[] {
   return [
