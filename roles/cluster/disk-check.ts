@@ -17,7 +17,7 @@ import type { Disk } from '#base/port/disk'
 import { lostNodeAdvice } from '#base/recovery-advice'
 import type { RejoinState } from '#contract/client/cluster/rejoin-client'
 import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
-import { PROGRAM_VERSION, RpcAdminClient, RpcRejoinClient } from '#meta'
+import { PROGRAM_VERSION, RpcRejoinClient } from '#meta'
 import { CryptoRandom, NodeDisk } from '#runtime'
 import { belowFloorText, type Hello, isOutdated, type OperatorClient, PEER_FILE, PeerFile, PeerRegistry, refusalText } from '#server'
 import {
@@ -50,7 +50,7 @@ interface LocalData {
 
 interface MemberResponse {
   readonly hello: Hello
-  /** Undefined on an ordinary restart, or if the member is starting, has no quorum, or runs an earlier release. */
+  /** Undefined on an ordinary restart, or if the member is starting or has no quorum. */
   readonly state: RejoinState | undefined
 }
 
@@ -87,7 +87,8 @@ export async function checkDisk(ports: StartupPorts, config: Config): Promise<Co
 
 /** Whether the cluster already serves on this release. An outdated member is then refused, and stops nobody. */
 const hasPassedFloor = ({ peers }: LocalData, responses: readonly MemberResponse[]): boolean =>
-  peers.clusterVersion >= VERSION_FLOOR || responses.some(({ hello }) => hello.programVersion > 0 && hello.evidence?.hasQuorum === true)
+  peers.clusterVersion >= VERSION_FLOOR ||
+  responses.some(({ hello }) => hello.programVersion > VERSION_FLOOR && hello.evidence?.hasQuorum === true)
 
 async function inspect({ clock, files }: StartupPorts, config: Config): Promise<LocalData> {
   const disk = await NodeDisk.open(config.dataPath)
@@ -117,12 +118,6 @@ async function queryMember(
     })
   const hello = await withTimeout(handshake(operator, member))
   if (hello === undefined || 'outdated' in hello) return hello
-  if (hello.programVersion === 0) {
-    // Builds of program versions 6 to 8 send the same hello as the floor's release. Only their registration tells them apart.
-    const listed = await withTimeout(new RpcAdminClient(operator.client, member, RESPONSE_TIMEOUT_MS).members())
-    const registered = listed?.members.find(({ node }) => node === member)?.programVersion ?? 0
-    if (registered > 0 && registered < VERSION_FLOOR) return { outdated: member }
-  }
   const mayRejoin = !local.hasLog || (hello.evidence?.record.generation ?? 0) > local.peers.lineage.generation
   return {
     hello,

@@ -12,7 +12,6 @@ import { type ClusterProtection, certificateName } from '../grpc-options.ts'
 import { decodeHello, encodeHello, encodeSignedHello, type Hello } from '../wire/peer-codec.ts'
 import { clientProof, macEquals, serverProof, socketTicket } from './handshake-mac.ts'
 import { type PeerRegistry, refusal } from './peer-registry.ts'
-import { programVersionOf } from './peer-version.ts'
 
 export const HELLO_KEY = 'robustmq-hello-bin'
 export const PROOF_KEY = 'robustmq-proof-bin'
@@ -86,7 +85,7 @@ export class PeerAuthenticator {
     await this.#registry.admit(hello, true)
     const peer = hello.isOperator ? OPERATOR : { nodeId: hello.node, bootEpoch: hello.boot }
     const protocol = this.#registry.protocolWith(hello)
-    const session = { peer, proof, address: hello.address, protocol, programVersion: programVersionOf(hello) }
+    const session = { peer, proof, address: hello.address, protocol, programVersion: hello.programVersion }
     setLru(this.#sessions, address, session, SESSIONS_MAX)
     setLru(this.#tickets, ticket.toString('hex'), session, SESSIONS_MAX)
   }

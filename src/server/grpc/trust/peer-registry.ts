@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decides which peers to accept, for both incoming and outgoing connections. A peer must belong to the same cluster, run a recent
 // enough release on the disk recorded for it, and be its newest incarnation.
+
 import { must } from '#base/assert'
 import { type ClusterGroupCounts, findCountMismatch } from '#base/config/group-counts'
 import { PlatformError } from '#base/error'
@@ -8,6 +9,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { hasAssignedId, isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import { lostNodeAdvice } from '#base/recovery-advice'
+import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
 import type { Hello } from '../wire/peer-codec.ts'
 import { highestCommon, PROTOCOL, type ProtocolRange } from '../wire/protocol-version.ts'
 import { compareDisks, type DiskEvidence, type DiskVerdict, UNKNOWN_PEER } from './disk-evidence.ts'
@@ -84,7 +86,16 @@ export class PeerRegistry {
 
   /** Builds this node's hello for `peer`. */
   hello(peer: NodeId, nonce: Buffer): Hello {
-    const { clusterName, nodeId, diskId, bootEpoch, address, isOperator = false, numbers = NO_NUMBERS, programVersion = 0 } = this.self
+    const {
+      clusterName,
+      nodeId,
+      diskId,
+      bootEpoch,
+      address,
+      isOperator = false,
+      numbers = NO_NUMBERS,
+      programVersion = VERSION_FLOOR,
+    } = this.self
     const identity = { cluster: clusterName, node: nodeId, disk: diskId, boot: bootEpoch, isOperator, address, numbers }
     return { ...identity, protocol: this.#protocol, programVersion, peer, nonce, evidence: this.#evidence(peer) }
   }

@@ -4,18 +4,12 @@ import type { NodeId } from '#base/port/peer-transport'
 import { FLOOR_RELEASE, VERSION_FLOOR } from '#contract/client/cluster/version-floor'
 import type { Hello } from '../wire/peer-codec.ts'
 
-/** The program version of the only release whose hello has disk evidence but no version. */
-const UNANNOUNCED_VERSION = 9
-
-/** 0 for the releases before disk evidence. */
-export const programVersionOf = ({ programVersion, evidence }: Hello): number =>
-  programVersion || (evidence === undefined ? 0 : UNANNOUNCED_VERSION)
-
-/** Cause and remedy if the peer is too old. A CLI command applies no entries, so only the floor concerns it. */
+/** Cause and remedy if the peer is too old. A CLI command applies no entries, so the cluster version does not concern it. */
 export function outdatedText(peer: Hello, clusterVersion: number): string | undefined {
-  const version = programVersionOf(peer)
+  const version = peer.programVersion
   if (peer.isOperator) {
-    if (version >= VERSION_FLOOR) return undefined
+    // The commands of 0.2.0 announce no version, so only those from before disk evidence can be told apart.
+    if (peer.evidence !== undefined) return undefined
     return `this command or joining node is from a release before ${FLOOR_RELEASE}: use the same release as the cluster`
   }
   if (version < VERSION_FLOOR) return belowFloorText(peer.node)

@@ -27,7 +27,7 @@ export interface Hello {
   readonly numbers: ReadonlyMap<string, number>
   /** Absent for a release that sends none. */
   readonly evidence?: DiskEvidence
-  /** 0 if the sender announces none; see `programVersionOf`. */
+  /** 0 from releases before 0.2.0, and from the commands of 0.2.0. */
   readonly programVersion: number
 }
 
