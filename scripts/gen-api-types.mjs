@@ -58,13 +58,15 @@ function objectOf({ properties, required = [], additionalProperties = {} }) {
   return `{\n${members.join('\n').replaceAll(/^/gm, '  ')}\n}`
 }
 
+const withoutDryRun = (schema) => (schema.anyOf?.[1]?.$ref?.endsWith('/DryRun') ? schema.anyOf[0] : schema)
+
 /** The schema of each successful response, by operation: 'GET /clients/{clientId}'. */
 function responsesOf({ paths }) {
   const schemas = {}
   for (const [route, operations] of Object.entries(paths)) {
     for (const [method, { responses }] of Object.entries(operations)) {
       const [content] = Object.values(responses[200]?.content ?? {})
-      if (content !== undefined) schemas[`${method.toUpperCase()} ${route.replace('/api/v1', '')}`] = content.schema
+      if (content !== undefined) schemas[`${method.toUpperCase()} ${route.replace('/api/v1', '')}`] = withoutDryRun(content.schema)
     }
   }
   return schemas

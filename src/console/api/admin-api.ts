@@ -2,7 +2,7 @@
 // HTTP client for the admin API. URLs are relative to the page, so a proxy can serve the console under any path.
 
 import { parseResponse } from './exact-json.ts'
-import type { LoginResponse, Problem, Role } from './types.ts'
+import type { Effect, LoginResponse, Problem, Role } from './types.ts'
 
 /** A failed request: the node returned a problem document (RFC 9457) or did not respond. */
 export class ApiError extends Error {
@@ -38,19 +38,33 @@ export async function logOut({ token }: Login): Promise<void> {
 const OF_CLUSTER =
   /^\/(?:alarms|archives|backup|config|groups|history|locations|log-level|logs|me|nodes?|replica-moves|splits|sso-sessions|tenants)(?:[/?]|$)/
 
+/** A request other than GET. */
+export type Change = readonly [method: 'POST' | 'PUT' | 'PATCH' | 'DELETE', path: string, body?: unknown]
+
+/** 'unknown' if the node could not say in time. */
+export type Effects = readonly Effect[] | 'unknown'
+
+export interface Prompts {
+  /** Called when the token is rejected. Requests wait for the new token and are then retried. */
+  logIn(): Promise<Login>
+  /** Resolves with whether the user accepts the effects of a change. */
+  confirm(effects: Effects): Promise<boolean>
+}
+
+const PREVIEW_MS_MAX = 10_000
+
 export class AdminApi {
   /** The tenant that requests act in; undefined for `default`. */
   readonly tenant: string | undefined
   #token: string
-  readonly #promptLogin: () => Promise<Login>
+  readonly #prompts: Prompts
   /** Pending while the user is being asked to log in again. */
   #renewal: Promise<void> | undefined
 
-  /** `promptLogin` is called when the token is rejected. Requests wait for the new token and are then retried. */
-  constructor({ token }: Login, tenant: string | undefined, promptLogin: () => Promise<Login>) {
+  constructor({ token }: Login, tenant: string | undefined, prompts: Prompts) {
     this.tenant = tenant
     this.#token = token
-    this.#promptLogin = promptLogin
+    this.#prompts = prompts
   }
 
   /** `path` is relative to /api/v1. */
@@ -72,7 +86,29 @@ export class AdminApi {
     await this.send('DELETE', path)
   }
 
-  send<T>(method: 'POST' | 'PUT' | 'PATCH' | 'DELETE', path: string, body?: unknown): Promise<T> {
+  /** Asks first if the change has effects, and rejects if the user declines. */
+  async send<T>(...change: Change): Promise<T> {
+    const effects = await this.preview(...change)
+    const isAccepted = (effects !== 'unknown' && effects.length === 0) || (await this.#prompts.confirm(effects))
+    if (!isAccepted) throw new Error('Nothing was changed.')
+    return await this.apply<T>(...change)
+  }
+
+  /** A refusal means no effects: either the route is harmless and has no dry run, or it refuses the change too. */
+  async preview(...[method, path, body]: Change): Promise<Effects> {
+    const dryRun = withParameter(this.#inTenant(path), 'dryRun=true')
+    try {
+      const { effects = [] } = await this.#withLogin((token) =>
+        call<{ readonly effects?: readonly Effect[] }>(method, dryRun, { token, body, signal: AbortSignal.timeout(PREVIEW_MS_MAX) }),
+      )
+      return effects
+    } catch (failure) {
+      return failure instanceof ApiError && failure.status >= 400 && failure.status < 500 ? [] : 'unknown'
+    }
+  }
+
+  /** Sends a request without a preview: it changes no settings, or its effects have been shown. */
+  apply<T>(...[method, path, body]: Change): Promise<T> {
     return this.#withLogin((token) => call<T>(method, this.#inTenant(path), { token, body }))
   }
 
@@ -117,7 +153,7 @@ export class AdminApi {
   }
 
   #inTenant(path: string): string {
-    return this.tenant === undefined || OF_CLUSTER.test(path) ? path : `${path}${path.includes('?') ? '&' : '?'}tenant=${this.tenant}`
+    return this.tenant === undefined || OF_CLUSTER.test(path) ? path : withParameter(path, `tenant=${this.tenant}`)
   }
 
   /** Runs a request, retrying it after a new login if it fails with 401. */
@@ -134,13 +170,15 @@ export class AdminApi {
   }
 
   #renew(): Promise<void> {
-    this.#renewal ??= this.#promptLogin().then(({ token }) => {
+    this.#renewal ??= this.#prompts.logIn().then(({ token }) => {
       this.#token = token
       this.#renewal = undefined
     })
     return this.#renewal
   }
 }
+
+const withParameter = (path: string, parameter: string): string => `${path}${path.includes('?') ? '&' : '?'}${parameter}`
 
 /** Encodes a name as a path segment. Browsers normalize '.' and '..' away, so the API accepts them escaped with '~'. */
 export const segmentOf = (name: string): string => encodeURIComponent(/^~*\.\.?$/.test(name) ? `~${name}` : name)
@@ -188,5 +226,5 @@ export function queryOf(values: Readonly<Record<string, string | number | boolea
   return given.length === 0 ? '' : `?${new URLSearchParams(given.map(([name, value]) => [name, String(value)]))}`
 }
 
-/** Capitalizes and punctuates an API error detail, which is written in the style of a log message. */
-const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}${text.endsWith('.') ? '' : '.'}`
+/** Capitalizes and punctuates a message of the API, which is written in the style of a log message. */
+export const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}${text.endsWith('.') ? '' : '.'}`

@@ -17,6 +17,7 @@ export interface ListResponse<T> {
 
 export type Problem = AdminApiSchemas['Problem']
 
+export type Effect = AdminApiSchemas['Effect']
 export type Tenant = AdminApiSchemas['Tenant']
 export type TenantUsage = AdminApiSchemas['TenantUsage']
 

@@ -1,25 +1,41 @@
 // SPDX-License-Identifier: Apache-2.0
-// A button that asks for confirmation in a dialog.
-import { useRef } from 'preact/hooks'
+// A button that shows the effects of a change in a dialog, and applies it once confirmed.
+
+import { useRef, useState } from 'preact/hooks'
+import type { AdminApi, Change, Effects } from '../api/admin-api.ts'
+import { EffectList } from './effects.tsx'
+import type { ActionRunner } from './use-action-runner.ts'
 
 interface ConfirmedButtonProps {
   readonly text: string
   readonly question: string
   readonly explanation: string
-  readonly onConfirmed: () => void
+  readonly api: AdminApi
+  readonly actions: ActionRunner
+  readonly change: Change
+  /** The success message. */
+  readonly notice: string
+  readonly onConfirmed?: () => void
 }
 
-export function ConfirmedButton({ text, question, explanation, onConfirmed }: ConfirmedButtonProps) {
+export function ConfirmedButton({ text, question, explanation, api, actions, change, notice, onConfirmed }: ConfirmedButtonProps) {
   const dialog = useRef<HTMLDialogElement>(null)
+  const [effects, setEffects] = useState<Effects>()
+  const open = (): void => {
+    setEffects(undefined)
+    dialog.current?.showModal()
+    void api.preview(...change).then(setEffects)
+  }
   const close = (): void => dialog.current?.close()
   return (
     <>
-      <button type="button" class="danger" onClick={() => dialog.current?.showModal()}>
+      <button type="button" class="danger" onClick={open}>
         {text}
       </button>
       <dialog ref={dialog}>
         <h2>{question}</h2>
         <p>{explanation}</p>
+        <div aria-live="polite">{effects !== undefined && <EffectList effects={effects} />}</div>
         <div class="choices">
           <button type="button" onClick={close}>
             Cancel
@@ -27,9 +43,11 @@ export function ConfirmedButton({ text, question, explanation, onConfirmed }: Co
           <button
             type="button"
             class="danger"
+            disabled={effects === undefined}
             onClick={() => {
               close()
-              onConfirmed()
+              onConfirmed?.()
+              void actions.run(() => api.apply(...change), notice)
             }}
           >
             {text}

@@ -38,9 +38,17 @@ export function resolve({ components }: OpenApi, schema: Schema): Schema {
 
 /** Returns the object schema that `schema` describes directly or as its array item. */
 function objectIn(document: OpenApi, schema: Schema): Schema | undefined {
-  const { properties, items, allOf, ...rest } = resolve(document, schema)
+  const { properties, items, allOf, anyOf, ...rest } = resolve(document, schema)
   if (properties !== undefined) return { ...rest, properties }
-  if (allOf !== undefined) return allOf.map((part) => objectIn(document, part)).find((part) => part !== undefined)
+  // The second form of a risky route's response is its dry run, which the `dryRun` parameter describes.
+  const parts = (anyOf?.[1]?.$ref?.endsWith('/DryRun') ? anyOf.slice(0, 1) : (allOf ?? [])).flatMap(
+    (part) => objectIn(document, part) ?? [],
+  )
+  if (parts.length > 0)
+    return {
+      properties: Object.fromEntries(parts.flatMap((part) => Object.entries(part.properties ?? {}))),
+      required: parts.flatMap(({ required = [] }) => required),
+    }
   return items && objectIn(document, items)
 }
 

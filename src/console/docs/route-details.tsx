@@ -40,7 +40,7 @@ export function RouteDetails({ document, route, isLinked }: RouteDetailsProps) {
 function Body({ document, route }: { readonly document: OpenApi; readonly route: Route }) {
   const { parameters = [], requestBody, responses, 'x-command-line': commandLine } = route.operation
   const body = schemaOf(requestBody?.content)
-  const [status = '', reply] = Object.entries(responses).find(([code]) => code.startsWith('2')) ?? []
+  const [status = '', reply] = Object.entries(responses).findLast(([code]) => code.startsWith('2')) ?? []
   const response = schemaOf(reply?.content)
   const failures = Object.entries(responses).filter(([code]) => !code.startsWith('2'))
   const parametersIn = (place: string): readonly Field[] =>

@@ -3,9 +3,10 @@
 
 import type { FunctionComponent } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import { AdminApi, type Login, logOut } from '../api/admin-api.ts'
+import { AdminApi, type Effects, type Login, logOut } from '../api/admin-api.ts'
 import { readLogin, readSelectedTenant, storeLogin, storeSelectedTenant } from '../api/login-storage.ts'
 import { useTraffic } from '../api/traffic.ts'
+import { EffectsDialog } from '../component/effects.tsx'
 import { AccessPage } from './access/access.tsx'
 import { ExchangePage } from './amqp/exchange.tsx'
 import { ExchangesPage } from './amqp/exchanges.tsx'
@@ -137,10 +138,28 @@ interface ConsoleProps extends Pick<PageProps, 'selectTenant'> {
   readonly onChange: (login: Login | undefined) => void
 }
 
+interface Question {
+  readonly effects: Effects
+  readonly resolve: (isAccepted: boolean) => void
+}
+
 function Console({ login, tenant, onChange, selectTenant }: ConsoleProps) {
   /** Set while requests are blocked until the user logs in again. */
   const [waiting, setWaiting] = useState<{ readonly resume: (login: Login) => void }>()
-  const api = useMemo(() => new AdminApi(login, tenant, () => new Promise((resume) => setWaiting({ resume }))), [])
+  /** The changes that wait for the user to accept their effects. */
+  const [[question], setQuestions] = useState<readonly Question[]>([])
+  const api = useMemo(
+    () =>
+      new AdminApi(login, tenant, {
+        logIn: () => new Promise((resume) => setWaiting({ resume })),
+        confirm: (effects) => new Promise((resolve) => setQuestions((all) => [...all, { effects, resolve }])),
+      }),
+    [],
+  )
+  const answer = (isAccepted: boolean): void => {
+    setQuestions((all) => all.slice(1))
+    question?.resolve(isAccepted)
+  }
   const logInAgain = (next: Login): void => {
     onChange(next)
     setWaiting(undefined)
@@ -174,6 +193,7 @@ function Console({ login, tenant, onChange, selectTenant }: ConsoleProps) {
       ) : (
         <OverviewPage api={api} route={route} traffic={traffic} />
       )}
+      {question && <EffectsDialog key={question} effects={question.effects} onAnswer={answer} />}
       {waiting && <LoginDialog onLogin={logInAgain} />}
     </Layout>
   )

@@ -54,7 +54,10 @@ export function Bans({ api, role }: PageProps) {
                 text="Unban"
                 question={`Unban ${value}?`}
                 explanation="Matching clients can connect again immediately."
-                onConfirmed={() => void actions.run(() => api.remove(`/bans/${kind}/${segmentOf(value)}`), `${value} may connect again.`)}
+                api={api}
+                actions={actions}
+                change={['DELETE', `/bans/${kind}/${segmentOf(value)}`]}
+                notice={`${value} may connect again.`}
               />
             ),
           },

@@ -101,7 +101,10 @@ function PermissionActions({ api, actions, of }: Editor & { readonly of: Permiss
         text="Revoke"
         question={`Revoke the permissions of ${username} in ${vhost}?`}
         explanation="Its connections to this virtual host will be closed."
-        onConfirmed={() => void actions.run(() => api.remove(pathOf(username, vhost)), `${username} has no permissions in ${vhost}.`)}
+        api={api}
+        actions={actions}
+        change={['DELETE', pathOf(username, vhost)]}
+        notice={`${username} has no permissions in ${vhost}.`}
       />
     </span>
   )

@@ -47,7 +47,10 @@ export function Rules({ api, role }: PageProps) {
                   text="Delete"
                   question={`Delete the rule ${name}?`}
                   explanation="This takes effect immediately. Clients with a subscription that is no longer allowed are disconnected."
-                  onConfirmed={() => void actions.run(() => api.remove(`/rules/${segmentOf(name)}`), `Rule ${name} was deleted.`)}
+                  api={api}
+                  actions={actions}
+                  change={['DELETE', `/rules/${segmentOf(name)}`]}
+                  notice={`Rule ${name} was deleted.`}
                 />
               ),
           },

@@ -141,7 +141,10 @@ const ClusterUserActions = ({ api, actions, user: { username, tags } }: UserActi
       text="Delete"
       question={`Delete the user ${username}?`}
       explanation="Its permissions will be deleted, and its clients disconnected."
-      onConfirmed={() => void actions.run(() => api.remove(`/users/${segmentOf(username)}`), `${username} was deleted.`)}
+      api={api}
+      actions={actions}
+      change={['DELETE', `/users/${segmentOf(username)}`]}
+      notice={`${username} was deleted.`}
     />
   </>
 )

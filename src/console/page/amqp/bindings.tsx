@@ -45,12 +45,11 @@ export function Bindings({ api, role, route, side }: BindingsProps) {
   const { vhost, name } = resourceOf(route)
   const page = usePagedList<AmqpBinding>(api, '/amqp/bindings', { vhost, [side]: name }, route.query)
   const actions = useActionRunner(page.refresh)
-  const post = (path: string, body: object) => api.send('POST', path + queryOf({ vhost }), body)
   const bind = (fields: FormData): Promise<void> => {
     const other = textIn(fields, 'other')
     const ends = side === 'queue' ? { source: other, destination: name } : { source: name, destination: other }
     const body = { ...ends, destinationType: textIn(fields, 'type'), routingKey: textIn(fields, 'key'), arguments: argumentsIn(fields) }
-    return actions.send(post('/amqp/bindings', body), 'The binding was added.')
+    return actions.send(api.send('POST', `/amqp/bindings${queryOf({ vhost })}`, body), 'The binding was added.')
   }
   const unbindColumn: Column<AmqpBinding> = {
     title: '',
@@ -59,7 +58,10 @@ export function Bindings({ api, role, route, side }: BindingsProps) {
         text="Unbind"
         question={`Unbind ${binding.destination} from ${binding.source}?`}
         explanation="Messages that were already routed are not affected."
-        onConfirmed={() => void actions.run(() => post('/amqp/bindings/delete', binding), 'The binding was deleted.')}
+        api={api}
+        actions={actions}
+        change={['POST', `/amqp/bindings/delete${queryOf({ vhost })}`, binding]}
+        notice="The binding was deleted."
       />
     ),
   }

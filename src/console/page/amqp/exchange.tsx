@@ -36,7 +36,10 @@ export function ExchangePage({ api, role, route }: PageProps) {
             text="Delete"
             question={`Delete the exchange ${name}?`}
             explanation="Its bindings will be deleted, and publishing to it will fail."
-            onConfirmed={() => void actions.run(() => api.remove(path), 'The exchange was deleted.')}
+            api={api}
+            actions={actions}
+            change={['DELETE', path]}
+            notice="The exchange was deleted."
           />
         )}
       </Title>

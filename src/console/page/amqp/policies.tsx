@@ -71,7 +71,10 @@ export function PoliciesPage({ api, role, route }: PageProps) {
           text="Delete"
           question={`Delete the policy ${policy.name}?`}
           explanation="Its queues and exchanges get the next matching policy, if there is one."
-          onConfirmed={() => void actions.run(() => api.remove(pathOf(policy)), `Policy ${policy.name} was deleted.`)}
+          api={api}
+          actions={actions}
+          change={['DELETE', pathOf(policy)]}
+          notice={`Policy ${policy.name} was deleted.`}
         />
       </div>
     ),

@@ -126,7 +126,10 @@ const Actions = ({ api, queue, actions }: ActionsProps) => (
         text="Purge"
         question={`Purge the queue ${queue.name}?`}
         explanation="All ready messages will be deleted. Unacknowledged messages stay."
-        onConfirmed={() => void actions.run(() => api.remove(apiPath('queues', queue, '/messages')), 'The queue was purged.')}
+        api={api}
+        actions={actions}
+        change={['DELETE', apiPath('queues', queue, '/messages')]}
+        notice="The queue was purged."
       />
     )}
     {(queue.stats?.deadLetters ?? 0) > 0 && (
@@ -134,14 +137,20 @@ const Actions = ({ api, queue, actions }: ActionsProps) => (
         text="Purge dead letters"
         question={`Purge the dead letters of ${queue.name}?`}
         explanation="The dead letters that have no route, or wait for a full or unavailable target, will be deleted."
-        onConfirmed={() => void actions.run(() => api.remove(apiPath('queues', queue, '/dead-letters')), 'The dead letters were purged.')}
+        api={api}
+        actions={actions}
+        change={['DELETE', apiPath('queues', queue, '/dead-letters')]}
+        notice="The dead letters were purged."
       />
     )}
     <ConfirmedButton
       text="Delete"
       question={`Delete the queue ${queue.name}?`}
       explanation="Its messages and bindings will be deleted, and its consumers cancelled."
-      onConfirmed={() => void actions.run(() => api.remove(apiPath('queues', queue)), 'The queue was deleted.')}
+      api={api}
+      actions={actions}
+      change={['DELETE', apiPath('queues', queue)]}
+      notice="The queue was deleted."
     />
   </>
 )

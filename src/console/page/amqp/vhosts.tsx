@@ -64,7 +64,10 @@ export function VhostsPage({ api, role }: PageProps) {
             text="Delete"
             question={`Delete the virtual host ${vhost.name}?`}
             explanation="Its queues with all their messages, its exchanges, policies and permissions will be deleted, and its connections closed."
-            onConfirmed={() => void actions.run(() => api.remove(pathOf(vhost.name)), `Virtual host ${vhost.name} was deleted.`)}
+            api={api}
+            actions={actions}
+            change={['DELETE', pathOf(vhost.name)]}
+            notice={`Virtual host ${vhost.name} was deleted.`}
           />
         )}
       </div>

@@ -56,9 +56,10 @@ export function ClientPage({ api, name: clientId, role, route }: PageProps & { r
                     ? 'Its persistent session is kept, including subscriptions and queued messages.'
                     : 'Its session ends with the connection.'
                 }
-                onConfirmed={() =>
-                  void actions.run(() => api.remove(`/clients/${name}`), 'Disconnected. Most clients reconnect automatically.')
-                }
+                api={api}
+                actions={actions}
+                change={['DELETE', `/clients/${name}`]}
+                notice="Disconnected. Most clients reconnect automatically."
               />
             )}
             <BanButton api={api} actions={actions} client={client.value ?? { clientId }} />
@@ -67,7 +68,10 @@ export function ClientPage({ api, name: clientId, role, route }: PageProps & { r
                 text="End session"
                 question={`End the session of ${clientId}?`}
                 explanation="Its subscriptions and queued messages will be discarded."
-                onConfirmed={() => void actions.run(() => api.remove(`/sessions/${name}`), 'The session was ended.')}
+                api={api}
+                actions={actions}
+                change={['DELETE', `/sessions/${name}`]}
+                notice="The session was ended."
               />
             )}
           </div>

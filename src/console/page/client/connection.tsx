@@ -47,7 +47,10 @@ export function ConnectionPage({ api, role, name: id }: PageProps & { readonly n
               text="Disconnect"
               question={`Disconnect ${nameOf(connection)}?`}
               explanation="Only this connection is closed. Unacknowledged messages will be delivered again."
-              onConfirmed={() => void actions.run(() => api.remove(path), 'Disconnected. Most clients reconnect automatically.')}
+              api={api}
+              actions={actions}
+              change={['DELETE', path]}
+              notice="Disconnected. Most clients reconnect automatically."
             />
             <BanButton api={api} actions={actions} client={connection} />
           </>

@@ -182,9 +182,10 @@ function History({ api }: PageProps) {
           text="Roll back"
           question={`Roll back to version ${version}?`}
           explanation="All later runtime changes will be undone on every node."
-          onConfirmed={() =>
-            void actions.run(() => api.send('POST', '/config/rollback', { version }), `Rolled back to version ${version}.`)
-          }
+          api={api}
+          actions={actions}
+          change={['POST', '/config/rollback', { version }]}
+          notice={`Rolled back to version ${version}.`}
         />
       ),
     },

@@ -131,7 +131,7 @@ function PreviewPanel({ api, settingsIn }: { readonly api: AdminApi; readonly se
         topic: textIn(fields, 'tryTopic') ?? 'test',
         payload: String(fields.get('tryPayload')),
       }
-      const { isCarried, result } = await api.send<Preview>('POST', '/connector-preview', request)
+      const { isCarried, result } = await api.apply<Preview>('POST', '/connector-preview', request)
       setOutcome(isCarried ? indented(result ?? '') : 'This message is filtered out.')
     } catch (failure) {
       setOutcome((failure as Error).message)

@@ -42,9 +42,10 @@ export function ConnectorsPage({ api, role }: PageProps) {
               text="Delete"
               question={`Delete the connector ${connector.name}?`}
               explanation="Messages in its backlog will not be forwarded."
-              onConfirmed={() =>
-                void actions.run(() => api.remove(`/connectors/${segmentOf(connector.name)}`), `${connector.name} was deleted.`)
-              }
+              api={api}
+              actions={actions}
+              change={['DELETE', `/connectors/${segmentOf(connector.name)}`]}
+              notice={`${connector.name} was deleted.`}
             />
           )}
         </div>

@@ -22,7 +22,10 @@ export function SitesPage({ api, role, route: { query } }: PageProps) {
       text="Forget"
       question={`Forget the site ${name}?`}
       explanation="Its backlog will not be sent. An edge that still runs connects again as a new site."
-      onConfirmed={() => void actions.run(() => api.remove(`/links/sites/${segmentOf(name)}`), `${name} was forgotten.`)}
+      api={api}
+      actions={actions}
+      change={['DELETE', `/links/sites/${segmentOf(name)}`]}
+      notice={`${name} was forgotten.`}
     />
   )
   const columns: readonly Column<Link>[] = [

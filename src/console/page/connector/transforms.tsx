@@ -140,7 +140,7 @@ function LivePreview({ api, settings }: { readonly api: AdminApi; readonly setti
     let isCurrent = true
     const load = async (): Promise<void> => {
       const body = { settings: { ...settings, topic: settings['topic'] ?? 'output/${topic}' }, last: PREVIEWED }
-      const result = await api.send<Preview>('POST', '/connector-preview', body).catch((error: Error) => error)
+      const result = await api.apply<Preview>('POST', '/connector-preview', body).catch((error: Error) => error)
       if (!isCurrent) return
       setFailure(result instanceof Error ? result : undefined)
       if (!(result instanceof Error)) setPreview(result)

@@ -71,7 +71,10 @@ export function KafkaGroupPage({ api, role, name }: PageProps & { readonly name:
               text="Delete"
               question={`Delete the group ${name}?`}
               explanation="Its committed offsets will be deleted. Returning consumers fall back to auto.offset.reset."
-              onConfirmed={() => void actions.run(() => api.remove(path), 'The group was deleted.')}
+              api={api}
+              actions={actions}
+              change={['DELETE', path]}
+              notice="The group was deleted."
             />
           </>
         )}

@@ -135,7 +135,10 @@ function Actions({ api, topic, actions }: TopicProps & { readonly actions: Actio
         text="Delete"
         question={`Delete the topic ${name}?`}
         explanation="All its messages and committed consumer offsets will be deleted."
-        onConfirmed={() => void actions.run(() => api.remove(pathOf(name)), 'The topic was deleted.')}
+        api={api}
+        actions={actions}
+        change={['DELETE', pathOf(name)]}
+        notice="The topic was deleted."
       />
     </>
   )

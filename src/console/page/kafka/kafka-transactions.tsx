@@ -30,12 +30,10 @@ export function KafkaTransactionsPage({ api, role, route: { path, query } }: Pag
           text="Abort"
           question={`Abort the transaction of ${transactionalId}?`}
           explanation="Its messages and offsets will be discarded. The producer will be fenced, and may have to be restarted."
-          onConfirmed={() =>
-            void actions.run(
-              () => api.send('POST', `/kafka/transactions/${segmentOf(transactionalId)}/abort`),
-              'The transaction was aborted.',
-            )
-          }
+          api={api}
+          actions={actions}
+          change={['POST', `/kafka/transactions/${segmentOf(transactionalId)}/abort`]}
+          notice="The transaction was aborted."
         />
       ),
   }

@@ -32,7 +32,10 @@ export function DelayedPage({ api, role, route: { query } }: PageProps) {
         text="Cancel"
         question={`Cancel the message to ${topic}?`}
         explanation="It will not be published."
-        onConfirmed={() => void actions.run(() => api.remove(`/delayed/${id}`), `The message to ${topic} will not be published.`)}
+        api={api}
+        actions={actions}
+        change={['DELETE', `/delayed/${id}`]}
+        notice={`The message to ${topic} will not be published.`}
       />
     ),
   }

@@ -33,9 +33,10 @@ export function RetainedPage({ api, role, route: { query } }: PageProps) {
         text="Remove"
         question={`Remove the retained message of ${topic}?`}
         explanation="New subscribers get nothing until the next one is published. Current subscribers receive an empty message."
-        onConfirmed={() =>
-          void actions.run(() => api.remove(`/retained/${segmentOf(topic)}`), `The retained message of ${topic} was removed.`)
-        }
+        api={api}
+        actions={actions}
+        change={['DELETE', `/retained/${segmentOf(topic)}`]}
+        notice={`The retained message of ${topic} was removed.`}
       />
     ),
   }

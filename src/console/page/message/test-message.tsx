@@ -33,7 +33,7 @@ export function AmqpTestMessage({
       contentType: textIn(fields, 'contentType'),
       headers: argumentsIn(fields),
     }
-    const sent = api.send<AmqpPublished>('POST', apiPath(section, to, '/messages'), body)
+    const sent = api.apply<AmqpPublished>('POST', apiPath(section, to, '/messages'), body)
     // The dialog stays open, so that another routing key can be tried.
     if (!(await sent).routed) throw new Error('No binding matches, so the message was dropped.')
     await actions.send(
@@ -57,7 +57,7 @@ export function KafkaTestMessage({ api, actions, topic }: SenderProps & { readon
       key: fields.get('key') || undefined,
       headers: Object.entries(settingsIn(fields)),
     }
-    const sent = api.send<KafkaProduced>('POST', `/kafka/topics/${segmentOf(topic.name)}/messages`, body)
+    const sent = api.apply<KafkaProduced>('POST', `/kafka/topics/${segmentOf(topic.name)}/messages`, body)
     return actions.send(sent, ({ partition, offset, deadLetter }) =>
       deadLetter === undefined
         ? `The record was stored in partition ${partition} at offset ${offset}.`

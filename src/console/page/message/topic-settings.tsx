@@ -46,7 +46,10 @@ export function TopicSettingsList({ api, role }: PageProps) {
                 text="Remove"
                 question={`Remove the settings ${name}?`}
                 explanation="Affected topics fall back to the next matching entry or to the configuration file."
-                onConfirmed={() => void actions.run(() => api.remove(`/topic-settings/${segmentOf(name)}`), `${name} was removed.`)}
+                api={api}
+                actions={actions}
+                change={['DELETE', `/topic-settings/${segmentOf(name)}`]}
+                notice={`${name} was removed.`}
               />
             ),
           },

@@ -27,7 +27,7 @@ export function TopicPage({ api, role, route, name: topic }: PageProps & { reado
       retain: fields.has('retain'),
       ...(textIn(fields, 'expiry') !== undefined && { expiry: Number(textIn(fields, 'expiry')) }),
     }
-    return actions.send(api.send('POST', '/publish', message), 'The message was published.')
+    return actions.send(api.apply('POST', '/publish', message), 'The message was published.')
   }
   return (
     <>
@@ -64,7 +64,10 @@ export function TopicPage({ api, role, route, name: topic }: PageProps & { reado
                   text="Delete messages"
                   question={`Delete all stored messages of ${topic}?`}
                   explanation="Undelivered messages will be lost. The retained message is kept."
-                  onConfirmed={() => void actions.run(() => api.remove(`/topics/${name}`), 'The messages were deleted.')}
+                  api={api}
+                  actions={actions}
+                  change={['DELETE', `/topics/${name}`]}
+                  notice="The messages were deleted."
                 />
               )}
             </>

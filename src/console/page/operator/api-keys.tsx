@@ -33,10 +33,6 @@ export function ApiKeys({ api }: PageProps) {
     const { name, secret: given } = await created
     setSecret(`${name}:${given}`)
   }
-  const remove = (name: string): void => {
-    setSecret('')
-    void actions.run(() => api.remove(`/api-keys/${segmentOf(name)}`), `The key ${name} was deleted.`)
-  }
   const columns: readonly Column<ApiKey>[] = [
     { title: 'Key', kind: 'text', render: ({ name }) => name },
     { title: 'Role', render: ({ role }) => role },
@@ -50,7 +46,11 @@ export function ApiKeys({ api }: PageProps) {
           text="Delete"
           question={`Delete the key ${name}?`}
           explanation="Applications that use it lose access immediately."
-          onConfirmed={() => remove(name)}
+          api={api}
+          actions={actions}
+          change={['DELETE', `/api-keys/${segmentOf(name)}`]}
+          notice={`The key ${name} was deleted.`}
+          onConfirmed={() => setSecret('')}
         />
       ),
     },

@@ -27,7 +27,7 @@ export function OperatorsPage(props: PageProps) {
   const actions = useActionRunner(() => undefined)
   const changePassword = (fields: FormData): Promise<unknown> => {
     const passwords = { oldPassword: fields.get('old'), newPassword: fields.get('new') }
-    return actions.send(api.send('PUT', '/me/password', passwords), 'Your password was changed.')
+    return actions.send(api.apply('PUT', '/me/password', passwords), 'Your password was changed.')
   }
   return (
     <>

@@ -43,7 +43,10 @@ export function Operators({ api }: PageProps) {
             text="Delete"
             question={`Delete the operator ${username}?`}
             explanation="They will be logged out immediately."
-            onConfirmed={() => void actions.run(() => api.remove(`/operators/${segmentOf(username)}`), `${username} was deleted.`)}
+            api={api}
+            actions={actions}
+            change={['DELETE', `/operators/${segmentOf(username)}`]}
+            notice={`${username} was deleted.`}
           />
         </span>
       ),

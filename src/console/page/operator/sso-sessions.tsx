@@ -17,8 +17,6 @@ type SsoSession = AdminApiSchemas['SsoSession']
 export function SsoSessions({ api }: PageProps) {
   const sessions = usePolled('sso-sessions', 10_000, () => api.get<ListResponse<SsoSession>>('/sso-sessions'))
   const actions = useActionRunner(() => sessions.refresh())
-  const revoke = ({ id, name }: SsoSession): void =>
-    void actions.run(() => api.remove(`/sso-sessions/${segmentOf(id)}`), `The session of ${name} was revoked.`)
   const columns: readonly Column<SsoSession>[] = [
     { title: 'Name', kind: 'text', render: ({ name }) => name },
     { title: 'Role', render: ({ role }) => role },
@@ -33,7 +31,10 @@ export function SsoSessions({ api }: PageProps) {
           text="Revoke"
           question={`Revoke this session of ${session.name}?`}
           explanation="It ends immediately. The person can sign in again unless the issuer refuses."
-          onConfirmed={() => revoke(session)}
+          api={api}
+          actions={actions}
+          change={['DELETE', `/sso-sessions/${segmentOf(session.id)}`]}
+          notice={`The session of ${session.name} was revoked.`}
         />
       ),
     },

@@ -74,7 +74,10 @@ export function RocketmqGroupPage({ api, role, name }: PageProps & { readonly na
               text="Delete"
               question={`Delete the group ${name}?`}
               explanation="Its settings and progress will be deleted. Returning consumers start at the oldest stored message."
-              onConfirmed={() => void actions.run(() => api.remove(path), 'The group was deleted.')}
+              api={api}
+              actions={actions}
+              change={['DELETE', path]}
+              notice="The group was deleted."
             />
           </>
         )}

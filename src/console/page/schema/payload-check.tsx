@@ -23,7 +23,7 @@ export function PayloadCheck({ api, path, type }: PayloadCheckProps) {
     const payload = String(new FormData(event.currentTarget).get('payload'))
     const request = isText ? { payload } : { payload: payload.replace(/\s/g, ''), payloadEncoding: 'base64' }
     try {
-      setVerdict(await api.send<ValidationResult>('POST', `${path}/check`, request))
+      setVerdict(await api.apply<ValidationResult>('POST', `${path}/check`, request))
     } catch (failure) {
       setVerdict({ fits: false, problem: (failure as Error).message })
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists and edits a schema's topic bindings. A binding is part of a topic settings entry, which can hold other settings too.
-import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
+import { type AdminApi, type Change, segmentOf } from '../../api/admin-api.ts'
 import type { ListResponse, Role, SchemaBinding, TopicSettings } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { ConfirmedButton } from '../../component/confirmed-button.tsx'
@@ -35,9 +35,10 @@ export function SchemaTopicsPanel({ api, role, schema, topics, actions }: Schema
     return actions.send(change(entry, values), `Messages on ${filter} are now validated.`)
   }
   /** Removes the binding but keeps the entry's other settings. */
-  const unbind = (one: TopicSettings): Promise<unknown> => {
+  const unbind = (one: TopicSettings): Change => {
     const { schema: _, on_invalid: __, ...rest } = one.settings
-    return Object.keys(rest).length > 1 ? change(one, rest) : api.remove(`/topic-settings/${segmentOf(one.name)}`)
+    const path = `/topic-settings/${segmentOf(one.name)}`
+    return Object.keys(rest).length > 1 ? ['PUT', path, { order: one.order, settings: rest }] : ['DELETE', path]
   }
   return (
     <section class="panel">
@@ -56,7 +57,10 @@ export function SchemaTopicsPanel({ api, role, schema, topics, actions }: Schema
                     text="Remove"
                     question={`Stop validating messages on ${one.filter}?`}
                     explanation="Any payload will be accepted. The schema is kept."
-                    onConfirmed={() => void actions.run(() => unbind(own), `Messages on ${one.filter} are no longer validated.`)}
+                    api={api}
+                    actions={actions}
+                    change={unbind(own)}
+                    notice={`Messages on ${one.filter} are no longer validated.`}
                   />
                 )}
               </li>

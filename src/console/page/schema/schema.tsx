@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Detail page of a schema: topic bindings, payload validation and versions.
 import { useState } from 'preact/hooks'
-import { segmentOf } from '../../api/admin-api.ts'
+import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { SchemaDetail, SchemaVersion } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { ConfirmedButton } from '../../component/confirmed-button.tsx'
@@ -9,7 +9,7 @@ import { DialogForm, SelectField } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { formatTime } from '../../component/format.ts'
 import { Outcome, Title } from '../../component/title.tsx'
-import { useActionRunner } from '../../component/use-action-runner.ts'
+import { type ActionRunner, useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { COMPATIBILITIES, labelOf, prettyPrint, SCHEMA_TYPES } from './labels.ts'
@@ -29,8 +29,6 @@ export function SchemaPage({ api, role, name }: PageProps & { readonly name: str
       api.send('PUT', `${path}/compatibility`, { compatibility: fields.get('compatibility') }),
       'The compatibility level was saved.',
     )
-  const remove = (version: number): void =>
-    void actions.run(() => api.remove(`${path}/versions/${version}`), `Version ${version} was deleted.`)
   return (
     <>
       <p class="way">
@@ -60,7 +58,7 @@ export function SchemaPage({ api, role, name }: PageProps & { readonly name: str
               </DialogForm>
             )}
           </div>
-          <Versions versions={versions} onRemove={isAdmin ? remove : undefined} />
+          <Versions versions={versions} api={api} path={path} actions={isAdmin ? actions : undefined} />
         </>
       )}
     </>
@@ -70,11 +68,13 @@ export function SchemaPage({ api, role, name }: PageProps & { readonly name: str
 interface VersionsProps {
   readonly versions: readonly SchemaVersion[]
   /** Undefined if the user lacks permission to delete versions. */
-  readonly onRemove: ((version: number) => void) | undefined
+  readonly actions: ActionRunner | undefined
+  readonly api: AdminApi
+  readonly path: string
 }
 
 /** The latest version starts expanded. */
-function Versions({ versions, onRemove }: VersionsProps) {
+function Versions({ versions, actions, api, path }: VersionsProps) {
   const [chosen, setChosen] = useState<number>()
   const open = chosen ?? versions[0]?.version
   return (
@@ -90,12 +90,15 @@ function Versions({ versions, onRemove }: VersionsProps) {
           {version === open && (
             <div class="body">
               <pre class="payload">{prettyPrint(schema)}</pre>
-              {onRemove !== undefined && versions.length > 1 && (
+              {actions !== undefined && versions.length > 1 && (
                 <ConfirmedButton
                   text="Delete"
                   question={`Delete version ${version}?`}
                   explanation="Payloads that match only this version will become invalid."
-                  onConfirmed={() => onRemove(version)}
+                  api={api}
+                  actions={actions}
+                  change={['DELETE', `${path}/versions/${version}`]}
+                  notice={`Version ${version} was deleted.`}
                 />
               )}
             </div>

@@ -33,7 +33,10 @@ export function SchemasPage({ api, role }: PageProps) {
                     text="Delete"
                     question={`Delete the schema ${name}?`}
                     explanation="All its versions will be deleted. No topic uses it."
-                    onConfirmed={() => void actions.run(() => api.remove(`/schemas/${segmentOf(name)}`), `${name} was deleted.`)}
+                    api={api}
+                    actions={actions}
+                    change={['DELETE', `/schemas/${segmentOf(name)}`]}
+                    notice={`${name} was deleted.`}
                   />
                 </div>
               ),

@@ -124,7 +124,10 @@ export function TenantPage({ api, role, name, selectTenant }: PageProps & { read
                 text="Suspend"
                 question={`Suspend the tenant ${name}?`}
                 explanation="Its clients and operators are disconnected, and its connectors pause. Its data is kept."
-                onConfirmed={() => void actions.run(() => api.send('PUT', `${path}/suspend`), `${name} was suspended.`)}
+                api={api}
+                actions={actions}
+                change={['PUT', `${path}/suspend`]}
+                notice={`${name} was suspended.`}
               />
             )}
             <DialogForm text="Delete tenant" submitLabel="Delete" onSend={remove}>
