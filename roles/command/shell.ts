@@ -52,6 +52,7 @@ export function openShell({ environment, input, output, errors }: Terminal, load
       const password = await promptForPassword(typed, (text) => errors.write(text), { prompt, isNew })
       return password === undefined || password.length === 0 ? undefined : password.toString()
     },
+    confirm: input.isTTY && errors.isTTY ? (question) => confirm(input, errors, question) : undefined,
     configured: async (file, settings) => {
       const config = load({ file, settings })
       if (config.admin.tls) pinnedCertificate = await new NodeFileReader().read(config.tls.cert)
@@ -83,6 +84,15 @@ async function readCredential(path: string): Promise<{ readonly text?: string; r
 
 /** Leaves the stream open for the next prompt. */
 const chunksOf = (input: NodeJS.ReadStream): AsyncIterator<Buffer> => input.iterator({ destroyOnReturn: false }) as AsyncIterator<Buffer>
+
+/** The terminal delivers a whole line as one chunk. */
+async function confirm(input: NodeJS.ReadStream, errors: NodeJS.WriteStream, question: string): Promise<boolean> {
+  errors.write(`${question} [y/N] `)
+  const chunks = chunksOf(input)
+  const line = await chunks.next()
+  await chunks.return?.()
+  return line.done !== true && /^y(es)?$/i.test(line.value.toString().trim())
+}
 
 /** Reads piped passwords, one per line. */
 class InputLines {

@@ -55,7 +55,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
   const own = { ports, meta, engine, nodes, alarms, cluster, tenancy, audit: auditOf(host.audit, name) }
   const stack = composeStack(config, { ...own, protocols, storageProblem, auditFeed: NO_AUDIT_FEED })
   const components = [...stack.settings, ...stack.components]
-  const routes = withNodeSelector([...stack.routes, ...meta.routes()], nodes)
+  const routes = withNodeSelector([...stack.routes, ...meta.routes()], nodes, ports.clock)
   const lifecycle = new Node(host.ports.clock, ports.logger)
   let stopping: Promise<void> | undefined
   const stop = async (): Promise<void> => {

@@ -12,7 +12,7 @@ import {
   TenantInstances,
   type TenantTable,
   tenantRoutes,
-  usageRoute,
+  tenantUsage,
 } from '#broker'
 import type { LivenessListener } from '#contract/client/cluster/cluster-liveness'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
@@ -57,10 +57,10 @@ export function composeTenants(config: Config, { nodes, cluster, broker, ...deps
       ? `a user of 'default' has a name that begins with '${name}+', and could no longer log in`
       : undefined
   const file = new FileTenants(ports, config, tenants, conflictOf, deps.audit)
-  const routes = tenantRoutes({ table: tenants, conflictOf, isInFile: (name) => file.has(name) })
-  const usage = usageRoute({ tenants, nodes, logSizes, instanceOf: (id) => instances.ifRunning(id) })
+  const usage = tenantUsage({ tenants, nodes, logSizes, instanceOf: (id) => instances.ifRunning(id) })
+  const routes = tenantRoutes({ table: tenants, conflictOf, isInFile: (name) => file.has(name), storedBytes: usage.storedBytes })
   const components = [file.configuration, file, eraser, exchange, monitor, instances.configuration, instances]
-  return { instances, eraser, routes: [...routes, usage], components }
+  return { instances, eraser, routes: [...routes, usage.route], components }
 }
 
 function sharedCluster(deps: ClusterDeps): TenantHost['cluster'] {

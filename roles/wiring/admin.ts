@@ -140,7 +140,11 @@ export function composeAdmin(
   const ofTenants = new TenantAccounts(tables, tenants)
   eraseWith?.((id) => ofTenants.erase(id))
   const { routes: processRoutes, watchers } = composeProcessAdmin(ports, config, view, nodes, tables)
-  const ownRoutes = withNodeSelector([...processRoutes, ...routes, ...(locators ? [locationsRoute(view.replicas, locators)] : [])], nodes)
+  const ownRoutes = withNodeSelector(
+    [...processRoutes, ...routes, ...(locators ? [locationsRoute(view.replicas, locators)] : [])],
+    nodes,
+    ports.clock,
+  )
   const allRoutes = withTenantSelector(ownRoutes, openTenant)
   if (config.httpPort === 0 && management === undefined) return { server: [], access: [ofTenants, ...watchers], management: [] }
   const { clock, logger } = ports

@@ -124,6 +124,7 @@ export function archiveRoutes(nodes: ClusterQueries, local: ArchivesOfNode | und
         summary: 'Archive all pending messages and write a snapshot to every archive',
         role: 'admin',
         failures: [ERROR_CODES.notFound, ERROR_CODES.notReady],
+        risk: 'none',
       },
       snapshot,
     ),

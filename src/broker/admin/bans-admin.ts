@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes for bans.
+
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { parseIpNetwork } from '#base/ip-network'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
+import { widening } from '#contract/http/preview'
 import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, RequestProblem, TIME, TIME_PARAM, tenantRoute } from '#contract/http/route'
 import { BAN_KINDS, type Ban } from '../security/ban-list.ts'
 import type { ManagedSecurity } from '../security/managed-security.ts'
@@ -48,14 +50,16 @@ export function banRoutes(managed: ManagedSecurity, security: Pick<Security, 'un
           until: TIME_PARAM.optional().describe('Omit for a permanent ban.'),
         }),
         reply: BAN,
+        risk: 'access',
+        preview: async ({ body: { kind, value, until } }) => {
+          checkValue(security, kind, value)
+          const before = managed.bans.entries.get(nameOf(kind, value))?.untilMs
+          const isShorter = before !== undefined && until !== undefined && (before === 0 || before > until)
+          return isShorter ? widening(`the existing ban of '${value}' ends sooner, at ${formatRfc3339(until)}`) : []
+        },
       },
       async ({ body: { kind, value, reason, until }, caller }) => {
-        if (kind === 'address' && parseIpNetwork(value) === undefined)
-          throw new RequestProblem([
-            { field: 'body.value', message: 'expected an address or network: 192.0.2.1, 192.0.2.0/24, 2001:db8::/32' },
-          ])
-        const problem = kind === 'username' ? security.unmatchableUser(value) : undefined
-        if (problem !== undefined) throw new RequestProblem([{ field: 'body.value', message: problem }])
+        checkValue(security, kind, value)
         const ban: Ban = { kind, value, reason, by: caller.name, createdMs: Math.floor(clock.realtime()), untilMs: until ?? 0 }
         await managed.bans.put(nameOf(kind, value), ban)
         await managed.applyNow()
@@ -72,14 +76,28 @@ export function banRoutes(managed: ManagedSecurity, security: Pick<Security, 'un
         role: 'operator',
         params: z.object({ kind: KIND, value: VALUE }),
         failures: [ERROR_CODES.notFound],
+        risk: 'access',
+        preview: async ({ params: { kind, value } }) => {
+          if (!managed.bans.entries.has(nameOf(kind, value))) throw noSuchBan()
+          return widening(`'${value}' is no longer banned`)
+        },
       },
       async ({ params: { kind, value } }) => {
-        if (!(await managed.bans.remove(nameOf(kind, value)))) throw new PlatformError(ERROR_CODES.notFound, 'there is no such ban')
+        if (!(await managed.bans.remove(nameOf(kind, value)))) throw noSuchBan()
         await managed.applyNow()
       },
     ),
   ]
 }
+
+function checkValue(security: Pick<Security, 'unmatchableUser'>, kind: Ban['kind'], value: string): void {
+  if (kind === 'address' && parseIpNetwork(value) === undefined)
+    throw new RequestProblem([{ field: 'body.value', message: 'expected an address or network: 192.0.2.1, 192.0.2.0/24, 2001:db8::/32' }])
+  const problem = kind === 'username' ? security.unmatchableUser(value) : undefined
+  if (problem !== undefined) throw new RequestProblem([{ field: 'body.value', message: problem }])
+}
+
+const noSuchBan = (): PlatformError => new PlatformError(ERROR_CODES.notFound, 'there is no such ban')
 
 const nameOf = (kind: Ban['kind'], value: string): string => `${kind}/${value}`
 

@@ -85,7 +85,14 @@ export function clientRoutes(clients: ClientDirectory, share: LoopShare): readon
       },
     ),
     tenantRoute(
-      { ...common, method: 'delete', path: '/clients/{clientId}', summary: 'Disconnect a client; its session stays', role: 'operator' },
+      {
+        ...common,
+        method: 'delete',
+        path: '/clients/{clientId}',
+        summary: 'Disconnect a client; its session stays',
+        role: 'operator',
+        risk: 'none',
+      },
       async ({ params: { clientId } }) => {
         if (!(await clients.disconnect(clientId))) throw notConnected(clientId)
       },
@@ -115,6 +122,7 @@ const bulkDisconnectRoute = (clients: ClientDirectory, share: LoopShare): ApiRou
         ...BULK_QUERY,
       }),
       reply: BULK_REPORT,
+      risk: 'none',
     },
     async (request) => {
       const { clientId, username: userName, address, listener, node, all } = request.query

@@ -7,6 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { DelayedEntry, DelayedKey } from '#contract/client/delayed-client'
 import type { TimerClock } from '#contract/client/duty-client'
+import { lossOf } from '#contract/http/preview'
 import { type ApiRoute, PAGE_QUERY, pageOf, TIME, tenantRoute } from '#contract/http/route'
 
 interface DelayedMessages {
@@ -61,12 +62,22 @@ export const delayedRoutes = (delayed: DelayedMessages, clock: TimerClock): read
       role: 'operator',
       params: z.object({ id: ID }),
       failures: [ERROR_CODES.notFound],
+      risk: 'data-loss',
+      preview: async ({ params: { id: key } }) => {
+        const [entry] = await delayed.list(keyBefore(key), 1)
+        if (entry?.id !== key.id || entry.dueMs !== key.dueMs) throw notWaiting()
+        return lossOf('data-loss', `the delayed message to '${entry.topic}' is discarded`)
+      },
     },
     async ({ params: { id } }) => {
-      if (!(await delayed.cancel(id))) throw new PlatformError(ERROR_CODES.notFound, 'no such message waits: it may have been published')
+      if (!(await delayed.cancel(id))) throw notWaiting()
     },
   ),
 ]
+
+const notWaiting = (): PlatformError => new PlatformError(ERROR_CODES.notFound, 'no such message waits: it may have been published')
+
+const keyBefore = ({ dueMs, id }: DelayedKey): DelayedKey => ({ dueMs, id: Math.max(0, id - 1) })
 
 const shownOf = ({ dueMs, id, topic, clientId, qos, retain, sizeBytes }: DelayedEntry, clock: TimerClock): z.input<typeof DELAYED> => ({
   id: `${dueMs}-${id}`,

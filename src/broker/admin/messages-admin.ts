@@ -131,6 +131,7 @@ function publishRoute(messages: MessageClient, clock: Clock): ApiRoute {
       verbatimMember: 'payload',
       bodyBytesMax: PUBLISH_BYTES_MAX,
       failures: [ERROR_CODES.quotaExceeded],
+      risk: 'none',
     },
     async ({ body }) => {
       const message = await decodeMessage(body, clock, share)
@@ -159,6 +160,7 @@ function bulkPublishRoute(messages: MessageClient, clock: Clock): ApiRoute {
       bodyBytesMax: PUBLISH_BYTES_MAX,
       reply: BULK_REPORT,
       failures: [ERROR_CODES.quotaExceeded],
+      risk: 'none',
     },
     async (request) => {
       const list = await parseMessages(request.body as Buffer, messages, clock, share)

@@ -10,6 +10,7 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 import { isValidFilter } from '#base/topic-filter'
 import { type MessageClient, type NewMessage, PAGE_BYTES_MAX } from '#contract/client/message-client'
 import type { MetaClient, RetainedValue } from '#contract/client/meta-client'
+import { EFFECTS, lossOf } from '#contract/http/preview'
 import { type ApiRoute, PAGE_LIMIT_MAX, PAGE_QUERY, pageOf, TIME, tenantRoute } from '#contract/http/route'
 import { BULK_QUERY, BULK_REPORT, BulkOperation } from './bulk-admin.ts'
 import { PAYLOAD, PAYLOAD_FORM, type PayloadForm, payloadIn, SHOWN_BYTES_MAX } from './payload-admin.ts'
@@ -72,6 +73,8 @@ export function retainedRoutes(meta: RetainedMeta, messages: MessageClient, cloc
         summary: 'Remove the retained message of a topic',
         role: 'operator',
         params,
+        risk: 'data-loss',
+        preview: async ({ params: { topic } }) => lossOf('data-loss', `the retained message of '${(await find(topic)).topic}' is deleted`),
       },
       async ({ params: { topic } }) => {
         await find(topic)
@@ -98,8 +101,10 @@ const bulkDeleteRoute = (meta: RetainedMeta, messages: MessageClient, clock: Clo
         ),
         ...BULK_QUERY,
       }),
-      reply: BULK_REPORT,
+      reply: BULK_REPORT.extend({ effects: EFFECTS }),
       failures: [ERROR_CODES.quotaExceeded],
+      risk: 'data-loss',
+      preview: 'handler',
     },
     async (request) => {
       const operation = new BulkOperation(request)
@@ -111,7 +116,9 @@ const bulkDeleteRoute = (meta: RetainedMeta, messages: MessageClient, clock: Clo
         await operation.apply(topics, String, (topic) => messages.publish(removalOf(topic)))
         after = topics.at(-1)
       } while (after !== undefined)
-      return operation.report()
+      const report = operation.report()
+      const message = `the retained messages that match '${request.query.topic}' are deleted`
+      return { ...report, effects: lossOf('data-loss', message, { messages: report.count }) }
     },
   )
 

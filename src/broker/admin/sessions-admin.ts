@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes about sessions, including offline ones.
+
 import { z } from 'zod'
 import { LoopShare } from '#base/async/loop-share'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
+import type { Effect } from '#contract/change/effect'
 import type { LogBacklog, SessionDetail, SessionDirectory } from '#contract/client/directory/session-directory'
+import { lossOf, type PreviewContext } from '#contract/http/preview'
 import { type ApiRoute, FLAG_PARAM, PAGE_QUERY, pageOf, TIME, tenantRoute, withField } from '#contract/http/route'
 import { EXPIRY_NEVER, type Session } from '#contract/record/session'
 import { MESSAGE, showAll } from './messages-admin.ts'
@@ -90,7 +93,15 @@ export function sessionRoutes(sessions: SessionDirectory, clock: Clock): readonl
       },
     ),
     tenantRoute(
-      { ...common, method: 'delete', path: '/sessions/{clientId}', summary: 'Delete a session and its backlog', role: 'operator' },
+      {
+        ...common,
+        method: 'delete',
+        path: '/sessions/{clientId}',
+        summary: 'Delete a session and its backlog',
+        role: 'operator',
+        risk: 'data-loss',
+        preview: ({ params, estimate }) => previewEnd(sessions, params.clientId, estimate),
+      },
       async ({ params: { clientId } }) => {
         if (!(await sessions.end(clientId))) throw noSession(clientId)
       },
@@ -98,6 +109,16 @@ export function sessionRoutes(sessions: SessionDirectory, clock: Clock): readonl
     backlogsRoute(sessions, clock),
     queuedRoute(sessions, new LoopShare(clock)),
   ]
+}
+
+async function previewEnd(sessions: SessionDirectory, clientId: string, estimate: PreviewContext['estimate']): Promise<readonly Effect[]> {
+  const message = `client '${clientId}' loses the messages that its session has not received`
+  const detail = await estimate(sessions.find(clientId).then((found) => found ?? null))
+  if (detail === null) throw noSession(clientId)
+  if (detail === undefined) return lossOf('backlog-loss', message)
+  const { waiting, inFlight } = detailOf(detail)
+  const queued = waiting.isMore ? waiting.estimate : waiting.messages
+  return lossOf('backlog-loss', message, queued === undefined ? undefined : { messages: queued + inFlight })
 }
 
 const backlogsRoute = (sessions: SessionDirectory, clock: Clock): ApiRoute =>

@@ -81,6 +81,7 @@ export function connectionRoutes(directory: ConnectionDirectory, protocols: read
         tag: 'Clients',
         summary: 'Close a connection; only a ban keeps the client from reconnecting',
         role: 'operator',
+        risk: 'none',
       },
       ({ params }) => directory.close(params.id),
     ),

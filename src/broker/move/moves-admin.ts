@@ -23,7 +23,7 @@ export function moveRoutes(moves: Moves): readonly ApiRoute[] {
       moveJson(await moves.find(id)),
     ),
     tenantRoute(
-      { ...one, method: 'delete', summary: 'Cancel a move; what it has moved stays moved', role: 'operator' },
+      { ...one, method: 'delete', summary: 'Cancel a move; what it has moved stays moved', role: 'operator', risk: 'none' },
       async ({ params: { id } }) => moveJson(await moves.find(id, true)),
     ),
   ]

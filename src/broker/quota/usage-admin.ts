@@ -60,7 +60,13 @@ const USAGE = z
   })
   .meta({ id: 'TenantUsage' })
 
-export function usageRoute({ tenants, nodes, instanceOf, logSizes }: UsageDeps): ApiRoute {
+export interface TenantUsage {
+  readonly route: ApiRoute
+  /** What counts towards `stored_bytes`, on the nodes that respond. */
+  readonly storedBytes: (id: TenantId) => Promise<number>
+}
+
+export function tenantUsage({ tenants, nodes, instanceOf, logSizes }: UsageDeps): TenantUsage {
   const query = nodes.share('tenantUsage', {
     of: async (id: TenantId): Promise<NodeUsage> => {
       const logs = logSizes().get(id) ?? []
@@ -70,7 +76,7 @@ export function usageRoute({ tenants, nodes, instanceOf, logSizes }: UsageDeps):
       return { logs, instance: { local: quota.localUse(), stored: quota.storedUse(), refusals: quota.refusals, alarms: alarms.raised } }
     },
   })
-  return route(
+  const show = route(
     {
       method: 'get',
       path: '/tenants/{name}/usage',
@@ -102,6 +108,7 @@ export function usageRoute({ tenants, nodes, instanceOf, logSizes }: UsageDeps):
       return { name, state: tenant.state, quotas: quotasOf(tenant, usages), alarms: distinct, missing: [...missing] }
     },
   )
+  return { route: show, storedBytes: async (id) => storedBytesOf((await query.all('of', [id])).answers.map(({ value }) => value)).all }
 }
 
 function quotasOf({ isUsed, settings }: Tenant, usages: readonly NodeUsage[]) {

@@ -182,6 +182,12 @@ export class SchemaRegistry {
 
   /** Deletes versions of a subject. Those that are not erased can still be found by their ids. Rejects with conflict while another version refers to one, and notPermitted. */
   async remove(name: string, versions: readonly SchemaVersion[], how: 'delete' | 'erase'): Promise<void> {
+    this.demandRemovable(name, versions, how)
+    for (const version of versions) await this.versions[how](version)
+    if (!this.#subjects.has(name)) await Promise.all([this.compatibility.remove(name), this.mode.remove(name)])
+  }
+
+  demandRemovable(name: string, versions: readonly SchemaVersion[], how: 'delete' | 'erase'): void {
     this.demandWritable(name)
     const leaving = new Set(versions.map(({ serial }) => serial))
     const referrer = this.versions
@@ -189,8 +195,6 @@ export class SchemaRegistry {
       .find(({ serial, isDeleted }) => !leaving.has(serial) && (how === 'erase' || !isDeleted))
     if (referrer !== undefined)
       throw new PlatformError(ERROR_CODES.conflict, `version ${referrer.version} of '${referrer.subject}' refers to '${name}'`)
-    for (const version of versions) await this.versions[how](version)
-    if (!this.#subjects.has(name)) await Promise.all([this.compatibility.remove(name), this.mode.remove(name)])
   }
 
   /** Throws notPermitted when the mode of the subject allows no changes. */

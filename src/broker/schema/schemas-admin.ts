@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes about the schemas of payloads. Administrators create them.
+
 import { z } from 'zod'
 import type { LoopShare } from '#base/async/loop-share'
 import { ON_INVALIDS, SCHEMA_NAME } from '#base/config/section/payload-schema'
@@ -7,6 +8,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { decodePayload, PAYLOAD_INPUT } from '#contract/http/payload-input'
+import { lossOf } from '#contract/http/preview'
 import { type ApiRoute, COUNT_PARAM, firstOf, LIMIT_QUERY, listOf, TIME, tenantRoute, withField } from '#contract/http/route'
 import { SCHEMA_TYPES } from '#schema'
 import type { SchemaGuards } from './schema-guards.ts'
@@ -116,6 +118,7 @@ function changeRoutes(registry: SchemaRegistry): readonly ApiRoute[] {
           .meta({ examples: [{ type: 'json', schema: '{"type": "object", "required": ["temp"]}' }] }),
         reply: ADDED,
         failures: [ERROR_CODES.conflict, ERROR_CODES.quotaExceeded],
+        risk: 'none',
       },
       async ({ params: { name }, body: { type, schema } }) =>
         shownOf(await withField('body.schema', () => registry.add(name, { type, schema, references: [] }))),
@@ -128,6 +131,7 @@ function changeRoutes(registry: SchemaRegistry): readonly ApiRoute[] {
         summary: 'Say what new versions of a schema must fit',
         body: z.strictObject({ compatibility: COMPATIBILITY }),
         failures: [ERROR_CODES.notFound],
+        risk: 'none',
       },
       async ({ params: { name }, body: { compatibility } }) => {
         subjectOf(registry, name)
@@ -139,6 +143,22 @@ function changeRoutes(registry: SchemaRegistry): readonly ApiRoute[] {
 }
 
 function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly ApiRoute[] {
+  const allVersions = (name: string): readonly SchemaVersion[] => {
+    guards.demandUnused(name)
+    const versions = registry.versions.bySubject.get(name)
+    if (versions === undefined) throw unknown(name)
+    return versions
+  }
+  const oneVersion = (name: string, version: number): readonly SchemaVersion[] => {
+    if (subjectOf(registry, name).versions.length === 1) guards.demandUnused(name)
+    const found = subjectOf(registry, name).versions.find((one) => one.version === version)
+    if (found === undefined) throw new PlatformError(ERROR_CODES.notFound, `the schema '${name}' has no version ${version}`)
+    return [found]
+  }
+  const preview = async (name: string, versions: readonly SchemaVersion[], which: string) => {
+    registry.demandRemovable(name, versions, 'erase')
+    return lossOf('data-loss', `${which} of schema '${name}' is erased, and can no longer be used to decode stored messages`)
+  }
   return [
     tenantRoute(
       {
@@ -147,13 +167,10 @@ function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly 
         path: '/schemas/{name}',
         summary: 'Delete a schema that no topics have',
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
+        risk: 'data-loss',
+        preview: ({ params: { name } }) => preview(name, allVersions(name), 'every version'),
       },
-      async ({ params: { name } }) => {
-        guards.demandUnused(name)
-        const versions = registry.versions.bySubject.get(name)
-        if (versions === undefined) throw unknown(name)
-        await registry.remove(name, versions, 'erase')
-      },
+      ({ params: { name } }) => registry.remove(name, allVersions(name), 'erase'),
     ),
     tenantRoute(
       {
@@ -163,13 +180,10 @@ function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly 
         summary: 'Delete a version of a schema: payloads are no longer validated against it',
         params: z.object({ name: NAME, version: COUNT_PARAM }),
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
+        risk: 'data-loss',
+        preview: ({ params: { name, version } }) => preview(name, oneVersion(name, version), `version ${version}`),
       },
-      async ({ params: { name, version } }) => {
-        if (subjectOf(registry, name).versions.length === 1) guards.demandUnused(name)
-        const found = subjectOf(registry, name).versions.find((one) => one.version === version)
-        if (found === undefined) throw new PlatformError(ERROR_CODES.notFound, `the schema '${name}' has no version ${version}`)
-        await registry.remove(name, [found], 'erase')
-      },
+      ({ params: { name, version } }) => registry.remove(name, oneVersion(name, version), 'erase'),
     ),
   ]
 }
@@ -187,6 +201,7 @@ const checkRoute = (registry: SchemaRegistry, share: LoopShare): ApiRoute =>
       verbatimMember: 'payload',
       reply: z.object({ fits: z.boolean(), problem: z.string().optional() }),
       failures: [ERROR_CODES.notFound],
+      risk: 'none',
     },
     async ({ params: { name }, body }) => {
       const bytes = await decodePayload(body, share)

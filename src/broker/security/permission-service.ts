@@ -47,9 +47,24 @@ export class PermissionService {
     return this.list({ vhost, user })[0]
   }
 
+  /** Throws if the user cannot be given these patterns. */
+  check(user: string, patterns: Readonly<Record<string, string>>): void {
+    checkPatterns(patterns)
+    const userName = userNameOf(user)
+    const reading = readUser({ userName, password: 'unused' })
+    if (reading.kind === 'refused') throw new RequestProblem(reading.problems.map(({ text }) => ({ field: 'user', message: text })))
+    // Their last rule denies everything, so a new permission would have no effect.
+    const rules = this.#managed.importedRules().get(userName)
+    if (rules !== undefined)
+      throw new PlatformError(
+        ERROR_CODES.conflict,
+        `an earlier version imported the permissions of '${userName}' as ACL rules; import the definitions again to convert them, or delete the rules ${rules.join(', ')}`,
+      )
+  }
+
   /** Returns whether the permission is new. Rejects with RequestProblem if a pattern is unsupported. */
   async put(vhost: string, user: string, { configure, write, read }: Omit<VhostPermission, 'vhost'>): Promise<boolean> {
-    checkPatterns({ configure, write, read })
+    this.check(user, { configure, write, read })
     const before = await this.#extend(user, (record) => ({
       ...record,
       permissions: [...record.permissions.filter((one) => one.vhost !== vhost), { vhost, configure, write, read }],
@@ -65,7 +80,7 @@ export class PermissionService {
   }
 
   async putTopic(vhost: string, user: string, { exchange, write, read }: Omit<TopicPermission, 'vhost'>): Promise<void> {
-    checkPatterns({ write, read })
+    this.check(user, { write, read })
     await this.#extend(user, (record) => ({
       ...record,
       topicPermissions: [...record.topicPermissions.filter(isOtherThan(vhost, exchange)), { vhost, exchange, write, read }],
@@ -129,15 +144,6 @@ export class PermissionService {
 
   async #extend(user: string, change: (record: PermissionRecord) => PermissionRecord): Promise<PermissionRecord | undefined> {
     const userName = userNameOf(user)
-    const reading = readUser({ userName, password: 'unused' })
-    if (reading.kind === 'refused') throw new RequestProblem(reading.problems.map(({ text }) => ({ field: 'user', message: text })))
-    // Their last rule denies everything, so a new permission would have no effect.
-    const rules = this.#managed.importedRules().get(userName)
-    if (rules !== undefined)
-      throw new PlatformError(
-        ERROR_CODES.conflict,
-        `an earlier version imported the permissions of '${userName}' as ACL rules; import the definitions again to convert them, or delete the rules ${rules.join(', ')}`,
-      )
     return await this.#change(userName, (record) => change(record ?? emptyRecord(userName)))
   }
 }

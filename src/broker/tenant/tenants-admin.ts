@@ -6,9 +6,11 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { TENANT_NAME, TENANT_NAME_EXPECTED } from '#base/tenant-name'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import type { Tenant } from '#contract/client/tenant-directory'
-import { type ApiRoute, JSON_VALUE, PAGE_QUERY, pageOf, route, TIME, withField } from '#contract/http/route'
-import { changeSettings, tableOfSettings } from './tenant-settings.ts'
+import type { Tenant, TenantSettings } from '#contract/client/tenant-directory'
+import { lossOf, widening } from '#contract/http/preview'
+import { type ApiRoute, JSON_VALUE, PAGE_QUERY, pageOf, RequestProblem, route, TIME } from '#contract/http/route'
+import { settingsEffects } from './tenant-effects.ts'
+import { changeSettings, type SettingsTable, tableOfSettings } from './tenant-settings.ts'
 import { noSuchTenant, type TenantTable } from './tenant-table.ts'
 
 export interface TenantsAdminDeps {
@@ -17,6 +19,7 @@ export interface TenantsAdminDeps {
   readonly conflictOf: (name: string) => string | undefined
   /** Whether this node's configuration file defines the tenant. */
   readonly isInFile: (name: string) => boolean
+  readonly storedBytes: (id: Tenant['id']) => Promise<number>
 }
 
 const SETTINGS = z
@@ -42,7 +45,13 @@ const ONE = {
   failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
 } as const
 
-export const tenantRoutes = (deps: TenantsAdminDeps): readonly ApiRoute[] => [...readRoutes(deps), ...changeRoutes(deps)]
+export const tenantRoutes = (deps: TenantsAdminDeps): readonly ApiRoute[] => [
+  ...readRoutes(deps),
+  setRoute(deps, 'put', 'Create a tenant, or replace its settings'),
+  setRoute(deps, 'patch', 'Create a tenant, or change some of its settings; null removes one'),
+  ...suspendRoutes(deps),
+  deleteRoute(deps),
+]
 
 const readRoutes = ({ table }: TenantsAdminDeps): readonly ApiRoute[] => [
   route(
@@ -73,48 +82,90 @@ const readRoutes = ({ table }: TenantsAdminDeps): readonly ApiRoute[] => [
   ),
 ]
 
-function changeRoutes({ table, conflictOf, isInFile }: TenantsAdminDeps): readonly ApiRoute[] {
-  const refuseIfInFile = (name: string): void => {
-    if (isInFile(name)) throw new PlatformError(ERROR_CODES.conflict, `the tenant '${name}' is defined in the configuration file`)
+function setRoute(deps: TenantsAdminDeps, method: 'put' | 'patch', summary: string): ApiRoute {
+  const { table, conflictOf, storedBytes } = deps
+  const settingsAfter = (name: string, current: TenantSettings | undefined, changes: SettingsTable): TenantSettings => {
+    refuseIfInFile(deps, name)
+    const conflict = current === undefined ? conflictOf(name) : undefined
+    if (conflict !== undefined) throw new PlatformError(ERROR_CODES.conflict, conflict)
+    return changeSettings(name, (method === 'patch' && current) || {}, changes)
   }
-  const set = (method: 'put' | 'patch', summary: string): ApiRoute =>
-    route(
-      { ...ONE, method, summary, body: z.strictObject({ settings: SETTINGS.default({}) }), reply: TENANT },
-      async ({ params: { name }, body }) => {
-        refuseIfInFile(name)
-        const tenant = await table.set(name, (current) => {
-          const conflict = current === undefined ? conflictOf(name) : undefined
-          if (conflict !== undefined) throw new PlatformError(ERROR_CODES.conflict, conflict)
-          return changeSettings(name, (method === 'patch' && current) || {}, body.settings)
-        })
-        return toReply(tenant)
+  return route(
+    {
+      ...ONE,
+      method,
+      summary,
+      body: z.strictObject({ settings: SETTINGS.default({}) }),
+      reply: TENANT,
+      risk: 'both',
+      preview: ({ params: { name }, body, estimate }) => {
+        const tenant = table.named(name)
+        const after = settingsAfter(name, tenant?.settings, body.settings)
+        return settingsEffects(name, tenant?.settings, after, async () => tenant && (await estimate(storedBytes(tenant.id))))
       },
-    )
-  const suspend = (method: 'put' | 'delete', summary: string): ApiRoute =>
-    route({ ...ONE, method, path: '/tenants/{name}/suspend', summary, reply: TENANT }, async ({ params: { name } }) =>
-      toReply(await table.setSuspended(name, method === 'put')),
-    )
+    },
+    async ({ params: { name }, body }) => toReply(await table.set(name, (current) => settingsAfter(name, current, body.settings))),
+  )
+}
+
+function suspendRoutes({ table }: TenantsAdminDeps): readonly ApiRoute[] {
+  const common = { ...ONE, path: '/tenants/{name}/suspend', reply: TENANT }
   return [
-    set('put', 'Create a tenant, or replace its settings'),
-    set('patch', 'Create a tenant, or change some of its settings; null removes one'),
-    suspend('put', 'Suspend a tenant: disconnect its clients, and pause its connectors and timers'),
-    suspend('delete', 'Resume a suspended tenant'),
+    route(
+      { ...common, method: 'put', summary: 'Suspend a tenant: disconnect its clients, and pause its connectors and timers', risk: 'none' },
+      async ({ params: { name } }) => toReply(await table.setSuspended(name, true)),
+    ),
     route(
       {
-        ...ONE,
+        ...common,
         method: 'delete',
-        summary: 'Delete a tenant with all its data; it is listed as `deleting` until that is erased',
-        query: z.object({ confirm: z.string().describe("The tenant's name again.") }),
+        summary: 'Resume a suspended tenant',
+        risk: 'access',
+        preview: async ({ params: { name } }) =>
+          tenantNamed(table, name).state === 'suspended' ? widening(`the clients of tenant '${name}' may connect again`) : [],
       },
-      async ({ params: { name }, query: { confirm } }) => {
-        await withField('query.confirm', async () => {
-          if (confirm !== name) throw new PlatformError(ERROR_CODES.invalid, `expected the name of the tenant, '${name}'`)
-        })
-        refuseIfInFile(name)
-        await table.beginDeletion(name)
-      },
+      async ({ params: { name } }) => toReply(await table.setSuspended(name, false)),
     ),
   ]
+}
+
+function deleteRoute(deps: TenantsAdminDeps): ApiRoute {
+  const check = (name: string, confirm: string): void => {
+    if (confirm !== name) throw new RequestProblem([{ field: 'query.confirm', message: `expected the name of the tenant, '${name}'` }])
+    refuseIfInFile(deps, name)
+  }
+  return route(
+    {
+      ...ONE,
+      method: 'delete',
+      summary: 'Delete a tenant with all its data; it is listed as `deleting` until that is erased',
+      query: z.object({ confirm: z.string().describe("The tenant's name again.") }),
+      risk: 'data-loss',
+      preview: async ({ params: { name }, query, estimate }) => {
+        check(name, query.confirm)
+        const bytes = await estimate(deps.storedBytes(tenantNamed(deps.table, name).id))
+        return lossOf(
+          'data-loss',
+          `all messages, sessions, users and settings of tenant '${name}' are erased`,
+          bytes ? { bytes } : undefined,
+        )
+      },
+    },
+    async ({ params: { name }, query }) => {
+      check(name, query.confirm)
+      await deps.table.beginDeletion(name)
+    },
+  )
+}
+
+function refuseIfInFile({ isInFile }: TenantsAdminDeps, name: string): void {
+  if (isInFile(name)) throw new PlatformError(ERROR_CODES.conflict, `the tenant '${name}' is defined in the configuration file`)
+}
+
+function tenantNamed(table: TenantTable, name: string): Tenant {
+  const tenant = table.named(name)
+  if (tenant === undefined) throw noSuchTenant(name)
+  return tenant
 }
 
 /** A deleted tenant may share its name with a new one. */

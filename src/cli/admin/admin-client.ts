@@ -40,6 +40,7 @@ export interface Call {
   readonly query: Readonly<Record<string, unknown>>
   /** A string is sent as it is. */
   readonly body: Readonly<Record<string, unknown>> | string | undefined
+  readonly idleTimeoutMs?: number
   /** Receives each event of a streaming response. */
   readonly onEvent?: (event: unknown) => void
 }
@@ -68,6 +69,7 @@ export async function callAdmin(shell: Pick<Shell, 'send'>, target: Target, comm
     },
     body: typeof call.body === 'object' ? JSON.stringify(call.body) : call.body,
     ...((typeof call.body === 'string' || command.shows === 'bulk') && { idleTimeoutMs: LONG_TIMEOUT_MS }),
+    ...(call.idleTimeoutMs !== undefined && { idleTimeoutMs: call.idleTimeoutMs }),
     ...(readEvents && {
       onEvents: (text) => {
         isStreaming = true
@@ -101,11 +103,13 @@ function explain(target: Target, command: Command, status: number, { code = '', 
   if (status === 401 && !isLogin) return failed(target.advice, code)
   if (status === 400 && target.tenant !== undefined && errors.some(({ field, message }) => field === 'query' && /\btenant\b/.test(message)))
     return { kind: 'failed', problem: `ctl ${command.words} does not act inside a tenant: leave --tenant out`, isUsage: true, code }
+  if (errors.some(({ field, message }) => field === 'query' && /\bdryRun\b/.test(message)))
+    return failed(`the node at ${target.url} runs an older version, which has no dry run of this command; nothing was changed`, code)
   if (status === 400 && errors.length > 0) {
     const each = errors.map(({ field, message }) => `${nameOf(command, field)}: ${printable(message)}`)
     return { kind: 'failed', problem: each.join('\n'), isUsage: true, code }
   }
-  if (status === 404 && detail.includes('/api/docs'))
+  if (status === 405 || (status === 404 && detail.includes('/api/docs')))
     return failed(`the node at ${target.url} does not support this command: it runs a different version`, code)
   const choice = detail.indexOf(': send the request again with "allowAnonymous"')
   if (choice !== -1) return failed(`${printable(detail.slice(0, choice))}: ${ANONYMOUS_CHOICE}`, code)

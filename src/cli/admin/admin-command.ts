@@ -8,6 +8,7 @@ import type { Clock } from '#base/port/clock'
 import type { AdminRequest } from '#base/port/http'
 import { toPathSegment } from '#base/text/path-segment'
 import type { Aggregate } from '#contract/client/search-client'
+import { dryRunText } from '../text/effect-text.ts'
 import { printable, printableJson } from '../text/terminal-text.ts'
 import { recordText } from '../text/value-text.ts'
 import { type ApiResult, type Call, callAdmin, type Target } from './admin-client.ts'
@@ -18,6 +19,7 @@ import { helpText } from './help.ts'
 import { eventText, ListOutput } from './list-output.ts'
 import { FIRST_OPERATOR, findTarget, findUrl, type LoginResult, logIn, logOut, saveLogin } from './login.ts'
 import { followMove, type MoveReply, shortfallOf } from './move-progress.ts'
+import { callWithEffects, effectsIn, withoutEffects } from './preview.ts'
 import { SeriesMerger, type SeriesRow } from './series-merger.ts'
 import type { Shell } from './shell.ts'
 import { countText, followSplit } from './split-progress.ts'
@@ -96,6 +98,7 @@ async function readFiles(shell: Shell, { operands }: Command, values: Map<string
 }
 
 async function executeOnce(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {
+  if (common.isDryRun) return showDryRun(shell, target, command, values, common)
   if (command.shows === 'pages') return showPages(shell, target, command, values, common)
   if (command.shows === 'series') return showSeries(shell, target, command, values, common)
   if (command.shows === 'move') return showMove(shell, target, command, values, common)
@@ -103,14 +106,27 @@ async function executeOnce(shell: Shell, target: Target, command: Command, value
   if (command.shows === 'erasure') return showErasure(shell, target, command, values, common)
   const isStream = command.shows === 'events'
   const onEvent = (event: unknown): void => shell.out(`${common.isJson ? printableJson(event) : eventText(command, event, shell)}\n`)
-  const saving = { send: (request: AdminRequest) => shell.saveBackup(request, String(values.get('local.file'))) }
+  const saving = { ...shell, send: (request: AdminRequest) => shell.saveBackup(request, String(values.get('local.file'))) }
   const sender = command.shows === 'backup' ? saving : shell
-  const result = await callAdmin(sender, target, command, { ...callOf(command, values), ...(isStream && { onEvent }) })
+  const result = await callWithEffects(
+    sender,
+    target,
+    command,
+    { ...callOf(command, values), ...(isStream && { onEvent }) },
+    common.isConfirmed,
+  )
   if (result.kind === 'failed') return fail(shell, result)
   const isIncomplete = warnMissingNodes(shell, result.reply)
   if (isStream) shell.err('the node has ended the stream\n')
   else showReply(shell, command, values, result.reply, common.isJson)
   return isIncomplete && command.shows === 'bulk' ? 1 : 0
+}
+
+async function showDryRun(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {
+  const result = await callAdmin(shell, target, command, callOf(command, new Map(values).set('query.dryRun', true)))
+  if (result.kind === 'failed') return fail(shell, result)
+  shell.out(common.isJson ? `${printableJson(result.reply)}\n` : dryRunText(effectsIn(result.reply)))
+  return 0
 }
 
 function showReply(shell: Shell, command: Command, values: Values, reply: unknown, isJson: boolean): void {
@@ -124,14 +140,19 @@ function showReply(shell: Shell, command: Command, values: Values, reply: unknow
     output.add(data)
     output.end()
   } else if (isJson || shows === 'json') shell.out(`${printableJson(reply ?? { done: true })}\n`)
-  else if (shows === 'one' || shows === 'backup') shell.out(recordText(reply, shell.clock.realtime()))
+  else if (shows === 'one' || shows === 'backup') shell.out(recordText(withoutEffects(reply), shell.clock.realtime()))
   else if (shows === 'usage') showUsage(shell, command, reply as UsageReply)
   else if (shows === 'bulk') shell.out(bulkText(command, reply as BulkReport))
   else shell.out(`${doneText(command, values)}\n`)
 }
 
 async function showMove(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {
-  const result = await followMove(shell, target, command, await callAdmin(shell, target, command, callOf(command, values)))
+  const result = await followMove(
+    shell,
+    target,
+    command,
+    await callWithEffects(shell, target, command, callOf(command, values), common.isConfirmed),
+  )
   if (result.kind === 'failed') return fail(shell, result)
   const move = result.reply as MoveReply
   shell.out(common.isJson ? `${printableJson(move)}\n` : `${move.moved} of ${move.total} moved\n`)

@@ -16,6 +16,9 @@ export interface CommonOptions {
   readonly url: string | undefined
   readonly tenant: string | undefined
   readonly isJson: boolean
+  /** Only show the effects. False for a command that has a --dry-run option of its own. */
+  readonly isDryRun: boolean
+  readonly isConfirmed: boolean
   /** The refresh interval; undefined to run once. */
   readonly watchSeconds: number | undefined
   /** Maximum number of list entries: undefined for the default, Infinity for all. */
@@ -52,16 +55,26 @@ const LIST_OPTIONS: readonly Option[] = [
   option('limit NUMBER', 'limit', 'Maximum number of entries (default 100)', 'number'),
   option('all', 'all', 'Show all entries'),
 ]
+const DRY_RUN_OPTION = option('dry-run', 'dryRun', 'Show what would be lost or opened, and change nothing')
+const YES_OPTION = option('yes', 'yes', 'Never ask for confirmation')
 const WATCH_SECONDS = 2
 const WATCH_OPTION: Option = {
   ...option('watch', 'watch', `Refresh every ${WATCH_SECONDS} seconds; --watch SECONDS sets the interval`),
   arity: ([next = '']) => (/^\d+(\.\d+)?$/.test(next) ? 1 : 0),
 }
-const OPTIONS_BEFORE_NOUN = [...COMMON_OPTIONS, ...LIST_OPTIONS, WATCH_OPTION, ...CLUSTER_OPTIONS]
+const OPTIONS_BEFORE_NOUN = [...COMMON_OPTIONS, ...LIST_OPTIONS, WATCH_OPTION, YES_OPTION, ...CLUSTER_OPTIONS]
 
-export function optionsOf({ call, shows, options }: Command): readonly Option[] {
+export function optionsOf({ call, shows, options, preview }: Command): readonly Option[] {
   const isRepeatable = call.startsWith('GET') && shows !== 'events'
-  return [...options, ...(shows === 'pages' ? LIST_OPTIONS : []), ...(isRepeatable ? [WATCH_OPTION] : []), ...COMMON_OPTIONS]
+  const hasOwnDryRun = options.some(({ names }) => names.includes('--dry-run'))
+  const previewOptions = preview === undefined ? [] : hasOwnDryRun ? [YES_OPTION] : [DRY_RUN_OPTION, YES_OPTION]
+  return [
+    ...options,
+    ...previewOptions,
+    ...(shows === 'pages' ? LIST_OPTIONS : []),
+    ...(isRepeatable ? [WATCH_OPTION] : []),
+    ...COMMON_OPTIONS,
+  ]
 }
 
 /** Returns the first positional argument and all other arguments. */
@@ -129,6 +142,8 @@ function parseCommand(command: Command, words: readonly string[]): CommandLine {
       url: args.text('url'),
       tenant: args.text('tenant'),
       isJson: args.text('output') === 'json',
+      isDryRun: args.has('dryRun'),
+      isConfirmed: args.has('yes'),
       watchSeconds: args.has('watch') ? seconds : undefined,
       limit: args.has('all') ? Number.POSITIVE_INFINITY : args.number('limit'),
     },

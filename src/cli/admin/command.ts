@@ -75,6 +75,8 @@ export interface Command {
   readonly isEndless: boolean
   /** The verb may be omitted: an unknown word after the noun is this command's operand. */
   readonly isImplied?: boolean
+  /** Set if the route can lose data or widen access. The command 'warns' of the effects, or on a terminal 'asks' before it acts. */
+  readonly preview?: 'warns' | 'asks'
 }
 
 /** The key of a file operand whose content is the whole request body. */
@@ -86,6 +88,9 @@ export function command(words: string, call: string, text: string, details: Comm
   const shows = details.shows ?? (details.columns !== undefined ? 'list' : details.done !== undefined ? 'nothing' : 'one')
   return { words, call, text, operands: [], options: [], secrets: [], columns: [], done: '', isEndless: false, ...details, shows }
 }
+
+/** A command whose route can lose data or widen access. It gets --dry-run and --yes. */
+export const riskyCommand: typeof command = (words, call, text, details) => command(words, call, text, { preview: 'warns', ...details })
 
 export const operand = (name: string, key: string, help: string, type: ValueType = 'text'): Operand => ({
   name,

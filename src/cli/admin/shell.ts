@@ -31,6 +31,8 @@ export interface Shell {
   writeLogins(text: string): Promise<void>
   /** Prompts without echo, or reads the next line of piped input. Returns undefined for empty input. */
   promptSecret(prompt: string, isNew: boolean): Promise<string | undefined>
+  /** Asks a yes-or-no question. Undefined without a terminal. */
+  readonly confirm?: ((question: string) => Promise<boolean>) | undefined
   /** Exits the process if the configuration is invalid. */
   configured(file: string | undefined, settings: readonly string[]): Promise<ConfiguredNode>
 }

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Deletes a tenant and follows its erasure. The cluster carries that out, so interrupting the command does not cancel it.
+
 import { sleep } from '#base/async/sleep'
 import { ERROR_CODES } from '#base/error-code'
 import { type ApiResult, type Call, callAdmin, isTransient, type Target } from './admin-client.ts'
 import type { Command } from './command.ts'
+import { callWithEffects } from './preview.ts'
 import type { Shell } from './shell.ts'
 
 interface TenantReply {
@@ -31,7 +33,7 @@ export async function deleteTenant(shell: Shell, target: Target, command: Comman
   }
   const before = await read(call.path)
   if (before.kind === 'failed') return before
-  const deleted = await callAdmin(shell, target, command, call)
+  const deleted = await callWithEffects(shell, target, command, call, true)
   if (deleted.kind === 'failed') return deleted
   const { name, id } = before.reply as TenantReply
   shell.err(`erasing; that continues if you interrupt this command; ${ADVICE}\n`)

@@ -14,7 +14,7 @@ export type ClusterOperation =
   /** Promotes all nodes in one membership change. */
   | { readonly action: 'promote'; readonly nodes: readonly NodeId[] }
   /** `losesMessages` allows discarding logs that have no quorum without the node. */
-  | { readonly action: 'remove' | 'rejoin'; readonly node: NodeId; readonly losesMessages?: true }
+  | { readonly action: 'remove' | 'rejoin'; readonly node: NodeId; readonly losesMessages?: true; readonly dryRun?: true }
   /** `isUndone` returns a drained node to service. */
   | { readonly action: 'drain'; readonly node: NodeId; readonly isUndone?: true }
   /** Creates a join token for one new node. */
@@ -45,7 +45,7 @@ export const CTL_USAGE = `Usage: robustmq ctl cluster COMMAND [--config FILE] [-
   add NODE HOST:PORT            add a node started with join = true as a learner
   promote NODE...               promote learners to voters in one change, once they have caught up
   remove NODE [--lose-messages] remove a running or lost node from every group; --lose-messages discards the
-                                messages that only a lost node had (replicas = 1)
+                                messages that only a lost node had (replicas = 1); --dry-run only shows the effects
   rejoin NODE [--lose-messages] readmit a stopped node that lost its data, under the same id and configuration, and wait for it
   drain NODE [--undo]           move a node's log replicas and leaderships to other nodes, for removal or maintenance
   wait                          wait until every node is ready and has caught up, between the steps of a rolling restart
@@ -67,7 +67,7 @@ const REJOIN_TIMEOUT_MS = 600_000
 const NODE_ID = /^[1-9]\d{0,6}$/
 const NODE_ID_MAX = 65_535
 
-const FLAGS = ['json', 'lose-messages', 'undo']
+const FLAGS = ['json', 'lose-messages', 'undo', 'dry-run']
 
 export const CLUSTER_OPTIONS: readonly Option[] = [
   ...[
@@ -92,6 +92,7 @@ export function parseCtl(words: readonly string[]): CtlParseResult {
   if (negated !== undefined) return invalidUsage(`--${negated} takes no value`)
   const order = parseOperation(args)
   if (typeof order === 'string') return invalidUsage(order)
+  if (args.has('dry-run') && order.action !== 'remove') return invalidUsage('--dry-run only applies to remove')
   const via = viaOf(args.text('node'))
   if (via === 'invalid') return invalidUsage('--node takes the id of a node, or ID=HOST:PORT')
   const defaultMs = order.action === 'rejoin' ? REJOIN_TIMEOUT_MS : TIMEOUT_MS
@@ -136,7 +137,7 @@ function parseOperation(args: ParsedArgs): ClusterOperation | string {
     case 'remove':
     case 'rejoin':
       if (operands.length !== 1 || node === undefined) return `ctl cluster ${action} takes NODE`
-      return losesMessages ? { action, node, losesMessages } : { action, node }
+      return { action, node, ...(losesMessages && { losesMessages }), ...(args.has('dry-run') && { dryRun: true }) }
     case 'drain':
       if (operands.length !== 1 || node === undefined) return 'ctl cluster drain takes NODE'
       return isUndone ? { action, node, isUndone } : { action, node }

@@ -9,6 +9,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { hasAssignedId, isAssignedEngine, isBrokerNode } from '#base/node-kind'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
+import type { Effect } from '#contract/change/effect'
 import type { Rejoin, RejoinClient } from '#contract/client/cluster/rejoin-client'
 import { isPlaced, type MetaAdminClient } from '#contract/client/meta-admin-client'
 import {
@@ -23,6 +24,7 @@ import {
   unreadyNodes,
 } from './cluster-inspector.ts'
 import {
+  describeGroups,
   groupsStillWith,
   groupsWithout,
   groupsWithVoteOf,
@@ -36,6 +38,7 @@ import {
   underReplicatedGroups,
 } from './managed-groups.ts'
 import { rejoinObjection, remainingCatchUp } from './rejoin.ts'
+import { removalEffects } from './removal-effects.ts'
 
 export interface ChangeOptions {
   readonly timeoutMs: number
@@ -141,14 +144,13 @@ export class ClusterChange {
   }
 
   /** `losesMessages` allows discarding logs that have no quorum without the node. */
-  async remove(node: NodeId, losesMessages: boolean): Promise<string> {
+  async remove(node: NodeId, losesMessages: boolean, onEffect?: (effect: Effect) => void): Promise<string> {
     const before = await this.#pollLeaders()
-    const isStored = before.members.some((member) => member.node === node && member.address !== '')
-    if (!isStored && !before.groups.some((group) => isMember(group, node))) return `node ${node} is not a member: there is nothing to do`
-    const stuck = logsWithoutSuccessor(node, before)
-    if (stuck.length > 0)
-      throw refused(`no other engine can take the place of node ${node} in ${describeGroups(stuck)}: add an engine first`)
-    await this.#dropLostLogs(node, before, losesMessages)
+    if (!isKnownNode(node, before)) return `node ${node} is not a member: there is nothing to do`
+    requireSuccessors(node, before)
+    const lost = lostLogs(node, before, losesMessages)
+    for (const effect of removalEffects(node, before, lost)) onEffect?.(effect)
+    await this.#dropLogs(node, lost)
     await this.#demote(node)
     await this.#handOverVotes(node)
     await this.#leaveGroups(node)
@@ -157,6 +159,16 @@ export class ClusterChange {
     await this.#onAnyNode((admin) => admin.drain(node, false), node)
     await this.#onAnyNode((admin) => admin.removeAddress(node), node)
     return `node ${node} is no longer a member. Stop it if it still runs`
+  }
+
+  /** Changes nothing, and refuses what `remove` would. */
+  async previewRemoval(node: NodeId, losesMessages: boolean): Promise<readonly Effect[]> {
+    const status = await this.#pollLeaders()
+    if (!isKnownNode(node, status)) return []
+    requireSuccessors(node, status)
+    const lost = lostLogs(node, status, losesMessages)
+    for (const group of operatorGroups(status)) if (group.voters.includes(node)) this.#requireQuorumWithout(node, group, status)
+    return removalEffects(node, status, lost)
   }
 
   /** Readmits a member that lost its data: removes it from all groups, retires its disk, adds it as a learner, and restores its votes (D-051). */
@@ -172,7 +184,7 @@ export class ClusterChange {
     const before = await this.#pollLeaders()
     // A node that stopped halfway may have lost its new disk too, so it gets another generation.
     if (!runs || rejoin.phase === 'removing') {
-      await this.#dropLostLogs(node, before, losesMessages)
+      await this.#dropLogs(node, lostLogs(node, before, losesMessages))
       const wasVoter = (rejoin.phase !== 'done' && rejoin.wasVoter) || operatorGroups(before).some(({ voters }) => voters.includes(node))
       await this.#saveRejoin(node, { ...rejoin, wasVoter, phase: 'removing' })
       await this.#demote(node)
@@ -275,15 +287,7 @@ export class ClusterChange {
     )
   }
 
-  /** Discards the logs that can never have a quorum without the node, which is down. Throws unless `losesMessages` is set. */
-  async #dropLostLogs(node: NodeId, before: ClusterStatus, losesMessages: boolean): Promise<void> {
-    const lost = groupsWithVoteOf(node, before).filter((log) => isLog(log) && !hasQuorum(log, before))
-    const slow = before.nodes.find(({ node: other, state }) => state === 'slow' && lost.some(({ voters }) => voters.includes(other)))
-    if (slow !== undefined) throw refused(`node ${slow.node} is slow, not down, so its logs are not lost: try again, or stop it first`)
-    // A log with three or more voters regains its quorum when the others return, whatever became of this node.
-    const recoverable = lost.filter(({ voters }) => voters.length > 2 || isRunning(node, before))
-    if (recoverable.length > 0) throw absentVotersError(node, recoverable, before)
-    if (lost.length > 0 && !losesMessages) throw quorumLossError(node, lost)
+  async #dropLogs(node: NodeId, lost: readonly GroupSummary[]): Promise<void> {
     for (const { group } of lost) {
       await this.#onAnyNode((admin) => admin.dropLog(group), node)
       this.#options.onProgress(`group ${group}: discarded with its messages`)
@@ -482,6 +486,26 @@ export class ClusterChange {
   }
 }
 
+const isKnownNode = (node: NodeId, { members, groups }: ClusterStatus): boolean =>
+  members.some((member) => member.node === node && member.address !== '') || groups.some((group) => isMember(group, node))
+
+function requireSuccessors(node: NodeId, before: ClusterStatus): void {
+  const stuck = logsWithoutSuccessor(node, before)
+  if (stuck.length > 0) throw refused(`no other engine can take the place of node ${node} in ${describeGroups(stuck)}: add an engine first`)
+}
+
+/** The logs that can never have a quorum without the node, which is down. Throws if there are any, unless `losesMessages` is set. */
+function lostLogs(node: NodeId, before: ClusterStatus, losesMessages: boolean): readonly GroupSummary[] {
+  const lost = groupsWithVoteOf(node, before).filter((log) => isLog(log) && !hasQuorum(log, before))
+  const slow = before.nodes.find(({ node: other, state }) => state === 'slow' && lost.some(({ voters }) => voters.includes(other)))
+  if (slow !== undefined) throw refused(`node ${slow.node} is slow, not down, so its logs are not lost: try again, or stop it first`)
+  // A log with three or more voters regains its quorum when the others return, whatever became of this node.
+  const recoverable = lost.filter(({ voters }) => voters.length > 2 || isRunning(node, before))
+  if (recoverable.length > 0) throw absentVotersError(node, recoverable, before)
+  if (lost.length > 0 && !losesMessages) throw quorumLossError(node, lost)
+  return lost
+}
+
 /** Finds a member that is unreachable or has not applied `index`. Broker-only nodes are ignored. */
 function laggingMember({ group, voters, learners }: GroupSummary, { nodes }: ClusterStatus, index: number): NodeId | undefined {
   const applied = (member: NodeId): number =>
@@ -524,9 +548,6 @@ function absentVotersError(node: NodeId, logs: readonly GroupSummary[], status: 
   const needed = describeNodes(absent.length > 0 ? absent : [node])
   return refused(`there is no quorum in ${describeGroups(logs)}: start ${needed} first. If that data is gone, see robustmq recover`)
 }
-
-const describeGroups = (groups: readonly GroupSummary[]): string =>
-  groups.length === 1 ? `group ${groups[0]?.group}` : `${groups.length} groups, such as group ${groups[0]?.group}`
 
 const refused = (text: string): PlatformError => new PlatformError(ERROR_CODES.invalid, text)
 

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs one `robustmq ctl cluster` command. Results go to standard output, progress to standard error.
+
 import { must } from '#base/assert'
 import { isPlatformError } from '#base/error'
 import { hasAssignedId } from '#base/node-kind'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
+import { dryRunText, effectsText } from '../text/effect-text.ts'
 import type { ClusterOperation, CtlCommand } from './arguments.ts'
 import { ClusterChange } from './cluster-change.ts'
 import { type ClusterAccess, ClusterInspector, type ClusterStatus } from './cluster-inspector.ts'
@@ -42,7 +44,12 @@ export async function runCtl(
       return true
     }
     const change = new ClusterChange(inspector, access, clock, { timeoutMs, onProgress: (line) => err(`${line}\n`) })
-    const outcome = await execute(order, change)
+    if (order.action === 'remove' && order.dryRun) {
+      const effects = await change.previewRemoval(order.node, order.losesMessages === true)
+      out(isJson ? jsonLine({ ...order, effects }) : dryRunText(effects))
+      return true
+    }
+    const outcome = await execute(order, change, err)
     out(isJson ? jsonLine({ done: true, ...order, outcome }) : `${outcome}\n`)
     return true
   } catch (error) {
@@ -55,14 +62,14 @@ export async function runCtl(
 
 type ChangeOperation = Exclude<ClusterOperation, { readonly action: 'status' | 'token' }>
 
-function execute(order: ChangeOperation, change: ClusterChange): Promise<string> {
+function execute(order: ChangeOperation, change: ClusterChange, err: CtlOutput['err']): Promise<string> {
   switch (order.action) {
     case 'add':
       return change.add(order.node, order.address)
     case 'promote':
       return change.promote(order.nodes)
     case 'remove':
-      return change.remove(order.node, order.losesMessages === true)
+      return change.remove(order.node, order.losesMessages === true, (effect) => err(effectsText([effect])))
     case 'rejoin':
       return change.rejoin(order.node, order.losesMessages === true)
     case 'drain':

@@ -82,3 +82,6 @@ export function hasQuorum(log: GroupSummary, status: ClusterStatus): boolean {
   )
   return answering.length > log.voters.length / 2
 }
+
+export const describeGroups = (groups: readonly GroupSummary[]): string =>
+  groups.length === 1 ? `group ${groups[0]?.group}` : `${groups.length} groups, such as group ${groups[0]?.group}`

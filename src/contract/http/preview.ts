@@ -5,7 +5,7 @@ import { withTimeout } from '#base/async/deadline'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import { EFFECT_KINDS, type Effect } from '../change/effect.ts'
+import { EFFECT_KINDS, type Effect, type EffectKind } from '../change/effect.ts'
 
 /** Operators change things while a log is down, so a change waits only briefly for its own description. */
 const ESTIMATE_MS_MAX = { change: 250, dryRun: 1500 }
@@ -28,6 +28,12 @@ const EFFECT = z
 export const EFFECTS = z.array(EFFECT).readonly().describe('What the change does to stored data and to access.')
 
 export const DRY_RUN_REPLY = z.object({ dryRun: z.literal(true), effects: EFFECTS }).meta({ id: 'DryRun' })
+
+/** The effect of a request that discards or skips messages. There is none if the estimate found no message. */
+export const lossOf = (kind: EffectKind, message: string, estimate?: Effect['estimate']): readonly Effect[] =>
+  estimate?.messages === 0 ? [] : [{ kind, message, ...(estimate !== undefined && { estimate }) }]
+
+export const widening = (message: string): readonly Effect[] => [{ kind: 'access-widens', message }]
 
 export interface PreviewContext {
   readonly isDryRun: boolean

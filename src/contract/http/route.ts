@@ -114,8 +114,8 @@ export interface ApiRoute extends Description {
 /** 'GET /clients/{clientId}' */
 export const routeName = ({ method, path }: Pick<ApiRoute, 'method' | 'path'>): string => `${method.toUpperCase()} ${path}`
 
-export const isDryRun = ({ dryRun }: Pick<ApiRoute, 'dryRun'>, query: unknown): boolean =>
-  dryRun !== undefined && (query as Readonly<Record<string, unknown>>)['dryRun'] === 'true'
+/** Such a request changes nothing on any route: one without a dry run refuses the parameter. */
+export const isDryRun = (query: unknown): boolean => (query as Readonly<Record<string, unknown>>)['dryRun'] === 'true'
 
 /** A validation error in one field, such as 'body.qos' or 'query.limit'. */
 export interface FieldProblem {
@@ -192,7 +192,7 @@ export function route<
   const handleWithEffects = async (raw: RawRequest): Promise<unknown> => {
     const request = check(extended, raw)
     const describe = async (context: PreviewContext) => await preview({ ...request, ...context })
-    if (isDryRun({ dryRun }, raw.query)) {
+    if (isDryRun(raw.query)) {
       const effects = await effectsOfDryRun(raw.clock, describe)
       return { ...(dryRun === 'reply' ? ((await handle(request)) as object) : { dryRun: true }), effects }
     }
@@ -304,7 +304,7 @@ export const COUNT_PARAM = z
 /** A boolean query parameter. */
 export const FLAG_PARAM = z.enum(['true', 'false']).transform((text) => text === 'true')
 
-export const DRY_RUN_QUERY = { dryRun: FLAG_PARAM.optional().describe('Validate and report without changing anything.') }
+const DRY_RUN_QUERY = { dryRun: FLAG_PARAM.optional().describe('Change nothing, and respond with 200 and only `dryRun` and `effects`.') }
 
 /** Any JSON. It needs no validation: a body has been parsed as JSON, and a reply may hold exact numbers. */
 export const JSON_VALUE = z.unknown().meta({ type: ['string', 'number', 'boolean', 'object', 'array', 'null'] })

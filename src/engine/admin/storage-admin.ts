@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that list log replicas and remove corrupt ranges.
+
 import { z } from 'zod'
+import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { groupOfLog } from '#contract/client/cluster/replica-directory'
+import { lossOf } from '#contract/http/preview'
 import { GROUP_ID } from '#contract/http/replicas'
 import { type ApiRoute, COUNT_PARAM, FLAG_PARAM, MISSING_NODES, missingIn, NODE_QUERY, route } from '#contract/http/route'
 
@@ -104,6 +107,16 @@ const removeCorruptRoute = (storage: Storage, soundOn: (log: number, from: numbe
           .describe('Other nodes with an intact copy. If there are any, replacing this node loses nothing.'),
       }),
       failures: [ERROR_CODES.notFound, ERROR_CODES.diskFull],
+      risk: 'data-loss',
+      preview: async ({ params: { log }, query: { from, to }, estimate }) => {
+        if (!storage.storage().some((report) => report.log === log))
+          throw new PlatformError(ERROR_CODES.notFound, `this node has no log ${log}`)
+        const [intact] = (await estimate(soundOn(log, from, to))) ?? []
+        const copy = intact === undefined ? '' : `, although node ${intact} has an intact copy`
+        return lossOf('data-loss', `the corrupt messages of log ${log} from offset ${from} to ${to} are discarded${copy}`, {
+          messages: Math.max(0, to - from),
+        })
+      },
     },
     async ({ params: { log }, query: { from, to, relocate } }) => {
       // Query first: after the removal this node reports no corruption and would appear intact.

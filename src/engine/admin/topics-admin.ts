@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that list, measure and delete stored topics.
+
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isValidFilter } from '#base/topic-filter'
+import type { Effect } from '#contract/change/effect'
 import { groupOfLog } from '#contract/client/cluster/replica-directory'
 import type { StoredTopic, TopicDirectory } from '#contract/client/directory/topic-directory'
+import { lossOf, type PreviewContext } from '#contract/http/preview'
 import { GROUP_ID } from '#contract/http/replicas'
 import { type ApiRoute, PAGE_QUERY, pageOf, tenantRoute, withField } from '#contract/http/route'
 
@@ -75,12 +78,26 @@ export function topicRoutes(topics: TopicDirectory): readonly ApiRoute[] {
         summary: 'Delete all stored messages of a topic, except those in partitions',
         role: 'operator',
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
+        risk: 'data-loss',
+        preview: ({ params, estimate }) => previewDeletion(topics, params.topic, estimate),
       },
       async ({ params: { topic } }) => {
         if (!(await topics.deleteTopic(topic))) throw noMessages(topic)
       },
     ),
   ]
+}
+
+async function previewDeletion(topics: TopicDirectory, topic: string, estimate: PreviewContext['estimate']): Promise<readonly Effect[]> {
+  const message = `the stored messages of '${topic}' are deleted, whether or not they were delivered`
+  const found = await estimate(topics.measureTopic(topic))
+  if (found === undefined) return lossOf('data-loss', message)
+  if (found.length === 0) throw noMessages(topic)
+  const sizes = found.filter(({ log }) => log.partition === undefined && !log.holdsPartitions).map(({ size }) => size)
+  if (sizes.length === 0) throw new PlatformError(ERROR_CODES.conflict, `'${topic}' has all its messages in partitions`)
+  const sum = (unit: 'messages' | 'bytes'): number => sizes.reduce((total, size) => total + size[unit], 0)
+  // A count that stopped early can be too low by any factor.
+  return lossOf('data-loss', message, sizes.some(({ isMore }) => isMore) ? undefined : { messages: sum('messages'), bytes: sum('bytes') })
 }
 
 const noMessages = (topic: string): PlatformError =>

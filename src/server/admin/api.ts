@@ -129,7 +129,7 @@ class ApiRoutes {
         return eventStream(context, reply as AsyncIterable<unknown>, clock, permission)
       }
       if (route.form === 'file') return fileResponse(reply as FileReply, () => this.#isStillAuthorized(route, context, caller))
-      if (route.reply === undefined && !isDryRun(route, req.query())) return new Response(null, { status: 204 })
+      if (route.reply === undefined && !isDryRun(req.query())) return new Response(null, { status: 204 })
       return new Response(writeJson(reply, this.#share), { headers: { 'content-type': 'application/json', ...missingHeader(reply) } })
     } catch (thrown) {
       const problem = thrownProblem(thrown)
@@ -173,7 +173,7 @@ class ApiRoutes {
     // Logins are logged by the code that checks them. Privileged streams and downloads expose client data, so they are audited like
     // changes.
     const isPlainRead = route.method === 'get' && (route.form === 'json' || route.role === 'viewer')
-    if (isPlainRead || route.role === 'anyone' || isDryRun(route, context.req.query())) return
+    if (isPlainRead || route.role === 'anyone' || isDryRun(context.req.query())) return
     const { method, path, url } = context.req
     const query = new URL(url).search.slice(1)
     this.#audit.log('info', 'request', { operator: name, address, method, path, ...(query !== '' && { query }), outcome })

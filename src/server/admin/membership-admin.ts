@@ -1,20 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that drain and remove nodes. They run the procedures of `robustmq ctl cluster`, which hold all safety checks (D-2166).
+
 import { z } from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
+import type { Effect } from '#contract/change/effect'
+import { EFFECTS } from '#contract/http/preview'
 import { type ApiRoute, COUNT_PARAM, FLAG_PARAM, route } from '#contract/http/route'
 
 /** Below the idle timeout of common proxies. */
 const WAIT_SECONDS = 25
 const WAIT_SECONDS_MAX = 50
 
-/** Each resolves with a message for the operator. They reject with invalid if a check refuses, and outcomeUnknown after the timeout. */
+/** Each change resolves with a message for the operator. They reject with invalid if a check refuses, and outcomeUnknown after the timeout. */
 export interface MembershipChanges {
   startDrain(node: NodeId): Promise<string>
   undrain(node: NodeId): Promise<string>
-  remove(node: NodeId, losesMessages: boolean): Promise<string>
+  remove(node: NodeId, losesMessages: boolean, onEffect: (effect: Effect) => void): Promise<string>
+  previewRemoval(node: NodeId, losesMessages: boolean): Promise<readonly Effect[]>
 }
 
 const COMMON = {
@@ -38,34 +42,63 @@ const REMOVE_QUERY = z.object({
 
 /** `open` is undefined on a standalone node. */
 export function membershipRoutes(self: NodeId, open: ((timeoutMs: number) => MembershipChanges) | undefined): readonly ApiRoute[] {
-  const run = async (seconds: number, change: (changes: MembershipChanges) => Promise<string>): Promise<{ outcome: string }> => {
+  const run = async <T>(seconds: number, change: (changes: MembershipChanges) => Promise<T>): Promise<T> => {
     if (open === undefined) throw conflict('this node is standalone: there is no other node to take over')
     try {
-      return { outcome: await change(open(1000 * seconds)) }
+      return await change(open(1000 * seconds))
     } catch (error) {
       throw isPlatformError(error, ERROR_CODES.invalid) ? conflict(error.message) : error
     }
   }
   let removing: NodeId | undefined
+  const checkRemovable = (id: NodeId): void => {
+    // A removed node exits before the last steps.
+    if (id === self) throw conflict(`node ${id} cannot remove itself: send the request to another node`)
+    if (removing !== undefined) throw conflict(`node ${removing} is being removed: remove one node at a time`)
+  }
   return [
     route(
-      { ...COMMON, method: 'put', path: '/nodes/{id}/drain', summary: "Start moving a node's replicas and leaderships to other nodes" },
-      ({ params: { id } }) => run(WAIT_SECONDS, (changes) => changes.startDrain(id)),
+      {
+        ...COMMON,
+        method: 'put',
+        path: '/nodes/{id}/drain',
+        summary: "Start moving a node's replicas and leaderships to other nodes",
+        risk: 'none',
+      },
+      ({ params: { id } }) => run(WAIT_SECONDS, async (changes) => ({ outcome: await changes.startDrain(id) })),
     ),
     route(
-      { ...COMMON, method: 'delete', path: '/nodes/{id}/drain', summary: 'Cancel a drain, or return a drained node to service' },
-      ({ params: { id } }) => run(WAIT_SECONDS, (changes) => changes.undrain(id)),
+      {
+        ...COMMON,
+        method: 'delete',
+        path: '/nodes/{id}/drain',
+        summary: 'Cancel a drain, or return a drained node to service',
+        risk: 'none',
+      },
+      ({ params: { id } }) => run(WAIT_SECONDS, async (changes) => ({ outcome: await changes.undrain(id) })),
     ),
     route(
-      { ...COMMON, method: 'delete', path: '/nodes/{id}', summary: 'Drain a node and remove it from the cluster', query: REMOVE_QUERY },
+      {
+        ...COMMON,
+        method: 'delete',
+        path: '/nodes/{id}',
+        summary: 'Drain a node and remove it from the cluster',
+        query: REMOVE_QUERY,
+        reply: COMMON.reply.extend({ effects: EFFECTS }),
+        risk: 'data-loss',
+        preview: ({ params: { id }, query: { loseMessages = false, wait } }) =>
+          run(wait, (changes) => {
+            checkRemovable(id)
+            return changes.previewRemoval(id, loseMessages)
+          }),
+      },
       ({ params: { id }, query: { loseMessages = false, wait } }) =>
         run(wait, async (changes) => {
-          // A removed node exits before the last steps.
-          if (id === self) throw conflict(`node ${id} cannot remove itself: send the request to another node`)
-          if (removing !== undefined) throw conflict(`node ${removing} is being removed: remove one node at a time`)
+          checkRemovable(id)
           removing = id
           try {
-            return await changes.remove(id, loseMessages)
+            const effects: Effect[] = []
+            return { outcome: await changes.remove(id, loseMessages, (effect) => effects.push(effect)), effects }
           } finally {
             removing = undefined
           }

@@ -181,6 +181,7 @@ export function nodeRoutes(nodes: ClusterQueries, info: NodeInfo, clock: Clock):
         role: 'operator',
         body: LEVEL.strict(),
         reply: LEVEL,
+        risk: 'none',
       },
       async ({ body: { level } }) => {
         info.setLogLevel(level)

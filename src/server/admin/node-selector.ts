@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Adds a `node` query parameter to node-local routes, which runs the route on the named node. The node that received the HTTP request
 // has already authorized the caller.
+
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { type ApiRoute, COUNT_PARAM, type RawRequest, RequestProblem, routeName } from '#contract/http/route'
 
@@ -12,13 +14,13 @@ const TIMEOUT_MS = 10_000
 const NODE = { node: COUNT_PARAM.optional().describe('Target node. Defaults to the node that receives the request.') }
 
 /** `routes` must be all of this node's routes, because other nodes call them by name. */
-export function withNodeSelector(routes: readonly ApiRoute[], nodes: ClusterQueries): readonly ApiRoute[] {
+export function withNodeSelector(routes: readonly ApiRoute[], nodes: ClusterQueries, clock: Clock): readonly ApiRoute[] {
   const localRoutes = new Map(routes.filter(({ isNodeScoped }) => isNodeScoped).map((route) => [routeName(route), route]))
   const service = nodes.share('routes', {
     answer: async (name: string, request: RawRequest) => {
       const route = localRoutes.get(name)
       if (route === undefined) throw new PlatformError(ERROR_CODES.notReady, `this node has no ${name}`)
-      return route.handle(request)
+      return route.handle({ ...request, clock })
     },
   })
   return routes.map((route): ApiRoute => {

@@ -59,7 +59,7 @@ export function withAudit(routes: readonly ApiRoute[], { clock, audit, policyOf 
     const policy = policyOf(route)
     if (policy.kind === 'none') return route
     const handle = async (request: RawRequest): Promise<unknown> => {
-      if (isDryRun(route, request.query)) return await route.handle(request)
+      if (isDryRun(request.query)) return await route.handle(request)
       if (policy.kind === 'event') return await handleEvent(audit, route, request)
       const input = { ...changeEntry(route, request), before: await readBefore(policy, request), isRepair: policy.kind === 'repair' }
       return await withAuditEntry(audit, input, () => route.handle(request))

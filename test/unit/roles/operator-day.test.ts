@@ -55,23 +55,33 @@ async function done(...words: string[]): Promise<string> {
 
 it('every route has a command, and every command has a route that accepts its arguments', async () => {
   const document = (await (await fetch(`${http}/api/openapi.json`)).json()) as {
-    readonly paths: Readonly<Record<string, Readonly<Record<string, { readonly parameters?: readonly Parameter[] }>>>>
+    readonly paths: Readonly<
+      Record<string, Readonly<Record<string, { readonly parameters?: readonly Parameter[]; readonly 'x-risk'?: string }>>>
+    >
   }
   // Messages are sent by other programs, and the steps of single sign-on are taken by the console and by `login --sso`.
   const administered = Object.entries(document.paths).filter(([path]) => !path.startsWith('/ingest/') && !path.startsWith('/api/v1/sso/'))
   const routes = administered.flatMap(([path, methods]) =>
-    Object.entries(methods).map(([method, { parameters = [] }]) => ({
+    Object.entries(methods).map(([method, { parameters = [], 'x-risk': risk = 'none' }]) => ({
+      isRisky: risk !== 'none',
       call: `${method.toUpperCase()} ${path.replace('/api/v1', '')}`,
       parameters: parameters
         .map(({ in: part, name }) => `${part}.${name}`)
-        .filter((place) => !/^query\.(limit|after|partial|tenant)$/.test(place)),
+        .filter((place) => !/^query\.(limit|after|partial|tenant|dryRun)$/.test(place)),
     })),
   )
   const calls = COMMANDS.filter(({ call }) => call !== '')
   assert.deepEqual(routes.map(({ call }) => call).sort(), [...new Set(calls.map(({ call }) => call))].sort())
+  const risky = new Set(routes.filter(({ isRisky }) => isRisky).map(({ call }) => call))
+  const misdeclared = calls.filter(({ call, preview }) => risky.has(call) !== (preview !== undefined))
+  assert.deepEqual(
+    misdeclared.map(({ words }) => words),
+    [],
+    'exactly the commands of risky routes have a preview',
+  )
   for (const { call, parameters } of routes) {
     const fields = calls.filter((command) => command.call === call).flatMap(({ operands, options }) => [...operands, ...options])
-    const given = fields.map(({ key }) => key).filter((key) => !/^(body|local)\.|^query\.(limit|after)$/.test(key))
+    const given = fields.map(({ key }) => key).filter((key) => !/^(body|local)\.|^query\.(limit|after|dryRun)$/.test(key))
     assert.deepEqual([...new Set(given)].sort(), [...parameters].sort(), call)
   }
 })

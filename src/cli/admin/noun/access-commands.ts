@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands for users, RabbitMQ permissions, ACL rules and bans.
-import { type Command, columns, command, operand, option } from '../command.ts'
+import { type Command, columns, command, operand, option, riskyCommand } from '../command.ts'
 
 const USER = operand('USERNAME', 'path.username', 'Name of the user')
 const HASH = option('password-hash HASH', 'body.passwordHash', 'Use a hash from robustmq --hash-password instead of a password')
@@ -71,7 +71,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
       'LOCALHOST-ONLY loopbackOnly flag',
     ),
   }),
-  command('permissions set', 'PUT /amqp/permissions/{username}', 'Restrict a user to the queues and exchanges that match patterns', {
+  riskyCommand('permissions set', 'PUT /amqp/permissions/{username}', 'Restrict a user to the queues and exchanges that match patterns', {
     operands: [
       USER,
       operand('CONFIGURE', 'body.configure', "Regular expression for what it may declare and delete; '' for nothing"),
@@ -86,15 +86,20 @@ export const ACCESS_COMMANDS: readonly Command[] = [
     options: [VHOST],
     done: 'the permissions of {username} are deleted',
   }),
-  command('permissions lift', 'POST /amqp/permissions/{username}/lift', 'Delete all permissions of a user, so that only ACL rules apply', {
-    operands: [USER],
-    done: 'only ACL rules apply to {username}',
-  }),
+  riskyCommand(
+    'permissions lift',
+    'POST /amqp/permissions/{username}/lift',
+    'Delete all permissions of a user, so that only ACL rules apply',
+    {
+      operands: [USER],
+      done: 'only ACL rules apply to {username}',
+    },
+  ),
   command('topic-permissions list', 'GET /amqp/topic-permissions', 'List RabbitMQ topic permissions', {
     options: PERMISSION_FILTERS,
     columns: columns('USERNAME username', 'VHOST vhost', 'EXCHANGE exchange', 'WRITE write', 'READ read'),
   }),
-  command('topic-permissions set', 'PUT /amqp/topic-permissions/{username}/{exchange}', 'Limit the routing keys of a user', {
+  riskyCommand('topic-permissions set', 'PUT /amqp/topic-permissions/{username}/{exchange}', 'Limit the routing keys of a user', {
     operands: [
       USER,
       EXCHANGE,
@@ -104,7 +109,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
     options: [VHOST],
     done: 'the topic permission of {username} on {exchange} is in effect',
   }),
-  command('topic-permissions delete', 'DELETE /amqp/topic-permissions/{username}/{exchange}', 'Allow a user all routing keys again', {
+  riskyCommand('topic-permissions delete', 'DELETE /amqp/topic-permissions/{username}/{exchange}', 'Allow a user all routing keys again', {
     operands: [USER, EXCHANGE],
     options: [VHOST],
     done: 'the topic permission of {username} on {exchange} is deleted',
@@ -160,7 +165,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
   command('bans list', 'GET /bans', 'List bans', {
     columns: columns('KIND kind', 'VALUE value', 'UNTIL until time', 'REASON reason', 'BY by', 'CREATED createdAt time'),
   }),
-  command('bans create', 'POST /bans', 'Ban clients and disconnect them', {
+  riskyCommand('bans create', 'POST /bans', 'Ban clients and disconnect them', {
     operands: [
       operand('KIND', 'body.kind', 'client-id, username or address', KIND),
       operand('VALUE', 'body.value', 'Client id, user name, address, or network as 192.0.2.0/24'),
@@ -170,7 +175,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
       option('until TIME', 'body.until', 'Expiry, such as 2026-12-31T00:00:00Z (default never)'),
     ],
   }),
-  command('bans delete', 'DELETE /bans/{kind}/{value}', 'Lift a ban', {
+  riskyCommand('bans delete', 'DELETE /bans/{kind}/{value}', 'Lift a ban', {
     operands: [
       operand('KIND', 'path.kind', 'client-id, username or address', KIND),
       operand('VALUE', 'path.value', 'As `bans list` shows it'),

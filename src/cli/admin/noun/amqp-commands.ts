@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands for AMQP queues, exchanges, bindings, consumers, policies, virtual hosts and definitions files.
-import { type Command, columns, command, operand, option, UPLOAD } from '../command.ts'
+import { type Command, columns, command, operand, option, riskyCommand, UPLOAD } from '../command.ts'
 import { ENCODING, MESSAGE, PAYLOAD } from './client-commands.ts'
 
 const QUEUE = operand('QUEUE', 'path.name', 'Name of the queue')
@@ -68,7 +68,7 @@ export const AMQP_COMMANDS: readonly Command[] = [
     options: [VHOST, option('limit NUMBER', 'query.limit', 'Maximum number of messages (default 10)', 'number'), PAYLOAD],
     columns: columns('STORED storedAt time', 'EXCHANGE exchange', 'ROUTING_KEY routingKey', 'SIZE payloadBytes bytes', 'PAYLOAD payload'),
   }),
-  command('queues purge', 'DELETE /amqp/queues/{name}/messages', 'Delete the ready messages of a queue', {
+  riskyCommand('queues purge', 'DELETE /amqp/queues/{name}/messages', 'Delete the ready messages of a queue', {
     operands: [QUEUE],
     options: [VHOST],
   }),
@@ -77,11 +77,16 @@ export const AMQP_COMMANDS: readonly Command[] = [
     options: [VHOST, option('limit NUMBER', 'query.limit', 'Maximum number of messages (default 10)', 'number'), PAYLOAD],
     columns: columns('STORED storedAt time', 'REASON reason', 'CAUSE cause', 'TARGET target', 'ROUTING_KEY routingKey', 'PAYLOAD payload'),
   }),
-  command('queues purge-dead-letters', 'DELETE /amqp/queues/{name}/dead-letters', 'Delete the dead letters that a queue cannot forward', {
-    operands: [QUEUE],
-    options: [VHOST, option('unroutable', 'query.unroutable', 'Keep those that wait for a full or unavailable target')],
-  }),
-  command('queues delete', 'DELETE /amqp/queues/{name}', 'Delete a queue with its messages and bindings', {
+  riskyCommand(
+    'queues purge-dead-letters',
+    'DELETE /amqp/queues/{name}/dead-letters',
+    'Delete the dead letters that a queue cannot forward',
+    {
+      operands: [QUEUE],
+      options: [VHOST, option('unroutable', 'query.unroutable', 'Keep those that wait for a full or unavailable target')],
+    },
+  ),
+  riskyCommand('queues delete', 'DELETE /amqp/queues/{name}', 'Delete a queue with its messages and bindings', {
     operands: [QUEUE],
     options: [
       VHOST,
@@ -112,7 +117,7 @@ export const AMQP_COMMANDS: readonly Command[] = [
     operands: [EXCHANGE, operand('ROUTING_KEY', 'body.routingKey', 'Routing key'), MESSAGE],
     options: PUBLISH_OPTIONS,
   }),
-  command('exchanges delete', 'DELETE /amqp/exchanges/{name}', 'Delete an exchange and its bindings', {
+  riskyCommand('exchanges delete', 'DELETE /amqp/exchanges/{name}', 'Delete an exchange and its bindings', {
     operands: [EXCHANGE],
     options: [VHOST, option('if-unused', 'query.ifUnused', 'Fail if the exchange has bindings')],
     done: 'the exchange {name} is deleted',
@@ -137,7 +142,7 @@ export const AMQP_COMMANDS: readonly Command[] = [
     ...BINDING,
     done: '{destination} is bound to {source}',
   }),
-  command('bindings delete', 'POST /amqp/bindings/delete', 'Delete a binding', { ...BINDING, done: 'the binding is deleted' }),
+  riskyCommand('bindings delete', 'POST /amqp/bindings/delete', 'Delete a binding', { ...BINDING, done: 'the binding is deleted' }),
   command('consumers list', 'GET /amqp/consumers', 'List AMQP consumers', {
     shows: 'pages',
     options: [VHOST_FILTER, option('queue QUEUE', 'query.queue', 'Only consumers of this queue')],
@@ -166,7 +171,7 @@ export const AMQP_COMMANDS: readonly Command[] = [
     ),
   }),
   command('policies show', 'GET /amqp/policies/{name}', 'Show a policy', { operands: [POLICY], options: [VHOST, OPERATOR] }),
-  command('policies set', 'PUT /amqp/policies/{name}', "Create or replace a policy: policies set cap '^app\\.' max-length=1000", {
+  riskyCommand('policies set', 'PUT /amqp/policies/{name}', "Create or replace a policy: policies set cap '^app\\.' max-length=1000", {
     operands: [
       POLICY,
       operand('PATTERN', 'body.pattern', 'A regular expression for the names of queues and exchanges', 'pattern'),
@@ -179,7 +184,7 @@ export const AMQP_COMMANDS: readonly Command[] = [
       OPERATOR,
     ],
   }),
-  command('policies delete', 'DELETE /amqp/policies/{name}', 'Delete a policy', {
+  riskyCommand('policies delete', 'DELETE /amqp/policies/{name}', 'Delete a policy', {
     operands: [POLICY],
     options: [VHOST, OPERATOR],
     done: 'the policy {name} is deleted',
@@ -203,7 +208,7 @@ export const AMQP_COMMANDS: readonly Command[] = [
       option('default-queue-type TYPE', 'body.defaultQueueType', 'classic, quorum or stream', ['classic', 'quorum', 'stream']),
     ],
   }),
-  command('vhosts delete', 'DELETE /amqp/vhosts/{name}', 'Delete a virtual host with all its messages, and close its connections', {
+  riskyCommand('vhosts delete', 'DELETE /amqp/vhosts/{name}', 'Delete a virtual host with all its messages, and close its connections', {
     operands: [VHOST_NAME],
     done: 'the virtual host {name} is deleted',
   }),
@@ -211,7 +216,7 @@ export const AMQP_COMMANDS: readonly Command[] = [
     shows: 'json',
     options: [VHOST_FILTER, option('users', 'query.users', 'Include users with their tags and permissions, without passwords')],
   }),
-  command('definitions import', 'POST /amqp/definitions', 'Import a RabbitMQ definitions file', {
+  riskyCommand('definitions import', 'POST /amqp/definitions', 'Import a RabbitMQ definitions file', {
     shows: 'report',
     columns: columns('KIND kind', 'NEW new number', 'EXISTING existing number', 'SKIPPED skipped number'),
     operands: [operand('FILE', UPLOAD, 'The output of rabbitmqctl export_definitions', 'file')],

@@ -2,7 +2,7 @@
 // Commands for clients, sessions, subscriptions and messages.
 import { AGGREGATES } from '#contract/client/search-client'
 import type { Option } from '../../options.ts'
-import { type Command, columns, command, operand, option, UPLOAD } from '../command.ts'
+import { type Command, columns, command, operand, option, riskyCommand, UPLOAD } from '../command.ts'
 
 const CLIENT = operand('CLIENT-ID', 'path.clientId', 'Id of the client')
 export const NODE = option('node NODE', 'query.node', 'Only this node', 'number')
@@ -147,7 +147,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     options: [PAYLOAD],
     columns: MESSAGE_COLUMNS,
   }),
-  command('sessions end', 'DELETE /sessions/{clientId}', 'Delete a session and its queued messages', {
+  riskyCommand('sessions end', 'DELETE /sessions/{clientId}', 'Delete a session and its queued messages', {
     operands: [CLIENT],
     done: 'the session of {clientId} is ended',
   }),
@@ -347,11 +347,11 @@ export const MESSAGE_COMMANDS: readonly Command[] = [
     operands: [RETAINED_TOPIC],
     options: [PAYLOAD],
   }),
-  command('retained delete', 'DELETE /retained/{topic}', 'Remove the retained message of a topic', {
+  riskyCommand('retained delete', 'DELETE /retained/{topic}', 'Remove the retained message of a topic', {
     operands: [RETAINED_TOPIC],
     done: 'the retained message of {topic} is removed',
   }),
-  command('retained delete-many', 'DELETE /retained', 'Remove the retained messages that match a filter', {
+  riskyCommand('retained delete-many', 'DELETE /retained', 'Remove the retained messages that match a filter', {
     shows: 'bulk',
     operands: [operand('FILTER', 'query.topic', "Topic filter, such as 'plant/#'")],
     options: [DRY_RUN],
@@ -361,7 +361,7 @@ export const MESSAGE_COMMANDS: readonly Command[] = [
     shows: 'pages',
     columns: columns('ID id', 'TOPIC topic', 'DUE dueAt time', 'CLIENT clientId', 'QOS qos number', 'BYTES bytes bytes'),
   }),
-  command('delayed cancel', 'DELETE /delayed/{id}', 'Cancel a delayed message', {
+  riskyCommand('delayed cancel', 'DELETE /delayed/{id}', 'Cancel a delayed message', {
     operands: [operand('ID', 'path.id', 'As `delayed list` shows it')],
     done: 'message {id} will not be published',
   }),

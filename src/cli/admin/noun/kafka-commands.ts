@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands for Kafka topics, consumer groups, transactions and connections.
-import { type Command, columns, command, operand, option } from '../command.ts'
+import { type Command, columns, command, operand, option, riskyCommand } from '../command.ts'
 import { ENCODING, MESSAGE } from './client-commands.ts'
 
 const TOPIC = operand('TOPIC', 'path.name', 'Name of the Kafka topic')
@@ -98,7 +98,7 @@ export const KAFKA_COMMANDS: readonly Command[] = [
     operands: [GROUP],
     columns: OFFSETS,
   }),
-  command('kafka-groups reset', 'POST /kafka/groups/{name}/reset', 'Set the offsets of a group without members', {
+  riskyCommand('kafka-groups reset', 'POST /kafka/groups/{name}/reset', 'Set the offsets of a group without members', {
     operands: [GROUP, operand('TO', 'body.to', 'earliest, latest, an offset, or a time as 2026-01-31T09:30:00Z')],
     options: [
       option('topic TOPIC', 'body.topic', 'Only in this topic; creates the group if it does not exist'),
@@ -106,7 +106,7 @@ export const KAFKA_COMMANDS: readonly Command[] = [
     ],
     columns: OFFSETS,
   }),
-  command('kafka-groups delete', 'DELETE /kafka/groups/{name}', 'Delete a group without members, and its offsets', {
+  riskyCommand('kafka-groups delete', 'DELETE /kafka/groups/{name}', 'Delete a group without members, and its offsets', {
     operands: [GROUP],
     done: 'the group {name} is deleted',
   }),
@@ -124,7 +124,7 @@ export const KAFKA_COMMANDS: readonly Command[] = [
   command('kafka-transactions show', 'GET /kafka/transactions/{id}', 'Show the state of a transactional id', {
     operands: [TRANSACTIONAL_ID],
   }),
-  command('kafka-transactions abort', 'POST /kafka/transactions/{id}/abort', 'Abort an open transaction and fence its producer', {
+  riskyCommand('kafka-transactions abort', 'POST /kafka/transactions/{id}/abort', 'Abort an open transaction and fence its producer', {
     operands: [TRANSACTIONAL_ID],
     done: 'the transaction of {id} is aborted',
   }),

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands for storage, nodes, configuration, operators and API keys.
 
-import { type Command, columns, command, operand, option } from '../command.ts'
+import { type Command, columns, command, operand, option, riskyCommand } from '../command.ts'
 import { NODE } from './client-commands.ts'
 
 const OTHER_NODE = option('node NODE', 'query.node', 'Target node (default: the node that receives the request)', 'number')
@@ -33,7 +33,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       ...columns('MESSAGES stored.messages number', 'SIZE stored.bytes bytes', 'MORE stored.isMore flag', 'GROUP group number'),
     ],
   }),
-  command('topics delete', 'DELETE /topics/{topic}', 'Delete all stored messages of a topic', {
+  riskyCommand('topics delete', 'DELETE /topics/{topic}', 'Delete all stored messages of a topic', {
     operands: [TOPIC],
     done: 'the messages of {topic} are deleted',
   }),
@@ -78,7 +78,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       'GROUP group number',
     ),
   }),
-  command('logs remove-damaged', 'DELETE /logs/{log}/damaged', 'Discard corrupt messages to unblock their consumers', {
+  riskyCommand('logs remove-damaged', 'DELETE /logs/{log}/damaged', 'Discard corrupt messages to unblock their consumers', {
     operands: [
       operand('LOG', 'path.log', 'As `logs list` shows it', 'number'),
       operand('FROM', 'query.from', 'First corrupt offset', 'number'),
@@ -133,7 +133,7 @@ export const NODE_COMMANDS: readonly Command[] = [
   }),
   command('nodes drain', 'PUT /nodes/{id}/drain', "Start moving a node's replicas and leaderships to other nodes", { operands: [NODE_ID] }),
   command('nodes undrain', 'DELETE /nodes/{id}/drain', 'Cancel a drain, or return a drained node to service', { operands: [NODE_ID] }),
-  command('nodes remove', 'DELETE /nodes/{id}', 'Drain a node and remove it from the cluster', {
+  riskyCommand('nodes remove', 'DELETE /nodes/{id}', 'Drain a node and remove it from the cluster', {
     operands: [NODE_ID],
     options: [
       option('lose-messages', 'query.loseMessages', 'Discard the logs that only this node, which is down, had', 'flag'),
@@ -257,11 +257,11 @@ export const OPERATOR_COMMANDS: readonly Command[] = [
   command('operators list', 'GET /operators', 'List admin API operators, which are separate from MQTT users', {
     columns: columns('USERNAME username', 'ROLE role', 'CREATED createdAt time'),
   }),
-  command('operators create', 'POST /operators', 'Create an operator; prompts for the password', {
+  riskyCommand('operators create', 'POST /operators', 'Create an operator; prompts for the password', {
     operands: [operand('USERNAME', 'body.username', 'Name of the operator'), operand('ROLE', 'body.role', ROLE_TEXT, ROLE)],
     secrets: [{ to: 'body.password', prompt: 'Password of the new operator', isNew: true }],
   }),
-  command('operators update', 'PUT /operators/{username}', 'Change the role or password of an operator', {
+  riskyCommand('operators update', 'PUT /operators/{username}', 'Change the role or password of an operator', {
     operands: [OPERATOR],
     options: [
       option('role ROLE', 'body.role', ROLE_TEXT, ROLE),
@@ -275,7 +275,7 @@ export const OPERATOR_COMMANDS: readonly Command[] = [
   command('api-keys list', 'GET /api-keys', 'List API keys', {
     columns: columns('NAME name', 'ROLE role', 'CREATED createdAt time', 'EXPIRES expiresAt time', 'DESCRIPTION description'),
   }),
-  command('api-keys create', 'POST /api-keys', 'Create an API key; its secret is shown once', {
+  riskyCommand('api-keys create', 'POST /api-keys', 'Create an API key; its secret is shown once', {
     operands: [
       operand('NAME', 'body.name', KEY_NAME),
       operand('ROLE', 'body.role', `${ROLE_TEXT}; ingest only sends messages by HTTP`, [...ROLE, 'ingest']),

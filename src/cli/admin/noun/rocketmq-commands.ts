@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands for RocketMQ consumer groups.
-import { type Command, columns, command, operand, option } from '../command.ts'
+import { type Command, columns, command, operand, option, riskyCommand } from '../command.ts'
 
 const GROUP = operand('GROUP', 'path.name', 'Name of the consumer group')
 
@@ -29,12 +29,12 @@ export const ROCKETMQ_COMMANDS: readonly Command[] = [
     ],
     done: 'the settings of the group {name} are saved',
   }),
-  command('rocketmq-groups reset', 'POST /rocketmq/groups/{name}/reset', 'Replay or skip messages', {
+  riskyCommand('rocketmq-groups reset', 'POST /rocketmq/groups/{name}/reset', 'Replay or skip messages', {
     operands: [GROUP, operand('TO', 'body.to', 'earliest, latest, or a time as 2026-01-31T09:30:00Z')],
     options: [option('topic TOPIC', 'body.topic', 'Only in this topic; creates the group if it does not exist')],
     done: 'the group {name} is reset',
   }),
-  command('rocketmq-groups delete', 'DELETE /rocketmq/groups/{name}', 'Delete a group without consumers, and its progress', {
+  riskyCommand('rocketmq-groups delete', 'DELETE /rocketmq/groups/{name}', 'Delete a group without consumers, and its progress', {
     operands: [GROUP],
     done: 'the group {name} is deleted',
   }),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands for payload schemas.
-import { type Command, columns, command, operand, option } from '../command.ts'
+import { type Command, columns, command, operand, option, riskyCommand } from '../command.ts'
 
 const NAME = operand('NAME', 'path.name', 'Name of the schema: letters, digits, ".", "_" and "-"')
 
@@ -49,11 +49,11 @@ export const SCHEMA_COMMANDS: readonly Command[] = [
     ],
     done: 'new versions of {name}: {compatibility}',
   }),
-  command('schemas delete', 'DELETE /schemas/{name}', 'Delete a schema that no topic uses', {
+  riskyCommand('schemas delete', 'DELETE /schemas/{name}', 'Delete a schema that no topic uses', {
     operands: [NAME],
     done: 'the schema {name} is deleted',
   }),
-  command(
+  riskyCommand(
     'schemas delete-version',
     'DELETE /schemas/{name}/versions/{version}',
     'Delete a version: payloads that match only this one are refused',

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands that manage tenants. Other commands act inside a tenant with --tenant.
-import { type Command, columns, command, operand, option } from '../command.ts'
+import { type Command, columns, command, operand, option, riskyCommand } from '../command.ts'
 
 const NAME = operand('NAME', 'path.name', 'Name of the tenant: lower-case letters, digits and "-"')
 
@@ -17,7 +17,7 @@ export const TENANT_COMMANDS: readonly Command[] = [
     shows: 'usage',
     columns: USAGE_COLUMNS,
   }),
-  command('tenants set', 'PATCH /tenants/{name}', 'Create a tenant or change its settings: tenants set acme connections=5000', {
+  riskyCommand('tenants set', 'PATCH /tenants/{name}', 'Create a tenant or change its settings: tenants set acme connections=5000', {
     operands: [
       NAME,
       {
@@ -26,18 +26,18 @@ export const TENANT_COMMANDS: readonly Command[] = [
       },
     ],
   }),
-  command('tenants replace', 'PUT /tenants/{name}', 'Create a tenant or replace all its settings', {
+  riskyCommand('tenants replace', 'PUT /tenants/{name}', 'Create a tenant or replace all its settings', {
     operands: [NAME, { ...operand('KEY=VALUE...', 'body.settings', 'Keys of a [[tenant]] table', 'changes'), isOptional: true }],
   }),
   command('tenants suspend', 'PUT /tenants/{name}/suspend', "Disconnect a tenant's clients and pause its connectors; its data is kept", {
     operands: [NAME],
     done: 'tenant {name} is suspended',
   }),
-  command('tenants resume', 'DELETE /tenants/{name}/suspend', 'Resume a suspended tenant', {
+  riskyCommand('tenants resume', 'DELETE /tenants/{name}/suspend', 'Resume a suspended tenant', {
     operands: [NAME],
     done: 'tenant {name} is resumed',
   }),
-  command('tenants delete', 'DELETE /tenants/{name}', 'Delete a tenant, and wait until all its data is erased', {
+  riskyCommand('tenants delete', 'DELETE /tenants/{name}', 'Delete a tenant, and wait until all its data is erased', {
     operands: [NAME],
     options: [
       option('confirm NAME', 'query.confirm', "The tenant's name again; required unless --dry-run is given"),

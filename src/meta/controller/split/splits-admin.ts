@@ -51,6 +51,7 @@ export function splitRoutes(splits: GroupSplits): readonly ApiRoute[] {
         role: 'admin',
         body: REQUEST,
         failures: [ERROR_CODES.conflict],
+        risk: 'none',
       },
       async ({ body }) => {
         await splits.request(body)

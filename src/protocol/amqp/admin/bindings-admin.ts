@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that list, create and delete bindings.
+
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -19,6 +20,7 @@ import {
   TABLE,
   VHOST_QUERY,
 } from './common-admin.ts'
+import { unroutedEffects } from './deletion-effects.ts'
 import { itemsOf, metaOf, scanPage, sortKey } from './page.ts'
 
 export const DESTINATION_TYPE = z.enum(['queue', 'exchange'])
@@ -59,11 +61,23 @@ export function bindingRoutes(deps: AdminDeps): readonly ApiRoute[] {
       )
       return { data: itemsOf(page).map(bindingJson), meta: metaOf(page) }
     }),
-    tenantRoute({ ...change, path, summary: 'Bind a queue or an exchange to an exchange' }, ({ query, body }) =>
+    tenantRoute({ ...change, path, summary: 'Bind a queue or an exchange to an exchange', risk: 'none' }, ({ query, body }) =>
       deps.topology.bind(declarationOf(query.vhost, body), undefined),
     ),
-    tenantRoute({ ...change, path: `${path}/delete`, summary: 'Delete a binding' }, ({ query, body }) =>
-      unbind(deps, declarationOf(query.vhost, body)),
+    tenantRoute(
+      {
+        ...change,
+        path: `${path}/delete`,
+        summary: 'Delete a binding',
+        risk: 'data-loss',
+        preview: async ({ query, body }) => {
+          const { source } = await findBinding(deps, declarationOf(query.vhost, body))
+          const [, another] = deps.topology.catalog.bindingsFrom(source)
+          const stillRoutes = another !== undefined || (source.alternateExchange !== undefined && !source.isAutoDelete)
+          return stillRoutes ? [] : await unroutedEffects(deps, source)
+        },
+      },
+      ({ query, body }) => unbind(deps, declarationOf(query.vhost, body)),
     ),
   ]
 }
@@ -83,7 +97,7 @@ export function* selectBindings(deps: AdminDeps, query: Omit<z.output<typeof QUE
 }
 
 /** JSON loses the wire types of arguments, so the binding is found by the arguments that the list shows. */
-async function unbind({ topology, share }: AdminDeps, wanted: BindingDeclaration): Promise<void> {
+async function findBinding({ topology, share }: AdminDeps, wanted: BindingDeclaration): Promise<Binding> {
   const destination = topology.catalog.find(wanted.destinationKind, wanted.vhost, wanted.destination)
   const found: Binding[] = []
   await share.each(destination ? topology.catalog.bindingsTo(destination) : [], (binding) => {
@@ -96,7 +110,12 @@ async function unbind({ topology, share }: AdminDeps, wanted: BindingDeclaration
       ERROR_CODES.notFound,
       `'${wanted.destination}' has no binding from '${wanted.source}' with this routing key and these arguments`,
     )
-  await topology.unbind({ ...wanted, arguments: binding.arguments }, undefined)
+  return binding
+}
+
+async function unbind(deps: AdminDeps, wanted: BindingDeclaration): Promise<void> {
+  const binding = await findBinding(deps, wanted)
+  await deps.topology.unbind({ ...wanted, arguments: binding.arguments }, undefined)
 }
 
 const declarationOf = (vhost: string, { destinationType, ...body }: z.output<typeof BODY>): BindingDeclaration => ({

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that list, declare and delete exchanges.
+
 import { z } from 'zod'
+import type { Effect } from '#contract/change/effect'
 import { type ApiRoute, FLAG_PARAM, pageOf, tenantRoute } from '#contract/http/route'
+import { AmqpError } from '../codec/amqp-error.ts'
 import { tableFromJson } from '../codec/field-json.ts'
 import { DELAYED_EXCHANGE_TYPE, type Exchange, ROUTING_TYPES } from '../topology/model.ts'
 import { checkNotReserved, validateExchange } from '../topology/validation.ts'
@@ -19,6 +22,7 @@ import {
   selectVhosts,
   VHOST_QUERY,
 } from './common-admin.ts'
+import { unroutedEffects } from './deletion-effects.ts'
 import { itemsOf, metaOf, scanPage } from './page.ts'
 
 export const EXCHANGE_TYPES: readonly string[] = [...ROUTING_TYPES, DELAYED_EXCHANGE_TYPE]
@@ -52,6 +56,7 @@ export function exchangeRoutes(deps: AdminDeps): readonly ApiRoute[] {
         query: VHOST_QUERY,
         body: NEW_EXCHANGE,
         reply: EXCHANGE,
+        risk: 'none',
       },
       async ({ query: { vhost }, body: { name, type, durable, autoDelete, internal, arguments: json } }) => {
         const table = checkField('body.arguments', () => tableFromJson(json))
@@ -69,6 +74,8 @@ export function exchangeRoutes(deps: AdminDeps): readonly ApiRoute[] {
         method: 'delete',
         summary: 'Delete an exchange and its bindings',
         query: VHOST_QUERY.extend({ ifUnused: FLAG_PARAM.optional() }),
+        risk: 'data-loss',
+        preview: ({ params, query }) => previewDeletion(deps, topology.exchangeFor(query.vhost, params.name), query.ifUnused),
       },
       async ({ params, query: { vhost, ifUnused = false } }) => {
         const { name } = topology.exchangeFor(vhost, params.name)
@@ -76,6 +83,13 @@ export function exchangeRoutes(deps: AdminDeps): readonly ApiRoute[] {
       },
     ),
   ]
+}
+
+function previewDeletion(deps: AdminDeps, exchange: Exchange, ifUnused = false): Promise<readonly Effect[]> {
+  checkNotReserved('exchange', exchange.name)
+  if (ifUnused && deps.topology.catalog.hasBindingsFrom(exchange))
+    throw new AmqpError('PRECONDITION_FAILED', `exchange '${exchange.name}' is in use`)
+  return unroutedEffects(deps, exchange)
 }
 
 export function* namedExchanges(deps: AdminDeps, only: string | undefined): Iterable<Exchange> {

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that peek at and purge the ready messages and the waiting dead letters of a queue.
+
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { PAYLOAD, PAYLOAD_FORM, payloadIn } from '#broker'
 import { type QueueMessage, UNROUTABLE } from '#contract/client/queue-client'
+import { lossOf } from '#contract/http/preview'
 import { type ApiRoute, FLAG_PARAM, TIME, tenantRoute } from '#contract/http/route'
 import { tableToJson } from '../codec/field-json.ts'
 import { decodeProperties } from '../codec/properties.ts'
@@ -14,6 +16,7 @@ import { causeOf, uidOfLane, WAIT_CAUSES } from '../routing/dead-letter-lanes.ts
 import { REASON_NAMES } from '../routing/death-history.ts'
 import type { Queue } from '../topology/model.ts'
 import { type AdminDeps, CHANGE, COUNT, NAME_PARAMS, READ, TABLE, VHOST_QUERY } from './common-admin.ts'
+import { describeQueues } from './deletion-effects.ts'
 
 const PEEK_COUNT_MAX = 100
 const PEEK_BYTES_MAX = 1024 * 1024
@@ -71,6 +74,17 @@ export function messageRoutes({ topology, engine }: AdminDeps): readonly ApiRout
         summary: 'Purge the ready messages of a queue',
         query: VHOST_QUERY,
         reply: z.object({ purged: COUNT }),
+        risk: 'data-loss',
+        preview: async ({ params: { name }, query, estimate }) => {
+          const queue = topology.queueFor(query.vhost, name, undefined)
+          if (queue.type === 'stream') throw new PlatformError(ERROR_CODES.conflict, `'${name}' is a stream, which cannot be purged`)
+          const stats = await estimate(topology.withQueue(queue, (id) => engine.queues.stats(id)))
+          return lossOf(
+            'data-loss',
+            `the ready messages of ${describeQueues([queue])} are deleted`,
+            stats && { messages: stats.ready, bytes: stats.readyBytes },
+          )
+        },
       },
       async ({ params, query }) => ({ purged: await topology.purgeQueue(query.vhost, params.name, undefined) }),
     ),
@@ -117,6 +131,14 @@ export function deadLetterRoutes({ topology, engine }: AdminDeps): readonly ApiR
         summary: 'Purge the dead letters that a queue cannot forward',
         query: VHOST_QUERY.extend({ unroutable: FLAG_PARAM.optional().describe('Keep those that wait for a full or unavailable target.') }),
         reply: z.object({ purged: COUNT }),
+        risk: 'data-loss',
+        preview: async ({ params: { name }, query: { vhost, unroutable }, estimate }) => {
+          const queue = sourceOf(vhost, name)
+          const stats = await estimate(topology.withQueue(queue, (id) => engine.queues.stats(id)))
+          if (stats?.deadLetters === 0) return []
+          const message = `the ${unroutable ? 'unroutable' : 'waiting'} dead letters of ${describeQueues([queue])} are deleted`
+          return lossOf('data-loss', message, unroutable ? undefined : stats && { messages: stats.deadLetters })
+        },
       },
       async ({ params: { name }, query: { vhost, unroutable } }) => ({
         purged: await topology.withQueue(sourceOf(vhost, name), (id) =>

@@ -25,7 +25,7 @@ const REDRIVE_REQUEST = z.strictObject({ count: MOVE_COUNT }).meta({ examples: [
 export function moveRoutes(deps: AdminDeps): readonly ApiRoute[] {
   const { topology } = deps
   const failures = [...CHANGE.failures, ERROR_CODES.quotaExceeded]
-  const common = { ...CHANGE, method: 'post', params: NAME_PARAMS, query: VHOST_QUERY, reply: MOVE, failures } as const
+  const common = { ...CHANGE, method: 'post', params: NAME_PARAMS, query: VHOST_QUERY, reply: MOVE, failures, risk: 'none' } as const
   return [
     tenantRoute(
       { ...common, path: '/amqp/queues/{name}/move', summary: 'Move the ready messages of a queue to another queue', body: MOVE_REQUEST },

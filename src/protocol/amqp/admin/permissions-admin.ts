@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes for RabbitMQ's permissions and topic permissions. Changes apply to connected clients within a second.
+
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { userNameOf } from '#base/text/saslprep'
+import type { Effect } from '#contract/change/effect'
+import { widening } from '#contract/http/preview'
 import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, tenantRoute } from '#contract/http/route'
 import { type AdminDeps, CHANGE, NAME, READ, VHOST_FILTER, VHOST_QUERY } from './common-admin.ts'
 
@@ -56,11 +59,16 @@ export function permissionRoutes(deps: AdminDeps): readonly ApiRoute[] {
         path,
         summary: 'Set the permissions of a user in a virtual host; from then on the user may do only what its permissions grant',
         body: z.strictObject(PATTERNS).meta({ examples: [{ configure: '^orders\\.', write: '.*', read: '.*' }] }),
+        risk: 'access',
+        preview: async ({ params: { username }, query: { vhost }, body }) => {
+          permissions.check(requireUser(deps, username), body)
+          return grantsOf(username, `in vhost '${vhost}'`, permissions.get(vhost, username), body)
+        },
       },
       async ({ params: { username }, query, body }) => void (await permissions.put(query.vhost, requireUser(deps, username), body)),
     ),
     tenantRoute(
-      { ...WRITE, method: 'delete', path, summary: 'Delete the permissions of a user in a virtual host' },
+      { ...WRITE, method: 'delete', path, summary: 'Delete the permissions of a user in a virtual host', risk: 'none' },
       async ({ params, query }) =>
         requireFound(
           await permissions.delete(query.vhost, params.username),
@@ -74,6 +82,11 @@ export function permissionRoutes(deps: AdminDeps): readonly ApiRoute[] {
         path: `${path}/lift`,
         query: z.object({}),
         summary: 'Delete all permissions of a user and lift its restriction, so that only ACL rules apply to it',
+        risk: 'access',
+        preview: async ({ params: { username } }) => {
+          requireFound(permissions.recordOf(username) !== undefined, `'${username}' is not restricted by permissions`)
+          return widening(`user '${username}' may do whatever the ACL rules allow, in every virtual host`)
+        },
       },
       async ({ params: { username } }) => requireFound(await permissions.lift(username), `'${username}' is not restricted by permissions`),
     ),
@@ -83,6 +96,8 @@ export function permissionRoutes(deps: AdminDeps): readonly ApiRoute[] {
 export function topicPermissionRoutes(deps: AdminDeps): readonly ApiRoute[] {
   const { permissions } = deps
   const one = { ...WRITE, path: '/amqp/topic-permissions/{username}/{exchange}', params: USER.extend({ exchange: NAME }) }
+  const find = (vhost: string, username: string, exchange: string) =>
+    permissions.recordOf(username)?.topicPermissions.find((topic) => topic.vhost === vhost && topic.exchange === exchange)
   return [
     tenantRoute(
       { ...LIST, path: '/amqp/topic-permissions', summary: 'List RabbitMQ topic permissions', reply: listOf(TOPIC_PERMISSION) },
@@ -99,12 +114,30 @@ export function topicPermissionRoutes(deps: AdminDeps): readonly ApiRoute[] {
         method: 'put',
         summary: 'Limit the routing keys that a user may use on a topic exchange',
         body: z.strictObject(KEY_PATTERNS).meta({ examples: [{ write: '^meters\\.{username}\\.', read: '' }] }),
+        risk: 'access',
+        preview: async ({ params: { username, exchange }, query: { vhost }, body }) => {
+          permissions.check(requireUser(deps, username), body)
+          const before = find(vhost, username, exchange)
+          return before === undefined ? [] : grantsOf(username, `on exchange '${exchange}' in vhost '${vhost}'`, before, body)
+        },
       },
       ({ params: { username, exchange }, query, body }) =>
         permissions.putTopic(query.vhost, requireUser(deps, username), { exchange, ...body }),
     ),
     tenantRoute(
-      { ...one, method: 'delete', summary: 'Delete a topic permission, which allows all routing keys' },
+      {
+        ...one,
+        method: 'delete',
+        summary: 'Delete a topic permission, which allows all routing keys',
+        risk: 'access',
+        preview: async ({ params: { username, exchange }, query: { vhost } }) => {
+          requireFound(
+            find(vhost, username, exchange) !== undefined,
+            `'${username}' has no topic permission on '${exchange}' in vhost '${vhost}'`,
+          )
+          return widening(`user '${username}' may use every routing key on exchange '${exchange}' in vhost '${vhost}'`)
+        },
+      },
       async ({ params, query }) =>
         requireFound(
           await permissions.deleteTopic(query.vhost, params.username, params.exchange),
@@ -112,6 +145,16 @@ export function topicPermissionRoutes(deps: AdminDeps): readonly ApiRoute[] {
         ),
     ),
   ]
+}
+
+type Patterns = Readonly<Partial<Record<keyof typeof PATTERNS, string>>>
+
+/** Regular expressions are not compared: a changed one counts as wider, unless it is empty or replaces '.*'. */
+function grantsOf(username: string, where: string, before: Patterns | undefined, after: Patterns): readonly Effect[] {
+  const grants = (['configure', 'write', 'read'] as const)
+    .filter((action) => after[action] && after[action] !== before?.[action] && before?.[action] !== '.*')
+    .map((action) => `${action} '${after[action]}'`)
+  return grants.length === 0 ? [] : widening(`user '${username}' is granted ${grants.join(', ')} ${where}`)
 }
 
 function selectRecords({ permissions }: AdminDeps, contains: string) {

@@ -1,14 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that list, set and delete policies and operator policies.
+
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Effect } from '#contract/change/effect'
 import { type ApiRoute, FLAG_PARAM, pageOf, tenantRoute } from '#contract/http/route'
 import { type Policies, policyRowOf } from '../topology/policies.ts'
-import { APPLY_TO, KIND_NAMES, type Policy } from '../topology/policy-model.ts'
+import { hasEffect } from '../topology/policy-keys.ts'
+import { APPLY_TO, KIND_NAMES, type Policy, type PolicyDeclaration } from '../topology/policy-model.ts'
+import type { PolicyRow } from '../topology/rows.ts'
 import { checkLabel } from '../topology/validation.ts'
 import { type AdminDeps, CHANGE, checkField, LIST_QUERY, NAME_PARAMS, READ, TABLE, VHOST_QUERY } from './common-admin.ts'
 import { itemsOf, metaOf, scanPage, sortKey } from './page.ts'
+import { policyEffects } from './policy-effects.ts'
 
 const ONE_QUERY = VHOST_QUERY.extend({ operator: FLAG_PARAM.optional().describe('The operator policy of this name.') })
 
@@ -31,15 +36,11 @@ const POLICY = z
   })
   .meta({ id: 'AmqpPolicy' })
 
-export function policyRoutes({ topology, share }: AdminDeps): readonly ApiRoute[] {
+export function policyRoutes(deps: AdminDeps): readonly ApiRoute[] {
+  const { topology, share } = deps
   const path = '/amqp/policies'
   const one = { path: `${path}/{name}`, params: NAME_PARAMS, query: ONE_QUERY }
   const policiesOf = (isOperator = false): Policies => (isOperator ? topology.operatorPolicies : topology.policies)
-  const show = (policies: Policies, vhost: string, name: string): z.input<typeof POLICY> => {
-    const policy = policies.get(vhost, name)
-    if (policy === undefined) throw missing(policies, vhost, name)
-    return policyJson(policy)
-  }
   return [
     tenantRoute(
       { ...READ, path, summary: 'List policies and operator policies', query: LIST_QUERY, reply: pageOf(POLICY) },
@@ -51,7 +52,7 @@ export function policyRoutes({ topology, share }: AdminDeps): readonly ApiRoute[
       },
     ),
     tenantRoute({ ...READ, ...one, summary: 'Show a policy', reply: POLICY }, async ({ params, query }) =>
-      show(policiesOf(query.operator), query.vhost, params.name),
+      policyJson(find(policiesOf(query.operator), query.vhost, params.name)),
     ),
     tenantRoute(
       {
@@ -61,23 +62,49 @@ export function policyRoutes({ topology, share }: AdminDeps): readonly ApiRoute[
         summary: 'Create or replace a policy; it applies to existing queues and exchanges at once',
         body: BODY.meta({ examples: [{ pattern: '^orders\\.', applyTo: 'queues', definition: { 'max-length': 100_000 } }] }),
         reply: POLICY,
+        risk: 'data-loss',
+        preview: async ({ params: { name }, query: { vhost, operator }, body }) => [
+          ...(await policyEffects(deps, vhost, { added: [rowOf(policiesOf(operator), { vhost, name, ...body })] })),
+          ...inertKeysOf(body.definition),
+        ],
       },
       async ({ params: { name }, query: { vhost, operator }, body }) => {
         const policies = policiesOf(operator)
-        const declaration = { vhost, name, ...body }
-        checkField('path.name', () => checkLabel('policy name', name))
-        checkField('body', () => policyRowOf(policies.kind, declaration, false))
-        await policies.put(declaration)
-        return show(policies, vhost, name)
+        await policies.putRows([rowOf(policies, { vhost, name, ...body })])
+        return policyJson(find(policies, vhost, name))
       },
     ),
     tenantRoute(
-      { ...CHANGE, ...one, method: 'delete', summary: 'Delete a policy' },
+      {
+        ...CHANGE,
+        ...one,
+        method: 'delete',
+        summary: 'Delete a policy',
+        risk: 'data-loss',
+        preview: ({ params: { name }, query: { vhost, operator } }) =>
+          policyEffects(deps, vhost, { deleted: [find(policiesOf(operator), vhost, name)] }),
+      },
       async ({ params: { name }, query: { vhost, operator } }) => {
         if (!(await policiesOf(operator).delete(vhost, name))) throw missing(policiesOf(operator), vhost, name)
       },
     ),
   ]
+}
+
+function rowOf({ kind }: Policies, declaration: PolicyDeclaration): PolicyRow {
+  checkField('path.name', () => checkLabel('policy name', declaration.name))
+  return checkField('body', () => policyRowOf(kind, declaration, false))
+}
+
+const inertKeysOf = (definition: PolicyDeclaration['definition']): readonly Effect[] =>
+  Object.keys(definition)
+    .filter((key) => !hasEffect(key))
+    .map((key) => ({ kind: 'no-effect', message: `the policy key '${key}' tunes RabbitMQ, and has no effect here` }))
+
+function find(policies: Policies, vhost: string, name: string): Policy {
+  const policy = policies.get(vhost, name)
+  if (policy === undefined) throw missing(policies, vhost, name)
+  return policy
 }
 
 const missing = ({ kind }: Policies, vhost: string, name: string): PlatformError =>

@@ -38,6 +38,7 @@ export function publishRoutes(deps: AdminDeps): readonly ApiRoute[] {
     verbatimMember: 'payload',
     reply: RESULT,
     failures,
+    risk: 'none',
   } as const
   const routable = CONTENT.extend({ routingKey: SHORT_STRING.default('') }).meta({
     examples: [{ routingKey: 'order.new', payload: 'hello' }],

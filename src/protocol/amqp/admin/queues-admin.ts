@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that list, declare and delete queues.
+
 import { z } from 'zod'
+import type { Effect } from '#contract/change/effect'
 import { groupOfLog } from '#contract/client/cluster/replica-directory'
 import type { QueueStats } from '#contract/client/queue-client'
+import type { PreviewContext } from '#contract/http/preview'
 import { GROUP_ID } from '#contract/http/replicas'
 import { type ApiRoute, FLAG_PARAM, pageOf, tenantRoute } from '#contract/http/route'
+import { AmqpError } from '../codec/amqp-error.ts'
 import { tableFromJson } from '../codec/field-json.ts'
 import { PROTOCOL_NAME } from '../context.ts'
 import { QUEUE_TYPES, type Queue } from '../topology/model.ts'
@@ -23,6 +27,7 @@ import {
   READ,
   VHOST_QUERY,
 } from './common-admin.ts'
+import { queueDeletionEffects } from './deletion-effects.ts'
 import { itemsOf, mergeNodePages, metaOf, scanPage, sortKey } from './page.ts'
 import { depthOf, readStats, STATS_MS_MAX } from './queue-stats.ts'
 
@@ -43,6 +48,8 @@ const QUEUE = DECLARATION.extend({
   stats: STATS.optional().describe('Absent while the log does not respond. A stream has only `ready`.'),
 }).meta({ id: 'AmqpQueue' })
 
+const DELETE_QUERY = VHOST_QUERY.extend({ ifEmpty: FLAG_PARAM.optional(), ifUnused: FLAG_PARAM.optional() })
+
 type Stats = z.input<typeof STATS>
 
 export function queueRoutes(deps: AdminDeps): readonly ApiRoute[] {
@@ -62,6 +69,7 @@ export function queueRoutes(deps: AdminDeps): readonly ApiRoute[] {
         query: VHOST_QUERY,
         body: z.strictObject(NEW_DECLARATION).meta({ examples: [{ name: 'orders', arguments: { 'x-message-ttl': 60_000 } }] }),
         reply: QUEUE,
+        risk: 'none',
       },
       async ({ query: { vhost }, body }) => {
         const table = checkField('body.arguments', () => tableFromJson(body.arguments))
@@ -84,7 +92,9 @@ export function queueRoutes(deps: AdminDeps): readonly ApiRoute[] {
         ...one,
         method: 'delete',
         summary: 'Delete a queue with its messages and bindings',
-        query: VHOST_QUERY.extend({ ifEmpty: FLAG_PARAM.optional(), ifUnused: FLAG_PARAM.optional() }),
+        query: DELETE_QUERY,
+        risk: 'data-loss',
+        preview: ({ params, query, estimate }) => previewDeletion(deps, params.name, query, estimate),
       },
       async ({ params, query: { vhost, ifEmpty = false, ifUnused = false } }) => {
         const { name } = topology.queueFor(vhost, params.name, undefined)
@@ -92,6 +102,20 @@ export function queueRoutes(deps: AdminDeps): readonly ApiRoute[] {
       },
     ),
   ]
+}
+
+async function previewDeletion(
+  deps: AdminDeps,
+  name: string,
+  { vhost, ifEmpty, ifUnused }: z.output<typeof DELETE_QUERY>,
+  estimate: PreviewContext['estimate'],
+): Promise<readonly Effect[]> {
+  const queue = deps.topology.queueFor(vhost, name, undefined)
+  const [described, effects] = await Promise.all([estimate(describe(deps, queue)), queueDeletionEffects(deps, [queue], estimate)])
+  const { ready = 0, consumers = 0 } = described?.stats ?? {}
+  if (ifUnused && consumers > 0) throw new AmqpError('PRECONDITION_FAILED', `queue '${name}' is in use`)
+  if (ifEmpty && ready > 0) throw new AmqpError('PRECONDITION_FAILED', `queue '${name}' is not empty`)
+  return effects
 }
 
 function listRoute(deps: AdminDeps): ApiRoute {

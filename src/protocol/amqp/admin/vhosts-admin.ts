@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes that list, create and delete virtual hosts.
+
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -7,6 +8,7 @@ import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, tenantRoute } from '#contr
 import { QUEUE_TYPES } from '../topology/model.ts'
 import { validateVhost } from '../topology/virtual-hosts.ts'
 import { type AdminDeps, CHANGE, COUNT, checkField, knownVhosts, NAME_PARAMS, READ, selectVhosts } from './common-admin.ts'
+import { delayedMessageEffects, queueDeletionEffects } from './deletion-effects.ts'
 
 const PROPERTIES = z.strictObject({
   description: z.string(),
@@ -27,7 +29,7 @@ const VHOST = z
   .meta({ id: 'AmqpVhost' })
 
 export function vhostRoutes(deps: AdminDeps): readonly ApiRoute[] {
-  const { vhosts } = deps.topology
+  const { vhosts, catalog } = deps.topology
   const path = '/amqp/vhosts'
   const one = { path: `${path}/{name}`, params: NAME_PARAMS }
   return [
@@ -47,6 +49,7 @@ export function vhostRoutes(deps: AdminDeps): readonly ApiRoute[] {
         summary: 'Create a virtual host, or change the given properties',
         body: PROPERTIES.partial().meta({ examples: [{ description: 'Pre-production', defaultQueueType: 'quorum' }] }),
         reply: VHOST,
+        risk: 'none',
       },
       async ({ params: { name }, body }) => {
         checkField('path.name', () => validateVhost({ name }))
@@ -62,6 +65,13 @@ export function vhostRoutes(deps: AdminDeps): readonly ApiRoute[] {
         role: 'admin',
         method: 'delete',
         summary: 'Delete a virtual host with its queues, messages, exchanges, policies and permissions',
+        risk: 'data-loss',
+        preview: async ({ params: { name }, estimate }) => {
+          vhosts.checkDeletable(name)
+          selectVhosts(deps, name)
+          const queued = await queueDeletionEffects(deps, [...catalog.queues(name).values()], estimate)
+          return [...queued, ...[...catalog.exchanges(name).values()].flatMap(delayedMessageEffects)]
+        },
       },
       async ({ params: { name } }) => {
         if (!(await vhosts.delete(name))) throw new PlatformError(ERROR_CODES.notFound, `there is no virtual host '${name}'`)

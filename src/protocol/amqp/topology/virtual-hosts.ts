@@ -122,9 +122,7 @@ export class VirtualHosts {
   async delete(name: string): Promise<boolean> {
     const store = this.#store
     const key = vhostKeyOf(name)
-    if (name === DEFAULT_VHOST) throw new AmqpError('PRECONDITION_FAILED', `the default vhost '${name}' cannot be deleted`)
-    if (store.isConfigured(name))
-      throw new AmqpError('PRECONDITION_FAILED', `vhost '${name}' is listed in amqp.virtual_hosts; remove it there, then delete it`)
+    this.checkDeletable(name)
     await store.upToDate()
     if (!store.catalog.vhostRows.has(name) && !store.catalog.isUsed(name)) return false
     await store.update(() => {
@@ -135,6 +133,12 @@ export class VirtualHosts {
     await this.#finishDeletion(name)
     await store.propagate()
     return true
+  }
+
+  checkDeletable(name: string): void {
+    if (name === DEFAULT_VHOST) throw new AmqpError('PRECONDITION_FAILED', `the default vhost '${name}' cannot be deleted`)
+    if (this.#store.isConfigured(name))
+      throw new AmqpError('PRECONDITION_FAILED', `vhost '${name}' is listed in amqp.virtual_hosts; remove it there, then delete it`)
   }
 
   /** Finishes the deletions that were interrupted. One that fails is left to the next call. */

@@ -36,6 +36,7 @@ export function kafkaConnectionRoutes(nodes: ClusterQueries, registry: Connectio
         role: 'operator',
         params: z.object({ id: z.string() }),
         failures: [ERROR_CODES.notFound],
+        risk: 'none',
       },
       ({ params }) => directory.close(params.id, 'Kafka connection'),
     ),

@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin API routes for Kafka consumer groups.
+
 import { z } from 'zod'
+import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
+import type { Effect } from '#contract/change/effect'
+import { lossOf } from '#contract/http/preview'
 import { type ApiRoute, COUNT_PARAM, missingIn, PAGE_QUERY, pageOf, TIME, TIME_PARAM, tenantRoute } from '#contract/http/route'
-import type { GroupDescription, GroupDirectory, GroupOffset, GroupSummary, ResetTarget } from '../group/group-directory.ts'
+import type { GroupDescription, GroupDirectory, GroupOffset, GroupSummary, OffsetReset, ResetTarget } from '../group/group-directory.ts'
 import { KAFKA_TAG } from './kafka-topics-admin.ts'
 
 const NAME = z.object({ name: z.string() })
@@ -78,8 +82,19 @@ export const kafkaGroupRoutes = (groups: GroupDirectory): readonly ApiRoute[] =>
     { ...ONE, method: 'get', summary: 'Show a consumer group and its members', role: 'viewer', reply: GROUP },
     async ({ params }) => groupOf(await groups.describe(params.name)),
   ),
-  tenantRoute({ ...ONE, ...CHANGE, method: 'delete', summary: 'Delete a consumer group without members, and its offsets' }, ({ params }) =>
-    groups.delete(params.name),
+  tenantRoute(
+    {
+      ...ONE,
+      ...CHANGE,
+      method: 'delete',
+      summary: 'Delete a consumer group without members, and its offsets',
+      risk: 'data-loss',
+      preview: async ({ params: { name } }) => {
+        const { lag } = requireEmpty(await groups.describe(name))
+        return lossOf('backlog-loss', `group '${name}' loses its offsets, so its consumers may skip its backlog`, { messages: lag })
+      },
+    },
+    ({ params }) => groups.delete(params.name),
   ),
   tenantRoute(
     {
@@ -124,12 +139,39 @@ function resetRoute(groups: GroupDirectory): ApiRoute {
       summary: 'Set the offsets of a consumer group without members',
       body,
       reply: OFFSETS,
+      risk: 'data-loss',
+      preview: ({ params, body: { to, topic, partitions } }) => previewReset(groups, params.name, { to: targetOf(to), topic, partitions }),
     },
     async ({ params, body: { to, topic, partitions } }) => {
-      const target: ResetTarget = typeof to === 'number' ? { offset: to } : to
-      return { data: (await groups.resetOffsets(params.name, { to: target, topic, partitions })).map(offsetOf) }
+      return { data: (await groups.resetOffsets(params.name, { to: targetOf(to), topic, partitions })).map(offsetOf) }
     },
   )
+}
+
+const targetOf = (to: ResetTarget | number): ResetTarget => (typeof to === 'number' ? { offset: to } : to)
+
+function requireEmpty(group: GroupDescription): GroupDescription {
+  if (group.memberCount > 0) throw new PlatformError(ERROR_CODES.conflict, `the group '${group.name}' has members; stop them first`)
+  return group
+}
+
+async function previewReset(groups: GroupDirectory, name: string, { to, topic, partitions }: OffsetReset): Promise<readonly Effect[]> {
+  const group = await groups.describe(name).catch((error: unknown) => {
+    if (topic === undefined || !isPlatformError(error, ERROR_CODES.notFound)) throw error
+  })
+  if (group === undefined) return []
+  const chosen = partitions && new Set(partitions)
+  const behind = requireEmpty(group).offsets.filter(
+    (one) => (one.lag ?? 0) > 0 && (topic ?? one.topic) === one.topic && chosen?.has(one.partition) !== false,
+  )
+  if (to === 'earliest' || behind.length === 0) return []
+  if (to !== 'latest' && 'timeMs' in to)
+    return lossOf('backlog-loss', `group '${name}' skips any unconsumed messages from before ${formatRfc3339(to.timeMs)}`)
+  const messages = behind.reduce(
+    (sum, { offset = 0, lag = 0 }) => sum + (to === 'latest' ? lag : Math.min(lag, Math.max(0, to.offset - offset))),
+    0,
+  )
+  return lossOf('backlog-loss', `group '${name}' skips messages that it has not consumed`, { messages })
 }
 
 function summaryOf({

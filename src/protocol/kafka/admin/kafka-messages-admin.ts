@@ -53,6 +53,7 @@ export function kafkaProduceRoute({ ports: { clock }, shared }: KafkaContext, to
           .describe('The schema violation for which the record became a dead letter. Its offset stays empty.'),
       }),
       failures: [ERROR_CODES.notFound, ERROR_CODES.conflict, ERROR_CODES.quotaExceeded],
+      risk: 'none',
     },
     async ({ params: { name }, body }) => {
       const { partition, key, headers } = body

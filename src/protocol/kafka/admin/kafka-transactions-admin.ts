@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin API routes for Kafka transactions.
+
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
+import { lossOf } from '#contract/http/preview'
 import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, TIME, tenantRoute } from '#contract/http/route'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { ClusterTransactions } from '../transaction/cluster-transactions.ts'
@@ -72,6 +74,14 @@ export const kafkaTransactionRoutes = (transactions: ClusterTransactions): reado
       summary: 'Abort the open transaction of a transactional id, and fence its producer',
       role: 'operator',
       failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
+      risk: 'data-loss',
+      preview: async ({ params: { id } }) => {
+        const summary = await transactions.describe(id)
+        if (typeof summary === 'number') throw failureOf(id, summary)
+        return summary.state === 'Ongoing'
+          ? lossOf('data-loss', `the messages and offsets in the open transaction of '${id}' are discarded`)
+          : []
+      },
     },
     async ({ params: { id } }) => {
       const error = await transactions.abort(id)

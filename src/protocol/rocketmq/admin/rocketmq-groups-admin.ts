@@ -6,8 +6,10 @@ import { ROCKETMQ_TOPIC_NAME } from '#base/config/section/rocketmq-schema'
 import { formatDuration, parseDuration } from '#base/config/text/duration'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { parseRfc3339 } from '#base/text/rfc3339'
+import type { Clock } from '#base/port/clock'
+import { formatRfc3339, parseRfc3339 } from '#base/text/rfc3339'
 import { MOVE, MOVE_COUNT, moveJson } from '#contract/http/move'
+import { lossOf } from '#contract/http/preview'
 import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, RequestProblem, tenantRoute } from '#contract/http/route'
 import { ScanBudget } from '#messaging'
 import type { RocketmqContext } from '../context.ts'
@@ -87,10 +89,12 @@ const CHANGE = { ...ONE, role: 'operator', failures: [ERROR_CODES.notFound, ERRO
 
 export const rocketmqGroupRoutes = (context: RocketmqContext, groups: Groups): readonly ApiRoute[] => [
   ...groupRoutes(context, groups),
+  resetRoute(context, groups),
+  deleteRoute(context, groups),
   redriveRoute(context, groups),
 ]
 
-const groupRoutes = ({ config, ports }: RocketmqContext, groups: Groups): readonly ApiRoute[] => [
+const groupRoutes = ({ ports }: RocketmqContext, groups: Groups): readonly ApiRoute[] => [
   tenantRoute(
     {
       ...ALL,
@@ -117,33 +121,85 @@ const groupRoutes = ({ config, ports }: RocketmqContext, groups: Groups): readon
     return { ...group, deadLetters: (await groups.progress.lagOf(redriveSubscriptionOf(name), budget)).lag }
   }),
   tenantRoute(
-    { ...CHANGE, method: 'patch', summary: 'Create a RocketMQ group or change its settings', body: SETTINGS },
+    { ...CHANGE, method: 'patch', summary: 'Create a RocketMQ group or change its settings', body: SETTINGS, risk: 'none' },
     async ({ params, body }) => groups.store.configure(params.name, (settings) => applySettings(settings, body)),
   ),
-  tenantRoute(
-    { ...CHANGE, method: 'post', path: '/rocketmq/groups/{name}/reset', summary: 'Set the position of a RocketMQ group', body: RESET },
+]
+
+function resetRoute({ config, ports }: RocketmqContext, groups: Groups): ApiRoute {
+  const subscribedTopics = async (name: string, body: z.output<typeof RESET>): Promise<Topic[]> => {
+    const group = body.topic === undefined ? await requireGroup(groups, name) : (await groups.store.current()).get(name)
+    // Replaying a retry topic would deliver its messages twice, because their originals are replayed too.
+    const isReset = ({ filter }: Topic): boolean => body.to === 'latest' || !isRetryTopic(filter)
+    return group?.topics.filter((topic) => topic.name === (body.topic ?? topic.name) && isReset(topic)) ?? []
+  }
+  return tenantRoute(
+    {
+      ...CHANGE,
+      method: 'post',
+      path: '/rocketmq/groups/{name}/reset',
+      summary: 'Set the position of a RocketMQ group',
+      body: RESET,
+      risk: 'data-loss',
+      preview: async ({ params: { name }, body, estimate }) => {
+        const topics = await subscribedTopics(name, body)
+        if (body.to === 'earliest') return []
+        const backlog = await estimate(backlogOf(groups, ports.clock, name, topics))
+        if (body.to === 'latest') return lossOf('backlog-loss', `group '${name}' skips messages that it has not consumed`, backlog)
+        return backlog?.messages === 0
+          ? []
+          : lossOf('backlog-loss', `group '${name}' skips any unconsumed messages from before ${formatRfc3339(body.to)}`)
+      },
+    },
     async ({ params: { name }, body }) => {
-      const group = body.topic === undefined ? await requireGroup(groups, name) : (await groups.store.current()).get(name)
-      // Replaying a retry topic would deliver its messages twice, because their originals are replayed too.
-      const isReset = ({ filter }: Topic): boolean => body.to === 'latest' || !isRetryTopic(filter)
-      const topics = group?.topics.filter((topic) => topic.name === (body.topic ?? topic.name) && isReset(topic)) ?? []
+      const topics = await subscribedTopics(name, body)
       if (body.topic !== undefined && topics.length === 0) topics.push(resolveTopic(config(), body.topic))
       for (const topic of topics) await groups.store.reset({ group: name, topic }, body.to)
     },
-  ),
-  tenantRoute({ ...CHANGE, method: 'delete', summary: 'Delete a RocketMQ group without consumers' }, async ({ params: { name } }) => {
-    await requireGroup(groups, name)
+  )
+}
+
+function deleteRoute({ ports }: RocketmqContext, groups: Groups): ApiRoute {
+  const requireIdle = async (name: string): Promise<Group> => {
+    const group = await requireGroup(groups, name)
     if ((await groups.members.inCluster([name])).answers.some(({ value }) => value.length > 0))
       throw new PlatformError(ERROR_CODES.conflict, `the group '${name}' has consumers; stop them first`)
-    await groups.store.delete(name)
-  }),
-]
+    return group
+  }
+  return tenantRoute(
+    {
+      ...CHANGE,
+      method: 'delete',
+      summary: 'Delete a RocketMQ group without consumers',
+      risk: 'data-loss',
+      preview: async ({ params: { name }, estimate }) => {
+        const { topics } = await requireIdle(name)
+        return lossOf(
+          'backlog-loss',
+          `group '${name}' loses its position in its backlog`,
+          await estimate(backlogOf(groups, ports.clock, name, topics)),
+        )
+      },
+    },
+    async ({ params: { name } }) => {
+      await requireIdle(name)
+      await groups.store.delete(name)
+    },
+  )
+}
+
+async function backlogOf({ progress }: Groups, clock: Clock, group: string, topics: readonly Topic[]): Promise<{ messages: number }> {
+  const budget = new ScanBudget(clock)
+  let messages = 0
+  for (const topic of topics) messages += (await progress.lagOf({ group, topic }, budget)).lag
+  return { messages }
+}
 
 function redriveRoute(context: RocketmqContext, groups: Groups): ApiRoute {
   const writer = new TopicWriter(context)
   const summary = 'Send the dead letters of a RocketMQ group back to that group'
   return tenantRoute(
-    { ...CHANGE, method: 'post', path: '/rocketmq/groups/{name}/redrive', summary, body: REDRIVE, reply: MOVE },
+    { ...CHANGE, method: 'post', path: '/rocketmq/groups/{name}/redrive', summary, body: REDRIVE, reply: MOVE, risk: 'none' },
     async ({ params: { name }, body: { count }, caller }) => {
       await requireGroup(groups, name)
       const redrive = new Redrive(context, groups, writer, name)

@@ -7,7 +7,8 @@ import { ERROR_CODES } from '#base/error-code'
 import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
 import { qualifiedName, splitQualifiedName } from '#base/tenant-name'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { type ApiRoute, type Caller, KEY_ROLES, ROLES, route, TIME, TIME_PARAM } from '#contract/http/route'
+import { widening } from '#contract/http/preview'
+import { type ApiRoute, type Caller, hasRole, KEY_ROLES, ROLES, route, TIME, TIME_PARAM } from '#contract/http/route'
 import { DEFAULT_TENANT_NAME } from '#contract/record/tenant'
 import { tenantOfRequest } from '../tenant-selector.ts'
 import type { ApiKey, Operator } from './operator.ts'
@@ -98,6 +99,7 @@ function loginRoutes(access: OperatorAccess): readonly ApiRoute[] {
         bodyBytesMax: 16 * 1024,
         reply,
         failures: [ERROR_CODES.notAuthenticated, ERROR_CODES.quotaExceeded],
+        risk: 'none',
       },
       async ({ body: { username, password }, caller }) => {
         const login = await access.login(username, password, caller.address)
@@ -130,6 +132,7 @@ function loginRoutes(access: OperatorAccess): readonly ApiRoute[] {
         tenancy: 'aware',
         body: z.strictObject({ oldPassword: z.string().max(1024), newPassword: PASSWORD }),
         failures: [ERROR_CODES.quotaExceeded],
+        risk: 'none',
       },
       async ({ caller, body }) => changeOwnPassword(access, caller, body),
     ),
@@ -177,12 +180,17 @@ function operatorTableRoutes(access: OperatorAccess): readonly ApiRoute[] {
         body: z.strictObject({ username: NAME, password: PASSWORD, role: ROLE }),
         reply: OPERATOR,
         failures: [ERROR_CODES.conflict],
+        risk: 'access',
+        preview: async ({ body: { username, role }, ...request }) => {
+          const realm = await realmOf(access, request)
+          if (realm.operators.entries.has(username)) throw nameTaken('operator', username)
+          return role === 'admin' ? widening(`operator '${username}' gets full access to ${scopeOf(realm)}`) : []
+        },
       },
       async ({ body: { username, password, role }, ...request }) => {
         const { operators } = await realmOf(access, request)
         const operator = await access.prepare(role, password)
-        if (!(await operators.add(username, operator)))
-          throw new PlatformError(ERROR_CODES.conflict, `operator '${username}' already exists`)
+        if (!(await operators.add(username, operator))) throw nameTaken('operator', username)
         return operatorResponse(username, operator)
       },
     ),
@@ -202,6 +210,13 @@ function oneOperatorRoutes(access: OperatorAccess): readonly ApiRoute[] {
         body: z.strictObject({ role: ROLE.optional(), password: PASSWORD.optional() }),
         reply: OPERATOR,
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
+        risk: 'access',
+        preview: async ({ params: { username }, body: { role }, ...request }) => {
+          const realm = await realmOf(access, request)
+          const before = operatorOf(realm, username).role
+          if (role !== undefined && role !== 'admin') requireOtherAdmin(realm, username)
+          return hasRole(before, role ?? before) ? [] : widening(`operator '${username}' is promoted from ${before} to ${role}`)
+        },
       },
       async ({ params: { username }, body: { role, password }, ...request }) => {
         const realm = await realmOf(access, request)
@@ -220,6 +235,7 @@ function oneOperatorRoutes(access: OperatorAccess): readonly ApiRoute[] {
         path: '/operators/{username}',
         summary: 'Delete an operator',
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
+        risk: 'none',
       },
       async ({ params: { username }, ...request }) => {
         const realm = await realmOf(access, request)
@@ -263,6 +279,12 @@ function apiKeyRoutes(access: OperatorAccess): readonly ApiRoute[] {
           secret: z.string().describe('Shown once.'),
         }),
         failures: [ERROR_CODES.conflict],
+        risk: 'access',
+        preview: async ({ body: { name, role }, ...request }) => {
+          const realm = await realmOf(access, request)
+          if (realm.apiKeys.entries.has(name)) throw nameTaken('API key', name)
+          return role === 'admin' ? widening(`API key '${name}' gets full access to ${scopeOf(realm)}`) : []
+        },
       },
       async ({ body: { name, role, description, expiresAt }, ...request }) => {
         const { tenant, apiKeys } = await realmOf(access, request)
@@ -278,6 +300,7 @@ function apiKeyRoutes(access: OperatorAccess): readonly ApiRoute[] {
         summary: 'Delete an API key',
         params: z.object({ name: NAME }),
         failures: [ERROR_CODES.notFound],
+        risk: 'none',
       },
       async ({ params: { name }, ...request }) => {
         const { apiKeys } = await realmOf(access, request)
@@ -286,6 +309,10 @@ function apiKeyRoutes(access: OperatorAccess): readonly ApiRoute[] {
     ),
   ]
 }
+
+const scopeOf = ({ tenant }: Realm): string => (tenant === undefined ? 'the cluster and all its tenants' : `tenant '${tenant}'`)
+
+const nameTaken = (kind: string, name: string): PlatformError => new PlatformError(ERROR_CODES.conflict, `${kind} '${name}' already exists`)
 
 function operatorOf({ operators }: Realm, username: string): Operator {
   const operator = operators.entries.get(username)

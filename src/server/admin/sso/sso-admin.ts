@@ -45,6 +45,7 @@ const STEP = {
     ERROR_CODES.quotaExceeded,
     ERROR_CODES.unreachable,
   ],
+  risk: 'none',
 } as const
 /** RFC 8628 section 3.2. */
 const POLL_SECONDS_DEFAULT = 5
@@ -168,6 +169,7 @@ const sessionRoutes = (sessions: SsoSessions): readonly ApiRoute[] => [
       role: 'admin',
       params: z.object({ session: z.string().min(1).max(512).describe('The id of a session, or a name or subject.') }),
       failures: [ERROR_CODES.notFound],
+      risk: 'none',
     },
     async ({ params: { session } }) => {
       if ((await sessions.revoke(session)) === 0)

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that imports a RabbitMQ definitions file. The whole file is validated before the first change, and every change is
 // idempotent, so an interrupted import can be repeated (D-1177).
+
 import { z } from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { EFFECTS } from '#contract/http/preview'
 import { type ApiRoute, FLAG_PARAM, tenantRoute } from '#contract/http/route'
 import { AmqpError } from '../../codec/amqp-error.ts'
 import { validateVhost } from '../../topology/virtual-hosts.ts'
@@ -30,6 +32,7 @@ const BODY = z.unknown().meta({ type: 'object', description: 'The definitions fi
 const REPORT = z.object({
   data: z.array(z.object({ kind: z.string(), new: COUNT, existing: COUNT, skipped: COUNT })),
   warnings: z.array(z.string()).describe('Everything that was left out or narrowed.'),
+  effects: EFFECTS,
 })
 
 export function importRoute(deps: AdminDeps): ApiRoute {
@@ -45,6 +48,8 @@ export function importRoute(deps: AdminDeps): ApiRoute {
       hasRawBody: true,
       bodyBytesMax: DEFINITIONS_BYTES_MAX,
       reply: REPORT,
+      risk: 'both',
+      preview: 'handler',
     },
     ({ query, body }) => {
       if (!deps.topology.vhosts.has(query.vhost)) checkField('query.vhost', () => validateVhost({ name: query.vhost }))
@@ -85,13 +90,14 @@ async function runImport(deps: AdminDeps, bytes: Buffer, options: ImportOptions)
       )
     report.warn('users', `${FIRST_USERS} when you import it`)
   }
+  const effects = [...(await policies.effects()), ...users.effects(options.allowAnonymous)]
   if (options.dryRun) report.warn('dry run', 'nothing was changed')
   else {
     await vhosts.apply().catch(interrupted)
     await policies.apply(() => topology.apply()).catch(interrupted)
     await users.apply(options.allowAnonymous).catch(interrupted)
   }
-  return { data: Object.entries(report.counts).map(([kind, counts]) => ({ kind, ...counts })), warnings: [...report.warnings] }
+  return { data: Object.entries(report.counts).map(([kind, counts]) => ({ kind, ...counts })), warnings: [...report.warnings], effects }
 }
 
 function movedTo(vhost: string, file: Definitions): Definitions {

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates the policies and operator policies of a definitions file, and then stores them. One of the same name is replaced.
+
 import { groupBy } from '#base/collection/group-by'
 import { PATTERN_RULE } from '#base/text/name-pattern'
+import type { Effect } from '#contract/change/effect'
 import { areTablesEquivalent } from '../../codec/field-table.ts'
 import { policyRowOf } from '../../topology/policies.ts'
 import { isSupportedPattern, PolicySet, StoredPolicy } from '../../topology/policy-index.ts'
@@ -10,6 +12,7 @@ import { KIND_NAMES, type Policy, type PolicyKind } from '../../topology/policy-
 import { type PolicyRow, policyKeyOf } from '../../topology/rows.ts'
 import { TOPOLOGY_LIMITS } from '../../topology/store.ts'
 import type { AdminDeps } from '../common-admin.ts'
+import { policyEffects } from '../policy-effects.ts'
 import { type Definitions, type Entry, POLICY_BODY } from './file-admin.ts'
 import type { ImportReport } from './report.ts'
 
@@ -77,6 +80,13 @@ export class PolicyPlan {
     if (topology.catalog.counts.policy + report.counts.policies.new > TOPOLOGY_LIMITS.policy)
       report.refuse(['policies'], `a cluster is limited to ${TOPOLOGY_LIMITS.policy} policies`)
     await this.#warnOfExistingQueues()
+  }
+
+  async effects(): Promise<readonly Effect[]> {
+    const effects: Effect[] = []
+    for (const [vhost, added] of groupBy(this.#rows.values(), (row) => row.vhost))
+      effects.push(...(await policyEffects(this.#deps, vhost, { added })))
+    return effects
   }
 
   /**

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates the users, tags and permissions of a definitions file, and then stores them.
+
 import { groupBy } from '#base/collection/group-by'
 import { isSame } from '#base/config/reload'
 import { readUser } from '#base/config/security-table'
@@ -7,6 +8,8 @@ import { parseStoredPassword, verifyPassword } from '#base/password'
 import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
 import { userNameOf } from '#base/text/saslprep'
 import { PERMISSIONS_ORDER, type PermissionRecord, RECORD_BYTES_MAX, splitTags, type UserChange } from '#broker'
+import type { Effect } from '#contract/change/effect'
+import { widening } from '#contract/http/preview'
 import type { AdminDeps } from '../common-admin.ts'
 import type { Definitions, Entry } from './file-admin.ts'
 import { PermissionWarnings } from './permission-warnings.ts'
@@ -62,6 +65,16 @@ export class UserPlan {
     })
     this.#warnings.finish()
     if (this.#changedRecords.length > 0) this.#warnOfRules()
+  }
+
+  effects(allowAnonymous: boolean | undefined): readonly Effect[] {
+    const changed = new Set([...this.#changedRecords.map(({ userName }) => userName), ...this.#changedTags.keys()])
+    const existing = [...changed].filter((name) => this.#deps.users.get(name) !== undefined)
+    const others = existing.length > 1 ? ` and ${existing.length - 1} more` : ''
+    return [
+      ...(existing.length > 0 ? widening(`the file changes the permissions or tags of the existing user '${existing[0]}'${others}`) : []),
+      ...(allowAnonymous === true && !this.#deps.users.awaitsFirstUser ? widening('anonymous clients may connect') : []),
+    ]
   }
 
   /**

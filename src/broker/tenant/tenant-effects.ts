@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+// What new settings do to a tenant's messages, and to the hosts that it can reach.
+import { formatSize } from '#base/config/text/size'
+import type { Effect } from '#contract/change/effect'
+import type { TenantSettings } from '#contract/client/tenant-directory'
+import { lossOf, widening } from '#contract/http/preview'
+
+/** `before` is undefined for a new tenant. `storedBytes` resolves with undefined if the tenant's size is unknown. */
+export async function settingsEffects(
+  name: string,
+  before: TenantSettings | undefined,
+  after: TenantSettings,
+  storedBytes: () => Promise<number | undefined>,
+): Promise<readonly Effect[]> {
+  const effects: Effect[] = []
+  const limit = dropLimitOf(after)
+  if (before !== undefined && limit < dropLimitOf(before)) {
+    const bytes = ((await storedBytes()) ?? 0) - limit
+    const message = `the oldest messages of tenant '${name}' are deleted, consumed or not, whenever it stores over ${formatSize(limit)}`
+    effects.push(...lossOf('data-loss', message, bytes > 0 ? { bytes } : undefined))
+  }
+  if (after.onFull !== undefined && after.storedBytes === undefined)
+    effects.push({ kind: 'no-effect', message: `on_full has no effect, because tenant '${name}' has no stored_bytes` })
+  const known = new Set(before?.connectorHosts)
+  const hosts = after.connectorHosts?.filter((host) => !known.has(host)) ?? []
+  if (hosts.length > 0) effects.push(...widening(`the connectors and links of tenant '${name}' may reach ${hosts.join(', ')}`))
+  return effects
+}
+
+const dropLimitOf = ({ onFull, storedBytes }: TenantSettings): number =>
+  (onFull === 'drop-oldest' ? storedBytes : undefined) ?? Number.POSITIVE_INFINITY
