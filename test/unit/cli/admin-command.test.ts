@@ -275,3 +275,36 @@ describe('ctl cluster split', () => {
     assert.equal(await run('cluster', 'split', 'stripe', '--to', '4'), 2)
   })
 })
+
+describe('effects of a change', () => {
+  const effects = [{ kind: 'data-loss', message: 'all of a\x1b is deleted', estimate: { messages: 3, bytes: 2048 } }]
+  const warning = 'warning: all of a\\x1b is deleted (about 3 messages, 2.0 KiB)\n'
+  const neverAsks = { confirm: () => assert.fail('it has asked') }
+
+  it('a released command warns on standard error, keeps its output, and never asks', async () => {
+    const { run, sent, output } = shellOf([{ purged: 3, effects }, { dryRun: true, effects }, 204], neverAsks)
+    assert.deepEqual([await run('queues', 'purge', 'a'), await run('topics', 'delete', 'a')], [0, 0])
+    assert.deepEqual(output, { out: 'purged  3\nthe messages of a are deleted\n', err: warning + warning })
+    assert.deepEqual(
+      sent.map(({ url }) => new URL(url).search),
+      ['', '?dryRun=true', ''],
+    )
+  })
+
+  it('--dry-run sends only the dry run', async () => {
+    const { run, sent, output } = shellOf([{ dryRun: true, effects }])
+    assert.equal(await run('--dry-run', 'topics', 'delete', 'a', '--yes'), 0)
+    assert.deepEqual(
+      [output.out, sent.map(({ url }) => new URL(url).search)],
+      [`${warning}dry run: nothing was changed\n`, ['?dryRun=true']],
+    )
+  })
+
+  it('a node without dry runs gets the change, but not with --dry-run', async () => {
+    const refusal = { status: 400, errors: [{ field: 'query', message: 'Unrecognized key: "dryRun"' }] }
+    const { run, sent, output } = shellOf([refusal, 204, refusal])
+    assert.deepEqual([await run('topics', 'delete', 'a'), output.err], [0, ''])
+    assert.deepEqual([await run('topics', 'delete', 'a', '--dry-run'), sent.length], [1, 3])
+    assert.match(output.err, /older version.*nothing was changed/)
+  })
+})

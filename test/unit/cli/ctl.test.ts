@@ -270,8 +270,13 @@ describe('ctl cluster, and the logs of messages', () => {
       (await run(cluster, 'remove 3')).err,
       /node 3 is unreachable, and without it group 4096 would permanently lose quorum.*--lose-messages/,
     )
+    const warning = /^warning: the messages that depend on node 3 are discarded, in group 4096\n/
+    assert.match((await run(cluster, 'remove 3 --dry-run')).err, /would permanently lose quorum/)
+    assert.match((await run(cluster, 'remove 3 --lose-messages --dry-run')).out, warning)
     assert.deepEqual(cluster.changes, [])
-    assert.ok((await run(cluster, 'remove 3 --lose-messages')).isDone)
+    const { isDone, err } = await run(cluster, 'remove 3 --lose-messages')
+    assert.ok(isDone, err)
+    assert.match(err, warning)
     assert.deepEqual(cluster.changes, ['drop 4096', 'addLearner 1 3', 'remove 1 3', 'no address 3'])
   })
 
@@ -289,6 +294,14 @@ describe('ctl cluster, and the logs of messages', () => {
     }
     return cluster
   }
+
+  it('a dry run of remove warns of fewer copies only where no node can take over', async () => {
+    const cluster = new FakeCluster([1, 2, 3], [1])
+    cluster.groups.push({ group: 0x1000, leader: 1, voters: [1, 2, 3], learners: [], commit: 10, votesMax: 3 })
+    assert.match((await run(cluster, 'remove 3 --dry-run')).out, /at most 2 copies in group 4096\n.*metadata keeps 2 copies instead of 3/)
+    assert.deepEqual(cluster.changes, [])
+    assert.equal((await run(withDeadEngine([2, 3, 4, 5]), 'remove 2 --dry-run')).out, 'dry run: nothing was changed\n')
+  })
 
   it('remove drains an engine by itself, and does not leave its id drained', async () => {
     const cluster = withDeadEngine([2, 3, 4, 5])
