@@ -2,6 +2,7 @@
 // The only source of time, so that all higher layers run unchanged in the simulator's virtual time.
 import type { Coalescer } from '../async/coalescing.ts'
 import type { IdleFastPath } from '../async/idle-fast-path.ts'
+import { type Correction, correctedDeadline } from '../clock-correction.ts'
 import type { Hold } from '../clock-hold.ts'
 
 export interface Timer {
@@ -32,14 +33,19 @@ export interface ExpiryClock {
   expiryTime(): number
   /** Undefined while `expiryTime` equals `realtime`. */
   hold(): Hold | undefined
+  /** Those that `expiryTime` has followed, oldest first. */
+  readonly corrections?: readonly Correction[]
 }
 
-/** The time by which stored data expires. It equals `realtime`, except that it follows a jump only after a hold. */
+/**
+ * The time by which stored data expires. It equals `realtime`, except that it follows a jump only after a hold. Compare stored times
+ * with it through `clock-correction.ts`.
+ */
 export const expiryTime = (clock: Pick<Clock, 'realtime' | 'expiry'>): number => clock.expiry?.expiryTime() ?? clock.realtime()
 
-/** The time from which a message's remaining lifetime counts. After a jump, the message may have time left only on the held clock. */
+/** The time from which a message's remaining lifetime counts. After a jump, the message may have time left only on the earlier clock. */
 export function lifetimeBase(clock: Pick<Clock, 'realtime' | 'expiry'>, expiryMs = 0): number {
   if (expiryMs === 0) return 0
   const nowMs = clock.realtime()
-  return expiryMs > nowMs ? nowMs : expiryTime(clock)
+  return expiryMs > nowMs ? nowMs : expiryTime(clock) - (correctedDeadline(clock, expiryMs) - expiryMs)
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The route that shows who has got a stored message.
+
 import { z } from 'zod'
+import { hasExpired } from '#base/clock-correction'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type Clock, expiryTime } from '#base/port/clock'
@@ -94,7 +96,7 @@ async function locate(store: Store, clock: Clock, id: string): Promise<{ readonl
     throw new PlatformError(ERROR_CODES.notFound, `the message ${id} is not stored, or is on a system topic; retention may have removed it`)
   const { topic, batch, record } = found
   const { qos, publisher, expiryMs } = record
-  const isExpired = expiryMs !== 0 && expiryMs <= expiryTime(clock)
+  const isExpired = hasExpired(clock, expiryTime(clock), expiryMs)
   const partition = await partitionOf(store, description, position)
   const place = { log, position, topic, qos, publisher, isExpired, isDurable: description.storage !== 'memory', partition }
   return { place, storedMs: batch.appendTimeMs }

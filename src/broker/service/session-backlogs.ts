@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Counts and lists the messages queued for a session. A session has no queue of its own, so they are read from the logs, starting at its
 // saved cursors. Reading changes nothing.
+
 import { LoopShare } from '#base/async/loop-share'
+import { hasExpired } from '#base/clock-correction'
 import { FilterList } from '#base/collection/filter-list'
 import { type Clock, expiryTime } from '#base/port/clock'
 import type { LogBacklog, QueuedPage } from '#contract/client/directory/session-directory'
@@ -96,7 +98,7 @@ export class SessionBacklogs {
       const startOf = ({ filter, since }: Subscription): Position =>
         cursor?.replays?.find((replay) => replay.filter === filter)?.next ?? Math.max(cursor?.next ?? 0, startPositionIn(since, log))
       const includes = ({ topic, record: { expiryMs, position, publisher } }: PageReader): boolean =>
-        (expiryMs === 0 || expiryMs > nowMs) &&
+        !hasExpired(this.#clock, nowMs, expiryMs) &&
         durable.all(topic).some((subscription) => position >= startOf(subscription) && !(subscription.noLocal && publisher === session.uid))
       const from = durable.items.reduce((first, subscription) => Math.min(first, startOf(subscription)), Number.POSITIVE_INFINITY)
       return { log, from, filters, includes }

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Evicts local copies of archived records. A replica evicts only after it has found the packs in the archive itself, so an unshared
 // directory or a lost object costs disk space instead of messages (D-904).
+
 import { must } from '#base/assert'
+import { ageCutoff } from '#base/clock-correction'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Position } from '#contract/client/engine-client'
@@ -90,7 +92,7 @@ export class LocalCopies {
     const bound = Math.min(removal.bound, machine.unarchivedFrom)
     const chunks = await log.chunks(doneTo.get(ageMs) ?? machine.start, bound, CHUNKS_STEP)
     const isDue = ({ base, appendTimeMs }: Chunk): boolean =>
-      ageMs === RELEASED ? base < machine.tables.intake.releasedTo : appendTimeMs < nowMs - ageMs
+      ageMs === RELEASED ? base < machine.tables.intake.releasedTo : appendTimeMs < ageCutoff(machine.clock, nowMs, ageMs)
     const old = chunks.filter((chunk) => isDue(chunk) && chunk.end <= bound)
     const last = old.at(-1)
     if (last === undefined || machine.isPartial) return false

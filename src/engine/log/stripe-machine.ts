@@ -3,6 +3,7 @@
 // written to the store in the background (store/state-writer.ts).
 
 import { assert, must } from '#base/assert'
+import type { CorrectedClock } from '#base/clock-correction'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isBrokerNode } from '#base/node-kind'
@@ -101,6 +102,8 @@ export interface StripeStore {
 export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   readonly log: LogId
   readonly storage: StorageType
+  /** For the ages of the log's records. */
+  readonly clock: CorrectedClock
   readonly tables: Tables
   readonly tail: Tail
   readonly retained: RetainedView
@@ -136,6 +139,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     const { clock, crash } = deps.ports
     const kv = new ReplicaKv(deps.ports.kv)
     this.log = log
+    this.clock = clock
     this.storage = storage
     this.#kv = kv
     this.#proposals = proposals

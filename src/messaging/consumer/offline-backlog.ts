@@ -3,6 +3,7 @@
 //
 // The backlog lives in the logs, so there is no queue to trim. With a count limit it is read twice: once to count and once to deliver.
 // Counting takes 16 bytes of memory per message within the limit.
+import { ageOf, type CorrectedClock, hasExpired } from '#base/clock-correction'
 import { Heap } from '#base/collection/heap'
 import type { LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import { PageReader } from '#contract/client/page-reader'
@@ -14,6 +15,7 @@ export interface OfflineLimits extends OfflineLimit {
   readonly isCounted: boolean
   /** Reconnect time in Unix ms, against which ages are measured. */
   readonly nowMs: number
+  readonly clock?: CorrectedClock
   /** Additional limits of a topic, if any. */
   ofTopic(topic: string): OfflineLimit | undefined
 }
@@ -59,7 +61,7 @@ export class BacklogTrimmer {
 
   /** Undefined when the record is to be delivered. */
   reason(topic: string, log: LogId, position: Position, appendTimeMs: number): OfflineReason | undefined {
-    if (isTooOld(this.#limits, topic, this.#limits.nowMs - appendTimeMs)) return 'offline_age'
+    if (isTooOld(this.#limits, topic, ageOf(this.#limits.clock, this.#limits.nowMs, appendTimeMs))) return 'offline_age'
     const excess = this.#excess.get(topic) ?? 0
     if (excess > 0) this.#excess.set(topic, excess - 1)
     if (excess > 0 || position < (this.#newestFrom.get(log) ?? 0)) return 'offline_count'
@@ -104,8 +106,8 @@ function count(
 ): void {
   while (page.next(from) && page.record.position < until) {
     const { batch, topic, record: cursor } = page
-    const ageMs = limits.nowMs - batch.appendTimeMs
-    if (cursor.expiryMs !== 0 && cursor.expiryMs <= limits.nowMs) continue
+    const ageMs = ageOf(limits.clock, limits.nowMs, batch.appendTimeMs)
+    if (hasExpired(limits.clock, limits.nowMs, cursor.expiryMs)) continue
     if (!owner.isDeliverable(topic, log, cursor) || isTooOld(limits, topic, ageMs)) continue
     newest.add(log, cursor.position, batch.appendTimeMs)
     if ((limits.ofTopic(topic)?.maxMessages ?? Number.POSITIVE_INFINITY) !== Number.POSITIVE_INFINITY) {

@@ -3,6 +3,7 @@
 // ones, which consumers never get.
 
 import { LoopShare } from '#base/async/loop-share'
+import { correctedDeadline } from '#base/clock-correction'
 import { BoundedMap } from '#base/collection/bounded-map'
 import { type Clock, expiryTime } from '#base/port/clock'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
@@ -97,7 +98,7 @@ export class ViewScanner {
     for (const batch of page.batches) {
       cursor.reset(batch)
       while (cursor.next() && cursor.position < to) {
-        const expiryMs = cursor.expiryMs || NEVER
+        const expiryMs = correctedDeadline(this.#clock, cursor.expiryMs) || NEVER
         if (cursor.position < from || expiryMs <= nowMs) continue
         count++
         firstExpiryMs = Math.min(firstExpiryMs, expiryMs)

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A shared subscription owned by this broker. Dispatches each record to one member, and tracks the records held by offline members.
+
 import { assert, must } from '#base/assert'
+import { hasExpired } from '#base/clock-correction'
 import { messageOf } from '#base/error'
 import { type Clock, expiryTime } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
@@ -338,7 +340,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     const { position } = cursor
     if (this.#excluded !== undefined && this.#takeExcluded(this.#excluded, log, position)) return true
     // The message expired in the backlog [MQTT-3.3.2-5].
-    if (cursor.expiryMs !== 0 && cursor.expiryMs <= expiryTime(this.#services.clock)) {
+    if (cursor.expiryMs !== 0 && hasExpired(this.#services.clock, expiryTime(this.#services.clock), cursor.expiryMs)) {
       this.#services.metrics.droppedExpired.add(1)
       this.#emitDropped('expired', 1, batch.topics[cursor.topic])
       this.finish(log, position)

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The shared subscriptions that this broker owns: their lifecycle, their records in the meta service, and their offline members.
+
 import { must } from '#base/assert'
 import { PeriodicTask } from '#base/async/periodic-task'
+import { ageOf } from '#base/clock-correction'
 import { lowest } from '#base/collection/lowest'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -418,7 +420,7 @@ export class ShareGroups implements ShareRegistry {
   #sweep(): void {
     const nowMs = expiryTime(this.#services.clock)
     for (const entry of [...this.#byName.values()]) {
-      if (entry.emptySinceMs !== undefined && nowMs - entry.emptySinceMs >= this.#emptyMsMax()) this.#end(entry)
+      if (entry.emptySinceMs !== undefined && ageOf(this.#services.clock, nowMs, entry.emptySinceMs) >= this.#emptyMsMax()) this.#end(entry)
     }
   }
 

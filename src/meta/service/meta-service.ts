@@ -228,7 +228,7 @@ export class MetaService extends TenantClient implements LogCatalogueClient, Com
   async #collect(): Promise<void> {
     try {
       await this.#collectLeftovers()
-      await this.#services.retained.collect(expiryTime(this.#ports.clock), () => this.#state === 'stopping')
+      await this.#services.retained.collect(expiryTime(this.#ports.clock), () => this.#state === 'stopping', this.#ports.clock)
       await this.#services.exclusive.collect(() => this.#state === 'stopping')
     } catch (error) {
       if (!isPlatformError(error)) throw error

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Gives stored entries dense positions, by which connectors read them and retention deletes them. Writers never contend for a position:
 // they queue their entries, and any node may move the queue to the feed by a compare-and-set of the stream's head.
+
 import { z } from 'zod'
 import { must } from '#base/assert'
+import { ageCutoff } from '#base/clock-correction'
 import { type Clock, expiryTime } from '#base/port/clock'
 import type { AuditExtent, AuditFeed, AuditPage } from '#contract/client/audit'
 import { KV_LIMITS, type KvAction, type KvItem, type KvShard } from '#contract/client/kv-client'
@@ -64,7 +66,7 @@ export class EntryFeed implements AuditFeed {
     for (const stream of STREAMS) {
       await this.#assignPositions(stream)
       for (let batches = 0; batches < BATCHES_MAX; batches++)
-        if (!(await this.#trimBatch(stream, expiryTime(this.#clock) - maxAge, maxBytes * stream.share))) break
+        if (!(await this.#trimBatch(stream, ageCutoff(this.#clock, expiryTime(this.#clock), maxAge), maxBytes * stream.share))) break
     }
   }
 

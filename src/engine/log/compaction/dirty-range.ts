@@ -27,12 +27,12 @@ export class DirtyRange {
     this.to = this.scannedTo = cleanTo
   }
 
-  /** Takes the next chunk. Returns false if the chunk must be offered again, because the segment before it is too young to clean. */
-  add({ end, bytes, appendTimeMs }: Chunk, rules: Compaction, nowMs: number): boolean {
+  /** Takes the next chunk. Returns false if the chunk must be offered again, because the segment before it reaches `keptFromMs`. */
+  add({ end, bytes, appendTimeMs }: Chunk, rules: Compaction, keptFromMs: number): boolean {
     if (end <= this.scannedTo) return true
     const active = this.#active
     const rolls = active !== undefined && (active.bytes + bytes > rules.segmentBytes || appendTimeMs - active.firstMs > rollMsOf(rules))
-    if (rolls && !this.#include(active, rules, nowMs)) return false
+    if (rolls && !this.#include(active, rules, keptFromMs)) return false
     this.#active ??= { end, bytes: 0, firstMs: appendTimeMs, lastMs: appendTimeMs }
     this.#active.end = this.scannedTo = end
     this.#active.bytes += bytes
@@ -41,8 +41,8 @@ export class DirtyRange {
   }
 
   /** Rolls the active segment by age. Unlike Kafka, this needs no further append, so `lagMaxMs` also holds for an idle log. */
-  rollIfOld(rules: Compaction, nowMs: number): void {
-    if (this.#active !== undefined && nowMs - this.#active.firstMs >= rollMsOf(rules)) this.#include(this.#active, rules, nowMs)
+  rollIfOld(rules: Compaction, nowMs: number, keptFromMs: number): void {
+    if (this.#active !== undefined && nowMs - this.#active.firstMs >= rollMsOf(rules)) this.#include(this.#active, rules, keptFromMs)
   }
 
   /** Forgets an active segment that retention has removed, so that its age does not count for later records. */
@@ -59,8 +59,8 @@ export class DirtyRange {
     return rest
   }
 
-  #include({ end, bytes, firstMs, lastMs }: Segment, { lagMinMs }: Compaction, nowMs: number): boolean {
-    if (lagMinMs > 0 && lastMs + CHUNK_SPAN_MS_MAX > nowMs - lagMinMs) return false
+  #include({ end, bytes, firstMs, lastMs }: Segment, { lagMinMs }: Compaction, keptFromMs: number): boolean {
+    if (lagMinMs > 0 && lastMs + CHUNK_SPAN_MS_MAX > keptFromMs) return false
     this.to = end
     this.bytes += bytes
     this.oldestMs = Math.min(this.oldestMs, firstMs)

@@ -2,7 +2,9 @@
 // Key compaction for one replica of a log of packed records (D-806). A pass maps the keys written since the last pass to their latest
 // positions, as far as memory allows, and then rewrites the log from its start. A pass can be aborted between steps; the next one
 // starts with the same keys.
+
 import { must } from '#base/assert'
+import { ageCutoff } from '#base/clock-correction'
 import { type Clock, expiryTime } from '#base/port/clock'
 import type { Kv } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
@@ -86,14 +88,15 @@ export class LogCompaction {
     const dirty = this.#dirty
     const bound = Math.min(this.#machine.storedStableEnd, this.#machine.retainedUpTo, this.#machine.unarchivedFrom)
     const nowMs = expiryTime(this.#deps.clock)
+    const keptFromMs = ageCutoff(this.#deps.clock, nowMs, rules.lagMinMs)
     dirty.startAt(this.#machine.start)
     while (dirty.scannedTo < bound) {
       const chunks = await step(async () => await log.chunks(await log.chunkBaseAt(dirty.scannedTo), bound, CHUNKS_STEP))
       if (chunks === undefined) return false
-      if (!chunks.every((chunk) => chunk.end <= bound && dirty.add(chunk, rules, nowMs))) break
+      if (!chunks.every((chunk) => chunk.end <= bound && dirty.add(chunk, rules, keptFromMs))) break
       if (chunks.length < CHUNKS_STEP) dirty.scannedTo = bound
     }
-    dirty.rollIfOld(rules, nowMs)
+    dirty.rollIfOld(rules, nowMs, keptFromMs)
     return true
   }
 
@@ -103,7 +106,9 @@ export class LogCompaction {
     // Retention may have removed clean records since the last pass.
     const allBytes = Math.min(this.#state.cleanBytes + bytes, this.#store.writer.storedBytes)
     if (bytes > 0 && (bytes >= dirtyRatioMin * allBytes || oldestMs <= nowMs - lagMaxMs)) return true
-    return this.#state.tombstones.some(({ first, sinceMs }) => sinceMs <= nowMs - tombstoneMs && first < this.#machine.end - 1)
+    return this.#state.tombstones.some(
+      ({ first, sinceMs }) => sinceMs <= ageCutoff(this.#deps.clock, nowMs, tombstoneMs) && first < this.#machine.end - 1,
+    )
   }
 
   async #closeFile(): Promise<true> {
@@ -124,7 +129,7 @@ export class LogCompaction {
     if (keyMap === undefined) return undefined
     const { to } = keyMap
     const { tombstones } = this.#state
-    const expiredMs = expiryTime(clock) - tombstoneMs
+    const expiredMs = ageCutoff(clock, expiryTime(clock), tombstoneMs)
     const isArchived = this.#machine.archive.series.length > 0
     const survivors = new Survivors({ ...keyMap, last: this.#machine.end - 1, tombstones, expiredMs, isArchived })
     const sum = { before: 0, kept: 0, leftFiles: 0, leftStore: 0 }

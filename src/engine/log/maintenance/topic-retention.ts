@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Per-topic retention by age and size, and topic deletion, in a stored log. A round scans only the chunks that were written or have
 // expired since the last one, so idle topics cost nothing.
+
 import { must } from '#base/assert'
+import { ageCutoff } from '#base/clock-correction'
 import { FilterList } from '#base/collection/filter-list'
 import type { Position } from '#contract/client/engine-client'
 import type { Chunk } from '../store/key-layout.ts'
@@ -64,7 +66,8 @@ export class TopicRetention {
     for (const topic of [...this.#machine.tables.topicDeletions.pending.keys()]) if (!stopped()) await this.#removeTopic(topic)
     // One pass per distinct age limit.
     const agesMs = new Set(limits.items.map(({ maxAgeMs }) => maxAgeMs))
-    for (const maxAgeMs of agesMs) if (maxAgeMs > 0) await this.#removeOld(maxAgeMs, nowMs - maxAgeMs, stopped)
+    for (const maxAgeMs of agesMs)
+      if (maxAgeMs > 0) await this.#removeOld(maxAgeMs, ageCutoff(this.#machine.clock, nowMs, maxAgeMs), stopped)
     if (limits.items.some(({ maxBytes }) => maxBytes > 0)) await this.#removeExcess(stopped)
   }
 

@@ -3,6 +3,7 @@
 // offsets, so that all replicas delete the same records. Partitions with nothing to delete cost no read.
 
 import type { LoopShare } from '#base/async/loop-share'
+import { ageCutoff } from '#base/clock-correction'
 import { slicesOf } from '#base/collection/slices'
 import type { Position } from '#contract/client/engine-client'
 import type { PartitionRetentionPolicy, RetentionLookup } from '#contract/client/partition-client'
@@ -46,8 +47,9 @@ export class SharedRetention {
       const policy = this.#deps.policyOf({ topic: topic.name, topicId: topic.id, index: 0 })
       if (policy === undefined) continue
       if (policy.maxBytes > 0) limits.set(topic, policy.maxBytes)
-      const isKept = keeperOf(policy, nowMs)
-      for (const indexes of slicesOf(this.#dueOf(topic, policy, nowMs), CONCURRENT_SEARCHES)) {
+      const cutoffMs = ageCutoff(this.#stripe.machine.clock, nowMs, policy.maxAgeMs)
+      const isKept = keeperOf(policy, cutoffMs)
+      for (const indexes of slicesOf(this.#dueOf(topic, policy, cutoffMs), CONCURRENT_SEARCHES)) {
         if (stopped()) return
         const searches = indexes.map((index) => this.#deps.reads.trimBefore({ topicId: topic.id, index }, isKept))
         for (const trim of await Promise.all(searches)) if (trim !== undefined) trims.push(trim)
@@ -74,11 +76,11 @@ export class SharedRetention {
     }
   }
 
-  #dueOf(topic: SharedTopic, { maxAgeMs, maxBytes }: PartitionRetentionPolicy, nowMs: number): number[] {
+  #dueOf(topic: SharedTopic, { maxAgeMs, maxBytes }: PartitionRetentionPolicy, cutoffMs: number): number[] {
     const checkedEnd = this.#checked.limits.get(topic) === maxBytes ? this.#checked.end : -1
     const due: number[] = []
     for (const [index, { first, end, oldestMs, bytesBefore, bytesEnd, changedAt }] of topic.partitions) {
-      const isOld = maxAgeMs > 0 && oldestMs < nowMs - maxAgeMs
+      const isOld = maxAgeMs > 0 && oldestMs < cutoffMs
       const isLarge = maxBytes > 0 && bytesEnd - bytesBefore > maxBytes && changedAt > checkedEnd
       if (first < end && (isOld || isLarge)) due.push(index)
     }
@@ -88,7 +90,6 @@ export class SharedRetention {
 
 /** As for other partitions, a batch exceeds the size limit only if the limit remains without it (D-1951). */
 const keeperOf =
-  ({ maxAgeMs, maxBytes }: PartitionRetentionPolicy, nowMs: number) =>
+  ({ maxAgeMs, maxBytes }: PartitionRetentionPolicy, cutoffMs: number) =>
   (row: BatchRow, { bytesEnd }: PartitionState): boolean =>
-    (maxAgeMs === 0 || row.appendTimeMs >= nowMs - maxAgeMs) &&
-    (maxBytes === 0 || (maxBytes > KEEPS_NOTHING && bytesEnd - row.bytesEnd < maxBytes))
+    (maxAgeMs === 0 || row.appendTimeMs >= cutoffMs) && (maxBytes === 0 || (maxBytes > KEEPS_NOTHING && bytesEnd - row.bytesEnd < maxBytes))

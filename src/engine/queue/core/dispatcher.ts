@@ -86,7 +86,7 @@ export class Dispatcher {
   constructor(
     table: QueueTable,
     end: Position,
-    { nowMs, hold }: StepTime,
+    { nowMs, hold, clock }: StepTime,
     limits: QueueLimits,
     listener: DispatchListener,
     { source, countsHeaders }: { readonly source: RecordSource | undefined; readonly countsHeaders: boolean },
@@ -100,6 +100,7 @@ export class Dispatcher {
       unsettled: 0,
       nowMs,
       hold,
+      clock,
       detachedMs: table.sessions.size > 0 ? nowMs : 0,
       onLimit: (limit, queue) => listener.onLimit(limit, queue),
     }

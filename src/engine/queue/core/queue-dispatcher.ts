@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decides what happens to the head of one queue: it is leased to a consumer or a pull, discarded, read from the log, or left to wait.
+
 import { must } from '#base/assert'
 import { backoffMs } from '#base/async/backoff'
+import { ageOf, correctedDeadline, hasExpired } from '#base/clock-correction'
 import type { Position } from '#contract/client/engine-client'
 import type { DeadLetter, Forwarded, QueueMessage, QueueStats } from '#contract/client/queue-client'
 import type { ChangeOf } from '../../log/state/queue-changes.ts'
@@ -184,7 +186,7 @@ export class QueueDispatcher {
 
   /** Starts the tasks that are due after `advance`. Returns the time at which the queue needs attention again. */
   plan(start: (task: Task) => void): number {
-    const expiresMs = this.queue.head?.expiresMs ?? 0
+    const expiresMs = correctedDeadline(this.#log.clock, this.queue.head?.expiresMs ?? 0)
     const { nowMs } = this.#log
     return Math.min(
       expiresMs > nowMs ? expiresMs : NEVER,
@@ -252,7 +254,7 @@ export class QueueDispatcher {
 
   #discardReason(head: Message, hasTaker: boolean): 'expired' | 'overflow' | undefined {
     const { nowMs } = this.#log
-    const isExpired = head.expiresMs !== 0 && head.expiresMs <= nowMs
+    const isExpired = hasExpired(this.#log.clock, nowMs, head.expiresMs)
     if (!isExpired && !this.queue.isOverflowing) return undefined
     const consumers = this.#consumers
     if (consumers?.grace?.spares(head, nowMs) === true && (hasTaker || consumers.isAwaiting)) return undefined
@@ -384,7 +386,8 @@ export class QueueDispatcher {
     const { settings, lastConsumer } = this.queue
     if (this.#consumers !== undefined || this.queue.deadLetters > 0) return NEVER
     if (settings.isAutoDelete === true && lastConsumer > 0) return this.#reclaimedUntilMs()
-    return Math.max(this.usedMs + (settings.idleMsMax ?? NEVER), this.#log.detachedMs + REATTACH_MS)
+    const { clock, nowMs } = this.#log
+    return Math.max(nowMs - ageOf(clock, nowMs, this.usedMs) + (settings.idleMsMax ?? NEVER), this.#log.detachedMs + REATTACH_MS)
   }
 
   #reclaimedUntilMs(): number {

@@ -3,6 +3,7 @@
 // leased, requeued or a dead letter, and is finally settled. Each move is recorded in the entry.
 
 import { must } from '#base/assert'
+import type { CorrectedClock } from '#base/clock-correction'
 import { acrossHold, type Hold } from '#base/clock-hold'
 import { Heap } from '#base/collection/heap'
 import type { Position } from '#contract/client/engine-client'
@@ -28,12 +29,13 @@ export interface LogState {
   /** The expiry time of the current step. */
   nowMs: number
   hold?: Hold | undefined
+  readonly clock?: CorrectedClock | undefined
   /** The last time at which a session was known to be without a connection. */
   detachedMs: number
   onLimit(limit: QueueLimit, queue: Queue): void
 }
 
-export type StepTime = Readonly<Pick<LogState, 'nowMs' | 'hold'>>
+export type StepTime = Readonly<Pick<LogState, 'nowMs' | 'hold' | 'clock'>>
 
 /** The wall time of the current step, which is ahead of `nowMs` during a hold. */
 export const stampOf = ({ nowMs, hold }: LogState): number => nowMs + (hold?.aheadMs ?? 0)

@@ -333,4 +333,4 @@ const FAILURES: Readonly<Record<Task['kind'], string>> = {
   unused: 'an unused queue could not be deleted',
 }
 
-const stepTimeOf = (clock: Clock): StepTime => ({ nowMs: expiryTime(clock), hold: clock.expiry?.hold() })
+const stepTimeOf = (clock: Clock): StepTime => ({ nowMs: expiryTime(clock), hold: clock.expiry?.hold(), clock })

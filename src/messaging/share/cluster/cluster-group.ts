@@ -19,7 +19,7 @@ export interface ClusterGroupDeps {
   nextMemberNumber(): number
   /** Members whose client is connected to this node, over all groups. */
   readonly connectedMembers: { count: number }
-  nowMs(): number
+  hasExpired(expiryMs: number): boolean
   /** A QoS 0 message was dropped because its member was congested. */
   dropped(shared: SharedFilter, topic: string): void
   /** Finds the group's dispatcher, taking ownership if necessary. Rejects on timeout. */
@@ -307,7 +307,7 @@ export class ClusterGroup implements JoinedGroup, DispatchReceiver {
   /** Returns false under backpressure. */
   #offer({ member, target, qosMax }: MembershipState, log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean {
     const { position, qos, expiryMs } = cursor
-    const isExpired = expiryMs !== 0 && expiryMs <= this.#deps.nowMs()
+    const isExpired = expiryMs !== 0 && this.#deps.hasExpired(expiryMs)
     if (!isExpired && !member.offer(target, log, batch, cursor, this.number)) return false
     // No acknowledgement will follow.
     if (qos > 0 && qosMax > 0 && (isExpired || target.qos === 0)) this.finish(log, position)

@@ -3,6 +3,7 @@
 // brokers register their members there. If the owner fails, a broker with members takes over.
 
 import { sleep } from '#base/async/sleep'
+import { hasExpired } from '#base/clock-correction'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type Clock, expiryTime, type Timer } from '#base/port/clock'
@@ -252,8 +253,8 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps {
     return ++this.#lastMemberNumber
   }
 
-  nowMs(): number {
-    return expiryTime(this.#clock)
+  hasExpired(expiryMs: number): boolean {
+    return hasExpired(this.#clock, expiryTime(this.#clock), expiryMs)
   }
 
   dropped({ name }: SharedFilter, topic: string): void {

@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Stores the trusted time in the metadata, so that a starting node notices a wrong clock and a restart neither ends nor restarts a hold.
-// Raises the alarm while expiry is on hold.
+// Stores the corrections of the clock too, and raises the alarm while expiry is on hold.
 import type { Alarms } from '#base/alarms'
 import { PeriodicTask } from '#base/async/periodic-task'
+import type { Correction } from '#base/clock-correction'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure } from '#base/error'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { ClusterClock } from './cluster-clock.ts'
+import { readCorrections } from './correction-history.ts'
 import type { Checkpoint, Jump } from './trusted-time.ts'
 
 const LAST = 'last'
@@ -19,18 +21,24 @@ export class ClockCheckpoints implements Component {
   readonly name = 'clock-checkpoints'
   readonly #clock: ClusterClock
   readonly #table: ClusterTable<Checkpoint>
+  /** A table of its own, because release 0.2.0 rewrites the checkpoint. */
+  readonly #corrections: ClusterTable<readonly Correction[]>
   readonly #rounds: PeriodicTask
 
   /** `isWriter` is true on the metadata leader. */
   constructor(clock: ClusterClock, tables: ClusterTables, isWriter: () => boolean) {
     this.#clock = clock
     this.#table = tables.table('clock-checkpoint', readCheckpoint)
+    this.#corrections = tables.table('clock-corrections', readCorrections)
     this.#rounds = new PeriodicTask(clock, ROUND_MS, async () => (isWriter() ? await this.#save().catch(ignoreFailure) : undefined))
   }
 
   async start(): Promise<void> {
     await this.#table.watch(() => undefined)
+    const adopt = (): void => this.#clock.adopt(this.#corrections.entries.get(LAST) ?? [])
+    await this.#corrections.watch(adopt)
     this.#clock.restore(this.#table.entries.get(LAST))
+    adopt()
     this.#rounds.start()
   }
 
@@ -48,24 +56,33 @@ export class ClockCheckpoints implements Component {
   }
 
   async #save(): Promise<void> {
-    const { isAgreed, checkpoint } = this.#clock
+    const { isAgreed, checkpoint, jump, corrections } = this.#clock
     if (!isAgreed || checkpoint === undefined) return
+    // First, because the checkpoint forgets a correction when its hold ends.
+    if (jump === undefined && !isSame(corrections, this.#corrections.entries.get(LAST))) await this.#corrections.put(LAST, corrections)
     const stored = this.#table.entries.get(LAST)
     const isCurrent =
       stored !== undefined &&
       Math.abs(checkpoint.timeMs - stored.timeMs) < AGE_MS_MAX &&
+      checkpoint.isUnset === stored.isUnset &&
+      isSame(checkpoint.pending, stored.pending) &&
       (checkpoint.heldMs === undefined) === (stored.heldMs === undefined)
     if (!isCurrent) await this.#table.put(LAST, checkpoint)
   }
 }
 
+const isSame = (a: readonly Correction[] = [], b: readonly Correction[] = []): boolean =>
+  a.length === b.length && a.at(-1)?.toMs === b.at(-1)?.toMs
+
 function describe({ sizeMs, leftMs }: Jump): string {
+  if (leftMs === Number.POSITIVE_INFINITY) return 'the clock has jumped backward to before 2020; the previous time runs on until you set it'
   const hours = (Math.abs(sizeMs) / 3_600_000).toFixed(1)
   const jump = sizeMs > 0 ? `jumped ${hours} h forward, or all nodes were down that long` : `jumped ${hours} h backward`
   return `the time has ${jump}; retention and expiry keep to the previous time for another ${Math.ceil(leftMs / 60_000)} min: correct the clock if it is wrong, or see meta.clock_jump_hold`
 }
 
 function readCheckpoint(value: unknown): Checkpoint | undefined {
-  const { timeMs, heldMs } = (value ?? {}) as Partial<Record<keyof Checkpoint, unknown>>
-  return typeof timeMs === 'number' ? { timeMs, ...(typeof heldMs === 'number' && { heldMs }) } : undefined
+  const { timeMs, heldMs, pending, isUnset } = (value ?? {}) as Partial<Record<keyof Checkpoint, unknown>>
+  if (typeof timeMs !== 'number') return undefined
+  return { timeMs, pending: readCorrections(pending), ...(typeof heldMs === 'number' && { heldMs }), ...(isUnset === true && { isUnset }) }
 }

@@ -2,6 +2,7 @@
 // The clock of everything that stores or expires data. Its wall time is the machine's, unless that is far from the time that the cluster
 // has agreed on. After a jump, either the old or the new time may be right. Data is then stamped with the later one and expires by the
 // old one, so that nothing expires early in either case.
+import type { Correction } from '#base/clock-correction'
 import type { Hold } from '#base/clock-hold'
 import type { Clock, ExpiryClock, Timer } from '#base/port/clock'
 import { type Checkpoint, type Jump, TrustedTime } from './trusted-time.ts'
@@ -71,6 +72,15 @@ export class ClusterClock implements Clock, ExpiryClock {
   get checkpoint(): Checkpoint | undefined {
     this.#acceptedTime()
     return this.#trusted.isKnown ? this.#trusted.checkpoint(this.monotonic()) : undefined
+  }
+
+  get corrections(): readonly Correction[] {
+    return this.#trusted.corrections
+  }
+
+  /** Takes the corrections that the cluster has stored. */
+  adopt(stored: readonly Correction[]): void {
+    this.#trusted.adopt(stored, this.monotonic())
   }
 
   set holdMs(holdMs: number) {

@@ -24,7 +24,7 @@ const AFTER_SERVER_TOPICS = '%'
 /** Whether every topic in the filter's key range matches, except those starting with '$' [MQTT-4.7.2-1]. */
 export const isSubtree = (filter: string): boolean => filter.indexOf('+') === -1 && filter.endsWith('#')
 
-export const isExpired = (expiryMs: number, nowMs: number): boolean => expiryMs !== 0 && expiryMs <= nowMs
+const isExpired = (expiryMs: number, nowMs: number): boolean => expiryMs !== 0 && expiryMs <= nowMs
 
 export async function searchRetained(kv: Kv, keys: GroupKeys, search: RetainedSearch): Promise<Page> {
   const { filter, after, count, nowMs, readsBodies } = search

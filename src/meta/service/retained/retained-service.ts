@@ -5,6 +5,7 @@
 import { assert, must } from '#base/assert'
 import { CoalescedCall } from '#base/async/coalesced-call'
 import type { LoopShare } from '#base/async/loop-share'
+import { type CorrectedClock, expiredThrough, hasExpired } from '#base/clock-correction'
 import { hasWildcard } from '#base/topic-filter'
 import type { RetainedPage, RetainedReader, RetainedValue } from '#contract/client/meta-client'
 import type { TenantId } from '#contract/record/tenant'
@@ -17,7 +18,7 @@ import type { RetainedSearch } from '../group/group-access.ts'
 import type { GroupClient } from '../group-client.ts'
 import { type GroupRouter, perGroup, type Routes } from '../split/group-router.ts'
 import { READ_BYTES, RetainedLookups } from './retained-lookups.ts'
-import { isExpired, isSubtree } from './retained-scan.ts'
+import { isSubtree } from './retained-scan.ts'
 import type { RetainedTotals } from './retained-totals.ts'
 
 /** Above this mean message size, heads are read before bodies. */
@@ -53,12 +54,14 @@ export class RetainedService {
   /** The tenant's stored name. */
   readonly #name: string
   readonly #locator: Locator<{ readonly topic: string }>
+  readonly #clock: CorrectedClock
   readonly #totals: RetainedTotals
   /** Read barriers are shared: every SUBSCRIBE needs one, and a follower limits its pending ReadIndex requests. */
   readonly #barrierOf = perGroup((group) => new CoalescedCall(() => group.barrier()))
   readonly #lookupsOf: (group: GroupClient) => RetainedLookups
 
-  constructor(router: GroupRouter, tenant: TenantId, totals: RetainedTotals, share: LoopShare) {
+  constructor(router: GroupRouter, tenant: TenantId, totals: RetainedTotals, share: LoopShare, clock: CorrectedClock) {
+    this.#clock = clock
     this.#router = router
     this.#tenant = tenant
     this.#name = retainedNameOf(tenant)
@@ -82,7 +85,7 @@ export class RetainedService {
     return async (after, _count, nowMs) => {
       const isPassed = after !== undefined && this.#isAtOrBefore(filter, after)
       const value = isPassed ? undefined : await this.#find(filter, routes)
-      return { values: value === undefined || isExpired(value.expiryMs, nowMs) ? [] : [value], isLast: true }
+      return { values: value === undefined || hasExpired(this.#clock, nowMs, value.expiryMs) ? [] : [value], isLast: true }
     }
   }
 
@@ -108,14 +111,15 @@ export class RetainedService {
     // With large messages, most bodies read from several groups would not fit in the page. Select by heads first.
     const areLarge = groups.length > 1 && this.#totals.bytes() > LARGE_BYTES * this.#totals.count()
     const readsBodies = isSubtree(query.filter) && !areLarge
+    const nowMs = expiredThrough(this.#clock, query.nowMs)
     let from = after
     for (;;) {
-      const search = { ...query, tenant: this.#tenant, after: from, count: share, readsBodies }
+      const search = { ...query, nowMs, tenant: this.#tenant, after: from, count: share, readsBodies }
       const parts = await this.#router.readAll((group) => matchesIn(group, search), passed)
       const matches = merge(parts)
       const page = firstPage(matches, count)
       const values = (await readBodies(this.#name, page, (topic) => this.#find(topic, passed))).filter(
-        ({ expiryMs }) => !isExpired(expiryMs, query.nowMs),
+        ({ expiryMs }) => !hasExpired(this.#clock, query.nowMs, expiryMs),
       )
       const isLast = page.length === matches.length && parts.every(({ ended }) => ended)
       if (values.length > 0 || isLast) return { values, isLast }

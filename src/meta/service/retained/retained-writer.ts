@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Stores and collects the retained messages of all tenants.
+import { type CorrectedClock, hasExpired } from '#base/clock-correction'
 import type { RetainedWrite } from '#contract/client/meta-client'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { checkName, expiryEntryOf, keyAfter } from '../../codec/key.ts'
@@ -41,7 +42,7 @@ export class RetainedWriter {
   }
 
   /** Drops expired messages and old tombstones of the groups that this node leads; resolves with how many of either were due. Ends early once `stopped` returns true. */
-  async collect(nowMs: number, stopped: () => boolean): Promise<number> {
+  async collect(nowMs: number, stopped: () => boolean, clock: CorrectedClock): Promise<number> {
     let total = 0
     for (const group of this.#router.groups) {
       if (!group.leads) continue
@@ -51,8 +52,8 @@ export class RetainedWriter {
         const pairs = await group.kv.scan({ gte, lt, limit: COLLECT_DUES_MAX })
         const last = pairs.at(-1)
         if (last === undefined) break
-        const dues = pairs.map(({ key }) => expiryEntryOf(key))
-        await group.submit(collectRetained(nowMs, dues))
+        const dues = pairs.map(({ key }) => expiryEntryOf(key)).filter(({ dueMs }) => hasExpired(clock, nowMs, dueMs))
+        if (dues.length > 0) await group.submit(collectRetained(nowMs, dues))
         total += dues.length
         gte = keyAfter(last.key)
       }

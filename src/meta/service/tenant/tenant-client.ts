@@ -94,7 +94,7 @@ export class TenantClient implements TenantMeta {
     this.exclusive = tenantExclusive(shared.exclusive, tenant)
     this.#sessions = tenantSessions(shared.sessions, tenant)
     this.#totals = new RetainedTotals(shared.indexes, tenant)
-    this.#retained = new RetainedService(shared.data, tenant, this.#totals, shared.share)
+    this.#retained = new RetainedService(shared.data, tenant, this.#totals, shared.share, shared.clock)
   }
 
   get isUpgraded(): boolean {

@@ -5,7 +5,7 @@ import { CoalescedCall } from '#base/async/coalesced-call'
 import { waitAtMost } from '#base/async/deadline'
 import type { LoopShare } from '#base/async/loop-share'
 import type { Semaphore } from '#base/async/semaphore'
-import { type Clock, expiryTime } from '#base/port/clock'
+import { type Clock, lifetimeBase } from '#base/port/clock'
 import type { LogId, Position, ReadResult, StripeLineage } from '#contract/client/engine-client'
 import { PageReader } from '#contract/client/page-reader'
 import { type FollowerDeps, type FollowerSink, LogFollower } from '#messaging'
@@ -177,7 +177,7 @@ export class LogForwarder {
     const { topics, cursors, clock } = this.#deps
     const { position } = page.record
     try {
-      const routed = topics.route(page, expiryTime(clock))
+      const routed = topics.route(page, lifetimeBase(clock, page.record.expiryMs))
       if (routed === undefined) return
       const origin = cursors.originOf(this.#log, position)
       for (const target of routed.targets)

@@ -4,6 +4,7 @@
 
 import { PeriodicTask } from '#base/async/periodic-task'
 import { inTurns } from '#base/async/turns'
+import { ageCutoff } from '#base/clock-correction'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure, isPlatformError, messageOf, type PlatformError } from '#base/error'
@@ -292,7 +293,7 @@ export class Coordinator implements Component {
     const { members, offsets, staged } = group
     if (!staged.isEmpty) return
     const nowMs = expiryTime(this.#context.ports.clock)
-    const beforeMs = nowMs - this.settings.offsetsRetention
+    const beforeMs = ageCutoff(this.#context.ports.clock, nowMs, this.settings.offsetsRetention)
     const unusedMs = members.size === 0 ? nowMs - group.usedAtMs : 0
     if (unusedMs >= UNUSED_MS_MAX && group.topicIds.length === 0) void this.delete(group)
     else if (unusedMs >= RELEASED_AFTER_MS && this.#brokers.pick(group.id) !== this.#brokers.self) this.#release(group)

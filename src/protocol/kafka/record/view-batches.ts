@@ -3,6 +3,7 @@
 // timestamp. Results are cached, since several groups often read the same range.
 
 import { must } from '#base/assert'
+import { type CorrectedClock, correctedDeadline } from '#base/clock-correction'
 import { IdleKeys } from '#base/collection/idle-keys'
 import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -47,11 +48,13 @@ export class ViewBatches {
   /** The oldest first. */
   readonly #cache = new Map<string, Converted>()
   #cacheBytes = 0
+  readonly #clock: CorrectedClock
   readonly #idle: IdleKeys<string>
   /** The previous message's headers, which the next usually shares. */
   #last = { properties: Buffer.alloc(0), kind: -1, headers: Buffer.alloc(0) as Buffer }
 
-  constructor(clock: Pick<Clock, 'monotonic'>, cacheBytesMax = CACHE_BYTES_MAX) {
+  constructor(clock: Pick<Clock, 'monotonic' | 'expiry'>, cacheBytesMax = CACHE_BYTES_MAX) {
+    this.#clock = clock
     this.#cacheBytesMax = cacheBytesMax
     this.#idle = new IdleKeys(clock, (key) => this.#drop(key))
   }
@@ -106,9 +109,10 @@ export class ViewBatches {
     }
     cursor.reset(batch)
     while (cursor.next()) {
-      if (cursor.expiryMs !== 0 && cursor.expiryMs <= nowMs) continue
+      const expiryMs = correctedDeadline(this.#clock, cursor.expiryMs)
+      if (expiryMs !== 0 && expiryMs <= nowMs) continue
       if (mayRead?.(batch.topics[cursor.topic] as string, bytes.subarray(cursor.headersStart, cursor.headersEnd)) === false) continue
-      if (cursor.expiryMs !== 0) untilMs = Math.min(untilMs, cursor.expiryMs)
+      if (expiryMs !== 0) untilMs = Math.min(untilMs, expiryMs)
       if (writer.size + cursor.end - cursor.start > BATCH_BYTES) finish()
       if (writer.count === 0) baseOffset = cursor.position
       end = cursor.position + 1

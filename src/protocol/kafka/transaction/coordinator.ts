@@ -6,6 +6,7 @@ import { waitAtMost } from '#base/async/deadline'
 import { PeriodicTask } from '#base/async/periodic-task'
 import { sleep } from '#base/async/sleep'
 import { inTurns } from '#base/async/turns'
+import { ageCutoff } from '#base/clock-correction'
 import type { Component } from '#base/component'
 import { ignoreFailure } from '#base/error'
 import { expiryTime } from '#base/port/clock'
@@ -242,7 +243,8 @@ export class TransactionCoordinator implements Component {
   }
 
   async #expire(): Promise<void> {
-    const beforeMs = expiryTime(this.#context.ports.clock) - this.#context.config().kafka.transactionalIdExpiry
+    const { clock } = this.#context.ports
+    const beforeMs = ageCutoff(clock, expiryTime(clock), this.#context.config().kafka.transactionalIdExpiry)
     for (const slot of this.slots.loaded) {
       await inTurns(this.#context.ports.clock, slot.states, ([id, state]) => {
         if (!isOpen(state) && state.updatedAtMs < beforeMs) slot.delete(id)

@@ -3,6 +3,7 @@
 // them.
 
 import { sleep } from '#base/async/sleep'
+import { hasExpired } from '#base/clock-correction'
 import { LazyMap } from '#base/collection/lazy-map'
 import { expiryTime } from '#base/port/clock'
 import { type Access, type ClientScope, DeliverySample, type MessageSpans, traceparentIn } from '#broker'
@@ -222,7 +223,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
 
   /** Reports and returns whether the message has expired [MQTT-3.3.2-5]. */
   #isExpired(batch: RecordBatch, { expiryMs, topic }: RecordCursor): boolean {
-    if (expiryMs === 0 || expiryMs > expiryTime(this.context.clock)) return false
+    if (expiryMs === 0 || !hasExpired(this.context.clock, expiryTime(this.context.clock), expiryMs)) return false
     reportExpired(this, batch.topics[topic] as string)
     return true
   }
@@ -388,7 +389,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     const { maxAge, maxMessages } = config.offline
     if (maxAge === Number.POSITIVE_INFINITY && maxMessages === Number.POSITIVE_INFINITY && !router.limitsOffline) return undefined
     const isCounted = maxMessages !== Number.POSITIVE_INFINITY || router.countsOffline(this.filters())
-    return { maxAge, maxMessages, isCounted, nowMs: expiryTime(clock), ofTopic: (topic) => router.offlineLimit(topic) }
+    return { maxAge, maxMessages, isCounted, clock, nowMs: expiryTime(clock), ofTopic: (topic) => router.offlineLimit(topic) }
   }
 
   dropped(reason: OfflineReason, count: number): void {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads the records behind leases.
+import { hasExpired } from '#base/clock-correction'
 import { expiryTime } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordCursor } from '#contract/record/record-batch'
@@ -19,7 +20,7 @@ export async function fetchRecords(
   for (const batch of await engine.fetch(log, positions))
     for (cursor.reset(batch); cursor.next(); ) {
       const { position, expiryMs } = cursor
-      if (expiryMs !== 0 && expiryMs <= nowMs) continue
+      if (hasExpired(ports.clock, nowMs, expiryMs)) continue
       const topic = batch.topics[cursor.topic] as string
       const headers = batch.bytes.subarray(cursor.headersStart, cursor.headersEnd)
       const original = isRetryTopic(topic) ? originalOf(headers) : undefined

@@ -4,11 +4,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Alarms } from '#base/alarms'
+import { ageCutoff, ageOf, hasExpired } from '#base/clock-correction'
 import { acrossHold } from '#base/clock-hold'
-import { expiryTime } from '#base/port/clock'
+import { expiryTime, lifetimeBase } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { ClockCheckpoints, ClusterClock } from '#meta'
 import { PrometheusMetrics } from '#runtime'
+import { mergeCorrections } from '../../../../../src/meta/controller/clock/correction-history.ts'
 import { ManualClock } from '../../../raft/log/manual-clock.ts'
 import { createMetaNode, NOW_MS } from '../../meta-node.ts'
 
@@ -135,4 +137,63 @@ test('a restart during the hold does not turn a step of the running clock into d
   assert.equal(timers.acrossHold(15 * MINUTE_MS), 15 * MINUTE_MS)
   await pass(10)
   assert.equal(timers.now() - NOW_MS, 13 * MINUTE_MS)
+})
+
+const minutesSince = (clock: ClusterClock, stampMs: number): number => ageOf(clock, expiryTime(clock), stampMs) / MINUTE_MS
+
+for (const [name, wrongMs] of [
+  ['in 1970', MINUTE_MS],
+  ['a month behind', NOW_MS - MONTH_MS],
+] as const)
+  test(`data from a clock ${name} keeps its age and lifetime, through restarts during and after the hold`, async () => {
+    const start = await createNode()
+    const first = await start(wrongMs)
+    const deadlineMs = wrongMs + 20 * MINUTE_MS
+    await first.pass(1)
+    first.step(NOW_MS - wrongMs)
+    first.clock.realtime()
+    await first.pass(2)
+    await (await start(NOW_MS + 3 * MINUTE_MS)).pass(10)
+    const { clock, pass, alarm } = await start(NOW_MS + 15 * MINUTE_MS)
+    assert.deepEqual([minutesSince(clock, wrongMs), minutesSince(clock, NOW_MS + 2 * MINUTE_MS), alarm()], [15, 13, undefined])
+    assert.equal(ageCutoff(clock, expiryTime(clock), 15 * MINUTE_MS), wrongMs)
+    assert.equal(deadlineMs - lifetimeBase(clock, deadlineMs), 5 * MINUTE_MS)
+    const expired = () => [deadlineMs, NOW_MS + 2 * MINUTE_MS].map((timeMs) => hasExpired(clock, expiryTime(clock), timeMs))
+    assert.deepEqual(expired(), [false, true])
+    await pass(5)
+    assert.deepEqual(expired(), [true, true])
+  })
+
+test('a clock that starts in 1970 every time is not followed, and may be set while the node is down', async () => {
+  const start = await createNode()
+  await (await start(NOW_MS)).pass(1)
+  const unset = await start(0)
+  await unset.pass(15)
+  const stampMs = unset.clock.realtime()
+  assert.equal(stampMs, NOW_MS + 16 * MINUTE_MS)
+  assert.match(unset.alarm() ?? '', /until you set it/)
+  const { clock, pass } = await start(NOW_MS + MONTH_MS)
+  await pass(12)
+  assert.deepEqual([expiryTime(clock), minutesSince(clock, stampMs)], [NOW_MS + MONTH_MS + 12 * MINUTE_MS, 12])
+})
+
+test('downtime, a jump that is undone and a jump without a hold are no corrections', async () => {
+  const start = await createNode()
+  await (await start(NOW_MS)).pass(1)
+  const { clock, pass, step } = await start(NOW_MS + MONTH_MS)
+  for (const stepMs of [0, MONTH_MS, -MONTH_MS]) {
+    step(stepMs)
+    await pass(12)
+    assert.equal(clock.corrections.length, stepMs > 0 ? 1 : 0)
+  }
+  clock.holdMs = 0
+  step(MONTH_MS)
+  assert.equal(minutesSince(clock, NOW_MS), (2 * MONTH_MS) / MINUTE_MS + 36)
+})
+
+test('a correction that several nodes noticed counts once, and a long history keeps its total', () => {
+  const daily = Array.from({ length: 1000 }, (_, day) => ({ fromMs: day * 1e6 + 1e5, toMs: (day + 1) * 1e6 }))
+  const noticedLater = daily.map(({ fromMs, toMs }) => ({ fromMs: fromMs + 2, toMs: toMs + 2 }))
+  const corrections = mergeCorrections(daily, noticedLater, 2e9)
+  assert.deepEqual([corrections.length, ageOf({ expiry: { corrections } }, 1e9, 0)], [256, 1e8])
 })
