@@ -9,6 +9,7 @@ import {
   type ConnectorHost,
   ConnectorService,
   Connectors,
+  connectorChanges,
   connectorReaders,
   connectorRoutes,
   connectorTypeRoutes,
@@ -62,5 +63,6 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
     quota: broker.shared.quota,
   })
   const links = new LinkService(connectors, sites, engine, ports.clock, nodes)
-  return { connectors, sites, routes: [...connectorRoutes(service), ...connectorTypeRoutes(), ...linkRoutes(links)] }
+  const changes = connectorChanges(connectors, (name, table) => service.set(name, table))
+  return { connectors, sites, changes, routes: [...connectorRoutes(service), ...connectorTypeRoutes(), ...linkRoutes(links)] }
 }

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+
+export { connectorChanges } from './admin/connector-changes.ts'
 export { connectorReaders } from './admin/connector-readers.ts'
 export { ConnectorService } from './admin/connector-service.ts'
 export { connectorTypeRoutes } from './admin/connector-types-admin.ts'

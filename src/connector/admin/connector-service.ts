@@ -5,18 +5,21 @@ import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
+import type { Effect } from '#contract/change/effect'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { QuotaGuard } from '#contract/client/quota-guard'
 import { roundRate } from '#contract/http/route'
-import { type ConnectorTable, type Definition, readDefinition } from '../definition/definition.ts'
+import { type ConnectorTable, type Definition, filtersOf, readDefinition, secretsOf } from '../definition/definition.ts'
 import { keepSecrets, withoutSecrets, withReferences } from '../definition/secrets.ts'
 import type { LastError } from '../run/connector-status.ts'
 import type { ConnectorStats } from '../run/connector-supervisor.ts'
 import type { Connectors, KnownConnector } from '../run/connectors.ts'
 import type { DeadLetter } from '../run/dead-letter-reader.ts'
+import type { Edit } from '../run/hold/connector-holds.ts'
+import { selectionOf } from '../run/hold/filter-change.ts'
 import type { Totals } from '../run/progress-store.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
-import { secretsOf } from './connector-types.ts'
+import { settingEffects } from './connector-changes.ts'
 import { type PreviewDeps, type PreviewedMessage, previewSample, previewStored } from './preview.ts'
 
 export interface ConnectorState extends Totals {
@@ -97,9 +100,22 @@ export class ConnectorService {
     return { connectors: await Promise.all(connectors), missing }
   }
 
-  /** Creates or updates a connector. Rejects with configInvalid or quotaExceeded. */
-  async set(name: string, given: ConnectorTable): Promise<void> {
-    const { entries, known, secrets } = this.#connectors
+  /** What `set` would do. Rejects with configInvalid. */
+  async effectsOfSet(name: string, given: ConnectorTable): Promise<readonly Effect[]> {
+    const { before, table } = await this.#validate(name, given)
+    if (before === undefined) return []
+    return [...(await this.#connectors.holds.effectsOfEdit(name, editOf(before, table))), ...settingEffects(name, before.table, table)]
+  }
+
+  /** What `remove` would do. Undefined when the connector does not exist. */
+  async effectsOfRemoval(name: string): Promise<readonly Effect[] | undefined> {
+    const connector = this.#connectors.known.get(name)
+    rejectIfFileDefined(name, connector)
+    return connector && (await this.#connectors.holds.effectsOfDeletion(name, filtersOf(connector.table)))
+  }
+
+  async #validate(name: string, given: ConnectorTable) {
+    const { known, secrets } = this.#connectors
     const before = known.get(name)
     rejectIfFileDefined(name, before)
     if (before === undefined && known.size >= CONNECTORS_MAX)
@@ -111,11 +127,19 @@ export class ConnectorService {
     // Tools that apply an existing definition again keep working.
     if (JSON.stringify(table) !== JSON.stringify(before?.table)) this.#refuseDefects(definition)
     await this.#connectors.checkHosts(table)
+    return { before, table, definition }
+  }
+
+  /** Creates or updates a connector. Rejects with configInvalid or quotaExceeded. */
+  async set(name: string, given: ConnectorTable): Promise<void> {
+    const { entries, holds } = this.#connectors
+    const { before, table, definition } = await this.#validate(name, given)
     const { quota } = this.#cluster
     const reservation = before === undefined ? await quota?.reserve('connectors') : undefined
     if (quota !== undefined && reservation?.count === 0) throw new PlatformError(ERROR_CODES.quotaExceeded, quota.refuse('connectors'))
     try {
       if (before === undefined) await this.#connectors.begin(definition)
+      await holds.record(name, editOf(before, table))
       await entries.put(name, { table, isPaused: before?.isPaused ?? false })
     } finally {
       reservation?.release()
@@ -195,6 +219,12 @@ export class ConnectorService {
     }
   }
 }
+
+const editOf = (before: KnownConnector | undefined, table: ConnectorTable): Edit => ({
+  origin: 'api',
+  before: before === undefined ? { filters: [] } : selectionOf(before.table),
+  after: selectionOf(table),
+})
 
 const pairOf = <T>(name: string, value: T | undefined): readonly (readonly [string, T])[] => (value === undefined ? [] : [[name, value]])
 

@@ -19,6 +19,3 @@ export const CONNECTOR_TYPES: readonly ConnectorType[] = Object.freeze([
   ...SOURCE_TYPES.map((source) => ({ ...source, direction: 'in' as const })),
   ...TWO_WAY_TYPES.map((twoWay) => ({ ...twoWay, direction: 'both' as const })),
 ])
-
-/** The settings of a type whose values are masked. */
-export const secretsOf = (type: string): readonly string[] => CONNECTOR_TYPES.find((known) => known.type === type)?.secrets ?? []

@@ -36,7 +36,10 @@ const CONNECTOR = z
     rate: z.number().optional().describe('Messages forwarded in the last second.'),
     written: z.number().int().describe('Messages forwarded so far.'),
     deadLetters: z.number().int().describe('Messages that the sink refused.'),
-    lost: z.number().int().describe('Messages that retention removed before they could be forwarded.'),
+    lost: z
+      .number()
+      .int()
+      .describe('Messages that retention removed before they could be forwarded, or that were given up with their filter.'),
     settings: SETTINGS.describe('As it was created. Secrets are left out.'),
   })
   .meta({ id: 'Connector' })
@@ -58,8 +61,9 @@ const PREVIEWED_MESSAGE = z.object({
   reason: z.string().optional().describe('Why the message would become a dead letter.'),
 })
 
+const BY_NAME = { tag: 'Connectors', params: z.object({ name: NAME }), failures: [ERROR_CODES.notFound] } as const
+
 export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] {
-  const common = { tag: 'Connectors', params: z.object({ name: NAME }), failures: [ERROR_CODES.notFound] } as const
   const found = async (name: string): Promise<z.input<typeof CONNECTOR>> => {
     const { connectors } = await service.list()
     const connector = connectors.find((one) => one.name === name)
@@ -68,7 +72,7 @@ export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] 
   }
   const change = (verb: 'pause' | 'resume', summary: string): ApiRoute =>
     tenantRoute(
-      { ...common, method: 'post', path: `/connectors/{name}/${verb}`, summary, role: 'operator', reply: CONNECTOR },
+      { ...BY_NAME, method: 'post', path: `/connectors/{name}/${verb}`, summary, role: 'operator', risk: 'none', reply: CONNECTOR },
       async ({ params: { name } }) => {
         if (!(await service.setPaused(name, verb === 'pause'))) throw unknown(name)
         return await found(name)
@@ -90,7 +94,7 @@ export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] 
       },
     ),
     tenantRoute(
-      { ...common, method: 'get', path: '/connectors/{name}', summary: 'Show a connector', role: 'viewer', reply: CONNECTOR },
+      { ...BY_NAME, method: 'get', path: '/connectors/{name}', summary: 'Show a connector', role: 'viewer', reply: CONNECTOR },
       ({ params: { name } }) => found(name),
     ),
     tenantRoute(
@@ -102,6 +106,8 @@ export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] 
         summary: 'Create or change a connector; it keeps its offsets',
         role: 'admin',
         body: z.strictObject({ settings: SETTINGS }),
+        risk: 'data-loss',
+        preview: ({ params: { name }, body: { settings } }) => withField('body.settings', () => service.effectsOfSet(name, settings)),
         reply: CONNECTOR,
       },
       async ({ params: { name }, body: { settings } }) => {
@@ -111,16 +117,31 @@ export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] 
     ),
     change('pause', 'Pause a connector; messages wait for it in the logs'),
     change('resume', 'Resume a connector, or retry immediately'),
-    tenantRoute(
-      { ...common, method: 'delete', path: '/connectors/{name}', summary: 'Delete a connector', role: 'admin' },
-      async ({ params: { name } }) => {
-        if (!(await service.remove(name))) throw unknown(name)
-      },
-    ),
+    deleteRoute(service),
     previewRoute(service),
     ...deadLetterRoutes(service),
   ]
 }
+
+const deleteRoute = (service: ConnectorService): ApiRoute =>
+  tenantRoute(
+    {
+      ...BY_NAME,
+      method: 'delete',
+      path: '/connectors/{name}',
+      summary: 'Delete a connector',
+      role: 'admin',
+      risk: 'data-loss',
+      preview: async ({ params: { name } }) => {
+        const effects = await service.effectsOfRemoval(name)
+        if (effects === undefined) throw unknown(name)
+        return effects
+      },
+    },
+    async ({ params: { name } }) => {
+      if (!(await service.remove(name))) throw unknown(name)
+    },
+  )
 
 const previewRoute = (service: ConnectorService): ApiRoute =>
   tenantRoute(
@@ -131,6 +152,7 @@ const previewRoute = (service: ConnectorService): ApiRoute =>
       summary: 'Preview the output for a sample or for stored messages, without sending it',
       role: 'admin',
       body: PREVIEW,
+      risk: 'none',
       reply: z.object({
         isCarried: z.boolean().describe('Whether the connector would forward the message.'),
         result: JSON_VALUE.optional().describe('What the sink would be sent; with `each`, for the first output.'),

@@ -53,6 +53,7 @@ export const deadLetterRoutes = (service: ConnectorService): readonly ApiRoute[]
         path: '/connectors/{name}/replay',
         summary: 'Replay one dead letter, or all',
         role: 'operator',
+        risk: 'none',
         body: z.strictObject({ id: z.string().max(200).optional().describe('The message id. Omit it to replay all.') }),
         reply: z.object({ count: z.number().int().describe('Messages queued for replay. Those rejected again remain dead letters.') }),
         failures: [ERROR_CODES.notReady, ERROR_CODES.conflict],

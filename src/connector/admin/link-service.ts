@@ -1,25 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 // The status of this cluster's links to hubs, and of the sites that link to it.
-import { ignoreFailure } from '#base/error'
+
 import type { Clock } from '#base/port/clock'
+import type { Effect } from '#contract/change/effect'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
-import { PageReader } from '#contract/client/page-reader'
 import { withoutSecrets } from '../definition/secrets.ts'
 import { connectorNameOf } from '../hub/site-entry.ts'
 import type { Sites } from '../hub/sites.ts'
 import type { SenderReport } from '../link/frames.ts'
-import type { LinkState, RouteState } from '../link/link-state.ts'
+import type { LinkState } from '../link/link-state.ts'
 import { LINK } from '../link/link-type.ts'
 import { filtersIn } from '../link/routes.ts'
+import { countBacklog } from '../run/backlog.ts'
 import type { Connectors } from '../run/connectors.ts'
-import { isDurable, mayHold, type ReadStore } from '../run/log-reader.ts'
+import type { ReadStore } from '../run/log-reader.ts'
 import { NO_TOTALS, type Totals } from '../run/progress-store.ts'
 import type { RunStats } from '../run/run.ts'
 
 /** How long one request may read the logs to count the backlogs of offline sites. */
 const COUNT_MS_MAX = 1_000
 const COUNT_PAGES_MAX = 8
-const PAGE_BYTES = 256 * 1024
 
 export type LinkSide = 'edge' | 'hub'
 
@@ -98,6 +98,14 @@ export class LinkService {
     return { links, total: all.length, next: last && cursorOf(last), missing }
   }
 
+  /** Undefined if there is no such site. */
+  async effectsOfRemoval(site: string): Promise<readonly Effect[] | undefined> {
+    const { entries } = this.#sites
+    await entries.refresh(site)
+    const entry = entries.entries.get(site)
+    return entry && (await this.#connectors.holds.effectsOfDeletion(connectorNameOf(site), filtersIn(entry.down)))
+  }
+
   removeSite(site: string): Promise<boolean> {
     return this.#sites.remove(site)
   }
@@ -145,36 +153,18 @@ export class LinkService {
   async #savedStatus(listed: Listed, problem: string | undefined, deadlineMs: number): Promise<LinkStatus> {
     const { name, side, peer, key, isPaused, sends, receives } = listed
     const { link, totals = NO_TOTALS } = (await this.#connectors.progress.readStale(key))?.progress ?? {}
-    const backlog = await this.#backlogOf(link?.routes ?? [], deadlineMs)
+    const backlog = await countBacklog(link?.routes ?? [], {
+      store: this.#store,
+      clock: this.#clock,
+      deadlineMs,
+      pagesMax: COUNT_PAGES_MAX,
+    })
     return {
       ...{ name, side, peer, problem, contactMs: link?.contactMs ?? 0 },
       state: isPaused ? 'paused' : problem === undefined ? 'offline' : 'blocked',
       outgoing: { filters: sends, messages: totals.written, ...backlog, deadLetters: totals.deadLetters, lost: totals.lost },
       incoming: incomingStatus(receives, link?.received ?? 0, link?.peer?.report),
     }
-  }
-
-  /** Whatever is not read within the limits counts in full, including other topics in the same logs. */
-  async #backlogOf(routes: readonly RouteState[], deadlineMs: number): Promise<Pick<SenderReport, 'backlog' | 'oldestMs'>> {
-    const store = this.#store
-    let backlog = 0
-    let oldestMs: number | undefined
-    for (const { filter, places } of routes) {
-      const [filters, offsets] = [[filter], new Map(places)]
-      for (const { id: log } of store.logs().filter((description) => isDurable(description) && mayHold(description, filters))) {
-        const { first, end } = store.extent(log)
-        let from = Math.max(first, offsets.get(log) ?? 0)
-        for (let pages = 0; from < end && pages < COUNT_PAGES_MAX && this.#clock.monotonic() < deadlineMs; pages++) {
-          const page = await store.read({ log, from, filters, bytesMax: PAGE_BYTES }).catch(ignoreFailure)
-          if (page === undefined) break
-          for (const reader = new PageReader(page.batches); reader.next(from); backlog++)
-            oldestMs = Math.min(oldestMs ?? Number.POSITIVE_INFINITY, reader.batch.appendTimeMs)
-          from = page.next
-        }
-        backlog += Math.max(0, end - from)
-      }
-    }
-    return { backlog, oldestMs }
   }
 }
 

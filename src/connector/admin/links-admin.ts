@@ -14,7 +14,7 @@ const DIRECTION = z
     backlog: z.number().int().describe('Messages still to be sent. A large backlog includes other topics in the same logs.'),
     oldestAt: TIME.optional().describe('When the oldest of them was stored.'),
     deadLetters: z.number().int().describe('Messages that the receiver refused, which the sender keeps as dead letters.'),
-    lost: z.number().int().describe('Messages that retention removed before they could be sent.'),
+    lost: z.number().int().describe('Messages that retention removed before they could be sent, or that were given up with their route.'),
   })
   .meta({ id: 'LinkDirection' })
 
@@ -57,12 +57,20 @@ export const linkRoutes = (service: LinkService): readonly ApiRoute[] => [
       role: 'admin',
       params: z.object({ name: z.string().min(1).max(1024) }),
       failures: [ERROR_CODES.notFound],
+      risk: 'data-loss',
+      preview: async ({ params: { name } }) => {
+        const effects = await service.effectsOfRemoval(name)
+        if (effects === undefined) throw unknown(name)
+        return effects
+      },
     },
     async ({ params: { name } }) => {
-      if (!(await service.removeSite(name))) throw new PlatformError(ERROR_CODES.notFound, `there is no site '${name}'`)
+      if (!(await service.removeSite(name))) throw unknown(name)
     },
   ),
 ]
+
+const unknown = (name: string): PlatformError => new PlatformError(ERROR_CODES.notFound, `there is no site '${name}'`)
 
 const timeOf = (ms = 0): string | undefined => (ms === 0 ? undefined : formatRfc3339(ms))
 

@@ -125,6 +125,9 @@ export const TWO_WAY_TYPES: readonly TwoWayType[] = Object.freeze([MQTT_BRIDGE, 
 
 const twoWayTypeOf = (type: unknown): TwoWayType | undefined => TWO_WAY_TYPES.find((known) => known.type === type)
 
+/** The settings of a type whose values are masked. */
+export const secretsOf = (type: string): readonly string[] => (sinkTypeOf(type) ?? sourceTypeOf(type) ?? twoWayTypeOf(type))?.secrets ?? []
+
 /** The valid values of `type`, for error messages. */
 export const TYPES = [...SINK_TYPES, ...SOURCE_TYPES, ...TWO_WAY_TYPES].map(({ type }) => type).join(', ')
 
@@ -208,7 +211,7 @@ function bridgeDefinition(common: CommonDefinition, table: ConnectorTable): Brid
     ...common,
     twoWay: isLink ? LINK : MQTT_BRIDGE,
     filters: filtersOf(table),
-    remoteFilters: isLink ? filtersIn(table['down']) : TopicRoutes.of(table['topics']).remoteFilters,
+    remoteFilters: remoteFiltersOf(table),
     key,
     start: 'latest',
     rate: Number.POSITIVE_INFINITY,
@@ -240,6 +243,13 @@ export function filtersOf({ type, filter, topics, up }: ConnectorTable): readonl
   if (type === LINK.type) return filtersIn(up)
   if (type === MQTT_BRIDGE.type) return TopicRoutes.of(topics).localFilters
   return sourceTypeOf(String(type)) === undefined ? ([filter].flat() as readonly string[]) : []
+}
+
+/** The filters of a validated table for which another broker keeps a backlog. */
+export function remoteFiltersOf({ type, filter = '#', topics, down }: ConnectorTable): readonly string[] {
+  if (type === LINK.type) return filtersIn(down)
+  if (type === MQTT_BRIDGE.type) return TopicRoutes.of(topics).remoteFilters
+  return type === 'mqtt-source' ? ([filter].flat() as readonly string[]) : []
 }
 
 /** Whether the connector is a sink that reads the audit log instead of topics. */

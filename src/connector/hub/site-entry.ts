@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // A site as every node of the hub knows it: by its user name, with the routes of its last connection.
+
 import { z } from 'zod'
 import { ROUTES } from '../link/routes.ts'
+import { SITE_PREFIX } from '../run/hold/filter-change.ts'
 
 const ENTRY = z.object({ link: z.string(), cluster: z.string(), up: ROUTES, down: ROUTES })
 
@@ -10,4 +12,4 @@ export type SiteEntry = z.output<typeof ENTRY>
 export const readSiteEntry = (value: unknown): SiteEntry | undefined => ENTRY.safeParse(value).data
 
 /** Names the site's progress and dead-letter topic. No connector's name has a colon. */
-export const connectorNameOf = (site: string): string => `site:${encodeURIComponent(site)}`
+export const connectorNameOf = (site: string): string => SITE_PREFIX + encodeURIComponent(site)

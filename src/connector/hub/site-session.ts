@@ -7,11 +7,11 @@ import type { KvRevision } from '#contract/client/kv-client'
 import type { BrokerIdentity } from '#contract/record/session'
 import type { FrameOf } from '../link/frames.ts'
 import type { LinkConnection } from '../link/link-connection.ts'
-import { type LinkState, withRoutes } from '../link/link-state.ts'
+import type { LinkState } from '../link/link-state.ts'
 import type { SupervisorDeps } from '../run/connector-supervisor.ts'
+import { hasEndedHold, reportGivenUp, withLinkRoutes } from '../run/hold/edited-progress.ts'
 import { LinkEnd } from '../run/link-end.ts'
 import { addTotals, isUnchanged, NO_TOTALS, type Progress, publisherOf, type SavedProgress } from '../run/progress-store.ts'
-import { offsetsAt, withNewLogs } from '../run/start-offsets.ts'
 import type { MarkedScope } from '../sink/sink.ts'
 import type { SharedScan } from './shared-scan.ts'
 import { connectorNameOf } from './site-entry.ts'
@@ -72,15 +72,15 @@ export class SiteSession {
 
   /** Makes this node the site's owner. Undefined if another node has written since `found` was read. */
   static async claim(deps: SessionDeps, peer: SiteConnection, found: SavedProgress | undefined): Promise<SiteSession | undefined> {
-    const filters = peer.hello.down.map(({ filter }) => filter)
-    const { link: saved, totals = NO_TOTALS } = found?.progress ?? {}
-    const added = filters.filter((filter) => saved?.routes.some((route) => route.filter === filter) !== true)
-    const latest = added.length === 0 ? [] : await offsetsAt(deps.store, added, 'latest')
-    const link = withRoutes(saved, peer.hello.down, latest, ({ filter, places }) => withNewLogs(deps.store, [filter], places))
+    const key = connectorNameOf(peer.site)
+    const before = found?.progress ?? { owner: undefined, filters: [], places: [], totals: NO_TOTALS }
+    await deps.holds.sync(key)
     const owner = deps.incarnation()
-    const progress = { owner, filters, places: [], totals, link }
-    const revision = await deps.progress.save(connectorNameOf(peer.site), found?.revision ?? 0, progress, owner)
-    return revision === undefined ? undefined : new SiteSession(deps, peer, { progress, revision, created: found?.created ?? revision })
+    const progress = { ...(await withLinkRoutes(deps, key, before, peer.hello.down)), owner }
+    const revision = await deps.progress.save(key, found?.revision ?? 0, progress, owner)
+    if (revision === undefined) return undefined
+    reportGivenUp(deps, key, before, progress)
+    return new SiteSession(deps, peer, { progress, revision, created: found?.created ?? revision })
   }
 
   get progress(): Progress {
@@ -112,6 +112,8 @@ export class SiteSession {
       this.#isSaveDue = false
       if (this.peer.connection.end !== undefined) return
       const { progress } = this
+      if (hasEndedHold(this.#deps, connectorNameOf(this.peer.site), progress))
+        return this.peer.connection.refuse('the hub gives up the backlog of a removed route', true)
       if (!isUnchanged(progress, this.#saved) || clock.monotonic() - this.#savedAtMs >= IDLE_SAVE_MS) await this.#save(progress)
     }
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The hub's end of links: admits each site on one node at a time, and keeps the messages of offline sites in the logs.
+
 import { type Alarms, summarize } from '#base/alarms'
 import type { Component } from '#base/component'
 import { isPlatformError, messageOf } from '#base/error'
@@ -14,6 +15,7 @@ import type { FrameOf } from '../link/frames.ts'
 import { LinkConnection } from '../link/link-connection.ts'
 import { lossProblems } from '../run/connector-health.ts'
 import type { ConnectorHost, Connectors } from '../run/connectors.ts'
+import type { Selection } from '../run/hold/filter-change.ts'
 import { cursorsOf, type SavedProgress } from '../run/progress-store.ts'
 import type { MarkedScope } from '../sink/sink.ts'
 import { SharedScan } from './shared-scan.ts'
@@ -186,7 +188,12 @@ export class Sites implements Component {
     const found = await this.#takeOver(peer)
     if (found === 'alive') return this.#refuseClone(peer)
     const entry = { link: hello.link, cluster: hello.cluster, up: hello.up, down: hello.down }
-    if (JSON.stringify(entry) !== JSON.stringify(this.entries.entries.get(site))) await this.entries.put(site, entry)
+    const known = this.entries.entries.get(site)
+    if (JSON.stringify(entry) !== JSON.stringify(known)) {
+      const edit = { origin: 'site', before: selectionOf(known?.down), after: selectionOf(hello.down) } as const
+      await this.#connectors.holds.record(connectorNameOf(site), edit)
+      await this.entries.put(site, entry)
+    }
     const bufferBytes = (): number => Math.min(BUFFER_BYTES_MAX, BUFFERS_BYTES / this.#claims.size)
     const session = await SiteSession.claim({ ...deps, scan: this.#scan, bufferBytes }, peer, found)
     if (session === undefined) return connection.refuse('the site has just connected to another node', true)
@@ -224,6 +231,8 @@ export class Sites implements Component {
     connection.refuse(`another edge is connected as the site '${site}'; each needs its own user and data directory`, true)
   }
 }
+
+const selectionOf = (down: SiteEntry['down'] = []): Selection => ({ filters: down.map(({ filter }) => filter), settings: { down } })
 
 function refuseFor(connection: LinkConnection, error: unknown): void {
   if (!isPlatformError(error)) throw error

@@ -1,22 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // What each side of a link saves, and how it resumes after either side has lost data (D-2211).
-import type { LogId, Position } from '#contract/client/engine-client'
+import { type Cursor, earliest, type Offsets, passedBeyond } from './cursor.ts'
 import type { Checkpoint, FrameOf, SenderReport } from './frames.ts'
 import { filtersOverlap, type Route } from './routes.ts'
 
-export type Offsets = readonly (readonly [LogId, Position])[]
-
 /** A route that this side sends. */
-export interface RouteState {
+export interface RouteState extends Cursor {
   /** Part of the route's origins. */
   readonly id: number
-  readonly filter: string
   /** The route's `strip_prefix` and `prefix`. */
   readonly renaming: string
   /** Where the route began. */
   readonly start: Offsets
-  /** Where it resumes. */
-  readonly places: Offsets
   /** The retained messages from before `places` are still to be sent. */
   readonly needsRetained: boolean
 }
@@ -44,28 +39,39 @@ export interface LinkState {
   readonly contactMs: number
 }
 
+const isRoute = (cursor: Cursor): cursor is RouteState => 'id' in cursor
+
 type Greeting = FrameOf<'state'>
 
 const NEW_LINK: LinkState = Object.freeze({ sequence: 0, generation: 0, routes: [], received: 0, contactMs: 0 })
 
 /**
  * Adapts saved state to the configured routes. A new route takes over the backlog of those it overlaps, or else begins at `latest`.
- * `backlogOf` gives a saved route's offset in every log that it matches.
+ * `backlogOf` gives a saved route's offset in every log that it matches. `held` are the cursors that earlier edits removed.
  */
 export function withRoutes(
   state: LinkState = NEW_LINK,
   configured: readonly Omit<Route, 'priority'>[],
   latest: Offsets,
-  backlogOf: (route: RouteState) => Offsets,
+  backlogOf: (cursor: Cursor) => Offsets,
+  held: readonly Cursor[] = [],
 ): LinkState {
   let { sequence } = state
   const routes = configured.map(({ filter, strip_prefix = '', prefix = '' }): RouteState => {
     const renaming = `${strip_prefix}#${prefix}`
-    const same = state.routes.find((route) => route.filter === filter)
-    if (same?.renaming === renaming) return same
-    const replaced = state.routes.filter((route) => filtersOverlap(route.filter, filter))
-    const places = same?.places ?? replaced.reduce((offsets, route) => earliest(offsets, backlogOf(route), true), latest)
-    return { id: ++sequence, filter, renaming, start: places, places, needsRetained: true }
+    const running = state.routes.find((route) => route.filter === filter)
+    if (running?.renaming === renaming) return running
+    const replaced = [...state.routes, ...held].filter((cursor) => filtersOverlap(cursor.filter, filter))
+    const alike = replaced.filter(isRoute).filter((route) => route.renaming === renaming)
+    const same = replaced.find((cursor) => cursor.filter === filter)
+    const places = same?.places ?? replaced.reduce((offsets, cursor) => earliest(offsets, backlogOf(cursor), true), latest)
+    const passed = passedBeyond(
+      backlogOf({ filter, places }),
+      alike.filter(({ needsRetained }) => !needsRetained),
+    )
+    // A route that returns keeps its id, so that the receiver drops the batch that was in flight.
+    const route = alike.find((other) => other === same) ?? { id: ++sequence, filter, renaming, start: places, places, needsRetained: true }
+    return { ...route, passed }
   })
   return { ...state, sequence, routes }
 }
@@ -100,7 +106,7 @@ export function resumed(state: LinkState, own: Greeting, other: Greeting): LinkS
 
 /** For a cluster whose logs may be behind its metadata. Unless they had just caught up, the peer must send all that it still has. */
 export function afterRecovery(state: LinkState, clamp: (offsets: Offsets) => Offsets, isCaughtUp = false): LinkState {
-  const routes = state.routes.map((route) => ({ ...route, start: clamp(route.start), places: clamp(route.places) }))
+  const routes = state.routes.map((route) => ({ ...route, start: clamp(route.start), places: clamp(route.places), passed: undefined }))
   return { ...state, routes, peer: isCaughtUp ? state.peer : state.peer && { ...state.peer, checkpoint: [] } }
 }
 
@@ -113,12 +119,6 @@ const generationOf = (side: Greeting, other: Greeting): number =>
 /** A peer without any state is new, and gets only the retained messages. Its marks drop whatever a restored peer still has. */
 function rewound(route: RouteState, checkpoint: Checkpoint | undefined): RouteState {
   const reached = checkpoint?.find(([id]) => id === route.id)?.[1]
-  if (reached !== undefined) return { ...route, places: earliest(route.places, reached) }
-  return { ...route, places: checkpoint === undefined ? route.places : route.start, needsRetained: true }
-}
-
-/** A log that `b` lacks is read from its start, unless `isPartial` says that `b` had no interest in it. */
-function earliest(a: Offsets, b: Offsets, isPartial = false): Offsets {
-  const others = new Map(b)
-  return a.map(([log, position]) => [log, Math.min(position, others.get(log) ?? (isPartial ? position : 0))])
+  if (reached !== undefined) return { ...route, passed: undefined, places: earliest(route.places, reached) }
+  return { ...route, passed: undefined, places: checkpoint === undefined ? route.places : route.start, needsRetained: true }
 }

@@ -14,7 +14,7 @@ import {
 } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { PUBLISHER_NONE } from '#contract/record/record-batch'
-import type { Offsets } from '../link/link-state.ts'
+import type { Offsets } from '../link/cursor.ts'
 import type { ReadStore } from './log-reader.ts'
 
 const REFRESH_MS = 500

@@ -6,45 +6,34 @@ import type { AllowedHosts } from '#base/allowed-hosts'
 import { LoopShare } from '#base/async/loop-share'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { AuditFeed } from '#contract/client/audit'
-import type { LogId, Position } from '#contract/client/engine-client'
 import type { KvRevision } from '#contract/client/kv-client'
 import type { MessagePlace, ReaderState } from '#contract/client/message-readers'
 import type { Ingest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
-import { type ConnectorTable, type Definition, exportsAudit, isAuditFilter, readDefinition } from '../definition/definition.ts'
+import { type ConnectorTable, type Definition, isAuditFilter, readDefinition } from '../definition/definition.ts'
 import type { SecretStores } from '../definition/secrets.ts'
-import { type Offsets, type RouteState, withRoutes } from '../link/link-state.ts'
+import { passedBeyond } from '../link/cursor.ts'
 import { LINK, type LinkSettings } from '../link/link-type.ts'
+import { sinkTypeOf } from '../sink/sink-types.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
-import { AuditStore, withinAudit } from './audit-store.ts'
+import { AuditStore } from './audit-store.ts'
 import { BridgeRun } from './bridge-run.ts'
+import { type EditDeps, hasEndedHold, reportGivenUp, withFilters, withLinkRoutes } from './hold/edited-progress.ts'
 import { LinkRun } from './link-run.ts'
-import {
-  addTotals,
-  isSameIncarnation,
-  isUnchanged,
-  NO_TOTALS,
-  type Progress,
-  type ProgressStore,
-  publisherOf,
-  type Totals,
-} from './progress-store.ts'
+import { addTotals, isSameIncarnation, isUnchanged, type Progress, type ProgressStore, publisherOf, type Totals } from './progress-store.ts'
 import type { LinkProgress, Run, RunStats } from './run.ts'
 import { type RunServices, SinkRun } from './sink-run.ts'
 import { type SourceIdentity, SourceRun } from './source-run.ts'
-import { type StartStore, startOffsets, withNewLogs } from './start-offsets.ts'
+import { initialProgress } from './start-offsets.ts'
 
 /** The ownership lease. A node that cannot confirm ownership for this long stops writing, because failover may follow. */
 const LEASE_MS = 5_000
 /** An idle connector still saves its offsets at this interval. Otherwise retention of unrelated records would count as loss. */
 const IDLE_SAVE_MS = 60_000
 
-export interface SupervisorDeps {
+export interface SupervisorDeps extends EditDeps {
   readonly progress: ProgressStore
   readonly secrets: SecretStores
-  readonly store: StartStore
-  readonly audit: AuditFeed
   /** This node's current incarnation. */
   readonly incarnation: () => BrokerIdentity
   /** Whether the owner's incarnation has ended. */
@@ -173,8 +162,8 @@ export class ConnectorSupervisor {
     }
   }
 
-  #isOutdated({ table, incarnation, allowedHosts }: Ownership): boolean {
-    if (allowedHosts !== this.#deps.secrets.allowedHosts?.()) return true
+  #isOutdated({ table, incarnation, allowedHosts, saved }: Ownership): boolean {
+    if (allowedHosts !== this.#deps.secrets.allowedHosts?.() || hasEndedHold(this.#deps, this.#name, saved)) return true
     return table !== this.#table || !isSameIncarnation(incarnation, this.#deps.incarnation())
   }
 
@@ -186,44 +175,35 @@ export class ConnectorSupervisor {
     if (!isFree) this.#problem = undefined
     this.#freeCount = isFree ? this.#freeCount + 1 : 0
     if (this.#freeCount <= (isFree ? this.#deps.acquireDelay() : 0)) return
-    const definition = await readDefinition(this.#name, table, this.#deps.secrets, new LoopShare(this.#deps.services.ports.clock))
+    const definition = await this.#read(table, glance?.progress)
     this.#problem = undefined
     const found = await progress.read(key)
-    if (found !== undefined && !this.#isFree(found.progress)) return
+    if (
+      hasCurrentDefaults(found?.progress) !== hasCurrentDefaults(glance?.progress) ||
+      (found !== undefined && !this.#isFree(found.progress))
+    )
+      return
     const incarnation = this.#deps.incarnation()
-    const { filters, remoteFilters } = definition
-    const before: Omit<Progress, 'owner'> = found?.progress ?? {
-      places: await startOffsets(this.#deps, definition),
-      totals: NO_TOTALS,
-      filters,
-    }
-    const isLink = table['type'] === LINK.type
-    const isSame = before.filters.join('\0') === filters.join('\0') && (isLink || before.link === undefined)
-    const kept = isSame ? before.places : await this.#offsetsAfterChange(before, definition)
-    const places = exportsAudit(table) ? await withinAudit(this.#deps.audit, kept) : kept
-    const backlogOf = (route: RouteState): Offsets => withNewLogs(this.#deps.store, [route.filter], route.places)
-    const link = isLink ? withRoutes(before.link, (definition.settings as LinkSettings).up, places, backlogOf) : undefined
-    const next: Progress = {
-      owner: incarnation,
-      filters,
-      remoteFilters,
-      places: link === undefined ? places : [],
-      totals: before.totals,
-      link,
-    }
+    const { remoteFilters } = definition
+    const before = found?.progress ?? (await initialProgress(this.#deps, definition))
+    await this.#deps.holds.sync(this.#name)
+    const edited =
+      table['type'] === LINK.type
+        ? await withLinkRoutes(this.#deps, this.#name, before, (definition.settings as LinkSettings).up)
+        : await withFilters(this.#deps, before, definition, this.#deps.epochBase() + (found?.revision ?? 0))
+    const next: Progress = { ...edited, owner: incarnation, remoteFilters }
     const askedAtMs = this.#nowMs()
     const revision = await progress.save(key, found?.revision ?? 0, next, incarnation)
     if (revision === undefined) return
+    reportGivenUp(this.#deps, this.#name, before, next)
     const filtersBefore = remoteFilters === undefined ? before.filters : (before.remoteFilters ?? [])
     const identity = { publisher: publisherOf(found?.created ?? revision), epoch: this.#deps.epochBase() + revision, filtersBefore }
     this.#start(definition, identity, table, incarnation, next, revision, askedAtMs)
   }
 
-  /** The logs that the earlier filters matched keep their backlog. Those that only the new filters match start at their end. */
-  async #offsetsAfterChange({ filters, places, link }: Omit<Progress, 'owner'>, definition: Definition): Promise<Offsets> {
-    const latest = await startOffsets(this.#deps, definition, 'latest')
-    const readsLogs = link === undefined && definition.source === undefined && ![filters, definition.filters].some(isAuditFilter)
-    return merged(latest, readsLogs ? withNewLogs(this.#deps.store, filters, places) : places)
+  #read(table: ConnectorTable, saved: Progress | undefined): Promise<Definition> {
+    const defaults = hasCurrentDefaults(saved) ? undefined : sinkTypeOf(String(table['type']))?.earlierDefaults
+    return readDefinition(this.#name, { ...defaults, ...table }, this.#deps.secrets, new LoopShare(this.#deps.services.ports.clock))
   }
 
   /** A connector that runs on every node has a progress record per node. */
@@ -246,7 +226,7 @@ export class ConnectorSupervisor {
     confirmedAtMs: number,
   ): void {
     const mayWrite = (): boolean => this.#nowMs() - owned.confirmedAtMs < LEASE_MS
-    const services = { ...this.#deps.services, mayWrite, publisher: identity.publisher }
+    const services = { ...this.#deps.services, mayWrite, publisher: identity.publisher, catchUp: saved.catchUp }
     const run = this.#runOf(definition, identity, saved, services)
     const owned: Ownership = {
       definition,
@@ -278,17 +258,10 @@ export class ConnectorSupervisor {
 
   /** Saves changed progress and renews the ownership lease. */
   async #save(owned: Ownership, owner: BrokerIdentity | undefined): Promise<void> {
-    const { filters, remoteFilters } = owned.definition
     const { run, saved } = owned
-    const link = run.link?.state()
-    const next: Progress = {
-      owner,
-      filters,
-      remoteFilters,
-      places: run.offsets(),
-      totals: totalsOf(owned),
-      link,
-    }
+    const [link, places] = [run.link?.state(), run.offsets()]
+    const passed = passedBeyond(places, saved.catchUp?.passed)
+    const next: Progress = { ...saved, owner, places, totals: totalsOf(owned), link, catchUp: passed && { ...saved.catchUp, passed } }
     const key = this.#progressKey(owned.table)
     const askedAtMs = this.#nowMs()
     count(owned, askedAtMs)
@@ -339,7 +312,4 @@ function count(owned: Ownership, atMs: number): void {
   owned.counted = { atMs, written }
 }
 
-const merged = (
-  later: readonly (readonly [LogId, Position])[],
-  known: readonly (readonly [LogId, Position])[],
-): readonly (readonly [LogId, Position])[] => [...new Map([...later, ...known])]
+const hasCurrentDefaults = (saved: Progress | undefined): boolean => saved === undefined || saved.hasCurrentDefaults === true

@@ -22,18 +22,28 @@ import type { Ingest, IngestRequest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
 import { type IdHistory, inheritedPrefix, loadIdHistory, loadIdPrefix, type ShardStore } from '#messaging'
 import { checkResolvedHosts } from '../definition/confinement.ts'
-import { type ConnectorTable, type Definition, exportsAudit, fileConnectors, filtersOf, needsAuthor } from '../definition/definition.ts'
-import type { SecretStores } from '../definition/secrets.ts'
+import {
+  type ConnectorTable,
+  type Definition,
+  exportsAudit,
+  fileConnectors,
+  filtersOf,
+  needsAuthor,
+  secretsOf,
+} from '../definition/definition.ts'
+import { type SecretStores, withoutSecrets } from '../definition/secrets.ts'
 import { sinkTypeOf } from '../sink/sink-types.ts'
 import type { SourceServices } from '../source/source.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import { configurationProblems, deliveryProblems, lagProblems, linkProblems } from './connector-health.ts'
 import { ConnectorSupervisor, type SupervisorDeps } from './connector-supervisor.ts'
 import { DeadLetterReader } from './dead-letter-reader.ts'
-import { cursorsOf, NO_TOTALS, ProgressStore, publisherOf } from './progress-store.ts'
+import { ConnectorHolds } from './hold/connector-holds.ts'
+import { type Selection, summaryOf } from './hold/filter-change.ts'
+import { allCursorsOf, cursorsOf, ProgressStore, publisherOf } from './progress-store.ts'
 import type { RetainedStore } from './retained-before.ts'
 import type { RunCounters, RunServices } from './sink-run.ts'
-import { startOffsets } from './start-offsets.ts'
+import { initialProgress } from './start-offsets.ts'
 
 /** A connector's entry in the cluster metadata. */
 export interface ConnectorEntry {
@@ -91,6 +101,7 @@ export class Connectors implements Component {
   readonly name = 'connectors'
   readonly entries: ClusterTable<ConnectorEntry>
   readonly progress: ProgressStore
+  readonly holds: ConnectorHolds
   readonly secrets: SecretStores
   readonly #host: ConnectorHost
   readonly #fileAppends = new Semaphore(1)
@@ -107,6 +118,8 @@ export class Connectors implements Component {
   readonly #counters: RunCounters
   #file: ReturnType<typeof fileConnectors>
   #known: ReadonlyMap<string, KnownConnector> = new Map()
+  #fileSelections: ReadonlyMap<string, Selection> = new Map()
+  #holdMs: number
   #cluster = ''
   #idHistory: IdHistory = []
   #timer: Timer | undefined
@@ -124,13 +137,27 @@ export class Connectors implements Component {
     this.#ownIncarnation = { node: config.nodeId, bootEpoch: 0 }
     this.entries = host.tables.table('connectors', readEntry)
     this.progress = new ProgressStore(host.kv)
+    this.#holdMs = config.engine.retention.changeHold
+    this.holds = new ConnectorHolds({
+      ports: { ...ports, logger: this.#logger },
+      tables: host.tables,
+      store: host.store,
+      progress: this.progress,
+      holdMs: () => this.#holdMs,
+      file: () => this.#fileSelections,
+      isKnown: (name) => this.#known.has(name),
+      ...this.#ownership(),
+    })
     this.#retentionMs = config.engine.retention.maxAge
     this.#messageBytesMax = config.mqtt.maxPacketSize
     const { metrics } = ports
     this.#counters = {
       written: metrics.counter('robustmq_connector_messages_total', 'Messages that connectors on this node have forwarded.'),
       deadLetters: metrics.counter('robustmq_connector_dead_letters_total', 'Messages that connectors have dead-lettered.'),
-      lost: metrics.counter('robustmq_connector_lost_total', 'Messages that retention removed before connectors could forward them.'),
+      lost: metrics.counter(
+        'robustmq_connector_lost_total',
+        'Messages that retention removed before connectors could forward them, or that were given up with a filter.',
+      ),
     }
     metrics.gauge('robustmq_connectors', 'Connectors that run on this node.', () => this.#runningCount)
     metrics.gauge('robustmq_connector_lag_seconds', 'Age of the oldest message that a connector on this node has yet to forward.', () =>
@@ -141,7 +168,11 @@ export class Connectors implements Component {
 
   /** Starts before clients are served: from then on messages of QoS 0 have to be stored for connectors. */
   get definitions(): Component {
-    return { name: 'connector definitions', start: () => this.entries.watch(() => this.#changed()), stop: async () => {} }
+    const start = async (): Promise<void> => {
+      await this.entries.watch(() => this.#changed())
+      await this.holds.watch(() => this.#holdsChanged())
+    }
+    return { name: 'connector definitions', start, stop: async () => {} }
   }
 
   async start(): Promise<void> {
@@ -151,6 +182,7 @@ export class Connectors implements Component {
 
   reload(config: Config): void {
     this.#file = fileConnectors(config)
+    this.#holdMs = config.engine.retention.changeHold
     this.#changed()
   }
 
@@ -185,6 +217,10 @@ export class Connectors implements Component {
     return [...this.#problems(configurationProblems), ...this.#problems(lagProblems)]
   }
 
+  rollbackRisks(): readonly string[] {
+    return this.holds.changes.map(({ key, change }) => `${summaryOf(key, change)}, and the previous release would not hold its backlog`)
+  }
+
   reportAlarms(alarms: Alarms): void {
     alarms.report('connector', summarize([...this.#problems(deliveryProblems), ...this.#problems(configurationProblems)]))
     alarms.report('connector_lag', summarize(this.#problems(lagProblems)))
@@ -202,6 +238,7 @@ export class Connectors implements Component {
 
   /** Reports retention holds for the records that connectors have not yet forwarded. */
   async reportRetentionHolds(sink: RetentionHoldSink): Promise<void> {
+    await this.holds.reportRetentionHolds(sink)
     for (const [name, { table }] of this.#known) {
       if (filtersOf(table).length === 0 || exportsAudit(table)) continue
       const saved = await this.progress.readStale(name)
@@ -217,18 +254,19 @@ export class Connectors implements Component {
 
   /** Saves a new connector's start offsets before its definition is visible, so that it misses nothing published afterwards. */
   async begin(definition: Definition): Promise<void> {
-    const { name, filters, source } = definition
-    if (source?.isEverywhere === true) return
-    const places = await startOffsets(this.#host, definition)
-    const progress = { owner: undefined, filters, places, totals: NO_TOTALS }
-    await this.progress.save(name, 0, progress, this.#ownIncarnation)
+    if (definition.source?.isEverywhere === true) return
+    await this.progress.save(definition.name, 0, await initialProgress(this.#host, definition), this.#ownIncarnation)
   }
 
   /** Deletes a connector's progress, and its origin marks. Marks that a log without a leader keeps are harmless. */
   async forget(name: string): Promise<void> {
     const saved = await this.progress.read(name)
+    const filters = saved === undefined ? [] : allCursorsOf(saved.progress).map(({ filter }) => filter)
+    const backlog = await this.holds.estimate(name, filters)
     await this.progress.remove(name)
+    await this.holds.forget(name)
     if (saved === undefined) return
+    if (backlog > 0) this.#logger.log('warn', 'a connector was deleted with a backlog', { connector: name, backlog })
     // The owner may still write until its lease ends.
     this.#ports.clock.after(FORGET_DELAY_MS, () => {
       if (!this.#isStopped) this.#host.store.forgetOrigins?.(publisherOf(saved.created)).catch(ignoreFailure)
@@ -259,11 +297,12 @@ export class Connectors implements Component {
       known.set(name, { table: this.#sameTable(name, table), isPaused: entries.get(name)?.isPaused === true, isFileDefined: true })
     for (const [name, { table, isPaused }] of entries) if (table !== undefined) known.set(name, { table, isPaused, isFileDefined: false })
     this.#known = known
-    this.#host.storeWhole(
-      'connectors',
-      [...known.values()].flatMap(({ table }) => (table['store_qos0'] === false ? [] : filtersOf(table))),
+    this.#fileSelections = new Map(
+      [...known].flatMap(([name, { table, isFileDefined }]) =>
+        isFileDefined ? [[name, { filters: filtersOf(table), settings: withoutSecrets(table, secretsOf(String(table['type']))) }]] : [],
+      ),
     )
-    this.#host.storeAuthors([...known.values()].flatMap(({ table }) => (needsAuthor(table) ? filtersOf(table) : [])))
+    this.#declareStorage()
     if (!this.#runsHere || !this.#isStarted || this.#isStopped) return
     for (const name of known.keys())
       if (!this.#supervisors.has(name)) this.#supervisors.set(name, new ConnectorSupervisor(name, this.#supervisorDeps()))
@@ -271,7 +310,28 @@ export class Connectors implements Component {
       const entry = known.get(name)
       supervisor.set(entry === undefined || entry.isPaused || !this.#mayRun(entry.table) ? undefined : entry.table)
     }
-    if (this.#supervisors.size > 0) this.#scheduleReconcile(0)
+    if (this.#hasWork) this.#scheduleReconcile(0)
+  }
+
+  #holdsChanged(): void {
+    this.#declareStorage()
+    if (this.#supervisors.size === 0 && this.#hasWork) this.#scheduleReconcile(0)
+  }
+
+  /** Held filters count too, so that an undone edit has missed nothing. */
+  #declareStorage(): void {
+    const readers = [
+      ...[...this.#known.values()].map(({ table }) => ({ table, filters: filtersOf(table) })),
+      ...this.holds.selections.map(({ key, filters, settings }) => ({ table: this.#known.get(key)?.table ?? settings ?? {}, filters })),
+    ]
+    this.#host.storeWhole('connectors', [
+      ...new Set(readers.flatMap(({ table, filters }) => (table['store_qos0'] === false ? [] : filters))),
+    ])
+    this.#host.storeAuthors([...new Set(readers.flatMap(({ table, filters }) => (needsAuthor(table) ? filters : [])))])
+  }
+
+  get #hasWork(): boolean {
+    return this.#runsHere && this.#isStarted && !this.#isStopped && (this.#supervisors.size > 0 || this.holds.selections.length > 0)
   }
 
   /** Only one process of a node writes its exports, because two connectors may append to the same file. */
@@ -285,7 +345,7 @@ export class Connectors implements Component {
     return JSON.stringify(before) === JSON.stringify(table) ? (before as ConnectorTable) : table
   }
 
-  /** Nothing runs while there are no connectors. */
+  /** Nothing runs while there are no connectors and no holds. */
   #scheduleReconcile(waitMs: number): void {
     this.#timer?.cancel()
     this.#timer = this.#ports.clock.after(waitMs, () => void this.#reconcileAll())
@@ -295,7 +355,8 @@ export class Connectors implements Component {
     if (this.#cluster === '') this.#cluster = await this.#loadIdPrefix()
     if (this.#cluster !== '') await Promise.all([...this.#supervisors.values()].map((supervisor) => supervisor.reconcile()))
     for (const [name, supervisor] of this.#supervisors) if (!this.#known.has(name) && !supervisor.isRunning) this.#supervisors.delete(name)
-    if (!this.#isStopped && this.#supervisors.size > 0) this.#scheduleReconcile(RECONCILE_MS)
+    if (!this.#isStopped) await this.holds.reconcile().catch(ignoreFailure)
+    if (this.#hasWork) this.#scheduleReconcile(RECONCILE_MS)
   }
 
   /** Returns '' when the metadata is unavailable; the next reconciliation retries. */
@@ -306,6 +367,14 @@ export class Connectors implements Component {
     } catch (error) {
       if (!isPlatformError(error)) throw error
       return ''
+    }
+  }
+
+  #ownership(): Pick<SupervisorDeps, 'incarnation' | 'isDead'> {
+    const { liveness } = this.#host
+    return {
+      incarnation: () => liveness?.incarnation ?? this.#ownIncarnation,
+      isDead: (owner) => liveness === undefined || liveness.isFenced(owner) || owner.bootEpoch > BOOT_EPOCH_MAX,
     }
   }
 
@@ -324,8 +393,8 @@ export class Connectors implements Component {
       secrets: this.secrets,
       store,
       audit: this.#host.audit,
-      incarnation: () => liveness?.incarnation ?? this.#ownIncarnation,
-      isDead: (owner) => liveness === undefined || liveness.isFenced(owner) || owner.bootEpoch > BOOT_EPOCH_MAX,
+      holds: this.holds,
+      ...this.#ownership(),
       epochBase: () => this.#idHistory.length * EPOCHS_PER_RESTORE,
       acquireDelay: () => (liveness === undefined ? 0 : Math.min(ACQUIRE_DELAY_MAX, this.#runningCount)),
       services: {

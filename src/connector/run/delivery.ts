@@ -64,6 +64,7 @@ export class Delivery {
   /** Records dead-lettered since the last successful write or resume. */
   #refused = 0
   #hasWritten = false
+  #isRateLifted = false
 
   constructor(deps: DeliveryDeps) {
     this.#deps = deps
@@ -81,6 +82,12 @@ export class Delivery {
     this.#refused = 0
     this.#waits.wake()
     this.#isolationWaits.wake()
+  }
+
+  /** Lets the last records before a stop exceed `rate`. */
+  liftRate(): void {
+    this.#isRateLifted = true
+    this.#waits.wake()
   }
 
   /** Lets in-flight writes finish and cancels retries. */
@@ -237,7 +244,7 @@ export class Delivery {
       const nowMs = clock.monotonic()
       const atMs = Math.max(nowMs, this.#nextMs)
       this.#nextMs = atMs + (count * 1000) / rate
-      while (!this.#isStopped && clock.monotonic() < atMs) await this.#waits.sleep(atMs - clock.monotonic())
+      while (!this.#isStopped && !this.#isRateLifted && clock.monotonic() < atMs) await this.#waits.sleep(atMs - clock.monotonic())
     }
     return await this.#waits.until(mayWrite)
   }

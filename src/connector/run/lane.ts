@@ -4,9 +4,11 @@
 import { LoopShare } from '#base/async/loop-share'
 import { sleep } from '#base/async/sleep'
 import type { Clock, Timer } from '#base/port/clock'
+import type { Position } from '#contract/client/engine-client'
 import { hasJsonPayload } from '../sink/record-json.ts'
 import type { Delivery } from './delivery.ts'
-import type { StoredRecord } from './stored-record.ts'
+import { LogProgress } from './log-progress.ts'
+import type { Origin, StoredRecord } from './stored-record.ts'
 
 /** A larger record is validated in slices and encoded in a later event-loop turn than the one that read it. */
 const LARGE_RECORD_BYTES = 256 * 1024
@@ -19,6 +21,8 @@ export interface BatchLimits {
 }
 
 export class Lane {
+  /** The position of the last record of each log that was put in a batch. */
+  readonly begun = new Map<Origin, Position>()
   readonly #clock: Clock
   readonly #delivery: Pick<Delivery, 'deliver'>
   readonly #limits: BatchLimits
@@ -58,6 +62,12 @@ export class Lane {
       })
   }
 
+  /** Writes the waiting records that `isWanted` selects without delay, and leaves the others unfinished. */
+  async drain(isWanted: (record: StoredRecord) => boolean): Promise<void> {
+    this.#waiting = this.#waiting.filter(isWanted)
+    for (this.flushIfDue(true); this.#writing !== undefined; this.flushIfDue(true)) await this.#writing
+  }
+
   /** Starts no further writes. */
   stop(): void {
     this.#isStopped = true
@@ -66,6 +76,7 @@ export class Lane {
 
   async #write(): Promise<void> {
     const batch = this.#take()
+    for (const { origin, position } of batch) if (origin instanceof LogProgress) this.begun.set(origin, position)
     for (const record of batch) {
       if (record.sizeBytes <= LARGE_RECORD_BYTES) continue
       await sleep(this.#clock, 1)

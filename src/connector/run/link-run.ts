@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // A link running on this node of the edge: keeps one connection to the hub open.
+
 import { backoffMs } from '#base/async/backoff'
 import { LINK_SUBPROTOCOL } from '#base/port/network'
 import type { MessagePlace, ReaderState } from '#contract/client/message-readers'
 import type { Definition } from '../definition/definition.ts'
+import type { Offsets } from '../link/cursor.ts'
 import { type ConnectionEnd, LinkConnection } from '../link/link-connection.ts'
-import type { LinkState, Offsets } from '../link/link-state.ts'
+import type { LinkState } from '../link/link-state.ts'
 import type { LinkSettings } from '../link/link-type.ts'
 import { connectionOutcome } from '../sink/server.ts'
 import { ConnectorStatus } from './connector-status.ts'

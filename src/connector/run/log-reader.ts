@@ -14,7 +14,9 @@ import { PageReader } from '#contract/client/page-reader'
 import { type ReaderPositions, unreadAncestor } from '#contract/client/stripe-lineage'
 import { authorOf } from '#contract/record/record-author'
 import { LogFollower, type ShardStore } from '#messaging'
+import { PassedRecords } from '../link/cursor.ts'
 import { LogProgress } from './log-progress.ts'
+import type { CatchUp } from './progress-store.ts'
 import { type RecordContext, StoredRecord } from './stored-record.ts'
 
 export interface ReadStore extends Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'heldBack' | 'read' | 'lineage' | 'onceGrown'> {
@@ -31,6 +33,13 @@ export interface ReaderOwner {
   endPage(): void
   /** Retention removed `count` unread records. */
   lost(count: number, log: LogId): void
+}
+
+interface ReaderOptions {
+  readonly name: string
+  readonly filters: readonly string[]
+  readonly frame: RecordContext
+  readonly catchUp?: CatchUp | undefined
 }
 
 /** The pause between two rounds of reads doubles while they find nothing. */
@@ -54,6 +63,9 @@ export class LogReader {
   readonly #name: string
   readonly #filters: readonly string[]
   readonly #frame: RecordContext
+  readonly #passed: PassedRecords | undefined
+  /** For the records that are read again. */
+  readonly #revisitedFrame: RecordContext
   readonly #owner: ReaderOwner
   readonly #progress = new Map<LogId, LogProgress>()
   readonly #positions: ReaderPositions = { position: (log) => this.#progress.get(log)?.next ?? 0 }
@@ -71,7 +83,7 @@ export class LogReader {
   constructor(
     store: ReadStore,
     { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
-    { name, filters, frame }: { readonly name: string; readonly filters: readonly string[]; readonly frame: RecordContext },
+    { name, filters, frame, catchUp }: ReaderOptions,
     offsets: Iterable<readonly [LogId, Position]>,
     owner: ReaderOwner,
   ) {
@@ -82,6 +94,8 @@ export class LogReader {
     this.#name = name
     this.#filters = filters
     this.#frame = frame
+    this.#passed = catchUp && new PassedRecords(catchUp.passed)
+    this.#revisitedFrame = catchUp?.generation === undefined ? frame : { ...frame, generation: catchUp.generation }
     this.#owner = owner
     for (const [log, next] of offsets) this.#progress.set(log, new LogProgress(log, next))
   }
@@ -178,6 +192,9 @@ export class LogReader {
       this.#pauseMs = PAUSE_MS.min
       const taking = this.#owner.take(record)
       if (taking !== undefined) await taking
+      if (this.#isStopped) return
+      // Records can finish while the page is still being taken, and the offset must not fall behind them.
+      progress.next = record.position + 1
     }
     if (this.#isStopped) return
     progress.next = next
@@ -188,9 +205,11 @@ export class LogReader {
     if (!this.#filters.some((filter) => matches(filter, topic))) return undefined
     const { bytes, appendTimeMs: timeMs } = batch
     const { position, qos, retain, expiryMs, publisher } = record
+    if (this.#passed?.has(progress.log, position, topic) === true) return undefined
+    const frame = this.#passed?.isRevisited(progress.log, position) === true ? this.#revisitedFrame : this.#frame
     const payload = Buffer.from(bytes.subarray(record.payloadStart, record.end))
     const headers = Buffer.from(bytes.subarray(record.headersStart, record.headersEnd))
     const author = authorOf(batch, record)
-    return new StoredRecord(this.#frame, progress, position, topic, payload, headers, { timeMs, qos, retain, expiryMs, publisher, author })
+    return new StoredRecord(frame, progress, position, topic, payload, headers, { timeMs, qos, retain, expiryMs, publisher, author })
   }
 }

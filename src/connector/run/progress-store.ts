@@ -2,22 +2,38 @@
 // Stores each connector's offsets and owner. Every update is a compare-and-set, which fences a former owner.
 //
 //   key := 'connector/' NAME        value := JSON {"version": 1, "owner"?, "filters", "remoteFilters"?, "places": [[log, next]…], "totals",
-//                                                  "link"?}
+//                                                  "link"?, "held"?, "catchUp"?, "isSource"?, "hasCurrentDefaults"?}
 //   'connector/' NAME '/' NODE      the same of a node, for a connector that runs at all of them
 //   'connector/site:' USER          the same of a site that links to this hub
+
 import type { KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { KvClient, KvItem, KvRevision, KvSpan } from '#contract/client/kv-client'
 import { type BrokerIdentity, SESSION_UIDS_END } from '#contract/record/session'
-import { afterRecovery, type LinkState, type Offsets } from '../link/link-state.ts'
+import type { Cursor, Offsets } from '../link/cursor.ts'
+import { afterRecovery, type LinkState } from '../link/link-state.ts'
 
 /** Since the connector was created. */
 export interface Totals {
   /** Records delivered. */
   readonly written: number
   readonly deadLetters: number
-  /** Removed by retention before they were read. */
+  /** Removed by retention before they were read, or given up with their filter. */
   readonly lost: number
+}
+
+/** The cursor of a filter that an edit has removed. */
+export interface HeldCursor {
+  readonly cursor: Cursor
+  /** The messages that it had yet to forward then. */
+  readonly backlog: number
+}
+
+/** Set while a reader that has gone back for a held filter is behind its earlier offsets. */
+export interface CatchUp {
+  readonly passed: readonly Cursor[]
+  /** Gives the records that are read again new origins, because the floor of the old ones has passed them. */
+  readonly generation?: number
 }
 
 export interface Progress {
@@ -32,6 +48,12 @@ export interface Progress {
   readonly totals: Totals
   /** A link's routes have their own offsets. */
   readonly link?: LinkState | undefined
+  readonly held?: readonly HeldCursor[] | undefined
+  readonly catchUp?: CatchUp | undefined
+  /** `filters` are remote. Release 0.2.0 does not set this. */
+  readonly isSource?: boolean | undefined
+  /** Absent for a connector that release 0.2.0 or an earlier one has saved, which keeps its type's `earlierDefaults`. */
+  readonly hasCurrentDefaults?: boolean | undefined
 }
 
 export interface SavedProgress {
@@ -60,8 +82,12 @@ export const isUnchanged = (a: Progress, b: Progress): boolean =>
   a.link?.peer?.sequence === b.link?.peer?.sequence
 
 /** Where each filter resumes. */
-export const cursorsOf = ({ filters, places, link }: Progress): readonly { readonly filter: string; readonly places: Offsets }[] =>
-  link?.routes ?? filters.map((filter) => ({ filter, places }))
+export const cursorsOf = ({ filters, places, link, catchUp, isSource }: Progress): readonly Cursor[] =>
+  isSource === true ? [] : (link?.routes ?? filters.map((filter) => ({ filter, places, passed: catchUp?.passed })))
+
+export const heldCursorsOf = ({ held = [] }: Progress): readonly Cursor[] => held.map(({ cursor }) => cursor)
+
+export const allCursorsOf = (progress: Progress): readonly Cursor[] => [...cursorsOf(progress), ...heldCursorsOf(progress)]
 
 /** A connector's publisher id, from the revision that created its progress. */
 export const publisherOf = (created: KvRevision): number => SESSION_UIDS_END + created
@@ -115,9 +141,21 @@ export const isSameIncarnation = (owner: BrokerIdentity | undefined, { node, boo
 export function rewindProgress({ key, value }: KvPair, clamp: (log: LogId, position: Position) => Position, isCaughtUp = false): Buffer {
   if (key.indexOf(keyOf('')) !== 0) return value
   const progress = JSON.parse(value.toString()) as Progress
-  const { places, link } = progress
+  const { places, link, held, catchUp } = progress
   const clampAll = (offsets: Offsets): Offsets => offsets.map(([log, next]) => [log, clamp(log, next)])
-  return encode({ ...progress, places: clampAll(places), link: link && afterRecovery(link, clampAll, isCaughtUp) })
+  const clampCursor = (cursor: Cursor): Cursor => ({
+    ...cursor,
+    ...('start' in cursor && { start: clampAll(cursor.start as Offsets) }),
+    places: clampAll(cursor.places),
+    passed: cursor.passed?.map(clampCursor),
+  })
+  return encode({
+    ...progress,
+    places: clampAll(places),
+    held: held?.map(({ cursor, backlog }) => ({ cursor: clampCursor(cursor), backlog })),
+    catchUp: catchUp && { ...catchUp, passed: catchUp.passed.map(clampCursor) },
+    link: link && afterRecovery(link, clampAll, isCaughtUp),
+  })
 }
 
 const keyOf = (name: string): Buffer => Buffer.from(`connector/${name}`)
@@ -130,7 +168,9 @@ const encode = (progress: Progress): Buffer => Buffer.from(JSON.stringify({ vers
 /** Accepts newer versions, which only add fields. */
 function decode(item: KvItem | undefined): SavedProgress | undefined {
   if (item === undefined) return undefined
-  const { owner, filters, remoteFilters, places, totals, link } = JSON.parse(item.value.toString()) as Progress
-  const progress = { owner, filters, remoteFilters, places, totals, link }
+  const { owner, filters, remoteFilters, places, totals, link, held, catchUp, isSource, hasCurrentDefaults } = JSON.parse(
+    item.value.toString(),
+  ) as Progress
+  const progress = { owner, filters, remoteFilters, places, totals, link, held, catchUp, isSource, hasCurrentDefaults }
   return { progress, revision: item.modRevision, created: item.createRevision }
 }

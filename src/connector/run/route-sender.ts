@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Sends one route of a link. A `SinkRun` of its own reads the logs, so that no other route's backlog delays it.
+
 import { Sleeper } from '#base/async/sleep'
 import { isPlatformError } from '#base/error'
 import { lifetimeBase } from '#base/port/clock'
@@ -7,6 +8,7 @@ import { LOST_LOG, type RetainedValue } from '#contract/client/meta-client'
 import type { SinkDefinition } from '../definition/definition.ts'
 import { BatchBuilder } from '../link/batch-codec.ts'
 import { BatchCompression } from '../link/batch-compression.ts'
+import { passedBeyond } from '../link/cursor.ts'
 import type { LinkConnection } from '../link/link-connection.ts'
 import type { RouteState } from '../link/link-state.ts'
 import { LINK } from '../link/link-type.ts'
@@ -79,11 +81,12 @@ export class RouteSender implements Sink {
       batch: { ...LINK.batch(undefined), bytes: BATCH_BYTES, waitMs: routes[index]?.priority === 0 ? batchMs : 0 },
       accepts: (record) => record.publisher !== services.publisher && mayRead?.(record as StoredRecord) !== false,
     }
-    this.run = new SinkRun(definition, state.places, services)
+    this.run = new SinkRun(definition, state.places, { ...services, catchUp: state.passed && { passed: state.passed } })
   }
 
   get state(): RouteState {
-    return { ...this.#initial, places: this.run.offsets(), needsRetained: this.#needsRetained }
+    const places = this.run.offsets()
+    return { ...this.#initial, places, passed: passedBeyond(places, this.#initial.passed), needsRetained: this.#needsRetained }
   }
 
   start(): void {

@@ -27,16 +27,19 @@ import { DeadLetters } from './dead-letters.ts'
 import { Delivery } from './delivery.ts'
 import { Lane } from './lane.ts'
 import { LogReader, type ReaderOwner, type ReadStore } from './log-reader.ts'
+import type { CatchUp } from './progress-store.ts'
 import { Replay } from './replay.ts'
 import type { RetainedStore } from './retained-before.ts'
 import { RetryWaits } from './retry-waits.ts'
 import type { Run, RunStats } from './run.ts'
-import type { RecordContext, StoredRecord } from './stored-record.ts'
+import type { Origin, RecordContext, StoredRecord } from './stored-record.ts'
 
 /** Maximum concurrent writes. */
 const LANES = 4
 /** How long stopping waits for in-flight writes. Records of a slower write are redelivered. */
 const STOP_MS_MAX = 5_000
+/** Shorter than the ownership lease, which is not renewed meanwhile. */
+const DRAIN_MS_MAX = 3_000
 const CLOSE_MS_MAX = 1_000
 /** A backlog older than this fraction of the retention period is at risk. */
 const AT_RISK = 0.8
@@ -67,6 +70,7 @@ export interface RunServices {
   readonly mayWrite: () => boolean
   /** The connector's publisher id. */
   readonly publisher: number
+  readonly catchUp?: CatchUp | undefined
   readonly schemas: SchemaCatalog
   /** Replaces `store` for reading the connector's topics. */
   readonly readStore?: ReadStore | undefined
@@ -157,7 +161,13 @@ export class SinkRun implements Run, ReaderOwner {
       ...Array.from({ length: LANES }, () => new Lane(clock, this.#delivery, batch)),
       new Lane(clock, { deliver: (records) => this.#delivery.reject(records) }, { ...batch, waitMs: 0 }),
     ]
-    this.#reader = new LogReader(services.readStore ?? store, { clock, logger }, { name, filters, frame }, offsets, this)
+    this.#reader = new LogReader(
+      services.readStore ?? store,
+      { clock, logger },
+      { name, filters, frame, catchUp: services.catchUp },
+      offsets,
+      this,
+    )
     this.#replay = new Replay({
       clock,
       reader: new DeadLetterReader(store, frame.decode, name),
@@ -190,11 +200,24 @@ export class SinkRun implements Run, ReaderOwner {
     this.#reader.stop()
     this.#replay.stop()
     this.#schemaWaits.stop()
+    const { clock } = this.#services.ports
+    if (this.#definition.sink.isLocal === true) await waitAtMost(clock, DRAIN_MS_MAX, this.#drain())
     for (const lane of this.#lanes) lane.stop()
     this.#delivery.stop()
-    const { clock } = this.#services.ports
     await waitAtMost(clock, STOP_MS_MAX, Promise.all([this.#connecting, ...this.#lanes.map((lane) => lane.settled())]))
     await waitAtMost(clock, CLOSE_MS_MAX, this.#sink.close())
+  }
+
+  /**
+   * Finishes every input up to the last one that a lane has begun, so that no output lies beyond the offsets. Origin marks would not drop
+   * its repeat if an edit changes its topic or its index.
+   */
+  async #drain(): Promise<void> {
+    const begun = new Map<Origin, Position>()
+    for (const [origin, position] of this.#lanes.flatMap((lane) => [...lane.begun]))
+      begun.set(origin, Math.max(position, begun.get(origin) ?? 0))
+    this.#delivery.liftRate()
+    await Promise.all(this.#lanes.map((lane) => lane.drain(({ origin, position }) => position <= (begun.get(origin) ?? -1))))
   }
 
   offsets(): readonly (readonly [LogId, Position])[] {

@@ -5,15 +5,27 @@ import type { AuditFeed } from '#contract/client/audit'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { ShardStore } from '#messaging'
 import { type Definition, isAuditFilter } from '../definition/definition.ts'
-import type { Offsets } from '../link/link-state.ts'
+import type { Offsets } from '../link/cursor.ts'
 import { auditOffsets } from './audit-store.ts'
 import { isDurable, mayHold } from './log-reader.ts'
+import { NO_TOTALS, type Progress } from './progress-store.ts'
 
 export type StartStore = Pick<ShardStore, 'logs' | 'extent' | 'register' | 'deregister'>
 
+interface StartDeps {
+  readonly store: StartStore
+  readonly audit: AuditFeed
+}
+
+export async function initialProgress(deps: StartDeps, definition: Definition): Promise<Progress> {
+  const { filters, source } = definition
+  const places = await startOffsets(deps, definition)
+  return { owner: undefined, filters, places, totals: NO_TOTALS, isSource: source !== undefined, hasCurrentDefaults: true }
+}
+
 /** With 'latest', every message published after this resolves is at or beyond the returned offsets. */
 export async function startOffsets(
-  { store, audit }: { readonly store: StartStore; readonly audit: AuditFeed },
+  { store, audit }: StartDeps,
   definition: Definition,
   start = definition.source === undefined ? definition.start : 'latest',
 ): Promise<Offsets> {

@@ -188,6 +188,10 @@ export interface SinkType<Settings = unknown> {
   forwardsDeletions?(settings: Settings): boolean
   /** The destination is the node's data directory. */
   readonly writesFiles?: boolean
+  /** The destination is this cluster, so a stop can afford to finish the inputs that were begun. */
+  readonly isLocal?: boolean
+  /** The defaults of release 0.2.0 that have changed since. Its connectors keep them. */
+  readonly earlierDefaults?: Readonly<Record<string, unknown>>
   batch(settings: Settings): BatchSize
   /** Connects to nothing: `reach` and the first write do. */
   open(settings: Settings, services: SinkServices): Sink

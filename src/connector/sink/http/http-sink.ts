@@ -11,7 +11,7 @@ import { type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
 import { fillTemplate, type Placeholder, placeholderName, TEMPLATE, textOf } from '../template.ts'
 import { headerDefects, reasonOf, type SendRequest, urlDefects, type WebRequest, webSink } from '../web-sink.ts'
 import { escapeFormulas } from './csv-formulas.ts'
-import { bodyDefects, JSON_TYPE, requestBody } from './request-body.ts'
+import { bodyDefects, CSV_TYPE, JSON_TYPE, requestBody } from './request-body.ts'
 
 const SCHEMA = z.strictObject({
   url: HTTP_URL.describe(
@@ -27,8 +27,10 @@ const SCHEMA = z.strictObject({
   ),
   escape_formulas: z
     .boolean()
-    .default(false)
-    .describe('In a text/csv body, put an apostrophe before each cell that a spreadsheet would run as a formula.'),
+    .optional()
+    .describe(
+      'In a text/csv body, put an apostrophe before each cell that a spreadsheet would run as a formula. On by default, except for connectors from release 0.2.0 or earlier.',
+    ),
   array: z.boolean().default(false).describe('Many messages in one request, as a JSON array of whole messages.'),
   ca: CA_CERTIFICATE,
   timeout: DURATION.prefault('10s').describe('Request timeout, after which the request is retried.'),
@@ -73,7 +75,7 @@ function requestOf({ method, url, headers, body, escape_formulas: isEscaped }: S
     method,
     url: fillTemplate(url, record, urlComponent),
     headers: { 'content-type': contentType, ...filled },
-    body: isEscaped ? escapeFormulas(content) : content,
+    body: (isEscaped ?? (body !== undefined && CSV_TYPE.test(contentType))) ? escapeFormulas(content) : content,
   }
 }
 
@@ -104,12 +106,12 @@ function headerText(value: unknown, placeholder: Placeholder): string {
 
 function defects({ url, headers, body, array, escape_formulas: isEscaped }: Settings): string[] {
   const constants = new Map(Object.entries(headers).map(([name, { texts }]) => [name.toLowerCase(), texts.join('')]))
-  const isCsv = body !== undefined && /^text\/csv/i.test(constants.get('content-type') ?? '')
+  const isCsv = body !== undefined && CSV_TYPE.test(constants.get('content-type') ?? '')
   return [
     ...urlDefects(url.texts.join('x')),
     ...[...constants].flatMap(([name, text]) => headerDefects(`headers.${name}`, text)),
     ...(body === undefined ? [] : bodyDefects(body, constants.get('content-type'))),
-    ...(isEscaped && !isCsv ? ['escape_formulas: needs body, and the content-type text/csv in headers'] : []),
+    ...(isEscaped === true && !isCsv ? ['escape_formulas: needs body, and the content-type text/csv in headers'] : []),
     ...(array && body !== undefined ? ['array: cannot be combined with body, which makes one request per message'] : []),
   ]
 }
@@ -124,6 +126,7 @@ export const HTTP_SINK = sinkType({
   summary: 'Sends messages to a web service (webhook).',
   schema: SCHEMA,
   secrets: ['headers'],
+  earlierDefaults: { escape_formulas: false },
   batch: (settings) => (settings.array && !variesPerMessage(settings) ? { records: 500, waitMs: 1000 } : { records: 1, waitMs: 0 }),
   open: (settings, services) =>
     webSink(services, { timeoutMs: settings.timeout, ca: settings.ca, connectionsMax: 16 }, (records, send) =>

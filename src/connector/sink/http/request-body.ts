@@ -14,6 +14,7 @@ interface Body {
 /** `isQuoted`: the placeholder stands between double quotes. */
 type Encode = (value: unknown, isQuoted: boolean) => string
 
+export const CSV_TYPE = /^text\/csv/i
 export const JSON_TYPE = 'application/json'
 
 const asJson: Encode = (value, isQuoted) =>
@@ -28,7 +29,7 @@ const asCsv: Encode = (value, isQuoted) => {
 const ENCODINGS: readonly (readonly [contentType: RegExp, Encode])[] = [
   [/^application\/x-www-form-urlencoded/i, (value) => encodeURIComponent(utf8Text(value))],
   [/^[^;]*[/+](xml|html)\b/i, (value) => utf8Text(value).replaceAll(/[<>&"'\t\r\n]/g, (sign) => `&#${sign.charCodeAt(0)};`)],
-  [/^text\/csv/i, asCsv],
+  [CSV_TYPE, asCsv],
   [/^text\/plain/i, (value, isQuoted) => (isQuoted ? asJson(value, true) : utf8Text(value))],
 ]
 

@@ -145,6 +145,7 @@ export const REPUBLISH_SINK = sinkType({
   summary: 'Publishes transformed messages to other topics of this cluster, each exactly once.',
   schema: SCHEMA,
   secrets: [],
+  isLocal: true,
   defects: defectsOf,
   forwardsDeletions: ({ retain }) => retain,
   batch: () => ({ records: 1000, waitMs: 0 }),

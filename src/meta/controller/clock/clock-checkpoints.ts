@@ -50,6 +50,11 @@ export class ClockCheckpoints implements Component {
     this.#clock.holdMs = meta.clockJumpHold
   }
 
+  rollbackRisks(): readonly string[] {
+    if (this.#clock.corrections.length === 0) return []
+    return ['the clock was set forward, and the previous release would count the skipped time towards the age of earlier messages']
+  }
+
   reportAlarms(alarms: Alarms): void {
     const { jump } = this.#clock
     alarms.report('clock_jump', jump && describe(jump))

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PROVISIONAL_LOGS } from '#contract/client/engine-client'
 import { ConnectorSupervisor, type SupervisorDeps } from '../../../../src/connector/run/connector-supervisor.ts'
 import type { Progress, SavedProgress } from '../../../../src/connector/run/progress-store.ts'
+import { HTTP_SINK } from '../../../../src/connector/sink/http/http-sink.ts'
 import { RemoteConnection } from '../../../../src/connector/source/mqtt/remote-connection.ts'
 
+const HOLDS = { sync: async () => {}, keeps: () => true }
 const TABLE = { type: 'republish', filter: 'in', topic: 'out', start: 'earliest' }
 
 test('another node takes over a connector that a live node has given up, but not one that is only changed', async () => {
@@ -26,7 +29,7 @@ test('another node takes over a connector that a live node has given up, but not
       acquireDelay: () => 0,
       epochBase: () => 0,
     }
-    const deps = { ...cluster, progress: { read, readStale: read, save }, secrets: { environment: {} }, store, services }
+    const deps = { ...cluster, holds: HOLDS, progress: { read, readStale: read, save }, secrets: { environment: {} }, store, services }
     return new ConnectorSupervisor('c', deps as unknown as SupervisorDeps)
   }
   const [first, second] = [supervisorOn(1), supervisorOn(2)]
@@ -54,8 +57,8 @@ async function acquire(table: Record<string, unknown>, progress: object | undefi
   const clock = { monotonic: () => 0, realtime: () => 0, after: () => ({ cancel() {} }) }
   const ports = { clock, random: { stream() {} }, sources: {} }
   const services = { ...given, ports, logger: { log() {} }, frame: {}, scopes: { connector: { refusal() {} } }, counters: {} }
-  const cluster = { incarnation: () => ({ node: 1, bootEpoch: 1 }), acquireDelay: () => 0 }
-  const deps = { ...cluster, progress: { read, readStale: read, save }, secrets: { environment: {} }, services, ...given }
+  const cluster = { incarnation: () => ({ node: 1, bootEpoch: 1 }), acquireDelay: () => 0, epochBase: () => 0 }
+  const deps = { ...cluster, holds: HOLDS, progress: { read, readStale: read, save }, secrets: { environment: {} }, services, ...given }
   const supervisor = new ConnectorSupervisor('c', deps as unknown as SupervisorDeps)
   supervisor.set(table as never)
   await supervisor.reconcile()
@@ -86,4 +89,14 @@ test('a restored source has a higher epoch than a newer copy of a log can know',
     void acquire({ type: 'mqtt-source', url: 'mqtt://remote.invalid', filter: 'in' }, undefined, { store, epochBase: () => 1000 }, 5)
   })
   assert.equal(epoch, 1005)
+})
+
+test('only a connector that an earlier release has saved keeps its CSV unescaped', async (context) => {
+  const open = context.mock.method(HTTP_SINK, 'open', () => ({}))
+  const table = { type: 'http', filter: 'in', url: 'http://sink.invalid', start: 'earliest' }
+  const saved = { filters: ['in'], places: [] }
+  for (const progress of [undefined, { ...saved, hasCurrentDefaults: true }, saved])
+    await acquire(table, progress, { store: { logs: () => [] } }, 2)
+  const escapes = open.mock.calls.map(({ arguments: [settings] }) => (settings as Record<string, unknown>)['escape_formulas'])
+  assert.deepEqual(escapes, [undefined, undefined, false])
 })

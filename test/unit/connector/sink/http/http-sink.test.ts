@@ -86,11 +86,11 @@ it('values in a body are encoded for its content type', async () => {
   ]) {
     const { sink, requests } = open({ body, headers: { 'Content-Type': type } })
     await sink.write([recordOf('t', { v: 'a&"<' })])
-    assert.deepEqual([requests[0]?.headers['content-type'], requests[0]?.body], [type, expected])
+    assert.deepEqual([requests[0]?.headers['content-type'], String(requests[0]?.body)], [type, expected])
   }
 })
 
-it('escape_formulas turns every formula cell of a CSV body into text, and keeps numbers', async () => {
+it('every formula cell of a CSV body becomes text by default, and numbers are kept', async () => {
   const headers = { 'Content-Type': 'text/csv' }
   for (const [body, v, expected] of [
     ['1,${payload.v}', '=SUM(A1,"é")', `1,"'=SUM(A1,""é"")"`],
@@ -100,11 +100,11 @@ it('escape_formulas turns every formula cell of a CSV body into text, and keeps 
     ['${payload.v}', 'a\n=b', '"a\n=b"'],
     ['${payload.v},"${payload.v}"', -1.5, '-1.5,"-1.5"'],
   ]) {
-    const { sink, requests } = open({ body, headers, escape_formulas: true })
+    const { sink, requests } = open({ body, headers })
     await sink.write([recordOf('t', { v })])
     assert.equal(String(requests[0]?.body), expected)
   }
-  const { sink, requests } = open({ body: '${payload.v}', headers })
+  const { sink, requests } = open({ body: '${payload.v}', headers, escape_formulas: false })
   await sink.write([recordOf('t', { v: '=1' })])
   assert.equal(requests[0]?.body, '=1')
 })
