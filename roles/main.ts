@@ -66,7 +66,7 @@ async function main(command: Command): Promise<void> {
       process.stdout.write(renderEffective(load(command).settings))
       return await flushAndExit(EXIT.clean)
     case 'run': {
-      const loaded = await loadForNode(command)
+      const loaded = await nodeConfigOrExit(read(command))
       if (command.createSecret) await createSecret(loaded.config.cluster)
       const { runNode } = await import('./run-node.ts')
       return runNode(loaded, {
@@ -111,7 +111,7 @@ async function check(command: ConfigOptions): Promise<boolean> {
   const { withStoredCounts } = await import('./cluster/cluster-counts.ts')
   const { withAssignedId } = await import('./cluster/assigned-id.ts')
   const files = new NodeFileReader()
-  const loaded = await withAssignedId(files, await loadForNode(command))
+  const loaded = await withAssignedId(files, await nodeConfigOrExit(read(command)))
   const problems = await checkFiles(files, (await withStoredCounts(files, loaded)).config)
   for (const problem of problems) printError(problem)
   if (problems.length === 0) process.stdout.write('the configuration is valid\n')
@@ -126,7 +126,7 @@ async function runEmbedded(): Promise<void> {
   const setup = await host.receiveSetup()
   const { embeddedConfigReader, portsOf } = await import('./embed/embedded-config.ts')
   const readEmbedded = await embeddedConfigReader(setup)
-  const loaded = configOrExit(await withConnectors(readEmbedded()))
+  const loaded = await nodeConfigOrExit(readEmbedded())
   const { runNode } = await import('./run-node.ts')
   await runNode(loaded, {
     crashPath,
@@ -193,9 +193,12 @@ function load(options: ConfigOptions, requiredSecrets?: readonly string[]): Load
   return configOrExit(read(options, requiredSecrets))
 }
 
-/** Like `load`, but also validates the connectors. */
-async function loadForNode(options: ConfigOptions): Promise<LoadedConfig> {
-  return configOrExit(await withConnectors(read(options)))
+/** Like `configOrExit`, but also validates the connectors and the exposed listeners. */
+async function nodeConfigOrExit(reading: ConfigResult): Promise<LoadedConfig> {
+  const loaded = configOrExit(await withConnectors(reading))
+  const { checkExposureOffline } = await import('./configuration/exposure-check.ts')
+  const problems = await checkExposureOffline(new NodeFileReader(), loaded)
+  return problems.length === 0 ? loaded : configOrExit({ kind: 'refused', problems })
 }
 
 function configOrExit(reading: ConfigResult): LoadedConfig {

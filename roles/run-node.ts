@@ -2,6 +2,7 @@
 // Runs a node from startup to process exit. Loaded lazily, so that other commands do not load the server.
 
 import { availableParallelism } from 'node:os'
+import type { Component } from '#base/component'
 import type { LoadedConfig } from '#base/config/load'
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import type { Config } from '#base/config/schema'
@@ -13,6 +14,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { isBrokerOnly } from '#base/node-kind'
 import type { Clock } from '#base/port/clock'
 import { VERSION } from '#base/version'
+import { Broker } from '#broker'
 import { RetryingDisk } from '#raft'
 import {
   applyMemoryVariables,
@@ -36,6 +38,8 @@ import { offerRestoredLogs } from './cluster/restored-logs.ts'
 import { yieldToRecovery } from './command/recover/recovery-watch.ts'
 import { composeNode } from './compose/node.ts'
 import type { ConfigResult } from './configuration/configuration.ts'
+import { exposureCheck } from './configuration/exposure-check.ts'
+import { LoginMarker } from './configuration/login-marker.ts'
 import { Reloader, type RereadConfig } from './configuration/reloader.ts'
 import { RuntimeTarget } from './configuration/runtime-target.ts'
 import { readRuntimeValues } from './configuration/runtime-values.ts'
@@ -106,7 +110,9 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
     worker && `worker${worker.worker}`,
   )
   const node = new Node(early.clock, early.logger)
-  const reloader = new Reloader(early.logger, (...now) => readAgain(early.clock, ...now), node, given)
+  const marker = new LoginMarker()
+  const reread = marker.wrap((...now) => readAgain(early.clock, ...now))
+  const reloader = new Reloader(early.logger, reread, node, given)
   process.on('SIGHUP', () => reloader.request())
   const stop = stopOnSignals(node, early, say)
   worker?.attach({ stop, reload: () => reloader.request() })
@@ -120,9 +126,10 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
     await redeemJoinToken({ ...early, files }, found.config)
     const isEmptied = await offerRestoredLogs({ ...early, files }, found.config)
     const identified = isEmptied ? await withAssignedId(files, given) : found
+    await marker.load(files, dataPath)
     const runtime = worker?.runtime ?? (await readRuntimeValues(files, dataPath))
-    const read = (values: RuntimeValues): Promise<ConfigResult> => readAgain(early.clock, reloader.running, values)
-    const current = runtime.version === 0 ? identified : await withAssignedId(files, configOrThrow(await read(runtime)))
+    const read = (values: RuntimeValues): Promise<ConfigResult> => reread(reloader.running, values)
+    const current = runtime.version === 0 ? marker.applyTo(identified) : await withAssignedId(files, configOrThrow(await read(runtime)))
     const loaded = await joinAsEngine({ ...early, files }, await withClusterCounts({ ...early, files }, current))
     reloader.complete(loaded, runtime)
     const workers = loaded.config.broker.workers > 1 ? new NodeWorkers(early, reloader, loaded.config.broker.workers) : undefined
@@ -149,7 +156,8 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
     const { sizeBytes } = await ports.disk.space()
     const dataDirectory = { disk: worker ? await NodeDisk.open(nodeDataPathOf(dataPath)) : historyDisk, isWorker: worker !== undefined }
     const parts = composeNode({ ...ports, dataDirectory }, fitToDisk(config, sizeBytes), view, cluster)
-    const outcome = await node.start([logComponent(early), coalescingComponent(early, config), storeComponent(ports), ...parts])
+    const guarded = worker ? parts : [marker.component(historyDisk, early.logger, config), ...withExposureCheck(parts, loaded)]
+    const outcome = await node.start([logComponent(early), coalescingComponent(early, config), storeComponent(ports), ...guarded])
     if (outcome === 'stopped') return
     reloader.open()
     // Skipped in a cluster, where JIT compilation would delay acknowledgements whenever a node joins.
@@ -161,6 +169,9 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
     crashPath.end(`cannot start: ${formatFatal(error)}`, isPlatformError(error, ERROR_CODES.configInvalid) ? EXIT.usage : EXIT.failure)
   }
 }
+
+const withExposureCheck = (parts: readonly Component[], loaded: LoadedConfig): readonly Component[] =>
+  parts.flatMap((part) => (part instanceof Broker ? [part, exposureCheck(loaded, part)] : part))
 
 /** Throws if the saved runtime settings conflict with the current configuration file. */
 function configOrThrow(reading: ConfigResult): LoadedConfig {

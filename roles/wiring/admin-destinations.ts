@@ -6,6 +6,7 @@ import type { Destination } from '#server'
 /** Engines can serve these too, but only brokers are sure to have the users, connectors and Kafka settings of the configuration file. */
 const BROKER_RESOURCES: ReadonlySet<string> = new Set([
   'amqp',
+  'anonymous-access',
   'bans',
   'clients',
   'connections',

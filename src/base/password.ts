@@ -114,6 +114,22 @@ export async function hashForScram(
   return scramVerifierOf(hashing, digest, salted, salt, iterations)
 }
 
+/** The verifiers of one password for both mechanisms. The second salt derives from the first, by which `isScramPair` knows them. */
+export async function hashScramPair(
+  hashing: Hashing,
+  password: Buffer,
+  salt: Buffer,
+  iterations: number,
+): Promise<readonly ScramPassword[]> {
+  const first = await hashForScram(hashing, 'sha256', password, salt, iterations)
+  return [first, await hashForScram(hashing, 'sha512', password, pairedSalt(hashing, salt), iterations)]
+}
+
+export const isScramPair = (hashing: Hashing, [first, second]: readonly ScramPassword[]): boolean =>
+  first !== undefined && second?.salt.equals(pairedSalt(hashing, first.salt)) === true
+
+const pairedSalt = (hashing: Hashing, salt: Buffer): Buffer => hashing.hash('sha256', salt).subarray(0, SALT_BYTES)
+
 /** `salted` is the SaltedPassword of RFC 5802. */
 export function scramVerifierOf(hashing: Hashing, digest: HashDigest, salted: Buffer, salt: Buffer, iterations: number): ScramPassword {
   const storedKey = hashing.hash(digest, hashing.hmac(digest, salted, 'Client Key'))

@@ -22,6 +22,7 @@ import type { BrokerServices, Protocol, ProtocolFactory } from './protocol.ts'
 import { ProtocolConnections } from './protocol-connections.ts'
 import { ProtocolListeners } from './protocol-listeners.ts'
 import { StoredSchemaCatalog } from './schema/schema-catalog.ts'
+import { AccessWarnings } from './security/access-warnings.ts'
 import { BanList } from './security/ban-list.ts'
 import { ManagedSecurity } from './security/managed-security.ts'
 import { PermissionService } from './security/permission-service.ts'
@@ -51,6 +52,7 @@ export class Broker implements Component {
   readonly #connections: ProtocolConnections[] = []
   readonly #operation: Operation
   readonly #managedSecurity: ManagedSecurity
+  readonly #accessWarnings: AccessWarnings
   /** Undefined on a single node. */
   readonly #lateSequences: DeferredReleases | undefined
   /** Undefined unless this broker starts and stops the node's resources. */
@@ -72,6 +74,7 @@ export class Broker implements Component {
     }
     this.node = tenancy.kind === 'default' ? new NodeResources({ ...deps, liveness: cluster?.liveness }, config) : tenancy.node
     this.#ownNode = tenancy.kind === 'default' ? this.node : undefined
+    this.#accessWarnings = new AccessWarnings(ports.logger.scope('security'), tenancy.kind === 'default')
     this.#managedSecurity = new ManagedSecurity(meta.tables, ports.clock, () => this.#applySecurity())
     if (this.#ownNode !== undefined) this.node.security.hasSignatureLogins = () => this.#managedSecurity.hasSignatureLogins
     const { shared, operation, schemas, guards } = composeShared(deps, () => this.#config, {
@@ -156,6 +159,12 @@ export class Broker implements Component {
     security.close()
   }
 
+  /** Whether the cluster says who may connect: it stores users or tenants, or refuses anonymous clients. Valid once started. */
+  get hasStoredLogins(): boolean {
+    const { users, refusesAnonymousPermanently } = this.#managedSecurity
+    return users.entries.size > 0 || refusesAnonymousPermanently || this.shared.scopes.security.claims.hasOtherTenants
+  }
+
   /** Where a connection goes that the listener of `default` has accepted for this tenant. */
   destinationOf(listener: ListenerSettings): Destination | undefined {
     return this.#connections.map((protocol) => protocol.destinationOf(listener)).find(Boolean)
@@ -202,11 +211,12 @@ export class Broker implements Component {
     const { ports } = this.#deps
     const managed = this.#managedSecurity
     const permissions = new PermissionService(managed)
-    const fileUsers = () => this.#config.security.users
+    const settings = () => this.#config.security
+    const supportsFormat10 = () => this.#deps.meta.supportsFormat10
     const hasOtherLogins = () => this.shared.scopes.security.hasOtherLogins
     const { claims } = this.shared.scopes.security
     const { hasSignatureLogins } = this.node.security
-    const users = new UserService({ ports, managed, permissions, fileUsers, hasOtherLogins, hasSignatureLogins, claims })
+    const users = new UserService({ ports, managed, permissions, settings, supportsFormat10, hasOtherLogins, hasSignatureLogins, claims })
     return { managedSecurity: managed, permissions, users }
   }
 
@@ -227,7 +237,9 @@ export class Broker implements Component {
     this.#ownNode?.security.setBans(own)
     const bans = this.#ownNode === undefined ? [...own, ...this.node.security.addressBans] : own
     security.setBans(new BanList(bans))
-    const hasChanged = await security.reload(this.#managedSecurity.mergeInto(securitySettings(this.#config, security.claims.own)))
+    const settings = this.#managedSecurity.mergeInto(securitySettings(this.#config, security.claims.own, this.#deps.meta.isUpgraded))
+    this.#accessWarnings.update(this.#config, settings, this.#managedSecurity.users.entries)
+    const hasChanged = await security.reload(settings)
     if (hasChanged || bans.length > 0) await connections.reauthorizeAll()
   }
 

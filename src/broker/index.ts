@@ -39,7 +39,14 @@ export { tenantUsage } from './quota/usage-admin.ts'
 export { registryRoutes } from './registry/registry-routes.ts'
 export { Access } from './security/access.ts'
 export type { Principal } from './security/access-rule.ts'
-export { type AclBinding, type AclOperation, type AclResourceType, ANONYMOUS_USER, type BindingVerdict } from './security/acl-bindings.ts'
+export {
+  type AclBinding,
+  type AclOperation,
+  type AclResourceType,
+  ANONYMOUS_USER,
+  type BindingVerdict,
+  sampleNameOf,
+} from './security/acl-bindings.ts'
 export type { Exchange } from './security/authenticator.ts'
 export { BanList } from './security/ban-list.ts'
 export { expandVariables, GrantIndex, Grants, type Permission, patternOf } from './security/grants.ts'

@@ -101,3 +101,6 @@ function checkNames(authentication: AuthenticationSettings): readonly Conflict[]
     expected: `a name that no other source has; "${BUILT_IN_USERS}" is reserved for [[security.users]]`,
   }))
 }
+
+export const hasConfiguredLogins = ({ security, authentication }: Config): boolean =>
+  security.users.length > 0 || hasExternalSources(authentication)

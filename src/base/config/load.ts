@@ -4,9 +4,10 @@
 
 import { isBrokerOnly } from '../node-kind.ts'
 import { hasReference, referencesIn } from '../secret/reference.ts'
-import { SOURCE_LISTS } from './authentication.ts'
+import { hasConfiguredLogins } from './authentication.ts'
 import { checkLists, checkRelations } from './check/check.ts'
-import { type ConfigError, formatSource, type Source, showShape, showValue } from './config-error.ts'
+import { exposingKeys } from './check/listener-check.ts'
+import { type ConfigError, type Conflict, formatSource, type Source, showShape, showValue } from './config-error.ts'
 import { environmentName, isConfiguration, pathOfVariable } from './environment.ts'
 import { readJoinToken } from './join-token.ts'
 import { HIDDEN, type Key, type Section, type Tables } from './key.ts'
@@ -75,11 +76,22 @@ export function finalizeConfig(settings: Map<string, Setting>, check = checkRela
   derive(settings)
   const config = buildConfig((path) => settings.get(path)?.value)
   const isSet = (path: string): boolean => settings.get(path)?.source.kind !== 'default'
-  const problems = check(config, isSet).map(({ path, expected }): ConfigError => {
-    const { value, source } = settingAt(settings, path)
-    return { path, value: shownAt(path, value), expected, nearest: undefined, source }
-  })
+  const problems = check(config, isSet).map((conflict) => errorOf(settings, conflict))
   return problems.length > 0 ? { kind: 'refused', problems } : { kind: 'loaded', config, settings }
+}
+
+/**
+ * The keys that expose a listener although the configuration does not say who may connect. They are errors only if the cluster does not
+ * say so either, which the loader cannot know. `reason` continues the message.
+ */
+export function exposureErrors({ config, settings }: LoadedConfig, reason: string): readonly ConfigError[] {
+  if (settings.get('security.allow_anonymous')?.source.kind !== 'default' || hasConfiguredLogins(config)) return []
+  return exposingKeys(config).map(({ path, expected }) => errorOf(settings, { path, expected: `${expected}, ${reason}` }))
+}
+
+function errorOf(settings: Settings, { path, expected }: Conflict): ConfigError {
+  const { value, source } = settingAt(settings, path)
+  return { path, value: shownAt(path, value), expected, nearest: undefined, source }
 }
 
 /** Formats a value for an error message, masking secrets. Undefined for an omitted key. */
@@ -103,9 +115,9 @@ function settingAt(settings: Settings, path: string): Setting {
 
 /** Defaults that follow from other keys. */
 function derive(settings: Map<string, Setting>): void {
-  deriveAnonymous(settings)
   deriveMembers(settings)
   for (const section of LISTENER_SECTIONS) deriveBind(settings, section)
+  deriveAnonymous(settings)
 }
 
 /** A section's bind address defaults to mqtt.bind, so one key exposes all protocols, as in the container image. */
@@ -127,19 +139,18 @@ function deriveMembers(settings: Map<string, Setting>): void {
   set('join', !isBrokerOnly((settings.get('roles')?.value ?? []) as readonly string[]))
 }
 
-/** Once users are configured, anonymous access requires an explicit setting. */
+/** Anonymous access requires an explicit setting once users are configured, or other machines can reach a listener. */
 function deriveAnonymous(settings: Map<string, Setting>): void {
   const anonymous = settings.get('security.allow_anonymous')
   if (anonymous?.source.kind !== 'default') return
-  const isEmpty = (path: string): boolean => ((settings.get(path)?.value ?? []) as readonly Row[]).length === 0
-  settings.set('security.allow_anonymous', { ...anonymous, value: LISTS_OF_USERS.every(isEmpty) })
+  const config = buildConfig((path) => settings.get(path)?.value)
+  settings.set('security.allow_anonymous', { ...anonymous, value: !hasConfiguredLogins(config) && exposingKeys(config).length === 0 })
 }
 
 const KEYS: readonly SchemaKey[] = keysOf(SCHEMA)
 const KEYS_BY_PATH: ReadonlyMap<string, SchemaKey> = new Map(KEYS.map((place) => [place.path, place]))
 const LISTS: ReadonlyMap<string, Tables> = new Map(tablesOf(SCHEMA).map(({ path, tables }) => [path, tables]))
 const PATHS: readonly string[] = [...KEYS_BY_PATH.keys(), ...LISTS.keys()]
-const LISTS_OF_USERS = ['security.users', ...SOURCE_LISTS.map((list) => `authentication.${list}`)]
 const DEFAULT: Source = { kind: 'default' }
 
 /** 'mqtt.maxQos' and 'MQTT.max-qos' are 'mqtt.max_qos'. */

@@ -5,8 +5,9 @@ import { z } from 'zod'
 import { readRule } from '#base/config/security-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, RequestProblem, tenantRoute } from '#contract/http/route'
-import type { ManagedSecurity, StoredRule, StoredTable } from '../security/managed-security.ts'
+import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, RequestProblem, route, tenantRoute } from '#contract/http/route'
+import type { AccessPreviews } from '../security/access-previews.ts'
+import { byEvaluationOrder, type ManagedSecurity, type StoredRule, type StoredTable } from '../security/managed-security.ts'
 import type { Security } from '../security/security.ts'
 import { splitTags, type User, type UserService } from '../security/user-service.ts'
 
@@ -68,8 +69,11 @@ const RULE = z
 
 const PASSWORD = z.string().min(1).max(1024)
 
-export function userRoutes(users: UserService, anonymousCount: () => Promise<number>): readonly ApiRoute[] {
+export function userRoutes(users: UserService, previews: AccessPreviews, anonymousCount: () => Promise<number>): readonly ApiRoute[] {
   const common = { tag: 'Users', role: 'admin' } as const
+  const requireDecision = async (allowAnonymous: boolean | undefined): Promise<void> => {
+    if (allowAnonymous === undefined && users.awaitsFirstUser) throw firstUser(await anonymousCount())
+  }
   return [
     tenantRoute(
       {
@@ -108,17 +112,22 @@ export function userRoutes(users: UserService, anonymousCount: () => Promise<num
           .meta({ examples: [{ username: 'meter-7', password: 'correct horse', allowAnonymous: true }] }),
         reply: USER,
         failures: [ERROR_CODES.conflict],
+        risk: 'access',
+        preview: async ({ body: { username, allowAnonymous, ...change } }) => {
+          await requireDecision(allowAnonymous)
+          return previews.createUser(username, change, allowAnonymous)
+        },
       },
       async ({ body: { username, allowAnonymous, ...change } }) => {
-        if (allowAnonymous === undefined && users.awaitsFirstUser) throw firstUser(await anonymousCount())
+        await requireDecision(allowAnonymous)
         return shownUser(await users.create(username, change, { allowAnonymous }))
       },
     ),
-    ...changeRoutes(users),
+    ...changeRoutes(users, previews),
   ]
 }
 
-function changeRoutes(users: UserService): readonly ApiRoute[] {
+function changeRoutes(users: UserService, previews: AccessPreviews): readonly ApiRoute[] {
   const common = { tag: 'Users', role: 'admin', params: z.object({ username: NAME }), failures: [ERROR_CODES.notFound] } as const
   return [
     tenantRoute(
@@ -138,6 +147,8 @@ function changeRoutes(users: UserService): readonly ApiRoute[] {
           })
           .meta({ examples: [{ password: 'correct horse' }] }),
         reply: USER,
+        risk: 'access',
+        preview: ({ params: { username }, body }) => previews.updateUser(username, body),
       },
       async ({ params: { username }, body }) => shownUser(await users.update(username, body)),
     ),
@@ -147,16 +158,39 @@ function changeRoutes(users: UserService): readonly ApiRoute[] {
         method: 'delete',
         path: '/users/{username}',
         summary: 'Delete a user and its permissions; its clients are disconnected',
+        risk: 'access',
+        preview: ({ params: { username } }) => previews.deleteUser(username),
       },
       ({ params: { username } }) => users.delete(username),
     ),
   ]
 }
 
+/** Only for `default`: an anonymous client reaches another tenant only through a listener of that tenant. */
+export const anonymousRoutes = (managed: ManagedSecurity, previews: AccessPreviews): readonly ApiRoute[] =>
+  [true, false].map((isAllowed) =>
+    route(
+      {
+        method: isAllowed ? 'put' : 'delete',
+        path: '/anonymous-access',
+        tag: 'Users',
+        summary: isAllowed ? 'Accept anonymous clients' : 'Refuse and disconnect anonymous clients',
+        role: 'admin',
+        risk: 'access',
+        preview: async () => previews.setAnonymous(isAllowed),
+      },
+      async () => {
+        await managed.setAllowAnonymous(isAllowed)
+        await managed.applyNow()
+      },
+    ),
+  )
+
 export function ruleRoutes(
   managed: ManagedSecurity,
   security: Pick<Security, 'unmatchableUser'>,
   file: () => FileSecurity,
+  previews: AccessPreviews,
 ): readonly ApiRoute[] {
   const common = { tag: 'Rules', role: 'admin', params: z.object({ name: z.string().regex(/^[\w.-]{1,128}$/) }) } as const
   return [
@@ -172,7 +206,7 @@ export function ruleRoutes(
       },
       async ({ query: { limit } }) => {
         const own = [...managed.rules.entries]
-          .sort(([nameA, a], [nameB, b]) => a.order - b.order || (nameA < nameB ? -1 : 1))
+          .sort(byEvaluationOrder)
           .map(([name, rule]) => ({ name, source: 'cluster' as const, order: rule.order, ...rule.table }))
         const others = file().acl.map((rule) => ({ source: 'file' as const, ...rule }))
         return firstOf([...own, ...others], limit, (rule) => rule)
@@ -185,28 +219,49 @@ export function ruleRoutes(
         path: '/rules/{name}',
         summary: 'Set or change an ACL rule',
         body: RULE_BODY.meta({ examples: [RULE_EXAMPLE] }),
+        risk: 'access',
+        preview: async ({ params: { name }, body }) => previews.setRule(name, checkedRule(body, security)),
       },
-      async ({ params: { name }, body: { order, ...table } }) => {
-        const rule: StoredRule = { order, table: table as StoredTable }
-        const reading = readRule(rule.table)
-        if (reading.kind === 'refused')
-          throw new RequestProblem(reading.problems.map(({ key, text }) => ({ field: key === '' ? 'body' : `body.${key}`, message: text })))
-        const problem = table.users?.map((user) => security.unmatchableUser(user)).find(Boolean)
-        if (problem !== undefined) throw new RequestProblem([{ field: 'body.users', message: problem }])
-        await managed.rules.put(name, rule)
+      async ({ params: { name }, body }) => {
+        await managed.rules.put(name, checkedRule(body, security))
         await managed.applyNow()
       },
     ),
     tenantRoute(
-      { ...common, method: 'delete', path: '/rules/{name}', summary: 'Delete an ACL rule', failures: [ERROR_CODES.notFound] },
+      {
+        ...common,
+        method: 'delete',
+        path: '/rules/{name}',
+        summary: 'Delete an ACL rule',
+        failures: [ERROR_CODES.notFound],
+        risk: 'access',
+        preview: async ({ params: { name } }) => {
+          await managed.rules.refresh(name)
+          if (!managed.rules.entries.has(name)) throw noRule(name)
+          return previews.setRule(name, undefined)
+        },
+      },
       async ({ params: { name } }) => {
-        if (!(await managed.rules.remove(name)))
-          throw new PlatformError(ERROR_CODES.notFound, `there is no rule '${name}' that can be deleted here`)
+        if (!(await managed.rules.remove(name))) throw noRule(name)
         await managed.applyNow()
       },
     ),
   ]
 }
+
+/** Throws RequestProblem. */
+function checkedRule({ order, ...table }: z.output<typeof RULE_BODY>, security: Pick<Security, 'unmatchableUser'>): StoredRule {
+  const rule: StoredRule = { order, table: table as StoredTable }
+  const reading = readRule(rule.table)
+  if (reading.kind === 'refused')
+    throw new RequestProblem(reading.problems.map(({ key, text }) => ({ field: key === '' ? 'body' : `body.${key}`, message: text })))
+  const problem = table.users?.map((user) => security.unmatchableUser(user)).find(Boolean)
+  if (problem !== undefined) throw new RequestProblem([{ field: 'body.users', message: problem }])
+  return rule
+}
+
+const noRule = (name: string): PlatformError =>
+  new PlatformError(ERROR_CODES.notFound, `there is no rule '${name}' that can be deleted here`)
 
 const shownUser = ({ name, superuser, link, tags, isRestricted, hasSigningKey, source }: User) => ({
   username: name,

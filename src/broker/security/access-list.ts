@@ -5,6 +5,7 @@ import { inTurns } from '#base/async/turns'
 import type { Config } from '#base/config/schema'
 import { filterLevels } from '#base/filter-relation'
 import type { Clock } from '#base/port/clock'
+import { hasWildcard } from '#base/topic-filter'
 import { AccessRule, type ClientRule, type Principal } from './access-rule.ts'
 import { type AclBinding, AclBindings } from './acl-bindings.ts'
 import { ClientPermissions, decidesSubscribe } from './client-permissions.ts'
@@ -31,7 +32,7 @@ export interface ManagedAccess {
 }
 
 export type AccessSettings = Pick<Config['security'], 'acl' | 'aclDefault'> &
-  Partial<Pick<Config['security'], 'deniedSubscribe' | 'allowReplay' | 'aclDefaultForGroups'>> &
+  Partial<Pick<Config['security'], 'deniedSubscribe' | 'allowReplay' | 'aclDefaultForGroups' | 'kafkaAclScope'>> &
   ManagedAccess
 
 /** Rules indexed by user and client id: a large ACL typically has only one or two rules for each. */
@@ -40,7 +41,8 @@ export class RuleSet {
   readonly filtersDelivery: boolean
   readonly allowsReplay: boolean
   readonly allowsGroupsByDefault: boolean
-  readonly #fallback: boolean
+  readonly allowsByDefault: boolean
+  readonly #sharesBindings: boolean
   readonly #rules: AccessRule[] = []
   readonly #overridingCount: number
   /** By user name. */
@@ -58,14 +60,16 @@ export class RuleSet {
     aclDefault,
     aclDefaultForGroups = false,
     deniedSubscribe,
+    kafkaAclScope,
     allowReplay = true,
     overridingCount = 0,
   }: AccessSettings) {
     this.#overridingCount = overridingCount
+    this.#sharesBindings = kafkaAclScope !== 'kafka'
     this.allowsReplay = allowReplay
     this.filtersDelivery = deniedSubscribe === 'filter'
-    this.#fallback = aclDefault === 'allow'
-    this.allowsGroupsByDefault = this.#fallback || !aclDefaultForGroups
+    this.allowsByDefault = aclDefault === 'allow'
+    this.allowsGroupsByDefault = this.allowsByDefault || !aclDefaultForGroups
   }
 
   static of(settings: AccessSettings): RuleSet {
@@ -85,16 +89,21 @@ export class RuleSet {
     return set
   }
 
+  /** Whether Kafka ACLs close any topic to the other protocols. */
+  get hasClosedTopics(): boolean {
+    return this.#sharesBindings && this.bindings.hasTopics
+  }
+
   /** Undefined for an unrestricted client. The client's `own` rules are evaluated last. */
   permissionsOf(principal: Principal, own: readonly AccessRule[]): ClientPermissions | undefined {
     const common = this.#rulesFor(principal)
     const rules = own.length === 0 ? common : [...common, ...own.flatMap((rule) => rule.forClient(principal) ?? [])]
     const grants = this.#grantsOf(principal)
     if (grants !== undefined) return new RestrictedPermissions(rules, this.#overridingRulesFor(principal), grants)
-    if (rules.length === 0 && this.#fallback) return undefined
-    if (rules !== this.#common) return new ClientPermissions(rules, this.#fallback)
+    if (rules.length === 0 && this.allowsByDefault) return undefined
+    if (rules !== this.#common) return new ClientPermissions(rules, this.allowsByDefault)
     this.#commonIndex ??= new RuleIndex(rules)
-    return new ClientPermissions(rules, this.#fallback, this.#commonIndex)
+    return new ClientPermissions(rules, this.allowsByDefault, this.#commonIndex)
   }
 
   /** For diagnostics: the decision that `ClientPermissions` makes, with the deciding rule. */
@@ -108,7 +117,10 @@ export class RuleSet {
       if (grants === undefined || !rule.allows || place < this.#overridingCount) return { allows: rule.allows, place }
       break
     }
-    if (grants === undefined) return { allows: this.#fallback, place: undefined }
+    if (grants === undefined) {
+      const isClosed = this.hasClosedTopics && !hasWildcard(filter) && this.bindings.isUnlisted(principal, 'read', filter)
+      return isClosed ? { allows: false, place: 'binding' } : { allows: this.allowsByDefault, place: undefined }
+    }
     const reason = grants.explainSubscribe(filter, qos)
     return { allows: reason === undefined, place: 'permissions', reason }
   }
@@ -185,6 +197,14 @@ export class AccessList {
   /** Whether a subscription that is not allowed in full is accepted, and filtered on delivery. */
   get filtersDelivery(): boolean {
     return this.#rules.filtersDelivery
+  }
+
+  get hasClosedTopics(): boolean {
+    return this.#rules.hasClosedTopics
+  }
+
+  get allowsByDefault(): boolean {
+    return this.#rules.allowsByDefault
   }
 
   get allowsReplay(): boolean {

@@ -2,12 +2,13 @@
 // The permissions of one connected client. Cached decisions are discarded when the ACL changes.
 import { BoundedMap } from '#base/collection/bounded-map'
 import { DEFAULT_ADMISSION, type ListenerAdmission } from '#base/config/listener'
-import { isInternalTopic } from '#base/topic-filter'
+import { hasWildcard, isInternalTopic } from '#base/topic-filter'
 import { isCopyTopic, originsOf } from '#contract/record/copy-origin'
 import type { AccessList } from './access-list.ts'
 import type { Principal } from './access-rule.ts'
 import { type ClientPermissions, PUBLISH_ALL, PUBLISH_NONE, type PublishMask, publishBit, TOPICS_MAX } from './client-permissions.ts'
 import type { Grants } from './grants.ts'
+import { IMPLIED_QOS } from './resource-names.ts'
 import { RestrictedPermissions } from './restricted-permissions.ts'
 import type { Account } from './user-table.ts'
 
@@ -32,6 +33,8 @@ export class Access {
   /** The decisions of `mayReceive`, by QoS and name. Exists once a subscription was accepted that is not allowed in full. */
   #receivable: readonly Map<string, boolean>[] | undefined
   #hasExclusive = false
+  /** The decisions of `isUnlisted`, by name. */
+  #unlisted: Readonly<Record<'read' | 'write', Map<string, boolean>>> | undefined
 
   /** `account` is undefined for an anonymous client. */
   constructor(list: AccessList, principal: Principal, account: Account | undefined, admission = DEFAULT_ADMISSION) {
@@ -82,6 +85,11 @@ export class Access {
    * prefix was already stripped.
    */
   maySubscribe(filter: string, qos: number, exclusive = false): boolean {
+    return !this.#isClosedToSubscribe(exclusive ? EXCLUSIVE_PREFIX + filter : filter, qos) && this.allowsFilter(filter, qos, exclusive)
+  }
+
+  /** Like `maySubscribe`, but ignores the topics that Kafka ACLs have closed. */
+  protected allowsFilter(filter: string, qos: number, exclusive: boolean): boolean {
     if (filter.startsWith('$') && isInternalTopic(innerFilter(filter))) return false
     if (this.bindingDeniesSubscribe(innerFilter(filter))) return false
     this.#refresh()
@@ -109,8 +117,8 @@ export class Access {
   }
 
   /**
-   * Decides an MQTT subscription. With security.denied_subscribe = "filter" it may be accepted although `maySubscribe` is false, and the
-   * caller must then check every message with `mayReceive`.
+   * Decides an MQTT subscription. With security.denied_subscribe = "filter", or if a wildcard matches a closed topic, it may be accepted
+   * although `maySubscribe` is false. The caller must then check every message with `mayReceive`.
    */
   admitSubscription(filter: string, qos: number, exclusive = false, isReplay = false): boolean {
     if (isReplay && !this.mayReplay(filter, qos)) return false
@@ -119,15 +127,23 @@ export class Access {
       this.#hasExclusive ||= exclusive
       return true
     }
-    const inner = innerFilter(filter)
-    if (!this.#list.filtersDelivery || exclusive || isInternalTopic(inner)) return false
-    this.#refresh()
-    if (this.#permissions?.deniesFilter(inner, qos, filter) === true) return false
-    // A member of a shared subscription that may read none of it would only take messages away from the others.
-    if (inner !== filter && (this.bindingDeniesSubscribe(inner) || this.#permissions?.maySubscribePartly(inner, qos, filter) === false))
-      return false
+    if (exclusive || !this.#maySubscribePartly(filter, qos)) return false
     this.#receivable ??= [0, 1, 2].map(() => new BoundedMap(TOPICS_MAX))
     return true
+  }
+
+  #maySubscribePartly(filter: string, qos: number): boolean {
+    const inner = innerFilter(filter)
+    const isClosed = this.#isClosedToSubscribe(filter, qos)
+    // Otherwise the first Kafka ACL would disconnect every subscriber of '#'.
+    if (isClosed && hasWildcard(inner) && this.allowsFilter(filter, qos, false)) return true
+    if (!this.#list.filtersDelivery || isInternalTopic(inner)) return false
+    this.#refresh()
+    if (this.#permissions?.deniesFilter(inner, qos, filter) === true) return false
+    if (inner === filter) return true
+    // A member of a shared subscription that may read none of it would only take messages away from the others.
+    if ((isClosed && !hasWildcard(inner)) || this.bindingDeniesSubscribe(inner)) return false
+    return this.#permissions?.maySubscribePartly(inner, qos, filter) !== false
   }
 
   /** False while all of the client's subscriptions are allowed in full, so that delivery needs no check. */
@@ -163,7 +179,7 @@ export class Access {
 
   /** An explicit grant of the copies overrides a default denial, but not one that names the origin. */
   protected mayReadOrigin(origin: string, copy: string, qos: number, isGranted: boolean): boolean {
-    if (this.bindingDeniesSubscribe(origin)) return false
+    if (this.bindingDeniesSubscribe(origin) || this.#isClosedToSubscribe(origin, qos)) return false
     this.#refresh()
     const permissions = this.#permissions
     if (permissions === undefined || permissions.maySubscribe(origin, qos)) return true
@@ -179,6 +195,31 @@ export class Access {
   /** Whether a Kafka ACL binding denies reading a topic that the filter matches. */
   bindingDeniesSubscribe(filter: string): boolean {
     return this.#account?.superuser !== true && this.#list.bindings.deniesSubscribe(this.principal, filter)
+  }
+
+  /** Whether the filter matches a topic that has Kafka ACLs, but none for this client. security.acl_default does not open such a topic. */
+  isUnlisted(operation: 'read' | 'write', filter: string): boolean {
+    if (!this.#list.hasClosedTopics || this.#account?.superuser === true) return false
+    // Kafka's topic names have one level.
+    if (filter.includes('/') && !filter.endsWith('/#')) return false
+    this.#refresh()
+    this.#unlisted ??= { read: new BoundedMap(TOPICS_MAX), write: new BoundedMap(TOPICS_MAX) }
+    let isUnlisted = this.#unlisted[operation].get(filter)
+    if (isUnlisted === undefined) {
+      isUnlisted = this.#list.bindings.isUnlisted(this.principal, operation, filter)
+      this.#unlisted[operation].set(filter, isUnlisted)
+    }
+    return isUnlisted
+  }
+
+  /** `name` includes any '$share/GROUP/' or '$exclusive/'. */
+  #isClosedToSubscribe(name: string, qos: number): boolean {
+    const filter = innerFilter(name)
+    return this.isUnlisted('read', filter) && this.#permissions?.ruleOnSubscribe(filter, qos, name) !== true
+  }
+
+  #isClosedToPublish(topic: string): boolean {
+    return this.isUnlisted('write', topic) && this.#permissions?.ruleOnPublish(topic, IMPLIED_QOS) !== true
   }
 
   /** Whether the first matching rule allows subscribing; undefined if none matches. Ignores bindings and the default. */
@@ -210,11 +251,12 @@ export class Access {
     return this.#list.allowsGroupsByDefault || (this.#permissions?.allowsGroup(sharedName, qos) ?? true)
   }
 
-  /** Whether a Kafka ACL binding or the first matching rule denies the topic. A denial of all topics does not count, nor does the default. */
+  /** Whether Kafka ACLs or the first matching rule close the topic. A denial of all topics does not count, nor does the default. */
   deniesSpecifically(action: 'publish' | 'subscribe', topic: string, qos: number): boolean {
     this.#refresh()
     const isBound = action === 'publish' ? this.#bindingDeniesPublish(topic) : this.bindingDeniesSubscribe(topic)
-    return isBound || this.#permissions?.deniesSpecifically(action, topic, qos) === true
+    const isClosed = action === 'publish' ? this.#isClosedToPublish(topic) : this.#isClosedToSubscribe(topic, qos)
+    return isBound || isClosed || this.#permissions?.deniesSpecifically(action, topic, qos) === true
   }
 
   #bindingDeniesPublish(topic: string): boolean {
@@ -224,7 +266,7 @@ export class Access {
   #publishMask(topic: string, delayedName?: string): PublishMask {
     this.#refresh()
     if (topic.startsWith('$') && isReserved(topic)) return PUBLISH_NONE
-    if (this.#bindingDeniesPublish(topic)) return PUBLISH_NONE
+    if (this.#bindingDeniesPublish(topic) || (this.#list.allowsByDefault && this.#isClosedToPublish(topic))) return PUBLISH_NONE
     if (this.#permissions === undefined) return PUBLISH_ALL
     return delayedName === undefined ? this.#permissions.publishMask(topic) : this.#permissions.delayedPublishMask(topic, delayedName)
   }
@@ -234,6 +276,7 @@ export class Access {
     if (this.#version === version) return
     this.#version = version
     this.#topic = ''
+    this.#unlisted = undefined
     for (const decisions of this.#receivable ?? []) decisions.clear()
     this.#permissions =
       this.#account?.superuser === true ? undefined : this.#list.permissionsOf(this.principal, this.#account?.outside?.rules)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Kafka's ACL bindings, which are unordered and in which a denial always wins. They live here rather than in the Kafka protocol because
-// their denials on topics apply to every protocol (D-1230).
+// those on topics restrict every protocol (D-1230, D-2632).
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import { filterLevels } from '#base/filter-relation'
 import { isInNetwork, parseIpAddress, parseIpNetwork } from '#base/ip-network'
@@ -66,12 +66,15 @@ export class AclBindings {
   /** A look-up tries only the prefixes of these lengths. */
   readonly #prefixLengths = new Set<number>()
   readonly #topicDenials: ByUser = new Map()
+  /** The `sampleNameOf` each pattern on topics. */
+  readonly #topicSamples = new Set<string>()
 
   add(binding: AclBinding): void {
     const { resourceType, patternType, name, permission } = binding
     const key = patternKey(resourceType, patternType, name)
     this.#byPattern.set(key, addByUser(this.#byPattern.get(key) ?? new Map(), binding))
     if (patternType === 'prefixed') this.#prefixLengths.add(name.length)
+    if (resourceType === 'topic') this.#topicSamples.add(sampleNameOf(binding))
     if (resourceType === 'topic' && permission === 'deny') addByUser(this.#topicDenials, binding)
   }
 
@@ -98,6 +101,21 @@ export class AclBindings {
     return first === '+' ? select(this.#topicDenials, principal, 'read').length > 0 : this.#deniesTopic(principal, 'read', first)
   }
 
+  get hasTopics(): boolean {
+    return this.#topicSamples.size > 0
+  }
+
+  /** Whether the filter overlaps a Kafka topic name that has bindings, none of which is for this client and operation. */
+  isUnlisted(principal: Principal, operation: 'read' | 'write', filter: string): boolean {
+    const [first = '', second = '#'] = filterLevels(filter)
+    if (second !== '#') return false
+    const verdictOn = (name: string): BindingVerdict => this.decide(principal, operation, 'topic', name)
+    if (first !== '+') return KAFKA_TOPIC_NAME.test(first) && verdictOn(first) === 'unlisted'
+    if (verdictOn('*') === 'allow') return false
+    for (const name of this.#topicSamples) if (verdictOn(name) === 'unlisted') return true
+    return false
+  }
+
   #hasTopicDenials({ userName = ANONYMOUS_USER }: Principal): boolean {
     return this.#topicDenials.size > 0 && (this.#topicDenials.has(userName) || this.#topicDenials.has('*'))
   }
@@ -106,6 +124,9 @@ export class AclBindings {
     return KAFKA_TOPIC_NAME.test(name) && this.decide(principal, operation, 'topic', name) === 'deny'
   }
 }
+
+/** A name that the binding's pattern matches, and no narrower pattern does. */
+export const sampleNameOf = ({ patternType, name }: AclBinding): string => (patternType === 'prefixed' ? `${name}*` : name)
 
 const patternKey = (type: AclResourceType, patternType: AclBinding['patternType'], name: string): string => `${type} ${patternType} ${name}`
 

@@ -28,8 +28,8 @@ export class CallbackAccess extends Access {
     return super.mayPublish(topic, qos, retain, delayedName) && this.#allows('publish', topic)
   }
 
-  override maySubscribe(filter: string, qos: number, exclusive = false): boolean {
-    return super.maySubscribe(filter, qos, exclusive) && this.#allows('subscribe', innerFilter(filter))
+  protected override allowsFilter(filter: string, qos: number, exclusive: boolean): boolean {
+    return super.allowsFilter(filter, qos, exclusive) && this.#allows('subscribe', innerFilter(filter))
   }
 
   override mayPerform(action: AuthorizationRequest['action'], name: string, qos: number, isGranted: boolean): boolean {

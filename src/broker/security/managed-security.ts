@@ -29,7 +29,7 @@ export class ManagedSecurity {
   readonly bindings: SerialTable<AclBinding>
   readonly rules: ClusterTable<StoredRule>
   readonly bans: ClusterTable<Ban>
-  /** Whether anonymous clients are allowed while managed users exist. */
+  /** See `ANONYMOUS_KEY` and `PERMANENT_KEY`. */
   readonly #anonymousSetting: ClusterTable<boolean>
   /** Has an entry once a broker has served clients that log in by signature. */
   readonly #signatureLogins: ClusterTable<boolean>
@@ -70,8 +70,18 @@ export class ManagedSecurity {
     return this.#anonymousSetting.entries.get(ANONYMOUS_KEY)
   }
 
-  setAllowAnonymous(allowed: boolean): Promise<void> {
-    return this.#anonymousSetting.put(ANONYMOUS_KEY, allowed)
+  async setAllowAnonymous(allowed: boolean): Promise<void> {
+    await this.#anonymousSetting.put(ANONYMOUS_KEY, allowed)
+    if (!allowed) await this.makeRefusalPermanent()
+  }
+
+  get refusesAnonymousPermanently(): boolean {
+    return this.allowsAnonymous === false && this.#anonymousSetting.entries.has(PERMANENT_KEY)
+  }
+
+  /** Lets a refusal of anonymous clients outlast the users. */
+  async makeRefusalPermanent(): Promise<void> {
+    if (!this.#anonymousSetting.entries.has(PERMANENT_KEY)) await this.#anonymousSetting.put(PERMANENT_KEY, true)
   }
 
   /** Whether clients of this cluster may log in by signature. The node that stores a password need not be the one that serves them. */
@@ -92,12 +102,13 @@ export class ManagedSecurity {
   }
 
   /** Returns the effective settings. A user in the file overrides a managed user of the same name. */
-  mergeInto(settings: SecuritySettings): SecuritySettings {
+  mergeInto(ofFile: SecuritySettings): SecuritySettings {
+    const settings = this.refusesAnonymousPermanently ? { ...ofFile, allowAnonymous: false } : ofFile
     const { users, permissions, rules, bindings } = this
     if ([users, permissions, rules, bindings].every(({ entries }) => entries.size === 0)) return settings
     const named = new Set(settings.users.map(({ userName }) => userName))
     const ownUsers = [...users.entries.values()].filter(({ userName }) => !named.has(userName))
-    const ownRules = this.#ownRules()
+    const ownRules = orderedRules(rules.entries)
     return {
       ...settings,
       users: [...settings.users, ...ownUsers],
@@ -111,7 +122,7 @@ export class ManagedSecurity {
 
   /** The name of the rule at an index of the effective ACL; undefined for a rule from the file. */
   ruleNameAt(index: number): string | undefined {
-    return this.#ownRules()[index]?.name
+    return orderedRules(this.rules.entries)[index]?.name
   }
 
   /** The names of the rules that an earlier version made of imported permissions, by user. */
@@ -122,16 +133,6 @@ export class ManagedSecurity {
       if (user !== undefined) byUser.set(user, [...(byUser.get(user) ?? []), name])
     }
     return byUser
-  }
-
-  /** The managed rules in evaluation order. */
-  #ownRules() {
-    return [...this.rules.entries]
-      .sort(([nameA, a], [nameB, b]) => a.order - b.order || (nameA < nameB ? -1 : 1))
-      .flatMap(([name, { order, table }]) => {
-        const row = rowOf(readRule(table))
-        return row === undefined ? [] : { name, order, row }
-      })
   }
 
   /** Applies the current state soon. */
@@ -145,7 +146,20 @@ export class ManagedSecurity {
   }
 }
 
+/** Whether anonymous clients are allowed while managed users exist. */
 const ANONYMOUS_KEY = 'allowed'
+/** Set if a refusal also holds without users. 0.2.0 left its refusal behind with the last user, and then admitted anonymous clients. */
+const PERMANENT_KEY = 'permanent'
+
+export const byEvaluationOrder = ([nameA, a]: readonly [string, StoredRule], [nameB, b]: readonly [string, StoredRule]): number =>
+  a.order - b.order || (nameA < nameB ? -1 : 1)
+
+/** The readable rules in evaluation order. */
+export const orderedRules = (rules: Iterable<readonly [string, StoredRule]>) =>
+  [...rules].sort(byEvaluationOrder).flatMap(([name, { order, table }]) => {
+    const row = rowOf(readRule(table))
+    return row === undefined ? [] : { name, order, row }
+  })
 
 const readFlag = (value: unknown): boolean | undefined => (typeof value === 'boolean' ? value : undefined)
 

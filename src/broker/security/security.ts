@@ -43,8 +43,13 @@ export type SecuritySettings = Config['security'] &
     readonly authentication: Config['authentication']
   }
 
-export const securitySettings = ({ security, authentication, tls, listener }: Config, tenant = DEFAULT_TENANT_NAME): SecuritySettings => ({
+export const securitySettings = (
+  { security, authentication, tls, listener }: Config,
+  tenant = DEFAULT_TENANT_NAME,
+  isUpgraded = false,
+): SecuritySettings => ({
   ...security,
+  ...(security.kafkaAclScope === 'auto' && { kafkaAclScope: isUpgraded ? 'kafka' : 'all' }),
   certificateIdentity: tls.identity,
   admissions: listener.filter((row) => (row.tenant ?? tenant) === tenant).map(admissionOf),
   authentication: sourcesOfTenant(authentication, tenant),
@@ -140,6 +145,11 @@ export class Security {
 
   get allowsByDefault(): boolean {
     return this.#settings.aclDefault === 'allow'
+  }
+
+  /** Whether altering or deleting a Kafka topic needs a permission of its own. */
+  get protectsKafkaTopics(): boolean {
+    return this.#settings.protectKafkaTopics
   }
 
   /** Whether a group or transactional id that no rule names may be used. */

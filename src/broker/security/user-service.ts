@@ -2,10 +2,19 @@
 // Reads and changes users, for the admin API, the management API, imports and Kafka's SCRAM requests. Every stored credential is made by
 // `credentialsOf`, or is a SCRAM verifier, and passes `#entryOf`.
 
+import type { Config } from '#base/config/schema'
 import { readUser } from '#base/config/security-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { bareHashOf, formatStoredPassword, HASH_EXPECTED, hashWithScrypt, parseStoredPassword, SALT_BYTES } from '#base/password'
+import {
+  bareHashOf,
+  formatStoredPassword,
+  HASH_EXPECTED,
+  hashScramPair,
+  hashWithScrypt,
+  parseStoredPassword,
+  SALT_BYTES,
+} from '#base/password'
 import type { Ports } from '#base/port/ports'
 import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
 import { signingKeyOf } from '#base/secret/signing-key'
@@ -59,7 +68,8 @@ export interface UserServiceDeps {
   readonly ports: Pick<Ports, 'hashing' | 'random'>
   readonly managed: ManagedSecurity
   readonly permissions: PermissionService
-  readonly fileUsers: () => UserSettings
+  readonly settings: () => Pick<Config['security'], 'users' | 'passwordStorage' | 'scramIterations'>
+  readonly supportsFormat10: () => boolean
   /** Whether a certificate or an external source can vouch for a name that has no password here. */
   readonly hasOtherLogins: () => boolean
   /** Whether clients of this cluster may log in by signature. */
@@ -80,17 +90,17 @@ export class UserService {
 
   /** Whether a first user would turn on the checking of passwords, so that its creator must decide about anonymous clients. */
   get awaitsFirstUser(): boolean {
-    const { claims, managed, fileUsers } = this.#deps
+    const { claims, managed, settings } = this.#deps
     // Other tenants check passwords from the start.
-    return claims.own === DEFAULT_TENANT_NAME && managed.users.entries.size === 0 && fileUsers().length === 0
+    return claims.own === DEFAULT_TENANT_NAME && managed.users.entries.size === 0 && settings().users.length === 0
   }
 
   /** The cluster's users, then the file's. A name may be in both, in which case the file's user counts. */
   list(): readonly User[] {
-    const { managed, fileUsers } = this.#deps
+    const { managed, settings } = this.#deps
     return [
       ...Array.from(managed.users.entries.values(), (user) => this.#describe(user, 'cluster')),
-      ...fileUsers().map((user) => this.#describe(user, 'file')),
+      ...settings().users.map((user) => this.#describe(user, 'file')),
     ]
   }
 
@@ -103,6 +113,24 @@ export class UserService {
   /** Says why no user can have this name. */
   nameConflict(name: string): string | undefined {
     return this.#deps.claims.prefixProblem(name)
+  }
+
+  /** Throws conflict if the name is taken or reserved. */
+  requireNew(name: string): void {
+    const userName = userNameOf(name)
+    this.#requireNotInFile(userName)
+    if (this.#deps.managed.users.entries.has(userName)) throw taken(userName)
+    const conflict = this.nameConflict(userName)
+    if (conflict !== undefined) throw new PlatformError(ERROR_CODES.conflict, conflict)
+  }
+
+  /** The cluster's user of this name, even if the file hides it. Rejects with notFound. */
+  async stored(name: string): Promise<UserEntry> {
+    const { users } = this.#deps.managed
+    await users.refresh(userNameOf(name))
+    const user = users.entries.get(userNameOf(name))
+    if (user === undefined) throw noUser(name)
+    return user
   }
 
   /** Creates or changes a user. Returns whether it is new. */
@@ -118,15 +146,13 @@ export class UserService {
   async create(name: string, change: UserChange, { allowAnonymous, isRestricted = false }: NewUserOptions = {}): Promise<User> {
     const { managed, permissions } = this.#deps
     const userName = userNameOf(name)
-    const taken = new PlatformError(ERROR_CODES.conflict, `there is a user '${userName}' already`)
-    this.#requireNotInFile(userName)
-    if (managed.users.entries.has(userName)) throw taken
+    this.requireNew(userName)
     if (allowAnonymous === undefined && this.awaitsFirstUser)
       throw new PlatformError(ERROR_CODES.conflict, 'this is the first user; create it with `robustmq ctl users create`')
     const user = this.#entryOf(userName, await this.credentialsOf(change), change)
     if (isRestricted) await permissions.store(userName, (record) => record ?? emptyRecord(userName))
     if (allowAnonymous !== undefined) await managed.setAllowAnonymous(allowAnonymous)
-    if (!(await managed.users.add(userName, user))) throw taken
+    if (!(await managed.users.add(userName, user))) throw taken(userName)
     await managed.applyNow()
     return this.#describe(user, 'cluster')
   }
@@ -135,11 +161,8 @@ export class UserService {
   async update(name: string, change: UserChange): Promise<User> {
     const { managed } = this.#deps
     const userName = userNameOf(name)
-    const hasPassword = change.password !== undefined || change.passwordHash !== undefined || change.signingKey === true
-    const credentials = hasPassword ? await this.credentialsOf(change) : undefined
-    await managed.users.refresh(userName)
-    const before = managed.users.entries.get(userName)
-    if (before === undefined) throw noUser(name)
+    const credentials = hasCredentials(change) ? await this.credentialsOf(change) : undefined
+    const before = await this.stored(name)
     const kept = change.signingKey === false ? { ...before, signingKey: undefined } : before
     const user = await this.store(userName, credentials ?? kept, change)
     await managed.applyNow()
@@ -152,24 +175,11 @@ export class UserService {
     await this.#deps.managed.applyNow()
   }
 
-  /** Rejects with RequestProblem unless exactly one of password and hash is given. */
-  async credentialsOf({ password, passwordHash, signingKey }: UserChange): Promise<StoredCredentials> {
-    const { ports, hasSignatureLogins } = this.#deps
-    const { hashing, random } = ports
-    if (signingKey === true && password === undefined)
-      throw new RequestProblem([{ field: 'body.signingKey', message: 'expected a password too: the key cannot be derived from a hash' }])
-    if ((password === undefined) === (passwordHash === undefined) || password === '')
-      throw new RequestProblem([{ field: 'body.password', message: 'expected either password or passwordHash' }])
-    if (hasReference(password ?? '')) throw new RequestProblem([{ field: 'body.password', message: REFERENCE_REFUSED }])
-    if (password !== undefined) {
-      const secret = Buffer.from(password)
-      const isSigning = signingKey ?? hasSignatureLogins()
-      const hash = formatStoredPassword(await hashWithScrypt(hashing, secret, random.bytes(SALT_BYTES)))
-      return { passwordHash: hash, signingKey: isSigning ? signingKeyOf(hashing, secret) : undefined }
-    }
-    if (passwordHash === undefined || parseStoredPassword(passwordHash) === undefined)
-      throw new RequestProblem([{ field: 'body.passwordHash', message: `expected ${HASH_EXPECTED}` }])
-    return { passwordHash: bareHashOf(passwordHash) }
+  /** Rejects as `checkCredentials` throws. */
+  async credentialsOf(change: UserChange): Promise<StoredCredentials> {
+    checkCredentials(change)
+    const { password, passwordHash = '', signingKey = this.#deps.hasSignatureLogins() } = change
+    return password === undefined ? { passwordHash: bareHashOf(passwordHash) } : await this.#hash(Buffer.from(password), signingKey)
   }
 
   /** Writes a new user, or returns false if the name is taken. The caller applies the change. */
@@ -198,11 +208,27 @@ export class UserService {
     const { managed, permissions, hasOtherLogins } = this.#deps
     await managed.users.refresh(userName)
     if (!managed.users.entries.has(userName)) return false
+    await managed.makeRefusalPermanent()
     const isInFile = this.#ofFile(userName) !== undefined
     if (!isInFile) await permissions.store(userName, (record) => record && emptyRecord(userName))
     const isRemoved = await managed.users.remove(userName)
     if (!isInFile && !hasOtherLogins()) await permissions.store(userName, () => undefined)
     return isRemoved
+  }
+
+  async #hash(password: Buffer, isSigning: boolean): Promise<StoredCredentials> {
+    const { ports, settings, supportsFormat10 } = this.#deps
+    const { hashing, random } = ports
+    const { passwordStorage, scramIterations } = settings()
+    const salt = random.bytes(SALT_BYTES)
+    const hashes =
+      passwordStorage === 'scram'
+        ? await hashScramPair(hashing, password, salt, scramIterations)
+        : [await hashWithScrypt(hashing, password, salt)]
+    const [passwordHash = '', secondHash] = hashes.map(formatStoredPassword)
+    if (!isSigning) return { passwordHash, secondHash }
+    // 0.2.0 ignores the signing key of a user with two hashes.
+    return { passwordHash, secondHash: supportsFormat10() ? secondHash : undefined, signingKey: signingKeyOf(hashing, password) }
   }
 
   #entryOf(
@@ -231,7 +257,7 @@ export class UserService {
   }
 
   #ofFile(name: string): UserEntry | undefined {
-    const users = this.#deps.fileUsers()
+    const users = this.#deps.settings().users
     const index = this.#fileIndexes.get(users) ?? new Map(users.map((user) => [userNameOf(user.userName), user]))
     this.#fileIndexes.set(users, index)
     return index.get(userNameOf(name))
@@ -242,6 +268,22 @@ export class UserService {
       throw new PlatformError(ERROR_CODES.conflict, `the configuration file has a user '${userNameOf(name)}'`)
   }
 }
+
+export const hasCredentials = ({ password, passwordHash, signingKey }: UserChange): boolean =>
+  password !== undefined || passwordHash !== undefined || signingKey === true
+
+/** Throws RequestProblem unless exactly one of password and hash is given. */
+export function checkCredentials({ password, passwordHash, signingKey }: UserChange): void {
+  if (signingKey === true && password === undefined)
+    throw new RequestProblem([{ field: 'body.signingKey', message: 'expected a password too: the key cannot be derived from a hash' }])
+  if ((password === undefined) === (passwordHash === undefined) || password === '')
+    throw new RequestProblem([{ field: 'body.password', message: 'expected either password or passwordHash' }])
+  if (hasReference(password ?? '')) throw new RequestProblem([{ field: 'body.password', message: REFERENCE_REFUSED }])
+  if (passwordHash !== undefined && parseStoredPassword(passwordHash) === undefined)
+    throw new RequestProblem([{ field: 'body.passwordHash', message: `expected ${HASH_EXPECTED}` }])
+}
+
+const taken = (name: string): PlatformError => new PlatformError(ERROR_CODES.conflict, `there is a user '${name}' already`)
 
 const noUser = (name: string): PlatformError =>
   new PlatformError(

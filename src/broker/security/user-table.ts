@@ -43,7 +43,7 @@ export interface ExternalAccount {
 }
 
 export type UserEntry = Config['security']['users'][number] & {
-  /** The hash for the other SCRAM mechanism, if Kafka's tools have set both. */
+  /** The hash for the other SCRAM mechanism. */
   readonly secondHash?: string | undefined
   /** Verifies RocketMQ's signatures, which a password hash cannot (D-1502). */
   readonly signingKey?: string | undefined
@@ -136,7 +136,7 @@ function accountOf({ userName: given, password, passwordHash, secondHash, signin
   if (passwordHash === undefined) return { ...user, revision: must(password, 'a user has a password'), stored: undefined }
   const stored = must(parseStoredPassword(passwordHash), 'the schema accepts stored passwords only')
   if (secondHash === undefined) return { ...user, revision: passwordHash, stored, signingKey }
-  return { ...user, revision: passwordHash + secondHash, stored, secondStored: parseStoredPassword(secondHash) }
+  return { ...user, revision: passwordHash + secondHash, stored, secondStored: parseStoredPassword(secondHash), signingKey }
 }
 
 /** Undefined if only a hash of the password is known. */

@@ -22,7 +22,7 @@ import { subscriptionRoute } from '../admin/subscriptions-admin.ts'
 import { topicMetricsRoute } from '../admin/topic-metrics-admin.ts'
 import { topicTreeRoute } from '../admin/topic-tree-admin.ts'
 import { traceRoute } from '../admin/trace-admin.ts'
-import { ruleRoutes, userRoutes } from '../admin/users-admin.ts'
+import { anonymousRoutes, ruleRoutes, userRoutes } from '../admin/users-admin.ts'
 import type { SchemaServices } from '../compose.ts'
 import { ConnectionDirectory } from '../connection/connection-directory.ts'
 import { connectionRoutes } from '../connection/connections-admin.ts'
@@ -32,6 +32,7 @@ import { LINK_PROTOCOL } from '../link/link-client.ts'
 import { moveRoutes } from '../move/moves-admin.ts'
 import type { BrokerServices, Protocol, SessionAdmin } from '../protocol.ts'
 import { schemaRoutes } from '../schema/schemas-admin.ts'
+import { AccessPreviews } from '../security/access-previews.ts'
 import { securitySettings } from '../security/security.ts'
 import { TopicTree } from '../topic-tree/topic-tree.ts'
 import { AllSharedGroups } from './all-shared-groups.ts'
@@ -63,6 +64,7 @@ export function brokerRoutes(
   const messages = new OperatorMessages(shared.scopes.http, store, clock, () => config().mqtt.topicLevelsMax)
   const readers = [sharedReaders(nodes, shares), ...protocols.flatMap(({ readers }) => readers ?? [])]
   const file = () => securitySettings(config(), shared.scopes.security.claims.own)
+  const previews = new AccessPreviews({ users: services.users, managed, security: shared.scopes.security, file })
   return [
     ...statsRoutes(new ClusterStats(nodes, systemValues.stats, () => metrics.traffic.split(shared.network.connections))),
     ...connectionRoutes(connections, [...names, LINK_PROTOCOL]),
@@ -77,8 +79,9 @@ export function brokerRoutes(
     ...delayedRoutes(delayed, meta.duties.clock),
     ...moveRoutes(shared.moves),
     ...schemaRoutes(schemas, guards, new LoopShare(clock)),
-    ...userRoutes(services.users, async () => (await allClients.anonymousCount()) + (await connections.anonymousCount())),
-    ...ruleRoutes(managed, shared.scopes.security, file),
+    ...userRoutes(services.users, previews, async () => (await allClients.anonymousCount()) + (await connections.anonymousCount())),
+    ...ruleRoutes(managed, shared.scopes.security, file, previews),
+    ...anonymousRoutes(managed, previews),
     ...banRoutes(managed, shared.scopes.security, clock),
     ...protocols.flatMap(({ name, sessionAdmin }) =>
       sessionAdmin ? sessionAdminRoutes(services, sessionAdmin, { names, inspectors, connections, readers, sessionProtocol: name }) : [],

@@ -12,6 +12,15 @@ const RESTRICTIONS: readonly (readonly [holds: (config: Config) => boolean, lift
     ({ security }) => security.aclDefault === 'deny' && security.aclDefaultForGroups,
     'any client can use the groups and transactional ids that no rule names (security.acl_default_for_groups)',
   ],
+  [
+    ({ security }) => security.protectKafkaTopics,
+    'clients that can read and write a Kafka topic can delete it (security.protect_kafka_topics)',
+  ],
+  [({ security }) => security.kafkaAclScope !== 'kafka', 'Kafka ACLs close no topic to other protocols (security.kafka_acl_scope)'],
+  [
+    ({ security }) => security.kafkaAclScope === 'all',
+    'on an upgraded installation, allow ACLs restrict only Kafka clients (security.kafka_acl_scope)',
+  ],
   [({ security }) => !security.allowReplay, 'MQTT subscribers can replay stored messages (security.allow_replay)'],
   [({ security }) => security.bindSessions, "any client can take over another user's session (security.bind_sessions)"],
   [({ security }) => security.loginAttemptsMax > 0, 'password guessing is not throttled (security.login_attempts_max)'],

@@ -130,6 +130,7 @@ describe(`the admin API (seed ${SEED})`, () => {
 
   it('returns user-supplied strings as plain text, in JSON and in tables', async () => {
     const text = '<img src=x onerror=alert(1)>\x1b]0;title\x07\x1b[2J\x9b31m\u202eab\n\u2028😀'
+    await call({ method: 'PUT', path: '/api/v1/anonymous-access', body: undefined }, 'admin')
     const client = await connectAsync(`mqtt://127.0.0.1:${node.port}`, { clientId: text, protocolVersion: 5 })
     // MQTT forbids some of these characters in a topic.
     const topic = `<b>/${text.replace(/\p{Cc}/gu, '')}`

@@ -21,7 +21,7 @@ import { checkSecurity } from './security-check.ts'
 /** Checks constraints that span keys and lists. `isSet` tells an explicit value from a default. */
 export function checkRelations(config: Config, isSet: (path: string) => boolean): readonly Conflict[] {
   return [
-    ...checkListeners(config, isSet),
+    ...checkListeners(config),
     ...checkPorts(config, isSet),
     ...checkOrders(config),
     ...checkRoles(config),

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates the listener keys.
 import { isLoopback } from '../../address.ts'
-import { hasExternalSources } from '../authentication.ts'
 import type { Conflict } from '../config-error.ts'
 import {
   isTls,
@@ -14,44 +13,37 @@ import {
 } from '../listener.ts'
 import { type Config, rowPath } from '../schema.ts'
 
-export function checkListeners(config: Config, isSet: (path: string) => boolean): readonly Conflict[] {
+const allListenersOf = (config: Config): readonly ListenerSettings[] => [
+  ...listenersOf(config),
+  ...LISTENER_SECTIONS.flatMap((section) => sectionListenersOf(config, section)),
+  ...managementListenersOf(config),
+]
+
+export function checkListeners(config: Config): readonly Conflict[] {
   const listeners = listenersOf(config)
-  const all = [
-    ...listeners,
-    ...LISTENER_SECTIONS.flatMap((section) => sectionListenersOf(config, section)),
-    ...managementListenersOf(config),
-  ]
   const further = listeners.slice(listeners.length - config.listener.length)
   return [
-    ...checkExposure(config, all, isSet),
     ...checkTls(config),
     ...checkQuic(config),
-    ...checkTrustedProxies(config, all),
+    ...checkTrustedProxies(config, allListenersOf(config)),
     ...config.listener.flatMap((row, index) => checkRow(row, further[index] as ListenerSettings, rowPath('listener', index))),
     ...checkNames(config),
     ...checkSessionRules(config),
   ]
 }
 
-/** Exposing an unauthenticated listener to other machines requires an explicit opt-in. */
-function checkExposure(
-  { security, authentication, listener: rows }: Config,
-  listeners: readonly ListenerSettings[],
-  isSet: (path: string) => boolean,
-): readonly Conflict[] {
-  if (isSet('security.allow_anonymous') || security.users.length > 0 || hasExternalSources(authentication)) return []
-  const reason =
-    'because clients need no credentials; give [[security.users]], or to let anyone who reaches this address connect, set security.allow_anonymous = true'
+/** The keys that let other machines reach a listener which follows security.allow_anonymous, each with the value that would not. */
+export function exposingKeys(config: Config): readonly Conflict[] {
   const forwardedKeyOf = (name: string): string => {
-    const index = rows.findIndex((row) => row.name === name && row.forwardedFor === true)
+    const index = config.listener.findIndex((row) => row.name === name && row.forwardedFor === true)
     return `${index === -1 ? 'mqtt' : rowPath('listener', index)}.forwarded_for`
   }
   const exposed = new Map<string, string>()
-  for (const { name, host, hostPath, admission, proxy } of listeners) {
+  for (const { name, host, hostPath, admission, proxy } of allListenersOf(config)) {
     if (admission.allowAnonymous !== undefined) continue
-    if (!isLoopback(host)) exposed.set(hostPath, `a loopback address such as "127.0.0.1", ${reason}`)
+    if (!isLoopback(host)) exposed.set(hostPath, 'a loopback address such as "127.0.0.1"')
     // A proxy exposes even a loopback listener to remote clients.
-    else if (proxy !== undefined) exposed.set(proxy.protocolKey ?? forwardedKeyOf(name), `false, ${reason}`)
+    else if (proxy !== undefined) exposed.set(proxy.protocolKey ?? forwardedKeyOf(name), 'false')
   }
   return [...exposed].map(([path, expected]) => ({ path, expected }))
 }

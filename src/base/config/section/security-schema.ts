@@ -130,7 +130,8 @@ export const SECURITY = section('Client authentication and authorization.', {
       reload: true,
       text: 'Accept anonymous clients. Must be set explicitly to expose a listener to other machines without users.',
     }),
-    defaultText: 'false once this configuration has users or authentication sources, otherwise true',
+    defaultText:
+      'false once this configuration has users or authentication sources, or has had them, or exposes a listener; otherwise true',
   },
   aclDefault: choice({
     default: 'allow',
@@ -142,6 +143,17 @@ export const SECURITY = section('Client authentication and authorization.', {
     default: false,
     reload: true,
     text: 'Also apply acl_default to Kafka groups, transactional ids and the groups of MQTT shared subscriptions, which are otherwise open by default.',
+  }),
+  kafkaAclScope: choice({
+    default: 'auto',
+    values: ['auto', 'all', 'kafka'],
+    reload: true,
+    text: 'The protocols in which a topic with Kafka ACLs is closed to the clients that they do not allow. "auto" is "kafka" on an installation created by 0.2.0 or earlier, otherwise "all".',
+  }),
+  protectKafkaTopics: boolean({
+    default: false,
+    reload: true,
+    text: 'Altering, trimming or deleting a Kafka topic needs a Kafka ACL or a rule on $kafka/manage/TOPIC. Otherwise the permissions to publish and subscribe suffice.',
   }),
   deniedPublish: choice({
     default: 'ignore',
@@ -184,12 +196,18 @@ export const SECURITY = section('Client authentication and authorization.', {
     text: 'Consecutive failed logins per user name and address before backoff starts at 1s and doubles with each failure; 0 turns it off.',
   }),
   loginBackoffMax: duration({ default: '5m', min: '1s', max: '1d', reload: true, text: 'Maximum backoff after failed logins.' }),
+  passwordStorage: choice({
+    default: 'scram',
+    values: ['scram', 'scrypt'],
+    reload: true,
+    text: 'How passwords that are set at run time are hashed. "scrypt" resists guessing from stolen data better, but its users cannot log in by SCRAM.',
+  }),
   scramIterations: integer({
     default: ITERATIONS_DEFAULT,
     min: ITERATIONS_MIN,
     max: 1_000_000,
     reload: true,
-    text: 'SCRAM iteration count for users with plain-text passwords, also reported for unknown users.',
+    text: 'SCRAM iteration count for plain-text passwords and those set at run time, also reported for unknown users.',
   }),
   passwordQueueMax: integer({
     default: 256,

@@ -30,7 +30,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
       'SIGNING-KEY signingKey flag',
     ),
   }),
-  command('users create', 'POST /users', 'Create a user; prompts for the password', {
+  riskyCommand('users create', 'POST /users', 'Create a user; prompts for the password', {
     operands: [{ ...USER, key: 'body.username' }],
     options: [
       option('superuser', 'body.superuser', 'Exempt the user from ACL rules'),
@@ -43,7 +43,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
     ],
     secrets: [{ to: 'body.password', prompt: 'Password of the new user', isNew: true, unless: 'body.passwordHash' }],
   }),
-  command('users update', 'PUT /users/{username}', 'Change the password, role or tags of a user', {
+  riskyCommand('users update', 'PUT /users/{username}', 'Change the password, role or tags of a user', {
     operands: [USER],
     options: [
       option('password', 'body.password', 'Prompt for a new password', 'secret'),
@@ -56,9 +56,15 @@ export const ACCESS_COMMANDS: readonly Command[] = [
       option('no-link', 'body.link', 'Refuse links of the user', 'no'),
     ],
   }),
-  command('users delete', 'DELETE /users/{username}', 'Delete a user and its permissions; its clients are disconnected', {
+  riskyCommand('users delete', 'DELETE /users/{username}', 'Delete a user and its permissions; its clients are disconnected', {
     operands: [USER],
     done: 'user {username} is deleted',
+  }),
+  riskyCommand('anonymous allow', 'PUT /anonymous-access', 'Accept clients without credentials', {
+    done: 'anonymous clients are accepted',
+  }),
+  riskyCommand('anonymous refuse', 'DELETE /anonymous-access', 'Refuse and disconnect clients without credentials', {
+    done: 'anonymous clients are refused',
   }),
   command('permissions list', 'GET /amqp/permissions', 'List RabbitMQ permissions', {
     options: PERMISSION_FILTERS,
@@ -133,7 +139,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
       'EXACT-FILTERS exactFilters',
     ),
   }),
-  command('rules set', 'PUT /rules/{name}', 'Set or change an ACL rule: rules set r1 deny publish "plant/#" --user ann', {
+  riskyCommand('rules set', 'PUT /rules/{name}', 'Set or change an ACL rule: rules set r1 deny publish "plant/#" --user ann', {
     operands: [
       operand('NAME', 'path.name', 'Name of the rule: letters, digits, ".", "_" and "-"'),
       operand('allow|deny', 'body.permission', 'Permission', ['allow', 'deny']),
@@ -158,7 +164,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
     ],
     done: 'rule {name} is in effect',
   }),
-  command('rules delete', 'DELETE /rules/{name}', 'Delete an ACL rule', {
+  riskyCommand('rules delete', 'DELETE /rules/{name}', 'Delete an ACL rule', {
     operands: [operand('NAME', 'path.name', 'Name of the rule')],
     done: 'rule {name} is deleted',
   }),

@@ -19,6 +19,10 @@ import { type Caller, CLUSTER_NAME, type KafkaPermissions, type Operation } from
 /** The levels under which ACL rules name resources other than topics. */
 export const RULE_PREFIX = Object.freeze({ group: '$kafka/group/', transactionalId: '$kafka/transaction/' })
 
+/** The operations on a topic that security.protect_kafka_topics covers, and the levels under which a rule allows them. */
+const MANAGING: ReadonlySet<Operation> = new Set(['delete', 'alter', 'alterConfigs'])
+const MANAGE_PREFIX = '$kafka/manage/'
+
 /** As in Kafka, these operations on the cluster allow the same on every topic. */
 const GRANTED_BY_CLUSTER: ReadonlySet<Operation> = new Set(['create', 'delete'])
 
@@ -83,10 +87,16 @@ export function resourceKindsOf(security: Security): ResourceKinds {
     decide(access, operation, name, filter) {
       const verdict = access.account?.superuser === true ? 'allow' : verdictOf(security, access, operation, type, name)
       if (verdict === 'deny') return false
-      const isOpen = type === 'topic' ? security.allowsByDefault : security.allowsGroupsByDefault
-      const fallback = isGranted || verdict === 'allow' || (verdict === 'unbound' && isOpen)
-      if (type !== 'topic') return access.ruleOnResource(RULE_PREFIX[type] + escapeLevel(name)) ?? fallback
-      return applyTopicRules(access, operation, name, filter, fallback)
+      const isAllowed = isGranted || verdict === 'allow'
+      if (type !== 'topic')
+        return (
+          access.ruleOnResource(RULE_PREFIX[type] + escapeLevel(name)) ??
+          (isAllowed || (verdict === 'unbound' && security.allowsGroupsByDefault))
+        )
+      const isProtected = security.protectsKafkaTopics && MANAGING.has(operation)
+      if (isProtected && !isAllowed && access.ruleOnResource(MANAGE_PREFIX + name) !== true) return false
+      const isOpen = verdict === 'unbound' && security.allowsByDefault && (filter === undefined || !access.isUnlisted('read', filter))
+      return applyTopicRules(access, operation, name, filter, isAllowed || isOpen)
     },
   })
   return { topic: kindOf('topic'), grantedTopic: kindOf('topic', true), group: kindOf('group'), transactionalId: kindOf('transactionalId') }

@@ -12,6 +12,7 @@ import { type Caller, type Service, serve } from '../service.ts'
 import { authorizeCluster, orTimeout, Refusal } from '../topic/refusal.ts'
 import { errorOf } from '../topic/request/outcomes.ts'
 import { type Acl, type AclFilter, CREATE_ACLS, DELETE_ACLS, DESCRIBE_ACLS } from './acl-api.ts'
+import { deletionEffects } from './acl-effects.ts'
 import { aclOf, bindingOf, bindingsOfRules, keyOf, matchesFilter } from './acl-mapping.ts'
 import { invalid, READ_DEADLINE_MS, type TableChange, updateTable } from './cluster-admin.ts'
 
@@ -24,6 +25,7 @@ export interface AclSources {
 
 interface Match {
   readonly acl: Acl
+  readonly binding: AclBinding
   readonly isRule: boolean
 }
 
@@ -78,7 +80,11 @@ const deleteAcls = (context: KafkaContext, sources: AclSources): Service =>
     const changes = await mapInTurns(sources.clock, found.flat(), ({ acl, isRule }) =>
       isRule ? READ_ONLY : { key: keyOf(acl), apply: () => undefined },
     )
-    const outcomes = (await commit(context, caller, 'Kafka ACLs deleted', changes)).values()
+    const refusals = await commit(context, caller, 'Kafka ACLs deleted', changes)
+    const deleted = found.flat().flatMap(({ binding }, at) => (refusals[at] === undefined ? binding : []))
+    for (const { kind, message } of await deletionEffects(sources.clock, context.shared.scopes.security, deleted))
+      context.ports.logger.log('warn', message, { effect: kind, by: caller.userName })
+    const outcomes = refusals.values()
     const resultOf = ({ acl }: Match) => ({ ...acl, ...errorOf(outcomes.next().value) })
     return { results: found.map((matches) => ({ ...errorOf(undefined), acls: matches.map(resultOf) })) }
   })
@@ -92,7 +98,7 @@ async function find({ clock, rules, bindings }: AclSources, filters: readonly Ac
     inTurns(clock, among, (binding) => {
       const acl = aclOf(binding)
       for (const [at, filter] of filters.entries())
-        if (matchesFilter(acl, filter) && ++count <= ELEMENTS_MAX) found[at]?.push({ acl, isRule })
+        if (matchesFilter(acl, filter) && ++count <= ELEMENTS_MAX) found[at]?.push({ acl, binding, isRule })
     })
   await search(bindingsOfRules(rules()), true)
   await search(bindings.entries.values(), false)

@@ -10,6 +10,7 @@ import {
   DIGEST_BYTES,
   formatStoredPassword,
   ITERATIONS_MIN,
+  isScramPair,
   parseStoredPassword,
   type ScramPassword,
   scramVerifierOf,
@@ -167,7 +168,9 @@ function alterVerifiers(
     if (added === undefined && others.length === verifiers.length) return NOT_FOUND
     verifiers = added === undefined ? others : [added, ...others]
   }
-  return verifiers
+  // Whoever replaces a password that was set as a whole does not expect the old one to live on in the other mechanism.
+  const replacesPair = isScramPair(hashing, current) && alterations.some((alteration) => 'salt' in alteration)
+  return replacesPair ? verifiers.filter((verifier) => !current.includes(verifier)) : verifiers
 }
 
 function verifierOf(hashing: Hashing, digest: HashDigest, { iterations, salt, saltedPassword }: Upsertion): ScramPassword | Refusal {

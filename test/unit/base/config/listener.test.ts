@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
 import { formatConfigError } from '#base/config/config-error'
 import { closedListeners, DEFAULT_ADMISSION, type ListenerSettings, listenersOf } from '#base/config/listener'
-import { loadConfig } from '#base/config/load'
+import { exposureErrors, loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 
 const load = (text: string) => loadConfig({ file: { name: 'c', text, table: parse(text) } })
@@ -21,7 +21,7 @@ const summary = (text: string): readonly string[] =>
 
 function problems(text: string): readonly string[] {
   const outcome = load(text)
-  return outcome.kind === 'refused' ? outcome.problems.map(formatConfigError) : []
+  return (outcome.kind === 'refused' ? outcome.problems : exposureErrors(outcome, 'or allow_anonymous = true')).map(formatConfigError)
 }
 
 const TLS = '[tls]\ncert = "c.crt"\nkey = "c.key"\n'
@@ -131,10 +131,10 @@ describe('relations between the keys of listeners', () => {
         problems(text).join('\n'),
         /^c:\d+: (mqtt|listener\[0\])\.bind = "[^"]+": expected a loopback address .*allow_anonymous = true$/,
       )
-      config(`${text}\n[security]\nallow_anonymous = true`)
+      assert.deepEqual(problems(`${text}\n[security]\nallow_anonymous = true`), [])
     }
-    config('[mqtt]\nbind = "0.0.0.0"\ntcp_port = 0\nws_port = 0')
-    config(row('transport = "ws"\nbind = "127.0.0.9"'))
+    assert.deepEqual(problems('[mqtt]\nbind = "0.0.0.0"\ntcp_port = 0\nws_port = 0'), [])
+    assert.deepEqual(problems(row('transport = "ws"\nbind = "127.0.0.9"')), [])
   })
 
   it('certificate and key are required together, and client verification requires a CA', () => {

@@ -127,15 +127,11 @@ describe('configuration: errors', () => {
 
 describe('configuration: relations between keys', () => {
   it('a non-loopback listener requires an explicit decision on anonymous access', () => {
-    const exposed = { file: file('[mqtt]\nbind = "0.0.0.0"') }
-    assert.match(
-      refused(exposed).join(),
-      /^config.toml:2: mqtt.bind = "0.0.0.0": expected a loopback address .* security.allow_anonymous = true$/,
-    )
-    loaded({ ...exposed, settings: ['security.allow_anonymous=true'] })
-    loaded({ ...exposed, settings: ['mqtt.tcp_port=0', 'mqtt.ws_port=0'] })
-    for (const host of ['localhost', '::1', '127.1.2.3']) loaded({ settings: [`mqtt.bind=${host}`] })
-    assert.equal(refused({ settings: ['mqtt.bind=127.0.0.1.example.org'] }).length, 1)
+    const isOpen = (...settings: string[]): boolean => loaded({ settings }).security.allowAnonymous
+    assert.ok(!isOpen('mqtt.bind=0.0.0.0') && !isOpen('mqtt.bind=127.0.0.1.example.org'))
+    assert.ok(isOpen('mqtt.bind=0.0.0.0', 'security.allow_anonymous=true'))
+    assert.ok(isOpen('mqtt.bind=0.0.0.0', 'mqtt.tcp_port=0', 'mqtt.ws_port=0'))
+    for (const host of ['localhost', '::1', '127.1.2.3']) assert.ok(isOpen(`mqtt.bind=${host}`))
   })
 
   it('no log may be smaller than the configured maximum packet size', () => {

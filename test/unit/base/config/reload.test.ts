@@ -51,10 +51,17 @@ describe('a reload', () => {
   })
 
   it('is rejected if the reloadable changes conflict with the settings that stay', () => {
+    const listener = 'listener = [{ name = "a", transport = "tcp", port = 1000, sources = ["web"] }]'
+    const { outcome } = planReload(load(`${listener}\nauthentication.http = [{ name = "web", url = "http://127.0.0.1/" }]`), load(''))
+    assert.ok(outcome.kind === 'refused')
+    assert.match(outcome.problems.map(formatConfigError).join(), /expected names of configured sources/)
+  })
+
+  it('derives defaults from the settings that stay', () => {
     const running = load('[mqtt]\nbind = "0.0.0.0"\n[security]\nallow_anonymous = true')
     const plan = planReload(running, load('[mqtt]\nbind = "127.0.0.1"'))
     assert.deepEqual(plan.deferred, ['mqtt.bind'])
-    assert.ok(plan.outcome.kind === 'refused')
-    assert.match(plan.outcome.problems.map(formatConfigError).join(), /mqtt.bind = "0.0.0.0": expected a loopback address/)
+    assert.ok(plan.outcome.kind === 'loaded')
+    assert.equal(plan.outcome.config.security.allowAnonymous, false)
   })
 })

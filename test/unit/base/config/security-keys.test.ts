@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parse } from 'smol-toml'
 import { formatConfigError } from '#base/config/config-error'
-import { type LoadedConfig, loadConfig } from '#base/config/load'
+import { exposureErrors, type LoadedConfig, loadConfig } from '#base/config/load'
 import { planReload } from '#base/config/reload'
 import { renderEffective } from '#base/config/text/render'
 
@@ -116,6 +116,6 @@ test('anonymous access defaults by whether users exist, and is re-evaluated on r
 
 test('with users, a listener may bind to a non-loopback address', () => {
   const exposed = '[mqtt]\nbind = "0.0.0.0"\n'
-  assert.match(refused(exposed), /\[\[security\.users\]\]/)
-  loaded(`${exposed}${USER}password = "x"`)
+  assert.equal(exposureErrors(loaded(exposed), '').length, 1)
+  assert.deepEqual(exposureErrors(loaded(`${exposed}${USER}password = "x"`), ''), [])
 })

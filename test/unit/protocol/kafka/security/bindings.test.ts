@@ -5,6 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { AclBinding } from '#broker'
 import { encodeMessageProperties } from '#contract/record/message-properties'
+import { NodeClock } from '#runtime'
+import { deletionEffects } from '../../../../../src/protocol/kafka/security/acl-effects.ts'
 import { AclPermissions, resourceKindsOf } from '../../../../../src/protocol/kafka/security/acl-permissions.ts'
 import { CLUSTER_NAME } from '../../../../../src/protocol/kafka/service.ts'
 import { scopeRig } from '../../../broker/client/scope-rig.ts'
@@ -37,7 +39,7 @@ async function annWith(bindings: readonly Partial<AclBinding>[], settings: objec
   )
   const on = (name: string, type: AclBinding['resourceType'] = 'topic') =>
     OPERATIONS.filter((operation) => kafka.can(operation, type, name)).join(' ')
-  return { mqtt, kafka, on }
+  return { mqtt, kafka, on, security }
 }
 
 test('bindings replace the default, and a denial from either table wins', async () => {
@@ -118,4 +120,54 @@ test('a binding on a view of dead letters grants them, unless their origin is de
   const mayRead = (filter: string, origin: string): boolean =>
     kafka.mayReadCopy({ name: 'view', filter }, '%DLQ%g', encodeMessageProperties({ userProperties: [['dlq-topic', origin]] }))
   assert.deepEqual([mayRead('%DLQ%g', 'a/b'), mayRead('%DLQ%g', 'orders'), mayRead('+', 'a/b')], [true, false, false])
+})
+
+test('a topic with ACLs for others is closed to every protocol, unless a rule allows it', async () => {
+  const ofBob = [{ user: 'bob', name: 'ord', patternType: 'prefixed' }] as const
+  const copy = encodeMessageProperties({ userProperties: [['dlq-topic', 'orders']] })
+  const reads = ({ mqtt, kafka }: Awaited<ReturnType<typeof annWith>>): boolean[] => [
+    ...new Set([
+      mqtt.admitSubscription('orders', 1),
+      mqtt.admitSubscription('$share/g/orders', 1),
+      mqtt.admitSubscription('orders/#', 1, true),
+      mqtt.mayPerform('subscribe', '#', 1, false),
+      !mqtt.deniesSpecifically('subscribe', 'orders', 1),
+      mqtt.mayReadCopy('%DLQ%g', copy, 1),
+      kafka.can('read', 'topic', 'view', '+'),
+    ]),
+  ]
+  const closed = await annWith(ofBob)
+  assert.deepEqual(reads(closed), [false])
+  assert.deepEqual(reads(await annWith([...ofBob, { name: 'o', patternType: 'prefixed' }])), [true])
+  assert.deepEqual(reads(await annWith(ofBob, rule('allow', '#'))), [true])
+  assert.deepEqual(reads(await annWith(ofBob, { kafka_acl_scope: 'kafka' })), [true])
+  assert.deepEqual(reads(await annWith(ofBob, {}, true)), [true])
+
+  assert.ok(closed.mqtt.admitSubscription('#', 1))
+  for (const [topic, isOpen] of [
+    ['orders', false],
+    ['orders/1', true],
+    ['other', true],
+  ] as const)
+    assert.deepEqual([closed.mqtt.mayReceive(topic, 1), closed.mqtt.mayPublish(topic, 0, false)], [isOpen, isOpen])
+  assert.equal((await annWith(ofBob, rule('deny', 'a/b'))).mqtt.admitSubscription('#', 1), false)
+})
+
+test('with protect_kafka_topics, reading and writing a topic does not include changing it', async () => {
+  const allowing = (...topics: string[]) => ({
+    ...CLOSED,
+    protect_kafka_topics: true,
+    acl: [{ permission: 'allow', action: 'all', topics }],
+  })
+  assert.equal((await annWith([], allowing('#'))).on('orders'), 'read write create describe describeConfigs')
+  assert.equal((await annWith([{ operation: 'delete' }], allowing('#'))).on('orders'), 'read write create delete describe describeConfigs')
+  assert.equal((await annWith([], allowing('#', '$kafka/manage/orders'))).on('orders'), OPERATIONS.join(' '))
+})
+
+test('deleting a denial, or the last ACL of a topic that is open by default, widens access', async () => {
+  const effectOf = async (left: readonly Partial<AclBinding>[], settings: object, deleted = BASE): Promise<string> =>
+    (await deletionEffects(new NodeClock(), (await annWith(left, settings)).security, [deleted])).map(({ message }) => message).join()
+  assert.match(await effectOf([], {}), /last Kafka ACL on 'topic:orders'/)
+  assert.match(await effectOf([{}], {}, { ...BASE, permission: 'deny' }), /denied/)
+  assert.deepEqual([await effectOf([{ name: '*' }], {}), await effectOf([], CLOSED)], ['', ''])
 })

@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+// Logs where the file and the stored settings together give more or less access than either suggests. Each warning is logged when it
+// begins to apply, whichever request or reload has caused it.
+import { hasExternalSources } from '#base/config/authentication'
+import { isKafkaOn } from '#base/config/listener'
+import type { Config } from '#base/config/schema'
+import type { Logger } from '#base/port/logger'
+import { listNames } from '#contract/change/rule-effects'
+import type { SecuritySettings } from './security.ts'
+
+export const PASSWORDS_UNCHECKED = 'no user is left, so a client with any name and password is admitted as anonymous'
+
+export class AccessWarnings {
+  readonly #logger: Logger
+  readonly #isDefaultTenant: boolean
+  #active: readonly string[] = []
+  #hadUsers = false
+  /** The stored users that a user of the file overrides. */
+  #hidden: ReadonlySet<string> = new Set()
+
+  constructor(logger: Logger, isDefaultTenant: boolean) {
+    this.#logger = logger
+    this.#isDefaultTenant = isDefaultTenant
+  }
+
+  update(config: Config, effective: SecuritySettings, storedUsers: ReadonlyMap<string, unknown>): void {
+    const hidden = new Set(config.security.users.filter(({ userName }) => storedUsers.has(userName)).map(({ userName }) => userName))
+    const uncovered = [...this.#hidden].filter((name) => storedUsers.has(name) && !hidden.has(name))
+    const hasUsers = effective.users.length > 0 || hasExternalSources(effective.authentication)
+    const warnings = [
+      ...(uncovered.length > 0
+        ? [`${listNames(uncovered)} left the file, but can now log in with the password that the cluster stores`]
+        : []),
+      ...(this.#hadUsers && !hasUsers && effective.allowAnonymous ? [PASSWORDS_UNCHECKED] : []),
+      ...(this.#isDefaultTenant ? anonymousWarnings(config, effective, hasUsers) : []),
+      ...kafkaWarnings(config, effective),
+    ]
+    if (config.roles.includes('broker'))
+      for (const warning of warnings) if (!this.#active.includes(warning)) this.#logger.log('warn', warning)
+    this.#active = warnings
+    this.#hadUsers = hasUsers
+    this.#hidden = hidden
+  }
+}
+
+function* anonymousWarnings({ security }: Config, effective: SecuritySettings, hasUsers: boolean): Generator<string> {
+  const { allowAnonymous, certificateIdentity, admissions } = effective
+  if (allowAnonymous && !security.allowAnonymous)
+    yield 'the cluster accepts anonymous clients although security.allow_anonymous is false; run robustmq ctl anonymous refuse'
+  if (allowAnonymous || hasUsers || certificateIdentity !== 'none' || admissions.length > 0) return
+  const remedy = security.allowAnonymous ? 'run robustmq ctl anonymous allow' : 'set security.allow_anonymous = true'
+  yield `there are no users, and anonymous clients are refused; create a user, or ${remedy}`
+}
+
+function* kafkaWarnings(config: Config, effective: SecuritySettings): Generator<string> {
+  const { acl, aclDefault, bindings = [], kafkaAclScope, protectKafkaTopics } = effective
+  if (kafkaAclScope === 'kafka' && aclDefault === 'allow' && bindings.some(({ resourceType }) => resourceType === 'topic'))
+    yield 'topics that Kafka ACLs close are open to clients of other protocols; set security.kafka_acl_scope = "all"'
+  if (isKafkaOn(config) && !protectKafkaTopics && (acl.length > 0 || aclDefault === 'deny'))
+    yield 'a client that may publish and subscribe to a Kafka topic may also delete it; set security.protect_kafka_topics'
+}
