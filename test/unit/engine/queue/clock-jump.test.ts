@@ -55,3 +55,18 @@ test('a queue that a new leader takes over during the hold is not idle when the 
   await cluster.wait(2_000)
   assert.deepEqual(cluster.unused, [queue.uid])
 })
+
+test('a message from before a correction of the clock expires when its own time has passed', async () => {
+  const cluster = new QueueCluster()
+  const { clock } = cluster
+  const queue = await cluster.create({ messageTtlMs: HOUR_MS, idleMsMax: 2 * HOUR_MS, hasDeadLetters: true })
+  await cluster.publish(queue, 'a')
+  const corrections = [{ fromMs: clock.wallMs, toMs: clock.wallMs + MONTH_MS }]
+  clock.expiry = { expiryTime: () => clock.wallMs, hold: () => undefined, corrections }
+  clock.wallMs += MONTH_MS
+  for (let round = 0; round < 10; round++) await cluster.wait(2_000)
+  assert.deepEqual([textsOf(cluster.deadLetters), cluster.unused], [[], []])
+  clock.wallMs += HOUR_MS
+  await cluster.wait(2_000)
+  assert.deepEqual(textsOf(cluster.deadLetters), ['a'])
+})
