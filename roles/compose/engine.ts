@@ -5,15 +5,8 @@ import type { Config } from '#base/config/schema'
 import { hasDurableLogs } from '#base/node-kind'
 import type { Ports } from '#base/port/ports'
 import type { GroupRoutes } from '#contract/client/cluster/group-routes'
-import {
-  type ArchiveOptions,
-  type EngineClusterOptions,
-  type EngineMeta,
-  EngineService,
-  MemoryProposer,
-  type SegmentStore,
-  topicLimits,
-} from '#engine'
+import { TopicResolver } from '#contract/topic/topic-resolver'
+import { type ArchiveOptions, type EngineClusterOptions, type EngineMeta, EngineService, MemoryProposer, type SegmentStore } from '#engine'
 import type { DiskReserve, EntryCopies, LogStore, RaftHost } from '#raft'
 import { GROUP } from '../wiring/group-ids.ts'
 import { IndependentGroups, segmentPressure, storeOf } from '../wiring/independent-groups.ts'
@@ -66,12 +59,6 @@ export function composeEngine(
   archives?: ArchiveOptions,
 ): EngineService {
   const { stripes, memoryBytes, tailBytes, scrubRate, segmentBytes, independentLogsMax, retention } = config.engine
-  const limits = {
-    maxAgeMs: retention.maxAge,
-    maxBytes: retention.maxBytes,
-    intervalMs: retention.checkInterval,
-    topics: topicLimits(config.topic),
-  }
   const isEngine = config.roles.includes('engine')
   const keepsRecords = hasDurableLogs(config.roles)
   const scrubbed = scrubTargets(host, GROUP.log)
@@ -100,7 +87,8 @@ export function composeEngine(
     scrubRate,
     scrubbed,
     independentLogsMax,
-    retention: limits,
+    topics: TopicResolver.ofConfig(config),
+    retentionIntervalMs: retention.checkInterval,
   }
   const groups = new IndependentGroups(host, ports, { firstGroup: GROUP.log, segmentBytes, keepsRecords, copies: shared?.copies })
   const files = keepsRecords ? segmentStore(host, segments) : NO_FILES

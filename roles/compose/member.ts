@@ -13,7 +13,9 @@ import { type ClusterDeps, type ProtocolFactory, TenantTable } from '#broker'
 import type { AuditRecorder } from '#contract/client/audit'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { NodeHealth } from '#contract/client/meta-admin-client'
+import { TopicResolver } from '#contract/topic/topic-resolver'
 import { type BrokerIncarnations, type EngineService, NodeScrubber, ReplicaCounts } from '#engine'
+import { TopicEditor, topicSettingsRoutes } from '#messaging'
 import {
   ADMIN_SERVICE,
   type AddressBook,
@@ -51,7 +53,7 @@ import { composeMessaging, type MessagingComponents, viewOf } from './messaging.
 import { composeMemberMeta, dropLog, type MemberMetaOptions, membersOf, toAdministeredGroup, toLogGroup } from './meta.ts'
 import { composePlacement, composeRoutes, localReplicas, type PlacedGroups, type Placement } from './placement.ts'
 import { localStorageOf, membershipChanges } from './replicas.ts'
-import { composeSettings, defaultReplicas } from './settings.ts'
+import { composeSettings, configFacts } from './settings.ts'
 import { composeSplitAdvisor } from './split-advisor.ts'
 import { composeSplits } from './splits.ts'
 
@@ -119,14 +121,15 @@ export function composeMember(
   const roster = new Roster(clock, service.tables, { self: nodeId, liveness: controller, members, rolesOf, leads })
   const messagingPeers = (): readonly number[] => others().filter((node) => hasLogs(rolesOf(node)))
   const clusterDeps = brokerDepsOf(controller, roster, cluster, messagingPeers, () => placement.admin)
-  const replicas = new ReplicaCounts(config.engine.defaultReplicas, config.topic, config.engine.defaultCopies)
+  const replicas = new ReplicaCounts(TopicResolver.ofConfig(config))
   const nodes = new AllNodes(nodeId, ports.clock, { server, client, others })
   const engineDeps = { service, controller, root: metadata.group, others, replicas, routes: groupRoutes, placement: () => placement }
   const engine = hasLogs(roles) ? composeReplicatedEngine(ports, config, host, stores, cluster, engineDeps) : undefined
   const tenants = new TenantTable(clock, service.tables)
   const audit = composeAudit(ports, config, view, service, tenants)
-  const services = { meta: service, tenants, archives: stores.archives, nodes, alarms, audit, protocols }
-  const messaging = engine ? composeMessaging(ports, config, engine, services, { clusterDeps, replicas }) : withoutLogs(ports, config, host)
+  const facts = configFacts(view, (given) => settings.isAgreed(given))
+  const services = { meta: service, tenants, archives: stores.archives, nodes, alarms, audit, protocols, facts }
+  const messaging = engine ? composeMessaging(ports, config, engine, services, clusterDeps) : withoutLogs(ports, config, host, service)
   const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf: statusQuery(client), queries: nodes }
   const placed = { ...all, ...logViewOf(host, engine, replicas, () => settings.isSettled) }
   const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, cluster, view.process?.commit)
@@ -144,12 +147,12 @@ export function composeMember(
   const { engineShortage, isMoving, zoneOf } = placement
   const watched = { ...adminView, components, engineShortage, isMoving, zoneOf, unavailableLogs: () => engine?.unavailableLogs() ?? [] }
   const health = composeHealth(basePorts, config, alarms, nodes, watched, host, cluster.relays)
-  const routes = [...messaging.routes, ...service.routes(), ...splitRoutes(splits), ...backups.routes, ...health.routes]
+  const routes = [...messaging.routes, ...splitRoutes(splits), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, adminView, nodes, service.tables, routes, messaging, { server, client, roster })
   const trust = composeTrust(ports, cluster, service, metadata.group, placed.replicaModes)
   const metaUsers = [...trust.late, audit, tenants, ...admin.access, directory, ...time, controller, ...placement.late]
   const beforeQuorum = [...admin.server, server, ...health.components, ...trust.early, removal, host]
-  const dataUsers = settings.followers.add([stores.archives, defaultReplicas(replicas), ...messaging.components]).concat(placement.survey)
+  const dataUsers = settings.followers.add([stores.archives, ...messaging.components]).concat(placement.survey)
   const starting = [placement.routes, metaGroups, service, ...metaUsers, settings, ...dataUsers, roster, splits]
   return [
     ...beforeQuorum,
@@ -332,9 +335,9 @@ function serveMembership(
 }
 
 /** A meta-only node runs only a scrubber in place of the messaging components. */
-const withoutLogs = (ports: Ports, { engine }: Config, host: RaftHost): MessagingComponents => ({
+const withoutLogs = (ports: Ports, { engine }: Config, host: RaftHost, meta: MetaService): MessagingComponents => ({
   components: [new NodeScrubber(ports, scrubTargets(host, GROUP.log), engine.scrubRate)],
-  routes: [],
+  routes: topicSettingsRoutes(new TopicEditor(meta)),
   connections: () => 0,
 })
 

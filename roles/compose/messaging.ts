@@ -3,15 +3,14 @@
 
 import type { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
-import { COPIES_EXPECTED, hasTooFewCopies } from '#base/config/check/copies-check'
 import type { Config } from '#base/config/schema'
-import type { TopicRow } from '#base/config/topic-table'
 import type { Ports } from '#base/port/ports'
 import type { Broker, ClusterDeps, Destinations, ProtocolFactory, TenantTable } from '#broker'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
-import { type EngineService, type ReplicaCounts, storageRoutes } from '#engine'
+import { type EngineService, storageRoutes } from '#engine'
+import type { ConfigFacts } from '#messaging'
 import type { MetaService } from '#meta'
 import { amqpProtocol, kafkaProtocol, mqttProtocol, rocketmqProtocol } from '#protocol'
 import type { RaftHost } from '#raft'
@@ -44,21 +43,22 @@ export interface NodeServices {
   readonly alarms: Alarms
   readonly audit: AuditLog
   readonly protocols: readonly ProtocolFactory[]
+  readonly facts: ConfigFacts
 }
 
 export function composeMessaging(
   ports: Ports,
   config: Config,
   engine: EngineService,
-  { meta, tenants, archives, nodes, alarms, audit, protocols }: NodeServices,
-  cluster?: { readonly clusterDeps: ClusterDeps; readonly replicas: ReplicaCounts },
+  { meta, tenants, archives, nodes, alarms, audit, protocols, facts }: NodeServices,
+  cluster?: ClusterDeps,
 ): MessagingComponents {
-  const storageProblem = (row: TopicRow) => archives.conflictOf(row) ?? copiesProblem(row, config, cluster?.replicas)
-  const common = { ports, meta, engine, nodes, audit, protocols, storageProblem, cluster: cluster?.clusterDeps }
+  const common = { ports, meta, engine, nodes, audit, protocols, facts, cluster }
   const destinations: Destinations = async (name, listener) => (await openTenant(name)).stack.broker.destinationOf(listener)
   const stack = composeStack(config, {
     ...common,
     alarms,
+    archives,
     auditFeed: audit.feed,
     tenancy: { kind: 'default', tenants, destinations },
   })
@@ -86,11 +86,6 @@ const locatorsOf = ({ protocols, shared }: Broker, engine: EngineService): Other
   locateTopic: (filter) => engine.locate(filter, shared.messaging.router.policyOf(filter)),
   byProtocol: new Map(protocols.flatMap(({ name, locate }) => (locate === undefined ? [] : [[name, locate] as const]))),
 })
-
-/** Why run-time settings cannot have their `copies`. The cluster's default replica count replaces this node's. */
-function copiesProblem(row: TopicRow, { engine }: Config, replicas?: ReplicaCounts): string | undefined {
-  return hasTooFewCopies(row, replicas?.defaultCount ?? engine.defaultReplicas) ? `copies = 1: expected ${COPIES_EXPECTED}` : undefined
-}
 
 /** Adds the Raft groups and the broker's counters to the admin server's view of the node. */
 export const viewOf = (view: NodeView, host: RaftHost, { connections, traffic }: MessagingComponents): AdminView => ({

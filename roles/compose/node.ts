@@ -24,6 +24,7 @@ import { type ClusterLinks, composeMember } from './member.ts'
 import { composeMessaging, PROTOCOLS, viewOf } from './messaging.ts'
 import { composeMeta } from './meta.ts'
 import { standalonePlacement } from './replicas.ts'
+import { configFacts } from './settings.ts'
 import { composeSplits } from './splits.ts'
 import { composeStorage } from './storage.ts'
 
@@ -103,13 +104,22 @@ function composeStandalone(
   const nodes = new AllNodes(config.nodeId, ports.clock)
   const tenants = new TenantTable(clock, meta.tables)
   const audit = composeAudit(ports, config, view, meta, tenants)
-  const messaging = composeMessaging(ports, config, engine, { meta, tenants, archives, nodes, alarms, audit, protocols })
+  const messaging = composeMessaging(ports, config, engine, {
+    meta,
+    tenants,
+    archives,
+    nodes,
+    alarms,
+    audit,
+    protocols,
+    facts: configFacts(view),
+  })
   const adminView = { ...viewOf(view, host, messaging), ...standalonePlacement(clock, config, host, engine, nodes), audit, tenants }
   const splits = composeSplits(ports, meta, engine, nodes, tenants)
   const backups = composeBackups(ports, config, host, meta, engine, archives, nodes, splits)
   const watched = { ...adminView, components: [time, ...messaging.components, ...backups.components] }
   const health = composeHealth(ports, config, alarms, nodes, watched, host)
-  const routes = [...messaging.routes, ...meta.routes(), ...splitRoutes(splits), ...backups.routes, ...health.routes]
+  const routes = [...messaging.routes, ...splitRoutes(splits), ...backups.routes, ...health.routes]
   const { server, access, management } = composeAdmin(ports, config, adminView, nodes, meta.tables, routes, messaging)
   return [
     ...server,

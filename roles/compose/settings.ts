@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Composes the agreement on the settings that delete data.
-import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
-import type { ReplicaCounts } from '#engine'
+import type { ConfigFacts } from '#messaging'
 import type { NodeProfiles } from '#meta'
 import { ClusterSettings } from '#server'
 import type { NodeView } from '../wiring/admin.ts'
@@ -28,13 +27,8 @@ export const composeSettings = (
     },
   })
 
-/** Starts before the topic settings, which make the broker place its topics again. */
-export const defaultReplicas = (replicas: ReplicaCounts): Component => ({
-  name: 'replica counts',
-  start: async () => {},
-  stop: async () => {},
-  reload: ({ engine }) => {
-    replicas.defaultCount = engine.defaultReplicas
-    replicas.defaultCopies = engine.defaultCopies
-  },
+/** A standalone node agrees with itself. */
+export const configFacts = ({ process }: NodeView, isAgreed: ConfigFacts['isAgreed'] = () => true): ConfigFacts => ({
+  isSet: (path) => (process?.sourceOf(path) ?? 'default') !== 'default',
+  isAgreed,
 })

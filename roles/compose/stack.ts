@@ -3,7 +3,6 @@
 
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
-import type { TopicRow } from '#base/config/topic-table'
 import { Broker, type BrokerDeps, type ProtocolFactory, registryRoutes } from '#broker'
 import type { AuditFeed } from '#contract/client/audit'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
@@ -13,18 +12,21 @@ import type { RegistryRoute } from '#contract/http/registry-route'
 import type { ApiRoute } from '#contract/http/route'
 import { decodeMessageProperties } from '#contract/record/message-properties'
 import { clusterTopicDirectory, type MessagingEngine, topicRoutes } from '#engine'
-import { TopicSettings } from '#messaging'
+import type { ConfigFacts } from '#messaging'
 import type { TenantMeta } from '#meta'
 import { Searches } from '#search'
+import type { NodeArchives } from './archives.ts'
 import { composeConnectors } from './connectors.ts'
+import { composeTopics } from './topics.ts'
 
 export interface StackDeps extends Omit<BrokerDeps, 'meta' | 'engine' | 'topics' | 'searches'> {
   readonly meta: TenantMeta
   readonly engine: MessagingEngine
   readonly protocols: readonly ProtocolFactory[]
   readonly auditFeed: AuditFeed
-  /** Says why the storage cannot apply run-time topic settings. */
-  readonly storageProblem: (row: TopicRow) => string | undefined
+  /** Only `default` has archives. */
+  readonly archives?: NodeArchives
+  readonly facts: ConfigFacts
 }
 
 export interface Stack {
@@ -39,7 +41,7 @@ export interface Stack {
   readonly transactionBarrier: TransactionBarrier | undefined
 }
 
-export function composeStack(config: Config, { protocols, auditFeed, storageProblem, ...deps }: StackDeps): Stack {
+export function composeStack(config: Config, { protocols, auditFeed, archives, facts, ...deps }: StackDeps): Stack {
   const { ports, meta, engine, nodes, cluster } = deps
   const otherEngines = (): readonly number[] => (cluster?.roster.members('engine') ?? []).filter((node) => node !== config.nodeId)
   const stored = clusterTopicDirectory(nodes, engine, otherEngines)
@@ -52,20 +54,15 @@ export function composeStack(config: Config, { protocols, auditFeed, storageProb
     )
   const searches: Searches = new Searches(ports, engine, { properties: decodeMessageProperties, schemas: () => broker.catalog, quota })
   const broker = new Broker({ ...deps, topics: stored, searches }, config, protocols)
-  const topics = new TopicSettings(meta.topicSettings, ports.logger, config.topic, [
-    // The engine comes first, because the broker then places its topics again.
-    (topics) => engine.setTopics(topics),
-    (topics) => broker.setTopics(topics),
-  ])
-  meta.topicSettings.validateWith((row, earlier) => broker.validateTopic(row, earlier) ?? storageProblem(row))
   const services = { meta, engine, broker, nodes, searches, audit: auditFeed }
   const { connectors, sites, routes } = composeConnectors(ports, config, services, cluster)
+  const topics = composeTopics(config, { ports, meta, engine, broker, archives, facts }, [])
   const holds = retentionHolds(engine, [broker, connectors, sites])
   return {
     broker,
-    settings: [topics, connectors.definitions, sites.definitions],
-    components: [...broker.components, holds, connectors, sites, searches],
-    routes: [...broker.routes, ...topicRoutes(stored), ...routes],
+    settings: [topics.settings, connectors.definitions, sites.definitions],
+    components: [...broker.components, holds, connectors, sites, searches, topics.changes],
+    routes: [...broker.routes, ...topicRoutes(stored), ...topics.routes, ...routes],
     transactionBarrier: broker.protocols.find((protocol) => protocol.transactionBarrier)?.transactionBarrier,
     management: broker.protocols.find((protocol) => protocol.management)?.management,
     ingest: connectors.ingest,

@@ -20,7 +20,7 @@ import { tenantPorts } from '../wiring/tenant-ports.ts'
 import { composeStack, type Stack, type StackDeps } from './stack.ts'
 
 /** What the node shares with its tenants. */
-export interface TenantHost extends Pick<StackDeps, 'protocols' | 'storageProblem' | 'audit'> {
+export interface TenantHost extends Pick<StackDeps, 'protocols' | 'facts' | 'audit'> {
   readonly ports: Ports
   readonly meta: MetaService
   readonly engine: EngineService
@@ -40,7 +40,7 @@ export interface RunningTenant extends TenantInstance, TenantRoutes {
 
 export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Config): RunningTenant {
   const { id, name } = tenant
-  const { protocols, storageProblem } = host
+  const { protocols, facts } = host
   const config = tenantConfig(nodeConfig, name)
   const onStopped = new Set<() => void>()
   let isClosed = false
@@ -53,9 +53,9 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
   const quota = host.quotas.open(id)
   const tenancy = { kind: 'tenant', tenant: () => host.tenants.numbered(id) ?? tenant, node: host.node, quota } as const
   const own = { ports, meta, engine, nodes, alarms, cluster, tenancy, audit: auditOf(host.audit, name) }
-  const stack = composeStack(config, { ...own, protocols, storageProblem, auditFeed: NO_AUDIT_FEED })
+  const stack = composeStack(config, { ...own, protocols, facts, auditFeed: NO_AUDIT_FEED })
   const components = [...stack.settings, ...stack.components]
-  const routes = withNodeSelector([...stack.routes, ...meta.routes()], nodes, ports.clock)
+  const routes = withNodeSelector(stack.routes, nodes, ports.clock)
   const lifecycle = new Node(host.ports.clock, ports.logger)
   let stopping: Promise<void> | undefined
   const stop = async (): Promise<void> => {

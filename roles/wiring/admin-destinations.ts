@@ -8,6 +8,7 @@ const BROKER_RESOURCES: ReadonlySet<string> = new Set([
   'amqp',
   'anonymous-access',
   'bans',
+  'changes',
   'clients',
   'connections',
   'connector-preview',

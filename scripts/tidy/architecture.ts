@@ -105,8 +105,7 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
   ],
   meta: [
     { part: 'index.ts', mayImport: ['*'] },
-    { part: 'service/', mayImport: ['admin/', 'controller/', 'machine/state-machine.ts', ''] },
-    { part: 'admin/', mayImport: [] },
+    { part: 'service/', mayImport: ['controller/', 'machine/state-machine.ts', ''] },
     { part: 'controller/', mayImport: ['machine/state-machine.ts', ''] },
     { part: 'machine/', mayImport: ['machine/state-machine.ts', ''] },
     { part: 'machine/state-machine.ts', mayImport: [''] },
@@ -152,6 +151,7 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
     { part: 'producer/', mayImport: ['directory/'] },
     { part: 'delivery/', mayImport: [] },
     { part: 'directory/', mayImport: [] },
+    { part: 'settings/', mayImport: [] },
     { part: 'nodes/', mayImport: ['directory/'] },
   ],
   connector: [

@@ -31,6 +31,7 @@ export const ALARM_KINDS = Object.freeze({
   clock: { severity: 'warning', raiseMs: 0, clearMs: 0 },
   clock_jump: { severity: 'warning', raiseMs: 0, clearMs: 0 },
   settings: { severity: 'warning', raiseMs: 5_000, clearMs: 0 },
+  held_change: { severity: 'warning', raiseMs: 0, clearMs: 0 },
   connector: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
   connector_lag: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },
   site_link: { severity: 'warning', raiseMs: 15_000, clearMs: 3_000 },

@@ -37,3 +37,15 @@ export function overlaps(a: FilterLevels, b: FilterLevels): boolean {
     } else if (level !== other) return false
   }
 }
+
+/** The filter of the topics that match both, which must overlap. */
+export function intersection(a: FilterLevels, b: FilterLevels): FilterLevels {
+  const levels: string[] = []
+  for (let at = 0; ; at++) {
+    const level = a[at]
+    const other = b[at]
+    if (level === undefined || other === undefined) return levels
+    if (level === '#' || other === '#') return [...levels, ...(level === '#' ? b : a).slice(at)]
+    levels.push(level === '+' ? other : level)
+  }
+}

@@ -12,6 +12,8 @@ import type { TopicRow } from '#base/config/topic-table'
 import type { ReaderSource } from '#contract/client/message-readers'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { ApiRoute } from '#contract/http/route'
+import type { TopicPolicy } from '#contract/topic/topic-policy'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { DeferredReads, DeferredReleases, Delivery, SEQUENCE_SERVICE, SequenceTransfer, sequenceTransferService } from '#messaging'
 import type { SchemaCatalog } from '#schema'
 import { type BrokerDeps, composeShared, type SchemaServices, type SessionCounts, type SharedServices } from './compose.ts'
@@ -180,7 +182,7 @@ export class Broker implements Component {
   }
 
   /** Applies topic settings to everything that is published from now on. */
-  setTopics(topics: readonly TopicRow[]): void {
+  setTopics(topics: TopicResolver): void {
     this.guards.setTopics(topics)
     this.shared.messaging.router.setTopics(topics)
     for (const protocol of this.protocols) protocol.setTopics?.(topics)
@@ -188,12 +190,12 @@ export class Broker implements Component {
   }
 
   /** Returns an error message if the topic settings refer to an unknown schema, or do not suit a protocol's topic. */
-  validateTopic(table: TopicRow, earlier: readonly TopicRow[]): string | undefined {
+  validateTopic(table: TopicRow, policy: TopicPolicy): string | undefined {
     const { schema } = table
     if (table.archive !== undefined && this.#deps.tenancy.kind === 'tenant')
       return 'archives and external storage are not available to tenants'
     if (schema !== undefined && !this.schemas.subjects.has(schema)) return `there is no schema '${schema}'`
-    return this.protocols.map((protocol) => protocol.validateTopic?.(table, earlier)).find((problem) => problem !== undefined)
+    return this.protocols.map((protocol) => protocol.validateTopic?.(table, policy)).find((problem) => problem !== undefined)
   }
 
   /** Reports the records that shared subscriptions and the consumers of each protocol still need. */

@@ -15,6 +15,8 @@ import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { ManagementApi } from '#contract/http/management'
 import type { ApiRoute } from '#contract/http/route'
+import type { PartitionedTopic, TopicPolicy } from '#contract/topic/topic-policy'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { BrokerDeps, SessionCounts, SharedServices } from './compose.ts'
 import type { ClientInspector } from './connection/client-inspector.ts'
 import type { ClientConnection } from './connection/connection-registry.ts'
@@ -80,9 +82,11 @@ export interface Protocol {
   /** Pauses the protocol's transactions, which span logs, for a backup. */
   readonly transactionBarrier?: TransactionBarrier
   /** Called with the topic settings at startup and after every change. */
-  setTopics?(topics: readonly TopicRow[]): void
-  /** Says why run-time topic settings cannot apply to one of the protocol's topics. `earlier` take precedence over them. */
-  validateTopic?(table: TopicRow, earlier: readonly TopicRow[]): string | undefined
+  setTopics?(topics: TopicResolver): void
+  /** Says why run-time topic settings cannot apply to one of the protocol's topics. `policy` includes them. */
+  validateTopic?(table: TopicRow, policy: TopicPolicy): string | undefined
+  /** The protocol's topics that have partitions and retention settings of their own. */
+  partitionedTopics?(): readonly PartitionedTopic[]
   /** Reports the records that consumers still need, so that retention keeps them. */
   reportRetentionHolds?(sink: RetentionHoldSink): Promise<void>
 }

@@ -8,6 +8,7 @@ import type { Ports } from '#base/port/ports'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { QuotaGuard } from '#contract/client/quota-guard'
 import type { ShareClient } from '#contract/client/share-client'
+import { TopicResolver } from '#contract/topic/topic-resolver'
 import { CursorSaver } from './consumer/cursor-saver.ts'
 import { RetryingReads } from './consumer/retrying-reads.ts'
 import { DelayedMessages, type DelayedPermission } from './delayed/delayed.ts'
@@ -79,10 +80,7 @@ export function composeMessaging(
 ): Messaging {
   const { clock, random } = ports
   const { logger, metrics, events, settings, sequences, mayPublishDelayed, guardOf } = host
-  const { defaultStorage, defaultModel } = config.engine
-  const { enable, storeQos0 } = config.mqttOfflineMessage
-  const cluster = { storage: defaultStorage, model: defaultModel, offline: enable, storeQos0 }
-  const router = new ShardRouter(store, cluster, config.topic, guardOf)
+  const router = new ShardRouter(store, TopicResolver.ofConfig(config), guardOf)
   const retainedQuota = new RetainedQuota(
     meta,
     settings,

@@ -401,7 +401,7 @@ export const SCHEMA = section('', {
     }),
   }),
   topic: tables(
-    'Per-topic settings. Only the first table whose filter matches applies; omitted keys use the global settings.',
+    'Per-topic settings. The first table whose filter matches applies. Omitted keys use the global settings, unless the table inherits them.',
     {
       filter: text({
         example: 'sensors/+/raw',
@@ -409,6 +409,12 @@ export const SCHEMA = section('', {
         expected: 'a topic filter: "+" and "#" alone in their level, "#" in the last',
         text: 'Topics that these settings apply to.',
       }),
+      inherit: optional(
+        boolean({
+          example: false,
+          text: 'Take omitted keys from the next matching table. storage, archive and keep_local are inherited together, as are replicas and copies.',
+        }),
+      ),
       storage: optional(
         choice({
           example: 'memory',

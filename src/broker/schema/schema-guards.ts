@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates messages on topics that have a schema, and reports violations.
+import type { TopicRow } from '#base/config/topic-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Counter, Metrics } from '#base/port/metrics'
 import { encodeMessageProperties } from '#contract/record/message-properties'
-import { DEAD_LETTER, type MessageAuthor, type OnInvalid, type PayloadGuard, type Shard, type TopicPolicy } from '#messaging'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
+import { DEAD_LETTER, type MessageAuthor, type OnInvalid, type PayloadGuard, type Shard } from '#messaging'
 import type { PayloadErrorReason } from '#schema'
 import type { RefusalLog } from '../metric/refusal-log.ts'
 import type { SchemaRegistry } from './schema-registry.ts'
@@ -23,7 +25,7 @@ export class SchemaGuards {
   readonly #services: GuardServices
   readonly #counters: Readonly<Record<PayloadErrorReason, Counter>>
   readonly #guards = new Map<string, PayloadGuard>()
-  #topics: readonly TopicPolicy[] = []
+  #topics: readonly TopicRow[] = []
 
   constructor(registry: SchemaRegistry, services: GuardServices) {
     this.#registry = registry
@@ -35,10 +37,11 @@ export class SchemaGuards {
     this.#counters = { malformed: counter('malformed'), mismatch: counter('mismatch'), limit: counter('limit') }
   }
 
-  setTopics(topics: readonly TopicPolicy[]): void {
-    this.#topics = topics.filter(({ schema }) => schema !== undefined)
+  setTopics(topics: TopicResolver): void {
+    const rows = topics.rows.filter(({ schema }) => schema !== undefined)
+    this.#topics = rows.map((row) => ({ ...row, onInvalid: topics.resolve(row.filter).own('onInvalid') ?? 'reject' }))
     this.#guards.clear()
-    this.#registry.setInUse(topics.flatMap(({ schema }) => schema ?? []))
+    this.#registry.setInUse(rows.flatMap(({ schema }) => schema ?? []))
   }
 
   get isInUse(): boolean {
@@ -46,7 +49,7 @@ export class SchemaGuards {
   }
 
   /** The settings of the topics that use a schema. */
-  usersOf(schema: string): readonly TopicPolicy[] {
+  usersOf(schema: string): readonly TopicRow[] {
     return this.#topics.filter((topic) => topic.schema === schema)
   }
 

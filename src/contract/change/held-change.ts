@@ -21,6 +21,10 @@ export type UndoOutcome = { readonly kind: 'restored' } | { readonly kind: 'edit
 export interface ChangeHolder {
   /** From this node's cache. */
   heldChanges(): readonly HeldChange[]
+  /** Resolves when `heldChanges` has every change made before the call. */
+  catchUp?(): Promise<void>
+  /** What `undoChange` would do in turn. Throws its conflict. */
+  effectsOfUndo?(id: string): readonly Effect[]
   /** Ends the hold now. False if this holder has no such change. */
   confirmChange(id: string): Promise<boolean>
   /** Undefined if this holder has no such change. Rejects with conflict if a later change stands in the way. */

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // One tenant's view of the metadata, which is all that its instance of the messaging stack can see.
-import type { ApiRoute } from '../http/route.ts'
 import type { TenantId } from '../record/tenant.ts'
 import type { ClusterTables } from './cluster/cluster-table.ts'
 import type { KvClient, KvShards } from './kv-client.ts'
@@ -32,8 +31,6 @@ export interface TenantMeta extends MetaClient {
   readonly supportsFormat10: boolean
   /** Whether 0.2.0 or an earlier release created the installation. Equal on all nodes, and unchanged by finalizing or a restore. */
   readonly isUpgraded: boolean
-  /** The admin routes for the tenant's topic settings. */
-  routes(): readonly ApiRoute[]
   /** Valid once `duties.start` has resolved, and lags as DutyClient does. */
   usage(): TenantUsage
   /** Resolves when the sessions and subscriptions of `usage` include all that was committed before the call. */

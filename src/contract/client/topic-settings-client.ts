@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // Topic settings stored in the cluster and editable at run time. They take precedence over [[topic]] tables in the file.
-import type { TopicRow } from '#base/config/topic-table'
 
 /** A [[topic]] table in file syntax: `{ filter: 'a/#', storage: 'segment', max_age: '1h' }`. */
 export interface TopicTable {
@@ -11,26 +10,28 @@ export interface TopicTable {
 export interface TopicEntry {
   /** 1 to 128 letters, digits, '.', '_' or '-'. */
   readonly name: string
-  /** Integer priority. Only the first matching entry applies: lowest order first, then by name. */
+  /** Integer priority. Entries are matched lowest order first, then by name. */
   readonly order: number
   readonly table: TopicTable
 }
 
 export const TOPIC_ENTRIES_MAX = 1000
 
-/** Returns an error, if any. `earlier` are the entries that take precedence over the table. */
-export type TopicValidator = (table: TopicRow, earlier: readonly TopicRow[]) => string | undefined
+export const inMatchOrder = (a: Omit<TopicEntry, 'table'>, b: Omit<TopicEntry, 'table'>): number =>
+  a.order - b.order || (a.name < b.name ? -1 : 1)
+
+/** The entries with that of `name` replaced, or removed if `entry` is undefined. */
+export const withEntry = (entries: readonly TopicEntry[], name: string, entry: TopicEntry | undefined): readonly TopicEntry[] =>
+  [...entries.filter((other) => other.name !== name), ...(entry === undefined ? [] : [entry])].sort(inMatchOrder)
 
 export interface TopicSettingsClient {
-  /** Makes `set` reject any table for which `validate` returns an error. */
-  validateWith(validate: TopicValidator): void
+  /** Throws configInvalid listing all errors, or quotaExceeded, unless `entry` can be stored beside the others of `entries`. */
+  check(entry: TopicEntry, entries: readonly TopicEntry[]): void
   /**
-   * Adds or replaces an entry. Resolves once applied locally. Rejects with configInvalid listing all errors, with quotaExceeded, or
-   * like MetaClient.
+   * Stores a checked entry, or removes it if undefined. Resolves once applied locally, or with false if the stored entry is no longer
+   * `previous`. Rejects like MetaClient.
    */
-  set(entry: TopicEntry): Promise<void>
-  /** False if the name does not exist. */
-  remove(name: string): Promise<boolean>
+  replace(name: string, previous: TopicEntry | undefined, entry: TopicEntry | undefined): Promise<boolean>
   /** In match order. */
   list(): Promise<readonly TopicEntry[]>
   /** Reports all entries in match order, now and after every change. Resolves after the first report. */

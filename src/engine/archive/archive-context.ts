@@ -43,7 +43,7 @@ export function isExternal({ logs, plan }: Pick<ArchiveContext, 'logs' | 'plan'>
   const { tenant, archive, topic } = logs.describe(log) ?? {}
   if (tenant !== undefined) return false
   if (archive !== undefined || (logs.get(log)?.machine.tables.intake.end ?? 0) > 0) return true
-  return topic !== undefined && plan().tableOf(topic)?.storage === 'external'
+  return topic !== undefined && plan().topics.resolve(topic).externalArchive !== undefined
 }
 
 /**
@@ -53,6 +53,6 @@ export function isExternal({ logs, plan }: Pick<ArchiveContext, 'logs' | 'plan'>
 export function externalRetentionOf(context: ArchiveContext, log: LogId): PartitionRetentionPolicy | undefined {
   const policy = context.policyOf(log)
   if (policy === undefined || !isExternal(context, log)) return undefined
-  const table = context.plan().tableOf(context.logs.describe(log)?.topic ?? '')
-  return table?.archive === undefined || table.storage === 'external' ? policy : undefined
+  const settings = context.plan().topics.resolve(context.logs.describe(log)?.topic ?? '')
+  return settings.own('archive') === settings.externalArchive ? policy : undefined
 }

@@ -1,54 +1,44 @@
 // SPDX-License-Identifier: Apache-2.0
-// Derives from the topic settings which topics go to which archive, and their local and archive retention.
+// The resolver's answers in the form that archiving needs: the selection of each archive, and the ages at which to make a pass.
 
-import { FilterList } from '#base/collection/filter-list'
-import { covers, filterLevels, overlaps } from '#base/filter-relation'
-import type { Archives } from '#contract/client/pack-store'
+import { filterLevels, overlaps } from '#base/filter-relation'
 import { externalArchiveOf } from '#contract/client/stripe-set'
+import type { ArchiveRule, TopicResolver } from '#contract/topic/topic-resolver'
 import { Selection, type SelectionRule } from '../log/archived/selection.ts'
 import { FilterSet } from '../log/read/filter-set.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
-/** Overlap checks are skipped above this number of table pairs. */
+/** Overlap checks are skipped above this number of rule pairs. */
 const PAIRS_MAX = 100_000
 const NO_SELECTIONS: ReadonlyMap<string, Selection> = new Map()
 
-/** Archive settings of a `[[topic]]` table. Durations are in milliseconds. */
-export interface TopicArchiving {
-  readonly filter: string
-  readonly storage?: string | undefined
-  readonly archive?: string | undefined
-  readonly keepLocal?: number | undefined
-  readonly maxAge?: number | undefined
-}
-
 export class ArchivePlan {
+  readonly topics: TopicResolver
   /** The distinct ages at which local copies are removed, by `keep_local` or by expiry. */
   readonly localAgesMs: readonly number[]
   /** No archived record expires before this age. */
   readonly shortestAgeMs: number
-  readonly #archives: Archives
-  readonly #tables: FilterList<TopicArchiving>
   readonly #stripeSelections: ReadonlyMap<string, Selection>
   /** By archive. */
   readonly #shortestLocalAgesMs = new Map<string, number>()
 
-  /** Only the first table that matches a topic applies. */
-  constructor(tables: readonly TopicArchiving[], archives: Archives) {
-    this.#archives = archives
-    this.#tables = new FilterList(tables)
-    const agesMs = new Set<number>()
-    let shortestAgeMs = NEVER
-    for (const table of tables) {
-      shortestAgeMs = Math.min(shortestAgeMs, this.#maxAgeOf(table))
-      if (table.archive === undefined) continue
-      const ageMs = this.#localAgeOf(table)
-      for (const removalAgeMs of [ageMs, this.#maxAgeOf(table)]) if (removalAgeMs < NEVER) agesMs.add(removalAgeMs)
-      this.#shortestLocalAgesMs.set(table.archive, Math.min(ageMs, this.shortestLocalAgeMs(table.archive)))
+  constructor(topics: TopicResolver) {
+    this.topics = topics
+    const rules = topics.archiveRules()
+    const filters = rules.flatMap(({ filter, archive }) => (archive === undefined ? [] : filter))
+    const regions = topics.regionsWithin(filters)
+    const agesMs = new Set(regions === undefined ? [...topics.archivedAges(), ...topics.valuesOf('keepLocal')] : [])
+    for (const region of regions ?? filters) {
+      const archive = topics.resolve(region).own('archive')
+      if (archive === undefined) continue
+      const ageMs = this.#localAgeMs(region)
+      agesMs.add(ageMs).add(this.maxAgeMs(region))
+      this.#shortestLocalAgesMs.set(archive, Math.min(ageMs, this.shortestLocalAgeMs(archive)))
     }
-    this.localAgesMs = [...agesMs]
-    this.shortestAgeMs = shortestAgeMs
-    this.#stripeSelections = new Map([...this.#shortestLocalAgesMs.keys()].map((archive) => [archive, selectionOf(tables, archive)]))
+    this.localAgesMs = [...agesMs].filter(Number.isFinite)
+    this.shortestAgeMs = topics.archivedAges().reduce((shortest, ageMs) => Math.min(shortest, ageMs), NEVER)
+    const archives = new Set(rules.flatMap(({ archive }) => archive ?? []))
+    this.#stripeSelections = new Map(Array.from(archives, (archive) => [archive, selectionOf(rules, archive)]))
   }
 
   /** No topic has an archive. */
@@ -59,26 +49,20 @@ export class ArchivePlan {
   /** Selections by archive. Pass `topic` for a dedicated log. */
   selections(topic: string | undefined): ReadonlyMap<string, Selection> {
     if (topic === undefined) return this.#stripeSelections
-    const archive = this.#tables.first(topic)?.archive
+    const archive = this.topics.archiveOf(topic)
     return archive === undefined ? NO_SELECTIONS : new Map([[archive, new Selection([{ filter: topic, isTaken: true }])]])
-  }
-
-  /** The first table that matches a topic. */
-  tableOf(topic: string): TopicArchiving | undefined {
-    return this.#tables.first(topic)
   }
 
   /** The filters of the topics whose payloads go to an archive. */
   externalFilters(archive: string): readonly string[] {
-    return this.#tables.items.filter((table) => externalArchiveOf(table) === archive).map(({ filter }) => filter)
+    return this.topics.rows.filter((row) => externalArchiveOf(row) === archive).map(({ filter }) => filter)
   }
 
   /** Which local records of a topic are removed at `ageMs`, one of `localAgesMs`. */
   removedAt(topic: string, ageMs: number): 'all' | 'archived' | 'none' {
-    const table = this.#tables.first(topic)
-    if (table?.archive === undefined) return 'none'
-    if (this.#maxAgeOf(table) === ageMs) return 'all'
-    return this.#localAgeOf(table) === ageMs ? 'archived' : 'none'
+    if (this.topics.resolve(topic).own('archive') === undefined) return 'none'
+    if (this.maxAgeMs(topic) === ageMs) return 'all'
+    return this.#localAgeMs(topic) === ageMs ? 'archived' : 'none'
   }
 
   shortestLocalAgeMs(archive: string): number {
@@ -86,44 +70,24 @@ export class ArchivePlan {
   }
 
   maxAgeMs(topic: string): number {
-    const table = this.#tables.first(topic)
-    return table === undefined ? NEVER : this.#maxAgeOf(table)
+    return this.topics.archivedAge(topic).value
   }
 
   /** The age at which every topic of a selection has expired. Topics without settings use the archive's limit. */
   longestAgeMs(selection: Selection, archive: string): number {
-    const { filters } = selection
-    const archiveAgeMs = this.#archives.get(archive)?.maxAgeMs ?? NEVER
-    if (filters.length === 0) return archiveAgeMs
-    const { items } = this.#tables
-    const ageOf = (table: TopicArchiving): number => table.maxAge ?? (table.archive === undefined ? archiveAgeMs : this.#maxAgeOf(table))
-    if (filters.length * items.length > PAIRS_MAX) {
-      const known = new Set(items.map(({ filter }) => filter))
-      return items.reduce((ms, table) => Math.max(ms, ageOf(table)), filters.every((filter) => known.has(filter)) ? 0 : archiveAgeMs)
-    }
-    let longestMs = 0
-    for (const included of filters.map(filterLevels)) {
-      const last = items.findIndex(({ filter }) => covers(filterLevels(filter), included))
-      if (last < 0) longestMs = Math.max(longestMs, archiveAgeMs)
-      for (const table of last < 0 ? items : items.slice(0, last + 1))
-        if (overlaps(filterLevels(table.filter), included) && selection.mayMatch(new FilterSet([table.filter])))
-          longestMs = Math.max(longestMs, ageOf(table))
-    }
-    return longestMs
+    const regions = this.topics.regionsWithin(selection.filters)?.filter((region) => selection.mayMatch(new FilterSet([region])))
+    if (regions === undefined || regions.length === 0) return this.topics.archivedAgeBound(selection.filters, archive)
+    return regions.reduce((longest, region) => Math.max(longest, this.topics.archivedAge(region, archive).value), 0)
   }
 
-  #maxAgeOf({ archive, maxAge }: TopicArchiving): number {
-    return maxAge ?? (archive === undefined ? undefined : this.#archives.get(archive)?.maxAgeMs) ?? NEVER
-  }
-
-  #localAgeOf(table: TopicArchiving): number {
-    return Math.min(table.keepLocal ?? NEVER, this.#maxAgeOf(table))
+  #localAgeMs(topic: string): number {
+    return Math.min(this.topics.resolve(topic).own('keepLocal') ?? NEVER, this.maxAgeMs(topic))
   }
 }
 
-/** Includes only the relevant tables, so that changing an unrelated table does not start a new series. */
-function selectionOf(tables: readonly TopicArchiving[], archive: string): Selection {
-  const rules = tables.map((table): SelectionRule => ({ filter: table.filter, isTaken: table.archive === archive }))
+/** Includes only the relevant rules, so that changing an unrelated table does not start a new series. */
+function selectionOf(all: readonly ArchiveRule[], archive: string): Selection {
+  const rules = all.map((rule): SelectionRule => ({ filter: rule.filter, isTaken: rule.archive === archive }))
   const included = rules.flatMap(({ filter, isTaken }, at) => (isTaken ? [{ at, levels: filterLevels(filter) }] : []))
   const lastAt = included.at(-1)?.at ?? -1
   if (included.length * lastAt > PAIRS_MAX) return new Selection(rules.slice(0, lastAt + 1))

@@ -12,6 +12,7 @@ import type { Ports } from '#base/port/ports'
 import type { Random } from '#base/port/random'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Archives } from '#contract/client/pack-store'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { type EpochKv, IntakeEpochs } from '../external/intake-epochs.ts'
 import type { Series } from '../log/archived/series.ts'
 import type { Unpacker } from '../log/read/unpacker.ts'
@@ -21,7 +22,7 @@ import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import { ArchiveAccess } from './archive-access.ts'
 import { type ArchiveContext, type ArchivedLogs, isExternal } from './archive-context.ts'
 import { ArchiveOwner } from './archive-owner.ts'
-import { ArchivePlan, type TopicArchiving } from './archive-plan.ts'
+import { ArchivePlan } from './archive-plan.ts'
 import { type ArchiveReport, type LogTotals, oldestIn, registerArchiveGauges, reportArchives, totalsByLog } from './archive-report.ts'
 import { IntakeLifecycle } from './intake/intake-lifecycle.ts'
 import { PackPayloads, type PayloadSource } from './intake/pack-payloads.ts'
@@ -59,6 +60,8 @@ export interface ArchiveOptions {
 
 export interface ArchivingDeps {
   readonly logs: ArchivedLogs
+  /** The settings until the first `setTopics`. */
+  readonly topics: TopicResolver
   readonly unpacker: Unpacker
   readonly metricsOf: (machine: StripeMachine) => StripeMetrics
   readonly payloads: PayloadSource
@@ -101,7 +104,7 @@ export class Archiving {
     const owner = new ArchiveOwner(options.kv, random, options.clusterName)
     this.#ports = ports
     this.#options = options
-    this.#plan = new ArchivePlan([], archives)
+    this.#plan = new ArchivePlan(deps.topics)
     const isMemoryOnly = (name: string): boolean => isExternal(this.#context, parsePackName(name)?.log ?? 0)
     this.#packs = new PackReader({ clock, logger, metrics, disk: options.cacheDisk }, options.cacheBytes, isMemoryOnly)
     const latestSeries = async (log: LogId, id: number): Promise<Series | undefined> => {
@@ -153,9 +156,9 @@ export class Archiving {
     await Promise.all([this.#packing.drain(), ...this.#jobs.values()])
   }
 
-  /** Takes effect at once: records that these tables select are held until they are archived. */
-  setTopics(tables: readonly TopicArchiving[]): void {
-    this.#plan = new ArchivePlan(tables, this.#options.archives)
+  /** Takes effect at once: records that these settings select are held until they are archived. */
+  setTopics(topics: TopicResolver): void {
+    this.#plan = new ArchivePlan(topics)
     this.#holdAll()
     this.#schedule(0)
   }

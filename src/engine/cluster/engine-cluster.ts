@@ -4,7 +4,6 @@
 
 import { must } from '#base/assert'
 import { sleep } from '#base/async/sleep'
-import type { TopicRow } from '#base/config/topic-table'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isBrokerNode } from '#base/node-kind'
@@ -19,6 +18,7 @@ import type { AppendOutcome, LogDescription, LogId, Position } from '#contract/c
 import type { LogReplicaSet } from '#contract/client/partition-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { TenantId } from '#contract/record/tenant'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import { tenantOf } from '../log/tenant-name.ts'
@@ -69,7 +69,7 @@ export interface EngineClusterOptions {
   /** The configured redundancy of each topic. */
   readonly replicas: {
     readonly defaultCount: number
-    setTopics(topics: readonly TopicRow[], tenant: TenantId): void
+    setTopics(topics: TopicResolver | undefined, tenant: TenantId): void
     ofTopic(topic: string, chosen: number | undefined, tenant: TenantId): Redundancy
     ofLog(log: Omit<LogDescription, 'id' | 'storage' | 'model'>, chosen?: number): Redundancy
   }

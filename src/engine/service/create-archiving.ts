@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Connects archiving to the engine's logs, catalogue and scrubber.
+
 import type { StorageType } from '#contract/client/engine-client'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { type ArchiveOptions, Archiving, type ArchivingPorts } from '../archive/archiving.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { ExternalStores } from '../external/external-stores.ts'
@@ -14,6 +16,7 @@ import type { PartitionRegistry } from './partition/partition-registry.ts'
 
 export interface ArchivingWiring {
   readonly table: LogTable
+  readonly topics: TopicResolver
   readonly meta: EngineMeta
   readonly partitions: PartitionRegistry
   readonly unpacker: Unpacker
@@ -32,6 +35,7 @@ export function createArchiving(
   const { table, meta, partitions, unpacker, payloads, stores, metricsOf } = deps
   return new Archiving({ ...ports, logger: ports.logger.scope('archive') }, options, {
     logs: table,
+    topics: deps.topics,
     unpacker,
     payloads: { resolve: (batches) => payloads.resolve(batches), verify: (archive) => stores.verified(archive) },
     policyOf: (log) => partitions.policyOf(log),

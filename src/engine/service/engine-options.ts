@@ -4,11 +4,11 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { LogDescription } from '#contract/client/engine-client'
 import type { LogCatalogueClient, MetaClient } from '#contract/client/meta-client'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { StateMachine } from '#raft'
 import type { ArchiveOptions } from '../archive/archiving.ts'
 import type { AppendReserve } from '../log/append/append.ts'
 import type { ScrubTargets } from '../log/maintenance/scrubber.ts'
-import type { TopicLimits } from '../log/maintenance/topic-retention.ts'
 import type { RelocateLog } from './maintenance/replica-reconciler.ts'
 import type { DiskSpaceOptions } from './maintenance/space-reclaimer.ts'
 import type { SplitOptions } from './split/stripe-splits.ts'
@@ -30,7 +30,9 @@ export interface EngineOptions {
    * as several single messages.
    */
   readonly lingerMs?: number
-  readonly retention: EngineRetention
+  /** The settings of the default tenant until the first `setTopics`. */
+  readonly topics: TopicResolver
+  readonly retentionIntervalMs: number
   /** False on a node without data, which keeps the newest records in memory. True by default. */
   readonly keepsRecords?: boolean
   /** Scrub rate in bytes per second. The default, 0, disables scrubbing. */
@@ -49,17 +51,6 @@ export interface EngineOptions {
   readonly relocateLog?: RelocateLog
   /** Additional files and key ranges to scrub. */
   readonly scrubbed?: ScrubTargets
-}
-
-export interface EngineRetention {
-  /** 0 for no limit. */
-  readonly maxAgeMs: number
-  /** Applies separately to all rocksdb stripes together, the segment stripes' files, and each dedicated log. 0 for no limit. */
-  readonly maxBytes: number
-  /** Limits of single topics; none by default. */
-  readonly topics?: readonly TopicLimits[]
-  /** Time between two rounds. */
-  readonly intervalMs: number
 }
 
 export type EnginePorts = Pick<Ports, 'kv' | 'clock' | 'logger' | 'metrics' | 'crash' | 'probe'>

@@ -6,7 +6,6 @@ import { type Alarms, summarize } from '#base/alarms'
 import { must } from '#base/assert'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
-import type { TopicRow } from '#base/config/topic-table'
 import { expiryTime, type Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
@@ -39,6 +38,7 @@ import type { ShareConsumer, ShareProgress, ShareSink } from '#contract/client/s
 import { STAMP_BYTES } from '#contract/record/external-record'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { ReplicaMode } from '#raft'
 import { ArchiveOwner } from '../archive/archive-owner.ts'
 import type { Archiving } from '../archive/archiving.ts'
@@ -52,7 +52,6 @@ import { PayloadResolver } from '../external/payload-resolver.ts'
 import type { Proposer } from '../log/append/append.ts'
 import type { ScrubTargets } from '../log/maintenance/scrubber.ts'
 import type { SegmentStore } from '../log/maintenance/segment-retention.ts'
-import type { TopicLimits } from '../log/maintenance/topic-retention.ts'
 import { Unpacker } from '../log/read/unpacker.ts'
 import type { EntryReader } from '../log/store/entry-batches.ts'
 import { Stripe } from '../log/stripe.ts'
@@ -74,7 +73,7 @@ import { awaitRetainedForPeer, LogReader } from './log-reader.ts'
 import { LogTable } from './log-table.ts'
 import { AppendGate } from './maintenance/append-gate.ts'
 import { createSpaceReclaimer } from './maintenance/create-space-reclaimer.ts'
-import { Maintenance, topicLimits } from './maintenance/maintenance.ts'
+import { Maintenance } from './maintenance/maintenance.ts'
 import { ReplicaReconciler } from './maintenance/replica-reconciler.ts'
 import { RetentionPlans } from './maintenance/retention-plans.ts'
 import type { DiskSpaceOptions, SpaceReclaimer } from './maintenance/space-reclaimer.ts'
@@ -177,16 +176,14 @@ export class EngineService implements MessagingEngine, Component {
     this.#table = new LogTable(options.stripes, (id, storage) =>
       cluster && storage !== 'memory' ? undefined : create({ id, storage, model: 'shared' }),
     )
-    const { maxAgeMs, maxBytes, topics = [] } = options.retention
-    this.#retentionIntervalMs = options.retention.intervalMs
-    this.#retention = new RetentionPlans({ maxAgeMs, maxBytes }, metricsOf, segments)
-    this.setTopicLimits(topics)
+    this.#retentionIntervalMs = options.retentionIntervalMs
+    this.#retention = new RetentionPlans(options.topics, metricsOf, segments)
     this.#maintenance = this.#createMaintenance(logger)
     this.#bytes = new StoredBytes(this.#table)
     this.#quotas = this.#createQuotas()
     this.#compactor = new Compactor({ ...ports, logger }, this.#partitionRegistry, this.#maintenance, this.#unpacker)
     const wiring = { table: this.#table, meta, partitions: this.#partitionRegistry, unpacker: this.#unpacker, metricsOf }
-    const archiving = { ...wiring, payloads: this.payloads, stores: this.externalStores }
+    const archiving = { ...wiring, payloads: this.payloads, stores: this.externalStores, topics: options.topics }
     this.archives = options.archives && createArchiving(ports, options.archives, archiving, this.#maintenance, () => this.#cluster)
     this.#diskSpace = options.diskSpace && this.#createSpaceReclaimer(options.diskSpace, logger, segments)
     const searches = new LocalSearches(ports.clock, this.#table, this.#partitionRegistry, this.archives?.searches)
@@ -286,12 +283,15 @@ export class EngineService implements MessagingEngine, Component {
     await Promise.all(this.#serving().map(({ machine }) => machine.persist()))
   }
 
-  /** New retention limits apply from the next round. */
-  reload({ engine, limits }: Config): void {
+  /** Running tenants get their new limits through `setTopics`. */
+  reload(config: Config): void {
+    const { engine, limits } = config
     this.#diskSpace?.setLimits(limits.diskFreeMin, limits.diskQueueMax)
     this.#maintenance.scrubber.setRate(engine.scrubRate)
     this.#retentionIntervalMs = engine.retention.checkInterval
-    this.#retention.setCluster({ maxAgeMs: engine.retention.maxAge, maxBytes: engine.retention.maxBytes })
+    const running = new Set(Array.from(this.#views.all(), ({ tenant }) => tenant))
+    for (const [tenant, topics] of this.#retention.resolvers())
+      if (!running.has(tenant)) this.#setTopics(tenant, topics.withDefaultsOf(config))
     this.#dynamicLogs.setCountMax(engine.independentLogsMax)
   }
 
@@ -328,24 +328,19 @@ export class EngineService implements MessagingEngine, Component {
     if (tenant === undefined || this.#table.descriptionsOf(tenant).length > 0) return
     this.#retention.forget(tenant)
     this.#quotas.forget(tenant)
-    this.#replicaCounts?.setTopics([], tenant)
+    this.#replicaCounts?.setTopics(undefined, tenant)
   }
 
-  setTopics(rows: readonly TopicRow[]): void {
-    this.#default.setTopics(rows)
+  setTopics(topics: TopicResolver): void {
+    this.#default.setTopics(topics)
   }
 
-  /** The retention part of `setTopics`. Applies from the next round. */
-  setTopicLimits(limits: readonly TopicLimits[]): void {
-    this.#retention.setTopics(DEFAULT_TENANT, limits)
-  }
-
-  #setTopics(tenant: TenantId, rows: readonly TopicRow[]): void {
-    this.#retention.setTopics(tenant, topicLimits(rows))
-    this.#replicaCounts?.setTopics(rows, tenant)
+  #setTopics(tenant: TenantId, topics: TopicResolver): void {
+    this.#retention.setTopics(tenant, topics)
+    this.#replicaCounts?.setTopics(topics, tenant)
     if (tenant !== DEFAULT_TENANT) return
-    this.archives?.setTopics(rows)
-    this.externalTopics.setTopics(rows)
+    this.archives?.setTopics(topics)
+    this.externalTopics.setTopics(topics)
   }
 
   unready(): string | undefined {
@@ -634,7 +629,7 @@ export class EngineService implements MessagingEngine, Component {
         removeTopic: queries.define('removeTopic', [isString], (stripe, topic: string) => this.#removeFromReplica(stripe, topic)),
         forgetOrigins: defineForgetOrigins(queries),
         abandonAppends: (isAffected) => this.#abandonAppends(isAffected),
-        setTopics: (tenant, rows) => this.#setTopics(tenant, rows),
+        setTopics: (tenant, topics) => this.#setTopics(tenant, topics),
         onClosed: (tenant) => this.#forgetIfUnused(tenant),
         isStopping: () => this.#stopping,
       },

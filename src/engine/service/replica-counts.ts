@@ -1,41 +1,37 @@
 // SPDX-License-Identifier: Apache-2.0
 // The configured redundancy of each log: its number of voters, and whether a sole voter is also the only copy.
 
-import { FilterList } from '#base/collection/filter-list'
 import { isInternalTopic } from '#base/topic-filter'
 import type { Redundancy } from '#contract/client/cluster/log-catalogue'
 import type { LogDescription } from '#contract/client/engine-client'
-import { copiesFor, STRIPE_REPLICAS } from '#contract/client/stripe-set'
+import { STRIPE_REPLICAS } from '#contract/client/stripe-set'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
-
-/** Only the first entry that matches a topic applies. */
-export interface TopicReplicas {
-  readonly filter: string
-  readonly replicas?: number | undefined
-  readonly copies?: number | undefined
-}
+import type { TopicResolver } from '#contract/topic/topic-resolver'
 
 export class ReplicaCounts {
-  defaultCount: number
-  defaultCopies: number
-  readonly #topics = new Map<TenantId, FilterList<TopicReplicas>>()
+  readonly #topics = new Map<TenantId, TopicResolver>()
+  #ofDefaultTenant: TopicResolver
 
-  constructor(defaultCount: number, topics: readonly TopicReplicas[], defaultCopies = STRIPE_REPLICAS) {
-    this.defaultCount = defaultCount
-    this.defaultCopies = defaultCopies
+  constructor(topics: TopicResolver) {
+    this.#ofDefaultTenant = topics
     this.setTopics(topics)
   }
 
-  setTopics(topics: readonly TopicReplicas[], tenant = DEFAULT_TENANT): void {
-    if (topics.length === 0) this.#topics.delete(tenant)
-    else this.#topics.set(tenant, new FilterList(topics))
+  get defaultCount(): number {
+    return this.#ofDefaultTenant.defaults.replicas
+  }
+
+  /** Undefined forgets the tenant, whose topics then have the defaults. */
+  setTopics(topics: TopicResolver | undefined, tenant = DEFAULT_TENANT): void {
+    if (topics === undefined) this.#topics.delete(tenant)
+    else this.#topics.set(tenant, topics)
+    this.#ofDefaultTenant = this.#topics.get(DEFAULT_TENANT) ?? this.#ofDefaultTenant
   }
 
   /** `chosen` is the replica count that a partition was created with. Internal topics, such as AMQP streams, never have one copy. */
   ofTopic(topic: string, chosen?: number, tenant = DEFAULT_TENANT): Redundancy {
-    const own = this.#topics.get(tenant)?.first(topic)
-    const replicas = chosen ?? own?.replicas ?? this.defaultCount
-    return { replicas, copies: isInternalTopic(topic) ? undefined : copiesFor(replicas, own?.copies ?? this.defaultCopies) }
+    const { replicas, copies } = (this.#topics.get(tenant)?.resolve(topic) ?? this.#ofDefaultTenant.policy.unmatched).redundancy(chosen)
+    return { replicas, copies: isInternalTopic(topic) ? undefined : copies }
   }
 
   /** A dedicated log follows its topic's settings, and a queue log the default replica count. A stripe's redundancy is fixed. */

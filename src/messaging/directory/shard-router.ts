@@ -1,14 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// Chooses the log for a message: durable or in memory, dedicated or shared. Topic settings override the cluster defaults.
+// Chooses the log for a message: durable or in memory, dedicated or shared.
 
 import { FilterList } from '#base/collection/filter-list'
 import { covers, type FilterLevels, filterLevels, overlaps } from '#base/filter-relation'
 import { isInternalTopic } from '#base/topic-filter'
 import type { LogId, StorageModel, StorageType } from '#contract/client/engine-client'
-import { type GuardOf, NO_LOG, type OnInvalid, type PayloadGuard, type Shard } from './shard.ts'
+import type { ResolvedTopic } from '#contract/topic/topic-policy'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
+import { type GuardOf, NO_LOG, type PayloadGuard, type Shard } from './shard.ts'
 import type { ShardStore } from './shard-store.ts'
 
-export interface StoragePolicy {
+/** What publishing needs of a topic's settings. */
+export interface TopicRules {
   /** Where stored messages go. 'memory' stores nothing durably. */
   readonly storage: StorageType
   /** Whether a topic has a dedicated log. Transient messages always use shared logs. */
@@ -17,23 +20,6 @@ export interface StoragePolicy {
   readonly offline: boolean
   /** QoS 0 messages are stored too. */
   readonly storeQos0: boolean
-}
-
-/** Settings of the topics that match a filter; what is undefined is taken from the cluster. */
-export interface TopicPolicy extends Partial<Omit<StoragePolicy, 'storage'>>, Partial<OfflineLimit> {
-  readonly filter: string
-  /** The store keeps the pointers of an 'external' topic in a segment log. */
-  readonly storage?: StorageType | 'external' | undefined
-  /** Default and maximum Message Expiry Interval, in ms. */
-  readonly messageExpiry?: number | undefined
-  readonly maxQos?: number | undefined
-  /** The schema that payloads must conform to. */
-  readonly schema?: string | undefined
-  readonly onInvalid?: OnInvalid | undefined
-}
-
-/** The effective settings of a topic. */
-export interface TopicRules extends StoragePolicy {
   readonly messageExpiryMs: number | undefined
   readonly maxQos: number
   readonly guard: PayloadGuard | undefined
@@ -62,17 +48,16 @@ const QOS_MAX = 2
 
 export class ShardRouter {
   readonly #store: Pick<ShardStore, 'logOf'>
-  readonly #cluster: StoragePolicy
   readonly #guardOf: GuardOf | undefined
   /** Shared by the cached shards of all topics without settings of their own. */
-  readonly #defaultRules: TopicRules
+  #defaultRules: TopicRules
   #shards = new Map<string, Shard>()
   #olderShards = new Map<string, Shard>()
-  #topics = new FilterList<TopicPolicy>([])
+  #topics: TopicResolver
   #limitsOffline = false
-  /** Filters of the topic policies that limit the backlog count. */
+  /** Filters of the rows that limit the backlog count. */
   #countedFilters: readonly FilterLevels[] = []
-  /** The topic policies up to the last one that caps the QoS. */
+  /** The rows up to the last one that caps the QoS. */
   #qosCaps: readonly { readonly levels: FilterLevels; readonly maxQos: number }[] = []
   /** Filters by their owner. */
   readonly #forcedByOwner = new Map<string, readonly string[]>()
@@ -83,12 +68,11 @@ export class ShardRouter {
   #authorFiltersKey = ''
   #version = 0
 
-  /** The first matching topic policy wins. */
-  constructor(store: Pick<ShardStore, 'logOf'>, cluster: StoragePolicy, topics: readonly TopicPolicy[], guardOf?: GuardOf) {
+  constructor(store: Pick<ShardStore, 'logOf'>, topics: TopicResolver, guardOf?: GuardOf) {
     this.#store = store
-    this.#cluster = cluster
     this.#guardOf = guardOf
-    this.#defaultRules = this.#rulesOf(undefined, false, undefined)
+    this.#topics = topics
+    this.#defaultRules = rulesOf(topics.policy.unmatched, false)
     this.setTopics(topics)
   }
 
@@ -98,12 +82,15 @@ export class ShardRouter {
   }
 
   /** Takes effect immediately, also for shards in use. If a topic moves to another log, order holds only within each log. */
-  setTopics(topics: readonly TopicPolicy[]): void {
-    this.#topics = new FilterList(topics)
-    this.#limitsOffline = topics.some(({ maxAge, maxMessages }) => maxAge !== undefined || maxMessages !== undefined)
-    this.#countedFilters = topics.filter(({ maxMessages }) => maxMessages !== undefined).map(({ filter }) => filterLevels(filter))
-    this.#qosCaps = topics
-      .slice(0, topics.findLastIndex(({ maxQos }) => maxQos !== undefined) + 1)
+  setTopics(topics: TopicResolver): void {
+    const { rows, policy } = topics
+    this.#topics = topics
+    this.#defaultRules = rulesOf(policy.unmatched, false)
+    this.#limitsOffline = rows.some(({ maxAge, maxMessages }) => maxAge !== undefined || maxMessages !== undefined)
+    this.#countedFilters = rows.filter(({ maxMessages }) => maxMessages !== undefined).map(({ filter }) => filterLevels(filter))
+    const capping = policy.rowsDeciding('maxQos')
+    this.#qosCaps = capping
+      .slice(0, capping.findLastIndex(({ maxQos }) => maxQos !== undefined) + 1)
       .map(({ filter, maxQos = QOS_MAX }) => ({ levels: filterLevels(filter), maxQos }))
     this.#version++
   }
@@ -165,12 +152,14 @@ export class ShardRouter {
 
   /** Undefined when nothing is set for the topic. */
   offlineLimit(topic: string): OfflineLimit | undefined {
-    const own = this.#topics.first(topic)
-    if (own?.maxAge === undefined && own?.maxMessages === undefined) return undefined
-    return { maxAge: own.maxAge ?? Number.POSITIVE_INFINITY, maxMessages: own.maxMessages ?? Number.POSITIVE_INFINITY }
+    if (!this.#limitsOffline) return undefined
+    const maxAge = this.#topics.deliveryLimit(topic, 'maxAge').value
+    const maxMessages =
+      this.#countedFilters.length === 0 ? Number.POSITIVE_INFINITY : this.#topics.deliveryLimit(topic, 'maxMessages').value
+    return Number.isFinite(maxAge) || Number.isFinite(maxMessages) ? { maxAge, maxMessages } : undefined
   }
 
-  /** The highest cap among the topics that match the filter. It is below 2 only if a single policy covers the whole filter. */
+  /** The highest cap among the topics that match the filter. It is below 2 only if a single row covers the whole filter. */
   maxQosOf(filter: string): number {
     if (this.#qosCaps.length === 0) return QOS_MAX
     const wanted = filterLevels(filter)
@@ -184,38 +173,44 @@ export class ShardRouter {
 
   /** The schema in the topic's settings. */
   schemaOf(topic: string): string | undefined {
-    return this.#topics.first(topic)?.schema
+    return this.#topics.resolve(topic).own('schema')
   }
 
-  policyOf(topic: string): TopicRules {
-    const own = this.#topics.first(topic)
-    const isForced =
+  /** Whether every message of the topic is stored on disk, whatever its settings say. */
+  isForcedDurable(topic: string): boolean {
+    return (
       isInternalTopic(topic) ||
       this.#forcedFilters.first(topic) !== undefined ||
       this.#forcedSelections.some((selector) => selector.matches(topic))
-    const rules = own === undefined && !isForced ? this.#defaultRules : this.#rulesOf(own, isForced, own && this.#guardFor(topic, own))
+    )
+  }
+
+  policyOf(topic: string): TopicRules {
+    const settings = this.#topics.resolve(topic)
+    const isForced = this.isForcedDurable(topic)
+    const rules = settings.rows.length === 0 && !isForced ? this.#defaultRules : this.#ownRules(topic, settings, isForced)
     return this.#authorFilters.first(topic) === undefined ? rules : { ...rules, storesAuthor: true }
   }
 
-  #rulesOf(own: TopicPolicy | undefined, isForced: boolean, guard: PayloadGuard | undefined): TopicRules {
-    const storage = own?.storage ?? this.#cluster.storage
-    return {
-      storage: storage === 'external' || (isForced && storage === 'memory') ? 'segment' : storage,
-      model: own?.model ?? this.#cluster.model,
-      offline: isForced || (own?.offline ?? this.#cluster.offline),
-      storeQos0: isForced || (own?.storeQos0 ?? this.#cluster.storeQos0),
-      messageExpiryMs: own?.messageExpiry,
-      maxQos: own?.maxQos ?? QOS_MAX,
-      guard,
-      storesAuthor: false,
-    }
-  }
-
-  /** System topics, including dead letters, are not validated. */
-  #guardFor(topic: string, { schema, onInvalid = 'reject' }: TopicPolicy): PayloadGuard | undefined {
-    return schema === undefined || topic.startsWith('$') ? undefined : this.#guardOf?.(schema, onInvalid)
+  #ownRules(topic: string, settings: ResolvedTopic, isForced: boolean): TopicRules {
+    const schema = settings.own('schema')
+    // System topics, including dead letters, are not validated.
+    const guard = schema === undefined || topic.startsWith('$') ? undefined : this.#guardOf?.(schema, settings.own('onInvalid') ?? 'reject')
+    const expiryMs = settings.own('messageExpiry') && this.#topics.deliveryLimit(topic, 'messageExpiry').value
+    return rulesOf(settings, isForced, guard, Number.isFinite(expiryMs) ? expiryMs : undefined)
   }
 }
+
+const rulesOf = (settings: ResolvedTopic, isForced: boolean, guard?: PayloadGuard, messageExpiryMs?: number): TopicRules => ({
+  storage: settings.logStorage(isForced),
+  model: settings.value('model'),
+  offline: isForced || settings.value('offline'),
+  storeQos0: isForced || settings.value('storeQos0'),
+  messageExpiryMs,
+  maxQos: settings.own('maxQos') ?? QOS_MAX,
+  guard,
+  storesAuthor: false,
+})
 
 /** Publishers cache their shard, so the shard itself checks the router's version and refreshes its placement on use. */
 class PlacedShard implements Shard {

@@ -6,6 +6,7 @@
 
 import { sleep } from '#base/async/sleep'
 import { formatConfigError } from '#base/config/config-error'
+import { isSame } from '#base/config/reload'
 import { readTopicTable, type TopicRow } from '#base/config/topic-table'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -14,11 +15,11 @@ import type { Logger } from '#base/port/logger'
 import { parseJson } from '#base/text/json'
 import type { KvClient, KvItem, KvRevision, KvSpan, KvWatch } from '#contract/client/kv-client'
 import {
+  inMatchOrder,
   TOPIC_ENTRIES_MAX,
   type TopicEntry,
   type TopicSettingsClient,
   type TopicTable,
-  type TopicValidator,
 } from '#contract/client/topic-settings-client'
 
 type Listener = (entries: readonly TopicEntry[]) => void
@@ -35,7 +36,6 @@ export class TopicSettingsService implements TopicSettingsClient {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #listeners: Listener[] = []
-  readonly #validators: TopicValidator[] = []
   #watch: KvWatch | undefined
   #isWatching = false
   /** Serializes notifications, so that listeners never see an older state after a newer one. */
@@ -53,35 +53,29 @@ export class TopicSettingsService implements TopicSettingsClient {
     this.#watch?.close()
   }
 
-  validateWith(validate: TopicValidator): void {
-    this.#validators.push(validate)
-  }
-
-  async set(entry: TopicEntry): Promise<void> {
-    const { name, order, table } = entry
-    const row = readEntry(entry)
-    const others = (await this.list()).filter((other) => other.name !== name)
-    const earlier = others
-      .filter((other) => inMatchOrder(other, entry) < 0)
-      .map((other) => readTopicTable(other.name, other.table))
-      .flatMap((reading) => (reading.kind === 'read' ? [reading.row] : []))
-    const problem = this.#validators.map((validate) => validate(row, earlier)).find((found) => found !== undefined)
-    if (problem !== undefined) throw refused([`topic settings '${name}': ${problem}`])
-    const { filter } = row
-    const same = others.find((other) => other.table.filter === filter)
+  check(entry: TopicEntry, entries: readonly TopicEntry[]): void {
+    const { name } = entry
+    const { filter } = readEntry(entry)
+    const others = entries.filter((other) => other.name !== name)
+    const same = others.find((other) => other.table.filter === filter && !inherits(inMatchOrder(other, entry) < 0 ? other : entry))
     if (same !== undefined)
       throw refused([`topic settings '${name}': filter = ${filter}: expected a filter that '${same.name}' does not have already`])
     if (others.length >= TOPIC_ENTRIES_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `the limit of ${TOPIC_ENTRIES_MAX} topic settings is reached; remove one first`)
-    await this.#kv.put(keyOf(name), Buffer.from(JSON.stringify({ version: VERSION, order, table })))
-    await this.#notify()
   }
 
-  async remove(name: string): Promise<boolean> {
-    if (!NAME.test(name)) return false
-    const { deleted } = await this.#kv.delete(keyOf(name))
-    if (deleted > 0) await this.#notify()
-    return deleted > 0
+  async replace(name: string, previous: TopicEntry | undefined, entry: TopicEntry | undefined): Promise<boolean> {
+    const key = keyOf(name)
+    const { item } = await this.#kv.get(key)
+    if (!isSame(item && this.#decode(item), previous)) return false
+    const value = entry && Buffer.from(JSON.stringify({ version: VERSION, order: entry.order, table: entry.table }))
+    const { succeeded } = await this.#kv.transaction({
+      compares: [{ kind: 'revision', key, revision: item?.modRevision ?? 0 }],
+      success: [value === undefined ? { kind: 'delete', key } : { kind: 'put', key, value }],
+      failure: [],
+    })
+    if (succeeded) await this.#notify()
+    return succeeded
   }
 
   async list(): Promise<readonly TopicEntry[]> {
@@ -158,7 +152,10 @@ interface StoredEntry {
   readonly table: TopicTable
 }
 
-const inMatchOrder = (a: TopicEntry, b: TopicEntry): number => a.order - b.order || (a.name < b.name ? -1 : 1)
+function inherits({ name, table }: TopicEntry): boolean {
+  const reading = readTopicTable(name, table)
+  return reading.kind === 'read' && reading.row.inherit === true
+}
 
 const keyOf = (name: string): Buffer => Buffer.from(PREFIX + name)
 

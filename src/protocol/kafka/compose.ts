@@ -125,8 +125,9 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
     transactionBarrier: transactions.barrier,
     locate: kafkaLocator(topics),
     reportRetentionHolds: viewHolds(nodes, context.config),
-    setTopics: (rows) => topics.setMqttTopics(rows),
-    validateTopic: (table, earlier) => topics.conflictWith(table, earlier),
+    setTopics: (resolver) => topics.setResolver(resolver),
+    validateTopic: (table, policy) => topics.conflictWith(table, policy),
+    partitionedTopics: () => topics.partitioned(),
   }
 }
 

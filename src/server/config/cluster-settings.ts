@@ -102,6 +102,13 @@ export class ClusterSettings implements Component {
     return !this.#effective.isSuspended && this.followers.areStarted
   }
 
+  /** Whether a configuration that a follower has received holds the agreed topic settings and `engine.retention`. */
+  isAgreed(config: Config): boolean {
+    const differs = ({ key, poll }: KeyState): boolean =>
+      key.path.startsWith('engine.retention.') && String(key.read(config)) !== poll.agreed
+    return this.isSettled && !this.#states.some(differs)
+  }
+
   /** The agreed limits by key, formatted as in the configuration file. */
   agreedLimits(): ReadonlyMap<string, string> {
     return new Map(

@@ -61,8 +61,8 @@ test('topic settings apply immediately, take precedence by their order, and are 
   const first = await startNode(context, directory)
   await publish(first.port, 'own/a')
   assert.equal(await first.independentLogs('segment'), 0)
-  await first.settings.set({ name: 'all', order: 5, table: { filter: 'own/#', storage: 'memory', offline: false } })
-  await first.settings.set({
+  await first.settings.replace('all', undefined, { name: 'all', order: 5, table: { filter: 'own/#', storage: 'memory', offline: false } })
+  await first.settings.replace('own', undefined, {
     name: 'own',
     order: 1,
     table: { filter: 'own/+', storage: 'segment', model: 'independent', max_bytes: '16KiB' },
@@ -74,7 +74,7 @@ test('topic settings apply immediately, take precedence by their order, and are 
   const second = await startNode(context, directory)
   await publish(second.port, 'own/b')
   assert.equal(await second.independentLogs('segment'), 2)
-  assert.equal(await second.settings.remove('own'), true)
+  assert.equal(await second.settings.replace('own', (await second.settings.list())[0], undefined), true)
   await publish(second.port, 'own/c')
   assert.equal(await second.independentLogs('segment'), 2)
   await second.stop()

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Counts the steps that binding changes cost a node's catalog, router and forwarders, while topics are being published.
+
 import { ShardRouter } from '../../../src/messaging/directory/shard-router.ts'
 import { EMPTY_TABLE, stringField } from '../../../src/protocol/amqp/codec/field-table.ts'
 import type { AmqpContext } from '../../../src/protocol/amqp/context.ts'
@@ -9,6 +10,7 @@ import { Catalog } from '../../../src/protocol/amqp/topology/catalog.ts'
 import type { Exchange, Queue } from '../../../src/protocol/amqp/topology/model.ts'
 import { bindingRowOf, type NewBinding, type Row } from '../../../src/protocol/amqp/topology/rows.ts'
 import type { Topology, TopologyHooks } from '../../../src/protocol/amqp/topology/topology.ts'
+import { resolverOf } from '../../unit/contract/topic/resolvers.ts'
 import { HandClock } from '../../unit/hand-clock.ts'
 import { WorkMeter } from '../work-meter.ts'
 
@@ -21,7 +23,7 @@ const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resol
 async function startNode() {
   const entries = new Map<string, Row>()
   const catalog = new Catalog({ entries, revisionOf: () => 1 })
-  const shards = new ShardRouter({ logOf: () => 1 }, { storage: 'segment', model: 'shared', offline: true, storeQos0: false }, [])
+  const shards = new ShardRouter({ logOf: () => 1 }, resolverOf([], { storage: 'segment' }))
   const context = {
     ports: { clock: new HandClock(), metrics: { counter: () => undefined, gauge: () => undefined } },
     engine: { logs: () => [], partitions: { catchUp: async () => {} } },

@@ -134,8 +134,9 @@ export class Workload {
     // Under retention or disk pressure, a topic without an archive loses its records.
     const table = !isUnderPressure(sizes) && random.chance(0.25) ? { filter } : archived
     this.#ledger.hasOtherSettings = true
-    if (random.chance(0.2)) await settingsOf(program).remove(name)
-    else await settingsOf(program).set({ name, order, table })
+    const entry = random.chance(0.2) ? undefined : { name, order, table }
+    const previous = (await settingsOf(program).list()).find((stored) => stored.name === name)
+    await settingsOf(program).replace(name, previous, entry)
     this.#cluster.probe.reached('operator.settings')
   }
 

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Storage quotas and a full disk among several tenants.
+
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { Config } from '#base/config/schema'
 import type { StorageType } from '#contract/client/engine-client'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { EngineService, TenantStorage } from '#engine'
+import { resolverOf } from '../../unit/contract/topic/resolvers.ts'
 import {
   append,
   enqueue,
@@ -128,7 +130,8 @@ for (const layout of Object.keys(LAYOUTS) as Layout[]) {
       engine: { ...config.engine, retention: { ...config.engine.retention, maxAge: 0, maxBytes: 10 * KIB, checkInterval: 1_000 } },
     })
     const cluster = await TenantCluster.start(layout, ['engine.stripes=2'], limited)
-    for (const tenant of [HOG, NEIGHBOUR]) await cluster.as(tenant, cluster.host, (view) => view.setTopics([]))
+    for (const tenant of [HOG, NEIGHBOUR])
+      await cluster.as(tenant, cluster.host, (view) => view.setTopics(resolverOf([], { maxBytes: 10 * KIB })))
     await publish(cluster, NEIGHBOUR, 'segment', range(0, 8))
     await publish(cluster, HOG, 'segment', range(0, 30))
     // A follower removes nothing before the leader's next retained mark.

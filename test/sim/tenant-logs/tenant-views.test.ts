@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Three tenants use identical names, ids and publishers in every kind of log.
+
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { must } from '#base/assert'
@@ -7,6 +8,7 @@ import type { TopicRow } from '#base/config/topic-table'
 import type { QueueId, QueueOwner } from '#contract/client/queue-client'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { MessagingEngine } from '#engine'
+import { resolverOf } from '../../unit/contract/topic/resolvers.ts'
 import { recordsOf } from '../../unit/engine/engine-node.ts'
 import { requestSplit, stripeCounts } from '../stripe-split/split-requests.ts'
 import {
@@ -205,8 +207,8 @@ for (const layout of Object.keys(LAYOUTS) as Layout[]) {
       for (const node of cluster.serving())
         await cluster.as(tenant, node, (view) => view.queues.setOwner('test', ownerOf(letters.get(tenant) ?? [])))
     }
-    const setTopics = (tenant: TenantId, rows: readonly object[]) =>
-      cluster.as(tenant, cluster.host, (view) => view.setTopics(rows as readonly TopicRow[]))
+    const setTopics = (tenant: TenantId, rows: readonly TopicRow[]) =>
+      cluster.as(tenant, cluster.host, (view) => view.setTopics(resolverOf(rows, { maxAge: 60_000 })))
     const read = (tenant: TenantId) => cluster.as(tenant, cluster.host, (view) => stored(view, '#'))
     for (const tenant of TENANTS) {
       await setOwners(tenant)

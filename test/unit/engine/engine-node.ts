@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A restartable engine on fakes: manually committed groups, a manual clock and a forkable store.
+
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
@@ -11,6 +12,8 @@ import type { OriginMark } from '#contract/record/origin-mark'
 import { ATTRIBUTE, RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { type EngineClusterOptions, type EngineOptions, EngineService, type SegmentStore } from '#engine'
 import type { Entry } from '#raft'
+import type { RetentionLimits } from '../../../src/engine/log/maintenance/retention.ts'
+import { resolverOf } from '../contract/topic/resolvers.ts'
 import { FakeCatalogue, FakeLogGroups } from './fake-log-groups.ts'
 import { ManualGroup, settled } from './manual-group.ts'
 import { ModelKv } from './model-kv.ts'
@@ -110,6 +113,10 @@ export const STORED_LOGS = [
 export const TINY_TOPIC_CACHE_BYTES = 500
 
 export interface NodeOptions extends Partial<EngineOptions> {
+  readonly retention?: RetentionLimits & {
+    readonly intervalMs: number
+    readonly topics?: readonly (RetentionLimits & { filter: string })[]
+  }
   readonly kv?: ModelKv
   readonly clock?: ManualClock
   readonly meta?: FakeMeta
@@ -154,6 +161,8 @@ export class EngineNode {
     const probe = { reached: (name: string) => void this.reached.push(name), fault: () => false }
     const crash = (reason: Error) => void this.crashes.push(reason)
     this.logGroups = new FakeLogGroups(this.groups, options.disk ?? new Map())
+    const { maxAgeMs = 0, maxBytes = 0, intervalMs = 60_000, topics = [] } = options.retention ?? {}
+    const rows = topics.map((limits) => ({ filter: limits.filter, maxAge: limits.maxAgeMs, maxBytes: limits.maxBytes }))
     this.engine = new EngineService(
       { kv: this.kv, clock: this.clock, logger, metrics, crash, probe },
       {
@@ -163,7 +172,8 @@ export class EngineNode {
         tailBytes: options.tailBytes ?? 1 << 20,
         topicCacheBytes: options.topicCacheBytes ?? TINY_TOPIC_CACHE_BYTES,
         lingerMs: 20,
-        retention: options.retention ?? { maxAgeMs: 0, maxBytes: 0, intervalMs: 60_000 },
+        topics: resolverOf(rows, { maxAge: maxAgeMs, maxBytes }),
+        retentionIntervalMs: intervalMs,
         scrubRate: options.scrubRate ?? 0,
         ...(options.scrubbed && { scrubbed: options.scrubbed }),
         ...(options.diskSpace && { diskSpace: options.diskSpace }),

@@ -4,7 +4,6 @@
 import { summarize } from '#base/alarms'
 import { expiryTime } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
-import { externalArchiveOf } from '#contract/client/stripe-set'
 import { archiveIdOf } from '#contract/record/external-record'
 import type { Pack } from '../../log/archived/pack.ts'
 import { PackList } from '../../log/archived/pack-list.ts'
@@ -138,7 +137,7 @@ export class SeriesReconciler {
     const { tenant, topic, holdsQueues, holdsPartitions, archive } = this.#context.logs.describe(machine.log) ?? {}
     // The plan is the default tenant's.
     const isExempt = holdsQueues || holdsPartitions || tenant !== undefined
-    const store = topic === undefined || isExempt ? undefined : externalArchiveOf(plan.tableOf(topic))
+    const store = topic === undefined || isExempt ? undefined : plan.topics.resolve(topic).externalArchive
     if (store !== undefined && topic !== undefined)
       return { plan, selections: externalSelections(store, [topic]), interim: undefined, until: 0 }
     if (archive === undefined || topic !== undefined)

@@ -4,7 +4,6 @@
 
 import { must } from '#base/assert'
 import { ageCutoff } from '#base/clock-correction'
-import { FilterList } from '#base/collection/filter-list'
 import type { Position } from '#contract/client/engine-client'
 import type { Chunk } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
@@ -15,21 +14,26 @@ import type { RunRemoval } from './run-removal.ts'
 /** Chunks scanned in one step. */
 const CHUNKS_STEP = 64
 
-/** Retention limits for the topics that match a filter. Only the first matching entry applies. */
+/** The limits of single topics in a stripe. Immutable. */
 export interface TopicLimits {
-  readonly filter: string
-  /** Older records are removed; 0 for no limit. */
-  readonly maxAgeMs: number
-  /** The oldest records of each topic are removed while its runs have more bytes; 0 for no limit. */
-  readonly maxBytes: number
+  /** The ages that topics may have. Each takes one pass. */
+  readonly agesMs: readonly number[]
+  /** False if no topic has a size limit. */
+  readonly limitsBytes: boolean
+  /** Older records are removed, if this is one of `agesMs`. */
+  maxAgeMs(topic: string): number
+  /** The oldest records are removed while the topic's runs have more bytes; 0 for no limit. */
+  maxBytes(topic: string): number
 }
+
+export const NO_LIMITS: TopicLimits = Object.freeze({ agesMs: [], limitsBytes: false, maxAgeMs: () => 0, maxBytes: () => 0 })
 
 export class TopicRetention {
   readonly #machine: StripeMachine
   readonly #store: StripeStore
   readonly #removal: RunRemoval
   readonly #ledgerCache: LedgerCache
-  #limits = new FilterList<TopicLimits>([])
+  #limits = NO_LIMITS
   /** For each age limit, the position before which expired records are already removed. */
   #agedTo = new Map<number, Position>()
   /** The runs of each topic with a limit on bytes, in the chunks before `countedTo`. */
@@ -46,11 +50,11 @@ export class TopicRetention {
   }
 
   /** Runs one round, from scratch if the limits have changed. Polls `stopped` between steps. */
-  run(limits: FilterList<TopicLimits>, nowMs: number, stopped: () => boolean): Promise<void> {
+  run(limits: TopicLimits, nowMs: number, stopped: () => boolean): Promise<void> {
     return this.#machine.replacement.runExclusive(() => this.#run(limits, nowMs, stopped))
   }
 
-  async #run(limits: FilterList<TopicLimits>, nowMs: number, stopped: () => boolean): Promise<void> {
+  async #run(limits: TopicLimits, nowMs: number, stopped: () => boolean): Promise<void> {
     if (this.#machine.isPartial) {
       for (const topic of this.#machine.tables.topicDeletions.pending.keys()) await this.#forgetName(topic)
       return
@@ -64,11 +68,8 @@ export class TopicRetention {
       this.#countedTo = 0
     }
     for (const topic of [...this.#machine.tables.topicDeletions.pending.keys()]) if (!stopped()) await this.#removeTopic(topic)
-    // One pass per distinct age limit.
-    const agesMs = new Set(limits.items.map(({ maxAgeMs }) => maxAgeMs))
-    for (const maxAgeMs of agesMs)
-      if (maxAgeMs > 0) await this.#removeOld(maxAgeMs, ageCutoff(this.#machine.clock, nowMs, maxAgeMs), stopped)
-    if (limits.items.some(({ maxBytes }) => maxBytes > 0)) await this.#removeExcess(stopped)
+    for (const maxAgeMs of limits.agesMs) await this.#removeOld(maxAgeMs, ageCutoff(this.#machine.clock, nowMs, maxAgeMs), stopped)
+    if (limits.limitsBytes) await this.#removeExcess(stopped)
   }
 
   /**
@@ -124,7 +125,7 @@ export class TopicRetention {
       const last = old.at(-1)
       if (last === undefined) return
       const topicIds = new Set<number>()
-      for (const chunk of old) for (const [id, limits] of await this.#limitsIn(chunk)) if (limits.maxAgeMs === maxAgeMs) topicIds.add(id)
+      for (const chunk of old) for (const [id, ageMs] of await this.#limitsIn(chunk, 'maxAgeMs')) if (ageMs === maxAgeMs) topicIds.add(id)
       await this.#removal.remove(old, topicIds)
       this.#agedTo.set(maxAgeMs, last.end)
       if (old.length < CHUNKS_STEP) return
@@ -155,10 +156,10 @@ export class TopicRetention {
   async #count(chunks: readonly Chunk[], evicted: Map<number, number>): Promise<void> {
     const counted = new Map<number, { readonly ledger: RunLedger; readonly maxBytes: number }>()
     for (const chunk of chunks) {
-      const limited = (await this.#limitsIn(chunk)).filter(([, { maxBytes }]) => maxBytes > 0)
+      const limited = await this.#limitsIn(chunk, 'maxBytes')
       const ids = limited.map(([id]) => id)
       const shares = await sharesOf(this.#store.log, chunk, ids)
-      limited.forEach(([id, { maxBytes }], at) => {
+      limited.forEach(([id, maxBytes], at) => {
         const ledger = this.#ledgers.add(id, chunk.base, must(shares[at], 'each topic has a share').bytes)
         if (ledger === undefined) evicted.set(id, maxBytes)
         else counted.set(id, { ledger, maxBytes })
@@ -177,11 +178,9 @@ export class TopicRetention {
     await this.#removal.remove(chunks, new Set([id]))
   }
 
-  /** The chunk's topics that have limits. */
-  async #limitsIn({ topicIds }: Chunk): Promise<readonly (readonly [id: number, limits: TopicLimits])[]> {
-    return [...(await this.#store.dictionary.namesOf(topicIds))].flatMap(([id, name]) => {
-      const limits = this.#limits.first(name)
-      return limits === undefined ? [] : [[id, limits] as const]
-    })
+  /** The chunk's topics that have such a limit. */
+  async #limitsIn({ topicIds }: Chunk, kind: 'maxAgeMs' | 'maxBytes'): Promise<readonly (readonly [id: number, limit: number])[]> {
+    const names = await this.#store.dictionary.namesOf(topicIds)
+    return Array.from(names, ([id, name]) => [id, this.#limits[kind](name)] as const).filter(([, limit]) => limit > 0)
   }
 }

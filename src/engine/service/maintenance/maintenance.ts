@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Serializes the maintenance of stored logs: retention, topic deletion and removal of corrupt records. The scrubber runs concurrently.
 
-import { FilterList } from '#base/collection/filter-list'
-import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Metrics } from '#base/port/metrics'
@@ -12,22 +10,11 @@ import { PrefixRelocation } from '../../log/maintenance/prefix-relocation.ts'
 import { LedgerCache } from '../../log/maintenance/run-ledgers.ts'
 import { RunRemoval } from '../../log/maintenance/run-removal.ts'
 import { Scrubber, type ScrubberPorts, type ScrubTargets } from '../../log/maintenance/scrubber.ts'
-import { type TopicLimits, TopicRetention } from '../../log/maintenance/topic-retention.ts'
+import { NO_LIMITS, type TopicLimits, TopicRetention } from '../../log/maintenance/topic-retention.ts'
 import { type BlockedReader, BlockedReaders } from '../../log/read/blocked-readers.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
 import { createScrubberMetrics, registerCorruptionGauges, registerIndexGauges } from '../engine-metrics.ts'
-
-/**
- * Per-topic retention limits from `[[topic]]` tables. A table without limits still shadows later tables. An archived topic gets no
- * limits here, because archiving evicts its messages.
- */
-export const topicLimits = (topics: Config['topic']): readonly TopicLimits[] =>
-  topics.map(({ filter, maxAge = 0, maxBytes = 0, archive }) =>
-    archive === undefined ? { filter, maxAgeMs: maxAge, maxBytes } : { filter, maxAgeMs: 0, maxBytes: 0 },
-  )
-
-export const NO_LIMITS = new FilterList<TopicLimits>([])
 
 /** Blocked readers listed in a warning. */
 const READERS_SHOWN = 10
@@ -51,7 +38,7 @@ interface MaintainedLog {
   /** Set for a dedicated log, whose limits are its topic's. Stripes use the shared rounds. */
   readonly round: RetentionRound | undefined
   /** The current limits of the topics in a stripe. */
-  readonly limits: () => FilterList<TopicLimits>
+  readonly limits: () => TopicLimits
 }
 
 export class Maintenance {

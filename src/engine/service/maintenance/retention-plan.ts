@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Assigns retention limits to one tenant's logs. Its stripes share the cluster's limits. A dedicated log has its topic's limits, which
-// default to the cluster's.
+// Gives one tenant's logs the limits that its resolver states. Its stripes share the cluster's limits, and a dedicated log has its topic's.
 
-import { FilterList } from '#base/collection/filter-list'
 import type { Mutable } from '#base/mutable'
 import type { LogId, StorageType } from '#contract/client/engine-client'
+import { type Limit, zeroIfNone } from '#contract/topic/limit'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { dropOldest, OldestRecords } from '../../log/maintenance/oldest-records.ts'
 import { Retention, type RetentionLimits } from '../../log/maintenance/retention.ts'
 import { SegmentRetention, type SegmentStore } from '../../log/maintenance/segment-retention.ts'
-import type { TopicLimits } from '../../log/maintenance/topic-retention.ts'
+import { NO_LIMITS, type TopicLimits } from '../../log/maintenance/topic-retention.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
 import type { RetentionRound } from './maintenance.ts'
@@ -23,8 +23,10 @@ interface DedicatedLimits extends Mutable<RetentionLimits> {
 
 export class RetentionPlan implements RetentionRound {
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
-  #cluster: RetentionLimits
-  #topics: FilterList<TopicLimits>
+  #resolver: TopicResolver | undefined
+  /** The byte limit covers all stripes of a storage type together. */
+  #cluster = UNLIMITED
+  #topics = NO_LIMITS
   /** Limits per rocksdb stripe. */
   readonly #rocksdb: Mutable<RetentionLimits> = { ...UNLIMITED }
   /** Limits per segment stripe. Their size is limited jointly instead. */
@@ -37,27 +39,27 @@ export class RetentionPlan implements RetentionRound {
   readonly #ownFiles = new Map<LogId, { readonly records: OldestRecords; readonly round: RetentionRound }>()
   readonly #dedicated = new Map<LogId, DedicatedLimits>()
 
-  /** The byte limit of `cluster` covers all stripes of a storage type together. */
-  constructor(cluster: RetentionLimits, metricsOf: (storage: StorageType) => StripeMetrics, segments?: SegmentStore) {
+  /** Nothing is removed before `setTopics`. */
+  constructor(metricsOf: (storage: StorageType) => StripeMetrics, segments?: SegmentStore) {
     this.#metricsOf = metricsOf
-    this.#cluster = cluster
-    this.#topics = new FilterList([])
     this.#sharedFiles = segments && new SegmentRetention(segments, this.#stripes.segment, () => this.#cluster.maxBytes)
-    this.#apply()
   }
 
-  get topics(): FilterList<TopicLimits> {
+  get resolver(): TopicResolver | undefined {
+    return this.#resolver
+  }
+
+  get topics(): TopicLimits {
     return this.#topics
   }
 
-  setCluster(limits: RetentionLimits): void {
-    this.#cluster = limits
+  setTopics(resolver: TopicResolver): void {
+    if (resolver === this.#resolver) return
+    this.#resolver = resolver
+    this.#cluster = limitsOf(resolver.sharedLimit('maxAge'), resolver.sharedLimit('maxBytes'))
+    this.#topics = topicLimitsOf(resolver)
     this.#apply()
-  }
-
-  setTopics(topics: readonly TopicLimits[]): void {
-    this.#topics = new FilterList(topics)
-    this.#apply()
+    for (const limits of this.#dedicated.values()) this.#resolve(limits)
   }
 
   /** One round for all stripes. */
@@ -126,12 +128,24 @@ export class RetentionPlan implements RetentionRound {
     this.#rocksdb.maxAgeMs = this.#segment.maxAgeMs = maxAgeMs
     const fullReplicas = [...this.#rocksdbStripes.values()].filter(({ isPartial }) => !isPartial)
     this.#rocksdb.maxBytes = Math.ceil(maxBytes / Math.max(1, fullReplicas.length))
-    for (const limits of this.#dedicated.values()) this.#resolve(limits)
   }
 
   #resolve(limits: DedicatedLimits): void {
-    const ofTopic = this.#topics.first(limits.topic)
-    limits.maxAgeMs = ofTopic?.maxAgeMs || this.#cluster.maxAgeMs
-    limits.maxBytes = ofTopic?.maxBytes || this.#cluster.maxBytes
+    const [resolver, { topic }] = [this.#resolver, limits]
+    if (resolver !== undefined)
+      Object.assign(limits, limitsOf(resolver.localAge(topic, 'independent'), resolver.localSize(topic, 'independent')))
+  }
+}
+
+const limitsOf = (age: Limit, size: Limit): RetentionLimits => ({ maxAgeMs: zeroIfNone(age.value), maxBytes: zeroIfNone(size.value) })
+
+/** Leaves out the ages that the stripe's own limit reaches first, and so every archived topic, whose copies archiving evicts. */
+function topicLimitsOf(resolver: TopicResolver): TopicLimits {
+  const stripeAgeMs = resolver.sharedLimit('maxAge').value
+  return {
+    agesMs: resolver.valuesOf('maxAge').filter((ageMs) => ageMs < stripeAgeMs),
+    limitsBytes: resolver.valuesOf('maxBytes').length > 0,
+    maxAgeMs: (topic) => resolver.localAge(topic, 'shared').value,
+    maxBytes: (topic) => zeroIfNone(resolver.localSize(topic, 'shared').value),
   }
 }

@@ -1,53 +1,48 @@
 // SPDX-License-Identifier: Apache-2.0
 // The retention plan of each tenant. The cluster's limits apply to every tenant separately, and only once its topic settings are known,
 // because those may allow more.
-import type { FilterList } from '#base/collection/filter-list'
+
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
-import type { RetentionLimits } from '../../log/maintenance/retention.ts'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { SegmentStore } from '../../log/maintenance/segment-retention.ts'
-import type { TopicLimits } from '../../log/maintenance/topic-retention.ts'
+import { NO_LIMITS, type TopicLimits } from '../../log/maintenance/topic-retention.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
-import { NO_LIMITS, type RetentionRound } from './maintenance.ts'
-import { RetentionPlan, UNLIMITED } from './retention-plan.ts'
+import type { RetentionRound } from './maintenance.ts'
+import { RetentionPlan } from './retention-plan.ts'
 
 export class RetentionPlans implements RetentionRound {
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
   readonly #plans = new Map<TenantId, RetentionPlan>()
-  readonly #configured = new Set<TenantId>()
-  #cluster: RetentionLimits
 
   /** `segments` are the files that the default tenant's stripes share. */
-  constructor(cluster: RetentionLimits, metricsOf: (storage: StorageType) => StripeMetrics, segments: SegmentStore) {
+  constructor(topics: TopicResolver, metricsOf: (storage: StorageType) => StripeMetrics, segments: SegmentStore) {
     this.#metricsOf = metricsOf
-    this.#cluster = cluster
-    this.#plans.set(DEFAULT_TENANT, new RetentionPlan(UNLIMITED, metricsOf, segments))
+    this.#plans.set(DEFAULT_TENANT, new RetentionPlan(metricsOf, segments))
+    this.setTopics(DEFAULT_TENANT, topics)
   }
 
   of(tenant: TenantId): RetentionPlan {
-    const plan = this.#plans.get(tenant) ?? new RetentionPlan(UNLIMITED, this.#metricsOf)
+    const plan = this.#plans.get(tenant) ?? new RetentionPlan(this.#metricsOf)
     this.#plans.set(tenant, plan)
     return plan
   }
 
   hasSettings(tenant: TenantId): boolean {
-    return this.#configured.has(tenant)
+    return this.#plans.get(tenant)?.resolver !== undefined
   }
 
-  topicLimitsOf(tenant: TenantId): FilterList<TopicLimits> {
+  topicLimitsOf(tenant: TenantId): TopicLimits {
     return this.#plans.get(tenant)?.topics ?? NO_LIMITS
   }
 
-  setCluster(limits: RetentionLimits): void {
-    this.#cluster = limits
-    for (const tenant of this.#configured) this.of(tenant).setCluster(limits)
+  /** The settings of the tenants that have any. */
+  resolvers(): readonly (readonly [TenantId, TopicResolver])[] {
+    return [...this.#plans].flatMap(([tenant, { resolver }]) => (resolver === undefined ? [] : [[tenant, resolver] as const]))
   }
 
-  setTopics(tenant: TenantId, topics: readonly TopicLimits[]): void {
-    const plan = this.of(tenant)
-    this.#configured.add(tenant)
-    plan.setTopics(topics)
-    plan.setCluster(this.#cluster)
+  setTopics(tenant: TenantId, topics: TopicResolver): void {
+    this.of(tenant).setTopics(topics)
   }
 
   remove(log: LogId): void {
@@ -57,7 +52,6 @@ export class RetentionPlans implements RetentionRound {
   /** For a tenant without logs. */
   forget(tenant: TenantId): void {
     this.#plans.delete(tenant)
-    this.#configured.delete(tenant)
   }
 
   async run(nowMs: number, stopped: () => boolean): Promise<void> {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What one tenant's messaging stack gets of the engine.
-import type { TopicRow } from '#base/config/topic-table'
+
 import type { LogLocation } from '#contract/client/cluster/replica-directory'
 import type { TopicDirectory } from '#contract/client/directory/topic-directory'
 import type { EngineClient, LogId } from '#contract/client/engine-client'
@@ -10,6 +10,7 @@ import type { QueueClient } from '#contract/client/queue-client'
 import type { RangeQueueClient } from '#contract/client/range-queue-client'
 import type { RetentionHoldSource } from '#contract/client/retention-holds'
 import type { ShareClient } from '#contract/client/share-client'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { TopicPlace } from '../topic-locator.ts'
 
 /** The logs of one tenant. Every method treats another tenant's log like one that does not exist. */
@@ -27,7 +28,7 @@ export interface MessagingEngine extends Required<EngineClient>, ShareClient, Lo
   /** Until this call, all the tenant's records count as still needed. */
   setHoldSource(source: RetentionHoldSource): void
   /** Sets the topic settings, which outlast a view. Call it before the broker places its topics. */
-  setTopics(rows: readonly TopicRow[]): void
+  setTopics(topics: TopicResolver): void
 }
 
 export interface TenantEngine extends MessagingEngine {

@@ -6,7 +6,6 @@
 // (D-2361).
 
 import { slicesOf } from '#base/collection/slices'
-import type { TopicRow } from '#base/config/topic-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { TOPIC_BYTES_MAX } from '#base/topic-filter'
@@ -33,6 +32,7 @@ import type { RetentionHoldSource } from '#contract/client/retention-holds'
 import type { ShareConsumer, ShareProgress, ShareSink } from '#contract/client/share-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
 import type { ExternalTopics } from '../../external/external-topics.ts'
 import type { Intake } from '../../external/intake.ts'
@@ -83,7 +83,7 @@ export interface NodeLogs extends NodePartitions {
   readonly openRangeQueues: (tenant: TenantId) => RangeQueueService
   /** Drops the appends that wait for these logs. */
   readonly abandonAppends: (isAffected: (log: LogId) => boolean) => void
-  readonly setTopics: (tenant: TenantId, rows: readonly TopicRow[]) => void
+  readonly setTopics: (tenant: TenantId, topics: TopicResolver) => void
   /** Called when a view has been closed. */
   readonly onClosed: (tenant: TenantId) => void
   readonly isStopping: () => boolean
@@ -168,8 +168,8 @@ export class TenantView implements TenantEngine, TenantScope {
     this.#node.onClosed(this.tenant)
   }
 
-  setTopics(rows: readonly TopicRow[]): void {
-    if (!this.#isClosed) this.#node.setTopics(this.tenant, rows)
+  setTopics(topics: TopicResolver): void {
+    if (!this.#isClosed) this.#node.setTopics(this.tenant, topics)
   }
 
   setHoldSource(source: RetentionHoldSource): void {

@@ -21,10 +21,8 @@ import type {
   StoredSession,
 } from '#contract/client/meta-client'
 import type { TenantMeta, TenantUsage } from '#contract/client/tenant-meta'
-import type { ApiRoute } from '#contract/http/route'
 import type { BrokerIdentity, Session, SessionKey, Subscription, Will } from '#contract/record/session'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
-import { topicSettingsRoutes } from '../../admin/topic-settings-admin.ts'
 import type { CursorSave } from '../../command/cursor-command.ts'
 import { FORMAT_10_SINCE } from '../../program-version.ts'
 import { DelayedService } from '../delayed-service.ts'
@@ -103,10 +101,6 @@ export class TenantClient implements TenantMeta {
 
   get supportsFormat10(): boolean {
     return this.#shared.gate.clusterVersion >= FORMAT_10_SINCE
-  }
-
-  routes(): readonly ApiRoute[] {
-    return topicSettingsRoutes(this.topicSettings)
   }
 
   usage(): TenantUsage {

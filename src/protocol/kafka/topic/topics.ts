@@ -4,15 +4,17 @@
 
 import { summarize } from '#base/alarms'
 import { PeriodicTask } from '#base/async/periodic-task'
-import { FilterList } from '#base/collection/filter-list'
 import type { Component } from '#base/component'
 import type { TopicRow } from '#base/config/topic-table'
 import type { LogDescription, LogId } from '#contract/client/engine-client'
+import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
 import { parseStripeSetKey } from '#contract/client/stripe-set'
+import type { PartitionedTopic, TopicPolicy } from '#contract/topic/topic-policy'
+import { TopicResolver } from '#contract/topic/topic-resolver'
 import type { KafkaContext } from '../context.ts'
 import { LeaderEpochs } from './leader-epochs.ts'
 import { OrphanLogs } from './orphan-logs.ts'
-import { produceRulesOf, retentionOf, type TopicOverrides } from './setting/topic-settings.ts'
+import { partitionedTopicOf, produceRulesOf, retentionOf, type TopicOverrides } from './setting/topic-settings.ts'
 import { EXTERNAL_NOT_COMPACTED, type KafkaTopic, type KafkaTopics, notForShared, partitionOf } from './topic.ts'
 import { TopicChanges } from './topic-changes.ts'
 import type { TopicEntry } from './topic-index.ts'
@@ -42,8 +44,9 @@ export class Topics implements KafkaTopics, Component {
   readonly #watchers: ((removed: readonly KafkaTopic[]) => void)[] = []
   #sorted: readonly KnownTopic[] | undefined
   #views = new Map<string, View>()
-  #mqttTopics: readonly TopicRow[]
-  #tables: FilterList<TopicRow>
+  #resolver: TopicResolver
+  /** Cleared when the resolver or a topic changes. Every partition asks several times in each retention round. */
+  readonly #retentions = new Map<string, PartitionRetentionPolicy>()
   /** Each view's logs, cached until the engine's log list (`among`) changes. */
   #viewLogs = { among: [] as readonly LogDescription[], byView: new Map<string, readonly (LogId | undefined)[]>() }
   /** The logs of each shared topic that are known so far. They are never removed. */
@@ -62,12 +65,11 @@ export class Topics implements KafkaTopics, Component {
       quota: shared.quota,
       isView: (name) => this.#views.has(name),
       isExternal: (name) => this.isExternal(name),
-      unsharedFeatureOf: (name) => unsharedFeatureOf(this.#tables.first(name)),
+      unsharedFeatureOf: (name) => unsharedFeatureOf(this.#resolver.resolve(name).deciderOf('archive')),
       sharedLayoutOf: (name, replicas) => partitions.shared.layoutOf(name, replicas),
       removed: () => void this.#orphans.sweep(),
     })
-    this.#mqttTopics = config().topic
-    this.#tables = new FilterList(this.#mqttTopics)
+    this.#resolver = TopicResolver.ofConfig(config())
     // MQTT clients are served before this component starts.
     this.#storeViews()
     shared.messaging.store.lineage?.addUnorderedReaders(async () => config().kafka.topic.map(({ name }) => `the Kafka view '${name}'`))
@@ -77,10 +79,7 @@ export class Topics implements KafkaTopics, Component {
     await this.epochs.load()
     await this.#table.watch((changed) => this.#refresh(changed))
     this.reload()
-    this.#context.partitions.setRetentionLookup(({ topicId }) => {
-      const topic = this.#byId.get(topicId)
-      return topic && retentionOf(topic.settings, this.#context.config())
-    })
+    this.#context.partitions.setRetentionLookup(({ topicId }) => this.#retentionOf(topicId))
     this.#context.shared.messaging.store.lineage?.afterCountChange(() => this.#refresh(this.#views.keys()))
     this.#sweeps.start()
   }
@@ -93,24 +92,23 @@ export class Topics implements KafkaTopics, Component {
   reload(): void {
     const { ports, config, liveness } = this.#context
     this.#storeViews()
-    this.#views = new Map(viewsOf(ports.hashing, config(), this.#mqttTopics, liveness !== undefined).map((view) => [view.name, view]))
+    this.#views = new Map(viewsOf(ports.hashing, config(), this.#resolver, liveness !== undefined).map((view) => [view.name, view]))
     this.#refresh(new Set([...this.#byName.keys(), ...this.#views.keys()]))
   }
 
-  setMqttTopics(rows: readonly TopicRow[]): void {
-    this.#mqttTopics = rows
-    this.#tables = new FilterList(rows)
+  setResolver(resolver: TopicResolver): void {
+    this.#resolver = resolver
+    this.#retentions.clear()
     if (this.#sweeps.isRunning && this.#views.size > 0) this.reload()
   }
 
   /** Refuses run-time settings that would make a compacted topic external, or a shared one external or archived. */
-  conflictWith(table: TopicRow, earlier: readonly TopicRow[]): string | undefined {
+  conflictWith(table: TopicRow, policy: TopicPolicy): string | undefined {
     const feature = unsharedFeatureOf(table)
     if (feature === undefined) return undefined
-    const tables = new FilterList([...earlier, table])
     const isAffected = ({ shared, rules }: KafkaTopic): boolean =>
       shared !== undefined || (rules.isCompacted && table.storage === 'external')
-    const topic = this.all().find((one) => isAffected(one) && tables.first(one.name) === table)
+    const topic = this.all().find((one) => isAffected(one) && policy.resolve(one.name).deciderOf('archive') === table)
     if (topic?.shared !== undefined) return `the filter matches the Kafka topic '${topic.name}', and ${notForShared(feature)}`
     return topic && `the filter matches the compacted Kafka topic '${topic.name}', and ${EXTERNAL_NOT_COMPACTED}`
   }
@@ -125,9 +123,9 @@ export class Topics implements KafkaTopics, Component {
       ...this.#warnings,
       ...warningOf('has fewer replicas or copies than configured', FIXED_REDUNDANCY, (topic) => this.#lacksRedundancy(topic)),
     ]
-    if (!this.#mqttTopics.some((table) => unsharedFeatureOf(table) !== undefined)) return general
+    if (!this.#resolver.rows.some((table) => unsharedFeatureOf(table) !== undefined)) return general
     const lacks = (feature: string) => (topic: KafkaTopic) =>
-      topic.shared !== undefined && unsharedFeatureOf(this.#tables.first(topic.name)) === feature
+      topic.shared !== undefined && unsharedFeatureOf(this.#resolver.resolve(topic.name).deciderOf('archive')) === feature
     return [
       ...general,
       ...warningOf('accepts no messages', EXTERNAL_NOT_COMPACTED, ({ name, rules }) => rules.isCompacted && this.isExternal(name)),
@@ -147,6 +145,11 @@ export class Topics implements KafkaTopics, Component {
   all(): readonly KnownTopic[] {
     this.#sorted ??= [...this.#byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
     return this.#sorted
+  }
+
+  /** All topics but the views. */
+  partitioned(): readonly PartitionedTopic[] {
+    return this.all().flatMap((topic) => (topic.filter === undefined ? partitionedTopicOf(topic, this.#context.config()) : []))
   }
 
   upToDate(): Promise<void> {
@@ -185,7 +188,7 @@ export class Topics implements KafkaTopics, Component {
 
   /** Whether the topic's [[topic]] table has `storage = "external"`. */
   isExternal(name: string): boolean {
-    return this.#tables.first(name)?.storage === 'external'
+    return this.#resolver.resolve(name).externalArchive !== undefined
   }
 
   /** Whether a shared topic would get more replicas or copies if it were created now. */
@@ -195,6 +198,14 @@ export class Topics implements KafkaTopics, Component {
     const [actual, wanted] = [shared, partitions.shared.layoutOf(name, replicas)].map(({ set }) => parseStripeSetKey(set))
     if (actual === undefined || wanted === undefined) return false
     return actual.replicas < wanted.replicas || (actual.copies === 1 && wanted.copies === undefined)
+  }
+
+  #retentionOf(id: string): PartitionRetentionPolicy | undefined {
+    const topic = this.#byId.get(id)
+    if (topic === undefined) return undefined
+    const policy = this.#retentions.get(id) ?? retentionOf(topic, this.#context.config(), this.#resolver)
+    this.#retentions.set(id, policy)
+    return policy
   }
 
   #logsOf({ id, stripes }: View): readonly (LogId | undefined)[] {
@@ -227,6 +238,7 @@ export class Topics implements KafkaTopics, Component {
       this.#byId.set(topic.id, topic)
     }
     this.#sorted = undefined
+    this.#retentions.clear()
     this.#warn()
     if (removed.some(({ shared }) => shared !== undefined)) void this.#orphans.sweep()
     if (hasChanged) for (const watcher of this.#watchers) watcher(removed)

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // A view: a Kafka topic that shows the stored MQTT messages of a filter. Its partitions are the stripes that such messages go to (D-822).
+
 import type { Config } from '#base/config/schema'
-import type { TopicRow } from '#base/config/topic-table'
-import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import type { Hashing } from '#base/port/hashing'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { LogDescription, LogId, StorageType } from '#contract/client/engine-client'
 import type { RetentionHoldSource } from '#contract/client/retention-holds'
-import { copiesFor, externalArchiveOf, STRIPE_REPLICAS, stripeSetKeyOf } from '#contract/client/stripe-set'
+import { STRIPE_REPLICAS, stripeSetKeyOf } from '#contract/client/stripe-set'
+import type { ResolvedTopic } from '#contract/topic/topic-policy'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
 
 /** One set of stripes. */
 export interface Stripes {
@@ -28,30 +29,26 @@ export interface View {
   readonly warnings: readonly string[]
 }
 
-/** `rows`: the settings of MQTT topics, of which the first that matches a topic decides. */
-export function viewsOf(hashing: Pick<Hashing, 'hash'>, config: Config, rows: readonly TopicRow[], isCluster: boolean): readonly View[] {
-  const { defaultStorage, defaultModel, defaultReplicas, defaultCopies } = config.engine
-  const stripesOf = (row: TopicRow | undefined): Stripes => {
-    const storage = row?.storage ?? defaultStorage
-    const replicas = isCluster ? (row?.replicas ?? defaultReplicas) : STRIPE_REPLICAS
+export function viewsOf(hashing: Pick<Hashing, 'hash'>, config: Config, topics: TopicResolver, isCluster: boolean): readonly View[] {
+  const stripesOf = (settings: ResolvedTopic): Stripes => {
+    const { replicas, copies } = settings.redundancy(isCluster ? undefined : STRIPE_REPLICAS)
     // What a view shows is stored durably, whatever is set.
     return {
-      storage: storage === 'memory' || storage === 'external' ? 'segment' : storage,
-      set: stripeSetKeyOf({ replicas, copies: copiesFor(replicas, row?.copies ?? defaultCopies), archive: externalArchiveOf(row) }),
+      storage: settings.logStorage(true),
+      set: stripeSetKeyOf({ replicas, copies, archive: settings.externalArchive }),
       replicas: replicas === STRIPE_REPLICAS ? undefined : replicas,
     }
   }
   return config.kafka.topic.map(({ name, filter }) => {
-    const levels = filterLevels(filter)
-    const touching = rows.filter((row) => overlaps(filterLevels(row.filter), levels))
-    const covering = touching.find((row) => covers(filterLevels(row.filter), levels))
-    const exceptions = covering === undefined ? touching : touching.slice(0, touching.indexOf(covering))
-    const stripes = stripesOf(covering)
-    const warnings = [...exceptions, covering].flatMap((row) => {
-      const problem = exclusionReason(stripes, stripesOf(row), (row?.model ?? defaultModel) === 'independent')
-      const topics = row === undefined ? 'topics without settings of their own' : `topics that match '${row.filter}'`
-      return problem === undefined ? [] : [`the Kafka view '${name}' lacks the messages of ${topics}: ${problem}`]
+    const stripes = stripesOf(topics.resolve(filter))
+    const exclusions = (topics.regionsWithin([filter]) ?? [filter]).flatMap((region) => {
+      const settings = topics.resolve(region)
+      const [row] = settings.rows
+      const problem = exclusionReason(stripes, stripesOf(settings), settings.value('model') === 'independent')
+      const excluded = row === undefined ? 'topics without settings of their own' : `topics that match '${row.filter}'`
+      return problem === undefined ? [] : [`the Kafka view '${name}' lacks the messages of ${excluded}: ${problem}`]
     })
+    const warnings = [...new Set(exclusions)]
     // Released ids have a bare replica count as a number.
     const set = Number(stripes.set ?? STRIPE_REPLICAS) || stripes.set
     const identity = Buffer.from(JSON.stringify([name, filter, stripes.storage, set]))

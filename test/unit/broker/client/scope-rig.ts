@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Real client scopes without a node: real security and publisher, alarms that the test raises, and a schema that refuses 'bad…'.
+
 import assert from 'node:assert/strict'
 import { loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
@@ -17,6 +18,7 @@ import { Backpressure } from '../../../../src/broker/network/backpressure.ts'
 import { Flapping } from '../../../../src/broker/security/flapping.ts'
 import { SimMetrics } from '../../../sim/port/metrics.ts'
 import { NO_FILES } from '../../../sim/port/no-files.ts'
+import { resolverOf } from '../../contract/topic/resolvers.ts'
 import { FakeShardStore } from '../../messaging/shard-store-fake.ts'
 
 export function configOf(table: Readonly<Record<string, unknown>>): Config {
@@ -43,12 +45,7 @@ export function scopeRig(
     validate: (_topic, _retain, bytes, start, end) => (bytes.toString('utf8', start, end).startsWith('bad') ? 'it is bad' : undefined),
     deadLetter: (_topic, headers) => ({ shard: router.shard(`$dlq/schema/${schema}`), headers }),
   })
-  const router: ShardRouter = new ShardRouter(
-    store,
-    { storage: 'rocksdb', model: 'shared', offline: true, storeQos0: false },
-    config.topic,
-    guardOf,
-  )
+  const router: ShardRouter = new ShardRouter(store, resolverOf(config.topic), guardOf)
   const none = (): number => 0
   const deps = {
     clock,

@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Archive } from '#contract/client/pack-store'
-import { ArchivePlan, type TopicArchiving } from '../../../../src/engine/archive/archive-plan.ts'
+import type { TopicRow } from '#base/config/topic-table'
+import { ArchivePlan } from '../../../../src/engine/archive/archive-plan.ts'
 import type { Selection } from '../../../../src/engine/log/archived/selection.ts'
+import { resolverOf } from '../../contract/topic/resolvers.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 const PLANT = { filter: 'plant/#', archive: 'cold', maxAge: 100 }
 
-const planOf = (tables: readonly TopicArchiving[], maxAgeMs = NEVER): ArchivePlan =>
-  new ArchivePlan(tables, { all: () => [], get: () => ({ maxAgeMs }) as Archive })
-const selectionOf = (tables: readonly TopicArchiving[]): Selection => planOf(tables).selections(undefined).get('cold') as Selection
+const planOf = (tables: readonly TopicRow[], maxAgeMs = NEVER): ArchivePlan =>
+  new ArchivePlan(resolverOf(tables, {}, [{ name: 'cold', maxAge: maxAgeMs }]))
+const selectionOf = (tables: readonly TopicRow[]): Selection => planOf(tables).selections(undefined).get('cold') as Selection
 
 test('a policy for unrelated topics does not change a selection, but one that shadows some of its topics does', () => {
   assert.equal(selectionOf([{ filter: 'office/#' }, PLANT, { filter: '#' }]).equals(selectionOf([PLANT])), true)
@@ -19,7 +21,7 @@ test('a policy for unrelated topics does not change a selection, but one that sh
 
 test('packs are kept for the longest current retention of any topic that they may contain', () => {
   const packed = selectionOf([{ filter: 'plant/raw' }, PLANT])
-  const longest = (tables: readonly TopicArchiving[], ofArchive?: number): number => planOf(tables, ofArchive).longestAgeMs(packed, 'cold')
+  const longest = (tables: readonly TopicRow[], ofArchive?: number): number => planOf(tables, ofArchive).longestAgeMs(packed, 'cold')
   assert.equal(longest([{ filter: 'plant/raw' }, PLANT]), 100)
   assert.equal(longest([{ ...PLANT, filter: 'plant/7/#', maxAge: 900 }, PLANT]), 900)
   assert.equal(longest([PLANT, { filter: '#', maxAge: 900 }]), 100)

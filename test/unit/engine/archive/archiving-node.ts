@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // An engine on fakes with archives in memory. Its groups commit by themselves while time passes.
+
 import { must } from '#base/assert'
+import type { TopicRow } from '#base/config/topic-table'
 import type { LogId } from '#contract/client/engine-client'
 import type { Archive } from '#contract/client/pack-store'
 import type { ArchiveOptions } from '#engine'
-import type { TopicArchiving } from '../../../../src/engine/archive/archive-plan.ts'
 import { SimRandom } from '../../../sim/world/random.ts'
+import { resolverOf } from '../../contract/topic/resolvers.ts'
 import { EngineNode, type NodeOptions, type SeenRecord, settled } from '../engine-node.ts'
 import { MemoryStore } from './memory-store.ts'
 import { RootKv } from './root-kv.ts'
@@ -14,7 +16,7 @@ export const SECOND = 1_000
 export const EPOCH_MS = 10 * SECOND
 export const NEVER = Number.POSITIVE_INFINITY
 export const OWNER = 'plant-a1b2c3d4e5f6'
-export const PLANT: TopicArchiving = { filter: 'plant/#', archive: 'cold', keepLocal: 10 * SECOND }
+export const PLANT: TopicRow = { filter: 'plant/#', archive: 'cold', keepLocal: 10 * SECOND }
 
 const STEP_MS = 250
 
@@ -26,9 +28,9 @@ export class ArchivingNode {
   readonly written = new Map<LogId, SeenRecord[]>()
   node = undefined as unknown as EngineNode
   #all: readonly Archive[] = []
-  #tables: readonly TopicArchiving[] = []
+  #tables: readonly TopicRow[] = []
 
-  static async start(tables: readonly TopicArchiving[], options: NodeOptions = {}): Promise<ArchivingNode> {
+  static async start(tables: readonly TopicRow[], options: NodeOptions = {}): Promise<ArchivingNode> {
     const one = new ArchivingNode()
     const retention = { maxAgeMs: 0, maxBytes: 0, intervalMs: SECOND }
     one.node = await EngineNode.start({ tailBytes: 0, retention, ...options, archives: one.#options() })
@@ -44,10 +46,10 @@ export class ArchivingNode {
     return this.engine.archives as NonNullable<EngineNode['engine']['archives']>
   }
 
-  setTopics(tables: readonly TopicArchiving[]): void {
+  setTopics(tables: readonly TopicRow[]): void {
     this.#tables = tables
-    this.archives.setTopics(tables)
-    this.engine.externalTopics.setTopics(tables)
+    this.archives.setTopics(resolverOf(tables))
+    this.engine.externalTopics.setTopics(resolverOf(tables))
   }
 
   /** Like a reload that gives the archive 'cold' another location. */

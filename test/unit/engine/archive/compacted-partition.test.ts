@@ -1,22 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 // A partition that has both packs and key compaction. A consumer that rebuilds its table must get exactly the live keys.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { TopicRow } from '#base/config/topic-table'
 import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
 import { RecordCursor } from '#contract/record/record-batch'
-import type { TopicArchiving } from '../../../../src/engine/archive/archive-plan.ts'
 import { JsonFormat, packedBatch } from '../packed-samples.ts'
 import { partitionOf } from '../service/partition/partition-node.ts'
 import { ArchivingNode, SECOND } from './archiving-node.ts'
 
-const ARCHIVED: TopicArchiving = { filter: 't', archive: 'cold', keepLocal: SECOND }
+const ARCHIVED: TopicRow = { filter: 't', archive: 'cold', keepLocal: SECOND }
 const DELETE: PartitionRetentionPolicy = { maxAgeMs: 0, maxBytes: 0 }
 const COMPACT: PartitionRetentionPolicy = {
   ...DELETE,
   compaction: { segmentMs: 0, segmentBytes: 0, lagMinMs: 0, tombstoneMs: 0, dirtyRatioMin: 0 },
 }
 
-async function setUp(tables: readonly TopicArchiving[], initial: PartitionRetentionPolicy) {
+async function setUp(tables: readonly TopicRow[], initial: PartitionRetentionPolicy) {
   const node = await ArchivingNode.start(tables)
   const setPolicy = (policy: PartitionRetentionPolicy): void => node.engine.partitions.setRetentionLookup(() => policy)
   node.engine.useFormat(new JsonFormat())

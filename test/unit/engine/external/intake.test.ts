@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
@@ -14,6 +15,7 @@ import { Draft } from '../../../../src/messaging/producer/draft.ts'
 import { SimMetrics } from '../../../sim/port/metrics.ts'
 import { SimRandom } from '../../../sim/world/random.ts'
 import { scopeRig } from '../../broker/client/scope-rig.ts'
+import { resolverOf } from '../../contract/topic/resolvers.ts'
 import { HandClock } from '../../hand-clock.ts'
 import { FakeShardStore } from '../../messaging/shard-store-fake.ts'
 import { createMetaNode } from '../../meta/meta-node.ts'
@@ -43,7 +45,7 @@ function rig(flushBytes?: number) {
   const clock = new HandClock()
   const stores = { lake: new MemoryStore(), pond: new MemoryStore() }
   const topics = new ExternalTopics()
-  topics.setTopics([{ filter: 'own', storage: 'external', archive: 'lake' }])
+  topics.setTopics(resolverOf([{ filter: 'own', storage: 'external', archive: 'lake' }]))
   const logger = { log: () => {}, scope: () => logger }
   const cluster = { stamps: 0, answers: true }
   /** What reached the logs, with each pointer looked up in its store at that moment. */
@@ -115,7 +117,7 @@ test('uploads overlap, and a log keeps its order across its provisional id and a
   append(PROVISIONAL_LOGS, 'first')
   append(DEDICATED, 'external')
   append(STRIPE, 'second')
-  topics.setTopics([])
+  topics.setTopics(resolverOf([]))
   append(DEDICATED, 'inline')
   await pass(0)
   assert.equal(puts.length, 3)

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // One log on several nodes: consensus host, log files and stripe as in production, on simulated disks and a network that the test can cut.
 import assert from 'node:assert/strict'
-import { FilterList } from '#base/collection/filter-list'
 import type { Ports } from '#base/port/ports'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
@@ -9,7 +8,7 @@ import { FileLogStore, type NodeId, type RaftGroup, RaftHost } from '#raft'
 import { Retention } from '../../../../src/engine/log/maintenance/retention.ts'
 import { LedgerCache } from '../../../../src/engine/log/maintenance/run-ledgers.ts'
 import { RunRemoval } from '../../../../src/engine/log/maintenance/run-removal.ts'
-import { TopicRetention } from '../../../../src/engine/log/maintenance/topic-retention.ts'
+import { NO_LIMITS, TopicRetention } from '../../../../src/engine/log/maintenance/topic-retention.ts'
 import type { Stripe } from '../../../../src/engine/log/stripe.ts'
 import { SimDisk } from '../../../sim/port/disk.ts'
 import { SimRandom } from '../../../sim/world/random.ts'
@@ -92,7 +91,7 @@ export class Replica {
   /** A round of the retention of topics. */
   async retainTopics(): Promise<void> {
     await new TopicRetention(this.stripe.machine, new RunRemoval(this.stripe.machine, METRICS), new LedgerCache(0)).run(
-      new FilterList([]),
+      NO_LIMITS,
       this.clock.nowMs,
       () => false,
     )

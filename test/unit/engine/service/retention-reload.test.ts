@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { loadConfig } from '#base/config/load'
-import { topicLimits } from '#engine'
+import { TopicResolver } from '#contract/topic/topic-resolver'
+import { resolverOf } from '../../contract/topic/resolvers.ts'
 import { EngineNode } from '../engine-node.ts'
 
 const LOG = 0
@@ -18,6 +20,7 @@ test('reloaded retention limits apply from the next round', async () => {
   assert.equal(node.engine.extent(LOG).first, 0)
   const shorter = loadConfig({ settings: ['engine.retention.max_age=330m'] })
   assert.ok(shorter.kind === 'loaded')
+  node.engine.setTopics(TopicResolver.ofConfig(shorter.config))
   node.engine.reload(shorter.config)
   await node.clock.pass(1)
   assert.equal(node.engine.extent(LOG).first, 0)
@@ -35,7 +38,7 @@ test('topic limits apply when they are set, and the scrub rate after a reload', 
   assert.equal(node.counters.get('robustmq_engine_scrubbed_bytes_total'), undefined)
   const other = loadConfig({ settings: ['engine.scrub_rate=1GiB'] })
   assert.ok(other.kind === 'loaded')
-  node.engine.setTopicLimits(topicLimits([{ filter: 'bounded', maxBytes: 2048 }]))
+  node.engine.setTopics(resolverOf([{ filter: 'bounded', maxBytes: 2048 }]))
   node.engine.reload(other.config)
   await node.clock.pass(HOUR_MS)
   await node.flush()

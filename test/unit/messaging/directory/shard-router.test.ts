@@ -1,18 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 // Topic-to-log routing (D3): the first matching policy overrides the cluster default, and changes apply immediately.
+
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import type { TopicRow } from '#base/config/topic-table'
 import type { LogId, StorageModel, StorageType } from '#contract/client/engine-client'
+import type { TopicDefaults } from '#contract/topic/policy-inputs'
 import type { Shard } from '../../../../src/messaging/directory/shard.ts'
-import { ShardRouter, type StoragePolicy, type TopicPolicy } from '../../../../src/messaging/directory/shard-router.ts'
+import { ShardRouter } from '../../../../src/messaging/directory/shard-router.ts'
+import { resolverOf } from '../../contract/topic/resolvers.ts'
 
 const DURABLE = 1
 const MEMORY = 2
 const STORE = { logOf: (storage: 'rocksdb' | 'memory' | 'segment') => (storage === 'memory' ? MEMORY : DURABLE) }
-const CLUSTER: StoragePolicy = { storage: 'rocksdb', model: 'shared', offline: true, storeQos0: false }
+const CLUSTER: Partial<TopicDefaults> = { storage: 'rocksdb', model: 'shared', offline: true, storeQos0: false }
 
-const router = (topics: readonly TopicPolicy[], cluster = CLUSTER): ShardRouter =>
-  new ShardRouter(STORE as unknown as ConstructorParameters<typeof ShardRouter>[0], cluster, topics)
+const router = (topics: readonly TopicRow[], cluster = CLUSTER): ShardRouter =>
+  new ShardRouter(STORE as unknown as ConstructorParameters<typeof ShardRouter>[0], resolverOf(topics, cluster))
 
 const byQos = (shard: Shard): readonly LogId[] => [0, 1, 2].map((qos) => shard.logFor(qos))
 
@@ -44,10 +48,10 @@ describe('shard router', () => {
     const shards = router([])
     const kept = shards.shard('a')
     assert.deepEqual(byQos(kept), [MEMORY, DURABLE, DURABLE])
-    shards.setTopics([{ filter: 'a', offline: false }])
+    shards.setTopics(resolverOf([{ filter: 'a', offline: false }]))
     assert.deepEqual(byQos(kept), [MEMORY, MEMORY, MEMORY])
     assert.equal(shards.shard('a'), kept)
-    shards.setTopics([{ filter: 'a', storage: 'memory' }])
+    shards.setTopics(resolverOf([{ filter: 'a', storage: 'memory' }]))
     assert.equal(kept.retained, MEMORY)
   })
 
@@ -68,7 +72,10 @@ describe('shard router', () => {
     const store = {
       logOf: (storage: StorageType, topic: string, model: StorageModel = 'shared') => asked.push(`${storage} ${model} ${topic}`) - 1,
     }
-    const shards = new ShardRouter(store, { ...CLUSTER, model: 'independent' }, [{ filter: 'many/#', model: 'shared', storage: 'segment' }])
+    const shards = new ShardRouter(
+      store,
+      resolverOf([{ filter: 'many/#', model: 'shared', storage: 'segment' }], { ...CLUSTER, model: 'independent' }),
+    )
     const own = shards.shard('own')
     assert.equal(own.messageExpiryMs, undefined)
     assert.deepEqual(asked, [])
@@ -81,12 +88,12 @@ describe('shard router', () => {
 
   it('a shard keeps its log, and gets another when that is removed or the model changes', () => {
     let logs = 0
-    const shards = new ShardRouter({ logOf: () => logs++ }, CLUSTER, [])
+    const shards = new ShardRouter({ logOf: () => logs++ }, resolverOf())
     const shard = shards.shard('a')
     assert.deepEqual([shard.logFor(1), shard.logFor(2), shard.retained], [0, 0, 0])
     shards.invalidate()
     assert.deepEqual([shard.logFor(1), shard.retained], [1, 1])
-    shards.setTopics([{ filter: 'a', model: 'independent' }])
+    shards.setTopics(resolverOf([{ filter: 'a', model: 'independent' }]))
     assert.equal(shard.logFor(1), 2)
   })
 })

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { AppendOutcome } from '#contract/client/engine-client'
@@ -8,6 +9,7 @@ import { Draft, type OutgoingMessage } from '../../../../src/messaging/producer/
 import { LagTracker } from '../../../../src/messaging/producer/lag-tracker.ts'
 import { Publisher } from '../../../../src/messaging/producer/publisher.ts'
 import { Seeded } from '../../../fuzz/seeded.ts'
+import { resolverOf } from '../../contract/topic/resolvers.ts'
 import { DURABLE, FakeShardStore, IN_MEMORY, payloadOf } from '../shard-store-fake.ts'
 
 const EMPTY = Buffer.alloc(0)
@@ -22,9 +24,7 @@ function setUp(laggards = new LagTracker()) {
     endOfTurn: (fire: () => void) => void turns.push(fire),
     endOfJob: (fire: () => void) => void turns.push(fire),
   }
-  const router = new ShardRouter(store, { storage: 'rocksdb', model: 'shared', offline: true, storeQos0: false }, [
-    { filter: 'own/#', model: 'independent' },
-  ])
+  const router = new ShardRouter(store, resolverOf([{ filter: 'own/#', model: 'independent' }]))
   const publisher = new Publisher(store, clock, () => router.invalidate(), undefined, laggards)
   const settled: string[] = []
   const publish = (text: string, options: Partial<OutgoingMessage> = {}): void => {
@@ -283,7 +283,7 @@ test('a topic that always has an upload in flight leaves its external log when i
     for (const submit of uploads.splice(0)) submit()
   }
   send('before')
-  router.setTopics([{ filter: 't', model: 'independent' }])
+  router.setTopics(resolverOf([{ filter: 't', model: 'independent' }]))
   for (const text of ['a', 'b', 'c']) {
     send(text)
     store.commit()
@@ -305,7 +305,7 @@ test('topics that are written without pause change their logs in order, whicheve
     }
     let sent = 0
     for (const dedicated of ['a', 'b', '+', 'c', 'none']) {
-      router.setTopics([{ filter: dedicated, model: 'independent' }])
+      router.setTopics(resolverOf([{ filter: dedicated, model: 'independent' }]))
       for (let step = 0; step < 150; step++, sent++) {
         for (const topic of topics) publish(`${topic} ${sent}`, { topic })
         endTurn()
@@ -327,7 +327,7 @@ test('a moving topic does not overtake its failed append to the old log', async 
   const { store, router, publish, endTurn, settled } = setUp()
   publish('before')
   endTurn()
-  router.setTopics([{ filter: 't', model: 'independent' }])
+  router.setTopics(resolverOf([{ filter: 't', model: 'independent' }]))
   for (let at = 0; at <= 8; at++) {
     if (at > 0) store.commit()
     publish(String(at))
@@ -342,7 +342,7 @@ test('a moving topic does not overtake its failed append to the old log', async 
 test('a topic whose old log hangs does not hold up its new log', () => {
   const { store, router, publish, endTurn, settled } = setUp()
   publish('hangs', { topic: 'own/a' })
-  router.setTopics([])
+  router.setTopics(resolverOf([]))
   for (let at = 0; at < 20; at++) {
     publish('follows', { topic: 'own/a' })
     publish('other')

@@ -13,10 +13,17 @@ const entry = (name: string, filter: string, order = 0): TopicEntry => ({ name, 
 const names = (entries: readonly TopicEntry[]): string => entries.map(({ name }) => name).join(' ')
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
+async function set(settings: TopicSettingsClient, next: TopicEntry): Promise<void> {
+  const entries = await settings.list()
+  const previous = entries.find(({ name }) => name === next.name)
+  settings.check(next, entries)
+  assert.equal(await settings.replace(next.name, previous, next), true)
+}
+
 /** The text of the refusal. */
 async function refusal(settings: TopicSettingsClient, wrong: TopicEntry): Promise<string> {
   try {
-    await settings.set(wrong)
+    await set(settings, wrong)
   } catch (error) {
     assert.ok(isPlatformError(error, ERROR_CODES.configInvalid))
     return error.message
@@ -27,14 +34,14 @@ async function refusal(settings: TopicSettingsClient, wrong: TopicEntry): Promis
 describe('topic settings', () => {
   it('are listed by order, then by name, and replaced and removed by name', async () => {
     const { topicSettings } = (await createMetaNode()).service
-    for (const each of [entry('c', 'c'), entry('b', 'b', 1), entry('a', 'a'), entry('z', 'z', -5)]) await topicSettings.set(each)
+    for (const each of [entry('c', 'c'), entry('b', 'b', 1), entry('a', 'a'), entry('z', 'z', -5)]) await set(topicSettings, each)
     assert.equal(names(await topicSettings.list()), 'z a c b')
-    await topicSettings.set(entry('z', 'z', 9))
+    await set(topicSettings, entry('z', 'z', 9))
     assert.equal(names(await topicSettings.list()), 'a c b z')
     assert.deepEqual((await topicSettings.list()).at(-1), entry('z', 'z', 9))
-    assert.equal(await topicSettings.remove('a'), true)
-    assert.equal(await topicSettings.remove('a'), false)
-    assert.equal(await topicSettings.remove('no such/name'), false)
+    assert.equal(await topicSettings.replace('a', entry('a', 'a'), undefined), true)
+    assert.equal(await topicSettings.replace('a', entry('a', 'a'), undefined), false)
+    assert.equal(await topicSettings.replace('z', entry('z', 'z', -5), undefined), false)
     assert.equal(names(await topicSettings.list()), 'c b z')
   })
 
@@ -50,31 +57,35 @@ describe('topic settings', () => {
 
   it("that duplicate another entry's filter are rejected, but that entry can be replaced", async () => {
     const { topicSettings } = (await createMetaNode()).service
-    await topicSettings.set(entry('first', 'a/#'))
+    await set(topicSettings, entry('first', 'a/#'))
     assert.match(await refusal(topicSettings, entry('second', 'a/#')), /expected a filter that 'first' does not have already/)
-    await topicSettings.set(entry('first', 'a/#', 3))
+    await set(topicSettings, entry('first', 'a/#', 3))
     assert.equal(names(await topicSettings.list()), 'first')
   })
 
   it('are bounded in number', async () => {
     const { topicSettings } = (await createMetaNode()).service
     for (let count = 0; count < TOPIC_ENTRIES_MAX; count += 100) {
-      await Promise.all(Array.from({ length: 100 }, (_, at) => topicSettings.set(entry(`e${count + at}`, `t/${count + at}`))))
+      await Promise.all(
+        Array.from({ length: 100 }, (_, at) =>
+          topicSettings.replace(`e${count + at}`, undefined, entry(`e${count + at}`, `t/${count + at}`)),
+        ),
+      )
     }
     assert.equal((await topicSettings.list()).length, TOPIC_ENTRIES_MAX)
-    await assert.rejects(topicSettings.set(entry('more', 'more')), { code: ERROR_CODES.quotaExceeded })
-    await topicSettings.set(entry('e7', 'seven'))
+    await assert.rejects(set(topicSettings, entry('more', 'more')), { code: ERROR_CODES.quotaExceeded })
+    await set(topicSettings, entry('e7', 'seven'))
   })
 
   it('a watcher gets all settings immediately, and each change before its writer gets a reply', async () => {
     const { topicSettings } = (await createMetaNode()).service
-    await topicSettings.set(entry('a', 'a'))
+    await set(topicSettings, entry('a', 'a'))
     const notified: string[] = []
     await topicSettings.watch((entries) => notified.push(names(entries)))
     assert.deepEqual(notified, ['a'])
-    await topicSettings.set(entry('b', 'b'))
+    await set(topicSettings, entry('b', 'b'))
     assert.equal(notified.at(-1), 'a b')
-    await topicSettings.remove('a')
+    await topicSettings.replace('a', entry('a', 'a'), undefined)
     assert.equal(notified.at(-1), 'b')
     topicSettings.stop()
   })
@@ -131,7 +142,7 @@ describe('topic settings', () => {
     const { topicSettings, kv } = (await createMetaNode()).service
     await kv.put(Buffer.from('topic-settings/new'), Buffer.from(JSON.stringify({ version: 2 })))
     await kv.put(Buffer.from('topic-settings/none'), Buffer.from('{'))
-    await topicSettings.set(entry('a', 'a'))
+    await set(topicSettings, entry('a', 'a'))
     assert.equal(names(await topicSettings.list()), 'a')
   })
 })

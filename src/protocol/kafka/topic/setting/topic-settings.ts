@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Kafka's topic configs. All are validated and stored for tool compatibility; only those with an `effect` change behaviour.
+
 import type { Config } from '#base/config/schema'
 import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
+import { zeroIfNone } from '#contract/topic/limit'
+import type { PartitionedTopic } from '#contract/topic/topic-policy'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import { excerpt, Refusal } from '../refusal.ts'
 import type { ProduceRules } from '../topic.ts'
@@ -170,13 +174,34 @@ export function produceRulesOf(overrides: TopicOverrides, config: Config): Produ
   }
 }
 
-/** Time and size retention apply only with the "delete" policy: Kafka Connect and Schema Registry keep their state in compacted topics. */
-export function retentionOf(overrides: TopicOverrides, config: Config): PartitionRetentionPolicy {
-  const numberOf = (name: keyof typeof EFFECTIVE): number =>
-    Math.min(Number(effectiveValue(overrides, name, config)), Number.MAX_SAFE_INTEGER)
+export interface ConfiguredTopic {
+  readonly name: string
+  readonly settings: TopicOverrides
+  readonly shared?: unknown
+  readonly replicas?: number | undefined
+}
+
+/** The configs that the resolver combines with the other settings of the topic. */
+export function partitionedTopicOf({ name, settings, shared, replicas }: ConfiguredTopic, config: Config): PartitionedTopic {
   // To Kafka a limit of 0 keeps nothing; to the logs it is no limit.
-  const limitOf = (name: keyof typeof EFFECTIVE): number =>
-    hasPolicy(overrides, 'delete', config) && numberOf(name) >= 0 ? Math.max(numberOf(name), 1) : 0
+  const limitOf = (text: string): number =>
+    Number(text) < 0 ? Number.POSITIVE_INFINITY : Math.min(Math.max(Number(text), 1), Number.MAX_SAFE_INTEGER)
+  return {
+    name,
+    replicas,
+    isShared: shared !== undefined,
+    retentionMs: settings['retention.ms'] === undefined ? undefined : limitOf(settings['retention.ms']),
+    retentionBytes: limitOf(effectiveValue(settings, 'retention.bytes', config)),
+    expires: hasPolicy(settings, 'delete', config),
+    isCompacted: hasPolicy(settings, 'compact', config),
+  }
+}
+
+/** Time and size retention apply only with the "delete" policy: Kafka Connect and Schema Registry keep their state in compacted topics. */
+export function retentionOf(topic: ConfiguredTopic, config: Config, resolver: TopicResolver): PartitionRetentionPolicy {
+  const partitions = partitionedTopicOf(topic, config)
+  const numberOf = (name: keyof typeof EFFECTIVE): number =>
+    Math.min(Number(effectiveValue(topic.settings, name, config)), Number.MAX_SAFE_INTEGER)
   const compaction = {
     segmentMs: numberOf('segment.ms'),
     segmentBytes: numberOf('segment.bytes'),
@@ -186,9 +211,9 @@ export function retentionOf(overrides: TopicOverrides, config: Config): Partitio
     dirtyRatioMin: numberOf('min.cleanable.dirty.ratio'),
   }
   return {
-    maxAgeMs: limitOf('retention.ms'),
-    maxBytes: limitOf('retention.bytes'),
-    compaction: hasPolicy(overrides, 'compact', config) ? compaction : undefined,
+    maxAgeMs: partitions.expires ? zeroIfNone(resolver.localAge(topic.name, partitions).value) : 0,
+    maxBytes: partitions.expires ? zeroIfNone(partitions.retentionBytes) : 0,
+    compaction: partitions.isCompacted ? compaction : undefined,
   }
 }
 

@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // An archiving engine with external topics, and one log under test.
+
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
+import type { TopicRow } from '#base/config/topic-table'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import type { TopicArchiving } from '../../../../../src/engine/archive/archive-plan.ts'
 import { batchOf, type EngineNode, type NodeOptions } from '../../engine-node.ts'
 import { JsonFormat, packedBatch } from '../../packed-samples.ts'
 import { partitionOf } from '../../service/partition/partition-node.ts'
 import { ArchivingNode, EPOCH_MS, SECOND } from '../archiving-node.ts'
 
-export const LOGS: TopicArchiving = { filter: 'logs/#', storage: 'external', archive: 'cold' }
-export const ORDERS: TopicArchiving = { filter: 'orders', storage: 'external', archive: 'cold' }
+export const LOGS: TopicRow = { filter: 'logs/#', storage: 'external', archive: 'cold' }
+export const ORDERS: TopicRow = { filter: 'orders', storage: 'external', archive: 'cold' }
 export const KEEP_ALL: PartitionRetentionPolicy = { maxAgeMs: 0, maxBytes: 0 }
 /** Long enough to pack the last records, retire their epoch and sweep it. */
 export const AT_REST_MS = 60 * SECOND + 5 * EPOCH_MS
@@ -37,7 +38,7 @@ export class ExternalLog {
     this.id = id
   }
 
-  static async stripe(tables: readonly TopicArchiving[] = [LOGS], options?: NodeOptions): Promise<ExternalLog> {
+  static async stripe(tables: readonly TopicRow[] = [LOGS], options?: NodeOptions): Promise<ExternalLog> {
     const node = await ArchivingNode.start(tables, options)
     return new ExternalLog(node, 'logs/a', node.engine.logOf('segment', 'logs/a'))
   }

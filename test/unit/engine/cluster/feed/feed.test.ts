@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Two real engines on an in-memory network. One hosts the logs; the other is their client, and gains or loses a replica on request.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { must } from '#base/assert'
@@ -13,6 +14,7 @@ import { type EngineClusterOptions, ReplicaCounts } from '#engine'
 import { BatchFilter } from '../../../../../src/engine/cluster/batch-filter.ts'
 import { decodeFeedEvent, decodeFeedRequest, encodeFeedEvent } from '../../../../../src/engine/cluster/feed/feed-wire.ts'
 import { firstDropMarker, storedLogs } from '../../../../../src/engine/log/store/log-removal.ts'
+import { resolverOf } from '../../../contract/topic/resolvers.ts'
 import { batchOf, EngineNode, ManualClock, recordsOf, settled } from '../../engine-node.ts'
 
 const HOST = 1
@@ -100,7 +102,7 @@ async function setUp(tailBytes = 1 << 20) {
         return { logs: [], nextId: 0 }
       },
     },
-    replicas: new ReplicaCounts(3, []),
+    replicas: new ReplicaCounts(resolverOf([], { replicas: 3 })),
   })
   const pass = async (ms: number): Promise<void> => {
     await settled()

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Dedicated logs in a cluster, where other nodes also change the log catalogue.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PlatformError } from '#base/error'
@@ -10,6 +11,7 @@ import type { RpcClient } from '#contract/client/cluster/rpc'
 import { type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
 import { ReplicaCounts } from '#engine'
 import { StripeMachine } from '../../../../../src/engine/log/stripe-machine.ts'
+import { resolverOf } from '../../../contract/topic/resolvers.ts'
 import { survivorsOf } from '../../../garbage.ts'
 import { batchOf, EngineNode, RecordingSink, type SampleRecord, settled } from '../../engine-node.ts'
 import { partitionOf } from '../partition/partition-node.ts'
@@ -49,7 +51,7 @@ class FakeDirectory implements LogDirectory {
 const startNode = (
   directory: FakeDirectory,
   options: Partial<Parameters<typeof EngineNode.start>[0]> = {},
-  replicas = new ReplicaCounts(3, []),
+  replicas = new ReplicaCounts(resolverOf([], { replicas: 3 })),
 ): Promise<EngineNode> =>
   EngineNode.start({
     ...options,
@@ -181,17 +183,19 @@ test('in-memory topics share logs, and so do topics beyond the log limit', async
 
 test('topics with a different replica count share separate stripes that all subscribers read, and their old messages do not move', async () => {
   const directory = new FakeDirectory()
-  const replicas = new ReplicaCounts(3, [])
+  const replicas = new ReplicaCounts(resolverOf([], { replicas: 3 }))
   const node = await startNode(directory, { retention: { maxAgeMs: 0, maxBytes: 1000, intervalMs: 60_000 } }, replicas)
   const usual = node.engine.logOf('segment', 'a')
   assert.equal(usual, 2)
   const old = node.append(usual, batchOf([sample('1')]))
   await completeCreation(node)
   await node.group(usual).commit()
-  replicas.setTopics([
-    { filter: 'a', replicas: 1 },
-    { filter: 'c', replicas: 1 },
-  ])
+  replicas.setTopics(
+    resolverOf([
+      { filter: 'a', replicas: 1 },
+      { filter: 'c', replicas: 1 },
+    ]),
+  )
   const log = node.engine.logOf('segment', 'a')
   assert.deepEqual([log, node.engine.logOf('segment', 'c'), node.engine.logOf('segment', 'b')], [PROVISIONAL_LOGS, PROVISIONAL_LOGS, usual])
   const answer = node.append(log, batchOf([sample('2')]))
@@ -221,7 +225,7 @@ test('topics with a different replica count share separate stripes that all subs
 })
 
 test('messages in memory belong to their node, whatever the number of replicas', async () => {
-  const node = await startNode(new FakeDirectory(), {}, new ReplicaCounts(5, []))
+  const node = await startNode(new FakeDirectory(), {}, new ReplicaCounts(resolverOf([], { replicas: 5 })))
   assert.equal(node.engine.logOf('memory', 'a'), 1)
 })
 
@@ -257,7 +261,7 @@ test('a node that cannot load the log catalogue reports that within seconds', as
 
 test('a queue log gets the default replica count', async () => {
   const directory = new FakeDirectory()
-  const node = await startNode(directory, {}, new ReplicaCounts(3, [{ filter: '#', replicas: 1 }]))
+  const node = await startNode(directory, {}, new ReplicaCounts(resolverOf([{ filter: '#', replicas: 1 }], { replicas: 3 })))
   const [log] = await Promise.all([node.engine.queueLogs.place(1), completeCreation(node)])
   assert.deepEqual(
     directory.logs.map(({ id, replication }) => [id, replication?.replicas]),
@@ -287,7 +291,7 @@ test('a removed log that this node led leaves neither its state nor its tail in 
 
 test('one copy applies to stripes, dedicated logs and partitions with one replica, but never to queues or streams', async () => {
   const directory = new FakeDirectory()
-  const node = await startNode(directory, {}, new ReplicaCounts(1, [{ filter: 'kept', copies: 3 }], 1))
+  const node = await startNode(directory, {}, new ReplicaCounts(resolverOf([{ filter: 'kept', copies: 3 }], { replicas: 1, copies: 1 })))
   node.engine.logOf('segment', 'a')
   node.engine.logOf('segment', 'kept')
   node.engine.logOf('segment', 'own', 'independent')

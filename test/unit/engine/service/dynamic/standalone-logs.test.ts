@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { loadConfig } from '#base/config/load'
@@ -7,6 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import type { ShareProgress } from '#contract/client/share-client'
 import { WaitingAppends } from '../../../../../src/engine/log/append/waiting-appends.ts'
+import { resolverOf } from '../../../contract/topic/resolvers.ts'
 import { batchOf, EngineNode, RecordingSink, type SampleRecord, settled } from '../../engine-node.ts'
 
 const TYPES = ['rocksdb', 'memory', 'segment'] as const satisfies readonly StorageType[]
@@ -445,7 +447,7 @@ describe('retention', () => {
       await node.clock.pass(2 * HOUR_MS)
       await settled()
       assert.deepEqual([node.engine.extent(short).first, node.engine.extent(long).first], [1, 0])
-      node.engine.setTopicLimits([{ filter: 'b', maxAgeMs: HOUR_MS, maxBytes: 0 }])
+      node.engine.setTopics(resolverOf([{ filter: 'b', maxAge: HOUR_MS }], { maxAge: 10 * HOUR_MS }))
       await node.clock.pass(60_000)
       await settled()
       assert.equal(node.engine.extent(long).first, 1)

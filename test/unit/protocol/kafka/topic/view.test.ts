@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which logs a view exposes, and its warnings about the others.
+
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { must } from '#base/assert'
 import type { LogDescription } from '#contract/client/engine-client'
+import { TopicResolver } from '#contract/topic/topic-resolver'
 import { NodeHashing } from '#runtime'
 import { RetentionHoldTable } from '../../../../../src/engine/interest/retention-hold-table.ts'
 import { logsOf, type View, viewHolds, viewsOf } from '../../../../../src/protocol/kafka/topic/view.ts'
@@ -11,7 +13,7 @@ import { configOf } from './topic-nodes.ts'
 
 function viewOf(filter: string, topics: readonly object[] = [], ...settings: readonly string[]): View {
   const config = configOf(`kafka.topic=${JSON.stringify([{ name: 'v', filter }])}`, `topic=${JSON.stringify(topics)}`, ...settings)
-  return must(viewsOf(new NodeHashing(1), config, config.topic, true)[0], 'there is one view')
+  return must(viewsOf(new NodeHashing(1), config, TopicResolver.ofConfig(config), true)[0], 'there is one view')
 }
 
 describe('a view', () => {

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validation of topic settings, and the retention that they imply.
+
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { TopicResolver } from '#contract/topic/topic-resolver'
 import { KAFKA_ERROR } from '../../../../../../src/protocol/kafka/codec/kafka-error.ts'
 import { Refusal } from '../../../../../../src/protocol/kafka/topic/refusal.ts'
 import {
@@ -64,7 +66,7 @@ describe('the settings of a topic', () => {
 
   it('limit age and size only with the policy "delete"', () => {
     const limitsOf = (own: Readonly<Record<string, string>>) => {
-      const { maxAgeMs, maxBytes, compaction } = retentionOf(own, CONFIG)
+      const { maxAgeMs, maxBytes, compaction } = retentionOf({ name: 't', settings: own }, CONFIG, TopicResolver.ofConfig(CONFIG))
       return [maxAgeMs, maxBytes, compaction !== undefined]
     }
     assert.deepEqual(limitsOf({}), [3_600_000, 0, false])

@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+// Composes a tenant's topic settings, with the routes that change and explain them, and its held changes.
+import type { Config } from '#base/config/schema'
+import type { Ports } from '#base/port/ports'
+import type { Broker } from '#broker'
+import type { ChangeHolder } from '#contract/change/held-change'
+import type { TopicFacts } from '#contract/topic/explanation'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
+import type { MessagingEngine } from '#engine'
+import {
+  type ConfigFacts,
+  changeRoutes,
+  explainRoute,
+  HeldChanges,
+  TopicEditor,
+  TopicHolds,
+  TopicSettings,
+  topicSettingsRoutes,
+} from '#messaging'
+import type { TenantMeta } from '#meta'
+import type { NodeArchives } from './archives.ts'
+
+interface TopicsDeps {
+  readonly ports: Ports
+  readonly meta: TenantMeta
+  readonly engine: MessagingEngine
+  readonly broker: Broker
+  readonly archives: NodeArchives | undefined
+  readonly facts: ConfigFacts
+}
+
+/** `holders` are the other components that hold changes. */
+export function composeTopics(
+  config: Config,
+  { ports, meta, engine, broker, archives, facts }: TopicsDeps,
+  holders: readonly ChangeHolder[],
+) {
+  const partitionedTopics = () => broker.protocols.flatMap((protocol) => protocol.partitionedTopics?.() ?? [])
+  const apply = (resolver: TopicResolver): void => {
+    // The engine comes first, because the broker then places its topics again.
+    engine.setTopics(resolver)
+    broker.setTopics(resolver)
+  }
+  const settings = new TopicSettings(config, { ...facts, ports, meta, archives, partitionedTopics, apply })
+  const editor = new TopicEditor(meta, settings, (row, policy) => broker.validateTopic(row, policy) ?? archives?.conflictOf(row))
+  const changes = new HeldChanges([new TopicHolds(settings, editor), ...holders])
+  const factsOf = (topic: string): TopicFacts => ({
+    partitions: partitionedTopics().find(({ name }) => name === topic),
+    isCluster: config.metaAddrs.length > 0,
+    isForcedDurable: broker.shared.messaging.router.isForcedDurable(topic),
+  })
+  return { settings, changes, routes: [...topicSettingsRoutes(editor), explainRoute(settings, changes, factsOf), ...changeRoutes(changes)] }
+}

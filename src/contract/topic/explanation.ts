@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+// What applies to one topic, and why. It asks the resolver the same questions as retention does, so the two cannot disagree.
+import { snakeCase } from '#base/config/schema'
+import { STRIPE_REPLICAS } from '../client/stripe-set.ts'
+import { describeSource, formatLimit, type Limit, type SettingKey, type Unit } from './limit.ts'
+import { canArchive, type LogKind, type PartitionedTopic, retentionLimitOf } from './topic-policy.ts'
+import type { TopicResolver } from './topic-resolver.ts'
+
+/** 'messages' are gone for good; 'local-copies' stay in the archive; 'deliveries' stay stored, and a reader skips them. */
+export const REMOVALS = ['messages', 'local-copies', 'deliveries'] as const
+
+export interface ExplainedSetting {
+  readonly name: string
+  readonly value: string
+  readonly source: string
+}
+
+export interface ExplainedLimit extends ExplainedSetting {
+  readonly removes: (typeof REMOVALS)[number]
+  /** In ms, bytes or messages. Undefined if unlimited, or not a number. */
+  readonly amount?: number | undefined
+  readonly heldBy?: string | undefined
+}
+
+export interface Explanation {
+  readonly settings: readonly ExplainedSetting[]
+  readonly limits: readonly ExplainedLimit[]
+}
+
+/** What the resolver cannot know. */
+export interface TopicFacts {
+  /** Set for a Kafka topic. */
+  readonly partitions: PartitionedTopic | undefined
+  readonly isCluster: boolean
+  /** A connector, a view or a binding reads the topic from its log, so every message is stored on disk. */
+  readonly isForcedDurable: boolean
+}
+
+export function explainTopic(resolver: TopicResolver, topic: string, facts: TopicFacts): Explanation {
+  return {
+    settings: settingsOf(resolver, topic, facts),
+    limits: [...storageLimits(resolver, topic, facts), ...deliveryLimits(resolver, topic)],
+  }
+}
+
+function settingsOf(
+  resolver: TopicResolver,
+  topic: string,
+  { partitions, isCluster, isForcedDurable }: TopicFacts,
+): readonly ExplainedSetting[] {
+  const settings = resolver.resolve(topic)
+  const line = (key: SettingKey, value: unknown, source?: string | false): ExplainedSetting => ({
+    name: snakeCase(key),
+    value: String(value ?? 'none'),
+    source: source || describeSource(settings.sourceOf(key)),
+  })
+  const stored = (key: 'storage' | 'offline' | 'storeQos0', unstored: unknown, forced: unknown): ExplainedSetting =>
+    isForcedDurable && settings.value(key) === unstored ? line(key, forced, "a reader of the topic's log") : line(key, settings.value(key))
+  const kafka = 'the Kafka topic'
+  const placement =
+    partitions === undefined
+      ? [stored('storage', 'memory', 'segment'), line('model', settings.value('model'))]
+      : [
+          settings.externalArchive === undefined ? line('storage', 'partitions', kafka) : line('storage', 'external'),
+          line('model', partitions.isShared ? 'shared' : 'independent', kafka),
+        ]
+  const archive = resolver.archiveOf(topic)
+  const isUnarchivable = archive !== undefined && partitions !== undefined && !canArchive(partitions)
+  const { replicas, copies = Math.max(replicas, STRIPE_REPLICAS) } = settings.redundancy(partitions?.replicas)
+  const schema = topic.startsWith('$') ? undefined : settings.own('schema')
+  return [
+    ...placement,
+    isUnarchivable
+      ? line('archive', undefined, 'compacted and shared Kafka topics are not archived')
+      : line('archive', archive, archive !== settings.own('archive') && 'a held change'),
+    ...(isCluster
+      ? [line('replicas', replicas, partitions?.replicas !== undefined && kafka), line('copies', copies)]
+      : [line('replicas', 1, 'a standalone node'), line('copies', 1, 'a standalone node')]),
+    line('schema', schema, schema !== settings.own('schema') && 'system topics are not validated'),
+    ...(schema === undefined ? [] : [line('onInvalid', settings.own('onInvalid') ?? 'reject')]),
+    ...(partitions ? [] : [stored('offline', false, true), stored('storeQos0', false, true), line('maxQos', settings.own('maxQos') ?? 2)]),
+    { name: 'order', value: partitions ? 'per partition' : 'per topic', source: partitions ? kafka : 'always' },
+  ]
+}
+
+const explained = (name: string, removes: ExplainedLimit['removes'], unit: Unit, { value, source, heldBy }: Limit): ExplainedLimit => ({
+  name,
+  value: formatLimit(value, unit),
+  source: describeSource(source),
+  removes,
+  amount: Number.isFinite(value) ? value : undefined,
+  heldBy,
+})
+
+const ifLimited = (name: string, removes: ExplainedLimit['removes'], unit: Unit, limit: Limit | undefined): readonly ExplainedLimit[] =>
+  limit !== undefined && (Number.isFinite(limit.value) || limit.heldBy !== undefined) ? [explained(name, removes, unit, limit)] : []
+
+function storageLimits(resolver: TopicResolver, topic: string, { partitions, isForcedDurable }: TopicFacts): readonly ExplainedLimit[] {
+  const settings = resolver.resolve(topic)
+  const log: LogKind = partitions ?? settings.value('model')
+  const always = (name: string, value: string, source: string): ExplainedLimit => ({ name, value, source, removes: 'messages' })
+  const compaction = partitions?.isCompacted ? [always('compaction', 'a newer value of the key', 'cleanup.policy of the Kafka topic')] : []
+  if (partitions?.expires === false) return [always('age', 'unlimited', 'cleanup.policy of the Kafka topic'), ...compaction]
+  const isArchived = canArchive(log) && resolver.archiveOf(topic) !== undefined
+  const isExternal = isArchived && settings.externalArchive !== undefined
+  const isInMemory = !partitions && !isForcedDurable && (settings.value('storage') === 'memory' || !settings.value('offline'))
+  const local = isArchived && !isExternal ? 'local-copies' : 'messages'
+  const age = resolver.age(topic, log)
+  const limits = [explained('age', 'messages', 'ms', age), ...compaction]
+  if (isInMemory) limits.push(always('memory', 'a restart, or newer messages', 'engine.memory_bytes'))
+  if (local === 'local-copies') {
+    limits.push(...ifLimited('keep_local', local, 'ms', settings.ownLimit('keepLocal')))
+    limits.push(explained('local age', local, 'ms', log === 'shared' ? resolver.sharedLimit('maxAge') : resolver.localAge(topic, log)))
+  }
+  if (partitions !== undefined) {
+    const size: Limit = { value: partitions.retentionBytes, source: { kind: 'kafka', key: 'retention.bytes' } }
+    if (local === 'messages' && age.source.kind !== 'kafka')
+      limits.push(...ifLimited('retention.ms', local, 'ms', retentionLimitOf(partitions)))
+    limits.push(...ifLimited('size of each partition', local, 'bytes', size))
+  } else if (!isExternal) {
+    limits.push(...ifLimited('size', local, 'bytes', resolver.localSize(topic, settings.value('model'))))
+    if (log === 'shared') limits.push(explained('size of the shared logs', local, 'bytes', resolver.sharedLimit('maxBytes')))
+  }
+  const isPurged = !partitions || (canArchive(partitions) && limits.some(({ amount }) => amount !== undefined))
+  if (isPurged && !isExternal) limits.push({ name: 'free disk space', value: 'low', source: 'limits.disk_free_min', removes: local })
+  return [...limits, ...earlierLimits(resolver, topic, log, age)]
+}
+
+/** Messages stay where they were stored, so those from before a change of model or archive can have another age. */
+function earlierLimits(resolver: TopicResolver, topic: string, log: LogKind, age: Limit): readonly ExplainedLimit[] {
+  const models = (['shared', 'independent'] as const).filter((model) => typeof log !== 'object' && model !== log)
+  const archives = resolver.archiveOf(topic) === undefined && canArchive(log) ? resolver.policy.inputs.archives : []
+  return [
+    ...models.map((model) => explained(`age, if stored earlier with model "${model}"`, 'messages', 'ms', resolver.age(topic, model))),
+    ...archives.map(({ name }) => explained(`age, if archived earlier in '${name}'`, 'messages', 'ms', resolver.archivedAge(topic, name))),
+  ].filter(({ amount = Number.POSITIVE_INFINITY }) => amount !== age.value)
+}
+
+const deliveryLimits = (resolver: TopicResolver, topic: string): readonly ExplainedLimit[] => [
+  ...ifLimited('message expiry', 'deliveries', 'ms', resolver.deliveryLimit(topic, 'messageExpiry')),
+  ...ifLimited('offline age', 'deliveries', 'ms', resolver.policy.unmatched.defaultLimit('offlineAge')),
+  ...ifLimited('offline messages of the topic', 'deliveries', 'messages', resolver.deliveryLimit(topic, 'maxMessages')),
+  ...ifLimited('offline messages of a session', 'deliveries', 'messages', resolver.policy.unmatched.defaultLimit('offlineMessages')),
+]

@@ -1,0 +1,189 @@
+// SPDX-License-Identifier: Apache-2.0
+// Answers every question about a topic's settings and limits. It is immutable, so its identity tells a consumer when to drop its caches.
+//
+// While a change is held, the policy from before it stays beside the current one, and each limit is the higher of the two unless the
+// operator asked for the lower. Settings that delete nothing always come from the current policy.
+import type { Config } from '#base/config/schema'
+import type { StorageModel } from '../client/engine-client.ts'
+import { higher, type Limit, lower, NO_LIMIT } from './limit.ts'
+import { changedFilters, filtersOf, isRequested } from './policy-difference.ts'
+import { inputsOf, type PolicyRow, type RetentionKey, type TopicDefaults } from './policy-inputs.ts'
+import { regionsOf } from './regions.ts'
+import { canArchive, type LogKind, type Partitions, ResolvedTopic, retentionLimitOf, TopicPolicy } from './topic-policy.ts'
+
+export interface HeldPolicy {
+  readonly id: string
+  readonly policy: TopicPolicy
+}
+
+/** The id of a change that this node has seen, and that is not recorded yet. */
+export const PENDING = 'pending'
+
+/** The first rule that matches a topic names its archive. */
+export interface ArchiveRule {
+  readonly filter: string
+  readonly archive?: string | undefined
+}
+
+export class TopicResolver {
+  readonly policy: TopicPolicy
+  /** The oldest first. */
+  readonly holds: readonly HeldPolicy[]
+  readonly #policies: readonly TopicPolicy[]
+  #heldArchiving: readonly ArchiveRule[] | 'unknown' | undefined
+
+  constructor(policy: TopicPolicy, holds: readonly HeldPolicy[] = []) {
+    this.policy = policy
+    this.holds = holds
+    this.#policies = [policy, ...holds.map((hold) => hold.policy)]
+  }
+
+  /** For the time until the stored settings are loaded. */
+  static ofConfig(config: Config): TopicResolver {
+    return new TopicResolver(new TopicPolicy(inputsOf(config), true))
+  }
+
+  get rows(): readonly PolicyRow[] {
+    return this.policy.inputs.rows
+  }
+
+  get defaults(): TopicDefaults {
+    return this.policy.inputs.defaults
+  }
+
+  /** The current settings of a topic, or of a region. Take limits from the methods below, which include the holds. */
+  resolve(topic: string): ResolvedTopic {
+    return this.policy.resolve(topic)
+  }
+
+  /** See `regionsOf`. */
+  regionsWithin(filters: Iterable<string>): readonly string[] | undefined {
+    return regionsOf(filters, filtersOf(this.#policies))
+  }
+
+  /** `engine.retention`, which applies to a shared log as a whole. */
+  sharedLimit(key: RetentionKey): Limit {
+    // Topics that a hold should keep archiving cannot be selected, so their messages stay where they are.
+    if (this.#heldArchiveRules() === 'unknown') return NO_LIMIT
+    return this.#limit(undefined, (settings) => settings.defaultLimit(key))
+  }
+
+  /** The age at which a message is gone for good. */
+  age(topic: string, log: LogKind): Limit {
+    const age = this.#limit(topic, (settings) => settings.age(log))
+    if (canArchive(log) && this.archiveOf(topic) !== undefined) return lower(age, this.archivedAge(topic))
+    return log === 'shared' ? lower(age, this.sharedLimit('maxAge')) : age
+  }
+
+  /** The size of a topic beyond which its oldest messages are gone for good. */
+  size(topic: string, log: StorageModel): Limit {
+    return this.#limit(topic, (settings) => settings.size(log))
+  }
+
+  /** The age at which a log removes a topic's records, which for an archived topic are copies. */
+  localAge(topic: string, log: StorageModel | Partitions): Limit {
+    const settings = this.resolve(topic)
+    if (!settings.isArchivedIn(log)) return this.age(topic, log)
+    if (typeof log !== 'object') return this.sharedLimit('maxAge')
+    return settings.externalArchive === undefined ? (retentionLimitOf(log) ?? this.sharedLimit('maxAge')) : this.age(topic, log)
+  }
+
+  /** As `localAge`. */
+  localSize(topic: string, log: StorageModel): Limit {
+    return log === 'independent' && this.resolve(topic).isArchivedIn(log) ? this.sharedLimit('maxBytes') : this.size(topic, log)
+  }
+
+  /** The age at which a topic's archived messages expire. `formerArchive` counts if the topic has no archive any more. */
+  archivedAge(topic: string, formerArchive?: string): Limit {
+    const fallback = formerArchive !== undefined && this.resolve(topic).own('archive') === undefined ? formerArchive : undefined
+    return this.#limit(topic, (settings) => settings.archivedAge(fallback))
+  }
+
+  /** No lower than `archivedAge` of any topic under the filters. For when they have too many regions to ask about each. */
+  archivedAgeBound(filters: readonly string[], formerArchive: string): number {
+    if (filters.length === 0) return this.#limit(undefined, (settings) => settings.archivedAge(formerArchive)).value
+    let bound = 0
+    for (const policy of this.#policies) {
+      const { rows } = policy.inputs
+      const candidates = [...filters.map((filter) => policy.resolve(filter)), ...rows.map((row) => new ResolvedTopic(policy, [row]))]
+      for (const settings of candidates) bound = Math.max(bound, settings.archivedAge(formerArchive).value)
+    }
+    return bound
+  }
+
+  /** A limit on what is delivered, which only rows set. */
+  deliveryLimit(topic: string, key: 'maxAge' | 'maxMessages' | 'messageExpiry'): Limit {
+    return this.#limit(topic, (settings) => settings.ownLimit(key) ?? NO_LIMIT)
+  }
+
+  /**
+   * A hold continues the archiving that its change has ended, or the default retention would take the messages that are not packed yet.
+   * An external topic has no such messages, so naming another storage leaves its store at once: the store may be down.
+   */
+  archiveOf(topic: string): string | undefined {
+    const current = this.resolve(topic)
+    let archive = current.own('archive')
+    for (let at = this.holds.length - 1; at >= 0 && archive === undefined; at--) {
+      const held = this.holds[at]?.policy.resolve(topic)
+      if (held?.externalArchive === undefined || current.own('storage') === undefined) archive = held?.own('archive')
+    }
+    return archive
+  }
+
+  /** `archiveOf` for all topics. */
+  archiveRules(): readonly ArchiveRule[] {
+    const held = this.#heldArchiveRules()
+    return [...(held === 'unknown' ? [] : held), ...this.policy.rowsDeciding('archive')]
+  }
+
+  /** Every value that a row gives `key`, held rows included, so that retention can make one pass for each. */
+  valuesOf(key: RetentionKey | 'keepLocal'): readonly number[] {
+    return [...new Set(this.#policies.flatMap(({ inputs }) => inputs.rows.flatMap((row) => row[key] || [])))]
+  }
+
+  /** Every finite result of `archivedAge`. */
+  archivedAges(): readonly number[] {
+    const ofArchives = this.#policies.flatMap(({ inputs }) => inputs.archives.flatMap(({ maxAge }) => maxAge || []))
+    return [...new Set([...this.valuesOf('maxAge'), ...ofArchives])]
+  }
+
+  /** What `archivedAge` depends on, as JSON that is equal on nodes with equal settings. */
+  archivedAgeInputs(): unknown {
+    return this.#policies.map(({ inputs: { rows, archives } }) => {
+      const ages = new Map(archives.map(({ name, maxAge }) => [name, maxAge || 0]))
+      return rows.map(({ filter, inherit, maxAge, storage, archive = '' }) => [filter, inherit, maxAge, storage, ages.get(archive)])
+    })
+  }
+
+  /** For a tenant that is stopped, and so cannot record the change. Its side effects wait until the tenant runs again. */
+  withDefaultsOf(config: Config): TopicResolver {
+    const { defaults, unset } = inputsOf(config)
+    const policy = new TopicPolicy({ ...this.policy.inputs, defaults, unset }, this.policy.isUpgraded)
+    if (changedFilters(this.policy, policy).length === 0) return this
+    return new TopicResolver(policy, [...this.holds, { id: PENDING, policy: this.policy }])
+  }
+
+  #limit(topic: string | undefined, limitOf: (settings: ResolvedTopic) => Limit): Limit {
+    const after = topic === undefined ? this.policy.unmatched : this.policy.resolve(topic)
+    const current = limitOf(after)
+    let limit = current
+    for (const { id, policy } of this.holds) {
+      const before = topic === undefined ? policy.unmatched : policy.resolve(topic)
+      const previous = limitOf(before)
+      // Of equal limits, the newest hold's lasts longest.
+      if (previous.value > current.value && !isRequested(before, previous, after, current))
+        limit = higher({ ...previous, heldBy: id }, limit)
+    }
+    return limit
+  }
+
+  #heldArchiveRules(): readonly ArchiveRule[] | 'unknown' {
+    if (this.#heldArchiving !== undefined) return this.#heldArchiving
+    const archiving = this.holds.filter(({ policy }) => policy.inputs.rows.some(({ archive }) => archive !== undefined))
+    const regions = this.regionsWithin(archiving.flatMap(({ policy }) => changedFilters(policy, this.policy)))
+    const rules = regions?.map((filter) => ({ filter, archive: this.archiveOf(filter) }))
+    const isNeeded = rules?.some(({ filter, archive }) => archive !== this.resolve(filter).own('archive'))
+    this.#heldArchiving = rules === undefined ? 'unknown' : isNeeded ? rules : []
+    return this.#heldArchiving
+  }
+}

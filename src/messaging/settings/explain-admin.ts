@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+// The admin route that shows which settings and limits apply to a topic.
+import { z } from 'zod'
+import { formatRfc3339 } from '#base/text/rfc3339'
+import { hasWildcard } from '#base/topic-filter'
+import { type ApiRoute, TIME, tenantRoute } from '#contract/http/route'
+import { explainTopic, REMOVALS, type TopicFacts } from '#contract/topic/explanation'
+import type { HeldChanges } from './held-changes.ts'
+import type { TopicSettings } from './topic-settings.ts'
+
+const SETTING = z.object({ name: z.string(), value: z.string(), source: z.string().describe('The setting that the value comes from.') })
+
+const LIMIT = SETTING.extend({
+  removes: z.enum(REMOVALS).describe('Messages are gone for good. Local copies stay in the archive, and skipped deliveries in the log.'),
+  amount: z.number().optional().describe('The value in milliseconds, bytes or messages. Absent if unlimited.'),
+  heldBy: z.string().optional().describe('The limit applies only while this change is held.'),
+  heldUntil: TIME.optional(),
+})
+
+const EXPLANATION = z
+  .object({
+    topic: z.string(),
+    kind: z.enum(['topic', 'kafka']),
+    settings: z.array(SETTING).readonly(),
+    limits: z.array(LIMIT).describe('The first that is reached acts. `age` is always listed.'),
+  })
+  .meta({ id: 'TopicExplanation' })
+
+export const explainRoute = (settings: TopicSettings, changes: HeldChanges, factsOf: (topic: string) => TopicFacts): ApiRoute =>
+  tenantRoute(
+    {
+      method: 'get',
+      path: '/topics/{topic}/explain',
+      tag: 'Topics',
+      summary: 'Show the settings and limits that apply to a topic, and where each comes from',
+      role: 'viewer',
+      params: z.object({ topic: z.string().refine((topic) => !hasWildcard(topic), 'expected a topic, without "+" and "#"') }),
+      reply: EXPLANATION,
+    },
+    async ({ params: { topic } }) => {
+      const facts = factsOf(topic)
+      const explanation = explainTopic(settings.resolver, topic, facts)
+      const ends = new Map<string | undefined, string>(changes.list().map(({ id, untilMs }) => [id, formatRfc3339(untilMs)]))
+      const limits = explanation.limits.map((limit) => ({ ...limit, heldUntil: ends.get(limit.heldBy) }))
+      return { topic, kind: facts.partitions === undefined ? ('topic' as const) : ('kafka' as const), ...explanation, limits }
+    },
+  )

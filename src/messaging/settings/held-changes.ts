@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+// A tenant's held changes, from all the components that hold any, and their alarm.
+import { type Alarms, summarize } from '#base/alarms'
+import type { Component } from '#base/component'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { formatRfc3339 } from '#base/text/rfc3339'
+import type { ChangeHolder, HeldChange } from '#contract/change/held-change'
+
+export class HeldChanges implements Component {
+  readonly name = 'held changes'
+  readonly #holders: readonly ChangeHolder[]
+
+  constructor(holders: readonly ChangeHolder[]) {
+    this.#holders = holders
+  }
+
+  async start(): Promise<void> {}
+
+  async stop(): Promise<void> {}
+
+  /** The oldest first. */
+  list(): readonly HeldChange[] {
+    return this.#holders.flatMap((holder) => holder.heldChanges()).sort((a, b) => a.changedMs - b.changedMs)
+  }
+
+  async catchUp(): Promise<void> {
+    await Promise.all(this.#holders.map((holder) => holder.catchUp?.()))
+  }
+
+  /** Rejects with notFound. */
+  async find(id: string): Promise<{ readonly holder: ChangeHolder; readonly change: HeldChange }> {
+    await this.catchUp()
+    for (const holder of this.#holders) {
+      const change = holder.heldChanges().find((held) => held.id === id)
+      if (change !== undefined) return { holder, change }
+    }
+    throw notHeld(id)
+  }
+
+  reportAlarms(alarms: Alarms): void {
+    const problem = summarize(this.list().map(({ id, summary, untilMs }) => `${summary} (${id}, until ${formatRfc3339(untilMs)})`))
+    alarms.report('held_change', problem && `messages will be lost when a hold ends: ${problem}. See robustmq ctl changes`)
+  }
+
+  rollbackRisks(): readonly string[] {
+    return this.list().flatMap(({ id, effects }) => effects.map(({ message }) => `the held change ${id} would act at once: ${message}`))
+  }
+}
+
+export const notHeld = (id: string): PlatformError =>
+  new PlatformError(ERROR_CODES.notFound, `there is no held change '${id}'; its hold may have ended`)

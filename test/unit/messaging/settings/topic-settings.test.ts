@@ -1,0 +1,229 @@
+// SPDX-License-Identifier: Apache-2.0
+// Changes of topic settings on a real metadata service: inheritance, effects, holds and undo.
+import assert from 'node:assert/strict'
+import { describe, it, type TestContext } from 'node:test'
+import { loadConfig } from '#base/config/load'
+import type { Config } from '#base/config/schema'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Logger } from '#base/port/logger'
+import type { Archive } from '#contract/client/pack-store'
+import type { TopicTable } from '#contract/client/topic-settings-client'
+import { TopicEditor, TopicHolds, TopicSettings } from '#messaging'
+import { NodeHashing } from '#runtime'
+import { KvTables } from '../../../../src/meta/service/kv/kv-table.ts'
+import { eventually } from '../../../cluster/eventually.ts'
+import { ManualClock } from '../../engine/engine-node.ts'
+import { createMetaNode } from '../../meta/meta-node.ts'
+
+const DAY = 86_400_000
+const PLANT = { filter: 'plant/#', archive: 'cold', max_age: '1825d' }
+const COLD = { name: 'cold', maxAgeMs: Number.POSITIVE_INFINITY } as Archive
+
+function configOf(topic: readonly TopicTable[], retention: object = {}): Config {
+  const table = { topic, engine: { retention }, archive: [{ name: 'cold', type: 'directory', path: '/cold' }] }
+  const outcome = loadConfig({ file: { name: 'config.toml', text: '', table } })
+  assert.ok(outcome.kind === 'loaded')
+  return outcome.config
+}
+
+async function setUp(context: TestContext, first: Config, supportsFormat10 = true) {
+  const { kv, topicSettings } = (await createMetaNode()).service
+  const clock = new ManualClock()
+  const logged: string[] = []
+  const logger: Logger = { log: (_level, message) => void logged.push(message), scope: () => logger }
+  const startNode = async (config: Config) => {
+    const meta = { topicSettings, tables: new KvTables(kv, clock, logger), isUpgraded: false, supportsFormat10 }
+    const ports = { clock, logger, hashing: new NodeHashing(1) }
+    const facts = { isSet: () => false, isAgreed: () => true }
+    const settings = new TopicSettings(config, {
+      ...facts,
+      ports,
+      meta,
+      archives: { all: () => [COLD] },
+      partitionedTopics: () => [],
+      apply() {},
+    })
+    const editor = new TopicEditor(meta, settings)
+    context.after(() => settings.stop())
+    await settings.start()
+    return {
+      settings,
+      editor,
+      holds: new TopicHolds(settings, editor),
+      ids: () => settings.holds.map(({ id }) => id),
+      days: (topic: string) => settings.resolver.age(topic, 'shared').value / DAY,
+      set: (name: string, table?: TopicTable) => editor.apply(name, () => table && { name, order: 0, table }),
+      update: (name: string, changes: TopicTable) => editor.apply(name, editor.merging({ name, settings: changes })),
+    }
+  }
+  const node = await startNode(first)
+  await node.settings.record()
+  return { ...node, kv, clock, logged, startNode }
+}
+
+describe('stored topic settings', () => {
+  it("come before the file's, and each survives a change of the other", async (context) => {
+    const { settings, set } = await setUp(context, configOf([{ filter: 'a', storage: 'memory' }]))
+    const rows = () => settings.resolver.rows.map(({ filter, storage }) => `${filter} ${storage}`)
+    await set('x', { filter: 'a', storage: 'segment' })
+    assert.deepEqual(rows(), ['a segment', 'a memory'])
+    settings.reload(configOf([{ filter: 'b', storage: 'rocksdb' }]))
+    assert.deepEqual(rows(), ['a segment', 'b rocksdb'])
+    await set('x')
+    assert.deepEqual(rows(), ['b rocksdb'])
+  })
+
+  it('that this version cannot parse are ignored, and logged once', async (context) => {
+    const { settings, kv, set, logged } = await setUp(context, configOf([]))
+    await kv.put(Buffer.from('topic-settings/new'), Buffer.from(JSON.stringify({ version: 1, order: 0, table: { filter: 'a', zip: 7 } })))
+    await set('x', { filter: 'b' })
+    await set('y', { filter: 'c' })
+    assert.deepEqual([settings.resolver.rows.length, logged.length], [2, 1])
+    assert.deepEqual(settings.warnings(), [`topic settings 'new': zip: there is no such key`])
+    await set('new')
+    assert.deepEqual(settings.warnings(), [])
+  })
+
+  it('name the limit that acts before a longer max_age, and the entry that hides them', async (context) => {
+    const { set } = await setUp(context, configOf([]))
+    assert.match(
+      (await set('a', { filter: 'a/#', max_age: '365d' })).effects[0]?.message ?? '',
+      /engine.retention.max_age \(7d\) acts before/,
+    )
+    assert.match(
+      (await set('b', { filter: 'a/b', max_qos: 1 })).effects[0]?.message ?? '',
+      /max_qos .* is hidden by the topic settings 'a'/,
+    )
+  })
+})
+
+describe('an update', () => {
+  it('keeps the other keys of every row that it overlaps, and follows later edits of the file', async (context) => {
+    const { settings, update, days } = await setUp(context, configOf([{ filter: 'plant/raw', max_age: '1d' }, PLANT]))
+    const { effects } = await update('plant', { filter: 'plant/#', schema: 'reading' })
+    assert.deepEqual([effects, days('plant/1'), days('plant/raw')], [[], 1825, 1])
+    settings.reload(configOf([{ ...PLANT, max_age: '3650d' }]))
+    assert.deepEqual([days('plant/1'), settings.resolver.resolve('plant/1').own('schema')], [3650, 'reading'])
+  })
+
+  it('of one key of a group keeps the rest of the group', async (context) => {
+    const { update } = await setUp(context, configOf([PLANT]))
+    const { entry, effects } = await update('plant', { filter: 'plant/#', keepLocal: '1d' })
+    assert.deepEqual([entry?.table, effects], [{ inherit: true, archive: 'cold', filter: 'plant/#', keepLocal: '1d' }, []])
+  })
+
+  it('comes before a stored entry with the same filter', async (context) => {
+    const { settings, set, update, days } = await setUp(context, configOf([]))
+    await set('archive', PLANT)
+    await update('schema', { filter: 'plant/#', schema: 'reading' })
+    assert.deepEqual([days('plant/1'), settings.resolver.resolve('plant/1').own('schema')], [1825, 'reading'])
+  })
+
+  it('loses no key to a concurrent one', async (context) => {
+    const { editor, update } = await setUp(context, configOf([]))
+    await Promise.all([update('a', { filter: 'a', max_qos: 1 }), update('a', { filter: 'a', max_messages: 5 })])
+    assert.deepEqual((await editor.list())[0]?.table, { inherit: true, filter: 'a', max_qos: 1, max_messages: 5 })
+  })
+
+  it('is refused if it could have no effect', async (context) => {
+    const { update } = await setUp(context, configOf([PLANT]))
+    await assert.rejects(update('p', { filter: 'plant/#', max_bytes: '1MiB' }), /max_bytes: with the inherited settings/)
+    await assert.rejects(update('p', { filter: 'plant/#', max_age: null }), /comes from max_age of the \[\[topic\]\] table/)
+    await assert.rejects(update('p', { filter: 'plant/#', max_aeg: null }), /no such key/)
+  })
+
+  it('writes a complete row until the upgrade is finalized, when inherit is refused', async (context) => {
+    const { set, update } = await setUp(context, configOf([PLANT]), false)
+    assert.deepEqual((await update('plant', { filter: 'plant/#', schema: 'reading' })).entry?.table, { ...PLANT, schema: 'reading' })
+    await assert.rejects(set('other', { filter: 'a', inherit: true }), /finalize/)
+  })
+})
+
+describe('a side effect', () => {
+  it('is reported, and waits until its hold ends', async (context) => {
+    const { settings, set, days, clock, ids } = await setUp(context, configOf([PLANT]))
+    const { effects } = await set('plant', { filter: 'plant/#', schema: 'reading' })
+    assert.deepEqual(
+      effects.map(({ message, heldUntil = '' }) => [message, Date.parse(heldUntil) - clock.realtime()]),
+      [
+        ["topics 'plant/#': messages no longer go to the archive 'cold'", DAY],
+        ["topics 'plant/#': retention falls from 1825d to 7d, by engine.retention.max_age", DAY],
+      ],
+    )
+    await clock.pass(DAY - 1)
+    await settings.record()
+    assert.deepEqual([days('plant/1'), settings.resolver.archiveOf('plant/1')], [1825, 'cold'])
+    await clock.pass(1_000)
+    await eventually(() => assert.deepEqual([days('plant/1'), settings.resolver.archiveOf('plant/1'), ids()], [7, undefined, []]))
+  })
+
+  it('acts when it is confirmed, and never if it is undone', async (context) => {
+    const { holds, editor, set, days, ids } = await setUp(context, configOf([]))
+    await set('plant', PLANT)
+    await set('plant')
+    assert.deepEqual(await holds.undoChange('topics-1'), { kind: 'restored' })
+    assert.deepEqual([(await editor.list())[0]?.table, ids()], [PLANT, []])
+    await set('plant')
+    assert.equal(await holds.confirmChange('topics-2'), true)
+    assert.deepEqual([days('plant/1'), await holds.confirmChange('topics-2')], [7, false])
+  })
+
+  it('is not undone over a later change of the same entry', async (context) => {
+    const { holds, set, update } = await setUp(context, configOf([PLANT]))
+    await set('plant', { filter: 'plant/#' })
+    await update('plant', { max_qos: 1 })
+    await assert.rejects(holds.undoChange('topics-1'), { code: ERROR_CODES.conflict })
+  })
+
+  it('is not a limit that a request names, unless that hides a narrower row', async (context) => {
+    const { set, days } = await setUp(context, configOf([PLANT]))
+    await set('z', { filter: '#', max_age: '2d' })
+    assert.deepEqual([days('other'), days('plant/1')], [2, 1825])
+    await set('plant', { ...PLANT, filter: 'plant/1', max_age: '1d' })
+    assert.deepEqual([days('plant/1'), days('plant/2')], [1, 1825])
+  })
+
+  it('of a restart with another file waits, also while it cannot be recorded', async (context) => {
+    const { settings, kv, startNode } = await setUp(context, configOf([{ filter: 'a' }, PLANT], { max_age: '90d' }))
+    await settings.stop()
+    const outage = context.mock.method(kv, 'transaction', () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'no leader')))
+    const next = await startNode(configOf([{ filter: 'a' }]))
+    await assert.rejects(next.settings.record())
+    assert.deepEqual([next.days('plant/1'), next.days('other'), next.ids()], [1825, 90, []])
+
+    outage.mock.restore()
+    await next.settings.record()
+    const table = '[[topic]]\nfilter = "plant/#"\nmax_age = "1825d"\narchive = "cold"'
+    const lines = `[engine.retention]\nmax_age = "90d"\n\n# Insert after the [[topic]] table "a":\n\n${table}`
+    assert.deepEqual(await next.holds.undoChange('topics-1'), { kind: 'edit-file', lines })
+    next.settings.reload(configOf([{ filter: 'a' }, PLANT], { max_age: '90d' }))
+    await eventually(() => assert.deepEqual(next.ids(), []))
+  })
+
+  it('acts at once without a hold time', async (context) => {
+    const { set, days } = await setUp(context, configOf([PLANT], { change_hold: '0s' }))
+    const { effects } = await set('plant', { filter: 'plant/#' })
+    assert.deepEqual([days('plant/1'), effects.map(({ heldUntil }) => heldUntil)], [7, [undefined, undefined]])
+  })
+
+  it('of each of many deletions waits in a few holds', async (context) => {
+    const { set, days, ids } = await setUp(context, configOf([]))
+    const names = Array.from({ length: 20 }, (_, at) => `t${at}`)
+    for (const name of names) await set(name, { ...PLANT, filter: name })
+    for (const name of names) await set(name)
+    assert.deepEqual([new Set(names.map(days)), ids().length], [new Set([1825]), 8])
+  })
+
+  it('waits with more tables than fit one value, whose pages go with the hold', async (context) => {
+    const tables = Array.from({ length: 8000 }, (_, at) => ({ ...PLANT, filter: `plant/${at}/#` }))
+    const { settings, kv, startNode } = await setUp(context, configOf(tables))
+    await settings.stop()
+    const next = await startNode(configOf([]))
+    await next.settings.record()
+    assert.deepEqual([next.days('plant/7999/a'), next.ids()], [1825, ['topics-1']])
+    await next.holds.confirmChange('topics-1')
+    const { items } = await kv.range({ gte: Buffer.from('table/topic-policy/'), lt: Buffer.from('table/topic-policy0'), keysOnly: true })
+    assert.equal(items.length, 3)
+  })
+})
