@@ -92,6 +92,11 @@ export class Node {
     return this.#components.flatMap((component) => (component.warnings?.() ?? []).map((warning) => `${component.name}: ${warning}`))
   }
 
+  /** What a rollback to the previous release would delete or break. */
+  rollbackRisks(): readonly string[] {
+    return this.#components.flatMap((component) => component.rollbackRisks?.() ?? [])
+  }
+
   /** Where the node listens. */
   addresses(): readonly string[] {
     return this.#components.flatMap((component) => component.addresses?.() ?? [])

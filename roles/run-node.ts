@@ -33,10 +33,12 @@ import { withClusterCounts } from './cluster/cluster-counts.ts'
 import { openClusterGrpc } from './cluster/cluster-grpc.ts'
 import { checkDisk } from './cluster/disk-check.ts'
 import { joinAsEngine } from './cluster/engine-node.ts'
+import { FormatMarker } from './cluster/identity.ts'
 import { redeemJoinToken } from './cluster/join-token.ts'
 import { offerRestoredLogs } from './cluster/restored-logs.ts'
 import { yieldToRecovery } from './command/recover/recovery-watch.ts'
 import { composeNode } from './compose/node.ts'
+import { configRollbackRisks } from './configuration/added-keys.ts'
 import type { ConfigResult } from './configuration/configuration.ts'
 import { exposureCheck } from './configuration/exposure-check.ts'
 import { LoginMarker } from './configuration/login-marker.ts'
@@ -143,12 +145,14 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
     early.logger.log('info', 'opened the data', { disk: ports.identity.diskId })
     declareInfo(ports, config)
     const disk = new RetryingDisk(ports.disk, ports.clock, async () => {})
-    const target = new RuntimeTarget(disk, reloader, read)
+    const formatMarker = new FormatMarker(disk, ports.identity)
+    const target = new RuntimeTarget(disk, reloader, read, () => formatMarker.isSet)
     const metrics = workers?.withMetrics(ports.metrics) ?? ports.metrics
     // Not `ports.disk`: a broker-only node or worker empties that subdirectory at every start.
     const historyDisk = await NodeDisk.open(dataPath)
     const view = {
       ...viewOf(node, { ...early, historyDisk }, { reloader, target, isWorker: worker !== undefined }, metrics),
+      formatMarker,
       console: await openConsole(ports),
     }
     const link = config.metaAddrs.length === 0 ? undefined : await openClusterGrpc({ ...ports, disk }, config, isStandalone)
@@ -190,6 +194,7 @@ function viewOf(
   return {
     unready: () => node.unready(),
     warnings: () => node.warnings(),
+    rollbackRisks: () => [...configRollbackRisks(reloader.running), ...node.rollbackRisks()],
     metrics,
     descriptors: () => ({ used: openDescriptors(), max: filesMax }),
     process: {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The identity file of a data directory: a disk id generated at the first start, and the settings that fix the data's layout.
 //
-// The file has two lines: JSON {"version", "diskId", "settings"}, and its CRC-32C in hexadecimal. It is written once, before any other
-// data, and is read first at every start.
+// The file has two lines: JSON {"version", "diskId", "settings"}, and its CRC-32C in hexadecimal. It is written before any other data, and
+// is read first at every start. Only its version ever changes, which makes earlier releases refuse the directory (D-2603).
 import { assert } from '#base/assert'
 import { GROUP_COUNT_KEYS } from '#base/config/group-counts'
 import { type Config, keysOf, SCHEMA, type SchemaKey } from '#base/config/schema'
@@ -18,6 +18,8 @@ export interface Identity {
   readonly diskId: string
   /** The fixed settings by path. */
   readonly settings: ReadonlyMap<string, unknown>
+  /** The directory may hold data that 0.2.0 cannot read. */
+  readonly hasFormat10?: true
 }
 
 export interface DataLocation {
@@ -28,7 +30,8 @@ export interface DataLocation {
 }
 
 export const IDENTITY_FILE = 'identity'
-const VERSION = 1
+const VERSION = 2
+const VERSION_BEFORE_FORMAT_10 = 1
 const BYTES_MAX = 65_536
 const FIXED: readonly SchemaKey[] = keysOf(SCHEMA).filter(({ key }) => key.fixed)
 
@@ -45,6 +48,29 @@ export async function openIdentity(disk: Disk, random: Random, config: Config, l
     return identity
   }
   return acceptIdentity(await readIdentity(disk), config, dataPath)
+}
+
+/** Records in the identity that the directory may hold data of format 10. */
+export class FormatMarker {
+  readonly #disk: Disk
+  readonly #identity: Identity
+  #writing: Promise<void> | undefined
+
+  constructor(disk: Disk, identity: Identity) {
+    this.#disk = disk
+    this.#identity = identity
+    if (identity.hasFormat10) this.#writing = Promise.resolve()
+  }
+
+  get isSet(): boolean {
+    return this.#writing !== undefined
+  }
+
+  /** Idempotent. Resolves when the marker is durable. */
+  set(): Promise<void> {
+    this.#writing ??= replaceFile(this.#disk, IDENTITY_FILE, encodeIdentity({ ...this.#identity, hasFormat10: true }))
+    return this.#writing
+  }
 }
 
 /** Decodes the identity and checks the configuration against it. Throws the same errors as `openIdentity`. */
@@ -99,8 +125,9 @@ async function readIdentity(disk: Disk): Promise<Buffer> {
   }
 }
 
-export function encodeIdentity({ diskId, settings }: Identity): Buffer {
-  const bytes = encodeCheckedJson({ version: VERSION, diskId, settings: Object.fromEntries(settings) })
+export function encodeIdentity({ diskId, settings, hasFormat10 }: Identity): Buffer {
+  const version = hasFormat10 ? VERSION : VERSION_BEFORE_FORMAT_10
+  const bytes = encodeCheckedJson({ version, diskId, settings: Object.fromEntries(settings) })
   assert(bytes.length < BYTES_MAX, 'an identity is small')
   return bytes
 }
@@ -111,7 +138,8 @@ export function decodeIdentity(bytes: Buffer): Identity | 'damaged' | 'newer' {
   if (written.version > VERSION) return 'newer'
   const settings = new Map(Object.entries(written.settings))
   const isKnown = (path: string): boolean => FIXED.some((fixed) => fixed.path === path)
-  return [...settings.keys()].every(isKnown) ? { diskId: written.diskId, settings } : 'newer'
+  if (![...settings.keys()].every(isKnown)) return 'newer'
+  return { diskId: written.diskId, settings, ...(written.version === VERSION && { hasFormat10: true }) }
 }
 
 /** Version 4 of RFC 9562. */

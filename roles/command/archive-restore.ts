@@ -140,7 +140,7 @@ function write(ports: Parameters<typeof openStore>[0], part: RestoredPart, plan:
   const { disk, clock } = ports
   const { nodeId } = soleMemberOf(part, config)
   const open = async (): Promise<Kv> => {
-    await identify(disk, part, config)
+    await identify(disk, part, config, cluster.newest?.head.hasFormat10)
     return await openStore(ports, config.dataPath)
   }
   const finish = async (): Promise<void> => {

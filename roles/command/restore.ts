@@ -72,7 +72,7 @@ export async function restoreInto(
       head = given
       const own = withBackupCounts(head, loaded)
       config = soleMemberOf(part, own)
-      await identify(disk, part, own)
+      await identify(disk, part, own, head.hasFormat10)
     },
     // The addresses, ids and replica sets of the old cluster must not reach the new one. `reconcile` reads them first, and removes them itself.
     keeps: (pair: KvPair) => {

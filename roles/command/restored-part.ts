@@ -17,7 +17,7 @@ import { createEmptyLogs, FileLogStore } from '#raft'
 import { CryptoRandom, NodeHashing } from '#runtime'
 import { PeerFile } from '#server'
 import { markRestored } from '../cluster/data-directory.ts'
-import { openIdentity } from '../cluster/identity.ts'
+import { FormatMarker, openIdentity } from '../cluster/identity.ts'
 import { WAL_DIRECTORY } from '../compose/node.ts'
 import { stripePool } from '../compose/placement.ts'
 import { initialLogsOf } from '../wiring/backup-groups.ts'
@@ -60,10 +60,11 @@ export const soleMemberOf = (part: RestoredPart, config: Config): Config =>
   part === 'all' ? config : { ...config, nodeId: RESTORED_ENGINE }
 
 /** Gives an empty data directory its identity. */
-export async function identify(disk: Disk, part: RestoredPart, config: Config): Promise<void> {
+export async function identify(disk: Disk, part: RestoredPart, config: Config, hasFormat10 = false): Promise<void> {
   const random = new CryptoRandom()
   const own = part === 'logs' ? soleMemberOf(part, config) : config
-  await openIdentity(disk, random, own, { dataPath: disk.fullPath(''), dataDirectories: [] })
+  const identity = await openIdentity(disk, random, own, { dataPath: disk.fullPath(''), dataDirectories: [] })
+  if (hasFormat10) await new FormatMarker(disk, identity).set()
   // The engine learns the cluster id from the meta nodes, like any other that joins.
   await (part === 'logs' ? PeerFile.create(disk, { clusterId: '', generation: 0, origin: 'empty' }) : markRestored(disk, random))
 }

@@ -24,7 +24,7 @@ import type { SplitExclusion } from '#contract/client/cluster/split-exclusion'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
 import type { EngineService } from '#engine'
-import { MetaObjectCounter, type MetaService } from '#meta'
+import { FORMAT_10_SINCE, MetaObjectCounter, type MetaService } from '#meta'
 import type { RaftHost } from '#raft'
 import type { DiskGuard } from '../cluster/disk-guard.ts'
 import { backupGroups, groupLayout } from '../wiring/backup-groups.ts'
@@ -76,6 +76,8 @@ export function composeBackups(
     (archive) => archiving.seriesMark(archive),
     () => [...peersOf(cluster).keys()],
   )
+  // A node that waits for a quorum has not read the metadata yet.
+  const hasFormat10 = (): boolean => meta.supportsFormat10 || (cluster?.guard?.peers.clusterVersion ?? 0) >= FORMAT_10_SINCE
   const snapshots = new Snapshots({ ...ports, random: ports.random.stream('snapshots'), logger: ports.logger.scope('archive') }, archives, {
     about: aboutNode(config),
     isWriter: () => host.isLeader(GROUP.log),
@@ -84,6 +86,7 @@ export function composeBackups(
     records: () => collector.records('tables'),
     inventory: () => new MetaObjectCounter(),
     splits,
+    hasFormat10,
   })
   const local = localArchives(archiving, archives, snapshots, collector)
   let isStarted = false
@@ -100,6 +103,7 @@ export function composeBackups(
     barrier: () => (isStarted ? barrier : undefined),
     clusterId: () => cluster?.guard?.peers.lineage.clusterId,
     splits,
+    hasFormat10,
   }
   return {
     components: [...exports, snapshots, { name: 'backups', start, reportAlarms, stop: async () => {} }],

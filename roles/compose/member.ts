@@ -36,7 +36,9 @@ import {
   RpcAdminClient,
   SteadyClockSync,
   splitRoutes,
+  type UpgradeFinalizer,
   UsedTokens,
+  upgradeRoutes,
 } from '#meta'
 import type { DiskReserve, EntryCopies, FileLogOptions, LogStore, RaftGroup, RaftHost, RaftHostLimits, ReplicaModes } from '#raft'
 import { AllNodes, type ClusterSettings, type JoinService } from '#server'
@@ -56,6 +58,7 @@ import { localStorageOf, membershipChanges } from './replicas.ts'
 import { composeSettings, configFacts } from './settings.ts'
 import { composeSplitAdvisor } from './split-advisor.ts'
 import { composeSplits } from './splits.ts'
+import { composeUpgrade } from './upgrade.ts'
 
 /** Deadline of a status or membership query to another node. */
 const QUERY_TIMEOUT_MS = 5_000
@@ -135,7 +138,8 @@ export function composeMember(
   const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, cluster, view.process?.commit)
   const time = composeTime(clock, ports, service, cluster, timeViewOf(nodeId, others, metadata.group, host, placement))
   const settings: ClusterSettings = composeSettings(ports, config, view, service.tables, placement.profiles, cluster.worker !== undefined)
-  const placementView = serveMembership(ports, cluster, config, view, service, placed, placement, audit)
+  const upgrade = composeUpgrade(ports, config, view, service, nodes, leads)
+  const placementView = serveMembership(ports, cluster, config, view, service, placed, placement, { audit, upgrade })
   // Starts before the Raft host, because a removed node would wait there forever.
   const removal = watchRemoval(ports, nodeId, placement, [metadata.group], { directory, client, liveness: controller })
   const adminView = { ...viewOf(view, host, messaging), ...placementView, audit, tenants, agreedLimits: () => settings.agreedLimits() }
@@ -147,7 +151,7 @@ export function composeMember(
   const { engineShortage, isMoving, zoneOf } = placement
   const watched = { ...adminView, components, engineShortage, isMoving, zoneOf, unavailableLogs: () => engine?.unavailableLogs() ?? [] }
   const health = composeHealth(basePorts, config, alarms, nodes, watched, host, cluster.relays)
-  const routes = [...messaging.routes, ...splitRoutes(splits), ...backups.routes, ...health.routes]
+  const routes = [...messaging.routes, ...splitRoutes(splits), ...upgradeRoutes(upgrade), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, adminView, nodes, service.tables, routes, messaging, { server, client, roster })
   const trust = composeTrust(ports, cluster, service, metadata.group, placed.replicaModes)
   const metaUsers = [...trust.late, audit, tenants, ...admin.access, directory, ...time, controller, ...placement.late]
@@ -164,6 +168,7 @@ export function composeMember(
     leadershipTransfer(host),
     ...admin.management,
     ...(workers === undefined ? [] : [workers.component(nodeId, (ended) => removeDeadWorker(ended, controller, placement))]),
+    upgrade,
   ]
 }
 
@@ -310,7 +315,7 @@ function serveMembership(
   service: MetaService,
   { meta, logs, votesMax, replicaModes }: PlacedGroups,
   { nodes, profiles, view: placement }: Placement,
-  audit: AuditRecorder,
+  { audit, upgrade }: { readonly audit: AuditRecorder; readonly upgrade: UpgradeFinalizer },
 ): PlacementView {
   const kept = {
     groups: () =>
@@ -328,7 +333,8 @@ function serveMembership(
     commit: view.process?.commit ?? '',
     build: BUILD,
   })
-  const membership = new AdminService(() => meta().map(toAdministeredGroup), service.members, groupCountsOf(config), kept, nodes, health)
+  const cluster = { ...nodes, upgrade: () => upgrade.status() }
+  const membership = new AdminService(() => meta().map(toAdministeredGroup), service.members, groupCountsOf(config), kept, cluster, health)
   server.register(KV_SERVICE, kvRpcService(service.kvOfAllTenants))
   server.register(ADMIN_SERVICE, membership.rpcService({ logger: logger.scope('audit'), recorder: audit }))
   return { ...placement, openChanges: membershipChanges(clock, config.nodeId, membership, client) }

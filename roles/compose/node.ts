@@ -9,7 +9,7 @@ import type { Ports } from '#base/port/ports'
 import { type ProtocolFactory, TenantTable } from '#broker'
 import { checksumOfEntry } from '#contract/record/packed-batch'
 import { isBatch } from '#engine'
-import { ClockCheckpoints, ClusterClock, splitRoutes } from '#meta'
+import { ClockCheckpoints, ClusterClock, splitRoutes, upgradeRoutes } from '#meta'
 import { DiskReserve, FileLogStore, type LogStore, MemoryLogStore, PeerCopies, RaftHost } from '#raft'
 import { AllNodes } from '#server'
 import { ConfiguredArchives } from '#storage'
@@ -27,6 +27,7 @@ import { standalonePlacement } from './replicas.ts'
 import { configFacts } from './settings.ts'
 import { composeSplits } from './splits.ts'
 import { composeStorage } from './storage.ts'
+import { composeUpgrade } from './upgrade.ts'
 
 /** Directory of the write-ahead log below the data path. */
 export const WAL_DIRECTORY = 'wal'
@@ -119,7 +120,8 @@ function composeStandalone(
   const backups = composeBackups(ports, config, host, meta, engine, archives, nodes, splits)
   const watched = { ...adminView, components: [time, ...messaging.components, ...backups.components] }
   const health = composeHealth(ports, config, alarms, nodes, watched, host)
-  const routes = [...messaging.routes, ...splitRoutes(splits), ...backups.routes, ...health.routes]
+  const upgrade = composeUpgrade(ports, config, view, meta, nodes, () => true)
+  const routes = [...messaging.routes, ...splitRoutes(splits), ...upgradeRoutes(upgrade), ...backups.routes, ...health.routes]
   const { server, access, management } = composeAdmin(ports, config, adminView, nodes, meta.tables, routes, messaging)
   return [
     ...server,
@@ -135,5 +137,6 @@ function composeStandalone(
     splits,
     ...backups.components,
     ...health.components,
+    upgrade,
   ]
 }

@@ -74,6 +74,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
     start: async () => void (await lifecycle.start(components)),
     stop: () => (stopping ??= stop()),
     reload: (next) => lifecycle.reload(tenantConfig(next, name)),
+    rollbackRisks: () => lifecycle.rollbackRisks().map((risk) => `tenant '${name}': ${risk}`),
     checkAlarms: () => {
       for (const component of components) component.reportAlarms?.(alarms)
       alarms.report('tenant_quota', quotaProblem(quota))

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Applies cluster-wide runtime settings to this process. Each change is a full reload, so the file is reread as well.
+
 import { formatConfigError } from '#base/config/config-error'
 import { planReload } from '#base/config/reload'
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import type { Disk } from '#base/port/disk'
+import { needsFinalizing } from '#contract/client/cluster/finalization'
 import type { ConfigTarget } from '#server'
+import { ADDED_KEYS } from './added-keys.ts'
 import type { ConfigResult } from './configuration.ts'
 import type { Reloader } from './reloader.ts'
 import { writeRuntimeValues } from './runtime-values.ts'
@@ -14,16 +17,20 @@ export class RuntimeTarget implements ConfigTarget {
   readonly #disk: Disk
   readonly #reloader: Reloader
   readonly #read: (values: RuntimeValues) => Promise<ConfigResult>
+  readonly #isFinalized: () => boolean
 
   /** `read` reloads the file, environment and arguments with the given runtime settings. */
-  constructor(disk: Disk, reloader: Reloader, read: (values: RuntimeValues) => Promise<ConfigResult>) {
+  constructor(disk: Disk, reloader: Reloader, read: (values: RuntimeValues) => Promise<ConfigResult>, isFinalized: () => boolean) {
     this.startedWith = reloader.runtime
     this.#disk = disk
     this.#reloader = reloader
     this.#read = read
+    this.#isFinalized = isFinalized
   }
 
   async check(values: RuntimeValues): Promise<readonly string[]> {
+    const early = this.#isFinalized() ? [] : ADDED_KEYS.filter((path) => path in values.values)
+    if (early.length > 0) return early.map((path) => needsFinalizing(`a runtime override of ${path}`))
     const next = await this.#read(values)
     if (next.kind === 'refused') return next.problems
     const { outcome } = planReload(this.#reloader.running, next)

@@ -69,6 +69,9 @@ import { ingestOfTenant, managementOfAll, type OpenTenant, registryOfTenant } fr
 export interface NodeView {
   readonly unready: () => readonly string[]
   readonly warnings: () => readonly string[]
+  readonly rollbackRisks?: () => readonly string[]
+  /** Absent without a data directory, as in the simulator. */
+  readonly formatMarker?: { set(): Promise<void> }
   readonly metrics: MetricsSource
   /** Absent when the node has no process of its own, as in the simulator. */
   readonly process?: ProcessView

@@ -21,7 +21,7 @@ export function backupsOf(
   host: RaftHost,
   engine: Pick<EngineService, 'partialLogs'> | undefined,
   isStarted: () => boolean,
-  cluster: Pick<BackupSource, 'collector' | 'barrier' | 'clusterId' | 'splits'>,
+  cluster: Pick<BackupSource, 'collector' | 'barrier' | 'clusterId' | 'splits' | 'hasFormat10'>,
 ): readonly ApiRoute[] {
   if (!config.roles.includes('engine') || engine === undefined) return []
   const backups = new Backups(

@@ -49,7 +49,7 @@ export const AREAS = {
 export const CORE = [
   'cluster/released/released-versions',
   'cluster/released/version-floor',
-  'cluster/released/upgrade-gates',
+  'cluster/released/rollback',
   'cluster/nodes/rolling-upgrade',
   'cluster/nodes/all-protocols-failover',
   'cluster/disk/durability',

@@ -13,6 +13,7 @@
 //   failure  := why the node had to abort it                     in place of the rest
 //
 // Integers are big-endian. Version 1 is an image of one node, with pairs and files. Version 2 is collected group by group, without files.
+// Version 3 is either of them, with data that release 0.2.0 must refuse.
 import { crc32c } from '#base/binary/crc32c'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -20,6 +21,7 @@ import type { KvPair } from '#base/port/kv'
 
 const MAGIC = Buffer.from('RobustMQ backup 1\n')
 export const GROUPS_MAGIC = Buffer.from('RobustMQ backup 2\n')
+const FORMAT_10_MAGIC = Buffer.from('RobustMQ backup 3\n')
 const HEADER_BYTES = 8
 const PAIR_BYTES = 8
 /** Larger than any record written. A key-value pair is never split across records. */
@@ -48,13 +50,16 @@ export interface BackupHead {
   readonly clusterId?: string
   /** The groups were copied one after another, from several nodes. */
   readonly isCollected?: true
+  /** The installation was new, or its upgrade from 0.2.0 was finalized. */
+  readonly hasFormat10?: true
 }
 
 export class BackupWriter {
   #chain = 0
 
   start(head: BackupHead): Buffer {
-    return Buffer.concat([head.isCollected ? GROUPS_MAGIC : MAGIC, this.json('head', head)])
+    const compatible = head.isCollected ? GROUPS_MAGIC : MAGIC
+    return Buffer.concat([head.hasFormat10 ? FORMAT_10_MAGIC : compatible, this.json('head', head)])
   }
 
   json(kind: RecordKind, value: unknown): Buffer {
@@ -89,7 +94,7 @@ export async function* readBackup(chunks: AsyncIterable<Buffer>): AsyncGenerator
 
 async function* readRecords(source: ByteSource): AsyncGenerator<BackupRecord, void> {
   const magic = await source.take(MAGIC.length)
-  if (!magic.equals(MAGIC) && !magic.equals(GROUPS_MAGIC))
+  if (![MAGIC, GROUPS_MAGIC, FORMAT_10_MAGIC].some((known) => magic.equals(known)))
     throw new PlatformError(ERROR_CODES.dataDamaged, 'this is not a backup, or it was made by a newer version of RobustMQ')
   for (let chain = 0; ; ) {
     const at = source.position

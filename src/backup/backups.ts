@@ -21,6 +21,7 @@ import { pairRecords, RECORD_BYTES, throttled } from './pair-records.ts'
 
 export interface BackupSource {
   readonly about: Omit<BackupHead, 'createdAt'>
+  readonly hasFormat10: () => boolean
   /** Resolves when this node has everything that was committed before the call. */
   catchUp(): Promise<void>
   /** Describes the cluster data that this node lacks, if any. */
@@ -171,7 +172,7 @@ export class Backups {
     const writer = new BackupWriter()
     const inventory = openInventory()
     try {
-      yield writer.start({ ...about, createdAt, ...flags })
+      yield writer.start({ ...about, createdAt, ...(this.#source.hasFormat10() && { hasFormat10: true }), ...flags })
       for await (const { kind, bytes } of records) {
         if (kind === 'pairs') for (const pair of decodePairs(bytes)) inventory.count(pair)
         yield* writer.record(kind, bytes)

@@ -29,6 +29,8 @@ export { SplitAdvisor } from './controller/split/split-advisor.ts'
 export type { Splitters } from './controller/split/split-driver.ts'
 export { splitRoutes } from './controller/split/splits-admin.ts'
 export { StripeBootstrap } from './controller/stripe-bootstrap.ts'
+export { upgradeRoutes } from './controller/upgrade/upgrade-admin.ts'
+export { UpgradeFinalizer } from './controller/upgrade/upgrade-finalizer.ts'
 export { UsedTokens } from './controller/used-tokens.ts'
 export type { AddedGroup } from './group-catalogue.ts'
 export { createMetaMachine } from './machine/create.ts'
@@ -44,7 +46,7 @@ export {
   skipSessionEpochs,
   tenantOfItem,
 } from './meta-snapshot.ts'
-export { PROGRAM_VERSION, type ProgramVersion } from './program-version.ts'
+export { FORMAT_10_SINCE, PROGRAM_VERSION, type ProgramVersion } from './program-version.ts'
 export { ClusterKvClient } from './remote/cluster-kv-client.ts'
 export { type AdmissionAccess, admitEngine } from './remote/engine-admission.ts'
 export { claimRestoredLogs, type RestoredLogs, type RestoreSource, readRestoreOrigin, reservationPairs } from './remote/restored-engine.ts'

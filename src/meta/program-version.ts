@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Version numbers for rolling upgrades. The cluster version is the lowest program version among the members. A feature stays disabled
-// until the cluster version reaches it, because a replica must stop when it encounters an unknown command.
+// Version numbers for rolling upgrades. The cluster version is at most the lowest program version among the members. A feature stays
+// disabled until the cluster version reaches it, because a replica must stop when it encounters an unknown command.
 import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
 
 /** Increment once per release that adds a command or snapshot format. */

@@ -113,10 +113,12 @@ export class Recovery {
     try {
       const { old, others, donors } = await this.#check()
       const files = await closedLogFiles(this.#disk, await logDirectories(this.#disk))
+      const identity = await identityOf(this.#files, old.dataPath)
       const backups = new Backups(
         { clock: this.#clock, kv, logger: SILENT },
         {
           about: aboutNode(old),
+          hasFormat10: () => identity?.hasFormat10 === true,
           catchUp: async () => {},
           missingData: () => undefined,
           copy: async (view) => ({ view: view(), logs: [{ files, close: async () => {} }] }),

@@ -17,6 +17,7 @@ import { bytesOf, listSnapshots, putSnapshot, removeSnapshot, type StoredSnapsho
 
 export interface SnapshotSource {
   readonly about: Omit<BackupHead, 'createdAt'>
+  readonly hasFormat10: () => boolean
   /** Whether this node is the one that writes snapshots now. */
   isWriter(): boolean
   /** This cluster's object name prefix. */
@@ -210,7 +211,7 @@ export class Snapshots implements Component {
     const inventory = this.#source.inventory()
     const hold = await this.#source.splits.hold('snapshot')
     try {
-      yield writer.start({ ...about, createdAt })
+      yield writer.start({ ...about, createdAt, ...(this.#source.hasFormat10() && { hasFormat10: true }) })
       for await (const { kind, bytes } of this.#source.records()) {
         if (this.#isStopping) throw new PlatformError(ERROR_CODES.stopping, 'the node is stopping')
         if (kind !== 'pairs') continue

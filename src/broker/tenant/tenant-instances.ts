@@ -12,7 +12,7 @@ import type { TenantId } from '#contract/record/tenant'
 import { noSuchTenant, type TenantTable } from './tenant-table.ts'
 
 /** An instance starts once. A tenant that is resumed gets a new one. */
-export interface TenantInstance {
+export interface TenantInstance extends Pick<Component, 'rollbackRisks'> {
   start(): Promise<void>
   /** May be called at any time, and repeatedly. Never rejects. */
   stop(): Promise<void>
@@ -96,6 +96,10 @@ export class TenantInstances<Instance extends TenantInstance> implements Compone
 
   reportAlarms(): void {
     for (const [, instance] of this.running()) instance.checkAlarms()
+  }
+
+  rollbackRisks(): readonly string[] {
+    return [...this.running()].flatMap(([, instance]) => instance.rollbackRisks?.() ?? [])
   }
 
   *running(): Iterable<readonly [TenantId, Instance]> {

@@ -22,6 +22,7 @@ import { ROCKETMQ_COMMANDS } from './noun/rocketmq-commands.ts'
 import { SCHEMA_COMMANDS } from './noun/schema-commands.ts'
 import { SPLIT_COMMANDS } from './noun/split-commands.ts'
 import { TENANT_COMMANDS } from './noun/tenant-commands.ts'
+import { UPGRADE_COMMANDS } from './noun/upgrade-commands.ts'
 
 export const SHELLS = ['bash', 'zsh'] as const
 
@@ -55,6 +56,7 @@ export const COMMANDS: readonly Command[] = [
   ...CONNECTOR_COMMANDS,
   ...NODE_COMMANDS,
   ...SPLIT_COMMANDS,
+  ...UPGRADE_COMMANDS,
   ...TENANT_COMMANDS,
   ...OPERATOR_COMMANDS,
   ...AUDIT_COMMANDS,

@@ -7,7 +7,21 @@ import { longNames } from '../options.ts'
 import { optionsOf } from './command-line.ts'
 import { COMMANDS, commandsOf, NOUNS } from './commands.ts'
 
-const CLUSTER = ['status', 'token', 'add', 'promote', 'remove', 'rejoin', 'drain', 'wait', 'transfer', 'split', 'splits']
+const CLUSTER = [
+  'status',
+  'token',
+  'add',
+  'promote',
+  'remove',
+  'rejoin',
+  'drain',
+  'wait',
+  'transfer',
+  'split',
+  'splits',
+  'finalize',
+  'upgrade-status',
+]
 
 /** Maps a command prefix to its completions: 'ctl clients' -> list show disconnect. */
 function completionsByPrefix(): ReadonlyMap<string, readonly string[]> {

@@ -50,7 +50,8 @@ export const CTL_USAGE = `Usage: robustmq ctl cluster COMMAND [--config FILE] [-
   drain NODE [--undo]           move a node's log replicas and leaderships to other nodes, for removal or maintenance
   wait                          wait until every node is ready and has caught up, between the steps of a rolling restart
   transfer NODE [--group ID]    transfer the leadership of every group, or of one, to a node
-  split KIND --to N, splits     add data groups, offset groups or stripes, and show their numbers; these two use the
+  split KIND --to N, splits     add data groups, offset groups or stripes, and show their numbers
+  finalize, upgrade-status      finalize an upgrade, and show whether it can be rolled back; these four use the
                                 admin API, and have their own --help
 
   --config FILE, --set          a member's configuration: meta_addrs, cluster_name, node_id, and the secret or certificates
@@ -112,7 +113,7 @@ function parseOperation(args: ParsedArgs): ClusterOperation | string {
   const [losesMessages, isUndone] = [args.has('lose-messages'), args.has('undo')]
   if (noun === undefined) return 'ctl needs a command'
   if (noun !== 'cluster')
-    return `ctl ${noun} is not a command${/^(status|token|add|promote|remove|rejoin|drain|wait|transfer)$/.test(noun) ? `: did you mean ctl cluster ${noun}?` : ''}`
+    return `ctl ${noun} is not a command${/^(status|token|add|promote|remove|rejoin|drain|wait|transfer|finalize)$/.test(noun) ? `: did you mean ctl cluster ${noun}?` : ''}`
   if (group !== undefined && (action !== 'transfer' || !/^\d{1,9}$/.test(group)))
     return '--group takes the id of a group, and only applies to transfer'
   if (action === 'status') return operands.length === 0 ? { action } : 'ctl cluster status takes no arguments'

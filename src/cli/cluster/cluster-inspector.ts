@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Discovers a cluster's nodes and merges their reports into one status, which `ctl cluster status --json` prints as it is.
+
 import { partitionPoint } from '#base/collection/binary-search'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { hasLogs } from '#base/node-kind'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
+import type { UpgradeSummary } from '#contract/client/cluster/finalization'
 import type { RejoinClient } from '#contract/client/cluster/rejoin-client'
 import { FIRST_LOG_GROUP, type ReplicaMove } from '#contract/client/cluster/replica-directory'
 import {
@@ -106,7 +108,7 @@ export const unreadyNodes = (nodes: readonly NodeSummary[]): readonly string[] =
 const QUERY_TIMEOUT_MS = 3000
 const ATTEMPTS = 3
 /** Allows for the queries that the node itself sends. */
-const MOVES_TIMEOUT_MS = 5000
+const GATHER_TIMEOUT_MS = 5000
 
 interface NodeProblem {
   readonly message: string
@@ -149,10 +151,16 @@ export class ClusterInspector {
     return isPlaced(status) ? { ...status, groups: withAssignments(status.groups, await this.#assignments(status)) } : status
   }
 
-  /** Undefined if they cannot be read, as from an earlier release. */
+  /** Undefined if they cannot be read. */
   async moves(status: ClusterStatus): Promise<readonly ReplicaMove[] | undefined> {
     const asked = bestInformed(status)
-    return asked === undefined ? undefined : await this.#access.admin(asked, MOVES_TIMEOUT_MS).moves().catch(ignoreFailure)
+    return asked === undefined ? undefined : await this.#access.admin(asked, GATHER_TIMEOUT_MS).moves().catch(ignoreFailure)
+  }
+
+  /** Undefined unless a node that is ahead of the cluster version responds. */
+  async upgrade({ nodes, clusterVersion }: ClusterStatus): Promise<UpgradeSummary | undefined> {
+    const asked = nodes.find(({ programVersion, problem }) => programVersion > clusterVersion && problem === undefined)
+    return asked && (await this.#access.admin(asked.node, GATHER_TIMEOUT_MS).upgrade().catch(ignoreFailure))
   }
 
   /** Empty if they cannot be read. */

@@ -34,8 +34,8 @@ export async function runCtl(
     const inspector = new ClusterInspector(access, addresses, clock)
     if (order.action === 'status') {
       const status = await inspector.inspect()
-      const moves = await inspector.moves(status)
-      out(isJson ? jsonLine({ ...status, moves }) : clusterText(status, moves))
+      const [moves, upgrade] = await Promise.all([inspector.moves(status), inspector.upgrade(status)])
+      out(isJson ? jsonLine({ ...status, moves, upgrade }) : clusterText(status, moves, upgrade))
       return true
     }
     if (order.action === 'token') {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Formats `robustmq ctl cluster status` as tables.
 
+import type { UpgradeSummary } from '#contract/client/cluster/finalization'
 import type { ReplicaMove } from '#contract/client/cluster/replica-directory'
 import { Table } from '../text/table.ts'
 import { cellText } from '../text/value-text.ts'
@@ -8,7 +9,11 @@ import { appliedBy, type ClusterStatus, type GroupSummary, isMember, type NodeSu
 
 const MOVES_MAX = 20
 
-export function clusterText({ clusterVersion, nodes, groups }: ClusterStatus, moves: readonly ReplicaMove[] = []): string {
+export function clusterText(
+  { clusterVersion, nodes, groups }: ClusterStatus,
+  moves: readonly ReplicaMove[] = [],
+  upgrade?: UpgradeSummary,
+): string {
   const heading = `${nodes.length} nodes, ${groups.length} groups, cluster version ${clusterVersion}`
   const details = NODE_DETAILS.filter(([, of]) => nodes.some((node) => of(node) !== undefined))
   const nodeRows = nodes.map((node) => [...nodeRow(node, groups), ...details.map(([, of]) => cellText(of(node), 'text', 0))])
@@ -23,11 +28,15 @@ export function clusterText({ clusterVersion, nodes, groups }: ClusterStatus, mo
     table([['GROUP', 'LEADER', 'TERM', 'COMMIT', 'VOTERS', 'LEARNERS', 'WHOLE'], ...groupRows]),
     ...(moving === 0 ? [] : [`replicas of ${moving} groups are being moved`]),
     ...(moves.length === 0 ? [] : [movesText(moves)]),
+    ...(upgrade === undefined ? [] : [upgradeText(upgrade)]),
     ...problemsOf(nodes, groups),
     ...unreadyNodes(nodes).map((line) => `! ${line}`),
   ]
   return `${parts.join('\n\n')}\n`
 }
+
+const upgradeText = ({ message, rollbackRisks }: UpgradeSummary): string =>
+  [message, ...rollbackRisks.map((risk) => `  after a rollback: ${cellText(risk, 'text', 0)}`)].join('\n')
 
 /** The columns that appear if any node has a value. */
 const NODE_DETAILS: readonly (readonly [title: string, of: (node: NodeSummary) => string | undefined])[] = [

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Inspects and changes the membership and leadership of Raft groups through one node.
+
 import type { NodeId } from '#base/port/peer-transport'
+import type { UpgradeSummary } from './cluster/finalization.ts'
 import type { ReplicaMove } from './cluster/replica-directory.ts'
 
 export interface MetaGroupStatus {
@@ -102,8 +104,10 @@ export interface MetaAdminClient {
   status(): Promise<readonly MetaGroupStatus[]>
   /** All groups but the root, wherever they are. Requires `isPlaced`. */
   assignments(): Promise<readonly GroupAssignment[]>
-  /** The moves in progress, sorted by group. Rejects until all members are upgraded. */
+  /** The moves in progress, sorted by group. */
   moves(): Promise<readonly ReplicaMove[]>
+  /** Release 0.2.0 rejects this call. */
+  upgrade(): Promise<UpgradeSummary>
   /** Applies one change to all `nodes` at once. Leader only. Resolves when committed and in effect. */
   changeMembers(group: number, change: MemberChange, nodes: readonly NodeId[]): Promise<void>
   /** Leader only. Resolves once this node has stepped down. */

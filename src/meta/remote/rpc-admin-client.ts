@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // RPC client for another node's MetaAdmin service.
+
 import type { NodeId } from '#base/port/peer-transport'
+import type { UpgradeSummary } from '#contract/client/cluster/finalization'
 import type { ReplicaMove } from '#contract/client/cluster/replica-directory'
 import type { RpcClient } from '#contract/client/cluster/rpc'
 import type {
@@ -38,6 +40,10 @@ export class RpcAdminClient implements MetaAdminClient {
 
   async moves(): Promise<readonly ReplicaMove[]> {
     return wire.decodeMovesReply(await this.#call(wire.ADMIN_METHOD.moves, Buffer.alloc(0)))
+  }
+
+  async upgrade(): Promise<UpgradeSummary> {
+    return proto.UpgradeReply.decode(await this.#call(wire.ADMIN_METHOD.upgrade, Buffer.alloc(0)))
   }
 
   async changeMembers(group: number, change: MemberChange, nodes: readonly NodeId[]): Promise<void> {

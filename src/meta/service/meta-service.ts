@@ -27,7 +27,7 @@ import { KvTables } from './kv/kv-table.ts'
 import { LogCatalogueService } from './log-catalogue-service.ts'
 import { LogDirectoryService } from './log-directory-service.ts'
 import { MemberService } from './member/member-service.ts'
-import { NodeService, type RootMembership } from './member/node-service.ts'
+import { type ClusterVersions, NodeService, type RootMembership } from './member/node-service.ts'
 import { VersionGate } from './member/version-gate.ts'
 import { countAllRetained } from './retained/retained-totals.ts'
 import { RetainedWriter } from './retained/retained-writer.ts'
@@ -70,6 +70,7 @@ interface NodeServices extends SharedServices {
 export class MetaService extends TenantClient implements LogCatalogueClient, Component {
   readonly name = 'meta'
   readonly members: MemberService
+  readonly versions: ClusterVersions
   readonly shards: ShardGroups
   /** Used by engines in a cluster. */
   readonly logDirectory: LogDirectory
@@ -95,6 +96,7 @@ export class MetaService extends TenantClient implements LogCatalogueClient, Com
     this.#logger = services.logger
     this.#services = services
     this.shards = shards
+    this.versions = nodes
     this.members = new MemberService(root, nodes)
     const logDirectory = new LogDirectoryService(root, catalogue, ports.crash)
     this.logDirectory = logDirectory

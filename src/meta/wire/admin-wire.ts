@@ -11,6 +11,7 @@ export const ADMIN_METHOD = Object.freeze({
   status: 'status',
   assignments: 'assignments',
   moves: 'moves',
+  upgrade: 'upgrade',
   changeMembers: 'changeMembers',
   transferLeadership: 'transferLeadership',
   members: 'members',

@@ -6,7 +6,7 @@ import { OFFSET_COMMIT, OFFSET_FETCH } from '../../../src/protocol/kafka/group/m
 import { GROUP_KEYS, spanOf } from '../../../src/protocol/kafka/group/store/group-keys.ts'
 import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
 import { eventually, until } from '../eventually.ts'
-import { BELOW_FLOOR } from '../released/commits.ts'
+import { SECOND_RELEASE } from '../released/commits.ts'
 import { buildReleased } from '../released/program.ts'
 import { startKafkaCluster } from './kafka-nodes.ts'
 import { WireClient } from './wire-client.ts'
@@ -14,7 +14,7 @@ import { WireClient } from './wire-client.ts'
 const BUSY = ['a', 'b', 'c', 'd', 'e', 'f']
 
 test('no acknowledged commit is lost in the upgrade, after which commits bypass the root group', async (context) => {
-  const { executable } = buildReleased(BELOW_FLOOR)
+  const { executable } = buildReleased(SECOND_RELEASE)
   const { cluster, kafkaPortOf } = await startKafkaCluster(context, { executable })
   const wires = new Map<number, WireClient>()
   const connect = async (node: number) => wires.set(node, await WireClient.connect(context, kafkaPortOf(node)))

@@ -10,7 +10,7 @@ import { MetaCluster, Registers } from '../meta-cluster.ts'
 import { EMULATED_VERSIONS } from '../release.ts'
 
 test('R55 after a rolling upgrade of three nodes under load, the version gate opens and the older release is refused', async (context) => {
-  const cluster = await MetaCluster.start(context, { release: 'older' })
+  const cluster = await MetaCluster.start(context, { release: 'older', settings: ['cluster.finalize_after=0s'] })
   /** An entry with an unknown command would crash node 1, which is upgraded last. */
   const first = cluster.process(1)
   const ended = first.exited.then((code) => assert.fail(`node 1 ended with ${code}: ${first.stderr}`))

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { eventually } from '../eventually.ts'
 import { MetaCluster, SPLIT_LAYOUT } from '../meta-cluster.ts'
 import { RawClient } from '../raw-client.ts'
-import { BELOW_FLOOR, ROLLING_UPGRADE_FROM } from '../released/commits.ts'
+import { SECOND_RELEASE, THIRD_RELEASE } from '../released/commits.ts'
 import { buildReleased } from '../released/program.ts'
 import type { ServerProcess } from '../server-process.ts'
 
@@ -112,7 +112,7 @@ test('a founder without the meta role works, and warns that it votes in the meta
 
 for (const second of ['meta', 'meta,engine'])
   test(`a cluster of the release d2c4ba7c founded on meta and ${second} nodes, whose logs never had a leader, works after the upgrade`, async (context) => {
-    const { executable } = buildReleased(BELOW_FLOOR)
+    const { executable } = buildReleased(SECOND_RELEASE)
     const cluster = await MetaCluster.start(context, {
       nodes: 2,
       executable,
@@ -120,8 +120,7 @@ for (const second of ['meta', 'meta,engine'])
     })
     const engine = await cluster.spawnJoiner(3, 1, ['roles=engine'], executable)
     // The ctl of d2c4ba7c waits for leaderless logs, and the current one is refused.
-    const [previous = ''] = ROLLING_UPGRADE_FROM
-    const added = await cluster.ctlOf(buildReleased(previous).executable, 'add', '3', cluster.addressOf(3))
+    const added = await cluster.ctlOf(buildReleased(THIRD_RELEASE).executable, 'add', '3', cluster.addressOf(3))
     assert.equal(added.code, 0, added.stderr)
     await engine.untilReady()
     assert.match((await cluster.ctlOf(executable, 'status')).stdout, /no leader/)

@@ -15,7 +15,8 @@ for (const commit of ROLLING_UPGRADE_FROM)
   test(`three nodes on ${commit.slice(0, 8)} are upgraded under load without loss, and without duplicates at QoS 2`, async (context) => {
     const { executable } = buildReleased(commit)
     const { settingsOf, brokerOf } = await threeBrokers()
-    const cluster = await MetaCluster.start(context, { settingsOf, executable })
+    let added: readonly string[] = []
+    const cluster = await MetaCluster.start(context, { settingsOf: (node) => [...settingsOf(node), ...added], executable })
     const traffic = new ProtocolTraffic(context, 'upgrade', () => cluster.nodes.map((node) => brokerOf(cluster.process(node), node)))
     const clusterVersionOn = async (node: number): Promise<number> => (await cluster.admin(node).members()).clusterVersion
     await subscribeAndLeave(cluster.process(1).port, 'reader', 2)
@@ -23,8 +24,10 @@ for (const commit of ROLLING_UPGRADE_FROM)
     const publishMore = (): Promise<void> => publisher.untilAcknowledged(publisher.acknowledged.size + 500)
     await traffic.progress()
 
+    added = ['cluster.finalize_after=0s']
     for (const node of cluster.nodes) {
       assert.equal(await clusterVersionOn(1), VERSION_FLOOR, `node ${node} still holds the cluster version back`)
+      if (node === 3) assert.match(await cluster.mustCtl('status'), /Not upgraded yet: node 3\.\n.*after a rollback: .*finalize_after/)
       await publisher.connect(cluster.process((node % 3) + 1).port)
       await traffic.during(async () => {
         await publishMore()
@@ -44,6 +47,7 @@ for (const commit of ROLLING_UPGRADE_FROM)
     assertDelivery([publisher], await readAll(broker.port, 'reader', distinctReached(publisher.sent)), { qos: 2 })
 
     assert.equal(await cluster.process(3).stop(), 0)
+    added = []
     const downgraded = await cluster.spawn(3, undefined, executable)
     assert.equal(await downgraded.exited, 1)
     assert.match(downgraded.stderr, /was written by a newer version/)

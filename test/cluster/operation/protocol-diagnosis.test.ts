@@ -2,12 +2,9 @@
 // Diagnosis and test messages for Kafka, AMQP and RocketMQ clients, asked of another node than the one that serves them.
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { connectAsync } from 'mqtt'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
-import { ROLLING_UPGRADE_FROM } from '../released/commits.ts'
-import { buildReleased } from '../released/program.ts'
 import { startClient, untilDisconnected, withoutClient } from '../rocketmq/clients.ts'
 import { HOUR_MS, startSimple } from '../rocketmq/consumers.ts'
 import { amqpChannel, kafkaConsumer, type ProtocolPorts, portSettings, protocolPorts } from './protocol-clients.ts'
@@ -125,60 +122,4 @@ test('a client of a broker-only node', { skip: withoutClient }, async (context) 
   const api = await ConnectorApi.login(cluster.process(1).httpPort)
   for (const [name, step] of Object.entries(STEPS)) await context.test(name, (scope) => step(scope, api, ports))
   await untilDisconnected(broker)
-})
-
-test('beside a node of the previous release, what cannot be seen is marked and never reported as a cause', async (context) => {
-  const ports = await protocolPorts()
-  const { executable } = buildReleased(ROLLING_UPGRADE_FROM[0] ?? '')
-  const cluster = await MetaCluster.start(context, {
-    nodes: 1,
-    executable,
-    settings: [LOGIN, 'roles=meta,broker,engine', ...portSettings(ports)],
-  })
-  const upgradedPorts = await protocolPorts()
-  const upgraded = await cluster.spawnBroker('upgraded', { settings: [LOGIN, `amqp.port=${upgradedPorts.amqp}`] })
-  await upgraded.untilReady()
-  const [old, api] = [await ConnectorApi.login(cluster.process(1).httpPort), await ConnectorApi.login(upgraded.httpPort)]
-  await context.test('a trace of AMQP has no MQTT packets of the older node', async (scope) => {
-    const { token } = (await api.ask('POST', '/login', { username: 'admin', password: PASSWORD })) as { token: string }
-    const { body } = await fetch(`http://127.0.0.1:${api.port}/api/v1/trace?protocol=amqp`, {
-      headers: { authorization: `Bearer ${token}` },
-    })
-    await (await connectAsync(`mqtt://127.0.0.1:${cluster.process(1).port}`, { reconnectPeriod: 0 })).endAsync()
-    await amqpChannel(scope, upgradedPorts, 'traced')
-    let events = ''
-    for await (const chunk of body ?? []) {
-      events += Buffer.from(chunk).toString()
-      if (events.includes('confirm.select-ok')) break
-    }
-    assert.match(events, /"clientId":"traced"/)
-    assert.doesNotMatch(events, /CONNECT/)
-  })
-  await context.test('statistics, history, connections and diagnosis', async (scope) => {
-    for (const { port } of [cluster.process(1), upgraded]) {
-      const client = await connectAsync(`mqtt://127.0.0.1:${port}`, { reconnectPeriod: 0 })
-      scope.after(() => client.endAsync(true))
-      await client.publishAsync('plant', 'x', { qos: 1 })
-    }
-    type Figures = { clients: number; total: Record<'connections' | 'messagesIn', number>; mqttOnlyNodes: number[] }
-    const { total, mqttOnlyNodes } = (await api.ask('GET', '/stats')) as Figures
-    assert.deepEqual([total.messagesIn, mqttOnlyNodes, ((await old.ask('GET', '/stats')) as Figures).clients], [2, [1], 2])
-    const lastStep = async (of: ConnectorApi) => ((await of.ask('GET', '/history?range=5m')) as { data: Figures[] }).data.at(-2)
-    await eventually(async () => assert.deepEqual([(await lastStep(api))?.total.connections, (await lastStep(old))?.clients], [2, 2]), {
-      intervalMs: 500,
-    })
-
-    const channel = await amqpChannel(scope, ports, 'worker')
-    await channel.assertQueue('jobs')
-    await api.ask('POST', '/amqp/queues/jobs/messages', { payload: '6869', payloadEncoding: 'hex' })
-    const message = await channel.get('jobs')
-    assert.equal(message && String(message.content), 'hi')
-    await untilFound(api, 'worker', 'jobs', 'hint:no-binding hint:node-silent')
-    const shown = (await api.ask('GET', `/connections/${await connectionOf(api, 'amqp')}`)) as { clientId: string }
-    assert.equal(shown.clientId, 'worker')
-    await api.ask('POST', '/kafka/topics', { name: 'clicks', partitions: 1 })
-    await api.ask('POST', '/kafka/topics/clicks/messages', { payload: 'x' })
-    await kafkaConsumer(scope, ports, 'first', 'reports', 'clicks')
-    await untilFound(api, 'first', 'clicks', 'hint:groups-unknown hint:node-silent')
-  })
 })

@@ -42,5 +42,5 @@ export async function statesOf(scope: TestScope, release: ReleasedCommit, end: E
     states.push(...statesOfFormat9())
   }
   addOnPort(storedStates())
-  return { states, settings, kafkaPort }
+  return { states, settings, listeners: { kafka: kafkaPort, amqp: amqpPort, rocketmq: rocketmqPort } }
 }

@@ -1,57 +1,127 @@
 // SPDX-License-Identifier: Apache-2.0
-// A rolling upgrade of a cluster whose roles are on separate nodes, while clients of every protocol keep working.
+// A cluster whose roles are on separate nodes is upgraded, rolled back, upgraded again and finalized, node by node and
+// while clients of every protocol keep working.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { connectAsync } from 'mqtt'
+import { must } from '#base/assert'
 import { VERSION } from '#base/version'
 import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
 import { PROGRAM_VERSION } from '#meta'
 import { readProgramCommit } from '#runtime'
 import type { ClusterStatus } from '../../../src/cli/cluster/cluster-inspector.ts'
+import { ctl } from '../amqp/admin-calls.ts'
+import { tomlTable } from '../archives/real-stores.ts'
+import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
+import { edgeConfig, hubConfig, Installation } from '../link/link-fixture.ts'
 import { MetaCluster, SPLIT_LAYOUT } from '../meta-cluster.ts'
 import { type Broker, chooseListeners, listenerSettings, ProtocolTraffic } from '../protocol-traffic.ts'
-import { EXECUTABLE } from '../server-process.ts'
+import { EXECUTABLE, freePort, temporaryDirectory } from '../server-process.ts'
+import { byTopic, publishAll, readStored } from '../transform/transform-fixture.ts'
 import { ROLLING_UPGRADE_FROM } from './commits.ts'
 import { buildReleased } from './program.ts'
 
 /** Brokers by name, meta nodes 1 to 3 and engines 4 to 6. In this order, each role meets both releases of every other. */
 const ORDER = ['first', 1, 4, 2, 5, 6, 3, 'second']
+const ANN = { username: 'acme+ann', password: 'secret of ann' }
+
+/** Writes to a tenant, to an external topic, and in both directions of a link. */
+async function featureTraffic(edge: Installation, broker: () => Broker) {
+  const login = () => ConnectorApi.login(broker().process.httpPort)
+  const admin = await login()
+  await admin.ask('PUT', '/tenants/acme', { settings: {} })
+  await eventually(() => admin.ask('POST', '/users?tenant=acme', { username: 'ann', password: ANN.password }))
+  await edge.connected()
+  const sent: string[] = []
+  const send = async (): Promise<void> => {
+    const { port } = broker().process
+    const value = `{"step":${sent.length},"id":9007199254740993,"text":"Größe 温度"}`
+    const ann = await connectAsync({ host: '127.0.0.1', port, reconnectPeriod: 0, ...ANN })
+    await ann.publishAsync('invoices', value, { qos: 1 }).finally(() => ann.endAsync())
+    await publishAll(
+      port,
+      ['lake/a', 'site7/cmd/a'].map((topic) => [topic, value]),
+    )
+    await edge.publish(['plant/a', value])
+    sent.push(value)
+  }
+  const verify = async (): Promise<void> => {
+    const hub = await login()
+    const places = [
+      [hub, 'invoices', '&tenant=acme'],
+      [hub, 'lake/a'],
+      [hub, 'site7/plant/a'],
+      [edge.api, 'cmd/a'],
+    ] as const
+    for (const [api, topic, query] of places)
+      await eventually(async () => assert.deepEqual(byTopic(await readStored(api, topic, query)), { [topic]: sent }), { intervalMs: 200 })
+  }
+  return { send, verify }
+}
 
 for (const commit of ROLLING_UPGRADE_FROM)
-  test(`split roles on ${commit.slice(0, 8)} are upgraded under load without loss, and the status shows the progress`, async (context) => {
+  test(`split roles on ${commit.slice(0, 8)} are upgraded and rolled back under load without loss`, async (context) => {
     const released = buildReleased(commit).executable
-    const cluster = await MetaCluster.startLayout(context, { ...SPLIT_LAYOUT, brokers: 0 }, { executable: released })
+    const settings = [`admin.password=${PASSWORD}`]
+    const config =
+      tomlTable('archive', { name: 'lake', type: 'directory', path: temporaryDirectory(context) }) +
+      tomlTable('topic', { filter: 'lake/#', storage: 'external', archive: 'lake' }) +
+      hubConfig()
+    const cluster = await MetaCluster.startLayout(context, { ...SPLIT_LAYOUT, brokers: 0 }, { executable: released, settings, config })
+    const linkPort = await freePort()
     const brokers = new Map<string, Broker>()
+    const first = (): Broker => must(brokers.get('first'), 'the broker has started')
     const startBroker = async (name: string, executable: string): Promise<void> => {
       const listeners = await chooseListeners()
-      const process = await cluster.spawnBroker(name, { executable, settings: listenerSettings(listeners) })
+      const own = [...settings, ...listenerSettings(listeners), ...(name === 'first' ? [`mqtt.ws_port=${linkPort}`] : [])]
+      const process = await cluster.spawnBroker(name, { executable, config, settings: own })
       await process.untilReady()
       brokers.set(name, { ...listeners, process })
     }
-    const upgrade = async (node: number | string): Promise<void> => {
-      assert.equal(await (typeof node === 'string' ? brokers.get(node)?.process : cluster.process(node))?.stop(), 0)
-      if (typeof node === 'string') await startBroker(node, EXECUTABLE)
-      else await (await (node <= 3 ? cluster.spawn(node) : cluster.spawnJoiner(node, 1))).untilReady()
+    const restart = async (node: number | string, executable: string): Promise<void> => {
+      // The previous release must also replay the logs that this one leaves after a crash.
+      if (executable === released && (node === 2 || node === 5)) await cluster.process(node).kill()
+      else assert.equal(await (typeof node === 'string' ? brokers.get(node)?.process : cluster.process(node))?.stop(), 0)
+      if (typeof node === 'string') await startBroker(node, executable)
+      else
+        await (await (node <= 3 ? cluster.spawn(node, undefined, executable) : cluster.spawnJoiner(node, 1, [], executable))).untilReady()
       await cluster.mustCtl('wait')
     }
-    await Promise.all(['first', 'second'].map((name) => startBroker(name, released)))
-    const traffic = new ProtocolTraffic(context, 'before', () => [...brokers.values()])
-    await traffic.progress()
-    // These clients connect to the upgraded broker, and create their topics while the cluster is mixed.
-    const later = new ProtocolTraffic(context, 'during', () => [...brokers.values()].filter((broker) => broker === brokers.get('first')))
-
-    for (const [done, node] of ORDER.entries()) {
-      await traffic.during(() => (done === 0 ? upgrade(node) : later.during(() => upgrade(node))))
-      await eventually(async () => {
-        const { clusterVersion, nodes } = JSON.parse(await cluster.mustCtl('status', '--json')) as ClusterStatus
-        const programs = nodes.flatMap((one) => (one.release === undefined ? [] : `${one.release} ${one.commit}`))
-        assert.deepEqual(programs, Array(done + 1).fill(`${VERSION} ${readProgramCommit()}`))
-        assert.equal(clusterVersion, node === ORDER.at(-1) ? PROGRAM_VERSION : VERSION_FLOOR)
+    const assertStatus = (upgraded: number, version: number): Promise<void> =>
+      eventually(async () => {
+        const { clusterVersion, nodes, upgrade } = JSON.parse(await cluster.mustCtl('status', '--json')) as ClusterStatus & {
+          upgrade?: object
+        }
+        const programs = nodes.flatMap((one) => (one.programVersion === PROGRAM_VERSION ? `${one.release} ${one.commit}` : []))
+        assert.deepEqual(programs, Array(upgraded).fill(`${VERSION} ${readProgramCommit()}`))
+        assert.deepEqual([clusterVersion, upgrade !== undefined], [version, upgraded > 0 && version === VERSION_FLOOR])
       })
+    const finalize = () => ctl(first().process.httpPort, 'cluster', 'finalize')
+    await Promise.all(['first', 'second'].map((name) => startBroker(name, released)))
+    const features = await featureTraffic(await Installation.start(context, edgeConfig(linkPort)), first)
+    const traffic = new ProtocolTraffic(context, 'before', () => [...brokers.values()])
+    await Promise.all([traffic.progress(), features.send()])
+    // These clients connect to the upgraded broker, and create their topics while the cluster is mixed.
+    const later = new ProtocolTraffic(context, 'during', () => [first()])
+
+    for (const executable of [EXECUTABLE, released, EXECUTABLE]) {
+      for (const [done, node] of ORDER.entries()) {
+        await traffic.during(() => (done === 0 ? restart(node, executable) : later.during(() => restart(node, executable))))
+        await features.send()
+        await assertStatus(executable === released ? ORDER.length - done - 1 : done + 1, VERSION_FLOOR)
+        if (executable === EXECUTABLE && node === ORDER.at(-2)) await assert.rejects(finalize(), /cannot be finalized yet/)
+      }
+      await Promise.all([traffic, later, features].map((clients) => clients.verify()))
     }
 
-    for (const clients of [traffic, later]) {
-      await clients.progress()
-      await clients.verify()
-    }
+    await traffic.during(finalize)
+    await assertStatus(ORDER.length, PROGRAM_VERSION)
+    await features.send()
+    await Promise.all([traffic, later, features].map((clients) => clients.verify()))
+    assert.equal(await cluster.process(4).stop(), 0)
+    const refused = await cluster.spawnJoiner(4, 1, [], released)
+    assert.equal(await refused.exited, 1)
+    assert.match(refused.stderr, /was written by a newer version/)
   })

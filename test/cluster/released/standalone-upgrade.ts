@@ -32,7 +32,7 @@ export function testStandaloneUpgrade(release: ReleasedCommit, end: Ending): voi
     const archived = archiveTables(temporaryDirectory(context))
     const configWith = (tables: string): string => readFileSync(configFile, 'utf8') + tables
     const options = { directory, settings: SETTINGS, config: configWith(hasArchives ? archived : topicTables()), context }
-    const { states, settings, kafkaPort } = await statesOf(context, release, end)
+    const { states, settings, listeners } = await statesOf(context, release, end)
     const withKafka = { ...options, settings }
     const released = await ServerProcess.start({ ...(hasKafka ? withKafka : options), executable })
     for (const state of states) if (!state.isNeverArchived) await state.write(released)
@@ -43,7 +43,7 @@ export function testStandaloneUpgrade(release: ReleasedCommit, end: Ending): voi
 
     const today = await ServerProcess.start({ ...withKafka, config: (getsArchive ? configWith(archived) : options.config) + VIEW_TABLES })
     if (getsArchive) await untilArchived(today)
-    await context.test("Kafka clients read the release's MQTT messages", () => readViews(kafkaPort))
+    await context.test("Kafka clients read the release's MQTT messages", () => readViews(listeners.kafka))
     for (const state of states) await context.test(state.what, () => state.read(today))
     if (getsArchive || hasArchives) await untilMetric(today, 'robustmq_archive_pieces_total{from="archive"}', (count) => count > 0)
     assert.equal(await today.stop(), 0)

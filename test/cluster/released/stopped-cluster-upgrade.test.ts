@@ -2,7 +2,7 @@
 // The data of earlier formats after a clean stop, on a cluster that is upgraded all at once.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { PROGRAM_VERSION } from '#meta'
+import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { RELEASED_COMMITS } from './commits.ts'
@@ -15,7 +15,7 @@ async function upgradeAllAtOnce(cluster: MetaCluster): Promise<void> {
   assert.equal(await cluster.process(1).stop(), 0)
   await Promise.all(cluster.nodes.slice(1).map((node) => cluster.process(node).stop()))
   await Promise.all(cluster.nodes.map(async (node) => (await cluster.spawn(node)).untilReady()))
-  await eventually(async () => assert.equal((await cluster.admin(1).members()).clusterVersion, PROGRAM_VERSION))
+  await eventually(async () => assert.equal((await cluster.admin(1).members()).clusterVersion, VERSION_FLOOR))
 }
 
 for (const release of RELEASED_COMMITS) {

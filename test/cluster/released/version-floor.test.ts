@@ -45,12 +45,12 @@ test('two of three founders serve everything; the third is refused on the previo
 })
 
 test('a cluster below the floor refuses a rolling upgrade, and is upgraded all at once without waiting for an absent node', async (context) => {
-  const advice = 'upgrade all nodes to ccdd0363 first'
+  const advice = 'upgrade all nodes to 0.2.0'
   const { executable } = buildReleased(BELOW_FLOOR)
   const { settingsOf, brokerOf } = await threeBrokers()
   let isUpgraded = false
   const cluster = await MetaCluster.start(context, {
-    settingsOf: (node) => (isUpgraded ? settingsOf(node) : ['roles=meta,broker,engine']),
+    settingsOf: (node) => (isUpgraded ? [...settingsOf(node), 'cluster.finalize_after=0s'] : ['roles=meta,broker,engine']),
     executable,
   })
   await subscribeAndLeave(cluster.process(1).port, 'reader', 2)
@@ -62,7 +62,7 @@ test('a cluster below the floor refuses a rolling upgrade, and is upgraded all a
   await cluster.process(3).stop()
   const early = await cluster.spawn(3)
   assert.equal(await early.exited, 1)
-  assert.match(early.stderr, new RegExp(`node [12] runs a release before ccdd0363.*${advice}`))
+  assert.match(early.stderr, new RegExp(`node [12] runs a release before 0.2.0.*${advice}`))
   const broker = await cluster.spawnBroker('early')
   await broker.untilWritten(advice)
   await broker.kill()

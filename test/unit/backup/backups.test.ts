@@ -15,6 +15,7 @@ function nodeThat(makes: 'an image' | 'a collected backup') {
     { clock: new NodeClock(), kv: new MemoryKv(), logger: SILENT },
     {
       about: { version: '1', clusterName: 'c', nodeId: 1, numbers: {} },
+      hasFormat10: () => false,
       catchUp: async () => {},
       missingData: () => undefined,
       copy: async (view) => ({ view: view(), logs: [] }),

@@ -106,6 +106,7 @@ export class FakeCluster implements ClusterAccess {
           this.groups.filter(({ group }) => group < 0x1000 || !this.withoutLogs.has(node)).map((group) => this.#statusOf(node, group)),
         ),
       assignments: () => this.#answer(node, () => this.assignments?.() ?? []),
+      upgrade: () => Promise.reject(new PlatformError(ERROR_CODES.notFound, 'no such method')),
       moves: () => this.#answer(node, () => this.moves),
       members: () => this.#answer(node, () => this.#members(node)),
       changeMembers: (group, change, nodes) => this.#led(node, group, (of) => this.#change(of, change, nodes)),

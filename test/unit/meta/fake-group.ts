@@ -23,6 +23,11 @@ export class FakeGroup implements Proposer {
     this.#machine = machine
   }
 
+  /** Commits an entry as if another node had proposed it. */
+  commit(entry: Buffer): Promise<unknown> {
+    return new Promise((committed, failed) => this.propose(entry, { committed, failed }))
+  }
+
   propose(data: Buffer, waiter: ProposalWaiter): void {
     if (this.refusal !== undefined) {
       waiter.failed(this.refusal)

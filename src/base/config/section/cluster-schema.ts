@@ -71,6 +71,14 @@ export const CLUSTER = section(
       max: '365d',
       text: 'Downtime after which other nodes, if available, replace a node as a voting log replica. The node is assigned replicas again when it returns.',
     }),
+    finalizeAfter: duration({
+      default: '24h',
+      min: '0s',
+      max: '365d',
+      never: true,
+      reload: true,
+      text: 'How long all nodes run a new release before the upgrade is finalized, which rules out a rollback. Also applies to a standalone node. The longest value that any node sets applies.',
+    }),
   },
 )
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Cluster page: node cards, a matrix of Raft replicas by group and node, and tabs for history, logs and archives.
+
 import { type ClusterView, type GroupView, type Replica, useCluster, warningsOf } from '../../api/cluster.ts'
 import type { ClusterMember } from '../../api/types.ts'
 import { Failure } from '../../component/failure.tsx'
@@ -15,6 +16,7 @@ import { NodeActions } from './node-actions.tsx'
 import { NodeHistory } from './node-history.tsx'
 import { Placement } from './placement.tsx'
 import { Splits } from './splits.tsx'
+import { UpgradeNotice } from './upgrade.tsx'
 
 const TABS = [
   ['groups', 'Nodes and groups'],
@@ -42,6 +44,7 @@ export function ClusterPage(props: PageProps) {
         )}
       </Title>
       <Outcome of={actions} />
+      <UpgradeNotice api={props.api} role={props.role} />
       <Tabs path={['cluster']} params={query} tabs={TABS} />
       {tab === 'groups' && <Groups {...props} />}
       {tab === 'placement' && <Placement {...props} />}

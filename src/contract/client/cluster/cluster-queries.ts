@@ -31,6 +31,7 @@ export const QUERY_SERVICES = Object.freeze([
   'replicas',
   'diskUsage',
   'moveRate',
+  'upgrade',
   'splits',
   'stripeSplits',
   'latency',

@@ -6,6 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { LogFields, Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
 import { type AuditRecorder, OUTCOME } from '#contract/client/audit'
+import type { UpgradeSummary } from '#contract/client/cluster/finalization'
 import type { ReplicaMove } from '#contract/client/cluster/replica-directory'
 import type { RpcService, UnaryHandler } from '#contract/client/cluster/rpc'
 import type {
@@ -48,11 +49,12 @@ const NO_LOGS: AdministeredLogs = {
 
 export type AdministeredMembers = Pick<MetaAdminClient, 'members' | 'setAddress' | 'removeAddress'>
 
-export type AdministeredNodes = Pick<MetaAdminClient, 'admitBroker' | 'drain' | 'assignments' | 'moves'>
+export type AdministeredNodes = Pick<MetaAdminClient, 'admitBroker' | 'drain' | 'assignments' | 'moves' | 'upgrade'>
 
 const NO_NODES: AdministeredNodes = {
   assignments: async () => [],
   moves: async () => [],
+  upgrade: () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'this node cannot describe the upgrade; try another node')),
   admitBroker: () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'this node cannot admit brokers; try another node')),
   drain: () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'this node cannot drain nodes; try another node')),
 }
@@ -92,6 +94,10 @@ export class AdminService implements MetaAdminClient {
 
   moves(): Promise<readonly ReplicaMove[]> {
     return this.#nodes.moves()
+  }
+
+  upgrade(): Promise<UpgradeSummary> {
+    return this.#nodes.upgrade()
   }
 
   async changeMembers(group: number, change: MemberChange, nodes: readonly NodeId[]): Promise<void> {
@@ -154,6 +160,7 @@ export class AdminService implements MetaAdminClient {
         [method.status, async () => proto.StatusReply.encode({ groups: await this.status() })],
         [method.assignments, async () => proto.AssignmentsReply.encode({ groups: await this.assignments() })],
         [method.moves, async () => wire.encodeMovesReply(await this.moves())],
+        [method.upgrade, async () => proto.UpgradeReply.encode(await this.upgrade())],
         [method.standing, async (message) => wire.encodeMembershipReply(await this.standing(proto.StandingRequest.decode(message).node))],
         [method.numbers, async () => wire.encodeNumbersReply(await this.numbers())],
         [method.members, async () => wire.encodeMembersReply(await this.members())],

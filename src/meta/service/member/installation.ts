@@ -12,7 +12,6 @@ export class Installation {
   readonly #root: GroupClient
   readonly #programVersion: number
   #version = 0
-  #isUnrecorded = false
 
   constructor(root: GroupClient, programVersion: number) {
     this.#root = root
@@ -24,20 +23,21 @@ export class Installation {
     return this.#version
   }
 
-  /** Reads the local replica, which must have caught up since the node started. */
-  async load(): Promise<void> {
+  /** Reads the local replica, which must have caught up since the node started. Resolves with whether `record` has work to do. */
+  async load(): Promise<boolean> {
     const { kv, keys } = this.#root
     // In this order, because another node may store the version and register in between.
     const nodes = await kv.scan({ ...keys.nodes(), limit: 1 })
     const stored = await kv.get(keys.kvPair(KEY))
-    this.#isUnrecorded = stored === undefined && nodes.length === 0
-    if (stored !== undefined) this.#version = decodeClusterVersion(itemOf(KEY, stored).value)
-    else if (this.#isUnrecorded) this.#version = this.#programVersion
+    const isNew = stored === undefined && nodes.length === 0
+    if (stored === undefined) this.#version = isNew ? this.#programVersion : 0
+    else this.#version = decodeClusterVersion(itemOf(KEY, stored).value)
+    return isNew
   }
 
   /** Stores the version of a new installation. The first founder to do so decides. */
   async record(): Promise<void> {
-    if (!this.#isUnrecorded) return
+    if (!(await this.load())) return
     const put = { kind: 'put', key: KEY, value: encodeClusterVersion(this.#programVersion) } as const
     await this.#root.submit(transactKv({ compares: [{ kind: 'revision', key: KEY, revision: 0 }], success: [put], failure: [] }))
     await this.load()

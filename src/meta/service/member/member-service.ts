@@ -67,7 +67,7 @@ export class MemberService {
     await this.raiseClusterVersion()
   }
 
-  /** Raises the cluster version as far as the current members allow. */
+  /** Raises the cluster version as far as it rises without finalizing an upgrade. */
   raiseClusterVersion(): Promise<void> {
     return this.#nodes.raiseClusterVersion()
   }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Registers this node and maintains the cluster version: the lowest program version that the members have announced, and at least
-// this program's floor (D-330, D-1720, D-1721).
+// Registers this node and maintains the cluster version. That version is at least this program's floor, and rises further only when
+// all members support it: at once in a new installation, and otherwise when the upgrade is finalized (D-330, D-1720, D-1721, D-2601).
+
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { BrokerIdentity } from '#contract/record/session'
@@ -12,6 +13,7 @@ import { type RegisterReply, raiseClusterVersion, registerNode } from '../../com
 import { scanRange } from '../../scan.ts'
 import type { GroupClient } from '../group-client.ts'
 import { Installation } from './installation.ts'
+import { UpgradeTimer } from './upgrade-timer.ts'
 import type { VersionGate } from './version-gate.ts'
 
 /** The current membership of the root metadata group. */
@@ -21,7 +23,20 @@ export interface RootMembership {
   readonly voters?: () => readonly number[]
 }
 
+interface MemberVersions {
+  /** The members whose programs limit the cluster version: all but a minority of founders that have never started. */
+  readonly members: readonly number[]
+  /** Those that last started on an older program. */
+  readonly older: readonly number[]
+  /** Those that are still joining. */
+  readonly unregistered: readonly number[]
+}
+
+/** What finalizing an upgrade needs. */
+export type ClusterVersions = Pick<NodeService, 'isFinalized' | 'finalize' | 'memberVersions' | 'upgradeTimer'>
+
 export class NodeService {
+  readonly upgradeTimer: UpgradeTimer
   readonly #group: GroupClient
   readonly #gate: VersionGate
   readonly #installation: Installation
@@ -36,6 +51,7 @@ export class NodeService {
     this.#group = group
     this.#gate = gate
     this.#installation = new Installation(group, gate.programVersion)
+    this.upgradeTimer = new UpgradeTimer(group)
     this.#membership = membership
     this.#crash = crash
     this.#stopListening = signal.listen(() => this.#onApplied())
@@ -44,6 +60,11 @@ export class NodeService {
   /** The program version that created the installation, or 0 up to release 0.2.0. */
   get createdAtVersion(): number {
     return this.#installation.version
+  }
+
+  /** Whether the cluster version has reached this program's. */
+  get isFinalized(): boolean {
+    return this.#gate.clusterVersion >= this.#gate.programVersion
   }
 
   /** Reads the versions from the local replica, which must have caught up. Rejects with `dataVersion` if this program is too old. */
@@ -69,6 +90,7 @@ export class NodeService {
     for (let isFirst = true; ; isFirst = false) {
       try {
         await this.#installation.record()
+        await this.#resetTimerIfUpgraded(node)
         const done = isFirst ? undefined : await this.#registered(node, nowMs)
         const reply = done ?? (await this.#group.submit(registerNode(node, nowMs, this.#gate.programVersion)))
         this.#gate.raise(reply.clusterVersion)
@@ -82,6 +104,12 @@ export class NodeService {
     }
   }
 
+  /** After a rollback of all nodes, the registration that is about to be replaced is the only trace of it. */
+  async #resetTimerIfUpgraded(node: number): Promise<void> {
+    const stored = await this.#group.kv.get(this.#group.keys.node(node))
+    if (stored !== undefined && decodeNode(stored).programVersion < this.#gate.programVersion) await this.upgradeTimer.reset()
+  }
+
   /** Looks for this registration in the local replica. */
   async #registered(node: number, nowMs: number): Promise<RegisterReply | undefined> {
     const { kv, keys } = this.#group
@@ -92,34 +120,45 @@ export class NodeService {
     return { bootEpoch, clusterVersion: decodeClusterVersion(await kv.get(keys.clusterVersion)) }
   }
 
-  /** Raises the cluster version as far as the members allow. Call after a member joins, leaves or restarts. */
+  /** Raises the cluster version as far as it rises without finalizing. Call after a member joins, leaves or restarts. */
   async raiseClusterVersion(): Promise<void> {
     const gate = this.#gate
-    if (gate.clusterVersion >= gate.programVersion) return
+    if (this.createdAtVersion === gate.programVersion) await this.finalize()
+    if (gate.clusterVersion < gate.floor) gate.raise(await this.#group.submit(raiseClusterVersion(gate.floor, [])))
+  }
+
+  /** Raises the cluster version to this program's, unless a member has not announced as much. `isFinalized` has the outcome. */
+  async finalize(): Promise<void> {
+    if (this.isFinalized) return
     await this.#group.barrier()
+    const { members, older, unregistered } = await this.memberVersions()
+    if (members.length === 0 || older.length + unregistered.length > 0) return
+    this.#gate.raise(await this.#group.submit(raiseClusterVersion(this.#gate.programVersion, members)))
+  }
+
+  /** Reads the local replica. */
+  async memberVersions(): Promise<MemberVersions> {
     const announced = new Map<number, number>()
     await scanRange(this.#group.kv, this.#group.keys.nodes(), ({ key, value }) => {
       announced.set(nodeOfKey(key), decodeNode(value).programVersion)
       return true
     })
-    const members = this.#decidingMembers(announced)
-    const supported = Math.min(gate.programVersion, ...members.map((node) => announced.get(node) ?? 0))
-    if (members.length > 0 && supported > gate.clusterVersion) gate.raise(await this.#group.submit(raiseClusterVersion(supported, members)))
-    if (gate.clusterVersion < gate.floor) gate.raise(await this.#group.submit(raiseClusterVersion(gate.floor, [])))
-  }
-
-  /** The members whose programs limit the cluster version: all but a minority of founders that have never started. */
-  #decidingMembers(announced: ReadonlyMap<number, number>): readonly number[] {
-    const members = this.#membership.members?.() ?? [...announced.keys()]
+    const all = this.#membership.members?.() ?? [...announced.keys()]
     const voters = this.#membership.voters?.() ?? []
     const absent = voters.filter((node) => !announced.has(node))
-    return absent.length < voters.length / 2 ? members.filter((node) => !absent.includes(node)) : members
+    const members = absent.length < voters.length / 2 ? all.filter((node) => !absent.includes(node)) : all
+    const { programVersion } = this.#gate
+    return {
+      members,
+      older: members.filter((node) => (announced.get(node) ?? programVersion) < programVersion),
+      unregistered: members.filter((node) => !announced.has(node)),
+    }
   }
 
   /** Picks up a cluster version raised by another node, until it equals this program's version. */
   #onApplied(): void {
     this.#isDirty = true
-    if (this.#reading || this.#gate.clusterVersion >= this.#gate.programVersion) return
+    if (this.#reading || this.isFinalized) return
     this.#reading = true
     this.#read().catch(this.#crash)
   }

@@ -48,7 +48,7 @@ export class VersionGate {
   refusal({ type, innerType }: Command<unknown>): PlatformError | undefined {
     const since = Math.max(this.#since(type), innerType === undefined ? 0 : this.#since(innerType))
     if (since <= this.#clusterVersion) return undefined
-    const text = `command ${type} needs cluster version ${since}, and the cluster runs at ${this.#clusterVersion}; upgrade the nodes that are behind`
+    const text = `command ${type} needs cluster version ${since}, and the cluster runs at ${this.#clusterVersion}; upgrade every node, then finalize the upgrade`
     return new PlatformError(ERROR_CODES.notReady, text, { detail: { type, since, clusterVersion: this.#clusterVersion } })
   }
 

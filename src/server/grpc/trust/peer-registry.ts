@@ -28,7 +28,7 @@ export interface NodeIdentity {
   readonly isOperator?: boolean
   /** Settings that must be equal on all nodes. */
   readonly numbers?: ClusterGroupCounts
-  /** The highest cluster version that the node supports. A CLI command announces none. */
+  /** The highest cluster version that the node supports. A CLI command announces the floor. */
   readonly programVersion?: number
   readonly observer?: HandshakeObserver
 }

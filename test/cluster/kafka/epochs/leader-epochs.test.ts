@@ -141,7 +141,7 @@ test('a rolling upgrade and failovers truncate nothing, and a recovery does', WI
     end++
   }
   for (const node of cluster.nodes) {
-    assert.equal(await epochAt(1), -1, 'while a node runs the release')
+    assert.equal(await epochAt(1), 0, 'while a node runs the release')
     await cluster.process(node).stop()
     await (await cluster.spawn(node)).untilReady()
     await passOne()

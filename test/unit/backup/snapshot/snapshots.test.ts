@@ -36,6 +36,7 @@ class Bucket {
       { get: () => archive, all: () => [archive] },
       {
         about: { version: '1', clusterName: 'c', nodeId: 1, numbers: {} },
+        hasFormat10: () => false,
         isWriter: () => state.isWriter,
         owner: async () => owner,
         seriesMark: () => state.mark,

@@ -12,7 +12,7 @@ import { readClusterSecret } from '../../../../roles/cluster/cluster-secret.ts'
 const directory = mkdtempSync(join(tmpdir(), 'robustmq-secret-'))
 after(() => rmSync(directory, { recursive: true }))
 
-const NO_FILES = { joinToken: '', tlsCert: '', tlsKey: '', tlsCa: '', disconnectWithoutQuorum: true, replaceAfter: 0 }
+const NO_FILES = { joinToken: '', tlsCert: '', tlsKey: '', tlsCa: '', disconnectWithoutQuorum: true, finalizeAfter: 0, replaceAfter: 0 }
 const read = (secretFile: string, secret = '') => readClusterSecret(new NodeFileReader(), { ...NO_FILES, secret, secretFile })
 
 function fileWith(text: string): string {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// R55: a mixed-version cluster runs at its lowest version, which rises once the last node is upgraded.
+// R55: a mixed-version cluster runs at its lowest version, which rises once the upgrade is finalized.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { PlatformError } from '#base/error'
@@ -11,10 +11,10 @@ import { normalEntry } from '../../fake-group.ts'
 import { MemoryKv } from '../../memory-kv.ts'
 import { createMetaNode, NOW_MS } from '../../meta-node.ts'
 
-/** Version 2 introduced transactions. */
+/** Version 2 introduced client sessions. */
 const OLD: ProgramVersion = { version: 1, floor: 1, commandsSince: new Map() }
-const NEW: ProgramVersion = { version: 2, floor: 1, commandsSince: new Map([[COMMAND.transactKv, 2]]) }
-const put = (node: Awaited<ReturnType<typeof createMetaNode>>) => node.service.kv.put(Buffer.from('k'), Buffer.from('v'))
+const NEW: ProgramVersion = { version: 2, floor: 1, commandsSince: new Map([[COMMAND.openClientSession, 2]]) }
+const useNewCommand = (node: Awaited<ReturnType<typeof createMetaNode>>) => node.service.kv.openSession()
 
 describe('the registration of a node', () => {
   it('is tried until there is a leader', async () => {
@@ -52,21 +52,63 @@ describe('the registration of a node', () => {
   })
 })
 
+describe('an installation', () => {
+  const restarted = async (kv: MemoryKv) => {
+    const node = await createMetaNode({ kv: kv.fork() })
+    await node.service.start()
+    return node
+  }
+
+  for (const entries of [0, 1, 2])
+    it(`is new and final if its first start ended after ${entries} entries`, async (context) => {
+      const first = await createMetaNode()
+      const propose = first.metadata.propose.bind(first.metadata)
+      context.mock.method(first.metadata, 'propose', (...entry: Parameters<typeof propose>) => {
+        if (first.metadata.entries.length === entries) first.metadata.refusal = new PlatformError(ERROR_CODES.stopping, 'killed')
+        propose(...entry)
+      })
+      await assert.rejects(first.service.registerNode(1, NOW_MS), /killed/)
+      const { service } = await restarted(first.kv)
+      assert.equal(service.isUpgraded, false)
+      await service.registerNode(1, NOW_MS)
+      assert.deepEqual([service.isUpgraded, service.supportsFormat10], [false, true])
+    })
+
+  it('of 0.2.0 counts as upgraded before and after finalizing, also for a tenant', async () => {
+    const old = await createMetaNode()
+    await old.metadata.commit(encodeEntry([registerNode(1, NOW_MS, 10), raiseClusterVersion(10, [1])]))
+    const { service, kv } = await restarted(old.kv)
+    await service.registerNode(1, NOW_MS)
+    assert.deepEqual([service.isUpgraded, service.supportsFormat10], [true, false])
+    await service.versions.finalize()
+    const tenant = (await restarted(kv)).service.openTenant(1)
+    assert.deepEqual([tenant.isUpgraded, tenant.supportsFormat10], [true, true])
+  })
+})
+
 describe('R55: the cluster version', () => {
-  it('blocks a command until all members support it', async () => {
+  it('blocks a command until all members support it and the upgrade is finalized', async () => {
     const old = await createMetaNode({ program: OLD })
     await old.service.registerNode(1, NOW_MS)
     await old.service.registerNode(2, NOW_MS)
     const mixed = await createMetaNode({ program: NEW, kv: old.kv.fork() })
     await mixed.service.registerNode(1, NOW_MS)
-    let before = mixed.metadata.entries.length
-    const session = await mixed.service.kv.openSession()
-    before++
-    await assert.rejects(put(mixed), { code: ERROR_CODES.notReady })
-    await assert.rejects(mixed.service.kv.delete(Buffer.from('k'), { attempt: { session, sequence: 1 } }), { code: ERROR_CODES.notReady })
+    await mixed.service.versions.finalize()
+    const before = mixed.metadata.entries.length
+    await assert.rejects(useNewCommand(mixed), { code: ERROR_CODES.notReady })
     assert.equal(mixed.metadata.entries.length, before)
     await mixed.service.registerNode(2, NOW_MS)
-    assert.deepEqual(await put(mixed), { revision: 1 })
+    await assert.rejects(useNewCommand(mixed), { code: ERROR_CODES.notReady })
+    await mixed.service.versions.finalize()
+    await assert.doesNotReject(useNewCommand(mixed))
+  })
+
+  it('also blocks a command inside a client session', async () => {
+    const old = await createMetaNode({ program: OLD })
+    await old.service.registerNode(1, NOW_MS)
+    const { service } = await createMetaNode({ program: { ...NEW, commandsSince: new Map([[COMMAND.transactKv, 2]]) }, kv: old.kv.fork() })
+    const attempt = { session: await service.kv.openSession(), sequence: 1 }
+    await assert.rejects(service.kv.delete(Buffer.from('k'), { attempt }), { code: ERROR_CODES.notReady })
   })
 
   it('does not drop when a node is downgraded', async () => {
@@ -80,7 +122,7 @@ describe('R55: the cluster version', () => {
     const kv = (await createMetaNode({ program: OLD })).kv
     const seeing = await createMetaNode({ program: NEW, kv })
     await seeing.service.registerNode(7, NOW_MS)
-    assert.deepEqual(await put(seeing), { revision: 1 })
+    await assert.doesNotReject(useNewCommand(seeing))
   })
 
   it('depends on current members, not former ones', async () => {
@@ -89,25 +131,27 @@ describe('R55: the cluster version', () => {
     const members = { ids: [1, 2] }
     const node = await createMetaNode({ program: NEW, kv: old.kv.fork(), members: () => members.ids })
     await node.service.registerNode(2, NOW_MS)
-    await assert.rejects(put(node), { code: ERROR_CODES.notReady })
+    await node.service.versions.finalize()
+    await assert.rejects(useNewCommand(node), { code: ERROR_CODES.notReady })
     members.ids = [2]
     await node.service.members.removeAddress(1)
-    assert.deepEqual(await put(node), { revision: 1 })
+    await node.service.versions.finalize()
+    await assert.doesNotReject(useNewCommand(node))
   })
 
   it('waits for a member that has never registered', async () => {
     const node = await createMetaNode({ program: NEW, members: () => [1, 9] })
     await node.service.registerNode(1, NOW_MS)
-    await assert.rejects(put(node), { code: ERROR_CODES.notReady })
+    await assert.rejects(useNewCommand(node), { code: ERROR_CODES.notReady })
   })
 
   it('does not wait for a founder that has never started, once a quorum of the founders has', async () => {
     const founders = () => [1, 2, 3]
     const node = await createMetaNode({ program: NEW, members: founders, voters: founders })
     await node.service.registerNode(1, NOW_MS)
-    await assert.rejects(put(node), { code: ERROR_CODES.notReady })
+    await assert.rejects(useNewCommand(node), { code: ERROR_CODES.notReady })
     await node.service.registerNode(2, NOW_MS)
-    assert.deepEqual(await put(node), { revision: 1 })
+    await assert.doesNotReject(useNewCommand(node))
   })
 
   it('waits for a founder that has started on an older program, and for a learner that has not registered', async () => {
@@ -116,7 +160,8 @@ describe('R55: the cluster version', () => {
     for (const options of [{ kv: old.kv.fork(), members: () => [1, 2, 3] }, { members: () => [1, 2, 3, 4] }]) {
       const node = await createMetaNode({ program: NEW, voters: () => [1, 2, 3], ...options })
       for (const id of [1, 2]) await node.service.registerNode(id, NOW_MS)
-      await assert.rejects(put(node), { code: ERROR_CODES.notReady })
+      await node.service.versions.finalize()
+      await assert.rejects(useNewCommand(node), { code: ERROR_CODES.notReady })
     }
   })
 
@@ -127,7 +172,7 @@ describe('R55: the cluster version', () => {
     const node = await createMetaNode({ program: { ...NEW, version: 3, floor: 2 }, kv: old.kv.fork(), members: founders, voters: founders })
     await node.service.registerNode(1, NOW_MS)
     assert.equal((await node.service.members.members()).clusterVersion, 2)
-    assert.deepEqual(await put(node), { revision: 1 })
+    await assert.doesNotReject(useNewCommand(node))
   })
 })
 

@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Dead letters that their targets do not take, with the real topology, router and queue engine in virtual time.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { type EnqueueOutcome, UNROUTABLE } from '#contract/client/queue-client'
 import { nextRebuildCount, REBUILD_COUNT_KEY } from '#messaging'
+import { Forwarding, heldBytesOf } from '../../../../../src/engine/queue/leader/forwarding.ts'
 import { integerField, stringField } from '../../../../../src/protocol/amqp/codec/field-table.ts'
 import { causeOf } from '../../../../../src/protocol/amqp/routing/dead-letter-lanes.ts'
 import type { Queue } from '../../../../../src/protocol/amqp/topology/model.ts'
@@ -177,15 +181,16 @@ test("held letters count towards the source's length limit until they are purged
 })
 
 test('a dead letter with an uncommitted hold is not mistaken for a duplicate by a target that has later ones', async (context) => {
-  const { cluster, declare, publish, settle, take } = await setUp()
+  const { declare, publish, settle, take } = await setUp()
   await declare('target', {}, 'early')
-  context.mock.method(cluster, 'fails', (point: string) => {
-    cluster.isDiskFull ||= point === 'commit'
-    return false
+  const { run } = Forwarding.prototype
+  context.mock.method(Forwarding.prototype, 'run', async function (this: Forwarding, ...task: Parameters<typeof run>) {
+    const outcome = await run.apply(this, task)
+    if (outcome.kind === 'forwarded' && heldBytesOf(outcome.results) > 0)
+      throw new PlatformError(ERROR_CODES.notReady, 'no space to hold them')
+    return outcome
   })
   await publish(['early', 'a'], ['late', 'b'], ['early', 'c'])
-  context.mock.restoreAll()
-  cluster.isDiskFull = false
   const target = await declare('target', {}, 'late')
   await settle(6)
   assert.deepEqual(await take(target), [...'abc'])

@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+// A standalone node goes from the previous release to this one and back, as docs/operate/upgrading.md describes, and is then finalized.
+import assert from 'node:assert/strict'
+import { readdirSync, statSync } from 'node:fs'
+import { test } from 'node:test'
+import { pathToFileURL } from 'node:url'
+import { must } from '#base/assert'
+import * as schema from '#base/config/schema'
+import { ADDED_KEYS } from '../../../roles/configuration/added-keys.ts'
+import { ctl } from '../amqp/admin-calls.ts'
+import { tomlTable } from '../archives/real-stores.ts'
+import { ConnectorApi } from '../connector-api.ts'
+import { ProtocolTraffic } from '../protocol-traffic.ts'
+import { EXECUTABLE, ServerProcess, temporaryDirectory } from '../server-process.ts'
+import { byTopic, publishAll, readStored } from '../transform/transform-fixture.ts'
+import { RELEASED_COMMITS, ROLLING_UPGRADE_FROM } from './commits.ts'
+import { buildReleased } from './program.ts'
+import { statesOf } from './release-states.ts'
+import { topicTables } from './stored-states.ts'
+
+const RELEASE = must(
+  RELEASED_COMMITS.find(({ commit }) => commit === ROLLING_UPGRADE_FROM[0]),
+  'there is a release',
+)
+const PREVIOUS = buildReleased(RELEASE.commit).executable
+const OVERRIDE = ['config', 'set', 'engine.retention.change_hold=1h']
+
+const listing = (directory: string): readonly string[] =>
+  readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((name) => {
+    const { size, mtimeMs } = statSync(`${directory}/${name}`)
+    return `${name} ${size} ${mtimeMs}`
+  })
+
+async function assertRefused(directory: string, launch = () => ServerProcess.spawn({ directory, executable: PREVIOUS })): Promise<void> {
+  const before = listing(directory)
+  const refused = await launch()
+  assert.equal(await refused.exited, 1, refused.stderr)
+  assert.match(refused.stderr, /by a newer version of RobustMQ/)
+  assert.deepEqual(listing(directory), before)
+}
+
+test('every key that the previous release does not know is listed', async () => {
+  const pathsOf = ({ SCHEMA, keysOf, tablesOf }: typeof schema): readonly string[] => [
+    ...keysOf(SCHEMA).map(({ path }) => path),
+    ...tablesOf(SCHEMA).flatMap(({ path, tables }) => Object.keys(tables.columns).map((name) => `${path}[].${name}`)),
+  ]
+  const released = new Set(pathsOf(await import(new URL('../src/base/config/schema.js', pathToFileURL(PREVIOUS)).href)))
+  assert.deepEqual(
+    pathsOf(schema)
+      .filter((path) => !released.has(path))
+      .sort(),
+    ADDED_KEYS.toSorted(),
+  )
+})
+
+test('a new installation is final at once', async (context) => {
+  const directory = temporaryDirectory(context)
+  await (await ServerProcess.start({ directory, context })).kill()
+  await assertRefused(directory)
+})
+
+test('an upgrade can be rolled back until it is finalized', async (context) => {
+  const [directory, files] = [temporaryDirectory(context), temporaryDirectory(context)]
+  const { states, settings, listeners } = await statesOf(context, RELEASE, 'killed')
+  const config =
+    tomlTable('archive', { name: 'cold', type: 'directory', path: temporaryDirectory(context) }) +
+    tomlTable('topic', { filter: 'steps', archive: 'cold' }) +
+    topicTables()
+  const start = (executable: string, ...more: readonly string[]) =>
+    ServerProcess.start({ directory, config, context, executable, settings: [...settings, ...more] })
+  const runOn = (path: string, executable: string, ...words: readonly string[]) =>
+    ServerProcess.run([...words, '--config', `${directory}/config.toml`, '--set', `data_path=${path}`], executable)
+  const restored = async (executable: string, ...words: readonly string[]): Promise<string> => {
+    const path = temporaryDirectory(context)
+    const command = await runOn(path, executable, ...words)
+    assert.equal(await command.exited, 0, command.stderr)
+    return path
+  }
+  const stepsAt = async ({ httpPort }: ServerProcess) => byTopic(await readStored(await ConnectorApi.login(httpPort), 'steps'))['steps']
+  let node = await start(PREVIOUS)
+  const traffic = new ProtocolTraffic(context, 'rollback', () => [{ ...listeners, process: node }])
+  const write = (step: string) => Promise.all([traffic.progress(), publishAll(node.port, [['steps', step]])])
+  await write('released')
+  assert.equal(await node.stop(), 0)
+
+  node = await start(EXECUTABLE, 'cluster.finalize_after=never')
+  assert.match(
+    await ctl(node.httpPort, 'cluster', 'upgrade-status'),
+    /rollback to 0\.2\.0 is possible.*until cluster\.finalize_after is removed/s,
+  )
+  await assert.rejects(ctl(node.httpPort, ...OVERRIDE), /once the upgrade is finalized/)
+  await write('upgraded')
+  await ctl(node.httpPort, 'backup', `${files}/unfinalized`)
+  for (const state of states) await state.write(node)
+  await node.kill()
+
+  node = await start(PREVIOUS)
+  for (const state of states) await context.test(`the previous release reads ${state.what}`, () => state.read(node))
+  await write('rolled back')
+  assert.equal(await node.stop(), 0)
+
+  node = await start(EXECUTABLE)
+  await ctl(node.httpPort, 'archive', 'snapshot')
+  const fromArchive = await restored(PREVIOUS, 'ctl', 'archive', 'restore')
+  await ctl(node.httpPort, 'cluster', 'finalize')
+  await ctl(node.httpPort, 'backup', `${files}/finalized`)
+  await write('finalized')
+  await node.kill()
+
+  await context.test('the previous release then refuses the data and later backups, and changes nothing', async () => {
+    await assertRefused(directory)
+    const empty = temporaryDirectory(context)
+    await assertRefused(empty, () => runOn(empty, PREVIOUS, 'restore', `${files}/finalized`))
+    await assertRefused(await restored(EXECUTABLE, 'restore', `${files}/finalized`))
+  })
+  await context.test('nothing was lost on the way, and what had to wait works', async () => {
+    node = await start(EXECUTABLE)
+    await Promise.all([traffic.verify(), ctl(node.httpPort, ...OVERRIDE)])
+    assert.deepEqual(await stepsAt(node), ['released', 'upgraded', 'rolled back', 'finalized'])
+    await node.kill()
+  })
+  await context.test('the previous release restores an earlier backup and archive', async () => {
+    for (const [path, steps] of [
+      [await restored(PREVIOUS, 'restore', `${files}/unfinalized`), ['released', 'upgraded']],
+      [fromArchive, ['released', 'upgraded', 'rolled back']],
+    ] as const) {
+      const copy = await ServerProcess.start({ directory: path, config, settings, context, executable: PREVIOUS })
+      assert.deepEqual(await stepsAt(copy), steps)
+      await copy.kill()
+    }
+  })
+})
