@@ -159,7 +159,7 @@ export class ArchiveStore implements PackStore {
     if (before !== undefined && (before.location === location || isSame(identityOf(before.location), identityOf(location)))) return before
     const { backends } = this.#ports
     if (backends === undefined) throw misconfigured('this node can reach no archives')
-    const backend = openBackend({ ...this.#ports, backends, warn: (warning) => this.#warn(warning) }, location)
+    const backend = openBackend({ ...this.#ports, backends, warn: (warnings) => this.#warn(warnings) }, location)
     const opened = { location, backend, users: 0 }
     this.#replace(opened)
     return opened
@@ -171,8 +171,9 @@ export class ArchiveStore implements PackStore {
     this.#warning = undefined
   }
 
-  #warn(warning: string | undefined): void {
-    const message = warning === undefined ? undefined : `archive '${this.#row.name}': ${warning}`
+  #warn(warnings: readonly (string | undefined)[]): void {
+    const warning = warnings.filter((text) => text !== undefined).join('; ')
+    const message = warning === '' ? undefined : `archive '${this.#row.name}': ${warning}`
     if (message !== undefined && message !== this.#warning) this.#ports.logger.scope('archive').log('warn', message)
     this.#warning = message
   }

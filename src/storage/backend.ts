@@ -33,8 +33,8 @@ export interface ArchiveLocation extends ArchiveRow {
 
 export interface BackendDeps extends ArchivePorts {
   readonly backends: Backends
-  /** Sets a non-fatal operator warning, or clears it with undefined. */
-  warn(warning: string | undefined): void
+  /** Replaces the non-fatal operator warnings. A check that has passed gives undefined. */
+  warn(warnings: readonly (string | undefined)[]): void
 }
 
 /** Page size of `list`. */

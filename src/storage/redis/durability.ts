@@ -8,7 +8,7 @@ import { misconfigured, unreachable } from '../backend.ts'
 const SYNC_MS_MAX = 10_000
 
 /** Resolves with undefined if the command is unsupported or forbidden. */
-const ifAllowed = (redis: RedisConnection, command: readonly string[]): Promise<unknown> =>
+export const ifAllowed = (redis: Pick<RedisConnection, 'send'>, command: readonly string[]): Promise<unknown> =>
   redis.send(command).catch((error: unknown) => {
     if (!/^(NOPERM|ERR (unknown|unsupported))/i.test(messageOf(error))) throw error
     return undefined
@@ -20,9 +20,8 @@ export async function readInfo(redis: RedisConnection): Promise<ReadonlyMap<stri
   return new Map([...text.matchAll(/^(\w+):(.*)$/gm)].map(([, name = '', value = '']) => [name, value]))
 }
 
-/** Rejects if the server may evict keys or lose them on restart. */
-export async function requireDurable(redis: RedisConnection): Promise<void> {
-  const info = await readInfo(redis)
+/** Throws if the server may evict keys or lose them on restart. */
+export function requireDurable(info: ReadonlyMap<string, string>): void {
   const [policy, hasLog] = [info.get('maxmemory_policy'), info.get('aof_enabled')]
   if (policy === undefined || hasLog === undefined)
     throw misconfigured('the server does not report whether it keeps its keys: allow this user the command INFO (CONFIG is not needed)')

@@ -22,6 +22,7 @@ import {
 import { chunkCount, chunksOf, readInPieces } from '../chunks.ts'
 import { databaseAddress } from '../database-address.ts'
 import { awaitDisk, readInfo, requireDurable } from './durability.ts'
+import { ReplicaWait } from './replica-wait.ts'
 
 /** A script, because a server that is out of memory refuses MULTI just when deletion matters most. */
 const REMOVE = "redis.call('UNLINK', unpack(KEYS, 3)) redis.call('ZREM', KEYS[1], ARGV[1]) redis.call('HDEL', KEYS[2], ARGV[1])"
@@ -33,6 +34,7 @@ const ADVICE: readonly (readonly [answer: RegExp, failure: typeof unreachable, a
   [/^WRONGTYPE/, misconfigured, 'another application uses keys with this prefix'],
   [/^(ERR DB index|DENIED)/, misconfigured, 'the server refuses the connection'],
   [/^OOM/, unreachable, 'the memory of the server is full'],
+  [/^NOREPLICAS/, unreachable, 'the server has fewer replicas than its min-replicas-to-write'],
   [/^READONLY/, unreachable, 'the server is read-only, as a replica is'],
 ]
 
@@ -42,9 +44,11 @@ export class RedisBackend implements Backend {
   readonly #names: string
   readonly #sizes: string
   readonly #connections: ConnectionPool<RedisConnection>
+  readonly #replicas: ReplicaWait
 
   constructor(deps: BackendDeps, location: ArchiveLocation) {
     this.#deps = deps
+    this.#replicas = new ReplicaWait(deps.clock)
     this.#prefix = (location.prefix ?? 'robustmq').replace(/:$/, '')
     this.#names = `${this.#prefix}:names`
     this.#sizes = `${this.#prefix}:sizes`
@@ -53,7 +57,8 @@ export class RedisBackend implements Backend {
 
   put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
     return this.#use(signal, async (redis) => {
-      await requireDurable(redis)
+      const info = await readInfo(redis)
+      requireDurable(info)
       await redis.send(['MULTI'])
       let chunk = 0
       for (const content of chunksOf(parts)) await redis.send(['SET', this.#keyOf(name, chunk++), content])
@@ -61,7 +66,7 @@ export class RedisBackend implements Backend {
       await redis.send(['ZADD', this.#names, '0', name])
       const refusal = ((await redis.send(['EXEC'])) as readonly unknown[]).find((response) => response instanceof Error)
       if (refusal !== undefined) throw refusal
-      this.#deps.warn(await awaitDisk(redis))
+      this.#deps.warn([await awaitDisk(redis), await this.#replicas.confirm(redis, info)])
     })
   }
 

@@ -20,6 +20,8 @@ export interface Dialect {
   upsert(table: string): string
   /** Describes any setting that could lose a commit. Rejects if the server cannot hold an archive. */
   inspect(connection: SqlConnection): Promise<string | undefined>
+  /** A warning if the server has replicas that a commit does not wait for. */
+  inspectReplicas(connection: SqlConnection): Promise<string | undefined>
   /** Returns one row, whose column `replica` is 1 or 0. */
   readonly replicaQuery: string
   kindOf(error: unknown): ErrorKind
@@ -27,3 +29,6 @@ export interface Dialect {
 
 /** Longer than any pause between two chunks on a working connection. */
 export const IDLE_SECONDS_MAX = 120
+
+export const asynchronousReplicas = (remedy: string): string =>
+  `the server commits without waiting for its replicas, so a failover can lose acknowledged messages: ${remedy}`

@@ -1,12 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // An archive in PostgreSQL.
 import { messageOf } from '#base/error'
-import { type Dialect, IDLE_SECONDS_MAX } from './dialect.ts'
+import { asynchronousReplicas, type Dialect, IDLE_SECONDS_MAX } from './dialect.ts'
 
 /** SQLSTATE classes: unsupported feature, authorization, database, schema, and syntax or access rule. */
 const PERMANENT_CODES = /^(0A|28|3D|3F|42)...$/
 /** Another node has created the table at the same moment. */
 const CREATED_TWICE = ['42P07', '42710']
+/** Needs no privilege. A physical slot stands for a standby that may be disconnected; logical subscribers are not failed over to. */
+const REPLICATION = `select current_setting('synchronous_standby_names') as names, current_setting('synchronous_commit') as level
+  where exists (select from pg_replication_slots where slot_type = 'physical' and not temporary)
+  or exists (select from pg_stat_replication where application_name <> 'pg_basebackup'
+    and not exists (select from pg_replication_slots where active_pid = pid and slot_type = 'logical'))`
 
 export const POSTGRESQL: Dialect = {
   async connect(backends, address, lifetime) {
@@ -29,6 +34,11 @@ export const POSTGRESQL: Dialect = {
       "select name from pg_settings where name in ('fsync', 'synchronous_commit') and setting = 'off' order by name",
     )
     return off.length === 0 ? undefined : off.map(({ name }) => `${name} = off`).join(' and ')
+  },
+  async inspectReplicas(connection) {
+    const [{ names, level } = {}] = await connection.query(REPLICATION)
+    if (names === '') return asynchronousReplicas('set synchronous_standby_names')
+    return level === 'local' || level === 'off' ? asynchronousReplicas('set synchronous_commit = on') : undefined
   },
   replicaQuery: 'select pg_is_in_recovery()::integer as replica',
   kindOf(error) {

@@ -20,12 +20,16 @@ import { chunksOf, type Piece, readInPieces } from '../chunks.ts'
 import { databaseAddress } from '../database-address.ts'
 import type { Dialect } from './dialect.ts'
 
+const REPLICA_CHECK_MS = 10_000
+
 export class SqlBackend implements Backend {
   readonly #deps: BackendDeps
   readonly #dialect: Dialect
   /** The quoted table name. */
   readonly #table: string
   readonly #connections: ConnectionPool<SqlConnection>
+  /** The last check of the replicas, with its monotonic time. */
+  #replicas: { readonly warning: string | undefined; readonly atMs: number } | undefined
 
   constructor(deps: BackendDeps, location: ArchiveLocation, dialect: Dialect) {
     this.#deps = deps
@@ -37,7 +41,8 @@ export class SqlBackend implements Backend {
   put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
     return this.#use(signal, async (connection) => {
       const risk = await this.#dialect.inspect(connection)
-      this.#deps.warn(risk && `the server has ${risk}, so a power loss there can lose packs that the nodes no longer have`)
+      const powerLoss = risk && `the server has ${risk}, so a power loss there can lose packs that the nodes no longer have`
+      this.#deps.warn([powerLoss, await this.#replicaWarning(connection)])
       try {
         await this.#insert(connection, name, parts)
       } catch (error) {
@@ -76,6 +81,18 @@ export class SqlBackend implements Backend {
 
   close(): void {
     this.#connections.closeIdle()
+  }
+
+  /** A server that refuses the check still takes writes. */
+  async #replicaWarning(connection: SqlConnection): Promise<string | undefined> {
+    const atMs = this.#deps.clock.monotonic()
+    if (this.#replicas !== undefined && atMs - this.#replicas.atMs < REPLICA_CHECK_MS) return this.#replicas.warning
+    const warning = await this.#dialect.inspectReplicas(connection).catch((error: unknown) => {
+      if (this.#dialect.kindOf(error) === 'transient') throw error
+      return `the server does not say whether commits wait for its replicas: ${messageOf(error)}`
+    })
+    this.#replicas = { warning, atMs }
+    return warning
   }
 
   async #insert(connection: SqlConnection, name: string, parts: readonly Buffer[]): Promise<void> {

@@ -40,6 +40,17 @@ test('an archive in PostgreSQL', async (context) => {
     await assertHolds(readOnly, 'a', BYTES)
   })
 
+  await context.test('a standby that commits do not wait for causes a warning', async () => {
+    const warnings = async (): Promise<string> => {
+      const archives = openArchives(context, table)
+      await storeOf(archives).put('standby', [Buffer.of(1)])
+      return archives.warnings().join()
+    }
+    assert.doesNotMatch(await warnings(), /replicas/)
+    await admin.query("select pg_create_physical_replication_slot('standby')")
+    assert.match(await warnings(), /without waiting for its replicas.*synchronous_standby_names/)
+  })
+
   await context.test('a write that is rolled back as a deadlock victim is retried', async () => {
     const once = "if new.chunk = 1 and nextval('attempts') = 1 then raise deadlock_detected; end if; return new;"
     await admin.query('create sequence attempts')
