@@ -82,6 +82,7 @@ export function composeBackups(
     about: aboutNode(config),
     isWriter: () => host.isLeader(GROUP.log),
     owner: () => archiving.owner(),
+    mayDelete: (archive) => archiving.writer.mayDelete(archive),
     seriesMark: (archive) => marks.of(archive),
     records: () => collector.records('tables'),
     inventory: () => new MetaObjectCounter(),
@@ -126,6 +127,7 @@ function localArchives(
           logs: archiving.totalsByLog(report.name),
           oldestMs: await archiving.oldestMs(report.name),
           failures: report.failures.map(({ work, reason }) => `${work} fails: ${reason}`),
+          conflict: archiving.writer.conflictIn(report.name),
           snapshots: snapshots.report(report.name),
         })),
       ),
@@ -136,6 +138,11 @@ function localArchives(
       return { packed, expected: logs.map((group) => group - GROUP.log) }
     },
     snapshot: () => snapshots.writeNow(),
+    claim: async (name) => {
+      const archive = archives.get(name)
+      if (archive !== undefined) await archiving.writer.claim(archive)
+      return archive !== undefined
+    },
   }
 }
 

@@ -30,6 +30,8 @@ export interface NodeArchiveStatus extends Totals {
   readonly pinnedEpochs?: number
   /** Why calls fail. */
   readonly failures: readonly string[]
+  /** Describes another writer under this cluster's name. */
+  readonly conflict?: string | undefined
   /** Names of missing or corrupt packs. */
   readonly damaged: readonly string[]
   readonly snapshots: SnapshotReport | undefined
@@ -47,12 +49,15 @@ export interface ArchivesOfNode {
   pack(withinMs: number): Promise<PackedLogs>
   /** False when another node writes the snapshots. */
   snapshot(): Promise<boolean>
+  /** Resumes deletion after another writer was seen. False if the node has no such archive. */
+  claim(name: string): Promise<boolean>
 }
 
 /** These timeouts add up to less than the one-minute timeout of API clients. */
 const PACK_MS = 25_000
 const SNAPSHOT_MS = 25_000
 const RESPONSE_MARGIN_MS = 2_000
+const CLAIM_MS = 25_000
 
 const COUNT = z.number().int()
 const ARCHIVE = z
@@ -128,7 +133,40 @@ export function archiveRoutes(nodes: ClusterQueries, local: ArchivesOfNode | und
       },
       snapshot,
     ),
+    claimRoute(nodes, local, async () => (await part.all('list', [])).answers.flatMap(({ value }) => value)),
   ]
+}
+
+function claimRoute(nodes: ClusterQueries, local: ArchivesOfNode | undefined, list: () => Promise<readonly NodeArchiveStatus[]>): ApiRoute {
+  const part = nodes.share('archiveClaims', { claim: (name: string) => outcomeOf(async () => await local?.claim(name)) })
+  const statusOf = async (name: string): Promise<readonly NodeArchiveStatus[]> => {
+    const found = (await list()).filter((archive) => archive.name === name)
+    if (found.length === 0) throw new PlatformError(ERROR_CODES.notFound, `no node has an [[archive]] table named '${name}'`)
+    return found
+  }
+  return route(
+    {
+      tag: 'Storage',
+      method: 'post',
+      path: '/archives/{name}/claim',
+      summary: 'Resume deletion in an archive that a copy of this cluster has written to',
+      role: 'admin',
+      params: z.object({ name: z.string() }),
+      risk: 'data-loss',
+      preview: async ({ params: { name } }) =>
+        (await statusOf(name)).some(({ conflict }) => conflict !== undefined)
+          ? [{ kind: 'data-loss', message: `the messages that only the other writer has stored in archive '${name}' are deleted` }]
+          : [],
+      failures: [ERROR_CODES.notFound, ERROR_CODES.notReady],
+    },
+    async ({ params: { name } }) => {
+      await statusOf(name)
+      const { answers } = await part.all('claim', [name], { withinMs: CLAIM_MS })
+      if (answers.some(({ value }) => value.result === true)) return
+      const [problem = 'no engine with its table has answered'] = answers.flatMap(({ value }) => value.problem ?? [])
+      throw new PlatformError(ERROR_CODES.notReady, `archive '${name}' could not be claimed: ${problem}`)
+    },
+  )
 }
 
 /** Each replica waits until its log is packed, so a missing node matters only if no other host has responded. */
@@ -183,8 +221,8 @@ function stateOf(reports: readonly NodeReport[]): Pick<z.input<typeof ARCHIVE>, 
     if (corrupt.length > 0) return { state: 'damaged', error: `node ${node}: ${corrupt[0]} is missing or corrupt` }
   for (const { node, description } of reports)
     if (description === undefined) return { state: 'unconfigured', error: `node ${node} has no [[archive]] table of this name` }
-  for (const { node, failures, snapshots } of reports) {
-    const reason = failures[0] ?? snapshots?.failure
+  for (const { node, conflict, failures, snapshots } of reports) {
+    const reason = conflict ?? failures[0] ?? snapshots?.failure
     if (reason !== undefined) return { state: 'failing', error: `node ${node}: ${reason}` }
   }
   return { state: 'ok' }

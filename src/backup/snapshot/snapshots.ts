@@ -22,6 +22,8 @@ export interface SnapshotSource {
   isWriter(): boolean
   /** This cluster's object name prefix. */
   owner(): Promise<string>
+  /** False while another cluster writes under the same prefix, whose snapshots would be deleted. */
+  mayDelete(archive: Archive): Promise<boolean>
   /** Changes when a log starts a series in the archive. Undefined while the archive has no series. */
   seriesMark(archive: string): number | undefined
   /** The metadata and log tables, including everything committed before the first record is requested. */
@@ -179,8 +181,9 @@ export class Snapshots implements Component {
     const startedMs = clock.monotonic()
     const mark = this.#source.seriesMark(archive.name)
     const earlier = await this.#list(archive, progress)
+    const deletable = earlier.length > 0 && (await this.#source.mayDelete(archive)) ? earlier : []
     // Clean up first, so that repeated failures do not fill the archive.
-    for (const snapshot of earlier) if (!snapshot.isComplete) await removeSnapshot(store, snapshot)
+    for (const snapshot of deletable) if (!snapshot.isComplete) await removeSnapshot(store, snapshot)
     const name = {
       owner: await this.#source.owner(),
       number: (earlier[0]?.number ?? 0) + 1,
@@ -192,7 +195,7 @@ export class Snapshots implements Component {
     progress.mark = mark
     progress.gapMs = Math.max(GAP_MS_MIN, GAP_DURATION_FACTOR * (clock.monotonic() - startedMs))
     logger.log('info', 'wrote a snapshot', { archive: archive.name, bytes: bytesOf(last) })
-    await this.#removeOld(archive, earlier)
+    await this.#removeOld(archive, deletable)
   }
 
   /** A failure is not retried: the next snapshot removes the leftovers. */

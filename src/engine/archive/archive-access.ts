@@ -8,6 +8,8 @@ import type { LogId } from '#contract/client/engine-client'
 import type { Archive, Archives } from '#contract/client/pack-store'
 import type { Pack } from '../log/archived/pack.ts'
 import type { Series } from '../log/archived/series.ts'
+import { findRewrite } from './erase/find-rewrite.ts'
+import { Lru } from './pack/cache/lru.ts'
 import type { LocatedPack } from './pack/pack-reads.ts'
 
 /** Failures expire, because the failed operation might never be retried. */
@@ -16,6 +18,7 @@ const FAILURE_TTL_MS: Readonly<Record<ArchiveOperation, number>> = { writing: 30
 const READ_RECOVERY_MS = 5_000
 const CORRUPT_PACKS_MAX = 1000
 const CORRUPT_PACKS_SHOWN = 10
+const REWRITES_MAX = 4096
 
 /** Failures are tracked per operation, because a backend may refuse only one kind. */
 export type ArchiveOperation = 'writing' | 'reading' | 'deleting'
@@ -38,15 +41,17 @@ export interface CorruptPack {
   readonly reason: string
 }
 
-/** Reads the leader's current state of a series; undefined if it was removed. Rejects with notReady. */
-export type LatestSeries = (log: LogId, id: number) => Promise<Series | undefined>
+/** Whether a series lists a pack in the leader's current state. Rejects with notReady. */
+export type IsListed = (log: LogId, series: number, pack: Pack) => Promise<boolean>
 
 export class ArchiveAccess {
   readonly #archives: Archives
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #isStopping: () => boolean
-  readonly #latestSeries: LatestSeries
+  readonly #isListed: IsListed
+  /** By the name of a missing pack: the rewrite that is read in its place. */
+  readonly #rewrites = new Lru<string, Pack>(REWRITES_MAX, () => 1)
   /** By work and archive. */
   readonly #failures = new Map<string, ArchiveFailure>()
   /** By name. */
@@ -54,8 +59,8 @@ export class ArchiveAccess {
   /** Calls that have failed since the start. */
   failureCount = 0
 
-  constructor(archives: Archives, clock: Clock, logger: Logger, isStopping: () => boolean, latestSeries: LatestSeries) {
-    this.#latestSeries = latestSeries
+  constructor(archives: Archives, clock: Clock, logger: Logger, isStopping: () => boolean, isListed: IsListed) {
+    this.#isListed = isListed
     this.#isStopping = isStopping
     this.#archives = archives
     this.#clock = clock
@@ -99,22 +104,35 @@ export class ArchiveAccess {
   /** Rejects with notReady when the archive fails, and with dataDamaged when the pack is missing or corrupt. */
   async read<Result>(log: LogId, series: Series, pack: Pack, call: (located: LocatedPack) => Promise<Result>): Promise<Result> {
     try {
-      const result = await this.use(series.archive, 'reading', ({ store }) => call({ store, pack }))
+      const result = await this.use(series.archive, 'reading', ({ store }) => this.#readWithFallback({ store, pack }, call))
       this.#corruptPacks.delete(pack.name)
       return result
     } catch (error) {
       if (!isPlatformError(error) || !isObjectError(error)) throw error
-      // A replica that lags still lists packs that have expired, and may have been deleted.
-      const latest = this.#isStopping() ? undefined : await this.#latestSeries(log, series.id)
-      if (latest === undefined || pack.to <= latest.progress.start)
+      // A replica that lags still lists packs that were dropped, and may have been deleted.
+      if (this.#isStopping() || !(await this.#isListed(log, series.id, pack)))
         throw new PlatformError(ERROR_CODES.notReady, `pack ${pack.name} has just expired; try again`)
       const reason = error.code === ERROR_CODES.notFound ? 'this node does not find it there' : error.message
       const corrupt = { log, series, revision: series.progress.revision, pack, reason }
-      if (!this.#corruptPacks.has(pack.name) && this.#corruptPacks.size < CORRUPT_PACKS_MAX) {
+      if (this.#corruptPacks.has(pack.name)) this.#corruptPacks.set(pack.name, corrupt)
+      else if (this.#corruptPacks.size < CORRUPT_PACKS_MAX) {
         this.#corruptPacks.set(pack.name, corrupt)
         this.#logger.log('error', 'a pack is missing or corrupt', { archive: series.archive, pack: pack.name, reason })
       }
       throw new PlatformError(ERROR_CODES.dataDamaged, describeCorruption(corrupt), { cause: error })
+    }
+  }
+
+  async #readWithFallback<Result>({ store, pack }: LocatedPack, call: (located: LocatedPack) => Promise<Result>): Promise<Result> {
+    try {
+      return await call({ store, pack: this.#rewrites.get(pack.name) ?? pack })
+    } catch (error) {
+      if (!isPlatformError(error, ERROR_CODES.notFound)) throw error
+      this.#rewrites.delete(pack.name)
+      const rewrite = await findRewrite(store, pack)
+      if (rewrite === undefined) throw error
+      this.#rewrites.set(pack.name, rewrite)
+      return await call({ store, pack: rewrite })
     }
   }
 

@@ -14,16 +14,18 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import type { Archives } from '#contract/client/pack-store'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { type EpochKv, IntakeEpochs } from '../external/intake-epochs.ts'
-import type { Series } from '../log/archived/series.ts'
+import { PackList } from '../log/archived/pack-list.ts'
 import type { Unpacker } from '../log/read/unpacker.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
-import { ArchiveAccess } from './archive-access.ts'
+import { ArchiveAccess, type IsListed } from './archive-access.ts'
 import { type ArchiveContext, type ArchivedLogs, isExternal } from './archive-context.ts'
 import { ArchiveOwner } from './archive-owner.ts'
 import { ArchivePlan } from './archive-plan.ts'
 import { type ArchiveReport, type LogTotals, oldestIn, registerArchiveGauges, reportArchives, totalsByLog } from './archive-report.ts'
+import { Eraser } from './erase/eraser.ts'
+import { PackRewriter } from './erase/pack-rewriter.ts'
 import { IntakeLifecycle } from './intake/intake-lifecycle.ts'
 import { PackPayloads, type PayloadSource } from './intake/pack-payloads.ts'
 import { holdsBytes, LocalCopies } from './local-copies.ts'
@@ -31,6 +33,7 @@ import { PackReader } from './pack/pack-reader.ts'
 import { parsePackName } from './pack-name.ts'
 import { ArchivedReads } from './read/archived-reads.ts'
 import { ArchivedSearches } from './read/archived-searches.ts'
+import { SoleWriter } from './sole-writer.ts'
 import { PackScheduler } from './write/pack-scheduler.ts'
 import { Packer } from './write/packer.ts'
 import { SeriesReconciler } from './write/series-reconciler.ts'
@@ -54,6 +57,7 @@ export interface ArchiveOptions {
   /** Must fail when full instead of waiting for space. */
   readonly cacheDisk: Disk | undefined
   readonly cacheBytes: () => number
+  readonly supportsFormat10: () => boolean
   /** Nodes whose disks are nearly full. Absent on a standalone node. */
   readonly fullNodes?: () => readonly NodeId[]
 }
@@ -80,12 +84,14 @@ export type ArchivingPorts = Pick<Ports, 'kv' | 'clock' | 'logger' | 'metrics' |
 export class Archiving {
   readonly reads: ArchivedReads
   readonly searches: ArchivedSearches
+  readonly writer: SoleWriter
   readonly #ports: ArchivingPorts
   readonly #options: ArchiveOptions
   readonly #context: ArchiveContext
   readonly #packs: PackReader
   readonly #sweeper: Sweeper
   readonly #series: SeriesReconciler
+  readonly #eraser: Eraser
   readonly #packing: PackScheduler
   readonly #copies: LocalCopies
   readonly #payloads: PackPayloads
@@ -107,25 +113,29 @@ export class Archiving {
     this.#plan = new ArchivePlan(deps.topics)
     const isMemoryOnly = (name: string): boolean => isExternal(this.#context, parsePackName(name)?.log ?? 0)
     this.#packs = new PackReader({ clock, logger, metrics, disk: options.cacheDisk }, options.cacheBytes, isMemoryOnly)
-    const latestSeries = async (log: LogId, id: number): Promise<Series | undefined> => {
+    const isListed: IsListed = async (log, series, pack) => {
       await deps.catchUp(log)
-      return deps.logs.get(log)?.machine.archive.get(id)
+      const machine = deps.logs.get(log)?.machine
+      return machine !== undefined && (await new PackList(kv, machine).has(series, pack))
     }
-    const access = new ArchiveAccess(archives, clock, logger, () => this.#isStopping, latestSeries)
+    const access = new ArchiveAccess(archives, clock, logger, () => this.#isStopping, isListed)
     const { cleanupOf, policyOf, removedLogs } = deps
     const state = { cleanupOf, policyOf, plan: () => this.#plan, owner: () => owner.get(), isStopping: () => this.#isStopping }
     const context = { kv, clock, logger, random, probe, archives, access, packs: this.#packs, logs: deps.logs, ...state }
     this.#context = context
     this.reads = new ArchivedReads(context, deps.unpacker)
     this.searches = new ArchivedSearches(context, this.reads)
-    this.#sweeper = new Sweeper(context, removedLogs)
+    this.writer = new SoleWriter(context, options.kv)
+    this.#sweeper = new Sweeper(context, { writer: this.writer, removedLogs, catchUp: deps.catchUp })
     this.#series = new SeriesReconciler(context, this.#sweeper)
+    this.#eraser = new Eraser(context, new PackRewriter(context, this.#series, this.#sweeper), options.supportsFormat10)
     this.#payloads = new PackPayloads(context, deps.payloads)
     const packer = new Packer(context, this.#sweeper, this.#payloads)
     this.#packing = new PackScheduler(context, packer, deps.onCorruption)
     this.#copies = new LocalCopies(context, deps.metricsOf)
     this.#intake = new IntakeLifecycle(context, {
       epochs: new IntakeEpochs(options.kv, owner),
+      writer: this.writer,
       epochMs: options.intakeEpochMs,
       removedLogs,
       startJob: (name, work) => this.#startJob(name, work),
@@ -159,6 +169,7 @@ export class Archiving {
   /** Takes effect at once: records that these settings select are held until they are archived. */
   setTopics(topics: TopicResolver): void {
     this.#plan = new ArchivePlan(topics)
+    this.#eraser.setAgeRules(topics.archivedAgeInputs())
     this.#holdAll()
     this.#schedule(0)
   }
@@ -197,7 +208,8 @@ export class Archiving {
 
   warnings(): readonly string[] {
     const { access, archives, logs } = this.#context
-    const failures = [...access.warnings(), ...this.#payloads.warnings(), ...this.#series.warnings()]
+    const conflicts = archives.all().flatMap(({ name }) => this.writer.conflictIn(name) ?? [])
+    const failures = [...conflicts, ...access.warnings(), ...this.#payloads.warnings(), ...this.#series.warnings()]
     if (this.#plan.isEmpty) return failures
     const wanted = new Set(logs.all.flatMap(({ machine }) => [...machine.archive.wanted.keys()]))
     const unknown = [...wanted].filter((name) => archives.get(name) === undefined)
@@ -290,7 +302,7 @@ export class Archiving {
     let lost = stripe === undefined ? 0 : this.#payloads.discard(stripe.machine, from, to)
     if (stripe !== undefined) this.#packing.flush(stripe, Math.min(to, stripe.machine.tables.intake.end))
     for (const { series, pack } of access.damaged.filter((one) => one.log === log && one.pack.from < to && one.pack.to > from)) {
-      if (stripe !== undefined && (await this.#series.dropCorrupt(stripe, series.id, pack))) lost += pack.records
+      if (stripe !== undefined && (await this.#series.dropPack(stripe, series.id, pack))) lost += pack.records
     }
     return lost
   }
@@ -314,6 +326,8 @@ export class Archiving {
     this.#intake.round()
     for (const archive of archives.all()) {
       this.#startJob(`confirm ${archive.name}`, () => this.#confirm(archive.name, archived))
+      this.#startJob(`heartbeat ${archive.name}`, () => this.writer.poll(archive, this.#intake.isCoordinator))
+      this.#startJob(`erase ${archive.name}`, () => this.#eraser.run(archive))
       this.#startJob(`sweep ${archive.name}`, () => this.#sweeper.run(archive))
     }
     if (archived.length > 0 || !this.#plan.isEmpty || archives.all().length > 0) this.#schedule(ROUND_MS)

@@ -4,7 +4,8 @@
 //   name := owner '/logs/' log '/' series '-' from '-' to '-' stamp '.pack'
 //
 // `owner` is unique to a cluster, even a restored one, and a cluster deletes only its own objects. `stamp` is random, so no name is
-// reused.
+// reused. A rewritten pack differs from its original only in the stamp, which then ends with the series' revision at the rewrite.
+import type { Random } from '#base/port/random'
 import type { LogId, Position } from '#contract/client/engine-client'
 
 export interface PackName {
@@ -19,14 +20,27 @@ export interface PackName {
 
 const NAME = /^([0-9a-z_.-]+)\/logs\/(\d{10})\/(\d{6,})-(\d{16})-(\d{16})-([0-9a-f]+)\.pack$/
 
+const STAMP_BYTES = 6
+
 const digits = (value: number, count: number): string => String(value).padStart(count, '0')
 
 export const packPrefixOf = (owner: string): string => `${owner}/logs/`
 
 export const logPrefixOf = (owner: string, log: LogId): string => `${packPrefixOf(owner)}${digits(log, 10)}/`
 
-export const formatPackName = ({ owner, log, series, from, to, stamp }: PackName): string =>
-  `${logPrefixOf(owner, log)}${digits(series, 6)}-${digits(from, 16)}-${digits(to, 16)}-${stamp}.pack`
+/** What a pack's name has in common with those of its rewrites. */
+export const rangePrefixOf = ({ owner, log, series, from, to }: PackName): string =>
+  `${logPrefixOf(owner, log)}${digits(series, 6)}-${digits(from, 16)}-${digits(to, 16)}-`
+
+export const formatPackName = (name: PackName): string => `${rangePrefixOf(name)}${name.stamp}.pack`
+
+/** Pass `revision` for a rewritten pack. */
+export const newStamp = (random: Random, revision?: number): string =>
+  random.bytes(STAMP_BYTES).toString('hex') + (revision?.toString(16) ?? '')
+
+/** The revision at which a pack was rewritten; -1 for an original. */
+export const revisionOf = ({ stamp }: PackName): number =>
+  stamp.length > 2 * STAMP_BYTES ? Number.parseInt(stamp.slice(2 * STAMP_BYTES), 16) : -1
 
 /** Undefined for the name of anything else. */
 export function parsePackName(name: string): PackName | undefined {

@@ -68,6 +68,7 @@ export const QUERY_SERVICES = Object.freeze([
   'tenantCapacity',
   'queueBarrier',
   'archives',
+  'archiveClaims',
   'archiveSeries',
 ] as const)
 export type QueryServiceName = (typeof QUERY_SERVICES)[number]

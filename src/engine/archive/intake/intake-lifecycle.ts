@@ -7,6 +7,7 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import { type EpochCounter, type IntakeEpochs, type Pin, STALE, sealedBefore } from '../../external/intake-epochs.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import type { ArchiveContext } from '../archive-context.ts'
+import type { SoleWriter } from '../sole-writer.ts'
 import { EpochCloser } from './epoch-closer.ts'
 import { IntakeSweeper } from './intake-sweeper.ts'
 
@@ -17,6 +18,7 @@ const COORDINATING_LOG: LogId = 0
 
 export interface IntakeLifecycleDeps {
   readonly epochs: IntakeEpochs
+  readonly writer: SoleWriter
   readonly epochMs: number
   /** Asks the catalogue which logs were removed. */
   readonly removedLogs: () => Promise<(log: LogId) => boolean>
@@ -42,7 +44,7 @@ export class IntakeLifecycle {
     this.#context = context
     this.#deps = deps
     this.#closer = new EpochCloser(context.probe, deps.epochs)
-    this.#sweeper = new IntakeSweeper(context, deps.epochs)
+    this.#sweeper = new IntakeSweeper(context, deps.epochs, deps.writer)
   }
 
   /** Objects deleted since the start. */
@@ -57,11 +59,12 @@ export class IntakeLifecycle {
       if (stripe.leading && stripe.machine.tables.intake.spans.length > 0)
         startJob(`release ${stripe.machine.log}`, () => this.#release(stripe))
     if (clock.monotonic() >= this.#pollAtMs) startJob('intake epochs', () => this.#poll())
-    if (this.#counter === undefined || !this.#isCoordinator) return
+    if (this.#counter === undefined || !this.isCoordinator) return
     for (const archive of archives.all()) startJob(`sweep intake ${archive.name}`, () => this.#sweeper.run(archive))
   }
 
-  get #isCoordinator(): boolean {
+  /** Whether this node does the work that a cluster needs once. */
+  get isCoordinator(): boolean {
     return this.#context.logs.get(COORDINATING_LOG)?.leading === true
   }
 
@@ -81,7 +84,7 @@ export class IntakeLifecycle {
     const counter = await epochs.counter(STALE)
     if (counter === undefined) return
     if (counter.revision !== this.#counter?.revision) this.#counter = { ...counter, sinceMs: clock.monotonic() }
-    if (this.#isCoordinator && clock.monotonic() - this.#counter.sinceMs >= epochMs) startJob('advance epoch', () => this.#advance(counter))
+    if (this.isCoordinator && clock.monotonic() - this.#counter.sinceMs >= epochMs) startJob('advance epoch', () => this.#advance(counter))
     const pins = await epochs.pins(STALE)
     this.pinnedEpochs = new Set(pins.map(({ epoch }) => epoch)).size
     const sealed = pins.filter(({ epoch }) => epoch < sealedBefore(counter))
@@ -90,7 +93,7 @@ export class IntakeLifecycle {
       if (stripe?.leading) startJob(`unpin ${log}`, () => this.#unpins.run(() => this.#unpin(stripe, ofLog)))
     }
     const elsewhere = sealed.filter(({ log }) => logs.get(log) === undefined)
-    if (this.#isCoordinator && elsewhere.length > 0) startJob('unpin removed logs', () => this.#unpinRemoved(elsewhere))
+    if (this.isCoordinator && elsewhere.length > 0) startJob('unpin removed logs', () => this.#unpinRemoved(elsewhere))
   }
 
   async #advance(counter: EpochCounter): Promise<void> {

@@ -6,6 +6,7 @@ import type { Archive } from '#contract/client/pack-store'
 import { intakeEpochPrefixOf, intakePrefixOf, parseIntakeName } from '#contract/record/external-record'
 import { type IntakeEpochs, sealedBefore } from '../../external/intake-epochs.ts'
 import type { ArchiveContext } from '../archive-context.ts'
+import type { SoleWriter } from '../sole-writer.ts'
 
 const DELETED_AT_ONCE = 256
 
@@ -20,24 +21,38 @@ interface Retirement {
 export class IntakeSweeper {
   readonly #context: ArchiveContext
   readonly #epochs: IntakeEpochs
+  readonly #writer: SoleWriter
   /** By archive: what the next sweep deletes. */
   readonly #pending = new Map<string, Retirement>()
   /** Objects deleted since the start. */
   deleted = 0
 
-  constructor(context: ArchiveContext, epochs: IntakeEpochs) {
+  constructor(context: ArchiveContext, epochs: IntakeEpochs, writer: SoleWriter) {
     this.#context = context
     this.#epochs = epochs
+    this.#writer = writer
   }
 
   /** Sweeps once in each `delete_after`. Calls for one archive must not overlap. */
   async run(archive: Archive): Promise<void> {
+    if (this.#writer.conflictIn(archive.name) !== undefined) return
     const pending = this.#pending.get(archive.name)
-    if (pending !== undefined) {
+    if (pending === undefined) await this.#checkEpochs(archive.name)
+    else {
       if (this.#context.clock.monotonic() - pending.seenAtMs < archive.deleteAfterMs) return
       await this.#sweep(archive.name, pending)
     }
     this.#pending.set(archive.name, await this.#readRetirement())
+  }
+
+  /** An object of an epoch that this cluster has not reached is another writer's. */
+  async #checkEpochs(archive: string): Promise<void> {
+    const owner = await this.#epochs.owner()
+    const currentEpoch = async (): Promise<number> => (await this.#epochs.counter())?.epoch ?? 0
+    const after = `${intakeEpochPrefixOf(owner, await currentEpoch())}z`
+    const last = (await this.#context.access.use(archive, 'deleting', ({ store }) => store.list(intakePrefixOf(owner), after))).at(-1)
+    if (last !== undefined && (parseIntakeName(last.name)?.epoch ?? 0) > (await currentEpoch()))
+      await this.#writer.reportAhead(archive, last.name)
   }
 
   /** Both reads are linearizable, and the counter comes first: no pin of a sealed epoch can be added after that. */
@@ -65,10 +80,10 @@ export class IntakeSweeper {
   }
 
   async #remove(archive: string, names: readonly string[]): Promise<void> {
-    const { access, probe } = this.#context
+    const { probe } = this.#context
     for (let at = 0; at < names.length; at += DELETED_AT_ONCE) {
       const some = names.slice(at, at + DELETED_AT_ONCE)
-      await access.use(archive, 'deleting', ({ store }) => store.remove(some))
+      await this.#writer.remove(archive, some)
       this.deleted += some.length
       probe.reached('engine.intake.swept')
     }

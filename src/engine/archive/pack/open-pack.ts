@@ -5,7 +5,7 @@ import type { NamedCell } from './batch-assembly.ts'
 import { bytesOf, type ExtentCache, type PackSource } from './cache/extent-cache.ts'
 import type { PieceCache } from './cache/piece-cache.ts'
 import { decodeNames } from './format/column-names.ts'
-import type { PackDirectory, Piece } from './format/pack-directory.ts'
+import { BOUND_LENGTH_MAX, type ColumnBounds, type PackDirectory, type Piece } from './format/pack-directory.ts'
 import { decodeCell, decodeMarks, type Marks } from './format/piece-codec.ts'
 import type { LoadedBand } from './page-builder.ts'
 
@@ -86,6 +86,24 @@ export class OpenPack {
     )
   }
 
+  /** A column with a single topic needs no request, because the directory names it. */
+  async topicsOf(columns: readonly number[]): Promise<readonly string[]> {
+    const { directory, source } = this
+    const topics: string[] = []
+    const pieces: Piece[] = []
+    for (const column of columns) {
+      const { first, last } = directory.columns[column] as ColumnBounds
+      if (first === last && first.length < BOUND_LENGTH_MAX) topics.push(first)
+      else pieces.push(directory.piece(directory.numbers.names(column)))
+    }
+    void this.#extents.request(source, directory, this.#uncached(pieces))
+    for (const piece of pieces) {
+      const names = await this.#pieces.get(source, piece, decodeNames)
+      for (let index = 0; index < names.starts.length - 1; index++) topics.push(names.topic(index))
+    }
+    return topics
+  }
+
   async marks(index: number): Promise<Marks> {
     return await this.#pieces.get(this.source, this.directory.piece(index), decodeMarks)
   }
@@ -101,7 +119,11 @@ export class OpenPack {
   }
 
   #missingOf(area: Area): Piece[] {
-    return this.#piecesOf(area).filter(({ index }) => !this.#extents.has(this.source, index) && !this.#pieces.has(this.source, index))
+    return this.#uncached(this.#piecesOf(area))
+  }
+
+  #uncached(pieces: readonly Piece[]): Piece[] {
+    return pieces.filter(({ index }) => !this.#extents.has(this.source, index) && !this.#pieces.has(this.source, index))
   }
 
   /** The cells that are not empty, and the names of their columns. */

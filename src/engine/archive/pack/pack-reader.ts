@@ -168,6 +168,12 @@ export class PackReader implements PackReads {
     return Math.max(from, positions[values.findIndex((markMs) => markMs >= timeMs)] as Position)
   }
 
+  async topics(located: LocatedPack, filters: FilterSet): Promise<readonly string[]> {
+    const pack = await this.#open(located)
+    const columns = await runSteps(this.#share, chooseColumns(pack.directory, filters))
+    return await pack.topicsOf(columns)
+  }
+
   async confirm({ store, pack }: LocatedPack): Promise<void> {
     const { offset, length, crc } = directoryOf(pack)
     const bytes = await this.#laneOf(store).requestUrgently(pack.name, { offset, length: pack.directoryBytes })

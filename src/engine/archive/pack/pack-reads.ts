@@ -38,6 +38,8 @@ export interface PackReads {
   fetch(located: LocatedPack, positions: readonly Position[]): Promise<readonly RecordBatch[]>
   /** Where to begin in order to miss no record appended at or after `timeMs`; up to a tenth of a second of earlier records may come first. */
   positionAt(located: LocatedPack, timeMs: number): Promise<Position>
+  /** The pack's topics that match the filters, and possibly others. */
+  topics(located: LocatedPack, filters: FilterSet): Promise<readonly string[]>
   /** Verifies the pack's directory in the archive, bypassing the cache. */
   confirm(located: LocatedPack): Promise<void>
 }

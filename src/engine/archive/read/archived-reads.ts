@@ -7,7 +7,6 @@
 // Local records are read first and packs afterwards: a record that leaves the disk in between is in a pack by then.
 
 import { must } from '#base/assert'
-import { expiryTime } from '#base/port/clock'
 import type { KeyReadRequest, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Pack } from '../../log/archived/pack.ts'
@@ -20,8 +19,9 @@ import { RecordSelection } from '../../log/read/record-selection.ts'
 import type { Unpacker } from '../../log/read/unpacker.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import { withoutAborted } from '../../log/transaction/aborted-index.ts'
-import { type ArchiveContext, expiresByAge } from '../archive-context.ts'
-import { type Exclusion, mergeRecords } from '../merge-records.ts'
+import type { ArchiveContext } from '../archive-context.ts'
+import { hiddenIn } from '../erase/hidden-records.ts'
+import { mergeRecords } from '../merge-records.ts'
 import type { Page, PageRequest } from '../pack/pack-reads.ts'
 
 /** Packs to prefetch beyond the current one. */
@@ -86,7 +86,7 @@ export class ArchivedReads {
     const found = positionsIn(local)
     const missing = positions.filter((position) => position < to && !found.has(position))
     const lists = await machine.replacement.read(() => Promise.all(all.map((series) => this.#fetchPacked(machine, series, missing))))
-    return mergeRecords([local, ...lists], ALL, this.#hiddenIn(machine)).batches
+    return mergeRecords([local, ...lists], ALL, hiddenIn(this.#context, machine)).batches
   }
 
   async #readMerged(machine: StripeMachine, filters: FilterSet, request: Request): Promise<ReadResult> {
@@ -110,7 +110,7 @@ export class ArchivedReads {
     const pages = first === to ? [] : await Promise.all(all.map((series) => this.#readSeries(machine, series, wanted)))
     const end = Math.min(to, ...pages.map(({ next }) => next))
     const found = [...(local === undefined ? [] : [local]), ...pages].filter(({ batches }) => batches.length > 0)
-    const hidden = this.#hiddenIn(machine)
+    const hidden = hiddenIn(this.#context, machine)
     const isPlain = found.length <= 1 && found.every(({ batches, next }) => next <= end && !batches.some((batch) => hidden(batch)))
     const lists = found.map(({ batches }) => batches)
     const merged = isPlain ? { batches: lists[0] ?? [], leftOut: 0 } : mergeRecords(lists, end, hidden)
@@ -176,20 +176,6 @@ export class ArchivedReads {
         batches.push(...(batch.hasPacked ? await this.#unpacker.pick(machine.log, batch, new Set(within)) : [batch]))
     }
     return batches
-  }
-
-  /** Hides expired records and those of deleted topics, which remain until their whole pack is dropped. */
-  #hiddenIn({ archive, log }: StripeMachine): Exclusion {
-    const plan = this.#context.plan()
-    const nowMs = expiryTime(this.#context.clock)
-    const expires = expiresByAge(this.#context, log)
-    return ({ topics, appendTimeMs }) => {
-      const ageMs = nowMs - appendTimeMs
-      const mayBeOld = expires && ageMs > plan.shortestAgeMs
-      if (!mayBeOld && archive.hidden.size === 0) return undefined
-      const before = topics.map((topic) => (mayBeOld && ageMs > plan.maxAgeMs(topic) ? ALL : (archive.hidden.get(topic) ?? 0)))
-      return before.some((position) => position > 0) ? before : undefined
-    }
   }
 }
 

@@ -10,7 +10,7 @@ import type { Position } from '#contract/client/engine-client'
 import type { StoredObject } from '#contract/client/pack-store'
 import type { Pack, PackMetadata } from '../../log/archived/pack.ts'
 import type { PackHead } from '../pack/pack-head.ts'
-import type { PackName } from '../pack-name.ts'
+import { type PackName, revisionOf } from '../pack-name.ts'
 
 export type ListedPack = StoredObject & PackName
 
@@ -34,7 +34,7 @@ export type HeadReader = (object: StoredObject) => Promise<{ readonly head: Pack
 
 /** Chains the objects of one series from position `known` on. Skips missing and corrupt objects; other errors of `readHead` propagate. */
 export async function followChain(listed: readonly ListedPack[], known: Position, readHead: HeadReader): Promise<PackChain> {
-  const byEnd = listed.filter(({ to }) => to > known).sort((a, b) => a.to - b.to)
+  const byEnd = listed.filter(({ to }) => to > known).sort((a, b) => a.to - b.to || revisionOf(a) - revisionOf(b))
   const packs: Pack[] = []
   const gaps: PositionRange[] = []
   const corruption: string[] = []

@@ -7,6 +7,7 @@ import { listAllObjects } from '#contract/client/pack-listing'
 import type { Archive, PackStore } from '#contract/client/pack-store'
 import type { Pack } from '../../log/archived/pack.ts'
 import { Selection, type SelectionRule } from '../../log/archived/selection.ts'
+import { findRewrite } from '../erase/find-rewrite.ts'
 import { readPackHead } from '../pack/pack-head.ts'
 import { packPrefixOf, parsePackName } from '../pack-name.ts'
 import { emptySeries, type SnapshotLog, type SnapshotLogs } from './log-tables.ts'
@@ -113,10 +114,11 @@ async function unlistMissing(
     let isInGap = false
     for (const pack of series.packs) {
       const exists = sizes.has(pack.name) ? sizes.get(pack.name) === pack.bytes : await isReadable(store, pack)
-      if (exists) kept.push(pack)
+      const found = exists ? pack : await findRewrite(store, pack)
+      if (found !== undefined) kept.push(found)
       else gone.push({ from: (isInGap ? gone.pop()?.from : undefined) ?? pack.from, to: pack.to })
       if (kept.length === 0) series.progress = { ...series.progress, start: pack.to }
-      isInGap = !exists
+      isInGap = found === undefined
     }
     series.packs = kept
   }

@@ -20,7 +20,7 @@ import { type ArchiveContext, expiresByAge, externalRetentionOf } from '../archi
 import type { PackPayloads } from '../intake/pack-payloads.ts'
 import { type Exclusion, mergeRecords } from '../merge-records.ts'
 import { writePack } from '../pack/pack-writer.ts'
-import { formatPackName } from '../pack-name.ts'
+import { formatPackName, newStamp } from '../pack-name.ts'
 import { packedBefore } from './backlog.ts'
 import type { Sweeper } from './sweeper.ts'
 
@@ -28,7 +28,6 @@ const READ_BYTES = 256 * 1024
 /** The payloads of a page are fetched in parallel. */
 const EXTERNAL_READ_BYTES = 8 * 1024 * 1024
 const NEVER = Number.POSITIVE_INFINITY
-const STAMP_BYTES = 6
 const RETRY_BACKOFF = { initialMs: 500, maxMs: 15_000 }
 /** How often a retry delay checks for cancellation. */
 const STEP_MS = 250
@@ -61,7 +60,7 @@ export class Packer {
     const extension = { kind: 'extend', series: series.id, from, to } as const
     if (batches[0] === undefined) return await stripe.changeArchive(extension)
     const location = { log: machine.log, series: series.id, from: firstRecordOf(batches[0]).position, to }
-    const name = formatPackName({ ...location, owner: await owner(), stamp: random.bytes(STAMP_BYTES).toString('hex') })
+    const name = formatPackName({ ...location, owner: await owner(), stamp: newStamp(random) })
     const { parts, facts } = await writePack(clock, { ...location, selection: series.selection.rules, after: packedTo }, batches.splice(0))
     const pack: Pack = { name, from: location.from, to, ...facts }
     let isAccepted = false

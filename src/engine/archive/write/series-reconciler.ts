@@ -21,7 +21,7 @@ const NO_SELECTIONS: ReadonlyMap<string, Selection> = new Map()
 /** The size limit of a partition that keeps no record. */
 const KEEPS_NOTHING = 1
 const ARCHIVED_HISTORY =
-  'with external storage it would delete the messages that were archived earlier. Set retention.ms and retention.bytes to -1, or remove those messages with DeleteRecords or max_age'
+  'the oldest messages were archived earlier, and retention does not delete those. Set retention.ms and retention.bytes to -1, or remove those messages with DeleteRecords or max_age'
 
 /** A log's selections under one plan. */
 interface Planned {
@@ -46,11 +46,18 @@ const externalSelections = (archive: string, filters: readonly string[]): Readon
 
 const oldestWithPacks = ({ archive }: StripeMachine): Series | undefined => archive.series.find(({ progress }) => progress.packs > 0)
 
+/** Estimates the size of the records that follow the packs of a topic which is local again. */
+function localOnlyBytes({ archive, stored, start, end }: StripeMachine): number {
+  const from = Math.max(start, archive.localOnlyFrom)
+  return from < end ? ((stored?.writer.storedBytes ?? 0) * (end - from)) / (end - start) : 0
+}
+
 export class SeriesReconciler {
   readonly #context: ArchiveContext
   readonly #sweeper: Sweeper
   readonly #selections = new WeakMap<Stripe, Planned>()
   readonly #expiries = new WeakMap<Series, Expiry>()
+  readonly #paused = new Set<Series>()
 
   constructor(context: ArchiveContext, sweeper: Sweeper) {
     this.#context = context
@@ -83,24 +90,39 @@ export class SeriesReconciler {
       const definition = { archive, rules: selection.rules, from: machine.start }
       await stripe.changeArchive({ kind: 'open', series: table.nextSeries, definition })
     }
-    for (const series of table.series) if (series.progress.packs > 0) await this.#expire(stripe, series)
+    for (const series of table.series) if (series.progress.packs > 0 && !this.#paused.has(series)) await this.#expire(stripe, series)
   }
 
-  /** Names the external Kafka topics whose retention waits behind archived packs. */
+  /** Postpones expiry during `work`, which depends on the series' revision. A busy log changes that faster than a pack is uploaded. */
+  async withoutExpiry<Result>(series: Series, work: () => Promise<Result>): Promise<Result> {
+    this.#paused.add(series)
+    try {
+      return await work()
+    } finally {
+      this.#paused.delete(series)
+    }
+  }
+
+  /** Names the Kafka topics whose retention waits behind archived packs. */
   warnings(): readonly string[] {
-    const { logs } = this.#context
+    const { logs, policyOf, cleanupOf } = this.#context
     const topics = new Set<string | undefined>()
     for (const { machine } of logs.all) {
-      if (oldestWithPacks(machine)?.selection.takesAll !== false) continue
-      const { maxAgeMs = 0, maxBytes = 0 } = externalRetentionOf(this.#context, machine.log) ?? {}
+      const { log, archive, end } = machine
+      const oldest = oldestWithPacks(machine)
+      if (oldest === undefined) continue
+      const external = externalRetentionOf(this.#context, log)
+      const isSuspended = external === undefined ? archive.localOnlyFrom < end && cleanupOf(log) === 'delete' : !oldest.selection.takesAll
+      if (!isSuspended) continue
+      const { maxAgeMs = 0, maxBytes = 0 } = external ?? policyOf(log) ?? {}
       if (maxAgeMs > 0 || maxBytes > 0) topics.add(logs.describe(machine.log)?.topic)
     }
     const problem = summarize([...topics].map((topic) => `the retention of the Kafka topic '${topic}' is suspended`))
     return problem === undefined ? [] : [`${problem}: ${ARCHIVED_HISTORY}`]
   }
 
-  /** Drops an unreadable pack, from any replica. False if the series does not list it. */
-  async dropCorrupt(stripe: Stripe, id: number, pack: Pack): Promise<boolean> {
+  /** Drops an unreadable or erased pack, from any replica. False if the series does not list it. */
+  async dropPack(stripe: Stripe, id: number, pack: Pack): Promise<boolean> {
     const series = stripe.machine.archive.get(id)
     if (series === undefined) return false
     const { revision } = series.progress
@@ -167,7 +189,7 @@ export class SeriesReconciler {
     const { maxAgeMs, maxBytes } = policy
     const expiredBeforeMs = maxAgeMs > 0 ? expiryTime(this.#context.clock) - maxAgeMs : 0
     const packedTo = machine.archive.series.reduce((end, { progress }) => Math.max(end, progress.end), 0)
-    const unpackedBytes = machine.tables.intake.bytesIn(packedTo, machine.end)
+    const unpackedBytes = machine.tables.intake.bytesIn(packedTo, machine.end) + localOnlyBytes(machine)
     let leftBytes = machine.archive.series.reduce((sum, { progress }) => sum + progress.bytes, unpackedBytes)
     let count = 0
     for (const { newestMs, bytes } of packs) {
@@ -185,8 +207,10 @@ export class SeriesReconciler {
     const { revision, start } = series.progress
     const cached = this.#expiries.get(series)
     const ageMs = cached?.plan === plan ? cached.ageMs : plan.longestAgeMs(series.selection, series.archive)
+    // The archives of a partition's series can have different limits.
+    const isOldest = this.#context.policyOf(machine.log) === undefined || oldestWithPacks(machine) === series
     const isExpired = ({ to, newestMs }: Pack): boolean =>
-      to <= machine.tables.trim.position || (expiresByAge(this.#context, machine.log) && newestMs < expiryTime(clock) - ageMs)
+      to <= machine.tables.trim.position || (isOldest && expiresByAge(this.#context, machine.log) && newestMs < expiryTime(clock) - ageMs)
     const isKept = (pack: Pack): boolean => !isExpired(pack) && this.#excessOf(machine, series, [pack]) === 0
     if (cached?.plan === plan && cached.revision === revision && isKept(cached.oldest)) return
     const list = new PackList(kv, machine)

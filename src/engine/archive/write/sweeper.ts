@@ -2,12 +2,14 @@
 // Deletes objects that no log lists: expired packs, packs of a deposed leader, and packs of removed logs. Safety does not depend on
 // clocks: once a series has advanced past an object without listing it, the group can never accept it. The delay only protects readers
 // of an expired pack. Every engine sweeps the logs that it hosts; only the catalogue can tell that a log was removed.
+import { must } from '#base/assert'
 import type { LogId } from '#contract/client/engine-client'
 import type { Archive } from '#contract/client/pack-store'
 import { PackList } from '../../log/archived/pack-list.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { ArchiveContext } from '../archive-context.ts'
-import { type PackName, packPrefixOf, parsePackName } from '../pack-name.ts'
+import { type PackName, packPrefixOf, parsePackName, revisionOf } from '../pack-name.ts'
+import type { SoleWriter } from '../sole-writer.ts'
 
 /** Deletion candidates per archive. The next listing finds any overflow. */
 const CANDIDATES_MAX = 100_000
@@ -18,9 +20,17 @@ const LISTING_FACTOR = 96
 /** 'open' means that the series may still accept the object. */
 type Verdict = 'listed' | 'open' | 'orphan'
 
+export interface SweeperDeps {
+  readonly writer: SoleWriter
+  /** Asks the catalogue which logs were removed. */
+  readonly removedLogs: () => Promise<(log: LogId) => boolean>
+  /** Resolves when this node has all that was committed to the log. */
+  readonly catchUp: (log: LogId) => Promise<void>
+}
+
 export class Sweeper {
   readonly #context: ArchiveContext
-  readonly #removedLogs: () => Promise<(log: LogId) => boolean>
+  readonly #deps: SweeperDeps
   /** Deletion candidates by archive, oldest first, with the monotonic time at which they were added. */
   readonly #candidates = new Map<string, Map<string, number>>()
   /** By archive, monotonic. */
@@ -28,10 +38,9 @@ export class Sweeper {
   /** Objects deleted since the start. */
   deleted = 0
 
-  /** `removedLogs` queries the catalogue. */
-  constructor(context: ArchiveContext, removedLogs: () => Promise<(log: LogId) => boolean>) {
+  constructor(context: ArchiveContext, deps: SweeperDeps) {
     this.#context = context
-    this.#removedLogs = removedLogs
+    this.#deps = deps
   }
 
   /** The object is deleted after `delete_after`, if it is an orphan then. */
@@ -49,6 +58,7 @@ export class Sweeper {
   /** Runs due deletions and listings. Calls for one archive must not overlap. */
   async run(archive: Archive): Promise<void> {
     const { clock } = this.#context
+    if (this.#deps.writer.conflictIn(archive.name) !== undefined) return
     await this.#deleteDue(archive)
     const dueMs = this.#listingDueMs.get(archive.name) ?? clock.monotonic() + archive.deleteAfterMs
     this.#listingDueMs.set(archive.name, dueMs)
@@ -62,17 +72,32 @@ export class Sweeper {
   async #list({ name: archive }: Archive): Promise<void> {
     const { access, owner, isStopping } = this.#context
     const prefix = packPrefixOf(await owner())
-    const isGone = await this.#removedLogs()
+    const isGone = await this.#deps.removedLogs()
     for (let after: string | undefined; !isStopping(); ) {
       const objects = await access.use(archive, 'deleting', ({ store }) => store.list(prefix, after))
       if (objects.length === 0) return
-      for (const { name } of objects) if ((await this.#classify(name, isGone)) !== 'listed') this.addCandidate(archive, name)
+      for (const { name } of objects) {
+        const verdict = await this.#classify(name, isGone)
+        if (verdict === 'listed') continue
+        if (await this.#isAhead(name)) await this.#deps.writer.reportAhead(archive, name)
+        this.addCandidate(archive, name)
+      }
       after = objects.at(-1)?.name
     }
   }
 
+  /** A pack holds only committed records, so one that ends after its log is another writer's. */
+  async #isAhead(name: string): Promise<boolean> {
+    const { log, to } = must(parsePackName(name), 'only a pack can be unlisted')
+    const stripe = this.#context.logs.get(log)
+    const isAhead = (): boolean => stripe?.leading === true && !stripe.machine.isAbandoned && to > stripe.machine.end
+    if (!isAhead()) return false
+    await this.#deps.catchUp(log)
+    return isAhead()
+  }
+
   async #deleteDue({ name: archive, deleteAfterMs }: Archive): Promise<void> {
-    const { access, clock, probe, isStopping } = this.#context
+    const { clock, probe, isStopping } = this.#context
     const candidates = this.#candidates.get(archive)
     while (candidates !== undefined && !isStopping()) {
       const due: string[] = []
@@ -81,12 +106,12 @@ export class Sweeper {
         due.push(name)
       }
       if (due.length === 0) return
-      const isGone = await this.#removedLogs()
+      const isGone = await this.#deps.removedLogs()
       const verdicts: Verdict[] = []
       for (const name of due) verdicts.push(await this.#classify(name, isGone))
       const orphans = due.filter((_, at) => verdicts[at] === 'orphan')
       if (orphans.length > 0) {
-        await access.use(archive, 'deleting', ({ store }) => store.remove(orphans))
+        await this.#deps.writer.remove(archive, orphans)
         probe.reached('engine.archive.swept')
       }
       this.deleted += orphans.length
@@ -107,10 +132,13 @@ export class Sweeper {
   }
 
   /** Safe even on a lagging replica, because a series never moves backwards. */
-  async #classifyBy(machine: StripeMachine, name: string, { series: id, from, to }: PackName): Promise<Verdict> {
+  async #classifyBy(machine: StripeMachine, name: string, parsed: PackName): Promise<Verdict> {
+    const { series: id, from, to } = parsed
     const progress = machine.archive.get(id)?.progress
     const isPassed = progress === undefined ? id < machine.archive.nextSeries : !progress.isOpen || progress.end > from
     if (!isPassed) return 'open'
+    // A rewrite is accepted only at the revision in its name.
+    if (progress !== undefined && progress.revision <= revisionOf(parsed)) return 'open'
     return (await new PackList(this.#context.kv, machine).has(id, { name, to })) ? 'listed' : 'orphan'
   }
 }

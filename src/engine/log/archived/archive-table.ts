@@ -91,6 +91,11 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
     return from
   }
 
+  /** Records from this position on are in no pack, and no series will take them. Infinity while a series is open. */
+  get localOnlyFrom(): Position {
+    return this.#series.reduce((from, { progress }) => Math.max(from, progress.isOpen ? Number.POSITIVE_INFINITY : progress.end), 0)
+  }
+
   get(id: number): Series | undefined {
     return this.#series.find((series) => series.id === id)
   }
@@ -189,6 +194,11 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
     const series = this.get(change.series)
     if (series === undefined) return false
     if (change.kind === 'drop') return this.#drop(series, change, operations)
+    if (change.kind === 'replace') return this.#replace(series, change, operations)
+    if (change.kind === 'scanned') {
+      this.#update(series, { scans: change.scans }, operations)
+      return true
+    }
     if (!series.progress.isOpen) return false
     if (change.kind === 'extend') return this.#extend(series, change, operations)
     this.#update(series, { isOpen: false }, operations)
@@ -230,6 +240,15 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
     }
     this.#update(series, { packs, bytes, records, revision: revision + 1, start: Math.max(start, change.start) }, operations)
     this.#forgetHidden(operations)
+    return true
+  }
+
+  #replace(series: Series, { revision, old, pack }: Change<'replace'>, operations: KvOperation[]): boolean {
+    const { progress } = series
+    if (revision !== progress.revision) return false
+    const totals = { bytes: progress.bytes - old.bytes + pack.bytes, records: progress.records - old.records + pack.records }
+    operations.push(putJson(this.keys.pack(series.id, pack.to), pack))
+    this.#update(series, { ...totals, revision: revision + 1 }, operations)
     return true
   }
 

@@ -24,8 +24,18 @@ export interface SeriesProgress {
   readonly packs: number
   readonly bytes: number
   readonly records: number
-  /** Raised whenever packs are dropped. */
+  /** Raised whenever packs are dropped or replaced. */
   readonly revision: number
+  readonly scans?: readonly ErasureScan[]
+}
+
+/** The progress of one search for records to erase: the packs that end at or before `to` have none. */
+export interface ErasureScan {
+  /** Identifies the deletions or the age limits that the search applies. */
+  readonly basis: string
+  /** Set for a search for the topics that expire at this age. */
+  readonly ageMs?: number
+  readonly to: Position
 }
 
 /** A command of the archive table. Each names the state that it was based on, so a stale or repeated command has no effect. */
@@ -42,7 +52,17 @@ export type ArchiveChange =
       readonly start: Position
       readonly packs: readonly Pick<Pack, 'to' | 'bytes' | 'records'>[]
     }
-  /** A topic was removed: its records before the position stay in their packs, and are not read any more. */
+  /** Lists a rewritten pack in place of the one with the same range. Needs format 10. */
+  | {
+      readonly kind: 'replace'
+      readonly series: number
+      readonly revision: number
+      readonly old: Pick<Pack, 'bytes' | 'records'>
+      readonly pack: Pack
+    }
+  /** Saves the eraser's progress. A stale command only repeats work. Needs format 10. */
+  | { readonly kind: 'scanned'; readonly series: number; readonly scans: readonly ErasureScan[] }
+  /** A topic was removed: its records before the position are not read any more, and are erased later. */
   | { readonly kind: 'hide'; readonly topic: string; readonly before: Position }
 
 const isPack = objectOf({ to: isCount, bytes: isCount, records: isCount })
@@ -54,6 +74,8 @@ export const isArchiveChange: Shape = unionOf<ArchiveChange['kind']>('kind', {
   close: { series: isCount },
   extend: { series: isCount, from: isCount, to: isCount, pack: optional(isPack) },
   drop: { series: isCount, revision: isCount, start: isCount, packs: arrayOf(isPack) },
+  replace: { series: isCount, revision: isCount, old: objectOf({ bytes: isCount, records: isCount }), pack: isPack },
+  scanned: { series: isCount, scans: arrayOf(objectOf({ basis: isString, ageMs: optional(isCount), to: isCount })) },
   hide: { topic: isString, before: isCount },
 })
 

@@ -27,6 +27,8 @@ export interface RetentionLimits {
   readonly keepsMaxBytes?: boolean
   /** Chunks that end at or before this position are removed too. */
   readonly before?: Position
+  /** Chunks that end after this position are exempt from the age and size limits. */
+  readonly keptFrom?: Position
 }
 
 export class Retention {
@@ -116,7 +118,7 @@ export class Retention {
 
   /** The oldest chunks that exceed a limit or are already before the log's first position. */
   async #expired(nowMs: number, through: number, dropsAll: boolean): Promise<Chunk[]> {
-    const { maxAgeMs, maxBytes, keepsMaxBytes, before = 0 } = this.#limits
+    const { maxAgeMs, maxBytes, keepsMaxBytes, before = 0, keptFrom = Number.POSITIVE_INFINITY } = this.#limits
     const bound = this.#bound(dropsAll)
     const chunks = await this.#store.log.chunks(this.#cleared, bound, CHUNKS_STEP)
     let bytesOver = maxBytes === 0 ? 0 : this.#store.writer.storedBytes - maxBytes
@@ -125,8 +127,8 @@ export class Retention {
       const isOld = maxAgeMs > 0 && chunk.appendTimeMs < nowMs - maxAgeMs
       const isInFreedFile = chunk.extent !== undefined && chunk.extent.first <= through
       const isExcess = bytesOver > 0 && (keepsMaxBytes !== true || bytesOver >= chunk.bytes)
-      if (chunk.end > bound || !(chunk.end <= Math.max(before, this.#machine.first) || dropsAll || isOld || isInFreedFile || isExcess))
-        break
+      const isOverLimit = (isOld || isExcess) && chunk.end <= keptFrom
+      if (chunk.end > bound || !(chunk.end <= Math.max(before, this.#machine.first) || dropsAll || isInFreedFile || isOverLimit)) break
       bytesOver -= chunk.bytes
       count++
     }

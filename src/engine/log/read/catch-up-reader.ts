@@ -188,7 +188,7 @@ export class CatchUpReader {
       const { neededFrom } = this.#log
       const { removals } = this.#log.aborted
       const batches = await this.#log.replacement.read(() => this.#fetch(positions))
-      if (this.#log.neededFrom === neededFrom && this.#log.aborted.removals === removals) return batches
+      if (this.#log.neededFrom === neededFrom && this.#log.aborted.removals === removals) return withoutDeleted(this.#log, batches)
     }
   }
 

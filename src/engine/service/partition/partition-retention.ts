@@ -23,6 +23,7 @@ const FILE_BYTES_MIN = 1024 * 1024
 const CHUNKS_STEP = 1000
 /** The size limit that keeps no record. */
 const KEEPS_NOTHING = 1
+const NOWHERE = Number.POSITIVE_INFINITY
 
 export interface PartitionRetentionDeps {
   readonly files: SegmentStore
@@ -36,7 +37,7 @@ export class PartitionRetention implements RetentionRound {
   readonly #stripe: Stripe
   readonly #store: StripeStore
   readonly #deps: PartitionRetentionDeps
-  readonly #limits = { maxAgeMs: 0, maxBytes: 0, keepsMaxBytes: false }
+  readonly #limits = { maxAgeMs: 0, maxBytes: 0, keepsMaxBytes: false, keptFrom: NOWHERE }
   readonly #retention: Retention
   readonly #sizes: PayloadSizes
   /** The policy's size limit in stored bytes, as last measured. */
@@ -81,6 +82,12 @@ export class PartitionRetention implements RetentionRound {
     return this.#deps.policy()?.compaction !== undefined && this.#stripe.machine.archive.hasPacks && !this.isArchived
   }
 
+  /** Records that exist only on the nodes stay until the packs before them are gone. Otherwise the partition would have a hole (D-2651). */
+  get #keptFrom(): Position {
+    const { archive } = this.#stripe.machine
+    return archive.hasPacks && !this.#outlivesArchive ? archive.localOnlyFrom : NOWHERE
+  }
+
   /** Whether the oldest records were in the key-value store when `purger.oldestMs` was last called. */
   get isOldestInline(): boolean {
     return this.#oldest?.isInline === true
@@ -99,7 +106,7 @@ export class PartitionRetention implements RetentionRound {
       const { storedBytes } = this.#store.writer
       // A goal in bytes concerns the key-value store, and one in entries a file.
       const maxBytes = Number.isFinite(bytes) ? Math.max(1, storedBytes - (await this.#inlineBytes(bytes))) : 0
-      Object.assign(this.#limits, { maxAgeMs: 0, maxBytes, keepsMaxBytes: false })
+      Object.assign(this.#limits, { maxAgeMs: 0, maxBytes, keepsMaxBytes: false, keptFrom: NOWHERE })
       await this.#retention.run(0, () => machine.isAbandoned, maxBytes === 0 ? through : 0)
       await this.#store.writer.persist()
       return { bytes: Math.max(0, storedBytes - this.#store.writer.storedBytes), lost: isLoss ? machine.start - start : 0 }
@@ -108,7 +115,8 @@ export class PartitionRetention implements RetentionRound {
 
   async run(nowMs: number, stopped: () => boolean): Promise<void> {
     const { machine } = this.#stripe
-    const limits = this.#outlivesArchive && !this.#stripe.leading ? UNLIMITED : this.limits
+    const isSuspended = this.#outlivesArchive ? !this.#stripe.leading : machine.start >= this.#keptFrom
+    const limits = isSuspended ? UNLIMITED : this.limits
     if (stopped() || machine.isAbandoned || !(await this.#isDue(limits, nowMs))) return
     const { start: before, end } = machine
     await this.#removeBeyond(limits, nowMs, stopped)
@@ -128,6 +136,7 @@ export class PartitionRetention implements RetentionRound {
     const { machine } = this.#stripe
     const { writer } = this.#store
     const keepsMaxBytes = maxBytes > KEEPS_NOTHING
+    this.#limits.keptFrom = this.#keptFrom
     // The first step leaves little to measure, however far the log exceeds its limit.
     Object.assign(this.#limits, { maxAgeMs, maxBytes: keepsMaxBytes ? maxBytes * FRAMING_FACTOR_MAX : maxBytes, keepsMaxBytes })
     await this.#retention.run(nowMs, stopped)

@@ -39,6 +39,7 @@ class Bucket {
         hasFormat10: () => false,
         isWriter: () => state.isWriter,
         owner: async () => owner,
+        mayDelete: async () => true,
         seriesMark: () => state.mark,
         records: async function* () {
           for (const value of state.values)

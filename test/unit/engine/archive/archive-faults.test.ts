@@ -21,7 +21,7 @@ test('lost answers and late puts leave one object for each pack', async () => {
   await one.write(SEGMENT, TOPICS, 30)
   await one.pass(30 * SECOND)
   one.cold.deliverLatePuts()
-  assert.deepEqual([one.localBytes(SEGMENT), one.cold.objects.size], [0, one.archives.report()[0]?.packs])
+  assert.deepEqual([one.localBytes(SEGMENT), one.cold.packs.length], [0, one.archives.report()[0]?.packs])
   assert.deepEqual(await one.read(SEGMENT, ['#']), one.expected(SEGMENT))
 })
 
@@ -35,9 +35,9 @@ test('an archive that hangs holds up no other', async () => {
 
 test('orphans are deleted, except objects of other clusters and packs that their series may still adopt', async () => {
   const one = await ArchivingNode.start([PLANT])
-  const name = (owner: string, log: number, from: number): string =>
-    formatPackName({ owner, log, series: 0, from, to: from + 5, stamp: 'ab' })
-  const kept = [name('other-1', SEGMENT, 0), name(OWNER, SEGMENT, 1000), name(OWNER, 77, 0), `${OWNER}/logs/notes.txt`]
+  const name = (owner: string, log: number, from: number, series = 0): string =>
+    formatPackName({ owner, log, series, from, to: from + 5, stamp: 'ab' })
+  const kept = [name('other-1', SEGMENT, 0), name(OWNER, SEGMENT, 0, 1), name(OWNER, 77, 0), `${OWNER}/logs/notes.txt`]
   for (const planted of [...kept, name(OWNER, SEGMENT, 0)]) one.cold.objects.set(planted, Buffer.from('x'))
   await one.write(SEGMENT, TOPICS, 30)
   await one.pass(30 * SECOND)
@@ -55,7 +55,7 @@ test('removing a log deletes its packs', async () => {
   assert.deepEqual([one.localBytes(log), await one.read(log, ['#'])], [0, one.expected(log)])
   await one.during(one.engine.removeTopic('segment', 'plant/1'))
   await one.pass(12 * SECOND)
-  assert.equal(one.cold.objects.size, 0)
+  assert.equal(one.cold.packs.length, 0)
 })
 
 test('local copies stay while this node does not find their pack', async () => {

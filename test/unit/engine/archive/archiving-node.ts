@@ -27,6 +27,7 @@ export class ArchivingNode {
   /** What was written, by log. */
   readonly written = new Map<LogId, SeenRecord[]>()
   node = undefined as unknown as EngineNode
+  supportsFormat10 = true
   #all: readonly Archive[] = []
   #tables: readonly TopicRow[] = []
 
@@ -137,6 +138,7 @@ export class ArchivingNode {
       random: new SimRandom(1),
       intakeEpochMs: EPOCH_MS,
       cacheDisk: undefined,
+      supportsFormat10: () => this.supportsFormat10,
       cacheBytes: () => 0,
     }
   }

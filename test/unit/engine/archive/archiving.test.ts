@@ -142,9 +142,9 @@ test("records past their topic's retention are hidden, and a pack is deleted onc
   assert.deepEqual(await one.read(SEGMENT, ['#']), one.expected(SEGMENT, 'plant/2'))
   await one.pass(21 * SECOND)
   assert.deepEqual([one.archives.report()[0]?.packs, one.engine.extent(SEGMENT).first], [0, 60])
-  assert.ok(one.cold.objects.size > 0, 'readers may still be in the last ones')
+  assert.ok(one.cold.packs.length > 0, 'readers may still be in the last ones')
   await one.pass(6 * SECOND)
-  assert.equal(one.cold.objects.size, 0)
+  assert.equal(one.cold.packs.length, 0)
 })
 
 test('a removed topic is not read from its packs, and what is published to it later is', async () => {
@@ -183,7 +183,7 @@ test('a partition keeps its first offset when its own retention removes the loca
   assert.equal(await at(Number.POSITIVE_INFINITY), 6, 'the newest record of the pack is trimmed away')
   await one.during(engine.partitions.trim(log, 9))
   await one.pass(10 * SECOND)
-  assert.deepEqual([engine.extent(log).first, one.cold.objects.size], [9, 0])
+  assert.deepEqual([engine.extent(log).first, one.cold.packs.length], [9, 0])
 })
 
 test('the deletion of a fully evicted topic is logged, for the replicas that still have copies', async (context) => {

@@ -97,7 +97,7 @@ test('a compacted topic without packs is not archived until it stops being compa
   await send('kept=1', 'deleted=2')
   node.setTopics([ARCHIVED])
   await send('deleted', 'later=3')
-  assert.deepEqual([node.cold.objects.size, (await messages()).length], [0, 2])
+  assert.deepEqual([node.cold.packs.length, (await messages()).length], [0, 2])
   setPolicy(DELETE)
   await send('later')
   assert.deepEqual([node.archives.report()[0]?.records, await table()], [3, { kept: '1' }])

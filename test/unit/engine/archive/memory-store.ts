@@ -27,6 +27,10 @@ export class MemoryStore implements PackStore {
   listedMax = 1000
   #late: (() => void)[] = []
 
+  get packs(): readonly string[] {
+    return [...this.objects.keys()].filter((name) => name.endsWith('.pack'))
+  }
+
   get bytesRead(): number {
     return this.reads.reduce((sum, { length }) => sum + length, 0)
   }

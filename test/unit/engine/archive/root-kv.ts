@@ -23,6 +23,15 @@ export class RootKv implements EpochKv {
     this.#set(Buffer.from('archive-owner'), Buffer.from(owner))
   }
 
+  /** Returns a function that brings the current pairs back, as a disk snapshot does. */
+  backup(): () => void {
+    const items = [...this.#items]
+    return () => {
+      this.#items.clear()
+      for (const [key, item] of items) this.#items.set(key, item)
+    }
+  }
+
   keys(prefix: string): readonly string[] {
     return [...this.#items.keys()].filter((key) => key.startsWith(prefix)).sort()
   }

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { intakeNameOf } from '#contract/record/external-record'
 import { packedBatch } from '../../packed-samples.ts'
 import { partitionOf } from '../../service/partition/partition-node.ts'
-import { ArchivingNode, EPOCH_MS, PLANT, SECOND } from '../archiving-node.ts'
+import { ArchivingNode, EPOCH_MS, OWNER, PLANT, SECOND } from '../archiving-node.ts'
 import { AT_REST_MS, ExternalLog, KEEP_ALL, LOGS, ORDERS, textsOf } from './external-node.ts'
 
 const OWN = 'a1b2c3d4e5f6'
@@ -32,12 +32,11 @@ test('the size of the payloads makes a pack due, not that of the pointers', asyn
   assert.equal(log.node.archives.report()[0]?.packs, 1)
 })
 
-test('a cluster without external topics writes nothing to the root store', async () => {
+test('a cluster without external topics writes only its heartbeats to the root store', async () => {
   const node = await ArchivingNode.start([PLANT])
-  const { revision } = node.root
   await node.write(0, ['plant/a'], 30)
   await node.pass(AT_REST_MS)
-  assert.equal(node.root.revision, revision)
+  assert.deepEqual(node.root.keys(''), ['archive-owner', `archive-writer/${OWNER}/cold`])
 })
 
 test("an orphan is deleted, even one that appears after its epoch was swept, but never another cluster's object", async () => {
@@ -192,6 +191,34 @@ test("a partition's retention spares what was archived while the topic was local
     assert.ok(node.engine.extent(log.id).first > 3)
     assert.deepEqual(node.archives.warnings(), [])
   }
+})
+
+test('retention takes the packs of a formerly external partition before its local records', async () => {
+  const log = await ExternalLog.partition({ ...KEEP_ALL, maxBytes: 10_000 })
+  await log.send(textsOf(0, 3, 1000))
+  await log.settle()
+  log.node.setTopics([])
+  for (let end = 6; end <= 30; end += 3) {
+    await log.send(textsOf(end - 3, end, 1000))
+    await log.node.pass(3 * SECOND)
+    assert.deepEqual(await log.read(), textsOf(log.node.engine.extent(log.id).first, end, 1000))
+  }
+  assert.ok(log.node.engine.extent(log.id).first > 10)
+})
+
+test('retention of a formerly archived partition waits behind its packs, and says so', async () => {
+  const log = await ExternalLog.partition({ ...KEEP_ALL, maxAgeMs: 10 * SECOND })
+  const { node } = log
+  for (const [at, tables] of [[{ filter: 'orders', archive: 'cold' }], []].entries()) {
+    node.setTopics(tables)
+    await log.send(textsOf(3 * at, 3 * at + 3))
+    await log.settle()
+  }
+  assert.deepEqual(await log.read(), textsOf(0, 6))
+  assert.match(node.archives.warnings().join(), /'orders' is suspended/)
+  await node.during(node.engine.partitions.trim(log.id, 3))
+  await node.pass(5 * SECOND)
+  assert.deepEqual([node.engine.extent(log.id).first, node.archives.warnings()], [6, []])
 })
 
 test('a pack whose upload is being retried does not follow a reload to a wrong store', async () => {

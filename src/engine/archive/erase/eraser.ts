@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: Apache-2.0
+// Finds the packs that hold deleted or expired records but cannot expire as a whole, in the logs that this node leads (D-2652).
+//
+// A series has one scan for deletions and one for each age limit. A scan only moves forward, and starts again when the deletions or the
+// limits change. The scan for the shortest limit starts the others as it meets their topics. A pack is thus visited once per limit.
+import { crc32c } from '#base/binary/crc32c'
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { expiryTime } from '#base/port/clock'
+import type { Position } from '#contract/client/engine-client'
+import type { Archive } from '#contract/client/pack-store'
+import type { Pack } from '../../log/archived/pack.ts'
+import { PackList } from '../../log/archived/pack-list.ts'
+import type { ErasureScan, Series } from '../../log/archived/series.ts'
+import { FilterSet } from '../../log/read/filter-set.ts'
+import type { Stripe } from '../../log/stripe.ts'
+import { type ArchiveContext, expiresByAge } from '../archive-context.ts'
+import { packPrefixOf } from '../pack-name.ts'
+import { hiddenIn } from './hidden-records.ts'
+import type { PackRewriter } from './pack-rewriter.ts'
+
+const EVERYTHING = new FilterSet('all')
+
+/** One run over one series. */
+interface Pass {
+  readonly stripe: Stripe
+  readonly series: Series
+  /** Before format 10, packs can only be dropped. */
+  readonly mayRewrite: boolean
+  /** The scan for deletions comes first. */
+  readonly scans: Scan[]
+  readonly stopped: () => boolean
+}
+
+interface Scan extends ErasureScan {
+  to: Position
+}
+
+export class Eraser {
+  readonly #context: ArchiveContext
+  readonly #rewriter: PackRewriter
+  readonly #supportsFormat10: () => boolean
+  /** By archive, monotonic. */
+  readonly #lastRunMs = new Map<string, number>()
+  /** The progress before format 10. It is not carried over, because those scans have passed the packs that need a rewrite. */
+  readonly #unsaved = new WeakMap<Series, readonly ErasureScan[]>()
+  #ageBasis = ''
+
+  constructor(context: ArchiveContext, rewriter: PackRewriter, supportsFormat10: () => boolean) {
+    this.#context = context
+    this.#rewriter = rewriter
+    this.#supportsFormat10 = supportsFormat10
+  }
+
+  /** `rules` is JSON that changes whenever the plan's age limit of any topic does, and is otherwise the same on all nodes. */
+  setAgeRules(rules: unknown): void {
+    this.#ageBasis = digestOf(rules)
+  }
+
+  /** Erases once in each `delete_after`, so that a run of deletions shares its rewrites. Calls for one archive must not overlap. */
+  async run({ name, deleteAfterMs }: Archive): Promise<void> {
+    const { clock, logs } = this.#context
+    const startedMs = clock.monotonic()
+    if (startedMs - (this.#lastRunMs.get(name) ?? Number.NEGATIVE_INFINITY) < deleteAfterMs) return
+    let failure: Error | undefined
+    for (const stripe of [...logs.all])
+      for (const series of stripe.machine.archive.series) {
+        if (!stripe.leading || series.archive !== name || series.progress.packs === 0) continue
+        await this.#erase(stripe, series).catch((error: unknown) => {
+          if (stripe.machine.isAbandoned) return
+          if (!isPlatformError(error)) throw error
+          failure = error
+        })
+      }
+    if (failure !== undefined) throw failure
+    this.#lastRunMs.set(name, startedMs)
+  }
+
+  async #erase(stripe: Stripe, series: Series): Promise<void> {
+    const { isStopping } = this.#context
+    const { machine } = stripe
+    const mayRewrite = this.#supportsFormat10()
+    const ageBasis = this.#ageBasis
+    const known = (mayRewrite ? series.progress.scans : this.#unsaved.get(series)) ?? []
+    const scans = known.filter(({ ageMs, basis }) => ageMs === undefined || basis === ageBasis).map((scan) => ({ ...scan }))
+    const stopped = (): boolean =>
+      isStopping() || !stripe.leading || machine.isAbandoned || machine.archive.get(series.id) !== series || this.#ageBasis !== ageBasis
+    const pass = { stripe, series, mayRewrite, scans, stopped }
+    try {
+      await this.#eraseDeleted(pass)
+      if (expiresByAge(this.#context, machine.log)) await this.#eraseExpired(pass, ageBasis)
+    } finally {
+      if (!mayRewrite) this.#unsaved.set(series, scans)
+      else if (!stopped() && JSON.stringify(scans) !== JSON.stringify(known))
+        await stripe.changeArchive({ kind: 'scanned', series: series.id, scans })
+    }
+  }
+
+  async #eraseDeleted(pass: Pass): Promise<void> {
+    const { stripe, series, scans } = pass
+    const { archive, tables } = stripe.machine
+    const { start } = series.progress
+    const deleted = new Map([...archive.hidden].filter(([topic, before]) => before > start && series.selection.includes(topic)))
+    const trim = tables.trim.position
+    const end = [...deleted.values()].reduce((last, before) => Math.max(last, before), trim)
+    if (end <= start) return
+    const basis = digestOf([trim, [...deleted].sort()])
+    const [earlier] = scans[0]?.ageMs === undefined ? scans.splice(0, 1) : []
+    const scan = earlier?.basis === basis ? earlier : { basis, to: 0 }
+    scans.unshift(scan)
+    const filters = new FilterSet([...deleted.keys()])
+    const visit = async (pack: Pack): Promise<void> => {
+      // A pack that is trimmed whole expires.
+      if (pack.to <= trim) return
+      const topics = await this.#topicsOf(pass, pack, filters)
+      if (pack.from < trim || topics.some((topic) => pack.from < (deleted.get(topic) ?? 0))) await this.#clean(pass, pack)
+    }
+    await this.#advance(pass, scan, ({ from }) => from < end, visit)
+  }
+
+  async #eraseExpired(pass: Pass, basis: string): Promise<void> {
+    const { clock, logs } = this.#context
+    const { stripe, series, scans } = pass
+    const plan = this.#context.plan()
+    const wholeAgeMs = plan.longestAgeMs(series.selection, series.archive)
+    const addScan = (ageMs: number): void => {
+      if (ageMs < wholeAgeMs && !scans.some((scan) => scan.ageMs === ageMs)) scans.push({ basis, ageMs, to: 0 })
+    }
+    const only = logs.describe(stripe.machine.log)?.topic
+    addScan(only === undefined ? plan.shortestAgeMs : plan.maxAgeMs(only))
+    const visit = async (pack: Pack): Promise<void> => {
+      const agesMs = [...new Set((await this.#topicsOf(pass, pack, EVERYTHING)).map((topic) => plan.maxAgeMs(topic)))]
+      for (const ageMs of agesMs) addScan(ageMs)
+      if (agesMs.some((ageMs) => isOlder(pack, ageMs))) await this.#clean(pass, pack)
+    }
+    const isOlder = ({ newestMs }: Pack, ageMs: number): boolean => newestMs < expiryTime(clock) - ageMs
+    for (const scan of scans) {
+      const { ageMs } = scan
+      if (ageMs !== undefined) await this.#advance(pass, scan, (pack) => isOlder(pack, ageMs), visit)
+    }
+  }
+
+  /** A corrupt pack has a warning, and does not keep later ones from being erased. The scan stays before it. */
+  async #advance(pass: Pass, scan: Scan, isDue: (pack: Pack) => boolean, visit: (pack: Pack) => Promise<void>): Promise<void> {
+    const { stripe, series, stopped } = pass
+    const list = new PackList(this.#context.kv, stripe.machine)
+    const prefix = packPrefixOf(await this.#context.owner())
+    let isComplete = true
+    await list.upToDate()
+    for await (const pack of list.each(series.id, Math.max(scan.to, series.progress.start))) {
+      if (stopped() || !isDue(pack)) return
+      try {
+        // A restored cluster could not delete the original of an inherited pack.
+        if (pack.name.startsWith(prefix)) await visit(pack)
+      } catch (error) {
+        if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
+        isComplete = false
+      }
+      if (isComplete) scan.to = pack.to
+    }
+  }
+
+  async #clean(pass: Pass, pack: Pack): Promise<void> {
+    const { stripe, series, mayRewrite } = pass
+    const topics = await this.#topicsOf(pass, pack, EVERYTHING)
+    const hiddenBefore = hiddenIn(this.#context, stripe.machine)({ topics, appendTimeMs: pack.newestMs })
+    if (hiddenBefore?.every((position) => position >= pack.to)) await this.#rewriter.drop(stripe, series, pack)
+    else if (mayRewrite) await this.#rewriter.rewrite(stripe, series, pack)
+  }
+
+  #topicsOf({ stripe, series }: Pass, pack: Pack, filters: FilterSet): Promise<readonly string[]> {
+    const { access, packs } = this.#context
+    return access.read(stripe.machine.log, series, pack, (located) => packs.topics(located, filters))
+  }
+}
+
+const digestOf = (value: unknown): string => crc32c(Buffer.from(JSON.stringify(value))).toString(16)

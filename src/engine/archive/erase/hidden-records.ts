@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+// The archived records that have expired, or whose topic was deleted. Readers skip exactly the records that the eraser removes later.
+import { expiryTime } from '#base/port/clock'
+import type { Position } from '#contract/client/engine-client'
+import type { RecordBatch } from '#contract/record/record-batch'
+import type { StripeMachine } from '../../log/stripe-machine.ts'
+import { type ArchiveContext, expiresByAge } from '../archive-context.ts'
+
+const ALL = Number.POSITIVE_INFINITY
+
+/** An `Exclusion`, as of the time of the call. */
+export function hiddenIn(
+  context: ArchiveContext,
+  { archive, log }: StripeMachine,
+): (records: Pick<RecordBatch, 'topics' | 'appendTimeMs'>) => readonly Position[] | undefined {
+  const plan = context.plan()
+  const nowMs = expiryTime(context.clock)
+  const expires = expiresByAge(context, log)
+  return ({ topics, appendTimeMs }) => {
+    const ageMs = nowMs - appendTimeMs
+    const mayBeOld = expires && ageMs > plan.shortestAgeMs
+    if (!mayBeOld && archive.hidden.size === 0) return undefined
+    const before = topics.map((topic) => (mayBeOld && ageMs > plan.maxAgeMs(topic) ? ALL : (archive.hidden.get(topic) ?? 0)))
+    return before.some((position) => position > 0) ? before : undefined
+  }
+}
