@@ -8,6 +8,7 @@ import { isBrokerOnly } from '#base/node-kind'
 import type { Ports } from '#base/port/ports'
 import type { Founders } from '#contract/client/cluster/group-routes'
 import type { MemberChange } from '#contract/client/meta-admin-client'
+import { LostLogs } from '#engine'
 import {
   type AddedGroup,
   type AdministeredGroup,
@@ -149,10 +150,11 @@ export function toLogGroup(group: RaftGroup, votesMax: number, isFullReplica: (n
   return { id, status: () => ({ ...status(), votesMax, partial: partial() }), transferLeadership }
 }
 
-/** Removes a log from the catalogue, which needs no quorum of the log itself. */
-export async function dropLog(service: Pick<MetaService, 'logs' | 'removeLog'>, group: number): Promise<void> {
+/** Removes a log from the catalogue, which needs no quorum of the log itself. Its packs stay, for its successor. */
+export async function dropLog(service: Pick<MetaService, 'kv' | 'logs' | 'removeLog'>, group: number): Promise<void> {
   const { logs } = await service.logs()
   const log = logs.find(({ id }) => GROUP.log + id === group)
   if (log === undefined) throw new PlatformError(ERROR_CODES.invalid, `group ${group} is not a dedicated log and cannot be discarded`)
+  await new LostLogs(service.kv).add(log)
   await service.removeLog(log)
 }

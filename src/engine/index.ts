@@ -6,6 +6,7 @@ export { storageRoutes } from './admin/storage-admin.ts'
 export { topicRoutes } from './admin/topics-admin.ts'
 export type { ArchiveReport } from './archive/archive-report.ts'
 export type { ArchiveOptions } from './archive/archiving.ts'
+export { LostLogs } from './archive/lost/lost-logs.ts'
 export {
   appendTimeOf,
   isNodeRow,

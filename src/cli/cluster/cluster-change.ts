@@ -290,7 +290,7 @@ export class ClusterChange {
   async #dropLogs(node: NodeId, lost: readonly GroupSummary[]): Promise<void> {
     for (const { group } of lost) {
       await this.#onAnyNode((admin) => admin.dropLog(group), node)
-      this.#options.onProgress(`group ${group}: discarded with its messages`)
+      this.#options.onProgress(`group ${group}: discarded with its messages, except those in archives`)
     }
   }
 

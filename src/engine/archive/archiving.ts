@@ -29,6 +29,8 @@ import { PackRewriter } from './erase/pack-rewriter.ts'
 import { IntakeLifecycle } from './intake/intake-lifecycle.ts'
 import { PackPayloads, type PayloadSource } from './intake/pack-payloads.ts'
 import { holdsBytes, LocalCopies } from './local-copies.ts'
+import { Adoption, type LogCatalogue } from './lost/adoption.ts'
+import { LostLogs } from './lost/lost-logs.ts'
 import { PackReader } from './pack/pack-reader.ts'
 import { parsePackName } from './pack-name.ts'
 import { ArchivedReads } from './read/archived-reads.ts'
@@ -66,6 +68,7 @@ export interface ArchivingDeps {
   readonly logs: ArchivedLogs
   /** The settings until the first `setTopics`. */
   readonly topics: TopicResolver
+  readonly catalogue: LogCatalogue
   readonly unpacker: Unpacker
   readonly metricsOf: (machine: StripeMachine) => StripeMetrics
   readonly payloads: PayloadSource
@@ -92,6 +95,7 @@ export class Archiving {
   readonly #sweeper: Sweeper
   readonly #series: SeriesReconciler
   readonly #eraser: Eraser
+  readonly #adoption: Adoption
   readonly #packing: PackScheduler
   readonly #copies: LocalCopies
   readonly #payloads: PackPayloads
@@ -111,7 +115,11 @@ export class Archiving {
     this.#ports = ports
     this.#options = options
     this.#plan = new ArchivePlan(deps.topics)
-    const isMemoryOnly = (name: string): boolean => isExternal(this.#context, parsePackName(name)?.log ?? 0)
+    const isMemoryOnly = (name: string): boolean => {
+      const log = parsePackName(name)?.log ?? 0
+      // An adopted pack names a log that is gone, and may be external.
+      return deps.logs.get(log) === undefined || isExternal(this.#context, log)
+    }
     this.#packs = new PackReader({ clock, logger, metrics, disk: options.cacheDisk }, options.cacheBytes, isMemoryOnly)
     const isListed: IsListed = async (log, series, pack) => {
       await deps.catchUp(log)
@@ -126,7 +134,16 @@ export class Archiving {
     this.reads = new ArchivedReads(context, deps.unpacker)
     this.searches = new ArchivedSearches(context, this.reads)
     this.writer = new SoleWriter(context, options.kv)
-    this.#sweeper = new Sweeper(context, { writer: this.writer, removedLogs, catchUp: deps.catchUp })
+    const lost = new LostLogs(options.kv)
+    this.#adoption = new Adoption(context, {
+      lost,
+      catalogue: deps.catalogue,
+      removedLogs,
+      supportsFormat10: options.supportsFormat10,
+      startJob: (name, work) => this.#startJob(name, work),
+      onReleased: () => this.#sweeper.listSoon(),
+    })
+    this.#sweeper = new Sweeper(context, { lost, writer: this.writer, removedLogs, catchUp: deps.catchUp })
     this.#series = new SeriesReconciler(context, this.#sweeper)
     this.#eraser = new Eraser(context, new PackRewriter(context, this.#series, this.#sweeper), options.supportsFormat10)
     this.#payloads = new PackPayloads(context, deps.payloads)
@@ -209,7 +226,13 @@ export class Archiving {
   warnings(): readonly string[] {
     const { access, archives, logs } = this.#context
     const conflicts = archives.all().flatMap(({ name }) => this.writer.conflictIn(name) ?? [])
-    const failures = [...conflicts, ...access.warnings(), ...this.#payloads.warnings(), ...this.#series.warnings()]
+    const failures = [
+      ...conflicts,
+      ...access.warnings(),
+      ...this.#payloads.warnings(),
+      ...this.#series.warnings(),
+      ...this.#adoption.warnings(),
+    ]
     if (this.#plan.isEmpty) return failures
     const wanted = new Set(logs.all.flatMap(({ machine }) => [...machine.archive.wanted.keys()]))
     const unknown = [...wanted].filter((name) => archives.get(name) === undefined)
@@ -285,6 +308,7 @@ export class Archiving {
   /** Must be called before retention or the disk space manager sees the log. */
   onLogOpened(stripe: Stripe): void {
     this.#series.hold(stripe)
+    this.#adoption.onLogOpened(stripe)
   }
 
   /** Schedules deletion of the removed log's packs. */
@@ -324,6 +348,7 @@ export class Archiving {
     for (const stripe of archived) if (stripe.leading) this.#startJob(`log ${stripe.machine.log}`, () => this.#series.reconcile(stripe))
     this.#packing.poll(this.#options.fullNodes?.() ?? [])
     this.#intake.round()
+    this.#startJob('lost logs', () => this.#adoption.round(this.#intake.isCoordinator))
     for (const archive of archives.all()) {
       this.#startJob(`confirm ${archive.name}`, () => this.#confirm(archive.name, archived))
       this.#startJob(`heartbeat ${archive.name}`, () => this.writer.poll(archive, this.#intake.isCoordinator))

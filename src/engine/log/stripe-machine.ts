@@ -68,6 +68,8 @@ export interface Proposals {
   batchOf(data: Buffer): RecordBatch | undefined
   onLeader(term: number): void
   onFollower(): void
+  /** The end of the log has moved without a batch. */
+  onResumed?(): void
 }
 
 /** The dependencies that all logs of a storage type share. */
@@ -480,11 +482,29 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     if (record.kind === RETAINED_MARK) this.retained.applyMark(decodePositionCommand(record))
     else reply = this.#tableSet.applyCommand(record, context)
     if (this.tables.replicaModes.own !== own) this.#onReplicaModeChanged(index)
-    const { operations, deferredOperations, endsChunk, digest } = context
-    this.stored?.writer.enqueue({ index, end, batch: undefined, operations, writer: undefined, deferredOperations, endsChunk })
+    const { operations, deferredOperations, endsChunk, digest, resumeAt } = context
+    this.stored?.writer.enqueue({
+      index,
+      end: resumeAt ?? end,
+      batch: undefined,
+      operations,
+      writer: undefined,
+      deferredOperations,
+      endsChunk,
+    })
+    if (resumeAt !== undefined) this.#resumeAt(resumeAt)
     this.#hash.add(data)
     if (digest !== undefined) this.#hash.add(digest)
     return reply
+  }
+
+  #resumeAt(position: Position): void {
+    this.#start = this.#end = position
+    this.tail.skip(position)
+    this.retained.applyMark(position)
+    this.stored?.removed.startAt(position)
+    this.#proposals.onResumed?.()
+    this.#listener.onSkipped?.(this.log, 0)
   }
 
   /** A replica that becomes partial, or starts to backfill, discards its records. That invalidates the reads in flight. */

@@ -41,8 +41,8 @@ import { type Proposals, type StripeDeps, StripeMachine, type StripePorts, VOID 
 import type { StripeMetrics } from './stripe-metrics.ts'
 import { TransactionWriter } from './transaction/transaction-writer.ts'
 
-/** Delays a refusal for lack of disk space, because the writer retries immediately. */
-const DISK_FULL_DELAY_MS = 250
+/** Delays a refusal for lack of disk space or during an adoption, because the writer retries immediately. */
+const REFUSAL_DELAY_MS = 250
 
 /** Why a log accepts no writes. Only 'busy' is temporary. */
 type CloseReason = 'busy' | 'stopping' | 'removed'
@@ -226,7 +226,8 @@ export class Stripe implements Proposals, AppendOwner {
       else if (verdict === 'next' && this.moved.isMoving(batch)) deferCallback(done, NOT_LEADER)
       else if (admission === 'unpinned') this.#pins.pin(batch, () => done(NOT_LEADER))
       else if (admission === 'late' && verdict === 'next') this.#reject(batch, done, 'busy')
-      else if (isNew && !this.#hasDiskSpace(batch)) this.#ports.clock.after(DISK_FULL_DELAY_MS, () => done(NOT_LEADER))
+      else if (isNew && (this.machine.archive.awaitsAdoption || !this.#hasDiskSpace(batch)))
+        this.#ports.clock.after(REFUSAL_DELAY_MS, () => done(NOT_LEADER))
       else if (verdict === 'next' && this.#mayBeReleased(number, batch)) deferCallback(done, NOT_LEADER)
       else if (verdict === 'next' && isLateForWill(batch, this.#cursor, this.machine.tables.sequences)) this.#reject(batch, done, 'busy')
       else if (verdict === 'next') this.#appendNew(batch, this.#numbered.start(number, done).settle, number)
@@ -400,6 +401,10 @@ export class Stripe implements Proposals, AppendOwner {
     // The next leader reassigns the positions in flight. Sequences that do get committed are recorded again when applied.
     this.machine.tables.sequences.withdrawAll(this.machine.end)
     this.onLeadershipChanged?.()
+  }
+
+  onResumed(): void {
+    this.#assigned = this.machine.end
   }
 
   appendCommitted(append: Append, reply: unknown): void {

@@ -1,22 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 // Connects archiving to the engine's logs, catalogue and scrubber.
 
-import type { StorageType } from '#contract/client/engine-client'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
+import type { LogId, StorageType } from '#contract/client/engine-client'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { type ArchiveOptions, Archiving, type ArchivingPorts } from '../archive/archiving.ts'
+import type { LostLog } from '../archive/lost/lost-logs.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { ExternalStores } from '../external/external-stores.ts'
 import type { Payloads } from '../log/read/payloads.ts'
 import type { Unpacker } from '../log/read/unpacker.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
+import type { DynamicLogs } from './dynamic/dynamic-logs.ts'
+import { stripeNamed } from './dynamic/dynamic-stripe.ts'
 import type { EngineMeta } from './engine-options.ts'
 import type { LogTable } from './log-table.ts'
 import type { Maintenance } from './maintenance/maintenance.ts'
+import { partitionNamed } from './partition/partition-name.ts'
 import type { PartitionRegistry } from './partition/partition-registry.ts'
 
 export interface ArchivingWiring {
   readonly table: LogTable
   readonly topics: TopicResolver
+  readonly logs: () => DynamicLogs
   readonly meta: EngineMeta
   readonly partitions: PartitionRegistry
   readonly unpacker: Unpacker
@@ -36,6 +42,11 @@ export function createArchiving(
   return new Archiving({ ...ports, logger: ports.logger.scope('archive') }, options, {
     logs: table,
     topics: deps.topics,
+    catalogue: {
+      firstDynamicId: () => table.firstDynamicId,
+      idOf: (storage, name) => table.idOf(storage, name),
+      createSuccessor: (lost) => createSuccessor(deps.logs(), lost),
+    },
     unpacker,
     payloads: { resolve: (batches) => payloads.resolve(batches), verify: (archive) => stores.verified(archive) },
     policyOf: (log) => partitions.policyOf(log),
@@ -54,4 +65,11 @@ export function createArchiving(
       return (log) => log >= table.firstDynamicId && log < nextId && !known.has(log)
     },
   })
+}
+
+/** Only the default tenant's logs have packs. */
+async function createSuccessor(logs: DynamicLogs, { storage, name, replicas }: LostLog): Promise<LogId | undefined> {
+  const partition = partitionNamed(name)
+  if (partition !== undefined) return await logs.createPartition(DEFAULT_TENANT, partition, replicas)
+  return stripeNamed(name) === undefined ? logs.obtain(storage, name) : await logs.createStripe(storage, name)
 }

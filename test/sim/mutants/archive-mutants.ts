@@ -75,8 +75,8 @@ const INJECTED: readonly ArchiveMutant[] = [
   {
     name: 'archive-of-a-log-on-other-nodes-is-swept',
     file: 'src/engine/archive/write/sweeper.js',
-    from: 'if (isGone(parsed.log))',
-    to: 'if (isGone(parsed.log) || this.#context.logs.get(parsed.log) === undefined)',
+    from: 'if (isGone(log))',
+    to: 'if (isGone(log) || this.#context.logs.get(log) === undefined)',
     expected: ['objects', 'report'],
     seedFirst: 33,
   },

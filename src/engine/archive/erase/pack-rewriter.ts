@@ -51,6 +51,7 @@ export class PackRewriter {
     if (written.facts.records === old.records) return
     const isReplaced = await this.#series.withoutExpiry(series, () => this.#replace(stripe, series, old, written))
     if (!isReplaced) throw outdated(old)
+    this.#context.probe.reached('engine.archive.rewritten')
   }
 
   async #survivorsOf(machine: StripeMachine, series: Series, pack: Pack): Promise<RecordBatch[]> {

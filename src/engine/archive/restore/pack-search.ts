@@ -55,10 +55,11 @@ export async function searchPacks(known: SnapshotLogs, { archives, owner, hasLog
     const listed = await listPacks(archive.store, new Set([owner, ...known.owners]))
     const sizes = new Map(listed.map(({ name, bytes }) => [name, bytes]))
     for (const log of known.logs.values()) losses.push(...(await unlistMissing(log, archive, sizes)))
+    const adopted = new Set([...known.logs.values()].flatMap(adoptedBy))
     for (const objects of bySeries(listed.filter((pack) => pack.owner === owner))) {
       const { log } = objects[0] as ListedPack
       const chain = hasLog(log) ? await extend(known.of(log), archive, objects) : undefined
-      if (chain === undefined) losses.push(await unknownLog(archive, objects))
+      if (chain === undefined && !objects.some(({ name }) => adopted.has(name))) losses.push(await unknownLog(archive, objects))
       later += chain?.packs.length ?? 0
       for (const gap of chain?.gaps ?? []) losses.push({ kind: 'gone', archive: archive.name, log, ...gap })
       for (const reason of chain?.damage ?? []) losses.push({ kind: 'damaged', archive: archive.name, reason })
@@ -79,6 +80,10 @@ export async function continuesPacks(known: SnapshotLogs, archives: readonly Nam
     }
   return true
 }
+
+/** The names of the packs that a log has taken over from a lost one. */
+const adoptedBy = ({ log, series }: SnapshotLog): readonly string[] =>
+  [...series.values()].flatMap(({ packs }) => packs.map(({ name }) => name).filter((name) => parsePackName(name)?.log !== log))
 
 async function listPacks(store: PackStore, owners: ReadonlySet<string>): Promise<readonly ListedPack[]> {
   const listed: ListedPack[] = []

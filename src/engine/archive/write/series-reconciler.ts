@@ -81,7 +81,7 @@ export class SeriesReconciler {
   async reconcile(stripe: Stripe): Promise<void> {
     const { machine } = stripe
     const table = machine.archive
-    if (this.#context.cleanupOf(machine.log) === undefined) return
+    if (this.#context.cleanupOf(machine.log) === undefined || table.awaitsAdoption) return
     const selections = this.hold(stripe)
     const unwanted = table.series.filter(({ archive, progress }) => progress.isOpen && !selections.has(archive))
     for (const { id } of unwanted) await stripe.changeArchive({ kind: 'close', series: id })

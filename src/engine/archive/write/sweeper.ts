@@ -8,6 +8,7 @@ import type { Archive } from '#contract/client/pack-store'
 import { PackList } from '../../log/archived/pack-list.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { ArchiveContext } from '../archive-context.ts'
+import { custodianOf, type LostLog, type LostLogs } from '../lost/lost-logs.ts'
 import { type PackName, packPrefixOf, parsePackName, revisionOf } from '../pack-name.ts'
 import type { SoleWriter } from '../sole-writer.ts'
 
@@ -20,7 +21,16 @@ const LISTING_FACTOR = 96
 /** 'open' means that the series may still accept the object. */
 type Verdict = 'listed' | 'open' | 'orphan'
 
+/** What has become of the logs, at one point in time. */
+interface LogFates {
+  readonly isGone: (log: LogId) => boolean
+  readonly lost: ReadonlyMap<LogId, LostLog>
+  /** The successors whose local replica is known to have applied its adoption. */
+  readonly caughtUp: Set<LogId>
+}
+
 export interface SweeperDeps {
+  readonly lost: LostLogs
   readonly writer: SoleWriter
   /** Asks the catalogue which logs were removed. */
   readonly removedLogs: () => Promise<(log: LogId) => boolean>
@@ -72,12 +82,12 @@ export class Sweeper {
   async #list({ name: archive }: Archive): Promise<void> {
     const { access, owner, isStopping } = this.#context
     const prefix = packPrefixOf(await owner())
-    const isGone = await this.#deps.removedLogs()
+    const fates = await this.#readFates()
     for (let after: string | undefined; !isStopping(); ) {
       const objects = await access.use(archive, 'deleting', ({ store }) => store.list(prefix, after))
       if (objects.length === 0) return
       for (const { name } of objects) {
-        const verdict = await this.#classify(name, isGone)
+        const verdict = await this.#classify(name, fates)
         if (verdict === 'listed') continue
         if (await this.#isAhead(name)) await this.#deps.writer.reportAhead(archive, name)
         this.addCandidate(archive, name)
@@ -106,9 +116,9 @@ export class Sweeper {
         due.push(name)
       }
       if (due.length === 0) return
-      const isGone = await this.#deps.removedLogs()
+      const fates = await this.#readFates()
       const verdicts: Verdict[] = []
-      for (const name of due) verdicts.push(await this.#classify(name, isGone))
+      for (const name of due) verdicts.push(await this.#classify(name, fates))
       const orphans = due.filter((_, at) => verdicts[at] === 'orphan')
       if (orphans.length > 0) {
         await this.#deps.writer.remove(archive, orphans)
@@ -120,13 +130,24 @@ export class Sweeper {
     }
   }
 
+  /** The catalogue is read first, because a log is noted as lost before it is removed. */
+  async #readFates(): Promise<LogFates> {
+    return { isGone: await this.#deps.removedLogs(), lost: await this.#deps.lost.all(), caughtUp: new Set() }
+  }
+
   /** Foreign objects and those of logs on other nodes count as listed, so this node never deletes them. */
-  async #classify(name: string, isGone: (log: LogId) => boolean): Promise<Verdict> {
+  async #classify(name: string, { isGone, lost, caughtUp }: LogFates): Promise<Verdict> {
     const parsed = parsePackName(name)
     if (parsed === undefined || parsed.owner !== (await this.#context.owner())) return 'listed'
-    if (isGone(parsed.log)) return 'orphan'
-    const machine = this.#context.logs.get(parsed.log)?.machine
+    const log = custodianOf(lost, parsed.log)
+    if (log === undefined) return 'listed'
+    if (isGone(log)) return 'orphan'
+    const machine = this.#context.logs.get(log)?.machine
     if (machine?.stored === undefined) return 'listed'
+    if (log !== parsed.log && !caughtUp.has(log)) {
+      await this.#deps.catchUp(log)
+      caughtUp.add(log)
+    }
     const verdict = await machine.replacement.read(() => this.#classifyBy(machine, name, parsed))
     return machine.isAbandoned ? 'open' : verdict
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The replicated table of a log's archive series. Only `thinnedTo`, `wanted`, `blocksAppends` and each series' confirmed position are
-// local to the replica. Pack lists stay in the store (pack-list.ts).
+// The replicated table of a log's archive series. Only `thinnedTo`, `wanted`, `blocksAppends`, `awaitsAdoption` and each series'
+// confirmed position are local to the replica. Pack lists stay in the store (pack-list.ts).
 
 import type { KvOperation, KvPair, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -38,6 +38,8 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
   wanted: ReadonlyMap<string, Selection> = new Map()
   /** Backpressure: the leader refuses batches because a node is low on disk space and cannot free any until archiving catches up. */
   blocksAppends = false
+  /** The log is empty and may have to continue a lost one, so it takes no batches and opens no series. */
+  awaitsAdoption = false
   #series: readonly Series[] = []
   readonly #hidden = new Map<string, Position>()
   #head: Head = { index: 0, nextSeries: 0 }
@@ -175,15 +177,20 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
     return change
   }
 
-  applyCommand(change: ArchiveChange, { index, operations }: CommandContext): readonly [boolean] {
-    return [this.apply(index, change, operations)]
+  applyCommand(change: ArchiveChange, context: CommandContext): readonly [boolean] {
+    if (change.kind === 'resume') {
+      if (context.end > 0) return [false]
+      context.resumeAt = change.end
+    }
+    return [this.apply(context.index, change, context.operations)]
   }
 
   /** Applies a change and adds its store operations. Returns false when the change has no effect. */
   apply(index: number, change: ArchiveChange, operations: KvOperation[]): boolean {
     // After a snapshot the table may be newer than the entry.
     if (index <= this.#head.index || !this.#change(change, operations)) return false
-    this.#head = { index, nextSeries: this.#head.nextSeries + Number(change.kind === 'open') }
+    const reserved = change.kind === 'resume' ? change.nextSeries : 0
+    this.#head = { index, nextSeries: Math.max(reserved, this.#head.nextSeries + Number(change.kind === 'open')) }
     operations.push(putJson(this.keys.head, this.#head))
     return true
   }
@@ -191,6 +198,8 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
   #change(change: ArchiveChange, operations: KvOperation[]): boolean {
     if (change.kind === 'open') return this.#open(change, operations)
     if (change.kind === 'hide') return this.#hide(change, operations)
+    if (change.kind === 'adopt') return this.#adopt(change, operations)
+    if (change.kind === 'resume') return true
     const series = this.get(change.series)
     if (series === undefined) return false
     if (change.kind === 'drop') return this.#drop(series, change, operations)
@@ -213,6 +222,19 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
     operations.push(putJson(this.keys.definition(id), definition))
     this.#update(series, {}, operations)
     if (before !== undefined) this.#update(before, { isOpen: false }, operations)
+    return true
+  }
+
+  #adopt({ series: id, definition, revision, packs }: Change<'adopt'>, operations: KvOperation[]): boolean {
+    const series = this.get(id) ?? new Series(id, definition)
+    const added = packs.filter(({ to }) => to > series.progress.end)
+    if (added.length === 0) return false
+    if (!this.#series.includes(series)) {
+      this.#series = [...this.#series, series].sort((a, b) => a.id - b.id)
+      operations.push(putJson(this.keys.definition(id), definition))
+    }
+    for (const pack of added) this.#extend(series, { kind: 'extend', series: id, from: series.progress.end, to: pack.to, pack }, operations)
+    this.#update(series, { isOpen: false, revision: Math.max(revision, series.progress.revision) }, operations)
     return true
   }
 

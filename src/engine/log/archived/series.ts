@@ -62,20 +62,33 @@ export type ArchiveChange =
     }
   /** Saves the eraser's progress. A stale command only repeats work. Needs format 10. */
   | { readonly kind: 'scanned'; readonly series: number; readonly scans: readonly ErasureScan[] }
+  /** Makes an empty log continue after the packs of a lost one, and reserves their series ids. Needs format 10. */
+  | { readonly kind: 'resume'; readonly end: Position; readonly nextSeries: number }
+  /** Appends packs of a lost log to a closed series, which it creates if necessary. Needs format 10. */
+  | {
+      readonly kind: 'adopt'
+      readonly series: number
+      readonly definition: SeriesDefinition
+      readonly revision: number
+      readonly packs: readonly Pack[]
+    }
   /** A topic was removed: its records before the position are not read any more, and are erased later. */
   | { readonly kind: 'hide'; readonly topic: string; readonly before: Position }
 
 const isPack = objectOf({ to: isCount, bytes: isCount, records: isCount })
 const isRule = objectOf({ filter: isString, isTaken: isBoolean })
+const isDefinition = objectOf({ archive: isString, rules: arrayOf(isRule), from: isCount })
 
 /** Checks the fields that applying an ArchiveChange reads. */
 export const isArchiveChange: Shape = unionOf<ArchiveChange['kind']>('kind', {
-  open: { series: isCount, definition: objectOf({ archive: isString, rules: arrayOf(isRule), from: isCount }) },
+  open: { series: isCount, definition: isDefinition },
   close: { series: isCount },
   extend: { series: isCount, from: isCount, to: isCount, pack: optional(isPack) },
   drop: { series: isCount, revision: isCount, start: isCount, packs: arrayOf(isPack) },
   replace: { series: isCount, revision: isCount, old: objectOf({ bytes: isCount, records: isCount }), pack: isPack },
   scanned: { series: isCount, scans: arrayOf(objectOf({ basis: isString, ageMs: optional(isCount), to: isCount })) },
+  resume: { end: isCount, nextSeries: isCount },
+  adopt: { series: isCount, definition: isDefinition, revision: isCount, packs: arrayOf(isPack) },
   hide: { topic: isString, before: isCount },
 })
 

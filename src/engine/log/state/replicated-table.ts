@@ -66,6 +66,8 @@ export interface CommandContext {
   deferredOperations: number
   /** Forces a chunk boundary at this entry. */
   endsChunk: boolean
+  /** Moves the start and the end of an empty log to this position. */
+  resumeAt?: Position
   /** A result on which all replicas must agree. It is added to the hash that they compare. */
   digest: Buffer | undefined
 }
