@@ -28,7 +28,7 @@ class Bucket {
   }
 
   async node(owner: string) {
-    const state = { isWriter: true, mark: 1 as number | undefined, values: ['first'] as (string | Buffer)[] }
+    const state = { isWriter: true, mayDelete: true, mark: 1 as number | undefined, values: ['first'] as (string | Buffer)[] }
     const limits = { packBytes: 1, packAgeMs: 1, maxAgeMs: 1, deleteAfterMs: 1, snapshotIntervalMs: HOUR_MS }
     const archive = { name: 'cold', store: this.store, ...limits, flushBytes: 8 << 20, flushIntervalMs: 5 }
     const snapshots = new Snapshots(
@@ -39,7 +39,7 @@ class Bucket {
         hasFormat10: () => false,
         isWriter: () => state.isWriter,
         owner: async () => owner,
-        mayDelete: async () => true,
+        mayDelete: async () => state.mayDelete,
         seriesMark: () => state.mark,
         records: async function* () {
           for (const value of state.values)
@@ -102,6 +102,9 @@ test('snapshots are taken on first use, on a new series and at the interval, and
   await bucket.pass(HOUR_MS / 2)
   await bucket.pass(HOUR_MS)
   assert.deepEqual(await bucket.numbers('a'), [4, 3, 2])
+  node.mayDelete = false
+  await bucket.pass(HOUR_MS)
+  assert.deepEqual(await bucket.numbers('a'), [5, 4, 3, 2], 'none is deleted beside another writer')
 })
 
 test('another node continues the snapshot sequence, even if its clock is behind', async () => {

@@ -27,7 +27,11 @@ class LostCluster {
   }
 
   /** A pack with a record at each position of [from, to). */
-  async put(from: number, to: number, { series = 0, log = LOG, after = from === 0 ? -1 : from } = {}): Promise<Pack> {
+  async put(
+    from: number,
+    to: number,
+    { stamp = String(this.#stamp++), series = 0, log = LOG, after = from === 0 ? -1 : from } = {},
+  ): Promise<Pack> {
     const builder = new RecordBatchBuilder()
     const fields = { count: to - from, newestMs: 1, producer: 9, producerEpoch: 0, firstSequence: 0 }
     builder.appendPacked(builder.topic('plant/a'), fields, Buffer.from('messages'), 0)
@@ -35,7 +39,7 @@ class LostCluster {
     batch.stamp(from, 1000 + from, 1)
     const place = { log, series, from, to }
     const { parts, facts } = await writePack(new NodeClock(), { ...place, selection: RULES, after }, [batch])
-    const name = formatPackName({ ...place, owner: 'old', stamp: String(this.#stamp++) })
+    const name = formatPackName({ ...place, owner: 'old', stamp })
     await this.store.put(name, parts)
     return { ...facts, name, from, to }
   }
@@ -79,6 +83,19 @@ test('packs newer than the snapshot are adopted, except orphans, and the log sta
   const { packs, losses, end, later, restored } = await lostCluster.restore(15)
   assert.deepEqual(packs, ['0-10', '10-20', '28-30'])
   assert.deepEqual([losses, restored.unpacked, end, later, restored.records], [[], [], 30, 2, 22])
+})
+
+test('the newest rewrite of a pack stands in for it, whether the snapshot lists the pack or not', async () => {
+  const lostCluster = new LostCluster()
+  lostCluster.open()
+  await lostCluster.store.remove([(await lostCluster.putListed(0, 10)).name])
+  const newest: Pack[] = []
+  for (const from of [0, 10]) {
+    await lostCluster.put(from, from + 10, { stamp: 'ffffffffffff1' })
+    newest.push(await lostCluster.put(from, from + 10, { stamp: 'aaaaaaaaaaaa2' }))
+  }
+  const { next, losses } = await lostCluster.restore(20)
+  assert.deepEqual([next.of(LOG).series.get(0)?.packs, losses], [newest, []])
 })
 
 test('unarchived ranges are reported, and the series continues after them', async () => {
