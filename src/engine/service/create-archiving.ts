@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Connects archiving to the engine's logs, catalogue and scrubber.
 
-import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import { DEFAULT_TENANT } from '#contract/record/tenant'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { type ArchiveOptions, Archiving, type ArchivingPorts } from '../archive/archiving.ts'
 import type { LostLog } from '../archive/lost/lost-logs.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'

@@ -183,7 +183,13 @@ export class EngineService implements MessagingEngine, Component {
     this.#quotas = this.#createQuotas()
     this.#compactor = new Compactor({ ...ports, logger }, this.#partitionRegistry, this.#maintenance, this.#unpacker)
     const wiring = { table: this.#table, meta, partitions: this.#partitionRegistry, unpacker: this.#unpacker, metricsOf }
-    const archiving = { ...wiring, payloads: this.payloads, stores: this.externalStores, topics: options.topics, logs: () => this.#dynamicLogs }
+    const archiving = {
+      ...wiring,
+      payloads: this.payloads,
+      stores: this.externalStores,
+      topics: options.topics,
+      logs: () => this.#dynamicLogs,
+    }
     this.archives = options.archives && createArchiving(ports, options.archives, archiving, this.#maintenance, () => this.#cluster)
     this.#diskSpace = options.diskSpace && this.#createSpaceReclaimer(options.diskSpace, logger, segments)
     const searches = new LocalSearches(ports.clock, this.#table, this.#partitionRegistry, this.archives?.searches)

@@ -44,6 +44,7 @@ export class Eraser {
   readonly #lastRunMs = new Map<string, number>()
   /** The progress before format 10. It is not carried over, because those scans have passed the packs that need a rewrite. */
   readonly #unsaved = new WeakMap<Series, readonly ErasureScan[]>()
+  /** Empty until the stored settings are known, which may keep more than the file does. */
   #ageBasis = ''
 
   constructor(context: ArchiveContext, rewriter: PackRewriter, supportsFormat10: () => boolean) {
@@ -61,7 +62,7 @@ export class Eraser {
   async run({ name, deleteAfterMs }: Archive): Promise<void> {
     const { clock, logs } = this.#context
     const startedMs = clock.monotonic()
-    if (startedMs - (this.#lastRunMs.get(name) ?? Number.NEGATIVE_INFINITY) < deleteAfterMs) return
+    if (this.#ageBasis === '' || startedMs - (this.#lastRunMs.get(name) ?? Number.NEGATIVE_INFINITY) < deleteAfterMs) return
     let failure: Error | undefined
     for (const stripe of [...logs.all])
       for (const series of stripe.machine.archive.series) {
