@@ -56,3 +56,10 @@ export async function screenshot(page: Page, name: string): Promise<void> {
   const directory = process.env['TEST_SCREENSHOTS']
   if (directory !== undefined) await page.screenshot({ path: `${directory}/${name}.png`, fullPage: true })
 }
+
+/** Waits for the dialog that lists the effects of a change, with `effect` among them, and accepts it. */
+export async function acceptEffects(page: Page, effect: string | RegExp): Promise<void> {
+  const dialog = page.getByRole('dialog', { name: 'Apply this change?' })
+  await dialog.getByText(effect).first().waitFor()
+  await dialog.getByRole('button', { name: 'Apply' }).click()
+}

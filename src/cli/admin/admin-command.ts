@@ -21,6 +21,7 @@ import { FIRST_OPERATOR, findTarget, findUrl, type LoginResult, logIn, logOut, s
 import { followMove, type MoveReply, shortfallOf } from './move-progress.ts'
 import { callWithEffects, effectsIn, withoutEffects } from './preview.ts'
 import { SeriesMerger, type SeriesRow } from './series-merger.ts'
+import { type ChangeReply, changeText, type ExplanationReply, explanationText } from './settings-text.ts'
 import type { Shell } from './shell.ts'
 import { countText, followSplit } from './split-progress.ts'
 import { logInBySso } from './sso-login.ts'
@@ -104,6 +105,7 @@ async function executeOnce(shell: Shell, target: Target, command: Command, value
   if (command.shows === 'move') return showMove(shell, target, command, values, common)
   if (command.shows === 'split') return showSplit(shell, target, command, values, common)
   if (command.shows === 'erasure') return showErasure(shell, target, command, values, common)
+  if (command.shows === 'undo') return showUndo(shell, target, command, values, common)
   const isStream = command.shows === 'events'
   const onEvent = (event: unknown): void => shell.out(`${common.isJson ? printableJson(event) : eventText(command, event, shell)}\n`)
   const saving = { ...shell, send: (request: AdminRequest) => shell.saveBackup(request, String(values.get('local.file'))) }
@@ -134,16 +136,30 @@ function showReply(shell: Shell, command: Command, values: Values, reply: unknow
   const { data = [], warnings = [] } = (reply ?? {}) as { readonly data?: readonly unknown[]; readonly warnings?: readonly string[] }
   if (shows === 'lines' && !isJson) {
     for (const line of data) shell.out(`${eventText(command, line, shell)}\n`)
-  } else if (shows === 'list' || shows === 'lines' || (shows === 'report' && !isJson)) {
+  } else if (shows === 'changes' && !isJson && data.length > 0) {
+    shell.out((data as readonly ChangeReply[]).map(changeText).join('\n'))
+  } else if (shows === 'list' || shows === 'changes' || shows === 'lines' || (shows === 'report' && !isJson)) {
     for (const warning of warnings) shell.out(`warning: ${printable(warning)}\n`)
     const output = new ListOutput(shell, command, isJson)
     output.add(data)
     output.end()
   } else if (isJson || shows === 'json') shell.out(`${printableJson(reply ?? { done: true })}\n`)
   else if (shows === 'one' || shows === 'backup') shell.out(recordText(withoutEffects(reply), shell.clock.realtime()))
+  else if (shows === 'explanation') shell.out(explanationText(reply as ExplanationReply))
   else if (shows === 'usage') showUsage(shell, command, reply as UsageReply)
   else if (shows === 'bulk') shell.out(bulkText(command, reply as BulkReport))
   else shell.out(`${doneText(command, values)}\n`)
+}
+
+/** Fails if the operator has yet to edit the configuration, so that a script does not take the change for undone. */
+async function showUndo(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {
+  const result = await callWithEffects(shell, target, command, callOf(command, values), common.isConfirmed)
+  if (result.kind === 'failed') return fail(shell, result)
+  const { isRestored, lines = '' } = result.reply as { readonly isRestored: boolean; readonly lines?: string }
+  if (!isRestored) shell.err('robustmq: the change is not undone yet: restore these lines in the configuration of every node, and reload\n')
+  if (isRestored || common.isJson) showReply(shell, command, values, result.reply, common.isJson)
+  else for (const line of lines.trimEnd().split('\n')) shell.out(`${printable(line)}\n`)
+  return isRestored ? 0 : 1
 }
 
 async function showMove(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {

@@ -49,6 +49,9 @@ export interface Command {
    * - 'split': the progress of the split that the request has started, until it ends
    * - 'usage': a table of a tenant's quotas, after its alarms
    * - 'erasure': the progress of a tenant's deletion, until it ends; a dry run shows the tenant's usage
+   * - 'explanation': the settings and the limits of a topic
+   * - 'changes': held changes with their effects
+   * - 'undo': the `done` message, or the lines that the operator has to restore
    * - 'nothing': the `done` message
    * - 'backup': a summary, after saving the body to `local.file`
    */
@@ -66,6 +69,9 @@ export interface Command {
     | 'split'
     | 'usage'
     | 'erasure'
+    | 'explanation'
+    | 'changes'
+    | 'undo'
     | 'nothing'
     | 'backup'
   readonly columns: readonly Column[]

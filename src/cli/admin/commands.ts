@@ -6,6 +6,7 @@ import { ACCESS_COMMANDS } from './noun/access-commands.ts'
 import { AMQP_COMMANDS } from './noun/amqp-commands.ts'
 import { ARCHIVE_COMMANDS } from './noun/archive-commands.ts'
 import { AUDIT_COMMANDS } from './noun/audit-commands.ts'
+import { CHANGE_COMMANDS } from './noun/change-commands.ts'
 import {
   CLIENT_COMMANDS,
   DIAGNOSIS_COMMANDS,
@@ -46,6 +47,7 @@ export const COMMANDS: readonly Command[] = [
   ...ACCESS_COMMANDS,
   ...MESSAGE_COMMANDS,
   ...STORAGE_COMMANDS,
+  ...CHANGE_COMMANDS,
   ...ARCHIVE_COMMANDS,
   ...TRAFFIC_COMMANDS,
   ...KAFKA_COMMANDS,

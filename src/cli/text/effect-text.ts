@@ -8,7 +8,7 @@ export const effectsText = (effects: readonly Effect[]): string => effects.map((
 
 export const dryRunText = (effects: readonly Effect[]): string => `${effectsText(effects)}dry run: nothing was changed\n`
 
-function effectText({ message, estimate: { topics, messages, bytes } = {}, heldUntil }: Effect): string {
+export function effectText({ message, estimate: { topics, messages, bytes } = {}, heldUntil }: Effect): string {
   const amounts = [
     countText(topics, 'topic'),
     countText(messages, 'message'),

@@ -32,7 +32,7 @@ export function ConfirmedButton({ text, question, explanation, api, actions, cha
       <button type="button" class="danger" onClick={open}>
         {text}
       </button>
-      <dialog ref={dialog}>
+      <dialog ref={dialog} onClose={() => setEffects(undefined)}>
         <h2>{question}</h2>
         <p>{explanation}</p>
         <div aria-live="polite">{effects !== undefined && <EffectList effects={effects} />}</div>

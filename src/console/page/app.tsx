@@ -44,6 +44,7 @@ import { SearchPage } from './message/search-page.tsx'
 import { TopicPage } from './message/topic.tsx'
 import { TopicsPage } from './message/topics.tsx'
 import { AuditPage } from './operator/audit.tsx'
+import { HeldChangesPage } from './operator/held-changes.tsx'
 import { OperatorsPage } from './operator/operators-page.tsx'
 import { OverviewPage, TenantOverviewPage } from './overview/overview.tsx'
 import { CLUSTER_SECTIONS, type PageProps } from './page.ts'
@@ -86,6 +87,7 @@ const PAGES: ReadonlyMap<string, readonly [title: string, Page: FunctionComponen
   ['tenants', ['Tenants', TenantsPage]],
   ['access', ['Access', AccessPage]],
   ['operators', ['Operators', OperatorsPage]],
+  ['changes', ['Held changes', HeldChangesPage]],
   ['audit', ['Audit', AuditPage]],
 ])
 /** Detail pages, whose second path segment names the resource. */
@@ -104,7 +106,7 @@ const DETAILS: ReadonlyMap<string, FunctionComponent<PageProps & { readonly name
   ['tenants', TenantPage],
 ])
 /** Sections that also work on a node that serves no clients. */
-const ALWAYS_AVAILABLE: readonly string[] = ['cluster', 'configuration', 'tenants', 'access', 'operators', 'audit']
+const ALWAYS_AVAILABLE: readonly string[] = ['cluster', 'configuration', 'tenants', 'access', 'operators', 'changes', 'audit']
 
 export function App() {
   const [login, setLogin] = useState(readLogin)

@@ -72,6 +72,7 @@ const NAVIGATION: readonly (readonly [heading: string, sections: readonly (reado
       ['access', 'Access'],
       ['operators', 'Operators'],
       ['configuration', 'Configuration'],
+      ['changes', 'Held changes'],
       ['audit', 'Audit'],
     ],
   ],

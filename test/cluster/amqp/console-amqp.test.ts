@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
-import { launchChromium, logIn, openPage, screenshot } from '../console-browser.ts'
+import { acceptEffects, launchChromium, logIn, openPage, screenshot } from '../console-browser.ts'
 import { connectAmqp, openChannel, startAmqpNode } from './amqp-nodes.ts'
 
 const QUEUE = '<b>orders/#?%</b>'
@@ -104,6 +104,7 @@ test('a virtual host and a policy are created, edited and deleted in the browser
   await dialog.getByText("use 'max-length'").waitFor()
   await dialog.getByLabel('Definition').fill('max-length=2\ndead-letter-exchange=dead')
   await dialog.getByRole('button', { name: 'Save' }).click()
+  await acceptEffects(page, 'max-length of 2 are dead-lettered')
   await page.getByText('max-length=2, dead-letter-exchange="dead"').waitFor()
   assert.equal((await channel.checkQueue('orders.new')).messageCount, 2)
   await submit('Edit', 'Save', { Priority: '-7' })

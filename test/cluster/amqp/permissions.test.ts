@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test'
 import { type ChannelModel, type ConfirmChannel, connect, credentials } from 'amqplib'
 import { connectAsync } from 'mqtt'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
-import { launchChromium, logIn, openPage } from '../console-browser.ts'
+import { acceptEffects, launchChromium, logIn, openPage } from '../console-browser.ts'
 import { until } from '../eventually.ts'
 import type { TestScope } from '../server-process.ts'
 import { ctl, listAll } from './admin-calls.ts'
@@ -178,6 +178,7 @@ test('the console sets and shows permissions and tags', async (context) => {
   await submit('Set tags', 'Save', { 'Tags of temp': 'management, policymaker' })
   await page.getByRole('cell', { name: 'management, policymaker', exact: true }).waitFor()
   await submit('Set permissions', 'Save', { Read: '^<b>' })
+  await acceptEffects(page, "read '^<b>'")
   await page.getByRole('cell', { name: '^<b>', exact: true }).waitFor()
   await submit('Edit', 'Save', { Write: '' })
   await page.getByRole('cell', { name: 'nothing', exact: true }).waitFor()

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
-import { launchChromium, logIn, openPage, screenshot } from '../console-browser.ts'
+import { acceptEffects, launchChromium, logIn, openPage, screenshot } from '../console-browser.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { fill } from '../nodes/placement-api.ts'
@@ -74,6 +74,7 @@ test('an admin finds a topic, drains its node, follows and speeds up the move, a
   await open('Nodes and groups')
   await card.getByRole('button', { name: 'Remove' }).click()
   await page.getByRole('button', { name: `Remove node ${host}` }).click()
+  await acceptEffects(page, 'metadata keeps 2 copies')
   await page.getByText(`Node ${host} is no longer a member.`).waitFor()
   await card.waitFor({ state: 'detached' })
 })

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { ctl } from '../amqp/admin-calls.ts'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
-import { launchChromium, logIn, openPage } from '../console-browser.ts'
+import { acceptEffects, launchChromium, logIn, openPage } from '../console-browser.ts'
 import { eventually } from '../eventually.ts'
 import { fetchText, metrics } from '../process-figures.ts'
 import { startRocketmqNode, untilDisconnected, withoutClient } from './clients.ts'
@@ -71,6 +71,7 @@ test('groups are administered', { skip: withoutClient }, async (context) => {
     await page.getByRole('button', { name: 'Reset position' }).click()
     await dialog.getByLabel('Reset to').selectOption('latest')
     await dialog.getByRole('button', { name: 'Reset' }).click()
+    await acceptEffects(page, 'skips messages')
     await page.getByRole('row', { name: 'orders 0 0' }).waitFor()
 
     await follow('RocketMQ groups')

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { PASSWORD } from '../connector-api.ts'
-import { launchChromium, logIn, openPage, screenshot } from '../console-browser.ts'
+import { acceptEffects, launchChromium, logIn, openPage, screenshot } from '../console-browser.ts'
 import { freePort } from '../server-process.ts'
 import { TenantFixture } from './tenant-fixture.ts'
 
@@ -23,6 +23,7 @@ it("a tenant is created, selected, suspended and deleted, and its operator's pag
     .getByRole('textbox', { name: 'Settings' })
     .fill('connections=5000\nstored_bytes=50GiB\nconnector_hosts=db.acme.example, 10.1.0.0/16')
   await press('Create')
+  await acceptEffects(admin, 'may reach db.acme.example')
   await admin.getByRole('link', { name: 'acme' }).click()
   await admin.getByRole('row', { name: /^connections 0 5,000/ }).waitFor()
   await screenshot(admin, 'tenant')
@@ -64,5 +65,6 @@ it("a tenant is created, selected, suspended and deleted, and its operator's pag
   await press('Delete tenant')
   await admin.getByLabel('Name of the tenant').fill('acme')
   await press('Delete')
+  await acceptEffects(admin, 'are erased')
   await admin.getByText('There is only the tenant default.').waitFor()
 })

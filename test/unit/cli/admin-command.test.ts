@@ -291,6 +291,20 @@ describe('effects of a change', () => {
     )
   })
 
+  it('a new command asks on a terminal, if there are effects and --yes is not given', async () => {
+    const requestsOf = async (found: readonly object[], terminal: Partial<Shell>, ...options: string[]) => {
+      const { run, sent } = shellOf([{ effects: found }, { effects: found }], terminal)
+      const code = await run('topic-settings', 'update', 's', 'filter=a,b', '--unset', 'schema', '--unset', 'archive', ...options)
+      assert.deepEqual(bodyOf(sent.at(-1)), { settings: { filter: 'a,b', schema: null, archive: null } })
+      return [code, ...sent.map(({ url }) => (url.endsWith('?dryRun=true') ? 'dry run' : 'change'))]
+    }
+    assert.deepEqual(await requestsOf(effects, { confirm: async () => false }), [1, 'dry run'])
+    assert.deepEqual(await requestsOf(effects, { confirm: async () => true }), [0, 'dry run', 'change'])
+    assert.deepEqual(await requestsOf([], neverAsks), [0, 'dry run', 'change'])
+    assert.deepEqual(await requestsOf(effects, neverAsks, '--yes'), [0, 'change'])
+    assert.deepEqual(await requestsOf(effects, {}), [0, 'change'])
+  })
+
   it('--dry-run sends only the dry run', async () => {
     const { run, sent, output } = shellOf([{ dryRun: true, effects }])
     assert.equal(await run('--dry-run', 'topics', 'delete', 'a', '--yes'), 0)

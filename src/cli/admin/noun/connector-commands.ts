@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands for connectors, their dead letters, and links.
-import { type Command, columns, command, operand, option } from '../command.ts'
+import { type Command, columns, command, operand, option, riskyCommand } from '../command.ts'
 
 const NAME = operand('NAME', 'path.name', 'Name of the connector: letters, digits, ".", "_" and "-"')
 const KEYS = 'Keys of a [[connector]] table of the configuration'
@@ -22,7 +22,7 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
     ),
   }),
   command('connectors show', 'GET /connectors/{name}', 'Show a connector', { operands: [NAME] }),
-  command(
+  riskyCommand(
     'connectors set',
     'PUT /connectors/{name}',
     'Create or change a connector: connectors set hook type=http filter=plant/# url=https://example.org/in',
@@ -38,7 +38,7 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
   command('connectors replay', 'POST /connectors/{name}/replay', 'Replay one dead letter, or all', {
     operands: [NAME, { ...operand('ID', 'body.id', 'Id of the dead letter (default all)'), isOptional: true }],
   }),
-  command('connectors delete', 'DELETE /connectors/{name}', 'Delete a connector', {
+  riskyCommand('connectors delete', 'DELETE /connectors/{name}', 'Delete a connector', {
     operands: [NAME],
     done: 'the connector {name} is deleted',
   }),
@@ -70,7 +70,7 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
       'PROBLEM problem',
     ),
   }),
-  command('links forget', 'DELETE /links/sites/{name}', 'Forget a site and its backlog', {
+  riskyCommand('links forget', 'DELETE /links/sites/{name}', 'Forget a site and its backlog', {
     operands: [operand('SITE', 'path.name', 'User name of the site')],
     done: 'the site {name} is forgotten',
   }),

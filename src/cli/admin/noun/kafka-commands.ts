@@ -57,26 +57,41 @@ export const KAFKA_COMMANDS: readonly Command[] = [
     operands: [TOPIC],
     columns: columns('SETTING name', 'VALUE value', 'SET isSet flag', 'EFFECT effect'),
   }),
-  command('kafka-topics create', 'POST /kafka/topics', 'Create a topic: kafka-topics create orders retention.ms=86400000 --partitions 3', {
-    operands: [
-      { ...TOPIC, key: 'body.name' },
-      { ...operand('KEY=VALUE...', 'body.settings', SETTINGS_TEXT, 'table'), isOptional: true },
-    ],
-    options: [
-      option('partitions NUMBER', 'body.partitions', 'Partitions (default kafka.default_partitions)', 'number'),
-      option('replicas NUMBER', 'body.replicas', '1, 3 or 5 (default engine.default_replicas)', 'number'),
-    ],
-  }),
-  command('kafka-topics set', 'PATCH /kafka/topics/{name}', 'Change settings of a topic: kafka-topics set orders cleanup.policy=compact', {
-    operands: [TOPIC, operand('KEY=VALUE...', 'body.settings', SETTINGS_TEXT, 'table')],
-  }),
-  command('kafka-topics unset', 'PATCH /kafka/topics/{name}', 'Reset topic settings to their defaults', {
+  riskyCommand(
+    'kafka-topics create',
+    'POST /kafka/topics',
+    'Create a topic: kafka-topics create orders retention.ms=86400000 --partitions 3',
+    {
+      operands: [
+        { ...TOPIC, key: 'body.name' },
+        { ...operand('KEY=VALUE...', 'body.settings', SETTINGS_TEXT, 'table'), isOptional: true },
+      ],
+      options: [
+        option('partitions NUMBER', 'body.partitions', 'Partitions (default kafka.default_partitions)', 'number'),
+        option('replicas NUMBER', 'body.replicas', '1, 3 or 5 (default engine.default_replicas)', 'number'),
+      ],
+    },
+  ),
+  riskyCommand(
+    'kafka-topics set',
+    'PATCH /kafka/topics/{name}',
+    'Change settings of a topic: kafka-topics set orders cleanup.policy=compact',
+    {
+      operands: [TOPIC, operand('KEY=VALUE...', 'body.settings', SETTINGS_TEXT, 'table')],
+    },
+  ),
+  riskyCommand('kafka-topics unset', 'PATCH /kafka/topics/{name}', 'Reset topic settings to their defaults', {
     operands: [TOPIC, operand('KEY...', 'body.settings', SETTINGS_TEXT, 'absent')],
   }),
-  command('kafka-topics grow', 'PATCH /kafka/topics/{name}', 'Add partitions to a topic; this changes the partition of existing keys', {
-    operands: [TOPIC, operand('PARTITIONS', 'body.partitions', 'New partition count', 'number')],
-  }),
-  command('kafka-topics delete', 'DELETE /kafka/topics/{name}', 'Delete a topic with all its messages', {
+  riskyCommand(
+    'kafka-topics grow',
+    'PATCH /kafka/topics/{name}',
+    'Add partitions to a topic; this changes the partition of existing keys',
+    {
+      operands: [TOPIC, operand('PARTITIONS', 'body.partitions', 'New partition count', 'number')],
+    },
+  ),
+  riskyCommand('kafka-topics delete', 'DELETE /kafka/topics/{name}', 'Delete a topic with all its messages', {
     operands: [TOPIC],
     done: 'the topic {name} is deleted',
   }),

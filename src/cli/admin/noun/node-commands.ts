@@ -33,6 +33,10 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       ...columns('MESSAGES stored.messages number', 'SIZE stored.bytes bytes', 'MORE stored.isMore flag', 'GROUP group number'),
     ],
   }),
+  command('topics explain', 'GET /topics/{topic}/explain', 'Show the settings and limits of a topic, and where each comes from', {
+    operands: [TOPIC],
+    shows: 'explanation',
+  }),
   riskyCommand('topics delete', 'DELETE /topics/{topic}', 'Delete all stored messages of a topic', {
     operands: [TOPIC],
     done: 'the messages of {topic} are deleted',
@@ -40,24 +44,35 @@ export const STORAGE_COMMANDS: readonly Command[] = [
   command('topic-settings list', 'GET /topic-settings', 'List topic settings created at runtime', {
     columns: columns('NAME name', 'ORDER order number', 'SETTINGS settings'),
   }),
-  command(
-    'topic-settings set',
-    'PUT /topic-settings/{name}',
-    'Set retention and storage: topic-settings set s filter=sensors/# max_age=1h',
+  riskyCommand(
+    'topic-settings update',
+    'PATCH /topic-settings/{name}',
+    'Change some keys and keep the others: topic-settings update s filter=sensors/# max_age=1h',
     {
       operands: [
         SETTINGS_NAME,
-        operand(
-          'KEY=VALUE...',
-          'body.settings',
-          'Keys of a [[topic]] table, such as archive, copies or max_qos; filter selects the topics',
-          'table',
-        ),
+        { ...operand('KEY=VALUE...', 'body.settings', 'Keys of a [[topic]] table; new settings need a filter', 'table'), isOptional: true },
       ],
-      options: [option('order NUMBER', 'body.order', 'If several settings match a topic, the lowest order wins (default 0)', 'number')],
+      options: [
+        option('unset KEY', 'body.settings', 'Remove a key', 'absent'),
+        option('order NUMBER', 'body.order', 'Settings with a lower order are matched first', 'number'),
+      ],
+      preview: 'asks',
     },
   ),
-  command('topic-settings delete', 'DELETE /topic-settings/{name}', 'Remove settings of topics', {
+  riskyCommand('topic-settings set', 'PUT /topic-settings/{name}', 'Replace all keys: topic-settings set s filter=sensors/# max_age=1h', {
+    operands: [
+      SETTINGS_NAME,
+      operand(
+        'KEY=VALUE...',
+        'body.settings',
+        'Keys of a [[topic]] table, such as archive, copies or max_qos; filter selects the topics',
+        'table',
+      ),
+    ],
+    options: [option('order NUMBER', 'body.order', 'If several settings match a topic, the lowest order wins (default 0)', 'number')],
+  }),
+  riskyCommand('topic-settings delete', 'DELETE /topic-settings/{name}', 'Remove settings of topics', {
     operands: [SETTINGS_NAME],
     done: 'the settings {name} are removed',
   }),
@@ -229,16 +244,16 @@ export const NODE_COMMANDS: readonly Command[] = [
   command('config diff', 'GET /config/differences', 'List the settings that differ between nodes', {
     columns: columns('KEY path', 'VALUE value', 'NODES nodes', 'AGREED agreed'),
   }),
-  command('config set', 'PATCH /config', 'Set keys on all nodes at runtime: config set mqtt.max_packet_size=2MiB', {
+  riskyCommand('config set', 'PATCH /config', 'Set keys on all nodes at runtime: config set mqtt.max_packet_size=2MiB', {
     operands: [operand('KEY=VALUE...', 'body.values', 'Keys and values that override the configuration file', 'table')],
   }),
-  command('config unset', 'PATCH /config', 'Remove runtime overrides', {
+  riskyCommand('config unset', 'PATCH /config', 'Remove runtime overrides', {
     operands: [operand('KEY...', 'body.values', 'Keys that were set by `config set`', 'absent')],
   }),
   command('config history', 'GET /config/history', 'List the last 100 runtime changes, with author and time', {
     columns: columns('VERSION version number', 'CHANGED changedAt time', 'BY changedBy', 'FROM address', 'SET values'),
   }),
-  command('config rollback', 'POST /config/rollback', 'Roll the runtime settings back to a version; 0 removes all overrides', {
+  riskyCommand('config rollback', 'POST /config/rollback', 'Roll the runtime settings back to a version; 0 removes all overrides', {
     operands: [operand('VERSION', 'body.version', 'As `config history` shows it', 'number')],
   }),
   command('backup', 'GET /backup', 'Back up the whole cluster into one file, while it runs; robustmq restore reads it', {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Detail page of a Kafka topic: partitions, messages, consumer groups and settings.
+
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { KafkaPartition, KafkaTopic, KafkaTopicSetting, PageResponse } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
@@ -14,6 +15,7 @@ import { type ActionRunner, useActionRunner } from '../../component/use-action-r
 import { PlacementLink } from '../cluster/placement.tsx'
 import { MessageBrowser } from '../message/message-browser.tsx'
 import { KafkaTestMessage } from '../message/test-message.tsx'
+import { EXPLANATION_TAB, TopicExplanationTables } from '../message/topic-explanation.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { KafkaGroupList } from './kafka-groups.tsx'
@@ -25,6 +27,7 @@ const TABS = [
   ['messages', 'Messages'],
   ['groups', 'Groups'],
   ['settings', 'Settings'],
+  EXPLANATION_TAB,
 ] as const
 
 const PARTITION_COLUMNS: readonly Column<KafkaPartition>[] = [
@@ -63,7 +66,7 @@ export function KafkaTopicPage({ api, role, route, name }: PageProps & { readonl
   const actions = useActionRunner(() => polled.refresh())
   const topic = polled.value
   const isView = topic?.filter !== undefined
-  const tabs = TABS.filter(([tab]) => !isView || tab !== 'settings')
+  const tabs = TABS.filter(([tab]) => !isView || (tab !== 'settings' && tab !== 'retention'))
   const tab = tabIn(route.query, tabs)
   return (
     <>
@@ -82,6 +85,7 @@ export function KafkaTopicPage({ api, role, route, name }: PageProps & { readonl
           <Tabs path={['kafka-topics', name]} params={route.query} tabs={tabs} />
           {tab === 'partitions' && <Partitions api={api} topic={topic} />}
           {tab === 'settings' && <Settings api={api} topic={topic} />}
+          {tab === 'retention' && <TopicExplanationTables api={api} topic={name} />}
           {tab === 'groups' && <KafkaGroupList api={api} route={route} topic={name} />}
           {tab === 'messages' && <MessageBrowser api={api} topic={topic.filter ?? name} route={route} />}
         </>

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Detail page of a topic: storage use, a message browser and a publish form.
+// Detail page of a topic: storage use, a message browser, effective settings and a publish form.
+
 import { segmentOf } from '../../api/admin-api.ts'
 import type { ListResponse, MeasuredTopic } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
@@ -7,12 +8,15 @@ import { ConfirmedButton } from '../../component/confirmed-button.tsx'
 import { CheckField, DialogForm, Field, SelectField, TextAreaField, textIn } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { formatBytes, formatCappedCount } from '../../component/format.ts'
-import { Outcome } from '../../component/title.tsx'
+import { Outcome, Tabs, tabIn } from '../../component/title.tsx'
 import { useActionRunner } from '../../component/use-action-runner.ts'
 import { PlacementLink } from '../cluster/placement.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { MessageBrowser } from './message-browser.tsx'
+import { EXPLANATION_TAB, TopicExplanationTables } from './topic-explanation.tsx'
+
+const TABS = [['messages', 'Messages'], EXPLANATION_TAB] as const
 
 export function TopicPage({ api, role, route, name: topic }: PageProps & { readonly name: string }) {
   const name = segmentOf(topic)
@@ -76,7 +80,12 @@ export function TopicPage({ api, role, route, name: topic }: PageProps & { reado
       </div>
       <Outcome of={actions} />
       <Failure of={measured.failure} />
-      <MessageBrowser api={api} topic={topic} route={route} />
+      <Tabs path={route.path} params={route.query} tabs={TABS} />
+      {tabIn(route.query, TABS) === 'retention' ? (
+        <TopicExplanationTables api={api} topic={topic} />
+      ) : (
+        <MessageBrowser api={api} topic={topic} route={route} />
+      )}
     </>
   )
 }

@@ -25,20 +25,18 @@ export function SchemaTopicsPanel({ api, role, schema, topics, actions }: Schema
     api.get<ListResponse<TopicSettings>>('/topic-settings'),
   )
   const all = settings.value?.data ?? []
-  const change = ({ name, order }: Pick<TopicSettings, 'name' | 'order'>, values: object): Promise<unknown> =>
-    api.send('PUT', `/topic-settings/${segmentOf(name)}`, { order, settings: values })
   const bind = (fields: FormData): Promise<unknown> => {
     const filter = textIn(fields, 'filter')
     const known = all.find((one) => one.settings['filter'] === filter)
-    const entry = known ?? { name: unusedName(schema, all), order: 0 }
-    const values = { ...known?.settings, filter, schema, on_invalid: fields.get('onInvalid') }
-    return actions.send(change(entry, values), `Messages on ${filter} are now validated.`)
+    const path = `/topic-settings/${segmentOf(known?.name ?? unusedName(schema, all))}`
+    const body = { settings: { filter, schema, on_invalid: fields.get('onInvalid') } }
+    return actions.send(api.send('PATCH', path, body), `Messages on ${filter} are now validated.`)
   }
   /** Removes the binding but keeps the entry's other settings. */
   const unbind = (one: TopicSettings): Change => {
-    const { schema: _, on_invalid: __, ...rest } = one.settings
+    const hasOthers = Object.keys(one.settings).some((key) => !['filter', 'inherit', 'schema', 'on_invalid'].includes(key))
     const path = `/topic-settings/${segmentOf(one.name)}`
-    return Object.keys(rest).length > 1 ? ['PUT', path, { order: one.order, settings: rest }] : ['DELETE', path]
+    return hasOthers ? ['PATCH', path, { settings: { schema: null, on_invalid: null } }] : ['DELETE', path]
   }
   return (
     <section class="panel">
@@ -56,7 +54,7 @@ export function SchemaTopicsPanel({ api, role, schema, topics, actions }: Schema
                   <ConfirmedButton
                     text="Remove"
                     question={`Stop validating messages on ${one.filter}?`}
-                    explanation="Any payload will be accepted. The schema is kept."
+                    explanation="Any payload will be accepted, unless other settings name a schema. The schema is kept."
                     api={api}
                     actions={actions}
                     change={unbind(own)}
@@ -76,7 +74,7 @@ export function SchemaTopicsPanel({ api, role, schema, topics, actions }: Schema
               name="filter"
               label="Topics"
               placeholder="plant/#"
-              note="A topic filter. Only the first matching topic settings entry applies, and the configuration file comes last"
+              note="A topic filter. These topics keep their other settings"
               isRequired
             />
             <SelectField name="onInvalid" label="An invalid message" options={ON_INVALID} />

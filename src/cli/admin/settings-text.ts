@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+// Formats a topic's explanation and held changes. Nothing is truncated, because the end of a line names the source or the loss.
+import type { Effect } from '#contract/change/effect'
+import { effectText } from '../text/effect-text.ts'
+import { Table } from '../text/table.ts'
+import { printable } from '../text/terminal-text.ts'
+import { cellText } from '../text/value-text.ts'
+
+interface Setting {
+  readonly name: string
+  readonly value: string
+  readonly source: string
+}
+
+export interface ExplanationReply {
+  readonly settings: readonly Setting[]
+  readonly limits: readonly (Setting & { readonly removes: string; readonly heldBy?: string })[]
+}
+
+export interface ChangeReply {
+  readonly id: string
+  readonly summary: string
+  readonly heldUntil: string
+  readonly effects: readonly Effect[]
+}
+
+export function explanationText({ settings, limits }: ExplanationReply): string {
+  const settingRows = settings.map(({ name, value, source }) => [name, value, source])
+  const limitRows = limits.map(({ name, value, removes, source, heldBy }) => [
+    name,
+    value,
+    removes,
+    heldBy === undefined ? source : `${source}, while change ${heldBy} is held`,
+  ])
+  return `${tableText(['SETTING', 'VALUE', 'SOURCE'], settingRows)}\n${tableText(['LIMIT', 'VALUE', 'REMOVES', 'SOURCE'], limitRows)}`
+}
+
+export function changeText({ id, summary, heldUntil, effects }: ChangeReply): string {
+  const lines = effects.map(({ heldUntil: _, ...effect }) => `  then: ${effectText(effect)}\n`)
+  return `${printable(id)}  ${printable(summary)}\n  held until ${cellText(heldUntil, 'time', 0)} UTC\n${lines.join('')}`
+}
+
+function tableText(titles: readonly string[], rows: readonly (readonly string[])[]): string {
+  const headings = titles.map((text) => ({ text, isNumber: false }))
+  return new Table(headings, undefined).render(rows.map((row) => row.map(printable)))
+}

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+// The settings and limits that apply to a topic, each with its source.
+import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
+import type { TopicExplanation } from '../../api/types.ts'
+import { usePolled } from '../../api/use-polled.ts'
+import { Failure } from '../../component/failure.tsx'
+import { formatTime } from '../../component/format.ts'
+import { type Column, Table } from '../../component/table.tsx'
+import { linkTo } from '../route.ts'
+
+type Limit = TopicExplanation['limits'][number]
+
+export const EXPLANATION_TAB = ['retention', 'Retention and storage'] as const
+
+const REMOVALS: Readonly<Record<Limit['removes'], string>> = {
+  messages: 'Deletes messages',
+  'local-copies': 'Deletes local copies',
+  deliveries: 'Skips deliveries',
+}
+
+const LIMIT_COLUMNS: readonly Column<Limit>[] = [
+  { title: 'Limit', render: ({ name }) => name },
+  { title: 'Value', render: ({ value }) => value },
+  { title: 'Effect', render: ({ removes }) => REMOVALS[removes] },
+  {
+    title: 'Source',
+    kind: 'text',
+    render: ({ source, heldUntil }) => (
+      <>
+        {source} {heldUntil !== undefined && <a href={linkTo(['changes'])}>held until {formatTime(heldUntil)}</a>}
+      </>
+    ),
+  },
+]
+
+const SETTING_COLUMNS: readonly Column<TopicExplanation['settings'][number]>[] = [
+  { title: 'Setting', render: ({ name }) => <code>{name}</code> },
+  { title: 'Value', render: ({ value }) => value },
+  { title: 'Source', kind: 'text', render: ({ source }) => source },
+]
+
+export function TopicExplanationTables({ api, topic }: { readonly api: AdminApi; readonly topic: string }) {
+  const path = `/topics/${segmentOf(topic)}/explain`
+  const { value, failure } = usePolled(path, 5000, () => api.get<TopicExplanation>(path))
+  return (
+    <>
+      <Failure of={failure} />
+      {value && <Table label="Limits" entries={value.limits} keyOf={({ name }) => name} columns={LIMIT_COLUMNS} />}
+      {value && <Table label="Effective settings" entries={value.settings} keyOf={({ name }) => name} columns={SETTING_COLUMNS} />}
+    </>
+  )
+}
