@@ -3,7 +3,8 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { resolve as resolvePath } from 'node:path'
 import { assertNever } from '#base/assert'
-import type { LoadedConfig } from '#base/config/load'
+import { formatConfigError } from '#base/config/config-error'
+import { exposureErrors, type LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import { renderEffective } from '#base/config/text/render'
 import { isPlatformError } from '#base/error'
@@ -114,6 +115,8 @@ async function check(command: ConfigOptions): Promise<boolean> {
   const loaded = await withAssignedId(files, await nodeConfigOrExit(read(command)))
   const problems = await checkFiles(files, (await withStoredCounts(files, loaded)).config)
   for (const problem of problems) printError(problem)
+  for (const error of exposureErrors(loaded, 'unless the cluster stores users and refuses anonymous clients'))
+    printError(`warning: ${formatConfigError(error)}`)
   if (problems.length === 0) process.stdout.write('the configuration is valid\n')
   return problems.length === 0
 }
