@@ -3,7 +3,9 @@
 //
 // A series has one scan for deletions and one for each age limit. A scan only moves forward, and starts again when the deletions or the
 // limits change. The scan for the shortest limit starts the others as it meets their topics. A pack is thus visited once per limit.
+
 import { crc32c } from '#base/binary/crc32c'
+import { ageCutoff } from '#base/clock-correction'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { expiryTime } from '#base/port/clock'
@@ -134,7 +136,7 @@ export class Eraser {
       for (const ageMs of agesMs) addScan(ageMs)
       if (agesMs.some((ageMs) => isOlder(pack, ageMs))) await this.#clean(pass, pack)
     }
-    const isOlder = ({ newestMs }: Pack, ageMs: number): boolean => newestMs < expiryTime(clock) - ageMs
+    const isOlder = ({ newestMs }: Pack, ageMs: number): boolean => newestMs < ageCutoff(clock, expiryTime(clock), ageMs)
     for (const scan of scans) {
       const { ageMs } = scan
       if (ageMs !== undefined) await this.#advance(pass, scan, (pack) => isOlder(pack, ageMs), visit)

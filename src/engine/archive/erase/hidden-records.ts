@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The archived records that have expired, or whose topic was deleted. Readers skip exactly the records that the eraser removes later.
+import { ageOf } from '#base/clock-correction'
 import { expiryTime } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
@@ -17,7 +18,7 @@ export function hiddenIn(
   const nowMs = expiryTime(context.clock)
   const expires = expiresByAge(context, log)
   return ({ topics, appendTimeMs }) => {
-    const ageMs = nowMs - appendTimeMs
+    const ageMs = ageOf(context.clock, nowMs, appendTimeMs)
     const mayBeOld = expires && ageMs > plan.shortestAgeMs
     if (!mayBeOld && archive.hidden.size === 0) return undefined
     const before = topics.map((topic) => (mayBeOld && ageMs > plan.maxAgeMs(topic) ? ALL : (archive.hidden.get(topic) ?? 0)))

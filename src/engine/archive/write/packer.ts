@@ -3,6 +3,7 @@
 
 import { backoffMs } from '#base/async/backoff'
 import { sleep } from '#base/async/sleep'
+import { ageOf } from '#base/clock-correction'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { expiryTime } from '#base/port/clock'
@@ -134,7 +135,7 @@ export class Packer {
     const expires = expiresByAge(context, machine.log)
     const retentionMs = externalRetentionOf(context, machine.log)?.maxAgeMs || NEVER
     return ({ topics, basePosition, hasPointers, appendTimeMs }) => {
-      const isExpired = (topic: string): boolean => appendTimeMs < nowMs - Math.min(retentionMs, plan.maxAgeMs(topic))
+      const isExpired = (topic: string): boolean => ageOf(context.clock, nowMs, appendTimeMs) > Math.min(retentionMs, plan.maxAgeMs(topic))
       const before = topics.map((topic) => (hasPointers && expires && isExpired(topic) ? NEVER : packedBefore(machine, series, topic)))
       return before.some((position) => position > basePosition) ? before : undefined
     }

@@ -2,6 +2,7 @@
 // Reconciles series with the topic settings. A log's leader opens and closes series and drops expired packs.
 
 import { summarize } from '#base/alarms'
+import { ageCutoff } from '#base/clock-correction'
 import { expiryTime } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
 import { archiveIdOf } from '#contract/record/external-record'
@@ -187,7 +188,7 @@ export class SeriesReconciler {
     const policy = externalRetentionOf(this.#context, machine.log)
     if (policy === undefined || oldestWithPacks(machine) !== series || !series.selection.takesAll) return 0
     const { maxAgeMs, maxBytes } = policy
-    const expiredBeforeMs = maxAgeMs > 0 ? expiryTime(this.#context.clock) - maxAgeMs : 0
+    const expiredBeforeMs = maxAgeMs > 0 ? ageCutoff(this.#context.clock, expiryTime(this.#context.clock), maxAgeMs) : 0
     const packedTo = machine.archive.series.reduce((end, { progress }) => Math.max(end, progress.end), 0)
     const unpackedBytes = machine.tables.intake.bytesIn(packedTo, machine.end) + localOnlyBytes(machine)
     let leftBytes = machine.archive.series.reduce((sum, { progress }) => sum + progress.bytes, unpackedBytes)
@@ -210,7 +211,8 @@ export class SeriesReconciler {
     // The archives of a partition's series can have different limits.
     const isOldest = this.#context.policyOf(machine.log) === undefined || oldestWithPacks(machine) === series
     const isExpired = ({ to, newestMs }: Pack): boolean =>
-      to <= machine.tables.trim.position || (isOldest && expiresByAge(this.#context, machine.log) && newestMs < expiryTime(clock) - ageMs)
+      to <= machine.tables.trim.position ||
+      (isOldest && expiresByAge(this.#context, machine.log) && newestMs < ageCutoff(clock, expiryTime(clock), ageMs))
     const isKept = (pack: Pack): boolean => !isExpired(pack) && this.#excessOf(machine, series, [pack]) === 0
     if (cached?.plan === plan && cached.revision === revision && isKept(cached.oldest)) return
     const list = new PackList(kv, machine)

@@ -3,7 +3,9 @@
 // crash in between, the next round finds the leftovers because it scans from the first key.
 //
 // A partial replica deletes all its stored records without moving the start, because the full replicas still have them.
+
 import { must } from '#base/assert'
+import { ageOf } from '#base/clock-correction'
 import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
 import { type Chunk, removalOf } from '../store/key-layout.ts'
@@ -124,7 +126,7 @@ export class Retention {
     let bytesOver = maxBytes === 0 ? 0 : this.#store.writer.storedBytes - maxBytes
     let count = 0
     for (const chunk of chunks) {
-      const isOld = maxAgeMs > 0 && chunk.appendTimeMs < nowMs - maxAgeMs
+      const isOld = maxAgeMs > 0 && ageOf(this.#machine.clock, nowMs, chunk.appendTimeMs) > maxAgeMs
       const isInFreedFile = chunk.extent !== undefined && chunk.extent.first <= through
       const isExcess = bytesOver > 0 && (keepsMaxBytes !== true || bytesOver >= chunk.bytes)
       const isOverLimit = (isOld || isExcess) && chunk.end <= keptFrom

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Retention of one partition: drops the oldest chunks by age, size, trim or low disk space, then reclaims their files. Node and
 // `[[topic]]` limits do not apply (D-812).
+
 import { must } from '#base/assert'
+import { ageCutoff } from '#base/clock-correction'
 import { isPlatformError } from '#base/error'
 import type { Position } from '#contract/client/engine-client'
 import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
@@ -154,7 +156,7 @@ export class PartitionRetention implements RetentionRound {
     // A round persists the state, which bounds the replay after a crash. The write-ahead log has its own bound.
     if (this.#seen.end !== end && !storesInline) return true
     if (maxBytes > 0 && (await this.#exceeds(maxBytes))) return true
-    return maxAgeMs > 0 && (await this.#oldestMs()) < nowMs - maxAgeMs
+    return maxAgeMs > 0 && (await this.#oldestMs()) < ageCutoff(this.#stripe.machine.clock, nowMs, maxAgeMs)
   }
 
   /** A log that has settled at its limit exceeds it by less than its oldest chunk. */
