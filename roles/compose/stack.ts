@@ -55,8 +55,8 @@ export function composeStack(config: Config, { protocols, auditFeed, archives, f
   const searches: Searches = new Searches(ports, engine, { properties: decodeMessageProperties, schemas: () => broker.catalog, quota })
   const broker = new Broker({ ...deps, topics: stored, searches }, config, protocols)
   const services = { meta, engine, broker, nodes, searches, audit: auditFeed }
-  const { connectors, sites, routes } = composeConnectors(ports, config, services, cluster)
-  const topics = composeTopics(config, { ports, meta, engine, broker, archives, facts }, [])
+  const { connectors, sites, changes, routes } = composeConnectors(ports, config, services, cluster)
+  const topics = composeTopics(config, { ports, meta, engine, broker, archives, facts }, [changes])
   const holds = retentionHolds(engine, [broker, connectors, sites])
   return {
     broker,

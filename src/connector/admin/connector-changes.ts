@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The effects of editing a connector, and the confirming and undoing of held edits.
+
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Effect } from '#contract/change/effect'
@@ -8,6 +9,7 @@ import { type ConnectorTable, filtersOf, remoteFiltersOf } from '../definition/d
 import { isCovered } from '../link/cursor.ts'
 import { LINK } from '../link/link-type.ts'
 import type { Connectors } from '../run/connectors.ts'
+import type { KeyedChange } from '../run/hold/connector-holds.ts'
 import { linesToRestore } from '../run/hold/filter-change.ts'
 
 /** The effects of an edit, other than the loss of local filters. */
@@ -35,27 +37,39 @@ export function connectorChanges(connectors: Connectors, save: (name: string, ta
   const { holds } = connectors
   return {
     heldChanges: () => holds.changes.map((held) => holds.describe(held)),
+    catchUp: () => holds.catchUp(),
+    effectsOfUndo(id) {
+      const held = holds.find(id)
+      if (held?.change.origin !== 'api') return []
+      const restored = filtersOf(tableBefore(connectors, held))
+      return holds.effectsOfRemoving(
+        held.key,
+        held.change.after.filter((filter) => !isCovered(filter, restored)),
+      )
+    },
     async confirmChange(id) {
-      const held = await holds.find(id)
+      const held = holds.find(id)
       if (held !== undefined) await holds.end(held)
       return held !== undefined
     },
     async undoChange(id) {
-      const held = await holds.find(id)
+      const held = holds.find(id)
       if (held === undefined) return undefined
-      const { key, change } = held
-      if (change.origin !== 'api') return { kind: 'edit-file', lines: linesToRestore(key, change) }
-      const { before, after, filters } = change
-      const table = connectors.known.get(key)?.table ?? {}
-      // The definition still has the earlier filters if the edit failed after it was recorded.
-      const isUnchanged = [after, before.filters].some((list) => JSON.stringify(list) === JSON.stringify(filtersOf(table)))
-      if (table['type'] !== before.settings?.['type'] || !isUnchanged)
-        throw new PlatformError(
-          ERROR_CODES.conflict,
-          `the connector '${key}' has another type or other filters now: add ${filters.join(', ')} to it again`,
-        )
-      await save(key, { ...table, ...before.settings })
+      if (held.change.origin !== 'api') return { kind: 'edit-file', lines: linesToRestore(held.key, held.change) }
+      await save(held.key, tableBefore(connectors, held))
       return { kind: 'restored' }
     },
   }
+}
+
+/** The connector's present table with its earlier filters. Throws conflict. */
+function tableBefore({ known }: Connectors, { key, change: { before, after, filters } }: KeyedChange): ConnectorTable {
+  const table = known.get(key)?.table ?? {}
+  // The table still has the earlier filters if the edit failed after it was recorded.
+  const isUnchanged = [after, before.filters].some((list) => JSON.stringify(list) === JSON.stringify(filtersOf(table)))
+  if (table['type'] === before.settings?.['type'] && isUnchanged) return { ...table, ...before.settings }
+  throw new PlatformError(
+    ERROR_CODES.conflict,
+    `the connector '${key}' has another type or other filters now: add ${filters.join(', ')} to it again`,
+  )
 }

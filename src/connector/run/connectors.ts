@@ -39,7 +39,7 @@ import { configurationProblems, deliveryProblems, lagProblems, linkProblems } fr
 import { ConnectorSupervisor, type SupervisorDeps } from './connector-supervisor.ts'
 import { DeadLetterReader } from './dead-letter-reader.ts'
 import { ConnectorHolds } from './hold/connector-holds.ts'
-import { type Selection, summaryOf } from './hold/filter-change.ts'
+import type { Selection } from './hold/filter-change.ts'
 import { allCursorsOf, cursorsOf, ProgressStore, publisherOf } from './progress-store.ts'
 import type { RetainedStore } from './retained-before.ts'
 import type { RunCounters, RunServices } from './sink-run.ts'
@@ -215,10 +215,6 @@ export class Connectors implements Component {
   /** Shown at once, whereas alarms wait. */
   warnings(): readonly string[] {
     return [...this.#problems(configurationProblems), ...this.#problems(lagProblems)]
-  }
-
-  rollbackRisks(): readonly string[] {
-    return this.holds.changes.map(({ key, change }) => `${summaryOf(key, change)}, and the previous release would not hold its backlog`)
   }
 
   reportAlarms(alarms: Alarms): void {

@@ -44,7 +44,7 @@ export interface Edit {
 }
 
 /** `key` names the progress of a connector or site. */
-interface KeyedChange {
+export interface KeyedChange {
   readonly key: string
   readonly change: FilterChange
 }
@@ -60,6 +60,10 @@ export class ConnectorHolds {
 
   watch(listener: () => void): Promise<void> {
     return this.#table.watch(listener)
+  }
+
+  catchUp(): Promise<void> {
+    return this.#table.upToDate(SYNC_MS_MAX)
   }
 
   get changes(): readonly KeyedChange[] {
@@ -80,9 +84,7 @@ export class ConnectorHolds {
     return { id, summary: summaryOf(key, change), changedMs, untilMs, effects: [backlogLoss(key, filters, backlog, untilMs)] }
   }
 
-  /** Finds a change that any node has made. */
-  async find(id: string): Promise<KeyedChange | undefined> {
-    await this.#table.upToDate(SYNC_MS_MAX)
+  find(id: string): KeyedChange | undefined {
     return this.changes.find(({ change }) => change.id === id)
   }
 
@@ -93,7 +95,7 @@ export class ConnectorHolds {
 
   /** Called by the node that is about to run a connector or site. Its file then decides. */
   async sync(key: string): Promise<void> {
-    await this.#table.upToDate(SYNC_MS_MAX)
+    await this.catchUp()
     if (this.#deps.file().has(key)) await this.#followFile(key, true)
   }
 
@@ -105,8 +107,13 @@ export class ConnectorHolds {
 
   async effectsOfEdit(key: string, edit: Edit): Promise<readonly Effect[]> {
     const change = await this.#changeOf(key, edit)
-    if (change === undefined) return []
-    return [backlogLoss(key, change.filters, change.backlog, this.#deps.holdMs() === 0 ? undefined : this.#endOf(change))]
+    return this.effectsOfRemoving(key, change?.filters ?? [], change?.backlog)
+  }
+
+  effectsOfRemoving(key: string, filters: readonly string[], backlog?: number): readonly Effect[] {
+    const holdMs = this.#deps.holdMs()
+    const untilMs = holdMs === 0 ? undefined : this.#deps.ports.clock.realtime() + holdMs
+    return filters.length === 0 ? [] : [backlogLoss(key, filters, backlog, untilMs)]
   }
 
   async effectsOfDeletion(key: string, current: readonly string[]): Promise<readonly Effect[]> {
@@ -135,7 +142,7 @@ export class ConnectorHolds {
 
   /** Ends all holds of a deleted connector or site. */
   async forget(key: string): Promise<void> {
-    await this.#table.upToDate(SYNC_MS_MAX)
+    await this.catchUp()
     await this.#update(key, async () => undefined)
   }
 

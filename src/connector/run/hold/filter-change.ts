@@ -55,10 +55,10 @@ const subjectOf = (key: string): string =>
 export const summaryOf = (key: string, { origin, filters }: FilterChange): string =>
   `${subjectOf(key)} ${origin === 'removal' ? 'was removed from the configuration file' : `no longer reads ${filters.join(', ')}`}`
 
-export const backlogLoss = (key: string, filters: readonly string[], backlog: number, untilMs?: number): Effect => ({
+export const backlogLoss = (key: string, filters: readonly string[], backlog?: number, untilMs?: number): Effect => ({
   kind: 'backlog-loss',
   message: `the backlog of ${filters.join(', ')} is no longer kept for ${subjectOf(key)}`,
-  estimate: { messages: backlog },
+  ...(backlog !== undefined && { estimate: { messages: backlog } }),
   ...(untilMs !== undefined && { heldUntil: formatRfc3339(untilMs) }),
 })
 
