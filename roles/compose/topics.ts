@@ -43,7 +43,11 @@ export function composeTopics(
   }
   const settings = new TopicSettings(config, { ...facts, ports, meta, archives, partitionedTopics, apply })
   const editor = new TopicEditor(meta, settings, (row, policy) => broker.validateTopic(row, policy) ?? archives?.conflictOf(row))
-  const changes = new HeldChanges([new TopicHolds(settings, editor), ...holders])
+  const changes = new HeldChanges([
+    new TopicHolds(settings, editor),
+    ...broker.protocols.flatMap(({ changeHolder }) => changeHolder ?? []),
+    ...holders,
+  ])
   const factsOf = (topic: string): TopicFacts => ({
     partitions: partitionedTopics().find(({ name }) => name === topic),
     isCluster: config.metaAddrs.length > 0,

@@ -6,6 +6,7 @@ import type { ListenerSettings } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
 import type { Channel, ChannelHandler } from '#base/port/network'
+import type { ChangeHolder } from '#contract/change/held-change'
 import type { AmqpGateway } from '#contract/client/amqp-gateway'
 import type { Locator } from '#contract/client/cluster/replica-directory'
 import type { ReaderSource } from '#contract/client/message-readers'
@@ -87,6 +88,8 @@ export interface Protocol {
   validateTopic?(table: TopicRow, policy: TopicPolicy): string | undefined
   /** The protocol's topics that have partitions and retention settings of their own. */
   partitionedTopics?(): readonly PartitionedTopic[]
+  /** Holds the side effects of changes to those settings. */
+  readonly changeHolder?: ChangeHolder
   /** Reports the records that consumers still need, so that retention keeps them. */
   reportRetentionHolds?(sink: RetentionHoldSink): Promise<void>
 }

@@ -100,7 +100,9 @@ function storageLimits(resolver: TopicResolver, topic: string, { partitions, isF
   const log: LogKind = partitions ?? settings.value('model')
   const always = (name: string, value: string, source: string): ExplainedLimit => ({ name, value, source, removes: 'messages' })
   const compaction = partitions?.isCompacted ? [always('compaction', 'a newer value of the key', 'cleanup.policy of the Kafka topic')] : []
-  if (partitions?.expires === false) return [always('age', 'unlimited', 'cleanup.policy of the Kafka topic'), ...compaction]
+  const unlimited = always('age', 'unlimited', 'cleanup.policy of the Kafka topic')
+  if (partitions?.held?.hasPolicy) return [{ ...unlimited, heldBy: partitions.held.id }]
+  if (partitions?.expires === false) return [unlimited, ...compaction]
   const isArchived = canArchive(log) && resolver.archiveOf(topic) !== undefined
   const isExternal = isArchived && settings.externalArchive !== undefined
   const isInMemory = !partitions && !isForcedDurable && (settings.value('storage') === 'memory' || !settings.value('offline'))

@@ -23,6 +23,8 @@ export interface Partitions {
   /** Neither shared nor compacted partitions are archived. */
   readonly isShared?: boolean
   readonly isCompacted?: boolean
+  /** Set while the removal of configs is held: the former `retention.ms`, and whether `cleanup.policy` is the former one. */
+  readonly held?: { readonly id: string; readonly retentionMs: number | undefined; readonly hasPolicy: boolean } | undefined
 }
 
 export interface PartitionedTopic extends Partitions {
@@ -163,7 +165,13 @@ export class ResolvedTopic {
 
   /** The age at which a message is gone for good. */
   age(log: LogKind): Limit {
-    if (typeof log === 'object') return this.#partitionAge(log)
+    if (typeof log === 'object') {
+      const { id: heldBy, retentionMs } = log.held ?? {}
+      const age = this.#partitionAge(log)
+      return heldBy === undefined || retentionMs === undefined
+        ? age
+        : higher(age, { ...this.#partitionAge({ ...log, retentionMs }), heldBy })
+    }
     if (this.isArchivedIn(log)) return this.archivedAge()
     const own = this.ownLimit('maxAge') ?? this.defaultLimit('maxAge')
     return log === 'shared' ? lower(own, this.defaultLimit('maxAge')) : own

@@ -36,6 +36,7 @@ import { scramServices } from './security/scram-services.ts'
 import { type Service, serve } from './service.ts'
 import { shareServices } from './share/compose-share.ts'
 import { SharePartitions } from './share/share-partitions.ts'
+import { HeldConfigs } from './topic/held-configs.ts'
 import { topicServices } from './topic/request/topic-services.ts'
 import { topicDepsOf } from './topic/topic-deps.ts'
 import { Topics } from './topic/topics.ts'
@@ -127,6 +128,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
     reportRetentionHolds: viewHolds(nodes, context.config),
     setTopics: (resolver) => topics.setResolver(resolver),
     validateTopic: (table, policy) => topics.conflictWith(table, policy),
+    changeHolder: new HeldConfigs(topics),
     partitionedTopics: () => topics.partitioned(),
   }
 }

@@ -1,18 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin API routes for Kafka topics. Topics belong to the cluster, so the routes also work on nodes with Kafka disabled.
+
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { groupOfLog } from '#contract/client/cluster/replica-directory'
+import { lossOf } from '#contract/http/preview'
 import { GROUP_ID } from '#contract/http/replicas'
 import { type ApiRoute, MISSING_NODES, missingIn, PAGE_QUERY, pageOf, RequestProblem, tenantRoute } from '#contract/http/route'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import { orTimeout, Refusal, unknownTopic } from '../topic/refusal.ts'
+import { storedOnlyEffects } from '../topic/setting/config-effects.ts'
 import { SOURCE } from '../topic/setting/setting-describer.ts'
 import { type SettingChange, TOPIC_SETTINGS } from '../topic/setting/topic-settings.ts'
 import type { TopicDeps } from '../topic/topic-deps.ts'
 import { modelOf } from '../topic/topic-index.ts'
 import type { KnownTopic } from '../topic/topics.ts'
+import { estimateLoss } from './loss-estimate.ts'
 import { type ClusterPartitionStats, PartitionStatsCollector } from './partition-stats.ts'
 
 export const KAFKA_TAG = 'Kafka'
@@ -80,7 +84,7 @@ export function kafkaTopicRoutes(deps: TopicDeps): readonly ApiRoute[] {
       { ...one, method: 'get', summary: 'Show a Kafka topic', role: 'viewer', reply: TOPIC, failures: [ERROR_CODES.notFound] },
       ({ params: { name } }) => show(name),
     ),
-    changeRoute(deps, show),
+    changeRoute(deps, stats, show),
     tenantRoute(
       {
         ...one,
@@ -88,8 +92,15 @@ export function kafkaTopicRoutes(deps: TopicDeps): readonly ApiRoute[] {
         summary: 'Delete a Kafka topic with all its messages',
         role: 'operator',
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
+        risk: 'data-loss',
+        preview: async ({ params: { name }, estimate }) => {
+          const topic = await requireTopic(deps, name)
+          throwIfRefused(deps.topics.changes.checkRemoval(name))
+          const all = await estimate(estimateLoss(deps, stats, topic, { unit: 'bytes', amount: 0 }))
+          return lossOf('data-loss', `the messages of Kafka topic '${name}' are deleted`, all)
+        },
       },
-      async ({ params: { name } }) => throwIfRefused(await deps.topics.changes.remove(name)),
+      async ({ params: { name } }) => void throwIfRefused(await deps.topics.changes.remove(name)),
     ),
     partitionsRoute(deps, stats),
     settingsRoute(deps),
@@ -138,6 +149,12 @@ const createRoute = ({ topics }: TopicDeps, show: Show): ApiRoute =>
         .meta({ examples: [{ name: 'orders', partitions: 3, settings: { 'retention.ms': 86_400_000 } }] }),
       reply: TOPIC,
       failures: [ERROR_CODES.conflict],
+      risk: 'data-loss',
+      preview: async ({ body: { name, partitions, replicas, settings } }) => {
+        const topic = { name, partitionCount: partitions, replicationFactor: replicas, settings: changesOf(settings) }
+        const entry = throwIfRefused(await topics.changes.create(topic, { validateOnly: true }))
+        return [...topics.effectsOf(name, undefined, entry), ...storedOnlyEffects({ ...entry, name }, Object.keys(settings))]
+      },
     },
     async ({ body: { name, partitions, replicas, settings } }) => {
       throwIfRefused(
@@ -147,7 +164,7 @@ const createRoute = ({ topics }: TopicDeps, show: Show): ApiRoute =>
     },
   )
 
-const changeRoute = ({ topics: { changes } }: TopicDeps, show: Show): ApiRoute =>
+const changeRoute = (deps: TopicDeps, stats: PartitionStatsCollector, show: Show): ApiRoute =>
   tenantRoute(
     {
       method: 'patch',
@@ -169,8 +186,21 @@ const changeRoute = ({ topics: { changes } }: TopicDeps, show: Show): ApiRoute =
         .meta({ examples: [{ settings: { 'cleanup.policy': 'compact', 'retention.ms': null } }] }),
       reply: TOPIC,
       failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
+      risk: 'data-loss',
+      preview: async ({ params: { name }, body: { partitions, settings = {} }, estimate }) => {
+        const { topics } = deps
+        const topic = await requireTopic(deps, name)
+        if (partitions !== undefined) throwIfRefused(await topics.changes.grow(name, partitions, { validateOnly: true }))
+        const entry = throwIfRefused(await topics.changes.alter(name, changesOf(settings), { validateOnly: true }))
+        const effects = topics.effectsOf(name, topic, entry).map(async ({ keeps, ...effect }) => {
+          const loss = keeps && (await estimate(estimateLoss(deps, stats, topic, keeps)))
+          return loss?.messages ? { ...effect, estimate: loss } : effect
+        })
+        return [...(await Promise.all(effects)), ...storedOnlyEffects({ ...entry, name }, Object.keys(settings))]
+      },
     },
     async ({ params: { name }, body: { partitions, settings } }) => {
+      const { changes } = deps.topics
       // Validate first, so that an error in either part changes nothing.
       if (partitions !== undefined) throwIfRefused(await changes.grow(name, partitions, { validateOnly: true }))
       if (settings !== undefined) throwIfRefused(await changes.alter(name, changesOf(settings)))
@@ -222,9 +252,9 @@ const settingsRoute = (deps: TopicDeps): ApiRoute =>
       failures: [ERROR_CODES.notFound],
     },
     async ({ params }) => {
-      const { settings } = await requireTopic(deps, params.name)
+      const topic = await requireTopic(deps, params.name)
       const all = deps.settings
-        .ofTopic(settings, false)
+        .ofTopic(topic.settings, false, deps.topics.defaultsOf(topic))
         .map(({ name, value, source }) => ({ name, value, isSet: source === SOURCE.topic, effect: TOPIC_SETTINGS.get(name)?.effect }))
       return { data: all.filter(({ isSet, effect }) => isSet || effect !== undefined) }
     },
@@ -259,8 +289,9 @@ const changesOf = (settings: Readonly<Record<string, z.output<typeof VALUE> | nu
     value === null ? { name, operation: 'delete', value } : { name, operation: 'set', value: String(value) },
   )
 
-function throwIfRefused(outcome: unknown): void {
+function throwIfRefused<Outcome>(outcome: Outcome | Refusal): Outcome {
   if (outcome instanceof Refusal) throw failureOf(outcome)
+  return outcome
 }
 
 function failureOf({ error, message }: Refusal): PlatformError {

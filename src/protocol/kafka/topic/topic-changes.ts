@@ -3,16 +3,19 @@
 
 import type { Config } from '#base/config/schema'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
+import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { Random } from '#base/port/random'
 import { RateLimitedLog } from '#base/rate-limited-log'
+import type { Effect } from '#contract/change/effect'
 import type { QuotaGuard } from '#contract/client/quota-guard'
 import type { SharedLayout } from '#contract/client/shared-partition-client'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import type { RequestQuota } from '../service.ts'
 import { excerpt, Refusal, unknownTopic, unknownTopicId } from './refusal.ts'
-import { changeSettings, hasPolicy, MODEL, type SettingChange, type TopicOverrides } from './setting/topic-settings.ts'
+import { withSettings } from './setting/config-hold.ts'
+import { changeSettings, hasPolicy, MODEL, type SettingChange, type TopicOverrides, withHeld } from './setting/topic-settings.ts'
 import { EXTERNAL_NOT_COMPACTED, notForShared } from './topic.ts'
 import { modelOf, type TopicEntry, type TopicModel } from './topic-index.ts'
 import type { Decision, TopicTable } from './topic-table.ts'
@@ -48,6 +51,7 @@ export interface ChangesHost {
   unsharedFeatureOf(name: string): string | undefined
   /** Undefined until every node supports shared partitions. */
   sharedLayoutOf(name: string, replicas: number | undefined): SharedLayout
+  effectsOf(name: string, before: TopicEntry | undefined, after: TopicEntry): readonly Effect[]
   /** A topic has been removed by this node. */
   removed(): void
 }
@@ -65,6 +69,7 @@ const QUOTA = { topic: 0.25, cluster: 0.9 } as const
 /** Methods reject if the metadata write fails. */
 export class TopicChanges {
   readonly #random: Random
+  readonly #clock: Clock
   readonly #logger: Logger
   readonly #limitLog: RateLimitedLog
   readonly #config: () => Config
@@ -79,6 +84,7 @@ export class TopicChanges {
   ) {
     this.#random = random.stream('kafka topic ids')
     this.#logger = logger
+    this.#clock = clock
     this.#limitLog = new RateLimitedLog({ clock, logger }, 'warn', 'partitions were not created', 60_000)
     this.#config = config
     this.#table = table
@@ -140,9 +146,20 @@ export class TopicChanges {
       if (settings instanceof Refusal) return settings
       if ((settings[MODEL] ?? modelOf(entry)) !== modelOf(entry))
         return new Refusal(KAFKA_ERROR.invalidConfig, `The ${MODEL} of '${name}' is ${modelOf(entry)}, and is fixed at creation.`)
-      if (entry.shared === undefined) return { ...entry, settings }
+      if (entry.shared === undefined) return withSettings(entry, settings, this.#clock, this.#config())
       if (hasPolicy(settings, 'compact', this.#config())) return unsupported(name, 'compaction')
-      return { ...entry, settings: { ...settings, [MODEL]: 'shared' } }
+      return withSettings(entry, { ...settings, [MODEL]: 'shared' }, this.#clock, this.#config())
+    })
+  }
+
+  /** 'undo' sets the held configs again. */
+  endHold(name: string, action: 'confirm' | 'undo'): Promise<TopicEntry | Refusal> {
+    return this.#change(name, 'held change of a topic ended', {}, (entries) => {
+      const entry = entries.get(name)
+      if (entry === undefined) return this.#missing(name)
+      const { held: _, ...released } = entry
+      const settings = action === 'undo' ? this.#changeSettings(name, withHeld(entry), []) : entry.settings
+      return settings instanceof Refusal ? settings : { ...released, settings }
     })
   }
 
@@ -159,6 +176,11 @@ export class TopicChanges {
     return undefined
   }
 
+  /** Says why `remove` would fail, by this node's cache. */
+  checkRemoval(name: string): Refusal | undefined {
+    return this.#table.entries.has(name) ? undefined : this.#missing(name)
+  }
+
   async #change(
     name: string,
     done: string,
@@ -166,16 +188,20 @@ export class TopicChanges {
     decide: (entries: TopicEntries) => TopicEntry | Refusal,
   ): Promise<TopicEntry | Refusal> {
     let outcome: TopicEntry | Refusal = unknownTopic(name)
-    let partitionsBefore = 0
+    let before: TopicEntry | undefined
     const decision: Decision = (entries) => {
-      partitionsBefore = entries.get(name)?.partitionCount ?? 0
+      before = entries.get(name)
       outcome = decide(entries)
       return validateOnly ? entries.get(name) : outcome
     }
     const written = await this.#table.change(name, decision)
     if (!validateOnly && written !== undefined && !(written instanceof Refusal)) {
-      rate?.chargeMutation(written.partitionCount - partitionsBefore)
+      rate?.chargeMutation(written.partitionCount - (before?.partitionCount ?? 0))
       this.#logger.log('info', done, { topic: name, partitions: written.partitionCount })
+      // Kafka's responses have no place for a warning. A loss that the client asked for needs none.
+      for (const { kind, message, heldUntil } of this.#host.effectsOf(name, before, written))
+        if (heldUntil !== undefined) this.#logger.log('warn', message, { heldUntil })
+        else if (kind !== 'data-loss') this.#logger.log('warn', message)
     }
     return outcome
   }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The topics with the totals and the name index that changes are validated against, so that no change scans the table.
 import type { SharedLayout } from '#contract/client/shared-partition-client'
-import type { TopicOverrides } from './setting/topic-settings.ts'
+import type { ConfigHold, TopicOverrides } from './setting/topic-settings.ts'
 
 /** Stored under the name of its topic. */
 export interface TopicEntry {
@@ -12,6 +12,8 @@ export interface TopicEntry {
   /** Set if the partitions share their logs. Since data format 9. */
   readonly shared?: SharedLayout
   readonly settings: TopicOverrides
+  /** Release 0.2.0 preserves this field, and ignores it. */
+  readonly held?: ConfigHold
 }
 
 export type TopicModel = 'independent' | 'shared'

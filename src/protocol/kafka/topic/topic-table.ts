@@ -24,7 +24,7 @@ interface Change {
 }
 
 const READ_DEADLINE_MS = 3_000
-/** Leaves space for the name and id. */
+/** Leaves space for the name, the id and a hold. */
 const CHANGES_PER_COMMIT = Math.floor(KV_LIMITS.transactionBytesMax / (SETTINGS_LENGTH_MAX + 1024))
 const WAITING_MAX = 20_000
 /** Each failed attempt means that another node has succeeded. */

@@ -14,7 +14,16 @@ import { TopicResolver } from '#contract/topic/topic-resolver'
 import type { KafkaContext } from '../context.ts'
 import { LeaderEpochs } from './leader-epochs.ts'
 import { OrphanLogs } from './orphan-logs.ts'
-import { partitionedTopicOf, produceRulesOf, retentionOf, type TopicOverrides } from './setting/topic-settings.ts'
+import { type ConfigEffect, ConfigEffects } from './setting/config-effects.ts'
+import { activeHold } from './setting/config-hold.ts'
+import {
+  type ConfigHold,
+  type ConfiguredTopic,
+  partitionedTopicOf,
+  produceRulesOf,
+  retentionOf,
+  type TopicOverrides,
+} from './setting/topic-settings.ts'
 import { EXTERNAL_NOT_COMPACTED, type KafkaTopic, type KafkaTopics, notForShared, partitionOf } from './topic.ts'
 import { TopicChanges } from './topic-changes.ts'
 import type { TopicEntry } from './topic-index.ts'
@@ -26,6 +35,8 @@ export interface KnownTopic extends KafkaTopic {
   /** The replication factor; undefined for the default. */
   readonly replicas: number | undefined
   readonly settings: TopicOverrides
+  /** As stored, so it may have ended. */
+  readonly held?: ConfigHold | undefined
 }
 
 const SWEEP_PAUSE_MS = 60_000
@@ -41,6 +52,8 @@ export class Topics implements KafkaTopics, Component {
   readonly #sweeps: PeriodicTask
   readonly #byName = new Map<string, KnownTopic>()
   readonly #byId = new Map<string, KnownTopic>()
+  /** The topics that have a stored hold. */
+  readonly #held = new Map<string, KnownTopic>()
   readonly #watchers: ((removed: readonly KafkaTopic[]) => void)[] = []
   #sorted: readonly KnownTopic[] | undefined
   #views = new Map<string, View>()
@@ -67,6 +80,7 @@ export class Topics implements KafkaTopics, Component {
       isExternal: (name) => this.isExternal(name),
       unsharedFeatureOf: (name) => unsharedFeatureOf(this.#resolver.resolve(name).deciderOf('archive')),
       sharedLayoutOf: (name, replicas) => partitions.shared.layoutOf(name, replicas),
+      effectsOf: (name, before, after) => this.effectsOf(name, before, after),
       removed: () => void this.#orphans.sweep(),
     })
     this.#resolver = TopicResolver.ofConfig(config())
@@ -149,7 +163,30 @@ export class Topics implements KafkaTopics, Component {
 
   /** All topics but the views. */
   partitioned(): readonly PartitionedTopic[] {
-    return this.all().flatMap((topic) => (topic.filter === undefined ? partitionedTopicOf(topic, this.#context.config()) : []))
+    return this.all().flatMap((topic) =>
+      topic.filter === undefined ? partitionedTopicOf(this.#current(topic), this.#context.config()) : [],
+    )
+  }
+
+  withHolds(): readonly ConfiguredTopic[] {
+    return [...this.#held.values()].filter(({ held }) => activeHold(this.#context.ports.clock, held) !== undefined)
+  }
+
+  get effects(): ConfigEffects {
+    return new ConfigEffects(this.#context.config(), this.#resolver)
+  }
+
+  /** `before` is undefined for a new topic. */
+  effectsOf(name: string, before: TopicEntry | KnownTopic | undefined, after: TopicEntry): readonly ConfigEffect[] {
+    return this.effects.ofChange(before && this.#current({ ...before, name }), this.#current({ ...after, name }))
+  }
+
+  /** The defaults that a topic has in place of the broker's: `retention.ms`, if a `max_age` stands in for it. */
+  defaultsOf(topic: ConfiguredTopic & { readonly filter?: string | undefined }): TopicOverrides {
+    if (topic.filter !== undefined) return {}
+    const partitions = { ...partitionedTopicOf(topic, this.#context.config()), retentionMs: undefined, held: undefined }
+    const { value, source } = this.#resolver.localAge(topic.name, partitions)
+    return source.kind === 'default' ? {} : { 'retention.ms': String(Number.isFinite(value) ? value : -1) }
   }
 
   upToDate(): Promise<void> {
@@ -203,9 +240,16 @@ export class Topics implements KafkaTopics, Component {
   #retentionOf(id: string): PartitionRetentionPolicy | undefined {
     const topic = this.#byId.get(id)
     if (topic === undefined) return undefined
-    const policy = this.#retentions.get(id) ?? retentionOf(topic, this.#context.config(), this.#resolver)
-    this.#retentions.set(id, policy)
+    const current = this.#current(topic)
+    const policy = this.#retentions.get(id) ?? retentionOf(current, this.#context.config(), this.#resolver)
+    // A hold ends without a change that would clear the cache.
+    if (current.held === undefined) this.#retentions.set(id, policy)
     return policy
+  }
+
+  /** Drops a hold that has ended. */
+  #current(topic: ConfiguredTopic): ConfiguredTopic {
+    return topic.held === activeHold(this.#context.ports.clock, topic.held) ? topic : { ...topic, held: undefined }
   }
 
   #logsOf({ id, stripes }: View): readonly (LogId | undefined)[] {
@@ -233,6 +277,8 @@ export class Topics implements KafkaTopics, Component {
         this.#byId.delete(before.id)
         this.#byName.delete(name)
       }
+      if (topic?.held === undefined) this.#held.delete(name)
+      else this.#held.set(name, topic)
       if (topic === undefined) continue
       this.#byName.set(name, topic)
       this.#byId.set(topic.id, topic)
@@ -248,8 +294,8 @@ export class Topics implements KafkaTopics, Component {
   #topicOf(name: string): KnownTopic | undefined {
     const config = this.#context.config()
     const known = (entry: TopicEntry, filter: string | undefined, replicas: number | undefined): KnownTopic => {
-      const { id, partitionCount, shared, settings } = entry
-      return { name, id, partitionCount, filter, shared, replicas, settings, rules: produceRulesOf(settings, config) }
+      const { id, partitionCount, shared, settings, held } = entry
+      return { name, id, partitionCount, filter, shared, replicas, settings, held, rules: produceRulesOf(settings, config) }
     }
     const entry = this.#table.entries.get(name)
     if (entry !== undefined) return known(entry, undefined, entry.replicas)

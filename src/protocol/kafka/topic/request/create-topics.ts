@@ -78,7 +78,7 @@ export const createTopicsService = ({ context, topics, places, settings }: Topic
           id: validateOnly ? NO_UUID : outcome.id,
           partitionCount: outcome.partitionCount,
           replicationFactor: places.replicationFactor(outcome.replicas),
-          settings: settings.ofTopic(outcome.settings, false),
+          settings: settings.ofTopic(outcome.settings, false, topics.defaultsOf({ ...outcome, name })),
         }),
       })),
     }

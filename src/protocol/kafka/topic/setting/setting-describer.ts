@@ -52,10 +52,11 @@ export class SettingDescriber {
     this.#config = config
   }
 
-  /** Sorted by name. */
-  ofTopic(own: TopicOverrides, isReadOnly: boolean): readonly DescribedSetting[] {
+  /** Sorted by name. `defaults` replace those of the broker. */
+  ofTopic(own: TopicOverrides, isReadOnly: boolean, defaults: TopicOverrides = {}): readonly DescribedSetting[] {
     return [...TOPIC_SETTINGS].map(([name, { type, defaultValue, brokerName, effect }]) => {
-      const inherited = this.#inherited(brokerName ?? name, defaultValue)
+      const ofBroker = this.#inherited(brokerName ?? name, defaultValue)
+      const inherited = defaults[name] === undefined ? ofBroker : { ...ofBroker, value: defaults[name], source: SOURCE.node }
       const set = own[name] === undefined ? [] : [{ name, value: own[name], source: SOURCE.topic }]
       const isSynonym = brokerName !== undefined && (inherited.source === SOURCE.node || !WITHOUT_BUILT_IN_VALUE.has(brokerName))
       const synonyms = isSynonym ? [...set, inherited] : set

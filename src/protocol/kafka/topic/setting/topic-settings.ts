@@ -174,34 +174,66 @@ export function produceRulesOf(overrides: TopicOverrides, config: Config): Produ
   }
 }
 
+/** Overrides that were removed, and that still apply wherever they keep more than their defaults. */
+export interface ConfigHold {
+  readonly settings: TopicOverrides
+  readonly changedMs: number
+  readonly untilMs: number
+}
+
 export interface ConfiguredTopic {
   readonly name: string
   readonly settings: TopicOverrides
+  readonly held?: ConfigHold | undefined
   readonly shared?: unknown
   readonly replicas?: number | undefined
 }
 
+export const COMPACTION_DELAYS = ['min.compaction.lag.ms', 'delete.retention.ms'] as const
+
+export const holdIdOf = (topic: string): string => `kafka-${topic}`
+
+/** To Kafka a limit of 0 keeps nothing; to the logs it is no limit. */
+const limitOf = (text: string): number =>
+  Number(text) < 0 ? Number.POSITIVE_INFINITY : Math.min(Math.max(Number(text), 1), Number.MAX_SAFE_INTEGER)
+
+export const retentionMsOf = ({ 'retention.ms': text }: TopicOverrides): number | undefined =>
+  text === undefined ? undefined : limitOf(text)
+
+/** A config that is set wins, because release 0.2.0 sets one without ending its hold. */
+export const withHeld = ({ settings, held }: Pick<ConfiguredTopic, 'settings' | 'held'>): TopicOverrides =>
+  held === undefined ? settings : { ...held.settings, ...settings }
+
 /** The configs that the resolver combines with the other settings of the topic. */
-export function partitionedTopicOf({ name, settings, shared, replicas }: ConfiguredTopic, config: Config): PartitionedTopic {
-  // To Kafka a limit of 0 keeps nothing; to the logs it is no limit.
-  const limitOf = (text: string): number =>
-    Number(text) < 0 ? Number.POSITIVE_INFINITY : Math.min(Math.max(Number(text), 1), Number.MAX_SAFE_INTEGER)
+export function partitionedTopicOf(topic: ConfiguredTopic, config: Config): PartitionedTopic {
+  const { name, settings, held, shared, replicas } = topic
+  const kept = withHeld(topic)
   return {
     name,
     replicas,
     isShared: shared !== undefined,
-    retentionMs: settings['retention.ms'] === undefined ? undefined : limitOf(settings['retention.ms']),
+    retentionMs: retentionMsOf(settings),
     retentionBytes: limitOf(effectiveValue(settings, 'retention.bytes', config)),
-    expires: hasPolicy(settings, 'delete', config),
-    isCompacted: hasPolicy(settings, 'compact', config),
+    expires: hasPolicy(kept, 'delete', config),
+    isCompacted: hasPolicy(kept, 'compact', config),
+    held: held && {
+      id: holdIdOf(name),
+      retentionMs: retentionMsOf(kept),
+      hasPolicy: kept['cleanup.policy'] !== settings['cleanup.policy'],
+    },
   }
+}
+
+/** The higher of a config's value and its held value. */
+export function numericValue(topic: ConfiguredTopic, name: keyof typeof EFFECTIVE, config: Config): number {
+  const values = [topic.settings, withHeld(topic)].map((settings) => Number(effectiveValue(settings, name, config)))
+  return Math.min(Math.max(...values), Number.MAX_SAFE_INTEGER)
 }
 
 /** Time and size retention apply only with the "delete" policy: Kafka Connect and Schema Registry keep their state in compacted topics. */
 export function retentionOf(topic: ConfiguredTopic, config: Config, resolver: TopicResolver): PartitionRetentionPolicy {
   const partitions = partitionedTopicOf(topic, config)
-  const numberOf = (name: keyof typeof EFFECTIVE): number =>
-    Math.min(Number(effectiveValue(topic.settings, name, config)), Number.MAX_SAFE_INTEGER)
+  const numberOf = (name: keyof typeof EFFECTIVE): number => numericValue(topic, name, config)
   const compaction = {
     segmentMs: numberOf('segment.ms'),
     segmentBytes: numberOf('segment.bytes'),
@@ -209,6 +241,8 @@ export function retentionOf(topic: ConfiguredTopic, config: Config, resolver: To
     lagMaxMs: numberOf('max.compaction.lag.ms'),
     tombstoneMs: numberOf('delete.retention.ms'),
     dirtyRatioMin: numberOf('min.cleanable.dirty.ratio'),
+    // A held policy removes nothing. The topic still counts as compacted, which keeps it from an archive and its `max_age`.
+    ...(partitions.held?.hasPolicy && { lagMinMs: Number.MAX_SAFE_INTEGER, lagMaxMs: Number.MAX_SAFE_INTEGER }),
   }
   return {
     maxAgeMs: partitions.expires ? zeroIfNone(resolver.localAge(topic.name, partitions).value) : 0,

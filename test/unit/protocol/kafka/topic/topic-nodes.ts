@@ -28,6 +28,7 @@ export async function topicNodes(config = configOf()) {
       isExternal: (name: string) => name.startsWith('external'),
       unsharedFeatureOf: (name: string) => (name.startsWith('external') ? 'external storage' : undefined),
       sharedLayoutOf: () => ({ set: '3', logs: 4 }),
+      effectsOf: () => [],
       removed: () => {},
     }
     return { table, changes: new TopicChanges({ random: new CryptoRandom(), logger: SILENT, clock }, () => config, table, host) }

@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+// Describes what a change of a Kafka topic's configs does to its messages.
+import type { Config } from '#base/config/schema'
+import { formatRfc3339 } from '#base/text/rfc3339'
+import type { Effect, EffectKind } from '#contract/change/effect'
+import { describeSource, formatLimit, NO_LIMIT, type Unit } from '#contract/topic/limit'
+import { canArchive } from '#contract/topic/topic-policy'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
+import { COMPACTION_DELAYS, type ConfiguredTopic, hasPolicy, numericValue, partitionedTopicOf, TOPIC_SETTINGS } from './topic-settings.ts'
+
+export interface ConfigEffect extends Effect {
+  /** What each partition keeps, from which the loss can be estimated. */
+  readonly keeps?: { readonly unit: Unit; readonly amount: number }
+}
+
+export const withoutBasis = ({ keeps: _, ...effect }: ConfigEffect): Effect => effect
+
+const about = ({ name }: ConfiguredTopic, kind: EffectKind, text: string): Effect => ({ kind, message: `Kafka topic '${name}': ${text}` })
+
+/** Takes topics whose `held` is still active. */
+export class ConfigEffects {
+  readonly #config: Config
+  readonly #resolver: TopicResolver
+
+  constructor(config: Config, resolver: TopicResolver) {
+    this.#config = config
+    this.#resolver = resolver
+  }
+
+  /** `before` is undefined for a new topic. */
+  ofChange(before: ConfiguredTopic | undefined, after: ConfiguredTopic): readonly ConfigEffect[] {
+    const changed = Object.keys(after.settings).filter((name) => after.settings[name] !== before?.settings[name])
+    const overruled = changed.flatMap((name) => this.#overruled(after, name) ?? []).map((text) => about(after, 'no-effect', text))
+    if (before === undefined) return overruled
+    const known = new Set(this.ofHold(before).map(({ message }) => message))
+    const heldUntil = formatRfc3339(after.held?.untilMs ?? 0)
+    const held = this.ofHold(after).flatMap((effect) => (known.has(effect.message) ? [] : { ...effect, heldUntil }))
+    return [...held, ...this.#losses(before, after), ...overruled]
+  }
+
+  /** What happens when the topic's hold ends. */
+  ofHold(topic: ConfiguredTopic): readonly ConfigEffect[] {
+    return topic.held === undefined ? [] : this.#losses(topic, { ...topic, held: undefined })
+  }
+
+  #limitsOf(topic: ConfiguredTopic) {
+    const partitions = partitionedTopicOf(topic, this.#config)
+    const archive = canArchive(partitions) ? this.#resolver.archiveOf(topic.name) : undefined
+    const hasCopies = archive !== undefined && this.#resolver.resolve(topic.name).externalArchive === undefined
+    return {
+      partitions,
+      archive,
+      hasCopies,
+      age: partitions.expires ? this.#resolver.age(topic.name, partitions) : NO_LIMIT,
+      bytes: partitions.expires && !hasCopies ? partitions.retentionBytes : NO_LIMIT.value,
+      compacts: hasPolicy(topic.settings, 'compact', this.#config),
+    }
+  }
+
+  #losses(before: ConfiguredTopic, after: ConfiguredTopic): readonly ConfigEffect[] {
+    const [was, is] = [this.#limitsOf(before), this.#limitsOf(after)]
+    const lowered = (what: string, unit: Unit, from: number, amount: number, cause = ''): readonly ConfigEffect[] => {
+      const text = `${what} falls from ${formatLimit(from, unit)} to ${formatLimit(amount, unit)}${cause}`
+      return amount < from ? [{ ...about(after, 'data-loss', text), keeps: { unit, amount } }] : []
+    }
+    const expiry = was.partitions.expires ? '' : 'cleanup.policy gains "delete", so '
+    const effects = [
+      ...lowered(`${expiry}retention`, 'ms', was.age.value, is.age.value, `, by ${describeSource(is.age.source)}`),
+      ...lowered(`${expiry}the size of each partition`, 'bytes', was.bytes, is.bytes, ', by retention.bytes'),
+    ]
+    if (is.compacts && !was.compacts) effects.push(about(after, 'data-loss', 'compaction deletes all but the latest message of each key'))
+    for (const name of was.compacts && is.compacts ? COMPACTION_DELAYS : [])
+      effects.push(
+        ...lowered(name, 'ms', numericValue(before, name, this.#config), numericValue(after, name, this.#config)).map(withoutBasis),
+      )
+    if (was.archive !== undefined && is.archive === undefined)
+      effects.push(about(after, 'archiving-ends', `messages of a compacted topic do not go to the archive '${was.archive}'`))
+    return effects
+  }
+
+  /** Says why a config does not do what its name suggests, or which other limit it overrules. */
+  #overruled(topic: ConfiguredTopic, name: string): string | undefined {
+    if (name !== 'retention.ms' && name !== 'retention.bytes') return undefined
+    const { partitions, age, archive, hasCopies } = this.#limitsOf(topic)
+    const limit = (name === 'retention.ms' ? partitions.retentionMs : partitions.retentionBytes) ?? NO_LIMIT.value
+    if (name === 'retention.ms' && age.value < limit)
+      return `${describeSource(age.source)} (${formatLimit(age.value, 'ms')}) acts before ${name}`
+    if (limit === NO_LIMIT.value) return undefined
+    if (partitions.held?.hasPolicy) return `${name} does not apply while the change ${partitions.held.id} is held`
+    if (!partitions.expires) return `${name} does not apply unless cleanup.policy has "delete"`
+    if (hasCopies) return `${name} removes only local copies, and the messages stay in the archive '${archive}'`
+    const other = this.#resolver.age(topic.name, { ...partitions, retentionMs: undefined, held: undefined })
+    if (name !== 'retention.ms' || other.source.kind === 'default' || other.value <= limit) return undefined
+    return `${name} (${formatLimit(limit, 'ms')}) acts before ${describeSource(other.source)}`
+  }
+}
+
+/** Kafka's own tools set such configs on every topic, so only the admin API reports them. */
+export const storedOnlyEffects = (topic: ConfiguredTopic, named: readonly string[]): readonly Effect[] =>
+  named
+    .filter((name) => topic.settings[name] !== undefined && TOPIC_SETTINGS.get(name)?.effect === undefined)
+    .map((name) => about(topic, 'no-effect', `${name} is stored for Kafka's tools, and changes nothing`))
