@@ -79,6 +79,8 @@ export interface NodeView {
   readonly descriptors?: () => DescriptorUsage
   /** The console's static files. */
   readonly console?: readonly ConsoleFile[]
+  /** Receives the admin routes. The simulator calls them without HTTP. */
+  readonly onRoutes?: (routes: readonly ApiRoute[]) => void
 }
 
 /** The cluster's nodes and replicas. A standalone node has only `replicas` and `logBytes`. */
@@ -149,6 +151,7 @@ export function composeAdmin(
     ports.clock,
   )
   const allRoutes = withTenantSelector(ownRoutes, openTenant)
+  view.onRoutes?.(allRoutes)
   if (config.httpPort === 0 && management === undefined) return { server: [], access: [ofTenants, ...watchers], management: [] }
   const { clock, logger } = ports
   const { access, sso } = accessOf(ports, config, tables, ofTenants, view)

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // One machine of a simulated cluster: its durable state and its current process, if any.
-import { assert } from '#base/assert'
+
+import { assert, must } from '#base/assert'
 import type { Component } from '#base/component'
+import type { Config } from '#base/config/schema'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -169,6 +171,11 @@ export class ClusterNode<P extends Program> {
   /** Whether the node's data is untouched by faults. */
   get isIntact(): boolean {
     return !this.#hasLostData && !this.#damaged
+  }
+
+  /** Resolves with the errors of the components. */
+  reload(config: Config): Promise<readonly string[]> {
+    return must(this.#process, 'only a running node reloads').reload(config)
   }
 
   start(): void {

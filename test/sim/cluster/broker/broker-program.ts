@@ -7,6 +7,7 @@ import { fitToDisk } from '#base/disk-limits'
 import { BROKER_NODES_FROM, isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
+import type { ApiRoute } from '#contract/http/route'
 import { EngineService } from '#engine'
 import { type GroupStatus, RaftHost } from '#raft'
 import { composeNode } from '../../../../roles/compose/node.ts'
@@ -23,6 +24,9 @@ export interface BrokerProgram extends Program {
   readonly hasLogs: boolean
   readonly engine: EngineService
   readonly host: RaftHost
+  readonly routes: readonly ApiRoute[]
+  /** The configuration before `adjust`. */
+  readonly config: Config
 }
 
 /** Larger than any run fills. */
@@ -47,7 +51,8 @@ export function composeBrokerNode(
   const cluster = clusterParts(incarnation, configuration.host, world)
   const { adjust, archivesOf, voters } = configuration
   const config = configOf(incarnation.node, configuration)
-  const view = { unready: () => [], warnings: () => [], metrics }
+  const routes: ApiRoute[] = []
+  const view = { unready: () => [], warnings: () => [], metrics, onRoutes: (all: readonly ApiRoute[]) => void routes.push(...all) }
   const components = composeNode(
     configuration.adjustPorts?.(ports, incarnation) ?? ports,
     adjust?.(config) ?? config,
@@ -60,6 +65,8 @@ export function composeBrokerNode(
   const host = components.find((component) => component instanceof RaftHost)
   return {
     components,
+    routes,
+    config,
     host: must(host, 'every node runs Raft'),
     hasLogs: engine !== undefined,
     get engine() {
