@@ -1,16 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys that the previous release does not know. It refuses to start with one of them, from any source.
 
-import { formatSource } from '#base/config/config-error'
+import { formatSource, type Source } from '#base/config/config-error'
 import type { LoadedConfig } from '#base/config/load'
+import type { Row } from '#base/config/read-tables'
 import { PREVIOUS_RELEASE } from '#contract/client/cluster/finalization'
 
-/** A test compares this list with the schema of that release. */
-export const ADDED_KEYS: readonly string[] = ['cluster.finalize_after', 'engine.retention.change_hold']
+/** 'list[].name' is a key of the tables in a list. A test compares these paths with the schema of that release. */
+export const ADDED_KEYS: readonly string[] = [
+  'cluster.finalize_after',
+  'engine.retention.change_hold',
+  'security.kafka_acl_scope',
+  'security.password_storage',
+  'security.protect_kafka_topics',
+  'topic[].inherit',
+]
 
-export const configRollbackRisks = ({ settings }: LoadedConfig): readonly string[] =>
+/** The added keys that the operator has set. */
+export const addedKeysIn = ({ settings }: LoadedConfig): readonly { readonly path: string; readonly source: Source }[] =>
   ADDED_KEYS.flatMap((path) => {
-    const source = settings.get(path)?.source
+    const [name = path, column] = path.split('[].')
+    const { source, value } = settings.get(name) ?? {}
     if (source === undefined || source.kind === 'default' || source.kind === 'stored') return []
-    return `${PREVIOUS_RELEASE} does not start until ${path} is removed from the configuration: ${formatSource(source)}`
+    return column === undefined || (value as readonly Row[]).some((row) => row[column] !== undefined) ? { path, source } : []
   })
+
+export const configRollbackRisks = (loaded: LoadedConfig): readonly string[] =>
+  addedKeysIn(loaded).map(
+    ({ path, source }) => `${PREVIOUS_RELEASE} does not start until ${path} is removed from the configuration: ${formatSource(source)}`,
+  )

@@ -7,7 +7,7 @@ import type { RuntimeValues } from '#base/config/runtime-keys'
 import type { Disk } from '#base/port/disk'
 import { needsFinalizing } from '#contract/client/cluster/finalization'
 import type { ConfigTarget } from '#server'
-import { ADDED_KEYS } from './added-keys.ts'
+import { addedKeysIn } from './added-keys.ts'
 import type { ConfigResult } from './configuration.ts'
 import type { Reloader } from './reloader.ts'
 import { writeRuntimeValues } from './runtime-values.ts'
@@ -29,10 +29,10 @@ export class RuntimeTarget implements ConfigTarget {
   }
 
   async check(values: RuntimeValues): Promise<readonly string[]> {
-    const early = this.#isFinalized() ? [] : ADDED_KEYS.filter((path) => path in values.values)
-    if (early.length > 0) return early.map((path) => needsFinalizing(`a runtime override of ${path}`))
     const next = await this.#read(values)
     if (next.kind === 'refused') return next.problems
+    const early = this.#isFinalized() ? [] : addedKeysIn(next).filter(({ source }) => source.kind === 'runtime')
+    if (early.length > 0) return early.map(({ path }) => needsFinalizing(`a runtime override of ${path}`))
     const { outcome } = planReload(this.#reloader.running, next)
     return outcome.kind === 'refused' ? outcome.problems.map(formatConfigError) : []
   }

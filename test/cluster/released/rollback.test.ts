@@ -88,7 +88,10 @@ test('an upgrade can be rolled back until it is finalized', async (context) => {
     await ctl(node.httpPort, 'cluster', 'upgrade-status'),
     /rollback to 0\.2\.0 is possible.*until cluster\.finalize_after is removed/s,
   )
-  await assert.rejects(ctl(node.httpPort, ...OVERRIDE), /once the upgrade is finalized/)
+  await assert.rejects(
+    ctl(node.httpPort, ...OVERRIDE, 'topic=[{"filter": "a", "inherit": true}]'),
+    /change_hold is available once the upgrade is finalized.*inherit is available once/s,
+  )
   await write('upgraded')
   await ctl(node.httpPort, 'backup', `${files}/unfinalized`)
   for (const state of states) await state.write(node)
