@@ -19,15 +19,14 @@ export interface NodeArchiveStatus extends Totals {
   readonly name: string
   /** Undefined when logs name the archive and the configuration of the node does not. */
   readonly description: { readonly type: string; readonly place: string } | undefined
-  /** The totals of each log on the node. Absent from older releases, whose engines have all logs. */
-  readonly logs?: readonly (Totals & { readonly log: number; readonly leads: boolean })[]
+  /** The totals of each log on the node. */
+  readonly logs: readonly (Totals & { readonly log: number; readonly leads: boolean })[]
   readonly oldestMs: number | undefined
   /** Unarchived backlog of the logs that the node leads. */
   readonly waitingBytes: number
   readonly waitingSinceMs: number | undefined
-  /** Absent from older releases. */
-  readonly unpackedBytes?: number
-  readonly pinnedEpochs?: number
+  readonly unpackedBytes: number
+  readonly pinnedEpochs: number
   /** Why calls fail. */
   readonly failures: readonly string[]
   /** Describes another writer under this cluster's name. */
@@ -178,8 +177,7 @@ function unconfirmedLogs(responses: readonly PackedLogs[]): ReadonlySet<number> 
 
 /** Counts each log once, preferably at its leader. */
 function totalsOf(reports: readonly NodeReport[]): Totals {
-  if (reports.some(({ logs }) => logs === undefined)) return reports.reduce((most, one) => (one.packs > most.packs ? one : most))
-  const replicas = reports.flatMap(({ logs = [] }) => logs).sort((a, b) => Number(a.leads) - Number(b.leads) || a.packs - b.packs)
+  const replicas = reports.flatMap(({ logs }) => logs).sort((a, b) => Number(a.leads) - Number(b.leads) || a.packs - b.packs)
   const latest = [...new Map(replicas.map((replica) => [replica.log, replica])).values()]
   const sum = (field: keyof Totals): number => latest.reduce((total, log) => total + log[field], 0)
   return { packs: sum('packs'), bytes: sum('bytes'), records: sum('records') }
@@ -210,8 +208,8 @@ function toResponse(name: string, reports: readonly NodeReport[]): z.input<typeo
     ...(oldest.length > 0 && { oldestAt: formatRfc3339(Math.min(...oldest)) }),
     waitingBytes: reports.reduce((sum, { waitingBytes }) => sum + waitingBytes, 0),
     ...(waiting.length > 0 && { waitingSince: formatRfc3339(Math.min(...waiting)) }),
-    unpackedBytes: reports.reduce((sum, { unpackedBytes = 0 }) => sum + unpackedBytes, 0),
-    pinnedEpochs: Math.max(...reports.map(({ pinnedEpochs = 0 }) => pinnedEpochs)),
+    unpackedBytes: reports.reduce((sum, { unpackedBytes }) => sum + unpackedBytes, 0),
+    pinnedEpochs: Math.max(...reports.map(({ pinnedEpochs }) => pinnedEpochs)),
     ...(last !== undefined && { snapshotAt: formatRfc3339(last.createdAtMs), snapshotBytes: last.bytes }),
   }
 }

@@ -14,14 +14,11 @@ export interface Counts {
   readonly retained: number
   readonly messages: { readonly received: number; readonly sent: number; readonly dropped: number }
   readonly bytes: { readonly received: number; readonly sent: number }
-  /** Absent from a node of an earlier release. The other fields count MQTT only. */
-  readonly protocols?: TrafficSplit
+  /** The other fields count MQTT only. */
+  readonly protocols: TrafficSplit
 }
 
 export interface CountsOfNodes extends Counts {
-  readonly protocols: TrafficSplit
-  /** Nodes that sent no `protocols`. */
-  readonly mqttOnly: readonly number[]
   readonly latency: Latencies
   /** Nodes that did not respond. */
   readonly missing: readonly number[]
@@ -51,7 +48,7 @@ const STATS = z
       })
       .describe('MQTT only, of the last minute.'),
     ...TRAFFIC_FIELDS,
-    mqttOnlyNodes: z.array(COUNT).optional().describe('Nodes of an earlier release, whose other protocols are not counted.'),
+    mqttOnlyNodes: z.array(COUNT).optional().describe('Always absent. It named the nodes that ran 0.1.0.'),
     meta: z.object(MISSING_NODES).optional(),
   })
   .meta({ id: 'Stats' })
@@ -70,7 +67,7 @@ export const statsRoutes = (figures: { counts(node: number | undefined): Promise
       reply: STATS,
     },
     async ({ query: { node } }) => {
-      const { missing, away, latency, protocols, mqttOnly, ...counts } = await figures.counts(node)
+      const { missing, away, latency, protocols, ...counts } = await figures.counts(node)
       const { clients, ...rest } = counts
       return {
         clients,
@@ -79,7 +76,6 @@ export const statsRoutes = (figures: { counts(node: number | undefined): Promise
         latency: { acknowledged: shownOf(latency.acknowledged), delivered: shownOf(latency.delivered) },
         total: totalOf(protocols),
         protocols,
-        ...(mqttOnly.length > 0 && { mqttOnlyNodes: [...mqttOnly] }),
         ...(missing.length > 0 && { meta: missingIn(missing) }),
       }
     },

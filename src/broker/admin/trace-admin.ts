@@ -61,7 +61,7 @@ type Shown = z.input<typeof PACKET>
 
 interface Wanted extends TraceTarget {
   readonly minutes: number
-  /** Replaces the outer target. */
+  /** Sent by nodes of 0.2.0. Replaces the outer target. */
   readonly target?: TraceTarget
 }
 
@@ -110,11 +110,7 @@ export function traceRoute(
     async ({ query: { node, minutes, ...target } }) => {
       if (Object.values(target).every((value) => value === undefined))
         throw new RequestProblem([{ field: 'query', message: 'expected a clientId, an address, a topic or a protocol' }])
-      // A node of an earlier release ignores `protocol` and traces only MQTT. The empty address matches none of its clients.
-      return follow(
-        (target.protocol ?? TAPPED_PROTOCOL) === TAPPED_PROTOCOL ? { minutes, ...target } : { minutes, address: '', target },
-        node,
-      )
+      return follow({ minutes, ...target }, node)
     },
   )
 }

@@ -21,14 +21,12 @@ export interface ConnectionRow {
   readonly address: string
   readonly listener: string
   readonly connectedAt: string
-  /** Nodes of earlier releases send none of the following. */
   readonly clientIds?: string[] | undefined
   readonly messages?: Readonly<Record<'received' | 'sent', number>>
   readonly bytes?: Readonly<Record<'received' | 'sent', number>>
   readonly paused?: Exclude<Pause, 'none'> | undefined
 }
 
-/** Nodes of earlier releases ignore `exactId`. */
 type Filter = { readonly [Name in 'protocol' | 'username' | 'address' | 'listener' | 'exactId']?: string | undefined }
 type Query = Filter & { readonly limit: number; readonly after?: string | undefined; readonly clientId?: string | undefined }
 type Probe = Omit<ProbeRequest, 'scope'> & { readonly clientId: string }
@@ -124,7 +122,7 @@ export class ConnectionDirectory {
     return { clientId: clientId || name, rows: [row], isById: true, isMore: false, missing: [] }
   }
 
-  /** The facts of those connections that are on `node`. Rejects if the node does not respond or runs an earlier release. */
+  /** The facts of those connections that are on `node`. Rejects if the node does not respond. */
   probe(node: number, ids: readonly string[], probe: Probe): Promise<readonly unknown[] | undefined> {
     return this.#nodes.at(node, 'probe', [ids, probe], INSPECT_MS)
   }
@@ -139,7 +137,6 @@ export class ConnectionDirectory {
     return this.#nodes.at(node, 'describe', [id], INSPECT_MS).catch(ignoreFailure)
   }
 
-  /** Reads a page of one, which nodes of earlier releases can serve too. */
   async #byId(id: string): Promise<{ readonly row?: ConnectionRow | undefined; readonly missing: readonly number[] }> {
     if (!CONNECTION_ID.test(id)) return { missing: [] }
     const { data, meta } = await this.page({ after: `${nodeOf(id)}-${numberOf(id) - 1}`, limit: 1 })

@@ -89,7 +89,7 @@ export class ClientDiagnosis {
       ...(await inspector.diagnose(question).catch(unavailable)),
       ...recent.slice(0, REFUSALS_MAX).map((refusal) => refused(clientId, refusal)),
     ]
-    const incomplete = `Node ${listed(silent)} is not responding or runs an earlier release, so the client's connections there were not checked.`
+    const incomplete = `Node ${listed(silent)} is not responding, so the client's connections there were not checked.`
     if (silent.length > 0) findings.push(hint('node-silent', incomplete))
     if (isMore)
       findings.push(hint('many-connections', 'Not all connections with this client id were checked.', 'Name one connection by its id.'))

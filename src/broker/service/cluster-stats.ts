@@ -20,17 +20,6 @@ const queriesOf = (figures: SystemStats, split: () => TrafficSplit) => ({
 
 const latencyOf = (figures: SystemStats) => ({ recent: async (): Promise<Latencies> => figures.latencies() })
 
-const splitOf = ({ protocols, clients, messages, bytes }: Counts): TrafficSplit =>
-  protocols ?? {
-    mqtt: {
-      connections: clients,
-      messagesIn: messages.received,
-      messagesOut: messages.sent,
-      bytesIn: bytes.received,
-      bytesOut: bytes.sent,
-    },
-  }
-
 export class ClusterStats {
   readonly #nodes: ClusterQueryClient<ReturnType<typeof queriesOf>>
   readonly #latencies: ClusterQueryClient<ReturnType<typeof latencyOf>>
@@ -62,8 +51,7 @@ export class ClusterStats {
       },
       bytes: { received: sum(({ bytes }) => bytes.received), sent: sum(({ bytes }) => bytes.sent) },
       latency: { acknowledged: all(({ acknowledged }) => acknowledged), delivered: all(({ delivered }) => delivered) },
-      protocols: values.map(splitOf).reduce(addSplits, {}),
-      mqttOnly: answers.filter(({ value }) => value.protocols === undefined).map(({ node }) => node),
+      protocols: values.map(({ protocols }) => protocols).reduce(addSplits, {}),
       missing,
     }
   }

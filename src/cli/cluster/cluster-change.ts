@@ -11,7 +11,7 @@ import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Effect } from '#contract/change/effect'
 import type { Rejoin, RejoinClient } from '#contract/client/cluster/rejoin-client'
-import { isPlaced, type MetaAdminClient } from '#contract/client/meta-admin-client'
+import type { MetaAdminClient } from '#contract/client/meta-admin-client'
 import {
   appliedBy,
   type ClusterAccess,
@@ -103,7 +103,7 @@ export class ClusterChange {
     const missing = answers
       ? ''
       : ` and does not answer at ${address} yet: unless it is starting, start it with node_id = ${node} and join = true`
-    return `node ${node} is ${isPlaced(status) ? 'a member' : 'in all groups'}${missing}. ${stepAfterAdd(status, node)}`
+    return `node ${node} is a member${missing}. ${stepAfterAdd(status, node)}`
   }
 
   /** Promotes all nodes in one change per group. This avoids a stage with two voters, where either failure loses the quorum. */
@@ -138,7 +138,7 @@ export class ClusterChange {
         return { done: `${describeNodes(learners)} ${learners.length === 1 ? 'votes' : 'vote'}` }
       },
     )
-    const isEverywhere = !isPlaced(status) || status.groups.every(({ voters }) => promoted.every((node) => voters.includes(node)))
+    const isEverywhere = status.groups.every(({ voters }) => promoted.every((node) => voters.includes(node)))
     const where = isEverywhere ? 'all groups' : 'the metadata'
     return `${describeNodes(promoted)} ${promoted.length === 1 ? 'votes' : 'vote'} in ${where}${stepAfterPromote(status)}`
   }
@@ -154,7 +154,7 @@ export class ClusterChange {
     await this.#demote(node)
     await this.#handOverVotes(node)
     await this.#leaveGroups(node)
-    if (isPlaced(before)) await this.#untilRemoved(node)
+    await this.#untilRemoved(node)
     // A node that is added under this id later must not start out drained.
     await this.#onAnyNode((admin) => admin.drain(node, false), node)
     await this.#onAnyNode((admin) => admin.removeAddress(node), node)
@@ -294,11 +294,10 @@ export class ClusterChange {
     }
   }
 
-  /** Makes the node a learner in the metadata groups. */
+  /** Makes the node a learner in the root group. */
   async #demote(node: NodeId): Promise<void> {
-    // The root metadata group comes last: logs follow its membership, and only its members receive address updates.
     await this.#converge(
-      (status) => [...operatorGroups(status).filter(({ voters }) => voters.includes(node))].reverse(),
+      (status) => operatorGroups(status).filter(({ voters }) => voters.includes(node)),
       async (group, status) => {
         const successors = this.#requireQuorumWithout(node, group, status)
         if (group.leader === node) {
@@ -326,7 +325,7 @@ export class ClusterChange {
 
   async #leaveGroups(node: NodeId): Promise<void> {
     await this.#converge(
-      (status) => [...operatorGroups(status).filter((group) => isMember(group, node))].reverse(),
+      (status) => operatorGroups(status).filter((group) => isMember(group, node)),
       async ({ group, leader }) => {
         await this.#admin(leader).changeMembers(group, 'remove', [node])
         return { done: `node ${node} is removed` }
@@ -531,7 +530,7 @@ function unconfirmedGroups(status: ClusterStatus, left: readonly GroupSummary[])
 }
 
 const missingAssignments = (status: ClusterStatus): readonly string[] =>
-  isPlaced(status) && status.groups.every(({ assigned }) => assigned === undefined) ? ['the placement of the groups is not known yet'] : []
+  status.groups.every(({ assigned }) => assigned === undefined) ? ['the placement of the groups is not known yet'] : []
 
 const missingLeader = ({ group, leader }: GroupSummary): string =>
   `group ${group}: ${leader === 0 ? 'it has no leader' : `node ${leader}, its leader, has not answered`}`

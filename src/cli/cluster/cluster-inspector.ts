@@ -10,16 +10,15 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { UpgradeSummary } from '#contract/client/cluster/finalization'
 import type { RejoinClient } from '#contract/client/cluster/rejoin-client'
 import { FIRST_LOG_GROUP, type ReplicaMove } from '#contract/client/cluster/replica-directory'
-import {
-  type GroupAssignment,
-  isPlaced,
-  type KnownNode,
-  type MetaAdminClient,
-  type MetaGroupStatus,
-  type MetaMember,
-  type MetaMembers,
-  type NodeHealth,
-  type ProgramIdentity,
+import type {
+  GroupAssignment,
+  KnownNode,
+  MetaAdminClient,
+  MetaGroupStatus,
+  MetaMember,
+  MetaMembers,
+  NodeHealth,
+  ProgramIdentity,
 } from '#contract/client/meta-admin-client'
 
 /** RPC access to the cluster's nodes. */
@@ -33,7 +32,7 @@ export interface ClusterAccess {
   joinToken?(validMs: number, members: ReadonlyMap<NodeId, string>): string
 }
 
-/** `roles` and `unready` are absent when the node does not answer, or runs an earlier release. */
+/** `roles` and `unready` are absent when the node does not answer. */
 export interface NodeSummary extends Partial<Pick<NodeHealth, 'roles' | 'unready'>>, ProgramIdentity {
   readonly node: NodeId
   /** A slow node did not answer in time, but the root leader is getting its heartbeats. */
@@ -148,7 +147,7 @@ export class ClusterInspector {
     if (reports.size === 0 && mayBeSlow && attempts > 1) return await this.inspect(attempts - 1)
     if (reports.size === 0) throw this.#unreachableError(problems)
     const status = this.#merge(reports, problems)
-    return isPlaced(status) ? { ...status, groups: withAssignments(status.groups, await this.#assignments(status)) } : status
+    return { ...status, groups: withAssignments(status.groups, await this.#assignments(status)) }
   }
 
   /** Undefined if they cannot be read. */

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Predicates on the groups whose membership the cluster manages: the logs and, with placement, the data and offset groups. Commands
-// change the other groups and wait for these, so that a completed change also covers messages and sessions.
+// Predicates on the groups whose membership the cluster manages: the logs, and the data and offset groups. Commands
+// change the root group and wait for these, so that a completed change also covers messages and sessions.
 import { isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
-import { isPlaced } from '#contract/client/meta-admin-client'
 import { type ClusterStatus, canHost, type GroupSummary, isMember, lacksRole } from './cluster-inspector.ts'
 
 export const isLog = ({ votesMax }: Pick<GroupSummary, 'votesMax'>): boolean => votesMax > 0
@@ -12,8 +11,7 @@ export const isLog = ({ votesMax }: Pick<GroupSummary, 'votesMax'>): boolean => 
 const mayVote = (status: ClusterStatus, node: NodeId, log: GroupSummary): boolean =>
   canHost(status, node, log) && !lacksRole(status, node, 'engine')
 
-export const isManaged = (group: GroupSummary, status: ClusterStatus): boolean =>
-  isLog(group) || (isPlaced(status) && group !== status.groups[0])
+export const isManaged = (group: GroupSummary, status: ClusterStatus): boolean => isLog(group) || group !== status.groups[0]
 
 /** The groups whose membership the operator changes directly. */
 export const operatorGroups = (status: ClusterStatus): readonly GroupSummary[] => status.groups.filter((group) => !isManaged(group, status))

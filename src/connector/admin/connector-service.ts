@@ -46,7 +46,7 @@ interface NodeConnectors {
 }
 
 type ConnectorRequests = {
-  /** Retries now. Nodes of earlier releases do not answer. */
+  /** Retries now. */
   readonly wake: (name: string) => Promise<void>
   readonly state: () => Promise<NodeConnectors>
   /** Undefined when the connector does not run there. */

@@ -32,27 +32,14 @@ export function useTraffic(api: AdminApi) {
   const last = useRef<Sample | undefined>(undefined)
   const rates = useRef<Rates | undefined>(undefined)
   return usePolled<Traffic | null>('traffic', TRAFFIC_INTERVAL_MS, async () => {
-    const found = await api.find<Stats>('/stats')
-    if (found === undefined) return null
-    const stats = { ...mqttSplit(found), ...found }
+    const stats = await api.find<Stats>('/stats')
+    if (stats === undefined) return null
     const now = { atMs: performance.now(), stats }
     const rate = last.current === undefined ? undefined : rateBetween(last.current, now)
     if (rate !== undefined) rates.current = rate
     last.current = now
     return { stats, rates: rates.current }
   })
-}
-
-/** Stands in for the split when the request was forwarded to a broker of an earlier release. */
-function mqttSplit({ clients, messages, bytes }: Stats): Partial<Stats> {
-  const mqtt = {
-    connections: clients,
-    messagesIn: messages.received,
-    messagesOut: messages.sent,
-    bytesIn: bytes.received,
-    bytesOut: bytes.sent,
-  }
-  return { total: mqtt, protocols: { mqtt } }
 }
 
 /** Returns undefined if the samples are not comparable: a node restarted, or a different set of nodes responded. */

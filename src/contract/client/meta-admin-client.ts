@@ -31,14 +31,6 @@ export interface GroupAssignment {
   readonly leaving: readonly NodeId[]
 }
 
-const PLACEMENT_VERSION = 7
-
-/**
- * Whether the cluster places replicas, so that operators change only the root group's membership. For callers outside the cluster,
- * which cannot raise its version: a cluster of the floor release stays at version 1 until all its founders have started.
- */
-export const isPlaced = ({ clusterVersion }: Pick<MetaMembers, 'clusterVersion'>): boolean => clusterVersion >= PLACEMENT_VERSION
-
 /** A new node starts as a learner and is promoted once it has caught up. */
 export type MemberChange = 'addLearner' | 'promote' | 'remove'
 
@@ -102,7 +94,7 @@ export type MembershipStatus = 'member' | 'removed' | 'stranger'
 export interface MetaAdminClient {
   /** The replicas on this node. */
   status(): Promise<readonly MetaGroupStatus[]>
-  /** All groups but the root, wherever they are. Requires `isPlaced`. */
+  /** All groups but the root, wherever they are. */
   assignments(): Promise<readonly GroupAssignment[]>
   /** The moves in progress, sorted by group. */
   moves(): Promise<readonly ReplicaMove[]>

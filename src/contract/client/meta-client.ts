@@ -17,7 +17,7 @@ export interface OpenSessionRequest extends SessionKey {
   readonly will: Will | undefined
   /** The caller's time, which decides whether the existing session has expired. */
   readonly nowMs: number
-  /** Needs data format 9, and `openOwnSession`. */
+  /** Needs `openOwnSession`. */
   readonly memory?: MemoryOpen
   /**
    * The client has no session, and no other node or call can open one meanwhile. `openOwnSession` may then store the session up to a

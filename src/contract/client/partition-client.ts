@@ -151,7 +151,7 @@ export interface PartitionClient {
   trim(log: LogId, position: Position): Promise<void>
   /**
    * First position of the first packed record whose `newestMs` is not before `timeMs`; undefined when there is none. For Infinity, of the
-   * first one with the highest `newestMs`. Records that end at or before `from` do not count, unless the host runs an older version.
+   * first one with the highest `newestMs`. Records that end at or before `from` do not count.
    */
   packedAt(log: LogId, timeMs: number, from?: Position): Promise<Position | undefined>
   /** The position after the last stored record that matches `filter`, or undefined. Repeated calls are cheap. */

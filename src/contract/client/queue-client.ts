@@ -23,7 +23,7 @@ export interface QueueSettings {
   readonly priorityMax?: number | undefined
   /**
    * Replaces `priorityMax` with two levels. Messages of at least this priority get two of every three deliveries, and requeued ones
-   * precede both levels. Ignored by `create` until all members support data format 9.
+   * precede both levels.
    */
   readonly highPriorityMin?: number | undefined
   /** Messages expire at the head of the queue, even without consumers. With 0, a message expires unless a consumer has credit for it. */
@@ -38,7 +38,7 @@ export interface QueueSettings {
   /** Discarded messages stay stored until `QueueOwner.forward` has taken them. */
   readonly hasDeadLetters?: boolean | undefined
   readonly hasSingleActiveConsumer?: boolean | undefined
-  /** A higher priority does not displace the active consumer. Ignored by `create` until all members support data format 9. */
+  /** A higher priority does not displace the active consumer. */
   readonly keepsActiveConsumer?: boolean | undefined
   /** The queue is reported as unused after its last consumer has left, if it ever had one. A recent `touch` delays that if its node died. */
   readonly isAutoDelete?: boolean | undefined
@@ -92,7 +92,7 @@ export interface QueueMessage extends Receipt {
 
 /**
  * 'release' and 'fail' requeue a message at its original place; only 'fail' counts towards `failuresMax`. 'reject' discards it.
- * 'postpone' requeues it behind the ready messages of its priority, or acts as 'release' until all members support data format 9.
+ * 'postpone' requeues it behind the ready messages of its priority.
  */
 export type Settlement = 'accept' | 'release' | 'fail' | 'reject' | 'postpone'
 
@@ -120,7 +120,7 @@ export interface QueueConsumer {
   cancel(): Promise<number>
 }
 
-/** Lets a client move a limited amount of credit between the consumers of several queues. Needs data format 9. */
+/** Lets a client move a limited amount of credit between the consumers of several queues. */
 export interface SharingConsumer extends QueueConsumer {
   /** Asks for one `onDemand`, when the consumer is without credit and its queue has a message for it. */
   watch(): void
@@ -222,7 +222,6 @@ export interface QueueConfigurator {
   /**
    * Skips queues that are missing or have these settings already. Resolves when the rest are committed, or the leadership has ended.
    * Length limits apply to the stored messages, a TTL and priorities only to later ones. A new `idleMsMax` restarts the idle period.
-   * Call only once all members support data format 9.
    */
   configure(log: LogId, settingsByUid: ReadonlyMap<number, QueueSettings>): Promise<void>
 }
@@ -252,11 +251,11 @@ export interface QueueClient {
   touch(queue: QueueId): Promise<QueueStats | 'deleted'>
   /** The next ready messages, without leasing them. `bytesMax` is a soft limit. */
   peek(queue: QueueId, count: number, bytesMax: number): Promise<readonly QueueMessage[] | 'deleted'>
-  /** Like `peek`, for dead letters: the held ones by lane, then the others. Rejects until all members support data format 9. */
+  /** Like `peek`, for dead letters: the held ones by lane, then the others. */
   peekDeadLetters(queue: QueueId, count: number, bytesMax: number): Promise<readonly WaitingLetter[] | 'deleted'>
   /**
    * Removes the dead letters of one lane. Without a lane, removes all held ones, and the others too while their forwarding fails.
-   * Resolves with their number. Rejects until all members support data format 9.
+   * Resolves with their number.
    */
   purgeDeadLetters(queue: QueueId, lane?: number): Promise<number | 'deleted'>
   /** An owner's queues in the logs that this process leads, for metrics and for finding orphans. */

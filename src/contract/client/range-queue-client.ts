@@ -122,7 +122,7 @@ export interface RangeQueueClient {
   accept(queue: RangeQueueId, receipt: Receipt): Promise<SettleOutcome>
   /** Detaches a message's lease, and makes it end after `leaseMs`. Works from any process. */
   defer(queue: RangeQueueId, receipt: Receipt, leaseMs: number): Promise<SettleOutcome>
-  /** Like `defer`, and the lease no longer counts as an attempt, once all members support data format 9. A later `defer` undoes that. */
+  /** Like `defer`, and the lease no longer counts as an attempt. A later `defer` undoes that. */
   suspend(queue: RangeQueueId, receipt: Receipt, leaseMs: number): Promise<SettleOutcome>
   /** Undoes the leases of single messages that were not delivered. Unlike `settle`, it spares a later lease of the same owner. */
   revoke(queue: RangeQueueId, owner: string, messages: readonly LeasedRange[]): Promise<void>

@@ -48,7 +48,7 @@ export interface SharedPartitionClient {
   layoutOf(topic: string, replicas: number | undefined): SharedLayout
   /** Undefined until this node knows the log. Partitions whose indexes differ by `layout.logs` have the same log. */
   find(layout: SharedLayout, partition: PartitionName): LogId | undefined
-  /** Creates the partition's log if necessary. Every member of the cluster must support data format 9. */
+  /** Creates the partition's log if necessary. */
   create(layout: SharedLayout, partition: PartitionName): Promise<LogId>
   /**
    * Appends in the order of the calls, and reports the offset as `basePosition`. `done` is called once, asynchronously, unless the result

@@ -6,7 +6,7 @@
 //   reply   := id u32 | last u8 | bytes          the answer (read-wire) is the bytes of all replies with the id
 //
 // A last reply without bytes means that the read has failed. The client then repeats it as a call, which reports the error. It also
-// falls back to calls when the stream ends, which happens at once if the host runs an earlier release.
+// falls back to calls when the stream ends.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'

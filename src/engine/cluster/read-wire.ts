@@ -41,9 +41,9 @@ export const decodePositionsRequest = (bytes: Buffer): { readonly log: LogId; re
 export const decodeTimeRequest = (bytes: Buffer): { readonly log: LogId; readonly timeMs: number; readonly filter?: string } =>
   parse(bytes) as { readonly log: LogId; readonly timeMs: number; readonly filter?: string }
 
-/** JSON has no Infinity: it arrives as null. Older nodes send no `from`. */
+/** JSON has no Infinity: it arrives as null. */
 export function decodePackedRequest(bytes: Buffer): { readonly log: LogId; readonly timeMs: number; readonly from: Position } {
-  const { log, timeMs, from = 0 } = parse(bytes) as { readonly log: LogId; readonly timeMs: number | null; readonly from?: Position }
+  const { log, timeMs, from } = parse(bytes) as { readonly log: LogId; readonly timeMs: number | null; readonly from: Position }
   return { log, timeMs: timeMs ?? Number.POSITIVE_INFINITY, from }
 }
 

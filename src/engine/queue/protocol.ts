@@ -29,7 +29,6 @@ const PULL: Codec<Pull> = struct({
   tags: optional(list(text)),
   isDetached: optional(bool),
 })
-/** 'postpone' needs data format 9. */
 const SETTLEMENT = oneOf(['accept', 'release', 'fail', 'reject', 'postpone'])
 const RECEIPT = struct({ owner: text, position: uint, attempt: uint })
 const RANGE_SETTLEMENT = struct({ from: uint, to: uint, action: oneOf(['accept', 'release', 'reject', 'renew', 'skip', 'revoke']) })
@@ -67,7 +66,6 @@ const OPERATION = union({
   rangeRelease: { name: text, owner: text },
   rangeAccept: { name: text, receipt: RECEIPT },
   rangeDefer: { name: text, receipt: RECEIPT, leaseMs: uint },
-  /** The rest need data format 9. */
   peekDeadLetters: { uid: uint, query: uint, count: uint, bytesMax: uint },
   purgeDeadLetters: { uid: uint, lane: optional(uint) },
   rangeRevoke: { name: text, receipts: list(RECEIPT) },

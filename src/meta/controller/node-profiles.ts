@@ -253,7 +253,7 @@ export class NodeProfiles implements Component {
     return this.rolesOf(node).includes(role)
   }
 
-  /** A node that has not reported its roles, such as one running an earlier release, is assumed to have all of them. */
+  /** A node that has not reported its roles yet is assumed to have all of them. */
   rolesOf(node: NodeId): readonly string[] {
     if (isBrokerNode(node)) return ['broker']
     return this.#profiles.entries.get(String(node))?.roles ?? ALL_ROLES

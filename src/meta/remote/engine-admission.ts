@@ -11,7 +11,7 @@ import { ASSIGNED_ENGINES_FROM, isAssignedEngine } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import { removedNodeAdvice } from '#base/recovery-advice'
 import type { KvClient } from '#contract/client/kv-client'
-import { isPlaced, type MetaAdminClient, type MetaMember } from '#contract/client/meta-admin-client'
+import type { MetaAdminClient, MetaMember } from '#contract/client/meta-admin-client'
 
 /** The cluster, as reached through one member. */
 export interface AdmissionAccess {
@@ -32,7 +32,7 @@ export interface JoiningEngine {
 
 /** Resolves with the engine's id. Rejects with configInvalid when this data can never join; any other rejection is worth a retry. */
 export async function admitEngine(access: AdmissionAccess, engine: JoiningEngine): Promise<NodeId> {
-  const { members, clusterVersion } = await access.member.members()
+  const { members } = await access.member.members()
   if (!members.some(({ address, programVersion }) => address !== '' && programVersion > 0))
     throw notYet('the meta nodes are still starting')
   const node = engine.node ?? (await claimId(access.kv, engine.key))
@@ -47,7 +47,7 @@ export async function admitEngine(access: AdmissionAccess, engine: JoiningEngine
     throw notYet(`node ${node} is already running at ${before.address}: every engine needs its own data_path, not a shared or copied one`)
   await access.member.setAddress(node, engine.address)
   // Only at the first start: a restart must not undo a removal in progress.
-  if (engine.node === undefined) await addLearner(access, node, members, isPlaced({ clusterVersion }))
+  if (engine.node === undefined) await addLearner(access, node, members)
   return node
 }
 
@@ -60,16 +60,15 @@ async function claimId(kv: AdmissionAccess['kv'], key: string): Promise<NodeId> 
   throw refused('the cluster has no engine id left to assign: give this engine a node_id and join = true')
 }
 
-/** Before placement, the engine must join every metadata group. */
-async function addLearner(access: AdmissionAccess, node: NodeId, members: readonly MetaMember[], rootOnly: boolean): Promise<void> {
-  const groups = await access.member.status()
-  for (const { group, leader, voters, learners, votesMax } of rootOnly ? groups.slice(0, 1) : groups) {
-    const isLog = votesMax > 0
-    if (isLog || voters.includes(node) || learners.includes(node)) continue
-    const leading = members.find((member) => member.node === leader && member.address !== '')
-    if (leading === undefined) throw notYet(`group ${group} has no leader`)
-    await access.leader(leading).changeMembers(group, 'addLearner', [node])
-  }
+/** Adds the engine to the root group. Placement adds it to the others. */
+async function addLearner(access: AdmissionAccess, node: NodeId, members: readonly MetaMember[]): Promise<void> {
+  const [root] = await access.member.status()
+  if (root === undefined) throw notYet('the meta nodes are still starting')
+  const { group, leader, voters, learners } = root
+  if (voters.includes(node) || learners.includes(node)) return
+  const leading = members.find((member) => member.node === leader && member.address !== '')
+  if (leading === undefined) throw notYet(`group ${group} has no leader`)
+  await access.leader(leading).changeMembers(group, 'addLearner', [node])
 }
 
 const ownerOf = async (kv: AdmissionAccess['kv'], node: NodeId): Promise<string | undefined> =>

@@ -15,7 +15,7 @@ import { ctl } from '../amqp/admin-calls.ts'
 import { tomlTable } from '../archives/real-stores.ts'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
-import { edgeConfig, hubConfig, Installation } from '../link/link-fixture.ts'
+import { edgeConfig, hubConfig, Installation, SITE } from '../link/link-fixture.ts'
 import { MetaCluster, SPLIT_LAYOUT } from '../meta-cluster.ts'
 import { type Broker, chooseListeners, listenerSettings, ProtocolTraffic } from '../protocol-traffic.ts'
 import { EXECUTABLE, freePort, temporaryDirectory } from '../server-process.ts'
@@ -68,7 +68,10 @@ for (const commit of ROLLING_UPGRADE_FROM)
     const config =
       tomlTable('archive', { name: 'lake', type: 'directory', path: temporaryDirectory(context) }) +
       tomlTable('topic', { filter: 'lake/#', storage: 'external', archive: 'lake' }) +
-      hubConfig()
+      hubConfig([
+        { user_name: SITE.username, password: SITE.password, link: true },
+        { user_name: 'guest', password: 'guest' },
+      ])
     const cluster = await MetaCluster.startLayout(context, { ...SPLIT_LAYOUT, brokers: 0 }, { executable: released, settings, config })
     const linkPort = await freePort()
     const brokers = new Map<string, Broker>()
@@ -106,7 +109,7 @@ for (const commit of ROLLING_UPGRADE_FROM)
     // These clients connect to the upgraded broker, and create their topics while the cluster is mixed.
     const later = new ProtocolTraffic(context, 'during', () => [first()])
 
-    for (const executable of [EXECUTABLE, released, EXECUTABLE]) {
+    for (const executable of [EXECUTABLE, released]) {
       for (const [done, node] of ORDER.entries()) {
         await traffic.during(() => (done === 0 ? restart(node, executable) : later.during(() => restart(node, executable))))
         await features.send()
@@ -116,6 +119,7 @@ for (const commit of ROLLING_UPGRADE_FROM)
       await Promise.all([traffic, later, features].map((clients) => clients.verify()))
     }
 
+    for (const node of ORDER) await restart(node, EXECUTABLE)
     await traffic.during(finalize)
     await assertStatus(ORDER.length, PROGRAM_VERSION)
     await features.send()

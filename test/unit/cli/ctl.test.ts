@@ -37,7 +37,7 @@ describe('ctl cluster status', () => {
     cluster.down.add(3)
     const { isDone, out } = await run(cluster, 'status')
     assert.ok(isDone)
-    assert.match(out, /^3 nodes, 2 groups, cluster version 1\n/)
+    assert.match(out, /^3 nodes, 2 groups, cluster version 10\n/)
     assert.match(out, /\n1 +h1:1 +up +1 +2 +0 +2 +0\n/)
     assert.match(out, /\n2 +h2:1 +up +1 +2 +0 +0 +6\n/)
     assert.match(out, /\n3 +h3:1 +down +- +0 +1 +0 +-\n/)
@@ -91,13 +91,13 @@ describe('ctl cluster status', () => {
 })
 
 describe('ctl cluster add', () => {
-  it("registers the address, then has each group's leader add a learner, and is idempotent", async () => {
+  it("registers the address, then has the root group's leader add a learner, and is idempotent", async () => {
     const cluster = new FakeCluster([1, 2])
     for (const group of cluster.groups) group.leader = group.group === 1 ? 1 : 2
     assert.ok((await run(cluster, 'add 3 h3:1')).isDone)
-    assert.deepEqual(cluster.changes, ['address 3 h3:1', 'addLearner 1 3', 'addLearner 256 3'])
+    assert.deepEqual(cluster.changes, ['address 3 h3:1', 'addLearner 1 3'])
     assert.ok((await run(cluster, 'add 3 h3:1')).isDone)
-    assert.equal(cluster.changes.length, 3)
+    assert.equal(cluster.changes.length, 2)
     assert.ok((await run(cluster, 'add 3 elsewhere:1')).isDone)
     assert.equal(cluster.changes.at(-1), 'address 3 elsewhere:1')
   })
@@ -126,9 +126,9 @@ describe('ctl cluster, while nodes start', () => {
   for (const { line, changes } of [
     {
       line: 'remove 3',
-      changes: ['addLearner 256 3', 'addLearner 1 3', 'remove 256 3', 'remove 1 3', 'no address 3'],
+      changes: ['addLearner 1 3', 'remove 1 3', 'no address 3'],
     },
-    { line: 'add 4 h4:1', changes: ['address 4 h4:1', 'addLearner 1 4', 'addLearner 256 4'] },
+    { line: 'add 4 h4:1', changes: ['address 4 h4:1', 'addLearner 1 4'] },
     { line: 'transfer 1', changes: ['transfer 1 to 1', 'transfer 256 to 1'] },
   ])
     it(`R34 ${line}: nothing is concluded from nodes that do not know the members yet, or are behind the leaders`, async () => {
@@ -171,7 +171,7 @@ describe('ctl cluster promote', () => {
     const { isDone, err } = await run(cluster, 'promote 3', clock)
     assert.ok(isDone)
     assert.match(err, /node 3 has applied 9 of 10 entries/)
-    assert.deepEqual(cluster.changes.slice(-2), ['promote 1 3', 'promote 256 3'])
+    assert.deepEqual(cluster.changes.slice(-1), ['promote 1 3'])
   })
 
   it("a single node's two learners are promoted in one change once both have caught up, and each step names the next", async () => {
@@ -184,12 +184,13 @@ describe('ctl cluster promote', () => {
     const { out, err } = await run(cluster, 'promote 2 3', clock)
     assert.match(err, /node 3 has applied 9 of 10 entries/)
     assert.equal(out, 'nodes 2 and 3 vote in all groups\n')
-    assert.deepEqual(cluster.changes.slice(-2), ['promote 1 2 3', 'promote 256 2 3'])
+    assert.deepEqual(cluster.changes.slice(-1), ['promote 1 2 3'])
     assert.match((await run(cluster, 'add 4 h4:1')).out, /works as a learner/)
   })
 
   it('a meta-only node is not promoted in log groups', async () => {
-    const cluster = new FakeCluster([1, 2], [1, 0x1000])
+    const cluster = new FakeCluster([1, 2])
+    cluster.groups.push({ group: 0x1000, leader: 1, voters: [1, 2], learners: [], commit: 10, votesMax: 3 })
     cluster.withoutLogs.add(3)
     cluster.addresses.set(3, 'h3:1')
     assert.ok((await run(cluster, 'add 3 h3:1')).isDone)
@@ -208,7 +209,7 @@ describe('ctl cluster promote', () => {
 
   it('R34 a node that is unresponsive or was never added is not promoted', async () => {
     const cluster = new FakeCluster([1, 2])
-    assert.match((await run(cluster, 'promote 3')).err, /node 3 is not in 2 groups.*first, robustmq ctl cluster add 3/)
+    assert.match((await run(cluster, 'promote 3')).err, /node 3 is not in group 1.*first, robustmq ctl cluster add 3/)
     await run(cluster, 'add 3 h3:1')
     cluster.down.add(3)
     assert.match((await run(cluster, 'promote 3 --timeout 1s')).err, /not done within 1 s. group 1: node 3 does not answer/)
@@ -217,16 +218,16 @@ describe('ctl cluster promote', () => {
 })
 
 describe('ctl cluster remove', () => {
-  it('R34 demotes the node, removes it from each group with the metadata last, and then removes its address', async () => {
+  it('R34 demotes the node, removes it from the root group, and then removes its address', async () => {
     const cluster = new FakeCluster([1, 2, 3])
     cluster.down.add(3)
     assert.ok((await run(cluster, 'remove 3')).isDone)
-    assert.deepEqual(cluster.changes, ['addLearner 256 3', 'addLearner 1 3', 'remove 256 3', 'remove 1 3', 'no address 3'])
+    assert.deepEqual(cluster.changes, ['addLearner 1 3', 'remove 1 3', 'no address 3'])
     assert.match((await run(cluster, 'remove 3')).out, /nothing to do/)
   })
 
   it('R37 a leader transfers leadership to the most up-to-date voter before it is removed', async () => {
-    const cluster = new FakeCluster([1, 2, 3], [1])
+    const cluster = new FakeCluster([1, 2, 3])
     cluster.applied.set(2, 5)
     assert.ok((await run(cluster, 'remove 1')).isDone)
     assert.deepEqual(cluster.changes, ['transfer 1 to 3', 'addLearner 1 1', 'remove 1 1', 'no address 1'])
@@ -235,15 +236,15 @@ describe('ctl cluster remove', () => {
   it('R34 is refused when too few of the others answer, and for the only voter', async () => {
     const cluster = new FakeCluster([1, 2, 3])
     cluster.down.add(2)
-    assert.match((await run(cluster, 'remove 3')).err, /without node 3, group 256 would have no quorum, since node 2 does not answer/)
-    assert.match((await run(new FakeCluster([1]), 'remove 1')).err, /node 1 is the only voter of group 256/)
+    assert.match((await run(cluster, 'remove 3')).err, /without node 3, group 1 would have no quorum, since node 2 does not answer/)
+    assert.match((await run(new FakeCluster([1]), 'remove 1')).err, /node 1 is the only voter of group 1/)
     assert.deepEqual(cluster.changes, [])
   })
 })
 
 describe('ctl cluster, and the logs of messages', () => {
   const withLog = (voters: number[], learners: number[]): { cluster: FakeCluster; log: FakeGroup } => {
-    const cluster = new FakeCluster([1, 2, 3], [1])
+    const cluster = new FakeCluster([1, 2, 3])
     const log = { group: 0x1000, leader: voters[0] ?? 0, voters, learners, commit: 10, votesMax: 1 }
     cluster.groups.push(log)
     return { cluster, log }
@@ -296,7 +297,7 @@ describe('ctl cluster, and the logs of messages', () => {
   }
 
   it('a dry run of remove warns of fewer copies only where no node can take over', async () => {
-    const cluster = new FakeCluster([1, 2, 3], [1])
+    const cluster = new FakeCluster([1, 2, 3])
     cluster.groups.push({ group: 0x1000, leader: 1, voters: [1, 2, 3], learners: [], commit: 10, votesMax: 3 })
     assert.match((await run(cluster, 'remove 3 --dry-run')).out, /at most 2 copies in group 4096\n.*metadata keeps 2 copies instead of 3/)
     assert.deepEqual(cluster.changes, [])

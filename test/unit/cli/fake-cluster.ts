@@ -64,8 +64,12 @@ export class FakeCluster implements ClusterAccess {
   /** Nodes that have just started: they answer, and know nothing of their groups. */
   readonly starting = new Set<number>()
   readonly drained = new Set<number>()
-  /** Set in a cluster that places its groups. */
-  assignments: (() => readonly GroupAssignment[]) | undefined
+  /** By default, the metadata groups are assigned to their members. */
+  assignments = (): readonly GroupAssignment[] =>
+    this.groups
+      .slice(1)
+      .filter(({ votesMax }) => votesMax === undefined)
+      .map(({ group, voters, learners }) => ({ group, replicas: voters.length, voters, learners, leaving: [] }))
   moves: readonly ReplicaMove[] = []
   /** What the nodes know about the members. */
   known: readonly KnownNode[] | undefined
@@ -105,7 +109,7 @@ export class FakeCluster implements ClusterAccess {
         this.#answer(node, () =>
           this.groups.filter(({ group }) => group < 0x1000 || !this.withoutLogs.has(node)).map((group) => this.#statusOf(node, group)),
         ),
-      assignments: () => this.#answer(node, () => this.assignments?.() ?? []),
+      assignments: () => this.#answer(node, () => this.assignments()),
       upgrade: () => Promise.reject(new PlatformError(ERROR_CODES.notFound, 'no such method')),
       moves: () => this.#answer(node, () => this.moves),
       members: () => this.#answer(node, () => this.#members(node)),
@@ -162,7 +166,16 @@ export class FakeCluster implements ClusterAccess {
     group.learners = group.learners.filter((learner) => !nodes.includes(learner))
     if (change === 'promote') group.voters.push(...nodes)
     if (change === 'addLearner') group.learners.push(...nodes)
+    this.#follow(group, change === 'remove' ? nodes : [])
     this.changes.push(`${change} ${group.group} ${nodes.join(' ')}`)
+  }
+
+  /** As placement does, makes the other metadata groups follow the root group, and the logs drop removed learners. */
+  #follow({ leader, voters, learners }: FakeGroup, removed: readonly number[]): void {
+    for (const group of this.groups.slice(1)) {
+      if (group.votesMax === undefined) Object.assign(group, { leader, voters: [...voters], learners: [...learners] })
+      else group.learners = group.learners.filter((node) => !removed.includes(node))
+    }
   }
 
   #statusOf(node: number, { group, leader, voters, learners, commit, votesMax = 0 }: FakeGroup): MetaGroupStatus {
@@ -188,6 +201,6 @@ export class FakeCluster implements ClusterAccess {
     const ids = [...new Set([...this.addresses.keys(), ...this.versions.keys()])].sort((a, b) => a - b)
     const members = ids.map((node) => ({ node, address: this.addresses.get(node) ?? '', programVersion: this.versions.get(node) ?? 0 }))
     const health = this.known && { health: { roles: ['meta', 'engine'], unready: [], build: 'abc', known: this.known } }
-    return { clusterVersion: this.assignments === undefined ? 1 : VERSION_FLOOR, members, ...health }
+    return { clusterVersion: VERSION_FLOOR, members, ...health }
   }
 }

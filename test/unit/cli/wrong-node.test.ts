@@ -21,7 +21,7 @@ for (const [node, voters, absent] of [
   [3, [3, 4], 'node 4'],
 ] as const)
   test(`removing node ${node} discards nothing while a log on ${voters} waits for ${absent}`, async () => {
-    const cluster = new FakeCluster([1, 2, 3, 4, 5], [1])
+    const cluster = new FakeCluster([1, 2, 3, 4, 5])
     cluster.groups.push({ group: 4100, leader: 0, voters: [4], learners: [], commit: 10, votesMax: 1 })
     cluster.groups.push({ group: 4101, leader: 0, voters: [...voters], learners: [], commit: 10, votesMax: 3 })
     cluster.down.add(4).add(5)

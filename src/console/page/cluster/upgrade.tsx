@@ -12,7 +12,7 @@ export function UpgradeNotice({ api, role }: Pick<PageProps, 'api' | 'role'>) {
     refresh()
   }
   return (
-    <section class="notice warn" aria-label="Upgrade">
+    <section class="notice warn stack" aria-label="Upgrade">
       <p>{value.message}</p>
       {value.rollbackRisks.length > 0 && (
         <ul aria-label="Risks of a rollback">
@@ -22,9 +22,11 @@ export function UpgradeNotice({ api, role }: Pick<PageProps, 'api' | 'role'>) {
         </ul>
       )}
       {value.state === 'unfinalized' && hasRole(role, 'admin') && (
-        <DialogForm text="Finalize the upgrade" submitLabel="Finalize" onSend={finalize}>
-          <p>This cannot be undone. The previous release will refuse the data, and all later backups.</p>
-        </DialogForm>
+        <div>
+          <DialogForm text="Finalize the upgrade" submitLabel="Finalize" onSend={finalize}>
+            <p>This cannot be undone. The previous release will refuse the data, and all later backups.</p>
+          </DialogForm>
+        </div>
       )}
     </section>
   )

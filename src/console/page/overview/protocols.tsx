@@ -6,7 +6,7 @@ import { hasConnections, inProtocolOrder, protocolLabel } from '../../component/
 import { type Column, Table } from '../../component/table.tsx'
 import { linkTo } from '../route.ts'
 
-export function ProtocolTable({ stats: { protocols, mqttOnlyNodes }, rates }: Traffic) {
+export function ProtocolTable({ stats: { protocols }, rates }: Traffic) {
   const rate = (figure: keyof Flow, format: (value: number) => string) => (name: string) => {
     const value = rates?.protocols[name]?.[figure]
     return value === undefined ? '–' : format(value)
@@ -29,12 +29,5 @@ export function ProtocolTable({ stats: { protocols, mqttOnlyNodes }, rates }: Tr
     { title: 'Total out', kind: 'number', isWide: true, render: total('messagesOut') },
   ]
   const names = inProtocolOrder(Object.keys(protocols)).filter((name) => hasConnections(name) || protocols[name]?.messagesIn !== 0)
-  return (
-    <>
-      <Table label="Protocols" entries={names} keyOf={(name) => name} columns={columns} />
-      {mqttOnlyNodes && (
-        <p class="muted small">Only MQTT is counted on the nodes that run an earlier release: {mqttOnlyNodes.join(', ')}.</p>
-      )}
-    </>
-  )
+  return <Table label="Protocols" entries={names} keyOf={(name) => name} columns={columns} />
 }

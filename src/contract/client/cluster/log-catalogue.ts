@@ -15,7 +15,7 @@ export interface CataloguedLog {
 export interface Redundancy {
   /** Target number of voters, if enough nodes exist. */
   readonly replicas: number
-  /** Set if the only voter is also the only copy. Any other log has at least three. Needs format 9. */
+  /** Set if the only voter is also the only copy. Any other log has at least three. */
   readonly copies?: 1 | undefined
 }
 

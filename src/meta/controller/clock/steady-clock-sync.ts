@@ -69,7 +69,7 @@ export class SteadyClockSync implements Component {
     return encode(this.#read())
   }
 
-  /** A leader of an earlier release refuses the call, and the clock then runs on by itself. */
+  /** If the call fails, the clock runs on by itself. */
   async #sync(): Promise<void> {
     const { clock } = this.#owner
     if (this.#originMs === undefined && this.#wall.isAgreed) {

@@ -84,11 +84,6 @@ export class Consumer implements ConsumerListener {
     if (this.#isQueueDeleted) this.#owner.onQueueDeleted(this)
     else this.#source = source
     if (isPaused) this.setPaused(true)
-    this.setPrefetch(prefetch)
-  }
-
-  /** A lower limit takes effect once the credit is used up. */
-  setPrefetch(prefetch: number): void {
     this.#prefetch = this.noAck ? 0 : prefetch
     this.refill()
   }

@@ -10,7 +10,7 @@
 //   'v' name            a virtual host
 //
 // The table is loaded in key order, and later pages can be newer. With this order, a loaded marker implies that its bindings are loaded,
-// and a loaded binding that its ends are. Policies and virtual hosts need data format 9.
+// and a loaded binding that its ends are.
 import type { Hashing } from '#base/port/hashing'
 import { arrayOf, isBoolean, isCount, isString, objectOf, optional, unionOf } from '#base/text/json-shape'
 import { decodeTable, EMPTY_TABLE, encodeTable, type FieldTable } from '../codec/field-table.ts'

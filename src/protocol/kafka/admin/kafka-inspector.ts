@@ -133,8 +133,7 @@ const partitionsText = (indexes: readonly number[]): string =>
   indexes.length === 0 ? 'no partition' : `partition${indexes.length === 1 ? '' : 's'} ${listed(indexes)}`
 
 function checkUnsubscribed(topic: string, own: readonly Membership[], isComplete: boolean): Finding {
-  if (!isComplete)
-    return hint('groups-unknown', "The client's group was not found, but a node is not responding or runs an earlier release.")
+  if (!isComplete) return hint('groups-unknown', "The client's group was not found, but a node is not responding.")
   if (own.length === 0) {
     const advice =
       'That is normal with assign(). Otherwise it must subscribe and poll: a consumer that exceeds max.poll.interval.ms leaves its group.'

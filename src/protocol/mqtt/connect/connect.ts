@@ -197,21 +197,12 @@ async function openOver(
 
 /** Publishes the previous connection's will message if it is due. */
 async function settlePrevious(context: MqttContext, opened: OpenedSession): Promise<OpenedSession> {
-  const { session, previous } = opened
-  if (session.pendingWill !== undefined) {
-    await context.offlineSessions.publishPendingWill(session)
-    // A session stores at most one pending will message. A concurrent takeover has dropped this connection's, so the connection must
-    // be refused.
-    if ((await context.meta.sessionRecord(session))?.epoch !== session.epoch)
-      throw new Error('another connection has taken it over meanwhile')
-    return { ...opened, session: { ...session, pendingWill: undefined } }
-  }
-  if (previous?.will !== undefined && isWillDue(opened)) await context.wills.publishTaken(previous, previous.will)
-  return opened
+  const { session } = opened
+  if (session.pendingWill === undefined) return opened
+  await context.offlineSessions.publishPendingWill(session)
+  // A session stores at most one pending will message. A concurrent takeover has dropped this connection's, so the connection must
+  // be refused.
+  if ((await context.meta.sessionRecord(session))?.epoch !== session.epoch)
+    throw new Error('another connection has taken it over meanwhile')
+  return { ...opened, session: { ...session, pendingWill: undefined } }
 }
-
-/**
- * Whether the previous will message is due now: its session has ended [MQTT-3.1.2-8], or it has no delay. Another broker may be
- * publishing it too, under the same sequence. Needed only during a rolling upgrade; otherwise the meta service marks it as pending.
- */
-const isWillDue = ({ present, previous }: OpenedSession): boolean => !present || previous?.will?.delaySeconds === 0

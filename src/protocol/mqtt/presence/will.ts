@@ -48,15 +48,6 @@ export class WillPublisher {
     }
   }
 
-  /**
-   * Publishes a will message that a session open has removed. It uses the same sequence, since the previous owner may be appending it
-   * too.
-   */
-  async publishTaken(session: Session, will: Will): Promise<void> {
-    if (!(await this.#mayFire(session, will))) return
-    await this.#release(session, await this.#append(session, will))
-  }
-
   /** Returns false if it was already removed. */
   async #take(session: Session): Promise<boolean> {
     return (await this.#meta.takeWill(session, session.uid, session.epoch)) !== undefined

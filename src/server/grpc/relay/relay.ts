@@ -3,8 +3,6 @@
 //
 //   Relay/probe    request: target (tunnel.ts)    answer: one byte, 1 if the relay reaches the target directly
 //   Relay/tunnel   two-way stream (tunnel.ts)
-//
-// Older releases serve neither call, so they are never chosen as relays. They can be the target of a tunnel.
 import { isPlatformError } from '#base/error'
 import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'

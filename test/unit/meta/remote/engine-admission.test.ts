@@ -12,7 +12,6 @@ class ModelCluster implements AdmissionAccess {
   readonly addresses = new Map([[1, 'meta:1228']])
   /** The learners, by group. */
   readonly learners: number[][] = [[], [], []]
-  version = 1
   writesUntilCrash = Number.POSITIVE_INFINITY
 
   readonly kv: AdmissionAccess['kv'] = {
@@ -27,7 +26,7 @@ class ModelCluster implements AdmissionAccess {
 
   readonly member: AdmissionAccess['member'] = {
     members: async () => ({
-      clusterVersion: this.version,
+      clusterVersion: VERSION_FLOOR,
       members: [...this.addresses].map(([node, address]) => ({ node, address, programVersion: node === 1 ? VERSION_FLOOR : 0 })),
     }),
     standing: async (node) => (this.learners.flat().includes(node) ? 'member' : 'stranger'),
@@ -53,25 +52,23 @@ class ModelCluster implements AdmissionAccess {
 const engine = (key: string, node?: number): JoiningEngine => ({ key, node, address: `${key}:1228` })
 
 test('an engine that crashes after any write finishes joining under the same id', async () => {
-  for (let writes = 1; writes <= 5; writes++) {
+  for (let writes = 1; writes <= 3; writes++) {
     const cluster = new ModelCluster()
     cluster.writesUntilCrash = writes
     await assert.rejects(admitEngine(cluster, engine('a')), /crashed/)
     assert.equal(await admitEngine(cluster, engine('b')), 1_000_002)
     assert.equal(await admitEngine(cluster, { ...engine('a'), address: 'moved:1228' }), 1_000_001)
     assert.equal(cluster.addresses.get(1_000_001), 'moved:1228')
-    for (const learners of cluster.learners)
-      assert.deepEqual(
-        learners.toSorted((a, b) => a - b),
-        [1_000_001, 1_000_002],
-      )
+    assert.deepEqual(
+      cluster.learners.flat().toSorted((a, b) => a - b),
+      [1_000_001, 1_000_002],
+    )
   }
 })
 
-test('with placement, an engine joins only the root group, also after a crash', async () => {
+test('an engine joins only the root group, also after a crash', async () => {
   for (let writes = 1; writes <= 3; writes++) {
     const cluster = new ModelCluster()
-    cluster.version = VERSION_FLOOR
     cluster.writesUntilCrash = writes
     await assert.rejects(admitEngine(cluster, engine('a')), /crashed/)
     await admitEngine(cluster, engine('a'))
@@ -88,9 +85,9 @@ test('thirty engines that join at once get thirty ids', async () => {
 test('a restart neither undoes a removal in progress nor outlives a finished one', async () => {
   const cluster = new ModelCluster()
   const node = await admitEngine(cluster, engine('a'))
-  cluster.learners[2] = []
+  cluster.learners.splice(0, 2, [], [node])
   await admitEngine(cluster, engine('a', node))
-  assert.deepEqual(cluster.learners, [[node], [node], []])
+  assert.deepEqual(cluster.learners, [[], [node], []])
   cluster.learners.fill([])
   await assert.rejects(admitEngine(cluster, engine('a', node)), /was removed from the cluster/)
 })

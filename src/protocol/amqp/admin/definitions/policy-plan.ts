@@ -55,10 +55,6 @@ export class PolicyPlan {
     return this.#entries.map(({ vhost }) => vhost)
   }
 
-  get isEmpty(): boolean {
-    return this.#rows.size === 0
-  }
-
   async validate(): Promise<void> {
     const { share, topology } = this.#deps
     const report = this.#report

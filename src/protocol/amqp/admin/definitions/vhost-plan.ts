@@ -19,10 +19,6 @@ export class VhostPlan {
     this.#report = report
   }
 
-  get isEmpty(): boolean {
-    return this.#changes.size === 0
-  }
-
   /** As it will be after the import. */
   defaultTypeOf(vhost: string): QueueType | undefined {
     return this.#changes.get(vhost)?.defaultQueueType ?? this.#deps.topology.vhosts.describe(vhost).defaultQueueType
