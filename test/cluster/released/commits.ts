@@ -24,7 +24,7 @@ export interface ReleasedCommit {
 
 export const SECOND_RELEASE = 'd2c4ba7c878b0e01dd574e4f6b5163b1f9b70e08'
 export const THIRD_RELEASE = 'ccdd0363c38abe6368208a442bbb30f29331fc2f'
-const RELEASE_0_2_0 = '58700186ec9d88dc9186ed8c69bf9bca1a063378'
+export const RELEASE_0_2_0 = '58700186ec9d88dc9186ed8c69bf9bca1a063378'
 
 /** The newest release that can no longer share a cluster with today's program. */
 export const BELOW_FLOOR = THIRD_RELEASE
