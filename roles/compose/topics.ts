@@ -12,6 +12,7 @@ import {
   changeRoutes,
   explainRoute,
   HeldChanges,
+  LossEstimator,
   TopicEditor,
   TopicHolds,
   TopicSettings,
@@ -53,5 +54,10 @@ export function composeTopics(
     isCluster: config.metaAddrs.length > 0,
     isForcedDurable: broker.shared.messaging.router.isForcedDurable(topic),
   })
-  return { settings, changes, routes: [...topicSettingsRoutes(editor), explainRoute(settings, changes, factsOf), ...changeRoutes(changes)] }
+  const estimator = new LossEstimator(ports.clock, engine)
+  return {
+    settings,
+    changes,
+    routes: [...topicSettingsRoutes(editor, estimator), explainRoute(settings, changes, factsOf), ...changeRoutes(changes, estimator)],
+  }
 }

@@ -8,7 +8,7 @@ import type { Clock } from '#base/port/clock'
 import { EFFECT_KINDS, type Effect, type EffectKind } from '../change/effect.ts'
 
 /** Operators change things while a log is down, so a change waits only briefly for its own description. */
-const ESTIMATE_MS_MAX = { change: 250, dryRun: 1500 }
+export const ESTIMATE_MS_MAX = { change: 250, dryRun: 1500 }
 const PREVIEW_MS_MAX = 1000
 
 const AMOUNT = z.number().optional()
@@ -52,7 +52,8 @@ export function effectsOfChange(clock: Clock | undefined, preview: Preview): Pro
   return bestEffort(clock, PREVIEW_MS_MAX, effects)
 }
 
-async function bestEffort<T>(clock: Clock | undefined, waitMs: number, work: Promise<T>): Promise<T | undefined> {
+/** The result of `work`, or undefined if it is slow or fails with a PlatformError. */
+export async function bestEffort<T>(clock: Clock | undefined, waitMs: number, work: Promise<T>): Promise<T | undefined> {
   try {
     return await (clock === undefined ? work : withTimeout(clock, waitMs, work, () => new PlatformError(ERROR_CODES.notReady, 'timed out')))
   } catch (error) {

@@ -13,19 +13,29 @@ import { type HeldPolicy, PENDING, TopicResolver } from './topic-resolver.ts'
 
 const FILTERS_SHOWN = 3
 const EFFECTS_MAX = 50
+/** Between them, these show every limit of a Kafka topic. Shared partitions have no archive. */
+const PARTITION_KINDS = [false, true].flatMap((isShared) => [{ isShared }, { isShared, retentionMs: Number.POSITIVE_INFINITY }])
+const WHOLE_PARTITIONS = { logs: 'partitions', includes: () => true } as const
 const TOO_MANY = 'the change affects too many overlapping filters to list its effects; robustmq ctl topics explain shows them for a topic'
+
+/** The stored messages that a shorter retention deletes. */
+export interface AgeLoss {
+  readonly olderThanMs: number
+  readonly logs: 'partitions' | 'others' | 'all'
+  /** False for a topic under the effect's filters that a narrower row exempts. */
+  readonly includes: (topic: string) => boolean
+}
 
 export interface TopicEffect extends Effect {
   /** The regions that it applies to. */
   readonly filters: readonly string[]
-  /** Set if the stored messages beyond this age are deleted. */
-  readonly olderThanMs?: number | undefined
+  readonly loss?: AgeLoss | undefined
 }
 
-export const toEffect = ({ filters: _filters, olderThanMs: _age, ...effect }: TopicEffect): Effect => effect
+export const toEffect = ({ filters: _filters, loss: _loss, ...effect }: TopicEffect): Effect => effect
 
 /** An effect on one region. Its message is `subject 'filter': text`. */
-interface Finding extends Pick<TopicEffect, 'kind' | 'olderThanMs'> {
+interface Finding extends Pick<TopicEffect, 'kind' | 'loss'> {
   readonly filter: string
   readonly subject: string
   readonly text: string
@@ -46,13 +56,15 @@ export function immediateEffects(
   return merge([
     ...sharedLosses(before, after),
     ...regions.flatMap((filter) => [
-      ...lossesIn(filter, before, after),
+      ...lossesIn(filter, before, after, 'others'),
       ...weakenings(filter, before.resolve(filter), after.resolve(filter), isCluster),
       ...overruledIn(filter, after.resolve(filter), edited),
     ]),
     ...[...edited].flatMap((row) => hiddenKeysOf(row, policy)),
     ...partitioned.flatMap((topic) => [
-      ...(topic.expires ? shorterAge(topic.name, 'Kafka topic', before.age(topic.name, topic), after.age(topic.name, topic)) : []),
+      ...(topic.expires
+        ? shorterAge(topic.name, 'Kafka topic', before.age(topic.name, topic), after.age(topic.name, topic), WHOLE_PARTITIONS)
+        : []),
       ...overruledInPartitions(topic, after.resolve(topic.name), edited),
     ]),
   ])
@@ -64,7 +76,7 @@ export function sideEffects(hold: HeldPolicy, policy: TopicPolicy, others: reado
   const regions = during.regionsWithin(changedFilters(hold.policy, policy))
   if (regions === undefined) return [{ kind: 'data-loss', message: TOO_MANY, filters: [] }]
   const findings = regions.flatMap((filter) => {
-    const losses = lossesIn(filter, during, after)
+    const losses = lossesIn(filter, during, after, 'all')
     return losses.some(({ kind }) => kind === 'data-loss') ? losses : [...losses, ...lossesElsewhere(filter, during, after).slice(0, 1)]
   })
   return merge([...sharedLosses(during, after), ...findings])
@@ -76,8 +88,11 @@ function lowered(kind: EffectKind, filter: string, subject: string, what: string
   return [{ kind, filter, subject, text }]
 }
 
-const shorterAge = (filter: string, subject: string, was: Limit, is: Limit): readonly Finding[] =>
-  lowered('data-loss', filter, subject, 'retention', 'ms', was, is).map((finding) => ({ ...finding, olderThanMs: is.value }))
+const shorterAge = (filter: string, subject: string, was: Limit, is: Limit, scope?: Omit<AgeLoss, 'olderThanMs'>): readonly Finding[] =>
+  lowered('data-loss', filter, subject, 'retention', 'ms', was, is).map((finding) => ({
+    ...finding,
+    loss: scope && { ...scope, olderThanMs: is.value },
+  }))
 
 function sharedLosses(a: TopicResolver, b: TopicResolver): readonly Finding[] {
   const offline = (what: string, unit: Unit, key: 'offlineAge' | 'offlineMessages') =>
@@ -89,14 +104,17 @@ function sharedLosses(a: TopicResolver, b: TopicResolver): readonly Finding[] {
   ]
 }
 
-function lossesIn(filter: string, a: TopicResolver, b: TopicResolver): readonly Finding[] {
+function lossesIn(filter: string, a: TopicResolver, b: TopicResolver, logs: AgeLoss['logs']): readonly Finding[] {
   const [modelA, modelB] = [a.resolve(filter).value('model'), b.resolve(filter).value('model')]
+  const [was, is] = [a.age(filter, modelA), b.age(filter, modelB)]
+  const ageOf = (resolver: TopicResolver, topic: string): number => resolver.age(topic, a.resolve(topic).value('model')).value
+  const includes = (topic: string): boolean => ageOf(a, topic) === was.value && ageOf(b, topic) <= is.value
   const archive = b.archiveOf(filter) === undefined ? a.archiveOf(filter) : undefined
   const delivery = (what: string, unit: Unit, key: 'maxMessages' | 'messageExpiry') =>
     lowered('backlog-loss', filter, 'topics', what, unit, a.deliveryLimit(filter, key), b.deliveryLimit(filter, key))
   return [
     ...(archive === undefined ? [] : [about(filter, 'archiving-ends', `messages no longer go to the archive '${archive}'`)]),
-    ...shorterAge(filter, 'topics', a.age(filter, modelA), b.age(filter, modelB)),
+    ...shorterAge(filter, 'topics', was, is, { logs, includes }),
     ...lowered('data-loss', filter, 'topics', 'the size of each topic', 'bytes', a.size(filter, modelA), b.size(filter, modelB)),
     ...delivery("the length of an offline session's backlog", 'messages', 'maxMessages'),
     ...delivery('the expiry of new messages', 'ms', 'messageExpiry'),
@@ -105,7 +123,7 @@ function lossesIn(filter: string, a: TopicResolver, b: TopicResolver): readonly 
 
 /** Messages outside the logs that the region writes to now. A hold must not depend on whether this node knows of any. */
 function lossesElsewhere(filter: string, a: TopicResolver, b: TopicResolver): readonly Finding[] {
-  const kafkaTopics = overlaps(filterLevels(filter), ['+']) ? [{}, { retentionMs: Number.POSITIVE_INFINITY }] : []
+  const kafkaTopics = overlaps(filterLevels(filter), ['+']) ? PARTITION_KINDS : []
   return [
     ...(['shared', 'independent'] as const).flatMap((log) => [
       ...shorterAge(filter, `any messages in ${log} logs of`, a.age(filter, log), b.age(filter, log)),
@@ -195,10 +213,10 @@ function merge(findings: readonly Finding[]): readonly TopicEffect[] {
     group.filters.push(finding.filter)
     groups.set(key, group)
   }
-  const effects = [...groups.values()].slice(0, EFFECTS_MAX).map(({ kind, subject, text, olderThanMs, filters }) => ({
+  const effects = [...groups.values()].slice(0, EFFECTS_MAX).map(({ kind, subject, text, loss, filters }) => ({
     kind,
     message: `${subject} ${listOf(filters)}: ${text}`,
-    olderThanMs,
+    loss,
     filters,
   }))
   return groups.size > EFFECTS_MAX ? [...effects, { kind: 'data-loss', message: TOO_MANY, filters: [] }] : effects

@@ -7,6 +7,7 @@ import type { HeldChange } from '#contract/change/held-change'
 import { EFFECTS } from '#contract/http/preview'
 import { type ApiRoute, TIME, tenantRoute } from '#contract/http/route'
 import { type HeldChanges, notHeld } from './held-changes.ts'
+import type { LossEstimator } from './loss-estimator.ts'
 
 const CHANGE = z
   .object({ id: z.string(), summary: z.string(), changedAt: TIME, heldUntil: TIME, effects: EFFECTS })
@@ -18,7 +19,7 @@ const UNDONE = z.object({
   lines: z.string().optional().describe('What to restore in the configuration, as TOML.'),
 })
 
-export function changeRoutes(changes: HeldChanges): readonly ApiRoute[] {
+export function changeRoutes(changes: HeldChanges, estimator: LossEstimator): readonly ApiRoute[] {
   const tag = 'Changes'
   const common = { tag, method: 'post', role: 'operator', params: z.object({ id: z.string().max(512) }) } as const
   return [
@@ -33,7 +34,15 @@ export function changeRoutes(changes: HeldChanges): readonly ApiRoute[] {
       },
       async () => {
         await changes.catchUp()
-        return { data: changes.list().map(toResponse) }
+        const held = changes.list()
+        // One call, so that all changes share its time limit.
+        const effects = [
+          ...(await estimator.describe(
+            held.flatMap((change) => change.effects),
+            false,
+          )),
+        ]
+        return { data: held.map((change) => toResponse({ ...change, effects: effects.splice(0, change.effects.length) })) }
       },
     ),
     tenantRoute(
@@ -44,7 +53,10 @@ export function changeRoutes(changes: HeldChanges): readonly ApiRoute[] {
         reply: z.object({ id: z.string() }),
         failures: [ERROR_CODES.notFound],
         risk: 'data-loss',
-        preview: async ({ params: { id } }) => (await changes.find(id)).change.effects.map(({ heldUntil: _, ...effect }) => effect),
+        preview: async ({ params: { id }, isDryRun }) => {
+          const effects = await estimator.describe((await changes.find(id)).change.effects, isDryRun)
+          return effects.map(({ heldUntil: _, ...effect }) => effect)
+        },
       },
       async ({ params: { id } }) => {
         const { holder } = await changes.find(id)
@@ -60,7 +72,8 @@ export function changeRoutes(changes: HeldChanges): readonly ApiRoute[] {
         reply: UNDONE,
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
         risk: 'data-loss',
-        preview: async ({ params: { id } }) => (await changes.find(id)).holder.effectsOfUndo?.(id) ?? [],
+        preview: async ({ params: { id }, isDryRun }) =>
+          await estimator.describe((await changes.find(id)).holder.effectsOfUndo?.(id) ?? [], isDryRun),
       },
       async ({ params: { id } }) => {
         const outcome = await (await changes.find(id)).holder.undoChange(id)

@@ -5,12 +5,12 @@ import { COPIES_EXPECTED, hasTooFewCopies } from '#base/config/check/copies-chec
 import { snakeCase } from '#base/config/schema'
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Effect } from '#contract/change/effect'
 import { needsFinalizing } from '#contract/client/cluster/finalization'
 import type { TenantMeta } from '#contract/client/tenant-meta'
 import { type TopicEntry, withEntry } from '#contract/client/topic-settings-client'
 import { describeSource, SETTING_KEYS } from '#contract/topic/limit'
 import type { PolicyRow } from '#contract/topic/policy-inputs'
-import type { TopicEffect } from '#contract/topic/topic-effects'
 import type { TopicPolicy } from '#contract/topic/topic-policy'
 import { type EntryUpdate, updatedEntry, valueIn } from './entry-update.ts'
 import type { TopicSettings } from './topic-settings.ts'
@@ -22,7 +22,7 @@ export type Edit = (entries: readonly TopicEntry[]) => TopicEntry | undefined
 
 export interface EditOutcome {
   readonly entry: TopicEntry | undefined
-  readonly effects: readonly TopicEffect[]
+  readonly effects: readonly Effect[]
 }
 
 /** Says why a row cannot be part of `policy`. */
@@ -68,18 +68,19 @@ export class TopicEditor {
     return this.#review(name, edit, await this.list())
   }
 
-  /** Rejects with configInvalid, with quotaExceeded, or like MetaClient. */
-  async apply(name: string, edit: Edit): Promise<EditOutcome> {
+  /** `describe` completes the effects while their messages still exist. Rejects with configInvalid, with quotaExceeded, or like MetaClient. */
+  async apply(name: string, edit: Edit, describe = async (effects: readonly Effect[]) => effects): Promise<EditOutcome> {
     // An earlier change must not be taken for part of this one.
     await this.#settings?.record()
     for (;;) {
       const entries = await this.list()
       const outcome = this.#review(name, edit, entries)
+      const effects = await describe(outcome.effects)
       const previous = entries.find((entry) => entry.name === name)
       if (!(await this.#meta.topicSettings.replace(name, previous, outcome.entry))) continue
       // The change is made. If its record fails, the engines write it.
       await this.#settings?.record().catch(ignoreFailure)
-      return outcome
+      return { ...outcome, effects }
     }
   }
 

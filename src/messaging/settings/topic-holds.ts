@@ -9,7 +9,6 @@ import type { ChangeHolder, HeldChange, UndoOutcome } from '#contract/change/hel
 import { type TopicEntry, withEntry } from '#contract/client/topic-settings-client'
 import { formatLimit } from '#contract/topic/limit'
 import { DEFAULT_KEYS, type PolicyInputs, RETENTION_KEYS } from '#contract/topic/policy-inputs'
-import { toEffect } from '#contract/topic/topic-effects'
 import type { Hold } from './policy-history.ts'
 import type { TopicEditor } from './topic-editor.ts'
 import type { TopicSettings } from './topic-settings.ts'
@@ -54,7 +53,7 @@ export class TopicHolds implements ChangeHolder {
     const changed = holds.filter((hold) => hold.id === id).flatMap(changedEntries)
     for (const change of changed) requireUntouched(change, version.entries)
     const entries = changed.reduce((all, { name, before }) => withEntry(all, name, before), version.entries)
-    return this.#settings.effectsOf(version, { ...version, entries }).map(toEffect)
+    return this.#settings.effectsOf(version, { ...version, entries })
   }
 
   /** The hold ends by itself once the settings keep as much as they did. */
@@ -81,7 +80,7 @@ export class TopicHolds implements ChangeHolder {
     )
     if (!isSame(hold.before.file, hold.after.file)) parts.unshift('the configuration was changed')
     const summary = parts.slice(0, NAMES_SHOWN).join(', ') + (parts.length > NAMES_SHOWN ? `, and ${parts.length - NAMES_SHOWN} more` : '')
-    return { id, summary, changedMs, untilMs, effects: this.#settings.sideEffectsOf(hold).map(toEffect) }
+    return { id, summary, changedMs, untilMs, effects: this.#settings.sideEffectsOf(hold) }
   }
 }
 

@@ -5,10 +5,11 @@ import { z } from 'zod'
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Effect } from '#contract/change/effect'
 import type { TopicEntry } from '#contract/client/topic-settings-client'
 import { EFFECTS } from '#contract/http/preview'
 import { type ApiRoute, JSON_VALUE, tenantRoute, withField } from '#contract/http/route'
-import { toEffect } from '#contract/topic/topic-effects'
+import type { LossEstimator } from './loss-estimator.ts'
 import type { Edit, TopicEditor } from './topic-editor.ts'
 
 const NAME = z
@@ -40,12 +41,16 @@ const CHANGED = ENTRY.extend({ effects: EFFECTS })
 const TAG = 'Topic settings'
 const CHANGE = { tag: TAG, path: '/topic-settings/{name}', params: z.object({ name: NAME }), role: 'operator' } as const
 
-export function topicSettingsRoutes(editor: TopicEditor): readonly ApiRoute[] {
-  const preview = async (name: string, edit: Edit) =>
-    (await withField('body.settings', () => editor.preview(name, edit))).effects.map(toEffect)
+/** A meta-only node has neither effects nor an estimator. */
+export function topicSettingsRoutes(editor: TopicEditor, estimator?: LossEstimator): readonly ApiRoute[] {
+  const preview = async (name: string, edit: Edit) => {
+    const { effects } = await withField('body.settings', () => editor.preview(name, edit))
+    return (await estimator?.describe(effects, true)) ?? []
+  }
   const store = async (name: string, edit: Edit): Promise<z.input<typeof CHANGED>> => {
-    const { entry, effects } = await withField('body.settings', () => editor.apply(name, edit))
-    return { ...toResponse(must(entry, 'only a deletion leaves no entry')), effects: effects.map(toEffect) }
+    const describe = async (found: readonly Effect[]) => (await estimator?.describe(found, false)) ?? []
+    const { entry, effects } = await withField('body.settings', () => editor.apply(name, edit, describe))
+    return { ...toResponse(must(entry, 'only a deletion leaves no entry')), effects }
   }
   return [
     tenantRoute(
