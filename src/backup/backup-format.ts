@@ -115,11 +115,25 @@ async function* readRecords(source: ByteSource): AsyncGenerator<BackupRecord, vo
   }
 }
 
-/** Reads only the first record. Fails like `readBackup`. */
-export async function headOf(chunks: AsyncIterable<Buffer>): Promise<BackupHead> {
-  for await (const { kind, bytes } of readBackup(chunks)) if (kind === 'head') return JSON.parse(bytes.toString()) as BackupHead
-  throw corruptAt(MAGIC.length)
+export interface OpenBackup {
+  readonly head: BackupHead
+  /** The records after the head. */
+  readonly records: AsyncIterable<BackupRecord>
 }
+
+/** Closes `chunks` however much `use` has read. Fails like `readBackup`. */
+export async function withBackup<Result>(chunks: AsyncIterable<Buffer>, use: (backup: OpenBackup) => Promise<Result>): Promise<Result> {
+  const records = readBackup(chunks)
+  try {
+    const { value } = await records.next()
+    if (value?.kind !== 'head') throw corruptAt(MAGIC.length)
+    return await use({ head: JSON.parse(value.bytes.toString()) as BackupHead, records })
+  } finally {
+    await records.return()
+  }
+}
+
+export const headOf = (chunks: AsyncIterable<Buffer>): Promise<BackupHead> => withBackup(chunks, async ({ head }) => head)
 
 /** Verifies a whole backup and resolves with its summary. Fails like `readBackup`. */
 export async function contentsOf(chunks: AsyncIterable<Buffer>): Promise<unknown> {

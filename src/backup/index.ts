@@ -4,8 +4,9 @@
 export { type ArchivesOfNode, archiveRoutes } from './admin/archives-admin.ts'
 export { backupRoutes } from './admin/backup-admin.ts'
 export { reportArchiveAlarms } from './archive-alarms.ts'
-export { type BackupHead, contentsOf, headOf } from './backup-format.ts'
+export { type BackupHead, contentsOf, headOf, type OpenBackup, readBackup, withBackup } from './backup-format.ts'
 export { type BackupSource, Backups } from './backups.ts'
+export { bootstrapGroups, type RestoredGroup } from './bootstrap-groups.ts'
 export { DataReplacement } from './data-replacement.ts'
 export { ExportService, RemoteGroupSource } from './group/export-rpc.ts'
 export { type BackupGroups, GroupCollector } from './group/group-collector.ts'
@@ -14,7 +15,7 @@ export { GroupLogs } from './group/group-logs.ts'
 export type { Inventory } from './inventory.ts'
 export { closedLogFiles, dedicatedLogDirectories, logDirectories, removeDirectory } from './log-files.ts'
 export { QueueBarrier } from './queue-barrier.ts'
-export { RESTORED_LOGS_FILE, type RestoreTarget, refuseUnfinished, removeRestored, requireEmpty, restoreBackup } from './restore.ts'
+export { fillEmpty, RESTORED_LOGS_FILE, refuseUnfinished, removeRestored, requireEmpty } from './restore.ts'
 export {
   chooseCluster,
   describeCluster,
@@ -23,6 +24,6 @@ export {
   type SnapshotVisitor,
   snapshotPairs,
 } from './snapshot/cluster-discovery.ts'
-export { bootstrapGroups, type RestoredGroup, restoreStates } from './snapshot/restore-states.ts'
 export { SeriesMarks } from './snapshot/series-marks.ts'
 export { Snapshots } from './snapshot/snapshots.ts'
+export { type UnpackOptions, unpackBackup } from './unpack.ts'

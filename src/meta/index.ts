@@ -43,6 +43,7 @@ export {
   RestoredMeta,
   RestoredTable,
   receiptsOfMetaGroup,
+  skipProducerIds,
   skipSessionEpochs,
   tenantOfItem,
 } from './meta-snapshot.ts'

@@ -2,10 +2,10 @@
 // Describes the stored metadata to backups and archive snapshots, and adapts it when a new cluster is restored from one.
 
 import { readUint64, uint64Bytes } from '#base/binary/bytes'
+import { pagesIn } from '#base/collection/kv-pages'
 import type { Kv, KvPair, KvRange } from '#base/port/kv'
 import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
 import type { StorageType } from '#contract/client/engine-client'
-import { PRODUCER_IDS_SKIPPED } from '#contract/record/packed-record'
 import { EPOCHS_SKIPPED } from '#contract/record/session'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { decodeApplied } from './codec/applied-codec.ts'
@@ -23,14 +23,7 @@ import {
 import { decodePair, encodePair } from './codec/kv-codec.ts'
 import { decodeCatalogueLog, encodeCatalogueLog } from './codec/log-codec.ts'
 import { encodeEntry, prefixOfTable } from './codec/table-codec.ts'
-import { keyPrefixOf, localKeyOf, tenantOfKey } from './codec/tenant-codec.ts'
-
-/** The first group of each kind. */
-export interface FirstGroups {
-  readonly metadata: number
-  readonly offset: number
-  readonly data: number
-}
+import { keyPrefixOf, tenantOfKey } from './codec/tenant-codec.ts'
 
 /** Key of the next unassigned Kafka producer id. */
 const PRODUCER_IDS = Buffer.from('kafka-producer-ids')
@@ -71,6 +64,21 @@ export async function skipSessionEpochs(kv: Kv, root: number, dataGroups: readon
   )
 }
 
+/**
+ * Running producers may hold ids that the restored metadata has not assigned. Reassigning one would make the new producer's records look
+ * like duplicates. Does nothing without a root group.
+ */
+export async function skipProducerIds(kv: Kv, root: number, count: number): Promise<void> {
+  const keys = new GroupKeys(root)
+  const tenants = new Set<TenantId>()
+  for await (const page of pagesIn(kv, keys.all())) for (const pair of page) tenants.add(tenantOfItem(pair))
+  for (const tenant of tenants) {
+    const key = keys.kvPair(Buffer.concat([keyPrefixOf(tenant), PRODUCER_IDS]))
+    const item = decodePair((await kv.get(key)) ?? restoredPair(key, uint64Bytes(0)).value)
+    await kv.write([{ key, value: encodePair({ ...item, value: uint64Bytes(readUint64(item.value, 0) + count) }) }], { sync: false })
+  }
+}
+
 /** Rewrites a snapshot's pairs for a node that is the only member of a new cluster. */
 export class RestoredMeta {
   /** The applied index of each group. */
@@ -78,15 +86,9 @@ export class RestoredMeta {
   /** The logs of the catalogue. */
   readonly logs = new Map<number, { readonly storage: StorageType; readonly topic: string }>()
   readonly #node: number
-  readonly #producerIdsSkipped: number
-  readonly #keys: GroupKeys
-  /** Whether each tenant with pairs in the root store has assigned producer ids. */
-  readonly #hasProducerIds = new Map<TenantId, boolean>([[DEFAULT_TENANT, false]])
 
-  constructor(node: number, first: FirstGroups, producerIdsSkipped = PRODUCER_IDS_SKIPPED) {
-    this.#producerIdsSkipped = producerIdsSkipped
+  constructor(node: number) {
     this.#node = node
-    this.#keys = new GroupKeys(first.metadata)
   }
 
   /** Returns the pair to store, or undefined if it is not metadata or is specific to the old cluster. */
@@ -94,35 +96,8 @@ export class RestoredMeta {
     const { key, value } = pair
     if (key[0] !== META_RANGE.gte[0] || isClusterSpecificKey(key) || tableOf(key) === RECEIPT_TABLE) return undefined
     if (tableOf(key) === APPLIED_TABLE) this.applied.set(groupOfKey(key), decodeApplied(value).index)
-    else if (isPairKey(key) && groupOfKey(key) === this.#keys.group) return this.#takeRootPair(pair)
     else if (tableOf(key) === CATALOGUE_TABLE) return this.#rewriteCatalogueEntry(pair)
     return pair
-  }
-
-  /** Additional pairs to store after the snapshot's own. */
-  extraPairs(): readonly KvPair[] {
-    if (!this.applied.has(this.#keys.group)) return []
-    const none = encodePair({ createRevision: 1, modRevision: 1, version: 1, value: uint64Bytes(0) })
-    return [...this.#hasProducerIds].flatMap(([tenant, hasIds]) => (hasIds ? [] : this.#skipProducerIds(tenant, none)))
-  }
-
-  #takeRootPair(pair: KvPair): KvPair {
-    const name = keyOfPair(pair.key)
-    const tenant = tenantOfKey(name)
-    if (localKeyOf(name).equals(PRODUCER_IDS)) return this.#skipProducerIds(tenant, pair.value)
-    if (!this.#hasProducerIds.has(tenant)) this.#hasProducerIds.set(tenant, false)
-    return pair
-  }
-
-  /**
-   * Running producers may hold ids assigned after the snapshot. Reassigning one would make the new producer's records look like
-   * duplicates.
-   */
-  #skipProducerIds(tenant: TenantId, stored: Buffer): KvPair {
-    this.#hasProducerIds.set(tenant, true)
-    const key = this.#keys.kvPair(Buffer.concat([keyPrefixOf(tenant), PRODUCER_IDS]))
-    const pair = decodePair(stored)
-    return { key, value: encodePair({ ...pair, value: uint64Bytes(readUint64(pair.value, 0) + this.#producerIdsSkipped) }) }
   }
 
   /** A log that is absent from the snapshot is bootstrapped by the voters in its catalogue entry, so this node replaces the old ones. */

@@ -1,18 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads the backups of other surviving engines, which the operator has put into `data_path/survivors`. A directory is used instead of
 // arguments, because a starting node may have to finish the recovery.
-import { headOf, removeRestored, restoreBackup } from '#backup'
+import { headOf, readBackup, removeRestored, unpackBackup } from '#backup'
 import { findCountMismatch, groupCountsOf } from '#base/config/group-counts'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Kv } from '#base/port/kv'
 import type { Ports } from '#base/port/ports'
 import { NodeDisk, readChunks } from '#runtime'
 import { PeerFile } from '#server'
 import { openStore } from '../../ports.ts'
-import { droppedDirectoryOf } from '../log-directory.ts'
-import type { Survivor } from './surviving-replicas.ts'
+import type { Survivor } from '../../restore/load/surviving-replicas.ts'
+import { droppedDirectoryOf } from '../../restore/log-directory.ts'
 
 export const SURVIVORS_DIRECTORY = 'survivors'
 
@@ -49,12 +48,11 @@ export async function* unpackSurvivors(
 ): AsyncGenerator<Survivor, void> {
   for (const { file, node } of backups) {
     const disk = await NodeDisk.open(path)
-    const openKv = (): Promise<Kv> => openStore({ clock, disk, crash }, path)
     await removeRestored(disk)
-    const target = { nodeId: node, accept: async () => {}, keeps: () => true, droppedDirectoryOf, openKv }
-    await namingFile(file, restoreBackup({ disk, clock }, target, readChunks(file)))
-    const kv = await openKv()
+    const kv = await openStore({ clock, disk, crash }, path)
     try {
+      const options = { nodeId: node, keeps: () => true, droppedDirectoryOf }
+      await namingFile(file, unpackBackup({ disk, clock, kv }, options, readBackup(readChunks(file))))
       yield { disk, clock, kv, node }
     } finally {
       await kv.close()

@@ -3,25 +3,25 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { readUint64, uint64Bytes } from '#base/binary/bytes'
 import type { KvPair } from '#base/port/kv'
-import { MetaObjectCounter, RestoredMeta } from '#meta'
+import { MetaObjectCounter, RestoredMeta, skipProducerIds } from '#meta'
 import { encodeApplied } from '../../../src/meta/codec/applied-codec.ts'
 import { GroupKeys } from '../../../src/meta/codec/key.ts'
 import { decodePair, encodePair } from '../../../src/meta/codec/kv-codec.ts'
 import { decodeCatalogueLog, encodeCatalogueLog } from '../../../src/meta/codec/log-codec.ts'
 import { keyPrefixOf } from '../../../src/meta/codec/tenant-codec.ts'
+import { MemoryKv } from './memory-kv.ts'
 
-const FIRST = { metadata: 1, offset: 0x100, data: 0x200 }
-const KEYS = new GroupKeys(FIRST.metadata)
+const KEYS = new GroupKeys(1)
 const APPLIED = { key: KEYS.applied, value: encodeApplied({ kind: 'metadata', ordinal: 0, groupCount: 1 }, 42, 7) }
 
 const pairOf = (name: string, value: Buffer, tenant = 0): KvPair => ({
   key: KEYS.kvPair(Buffer.concat([keyPrefixOf(tenant), Buffer.from(name)])),
   value: encodePair({ createRevision: 1, modRevision: 1, version: 1, value }),
 })
-const numberIn = (pair: KvPair | undefined): number | undefined => pair && readUint64(decodePair(pair.value).value, 0)
+const numberIn = (stored: Buffer | undefined): number | undefined => stored && readUint64(decodePair(stored).value, 0)
 
 test('a restored cluster has no owner and no members of the old one, and its node founds the logs of the catalogue', () => {
-  const meta = new RestoredMeta(9, FIRST)
+  const meta = new RestoredMeta(9)
   const replication = { replicas: 3, voters: [1, 2, 3], learners: [4] }
   const log = meta.take({ key: KEYS.catalogueLog('segment', 'a/b'), value: encodeCatalogueLog({ id: 12, createdAtMs: 1, replication }) })
   assert.deepEqual(log && decodeCatalogueLog(log.value).replication, { replicas: 3, voters: [9], learners: [] })
@@ -31,23 +31,19 @@ test('a restored cluster has no owner and no members of the old one, and its nod
   assert.deepEqual([[...meta.applied], [...meta.logs]], [[[1, 42]], [[12, { storage: 'segment', topic: 'a/b' }]]])
 })
 
-test('Kafka producer ids resume far beyond those in the snapshot, even if it has none', () => {
-  const [some, none] = [new RestoredMeta(1, FIRST), new RestoredMeta(1, FIRST)]
-  for (const meta of [some, none]) meta.take(APPLIED)
-  assert.equal(numberIn(some.take(pairOf('kafka-producer-ids', uint64Bytes(2000)))), 2 ** 32 + 2000)
-  assert.deepEqual([some.extraPairs(), none.extraPairs().map(numberIn)], [[], [2 ** 32]])
+test('the Kafka producer ids of every tenant resume beyond those in the snapshot, even if it has none', async () => {
+  const producerIds = (tenant: number, next = 0): KvPair => pairOf('kafka-producer-ids', uint64Bytes(next), tenant)
+  const kv = new MemoryKv()
+  await kv.write([APPLIED, producerIds(1, 2000), pairOf('table/mqtt-users/ann', Buffer.from('{}'), 2)], { sync: false })
+  await skipProducerIds(kv, KEYS.group, 2 ** 32)
+  const stored = await kv.getMany([0, 1, 2, 3].map((tenant) => producerIds(tenant).key))
+  assert.deepEqual(stored.map(numberIn), [2 ** 32, 2 ** 32 + 2000, 2 ** 32, undefined])
 })
 
-test('every tenant of a restored cluster gets new record ids and producer ids', () => {
-  const meta = new RestoredMeta(1, FIRST)
-  const producerIds = (tenant: number, next: number): KvPair => pairOf('kafka-producer-ids', uint64Bytes(next), tenant)
-  const user = pairOf('table/mqtt-users/ann', Buffer.from('{}'), 2)
-  meta.take(APPLIED)
-  assert.deepEqual(
-    [pairOf('connector-ids', Buffer.from('old'), 1), producerIds(1, 2000), user].map((pair) => meta.take(pair)),
-    [undefined, producerIds(1, 2 ** 32 + 2000), user],
-  )
-  assert.deepEqual(meta.extraPairs(), [producerIds(0, 2 ** 32), producerIds(2, 2 ** 32)])
+test('a tenant of a restored cluster gets new record ids, and keeps its users', () => {
+  const meta = new RestoredMeta(1)
+  const user = pairOf('table/mqtt-users/ann', Buffer.from('{}'), 1)
+  assert.deepEqual([meta.take(pairOf('connector-ids', Buffer.from('old'), 1)), meta.take(user)], [undefined, user])
 })
 
 test("a backup's summary counts the objects of all tenants, and no shared subscription as a session", () => {

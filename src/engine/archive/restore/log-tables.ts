@@ -3,10 +3,10 @@
 // and producers, whose stale state would make the restored cluster reject new messages (D-952).
 
 import { readUint64 } from '#base/binary/bytes'
-import { pagesOf } from '#base/collection/kv-pages'
+import { pagesIn } from '#base/collection/kv-pages'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Kv, KvPair, KvRange } from '#base/port/kv'
+import type { Kv, KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { ArchiveKeys, PART, parseJson, partOf, seriesOf } from '../../log/archived/archive-keys.ts'
 import type { Pack } from '../../log/archived/pack.ts'
@@ -100,19 +100,10 @@ export const emptySeries = (definition: SeriesDefinition): SnapshotSeries => ({
 /** The state is read after the packs, so its end is not before theirs. */
 export async function* logTablePairs(kv: Kv, log: LogId): AsyncGenerator<readonly KvPair[], void> {
   const keys = new LogKeys(log)
-  for (const range of tableRanges(log, 'always')) yield* pairsOf(kv, range)
-  yield* pairsOf(kv, keys.topics)
+  for (const range of tableRanges(log, 'always')) yield* pagesIn(kv, range)
+  yield* pagesIn(kv, keys.topics)
   const state = await kv.get(keys.state)
   if (state !== undefined) yield [{ key: keys.state, value: state }]
-}
-
-async function* pairsOf(kv: Kv, range: KvRange): AsyncGenerator<readonly KvPair[], void> {
-  const view = kv.iterate(range)
-  try {
-    yield* pagesOf(view)
-  } finally {
-    await view.close()
-  }
 }
 
 /** Copies a pair, which would otherwise keep a whole snapshot part in memory. */

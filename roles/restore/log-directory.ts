@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Maps a message log to the directory of its Raft log, for commands that build a data directory.
+// Maps a message log to the directory of its Raft log.
 import type { KvPair } from '#base/port/kv'
 import { droppedLogOf, type LogKind } from '#engine'
 import { SEGMENT_DIRECTORY, WAL_DIRECTORY } from '../compose/node.ts'
@@ -11,7 +11,7 @@ export function directoryOfLog(log: number, { storage, isStripe, isPartition }: 
   return isStripe ? SEGMENT_DIRECTORY : directoryOf(log)
 }
 
-/** See `RestoreTarget`. In a shared store, a replica's Raft log is dropped atomically and before its state. */
+/** See `UnpackOptions`. In a shared store, a replica's Raft log is dropped atomically and before its state. */
 export function droppedDirectoryOf({ key }: KvPair): string | undefined {
   const log = droppedLogOf(key)
   return log === undefined ? undefined : directoryOf(log)

@@ -1,30 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
 // Frees the QoS 2 packet ids in restored data (D-2505). Their publishers may have completed those exchanges since, and use the ids again.
 import { logDirectories } from '#backup'
-import { pagesOf } from '#base/collection/kv-pages'
-import type { Config } from '#base/config/schema'
 import { isInternalTopic } from '#base/topic-filter'
 import { packetIdRetirements, partitionNamed } from '#engine'
-import { cataloguedLogOf, keysOfMetaGroup, receiptsOfMetaGroup } from '#meta'
+import { receiptsOfMetaGroup } from '#meta'
 import { type Entry, entryPages } from '#raft'
-import { storedMetaGroups } from '../wiring/backup-groups.ts'
-import { GROUP } from '../wiring/group-ids.ts'
-import { type DataPorts, withLogStore } from './recover/surviving-replicas.ts'
-import { rewritePairs } from './restored-groups.ts'
+import { storedMetaGroups } from '../../wiring/backup-groups.ts'
+import { GROUP } from '../../wiring/group-ids.ts'
+import type { DataPorts, RestoreFacts, RestoreTarget } from '../input.ts'
+import { withLogStore } from '../raft-logs.ts'
+import { rewritePairs, type StoredLogs } from '../stored-state.ts'
 
-/** The metadata must have no unapplied entries. */
-export async function releaseDelayedPacketIds({ kv }: DataPorts, config: Config): Promise<void> {
+export async function retirePacketIds(target: RestoreTarget, { logs }: RestoreFacts): Promise<void> {
+  const { kv, config, part } = target
   for (const group of await storedMetaGroups(kv, config, 'data')) await rewritePairs(kv, receiptsOfMetaGroup(group), () => undefined)
+  if (part !== 'metadata') await retireInLogs(target, logs)
 }
 
 /** Appends entries instead of editing the state, because replicas that join later may replay the log. */
-export async function retirePacketIds(ports: DataPorts): Promise<void> {
-  const streams = await streamLogs(ports)
+async function retireInLogs(ports: DataPorts, logs: StoredLogs): Promise<void> {
   for (const directory of await logDirectories(ports.disk))
     await withLogStore(ports, directory, async (store, groups) => {
       for (const recovered of groups) {
         const { group, lastIndex, hardState } = recovered
-        if (group < GROUP.log || streams.has(group - GROUP.log)) continue
+        if (group < GROUP.log || isStream(logs.get(group - GROUP.log)?.topic)) continue
         const commands = await packetIdRetirements(ports.kv, group - GROUP.log, (applied) =>
           entryPages(store, group, Math.max(applied, recovered.start.index) + 1, lastIndex),
         )
@@ -36,15 +35,4 @@ export async function retirePacketIds(ports: DataPorts): Promise<void> {
 }
 
 /** The sequences of an AMQP stream number the messages that were forwarded to it. */
-async function streamLogs({ kv }: DataPorts): Promise<ReadonlySet<number>> {
-  const streams = new Set<number>()
-  const view = kv.iterate(keysOfMetaGroup(GROUP.metadata))
-  try {
-    for await (const page of pagesOf(view))
-      for (const log of page.map(cataloguedLogOf))
-        if (log !== undefined && isInternalTopic(partitionNamed(log.topic)?.topic ?? '')) streams.add(log.id)
-  } finally {
-    await view.close()
-  }
-  return streams
-}
+const isStream = (topic = ''): boolean => isInternalTopic(partitionNamed(topic)?.topic ?? '')

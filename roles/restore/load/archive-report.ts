@@ -5,7 +5,7 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 import { recordText } from '#cli'
 import type { PackLoss, PacksFound, RestoredLog } from '#engine'
 
-export interface RestoreReport {
+export interface ArchiveReport {
   /** The restored cluster's object name prefix. */
   readonly cluster: string
   /** All clusters found in the archives, including the restored one. */
@@ -40,7 +40,7 @@ export function reportRestore(
   logs: readonly RestoredLog[],
   { later, losses }: PacksFound,
   holdsQueues: (log: number) => boolean,
-): RestoreReport {
+): ArchiveReport {
   const time = newest?.head.createdAt
   const unpacked = logs.flatMap(({ log, unpacked }) =>
     unpacked.map(({ archive, from, to }) => `log ${log}, ${offsetsText(from, to)}: not yet packed for archive ${archive}`),
@@ -68,7 +68,7 @@ export function reportRestore(
   }
 }
 
-export function restoreText({ missing, ...rest }: RestoreReport, nowMs: number, outcome: string): string {
+export function restoreText({ missing, ...rest }: ArchiveReport, nowMs: number, outcome: string): string {
   return `${recordText(rest, nowMs)}\n${recordText({ MISSING: missing }, nowMs)}\n${outcome}\n`
 }
 

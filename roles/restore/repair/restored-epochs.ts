@@ -4,7 +4,7 @@ import type { KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { type RestoredLogs, RestoredTable } from '#meta'
 import { entriesOfRestore, LEADER_EPOCHS_TABLE } from '#protocol'
-import { GROUP } from '../wiring/group-ids.ts'
+import { GROUP } from '../../wiring/group-ids.ts'
 import { PerTenant } from './per-tenant.ts'
 
 export class RestoredEpochs {

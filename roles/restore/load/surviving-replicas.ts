@@ -1,17 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the log replicas in a survivor's data, and adopts better ones from other survivors.
 import { logDirectories } from '#backup'
-import { pagesOf } from '#base/collection/kv-pages'
+import { pagesIn } from '#base/collection/kv-pages'
 import type { Config } from '#base/config/schema'
-import { PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
-import type { Ports } from '#base/port/ports'
 import { isNodeRow, keysOfLog, SurvivingLog } from '#engine'
-import { entryPages, FileLogStore, type LogStore, type RecoveredGroup } from '#raft'
+import { entryPages } from '#raft'
 import { GROUP } from '../../wiring/group-ids.ts'
-import { createGroupLogs, finishGroupLogs, rewritePairs, type StoredLogs } from '../restored-groups.ts'
-
-export type DataPorts = Pick<Ports, 'disk' | 'clock' | 'kv'>
+import type { DataPorts } from '../input.ts'
+import { createGroupLogs, dropRaftLogs, finishGroupLogs, lastReplicated, unappliedEntries, withLogStore } from '../raft-logs.ts'
+import { rewritePairs, type StoredLogs } from '../stored-state.ts'
 
 /** A copy of the data directory of a surviving node. */
 export interface Survivor extends DataPorts {
@@ -28,7 +25,7 @@ export interface FoundReplica {
 }
 
 /** Returns the replicas by log id. One that has never received an entry does not count. */
-export async function findReplicas(survivor: Survivor, logs: StoredLogs): Promise<Map<number, FoundReplica>> {
+export async function readReplicas(survivor: Survivor, logs: StoredLogs): Promise<Map<number, FoundReplica>> {
   const { disk, kv, node } = survivor
   const found = new Map<number, FoundReplica>()
   for (const directory of await logDirectories(disk))
@@ -42,11 +39,17 @@ export async function findReplicas(survivor: Survivor, logs: StoredLogs): Promis
         const log = new SurvivingLog(kv, id, kind.storage === 'segment', node)
         const applied = await log.open()
         for await (const entries of unappliedEntries(store, recovered, applied)) log.preview(entries)
-        await log.rewindTables()
         found.set(id, { node, log, directory, applied, last })
       }
     })
   return found
+}
+
+/** Like `readReplicas`, and makes each replica's tables fit its records. */
+export async function findReplicas(survivor: Survivor, logs: StoredLogs): Promise<Map<number, FoundReplica>> {
+  const replicas = await readReplicas(survivor, logs)
+  for (const { log } of replicas.values()) await log.rewindTables()
+  return replicas
 }
 
 /** Copies the full replicas of `other` that are more recent than those in `best`, and updates `best`. */
@@ -84,60 +87,8 @@ function isBetter({ log, last }: FoundReplica, known: FoundReplica | undefined):
 
 async function copyState(from: DataPorts, to: DataPorts, log: number): Promise<void> {
   await rewritePairs(to.kv, keysOfLog(log), () => undefined)
-  const view = from.kv.iterate(keysOfLog(log))
-  try {
-    for await (const page of pagesOf(view)) {
-      const kept = page.filter(({ key }) => !isNodeRow(key))
-      await to.kv.write(kept, { sync: false })
-    }
-  } finally {
-    await view.close()
-  }
-}
-
-export async function dropRaftLogs(ports: DataPorts, isDropped: (log: number) => boolean): Promise<void> {
-  for (const directory of await logDirectories(ports.disk))
-    await withLogStore(ports, directory, async (store, groups) => {
-      const dropped = groups.filter(({ group }) => isDropped(group - GROUP.log))
-      await dropGroups(store, dropped)
-    })
-}
-
-export const dropGroups = (store: LogStore, groups: readonly RecoveredGroup[]): Promise<void> =>
-  store.write(
-    groups.map(({ group }) => ({ group, entries: [], dropped: true })),
-    { sync: true },
-  )
-
-/** The last entry before the membership changes that a restore appends. Its index is 0 if the replica is empty. */
-export function lastReplicated(store: LogStore, { group, lastIndex, confEntries }: RecoveredGroup): FoundReplica['last'] {
-  const index = confEntries.reduceRight((last, entry) => (entry.index === last ? last - 1 : last), lastIndex)
-  return { index, term: store.term(group, index) ?? 0 }
-}
-
-/** Throws dataDamaged unless the log continues the state. */
-export function unappliedEntries(
-  store: LogStore,
-  { group, start, lastIndex }: RecoveredGroup,
-  applied: number,
-): ReturnType<typeof entryPages> {
-  if (applied < start.index || applied > lastIndex) throw inconsistentGroup(group)
-  return entryPages(store, group, applied + 1, lastIndex)
-}
-
-export const inconsistentGroup = (group: number): PlatformError =>
-  new PlatformError(ERROR_CODES.dataDamaged, `the log and the state of raft group ${group} are inconsistent: use another node, or a backup`)
-
-export async function withLogStore<Result>(
-  { disk, clock }: DataPorts,
-  directory: string,
-  use: (store: LogStore, groups: readonly RecoveredGroup[]) => Promise<Result>,
-): Promise<Result> {
-  const store = new FileLogStore(disk, clock, { directory })
-  const groups = await store.open()
-  try {
-    return await use(store, groups)
-  } finally {
-    await store.close()
+  for await (const page of pagesIn(from.kv, keysOfLog(log))) {
+    const kept = page.filter(({ key }) => !isNodeRow(key))
+    await to.kv.write(kept, { sync: false })
   }
 }

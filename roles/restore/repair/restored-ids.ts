@@ -5,7 +5,7 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import { storedEndOf } from '#engine'
 import { extendIdHistory, ID_HISTORY_KEY, ID_PREFIX_KEY, nextRebuildCount, REBUILD_COUNT_KEY } from '#messaging'
 import { RestoredItem } from '#meta'
-import { GROUP } from '../wiring/group-ids.ts'
+import { GROUP } from '../../wiring/group-ids.ts'
 import { PerTenant } from './per-tenant.ts'
 
 export class RestoredIds {

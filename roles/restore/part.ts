@@ -2,32 +2,38 @@
 // Restores into split roles: every meta node keeps the metadata, and one engine the logs (D-2190). Both parts begin as the restore of
 // a whole cluster onto RESTORED_ENGINE, from which the other part is then removed.
 import { logDirectories, RESTORED_LOGS_FILE, removeDirectory } from '#backup'
-import { pagesOf } from '#base/collection/kv-pages'
+import { pagesIn } from '#base/collection/kv-pages'
 import { groupCountsOf } from '#base/config/group-counts'
 import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { hasLogs, isAssignedEngine, isBrokerOnly, RESTORED_ENGINE } from '#base/node-kind'
-import type { Disk } from '#base/port/disk'
+import type { Hashing } from '#base/port/hashing'
 import type { Kv } from '#base/port/kv'
 import { replaceFile } from '#base/replace-file'
 import { encodeCheckedJson } from '#base/text/checked-json'
-import { META_RANGE, type RestoredLogs, type RestoreSource, reservationPairs, restorePlacement } from '#meta'
+import { PRODUCER_IDS_SKIPPED } from '#contract/record/packed-record'
+import {
+  META_RANGE,
+  type RestoredLogs,
+  type RestoreSource,
+  reservationPairs,
+  restorePlacement,
+  skipProducerIds,
+  skipSessionEpochs,
+} from '#meta'
 import { createEmptyLogs, FileLogStore } from '#raft'
-import { CryptoRandom, NodeHashing } from '#runtime'
 import { PeerFile } from '#server'
 import { markRestored } from '../cluster/data-directory.ts'
 import { FormatMarker, openIdentity } from '../cluster/identity.ts'
 import { WAL_DIRECTORY } from '../compose/node.ts'
 import { stripePool } from '../compose/placement.ts'
-import { initialLogsOf } from '../wiring/backup-groups.ts'
+import { initialLogsOf, storedMetaGroups } from '../wiring/backup-groups.ts'
 import { GROUP } from '../wiring/group-ids.ts'
-import { replayMeta } from './recover/reconcile.ts'
-import { type DataPorts, dropGroups, withLogStore } from './recover/surviving-replicas.ts'
-import { adaptMeta, rewritePairs } from './restored-groups.ts'
-
-/** What a node keeps of a backup. */
-export type RestoredPart = 'all' | 'metadata' | 'logs'
+import type { DataPorts, Loaded, RestoredPart, RestorePorts, RestoreTarget } from './input.ts'
+import { dropGroups, withLogStore } from './raft-logs.ts'
+import { replayMeta } from './replay-meta.ts'
+import { detachRoot, isMetaKey, rewritePairs } from './stored-state.ts'
 
 const NEXT_STEP: Readonly<Record<RestoredPart, string>> = {
   all: 'start the node with the same configuration',
@@ -60,8 +66,7 @@ export const soleMemberOf = (part: RestoredPart, config: Config): Config =>
   part === 'all' ? config : { ...config, nodeId: RESTORED_ENGINE }
 
 /** Gives an empty data directory its identity. */
-export async function identify(disk: Disk, part: RestoredPart, config: Config, hasFormat10 = false): Promise<void> {
-  const random = new CryptoRandom()
+export async function identify({ disk, random }: RestorePorts, part: RestoredPart, config: Config, hasFormat10: boolean): Promise<void> {
   const own = part === 'logs' ? soleMemberOf(part, config) : config
   const identity = await openIdentity(disk, random, own, { dataPath: disk.fullPath(''), dataDirectories: [] })
   if (hasFormat10) await new FormatMarker(disk, identity).set()
@@ -69,21 +74,19 @@ export async function identify(disk: Disk, part: RestoredPart, config: Config, h
   await (part === 'logs' ? PeerFile.create(disk, { clusterId: '', generation: 0, origin: 'empty' }) : markRestored(disk, random))
 }
 
-const sha256 = (...parts: readonly Buffer[]): Buffer => new NodeHashing(1).hash('sha256', Buffer.concat(parts))
-
-/** `facts` must tell this backup or snapshot from any other. */
-export const sourceOf = (name: string, facts: unknown): RestoreSource => ({
-  name,
-  digest: sha256(Buffer.from(JSON.stringify(facts))).toString('hex'),
-})
-
-export const isMetaKey = (key: Buffer): boolean => key[0] === META_RANGE.gte[0]
-
-/** The last step of a restore into split roles. The result is durable. */
-export async function keepPart(ports: DataPorts, part: Exclude<RestoredPart, 'all'>, config: Config, logs: RestoredLogs): Promise<void> {
-  await (part === 'logs' ? keepLogs(ports, logs) : keepMetadata(ports, soleMemberOf(part, config), logs.source))
-  await ports.kv.write([], { sync: true })
+/** Removes what belongs on other nodes. The caller syncs the store. */
+export async function keepPart(
+  target: RestoreTarget,
+  hashing: Hashing,
+  { facts, source: { name, fingerprint } }: Loaded<unknown>,
+): Promise<void> {
+  const source = { name, digest: digestOf(hashing, fingerprint).toString('hex') }
+  if (target.part === 'metadata') await keepMetadata(target, hashing, source)
+  if (target.part === 'logs')
+    await keepLogs(target, { source, entries: facts.history?.epochs.entries(facts.committedEnds, target.clock.realtime()) ?? [] })
 }
+
+const digestOf = (hashing: Hashing, json: unknown): Buffer => hashing.hash('sha256', Buffer.from(JSON.stringify(json)))
 
 async function keepLogs(ports: DataPorts, logs: RestoredLogs): Promise<void> {
   await withLogStore(ports, WAL_DIRECTORY, (store, groups) =>
@@ -97,17 +100,19 @@ async function keepLogs(ports: DataPorts, logs: RestoredLogs): Promise<void> {
 }
 
 /** Every meta node must arrive at the same state, so nothing here may depend on the node, the time or chance. */
-async function keepMetadata(ports: DataPorts, config: Config, source: RestoreSource): Promise<void> {
-  const { kv, disk, clock } = ports
-  const { restarted } = await replayMeta(ports, config, () => false)
+async function keepMetadata(target: RestoreTarget, hashing: Hashing, source: RestoreSource): Promise<void> {
+  const { kv, disk, clock, config } = target
+  const { restarted } = await replayMeta(target, config, () => false)
   for (const directory of await logDirectories(disk)) await removeDirectory(disk, directory)
   await rewritePairs(kv, ALL_KEYS, ({ key, value }) => (isMetaKey(key) ? value : undefined))
-  const logs = await adaptMeta(kv, config)
+  const logs = await detachRoot(kv, config)
+  await skipProducerIds(kv, GROUP.metadata, PRODUCER_IDS_SKIPPED)
+  await skipSessionEpochs(kv, GROUP.metadata, await storedMetaGroups(kv, config, 'data'))
   const numbers = Object.fromEntries(groupCountsOf({ ...config, roles: ['engine'] }))
   await kv.write(reservationPairs(GROUP.metadata, { source, numbers }), { sync: false })
 
   const metaNodes = config.metaAddrs.map(({ node }) => node).sort((a, b) => a - b)
-  const clusterId = await clusterIdOf(kv, [metaNodes, restarted])
+  const clusterId = await clusterIdOf(kv, hashing, [metaNodes, restarted])
   const metaGroups = restarted.map(({ group }) => group).filter((group) => group !== GROUP.metadata)
   const initial = new Set(initialLogsOf(config))
   const stripes = new Map([...logs].flatMap(([log, { storage }]) => (initial.has(log) ? [[GROUP.log + log, stripePool(storage)]] : [])))
@@ -123,13 +128,9 @@ async function keepMetadata(ports: DataPorts, config: Config, source: RestoreSou
 const ALL_KEYS = { gte: Buffer.of(0), lt: Buffer.of(0xff) }
 
 /** A digest of the state. Meta nodes that differ in any way thus belong to different clusters, and refuse each other. */
-async function clusterIdOf(kv: Kv, groups: unknown): Promise<string> {
-  let digest = sha256(Buffer.from(JSON.stringify(groups)))
-  const view = kv.iterate(META_RANGE)
-  try {
-    for await (const page of pagesOf(view)) for (const { key, value } of page) digest = sha256(digest, key, value)
-  } finally {
-    await view.close()
-  }
+async function clusterIdOf(kv: Kv, hashing: Hashing, groups: unknown): Promise<string> {
+  let digest = digestOf(hashing, groups)
+  for await (const page of pagesIn(kv, META_RANGE))
+    for (const { key, value } of page) digest = hashing.hash('sha256', Buffer.concat([digest, key, value]))
   return digest.toString('hex', 0, 16)
 }

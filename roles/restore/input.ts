@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+// What a restore reads from, and the facts by which it chooses repairs.
+import type { Config } from '#base/config/schema'
+import type { Kv } from '#base/port/kv'
+import type { Ports } from '#base/port/ports'
+import type { RestoredEpochs } from './repair/restored-epochs.ts'
+import type { RestoredIds } from './repair/restored-ids.ts'
+import type { LogEnds, StoredLogs } from './stored-state.ts'
+
+export type DataPorts = Pick<Ports, 'disk' | 'clock' | 'kv'>
+
+export interface RestorePorts extends Pick<Ports, 'disk' | 'clock' | 'random' | 'hashing'> {
+  /** Called once, after the disk has its identity. The restore closes the store. */
+  openKv(): Promise<Kv>
+}
+
+/** What a node keeps of the old cluster. */
+export type RestoredPart = 'all' | 'metadata' | 'logs'
+
+export interface RestoreTarget extends DataPorts {
+  /** Of the only member of all groups. */
+  readonly config: Config
+  /** For 'metadata', a loader may leave out the message logs. */
+  readonly part: RestoredPart
+}
+
+export interface RestoreFacts {
+  readonly logs: StoredLogs
+  /** Every record before its log's end is restored or known to be lost. A log without an entry is empty. */
+  readonly ends: LogEnds
+  /** At most `ends`. The old cluster may have replaced the records after these. */
+  readonly committedEnds: LogEnds
+  /** The metadata may have positions past the end of a log. */
+  readonly metadataMayLead: boolean
+  /** A log may have records and ids that the metadata, or another log, has not seen. */
+  readonly logsMayLead: boolean
+  /** Records that the metadata counts as stored may be missing, also before `ends`. */
+  readonly recordsMayBeLost: boolean
+  /** The logs remember the QoS 2 packet ids of sessions. */
+  readonly hasPacketIds: boolean
+  readonly takenAtMs: number
+  /** How the old cluster identified its records. Undefined if it has left no metadata. */
+  readonly history: { readonly ids: RestoredIds; readonly epochs: RestoredEpochs } | undefined
+}
+
+export interface Loaded<Report> {
+  readonly facts: RestoreFacts
+  /** `fingerprint` is JSON that tells this input from any other. The nodes of a restore into split roles compare it. */
+  readonly source: { readonly name: string; readonly fingerprint: unknown }
+  readonly report: Report
+}
+
+export interface RestoreInput<Report> {
+  /** The new node's configuration, with the old cluster's group and stripe counts. */
+  readonly config: Config
+  readonly hasFormat10: boolean
+  /** Leaves every group with the target as its only member, and the metadata without Raft entries. Repairs nothing. */
+  load(target: RestoreTarget): Promise<Loaded<Report>>
+}

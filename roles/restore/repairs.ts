@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+// Everything that a restore changes in loaded data. A repair depends on facts, never on the kind of input.
+//
+// Every meta node of a restore into split roles must compute the same metadata, so for that part no repair may use the time or chance.
+import { PRODUCER_IDS_SKIPPED } from '#contract/record/packed-record'
+import { rewindRetainedMark } from '#engine'
+import { skipProducerIds, skipSessionEpochs } from '#meta'
+import { storedMetaGroups } from '../wiring/backup-groups.ts'
+import { GROUP } from '../wiring/group-ids.ts'
+import type { RestoreFacts, RestoreTarget } from './input.ts'
+import { retirePacketIds } from './repair/packet-ids.ts'
+import { clampPositions, clearLinkCheckpoints } from './repair/positions.ts'
+
+interface Repair {
+  isNeeded(facts: RestoreFacts): boolean
+  apply(target: RestoreTarget, facts: RestoreFacts): Promise<void>
+}
+
+/** Far fewer than PRODUCER_IDS_SKIPPED, which makes the coordinators abort the open transactions. */
+const CONSISTENT_PRODUCER_IDS_SKIPPED = 2 ** 26
+/** Covers clock skew, and retained messages that were still on their way to the metadata when the backup began. */
+const RETAINED_MARGIN_MS = 60_000
+
+const always = (): boolean => true
+
+const SKIP_PRODUCER_IDS: Repair = {
+  isNeeded: always,
+  apply: ({ kv }, { logsMayLead, recordsMayBeLost }) =>
+    skipProducerIds(kv, GROUP.metadata, logsMayLead || recordsMayBeLost ? PRODUCER_IDS_SKIPPED : CONSISTENT_PRODUCER_IDS_SKIPPED),
+}
+
+const SKIP_SESSION_EPOCHS: Repair = {
+  isNeeded: ({ hasPacketIds }) => hasPacketIds,
+  apply: async ({ kv, config }) => await skipSessionEpochs(kv, GROUP.metadata, await storedMetaGroups(kv, config, 'data')),
+}
+
+const RETIRE_PACKET_IDS: Repair = { isNeeded: ({ hasPacketIds }) => hasPacketIds, apply: retirePacketIds }
+
+/** New records get the positions after a log's end again, and a cursor there would skip them. */
+const CLAMP_CURSORS: Repair = { isNeeded: ({ metadataMayLead }) => metadataMayLead, apply: clampPositions }
+
+/** A checkpoint tells a link's peer which of its messages are stored here. Without one, the peer sends all that it still has. */
+const DISTRUST_LINK_CHECKPOINTS: Repair = {
+  isNeeded: ({ recordsMayBeLost, metadataMayLead }) => recordsMayBeLost && metadataMayLead,
+  apply: clearLinkCheckpoints,
+}
+
+const REPLAY_RETAINED_MESSAGES: Repair = {
+  isNeeded: ({ logsMayLead, metadataMayLead }) => logsMayLead && !metadataMayLead,
+  apply: async ({ kv }, { logs, takenAtMs }) => {
+    for (const [log, { storage }] of logs) await rewindRetainedMark(kv, log, storage === 'segment', takenAtMs - RETAINED_MARGIN_MS)
+  },
+}
+
+/** The count is part of the ids by which one log drops the repeats that another forwards to it. */
+const COUNT_REBUILD: Repair = {
+  isNeeded: ({ logsMayLead }) => logsMayLead,
+  apply: ({ kv }, { history }) => kv.write(history?.ids.rebuildPairs() ?? [], { sync: false }),
+}
+
+const KEEP_RECORD_IDS: Repair = {
+  isNeeded: always,
+  apply: ({ kv }, { history, committedEnds }) => kv.write(history?.ids.pairs(committedEnds) ?? [], { sync: false }),
+}
+
+/** The epoch depends on the time, so with split roles the engine writes it into the running cluster. */
+const BEGIN_LEADER_EPOCH: Repair = {
+  isNeeded: always,
+  apply: async ({ kv, clock, part }, { history, committedEnds }) => {
+    if (part === 'all') await kv.write(history?.epochs.pairs(committedEnds, clock.realtime()) ?? [], { sync: false })
+  },
+}
+
+export const REPAIRS: readonly Repair[] = [
+  SKIP_PRODUCER_IDS,
+  SKIP_SESSION_EPOCHS,
+  RETIRE_PACKET_IDS,
+  CLAMP_CURSORS,
+  DISTRUST_LINK_CHECKPOINTS,
+  REPLAY_RETAINED_MESSAGES,
+  COUNT_REBUILD,
+  KEEP_RECORD_IDS,
+  BEGIN_LEADER_EPOCH,
+]

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+// The steps of every restore: load, repair, verify, and keep the node's part.
+import { fillEmpty } from '#backup'
+import type { RestoredPart, RestoreInput, RestorePorts } from './input.ts'
+import { identify, keepPart, soleMemberOf } from './part.ts'
+import { verifyPositions } from './repair/positions.ts'
+import { REPAIRS } from './repairs.ts'
+
+export interface Restored<Report> {
+  readonly report: Report
+  readonly warnings: readonly string[]
+}
+
+/** Rejects with conflict if the disk has data, or with the input's error. A failure leaves the disk unchanged. */
+export function restore<Report>(ports: RestorePorts, input: RestoreInput<Report>, part: RestoredPart): Promise<Restored<Report>> {
+  const { disk, clock, hashing } = ports
+  return fillEmpty(disk, async () => {
+    await identify(ports, part, input.config, input.hasFormat10)
+    const kv = await ports.openKv()
+    try {
+      const target = { disk, clock, kv, part, config: soleMemberOf(part, input.config) }
+      const loaded = await input.load(target)
+      const { facts, report } = loaded
+      for (const repair of REPAIRS) if (repair.isNeeded(facts)) await repair.apply(target, facts)
+      // The engine of a restore into split roles verifies the same metadata, and has the logs.
+      const warnings = part === 'metadata' ? [] : await verifyPositions(target, facts.logs)
+      await keepPart(target, hashing, loaded)
+      await kv.write([], { sync: true })
+      return { report, warnings }
+    } finally {
+      await kv.close()
+    }
+  })
+}
