@@ -22,6 +22,7 @@ import { addReached, type Reached, reachedLine } from './reached.ts'
 import { composeReference } from './reference/reference-broker.ts'
 import { ReturnSimulation } from './replica/return-simulation.ts'
 import { StallSimulation } from './replica/stall-simulation.ts'
+import { RetentionSimulation } from './retention/retention-simulation.ts'
 import { seedRunner } from './seed-runner.ts'
 import { SettingsSimulation } from './settings/settings-simulation.ts'
 import { type ComposeConfigured, Simulation, type SimulationResult } from './simulation.ts'
@@ -58,6 +59,7 @@ const FLAGS: readonly string[] = [
   '--history',
   '--partitions',
   '--settings',
+  '--retention',
   '--stalls',
   '--returns',
   '--queues',
@@ -71,6 +73,7 @@ const FLAGS: readonly string[] = [
 
 const runPartitions = seedRunner('partitions', PartitionSimulation)
 const runSettings = seedRunner('settings', SettingsSimulation)
+const runRetention = seedRunner('retention', RetentionSimulation)
 const runStalls = seedRunner('stalls', StallSimulation)
 const runReturns = seedRunner('returns', ReturnSimulation)
 const runQueues = seedRunner('queues', QueueSimulation)
@@ -112,6 +115,8 @@ interface Arguments {
   readonly partitions: boolean
   /** Only clusters in which one node has other settings. */
   readonly settings: boolean
+  /** Only changes of topic settings over stored messages. */
+  readonly retention: boolean
   /** Only clusters with disks that hang or crawl. */
   readonly stalls: boolean
   /** Only clusters whose replicas leave and return. */
@@ -153,8 +158,8 @@ async function main(): Promise<number> {
   if (given === undefined) {
     process.stderr.write(
       [
-        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --history | --partitions | --stalls | --returns | --settings | --queues | --kafka | --shared | --groups | --external | --stripe-splits | --links | --topologies | --reference]',
-        '       main.js --seed SEED [--engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --partitions | --stalls | --returns | --settings | --queues | --kafka | --shared | --groups | --external | --stripe-splits | --links] [--fixed-roles] [--hash] [--minimize] [--tail LINES] [--reference]',
+        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --history | --partitions | --stalls | --returns | --settings | --retention | --queues | --kafka | --shared | --groups | --external | --stripe-splits | --links | --topologies | --reference]',
+        '       main.js --seed SEED [--engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --partitions | --stalls | --returns | --settings | --retention | --queues | --kafka | --shared | --groups | --external | --stripe-splits | --links] [--fixed-roles] [--hash] [--minimize] [--tail LINES] [--reference]',
         '       main.js --story PART-OF-A-NAME --seeds COUNT [--from SEED]',
         '       main.js --splits (--seeds COUNT [--from SEED] | --seed SEED [--minimize] [--tail LINES])',
         '       main.js --mutants [PART OF A NAME] | --mutant-sample ROUND\n',
@@ -174,6 +179,7 @@ async function main(): Promise<number> {
   if (given.history) return runLongHistory(given)
   if (given.partitions) return runPartitions(given)
   if (given.settings) return runSettings(given)
+  if (given.retention) return runRetention(given)
   if (given.stalls) return runStalls(given)
   if (given.returns) return runReturns(given)
   if (given.queues) return runQueues(given)
@@ -196,6 +202,7 @@ async function main(): Promise<number> {
     (await runArchives({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runPartitions({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runSettings({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
+    (await runRetention({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runStalls({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runReturns({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runQueues({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
@@ -298,6 +305,7 @@ function readArguments(given: readonly string[]): Arguments | undefined {
     archive: flags.has('--archive'),
     history: flags.has('--history'),
     partitions: flags.has('--partitions'),
+    retention: flags.has('--retention'),
     settings: flags.has('--settings'),
     stalls: flags.has('--stalls'),
     returns: flags.has('--returns'),

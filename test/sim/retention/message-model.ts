@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+// How long one message must and may live, from what `topics explain` has said and what the operator has done. It has none of the
+// resolver's rules: an age that was once explained stays guaranteed until a request names a lower one, or a whole hold has passed.
+import { must } from '#base/assert'
+import { matches } from '#base/topic-filter'
+import type { ExplainedLimit, Explanation } from '#contract/topic/explanation'
+import { HOLD_MS } from './installation.ts'
+import { KAFKA_TOPICS, type Operation } from './operator.ts'
+
+const NEVER = Number.POSITIVE_INFINITY
+/** A change reaches the other nodes, and a running retention round, a little later. */
+const TOLERANCE_MS = 500
+
+interface Guarantee {
+  ageMs: number
+  /** Set by the change that took the age away. Without an id, confirming any change ends the hold. */
+  hold?: { readonly untilMs: number; readonly id: string | undefined; readonly namedMs: number[] }
+}
+
+/** What has happened since the last observation. */
+export interface Step {
+  readonly operation?: Operation
+  readonly startedMs: number
+  /** The held changes, and the one that the operation added. */
+  readonly heldIds: readonly string[]
+  readonly newId?: string | undefined
+}
+
+const settingIn = ({ settings }: Explanation, key: string): string | undefined => settings.find(({ name }) => name === key)?.value
+const hasOwnArchive = ({ settings }: Explanation): boolean => settings.some(({ source }) => source.startsWith('archive of'))
+const amountOf = ({ amount = NEVER }: ExplainedLimit): number => amount
+
+export class MessageModel {
+  readonly topic: string
+  readonly payload: string
+  readonly sentMs: number
+  readonly storage: string | undefined
+  readonly model: string | undefined
+  /** The archives in which the payload has been seen. */
+  readonly archives = new Set<string>()
+  /** The message has been beyond its guaranteed age. A longer limit need not bring it back. */
+  mayBeGone = false
+  /** The age at which no copy is left, as last explained. */
+  longestMs = NEVER
+  #guaranteedMs = NEVER
+  #guarantees: Guarantee[] = []
+
+  constructor(topic: string, payload: string, sentMs: number, explanation: Explanation) {
+    this.topic = topic
+    this.payload = payload
+    this.sentMs = sentMs
+    this.storage = settingIn(explanation, 'storage')
+    this.model = settingIn(explanation, 'model')
+  }
+
+  observe(explanation: Explanation, step: Step, nowMs: number): void {
+    const age = must(
+      explanation.limits.find(({ name }) => name === 'age'),
+      'the age is always explained',
+    )
+    const lineOf = (name: string): ExplainedLimit => explanation.limits.find((limit) => limit.name === `age, if ${name}`) ?? age
+    const local = lineOf(`stored earlier with model "${this.model}"`)
+    const archived = [...this.archives].map((name) => lineOf(`archived earlier in '${name}'`))
+    const isPartition = KAFKA_TOPICS.includes(this.topic)
+    const lines = archived.length === 0 || isPartition ? [local, ...archived] : archived
+    const saidMs = Math.min(...lines.map(amountOf))
+    // Messages in memory have no age limit.
+    if (this.storage !== 'memory') this.longestMs = Math.max(...[local, ...archived].map(amountOf))
+    // An earlier place with the same age has no line that could show its hold.
+    const hasMoved = this.model !== settingIn(explanation, 'model') || (archived.length > 0 && !hasOwnArchive(explanation))
+    const isUnclear = hasMoved && lines.includes(age) && step.heldIds.length > 0
+    const isLasting = !isUnclear && lines.every(({ heldBy }) => heldBy === undefined)
+    this.#advance(saidMs, isLasting, isUnclear ? { ...step, newId: undefined } : step, nowMs)
+    this.#guaranteedMs = Math.max(saidMs, ...this.#guarantees.map(({ ageMs }) => ageMs))
+    if (this.storage === 'memory' && step.operation?.kind === 'restart') this.mayBeGone = true
+    this.passTime(nowMs)
+  }
+
+  passTime(nowMs: number): void {
+    if (nowMs - this.sentMs >= this.#guaranteedMs - TOLERANCE_MS) this.mayBeGone = true
+  }
+
+  toString(): string {
+    const place = [this.storage, this.model, ...this.archives].join(', ')
+    return `${this.payload} of '${this.topic}' (sent at ${Math.round(this.sentMs)} ms; ${place}; ${JSON.stringify(this.#guarantees)})`
+  }
+
+  #advance(saidMs: number, isLasting: boolean, { operation, startedMs, newId }: Step, nowMs: number): void {
+    const namedMs = (operation?.named ?? []).flatMap(({ filter, ageMs }) => (matches(filter, this.topic) ? ageMs || saidMs : []))
+    this.#guarantees = this.#guarantees.filter((guarantee) => {
+      guarantee.hold ??= { untilMs: startedMs + HOLD_MS, id: newId, namedMs: [] }
+      const { hold } = guarantee
+      hold.namedMs.push(...namedMs)
+      guarantee.ageMs = Math.min(guarantee.ageMs, ...hold.namedMs.filter((ageMs) => ageMs >= saidMs))
+      const isConfirmed = operation?.confirmed !== undefined && (hold.id ?? operation.confirmed) === operation.confirmed
+      return !isConfirmed && nowMs < hold.untilMs && !(isLasting && saidMs >= guarantee.ageMs)
+    })
+    if (isLasting) this.#guarantees.push({ ageMs: saidMs })
+  }
+}
