@@ -8,7 +8,7 @@ import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
-import type { ClusterVersions } from '../../service/member/node-service.ts'
+import type { ClusterVersions } from '../../cluster-versions.ts'
 import { describeUpgrade, FINALIZED, mergeRisks, nodesText, type UpgradeProgress, type UpgradeStatus } from './upgrade-status.ts'
 
 const ROUND_MS = 1_000

@@ -6,6 +6,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { BrokerIdentity } from '#contract/record/session'
 import type { AppliedSignal } from '../../applied-signal.ts'
+import type { ClusterVersions, MemberVersions } from '../../cluster-versions.ts'
 import { decodeClusterVersion } from '../../codec/cluster-version-codec.ts'
 import { nodeOfKey } from '../../codec/key.ts'
 import { decodeNode } from '../../codec/node-codec.ts'
@@ -23,19 +24,7 @@ export interface RootMembership {
   readonly voters?: () => readonly number[]
 }
 
-interface MemberVersions {
-  /** The members whose programs limit the cluster version: all but a minority of founders that have never started. */
-  readonly members: readonly number[]
-  /** Those that last started on an older program. */
-  readonly older: readonly number[]
-  /** Those that are still joining. */
-  readonly unregistered: readonly number[]
-}
-
-/** What finalizing an upgrade needs. */
-export type ClusterVersions = Pick<NodeService, 'isFinalized' | 'finalize' | 'memberVersions' | 'upgradeTimer'>
-
-export class NodeService {
+export class NodeService implements ClusterVersions {
   readonly upgradeTimer: UpgradeTimer
   readonly #group: GroupClient
   readonly #gate: VersionGate

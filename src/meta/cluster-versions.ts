@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+// What finalizing an upgrade needs of the root group.
+
+export interface MemberVersions {
+  /** The members whose programs limit the cluster version: all but a minority of founders that have never started. */
+  readonly members: readonly number[]
+  /** Those that last started on an older program. */
+  readonly older: readonly number[]
+  /** Those that are still joining. */
+  readonly unregistered: readonly number[]
+}
+
+export interface ClusterVersions {
+  readonly isFinalized: boolean
+  readonly upgradeTimer: {
+    elapsedMs(): Promise<number>
+    advance(byMs: number): Promise<void>
+    reset(): Promise<void>
+  }
+  finalize(): Promise<void>
+  memberVersions(): Promise<MemberVersions>
+}
