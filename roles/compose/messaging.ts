@@ -11,6 +11,7 @@ import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
 import { type EngineService, storageRoutes } from '#engine'
 import type { ConfigFacts } from '#messaging'
+import { configEffects } from '#messaging'
 import type { MetaService } from '#meta'
 import { amqpProtocol, kafkaProtocol, mqttProtocol, rocketmqProtocol } from '#protocol'
 import type { RaftHost } from '#raft'
@@ -78,6 +79,7 @@ export function composeMessaging(
     transactionBarrier: transactionBarrier && barrierOfAll(transactionBarrier, tenants, others),
     locators: locatorsOf(broker, engine),
     openTenant,
+    previewConfig: async (change) => [...configEffects(stack.topics, change, tenants.size > 0), ...(await others.previewConfig(change))],
     eraseWith: (step) => others.eraser.addStep(step),
   }
 }

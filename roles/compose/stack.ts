@@ -12,7 +12,7 @@ import type { RegistryRoute } from '#contract/http/registry-route'
 import type { ApiRoute } from '#contract/http/route'
 import { decodeMessageProperties } from '#contract/record/message-properties'
 import { clusterTopicDirectory, type MessagingEngine, topicRoutes } from '#engine'
-import type { ConfigFacts } from '#messaging'
+import type { ConfigFacts, TopicSettings } from '#messaging'
 import type { TenantMeta } from '#meta'
 import { Searches } from '#search'
 import type { NodeArchives } from './archives.ts'
@@ -31,6 +31,7 @@ export interface StackDeps extends Omit<BrokerDeps, 'meta' | 'engine' | 'topics'
 
 export interface Stack {
   readonly broker: Broker
+  readonly topics: TopicSettings
   /** The settings that decide how messages are stored. They start before the engine. */
   readonly settings: readonly Component[]
   readonly components: readonly Component[]
@@ -60,6 +61,7 @@ export function composeStack(config: Config, { protocols, auditFeed, archives, f
   const holds = retentionHolds(engine, [broker, connectors, sites])
   return {
     broker,
+    topics: topics.settings,
     settings: [topics.settings, connectors.definitions, sites.definitions],
     components: [...broker.components, holds, connectors, sites, searches, topics.changes],
     routes: [...broker.routes, ...topicRoutes(stored), ...topics.routes, ...routes],

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Composes what runs, erases and backs up the tenants other than `default`.
+
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure } from '#base/error'
@@ -11,9 +12,11 @@ import {
   TenantEraser,
   TenantInstances,
   type TenantTable,
+  tableEffects,
   tenantRoutes,
   tenantUsage,
 } from '#broker'
+import type { ConfigPreview } from '#contract/change/config-change'
 import type { LivenessListener } from '#contract/client/cluster/cluster-liveness'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { TransactionBarrier, TransactionPause } from '#contract/client/transaction-barrier'
@@ -36,6 +39,7 @@ export interface ComposedTenants {
   readonly components: readonly Component[]
   readonly routes: readonly ApiRoute[]
   readonly eraser: TenantEraser
+  readonly previewConfig: ConfigPreview
 }
 
 export function composeTenants(config: Config, { nodes, cluster, broker, ...deps }: TenantsDeps): ComposedTenants {
@@ -60,7 +64,7 @@ export function composeTenants(config: Config, { nodes, cluster, broker, ...deps
   const usage = tenantUsage({ tenants, nodes, logSizes, instanceOf: (id) => instances.ifRunning(id) })
   const routes = tenantRoutes({ table: tenants, conflictOf, isInFile: (name) => file.has(name), storedBytes: usage.storedBytes })
   const components = [file.configuration, file, eraser, exchange, monitor, instances.configuration, instances]
-  return { instances, eraser, routes: [...routes, usage.route], components }
+  return { instances, eraser, routes: [...routes, usage.route], components, previewConfig: (change) => tableEffects(tenants, change) }
 }
 
 function sharedCluster(deps: ClusterDeps): TenantHost['cluster'] {

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // What new settings do to a tenant's messages, and to the hosts that it can reach.
+
 import { formatSize } from '#base/config/text/size'
+import type { ConfigChange } from '#contract/change/config-change'
 import type { Effect } from '#contract/change/effect'
-import type { TenantSettings } from '#contract/client/tenant-directory'
+import type { TenantDirectory, TenantSettings } from '#contract/client/tenant-directory'
 import { lossOf, widening } from '#contract/http/preview'
+import { settingsOfRow } from './tenant-settings.ts'
 
 /** `before` is undefined for a new tenant. `storedBytes` resolves with undefined if the tenant's size is unknown. */
 export async function settingsEffects(
@@ -25,6 +28,13 @@ export async function settingsEffects(
   const hosts = after.connectorHosts?.filter((host) => !known.has(host)) ?? []
   if (hosts.length > 0) effects.push(...widening(`the connectors and links of tenant '${name}' may reach ${hosts.join(', ')}`))
   return effects
+}
+
+/** The effects of new [[tenant]] tables. A removed table changes nothing. */
+export async function tableEffects(tenants: TenantDirectory, { after, paths }: ConfigChange): Promise<readonly Effect[]> {
+  const rows = paths.includes('tenant') ? after.tenant : []
+  const effects = rows.map((row) => settingsEffects(row.name, tenants.named(row.name)?.settings, settingsOfRow(row), async () => undefined))
+  return (await Promise.all(effects)).flat()
 }
 
 const dropLimitOf = ({ onFull, storedBytes }: TenantSettings): number =>

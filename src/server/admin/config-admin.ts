@@ -10,8 +10,10 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { KV_LIMITS } from '#contract/client/kv-client'
+import type { PreviewContext } from '#contract/http/preview'
 import { type ApiRoute, type FieldProblem, JSON_VALUE, RequestProblem, route, TIME } from '#contract/http/route'
-import type { ConfigVersion, RuntimeConfig } from '../config/runtime-config.ts'
+import type { ConfigEffects } from '../config/config-effects.ts'
+import { type ConfigVersion, overriding, type RuntimeConfig, type ValuesEdit } from '../config/runtime-config.ts'
 
 const ORIGIN = z
   .enum(['default', 'file', 'runtime', 'environment', 'argument', 'cluster'])
@@ -50,8 +52,17 @@ const VALUES = z.record(z.string(), JSON_VALUE.nullable())
 const VALUES_TEXT = 'By key: a value as in the configuration file, or null to remove the override. The change is atomic.'
 
 /** `settings` returns this node's effective settings. */
-export function configRoutes(settings: () => readonly EffectiveSetting[], config: RuntimeConfig): readonly ApiRoute[] {
+export function configRoutes(
+  settings: () => readonly EffectiveSetting[],
+  config: RuntimeConfig,
+  effects: ConfigEffects,
+): readonly ApiRoute[] {
   const common = { tag: 'Configuration', role: 'admin' } as const
+  const preview = async (edit: ValuesEdit, { isDryRun, estimate }: PreviewContext) => {
+    const proposed = config.propose(edit)
+    if (isDryRun) await config.validate(proposed.values)
+    return await effects.of(proposed, estimate)
+  }
   return [
     route(
       {
@@ -83,8 +94,10 @@ export function configRoutes(settings: () => readonly EffectiveSetting[], config
         body: z.object({ values: VALUES.describe(VALUES_TEXT) }).strict(),
         reply: OUTCOME,
         failures: [ERROR_CODES.notReady],
+        risk: 'both',
+        preview: async (request) => await preview(overriding(textsOf(request.body.values, settings())), request),
       },
-      async ({ body: { values }, caller }) => outcomeOf(await config.change(textsOf(values, settings()), caller)),
+      async ({ body: { values }, caller }) => outcomeOf(await config.commit(overriding(textsOf(values, settings())), caller)),
     ),
     route(
       {
@@ -113,8 +126,10 @@ export function configRoutes(settings: () => readonly EffectiveSetting[], config
         body: z.object({ version: z.number().int().min(0) }).strict(),
         reply: OUTCOME,
         failures: [ERROR_CODES.notFound, ERROR_CODES.notReady],
+        risk: 'both',
+        preview: async (request) => await preview(config.rollingBack(request.body.version), request),
       },
-      async ({ body: { version }, caller }) => outcomeOf(await config.rollBack(version, caller)),
+      async ({ body: { version }, caller }) => outcomeOf(await config.commit(config.rollingBack(version), caller)),
     ),
   ]
 }

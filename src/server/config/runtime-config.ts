@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Cluster-wide runtime configuration overrides. Each change creates a version that records its author. Every node watches the versions
 // and applies the latest on top of its configuration file.
+
 import type { Component } from '#base/component'
 import { NO_RUNTIME_VALUES, needsRestart, type RuntimeValues } from '#base/config/runtime-keys'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
+import type { ConfigChange } from '#contract/change/config-change'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { Caller } from '#contract/http/route'
 
@@ -29,9 +31,29 @@ export interface ConfigTarget {
   readonly startedWith: RuntimeValues
   /** Validates the overrides without applying them. Returns one message per error. */
   check(values: RuntimeValues): Promise<readonly string[]>
+  /** The configuration without and with the overrides. Rejects with configInvalid. */
+  resolve(values: RuntimeValues): Promise<Omit<ConfigChange, 'paths'>>
   /** Applies the overrides. If they are invalid on this node, returns the errors and leaves the configuration unchanged. */
   apply(values: RuntimeValues): Promise<readonly string[]>
 }
+
+export type ValuesEdit = (values: RuntimeValues['values']) => RuntimeValues['values']
+
+export interface ProposedValues extends Pick<ConfigChange, 'paths'> {
+  readonly values: RuntimeValues
+}
+
+/** Sets overrides; null removes one. */
+export const overriding =
+  (given: ReadonlyMap<string, string | null>): ValuesEdit =>
+  (values) => {
+    const changed = new Map(Object.entries(values))
+    for (const [path, value] of given) {
+      if (value === null) changed.delete(path)
+      else changed.set(path, value)
+    }
+    return Object.fromEntries(changed)
+  }
 
 /** The length of the history. */
 const VERSIONS_MAX = 100
@@ -77,34 +99,35 @@ export class RuntimeConfig implements Component {
     return [...this.#versions.entries.values()].sort((a, b) => b.version - a.version)
   }
 
-  /** Sets overrides; null removes one. Rejects with configInvalid if the result is invalid on this node. */
-  change(given: ReadonlyMap<string, string | null>, caller: Caller): Promise<ConfigVersion> {
-    return this.#commit((values) => {
-      const changed = new Map(Object.entries(values))
-      for (const [path, value] of given) {
-        if (value === null) changed.delete(path)
-        else changed.set(path, value)
-      }
-      return Object.fromEntries(changed)
-    }, caller)
-  }
-
-  /** Creates a new version with the overrides of an earlier one; version 0 has none. Rejects with notFound if it is not in the history. */
-  async rollBack(version: number, caller: Caller): Promise<ConfigVersion> {
+  /** Restores the overrides of an earlier version; version 0 has none. Throws notFound if it is not in the history. */
+  rollingBack(version: number): ValuesEdit {
     const wanted = version === 0 ? NO_RUNTIME_VALUES : this.versions.find((kept) => kept.version === version)
     if (wanted === undefined) throw new PlatformError(ERROR_CODES.notFound, `version ${version} of the configuration is not in the history`)
-    return this.#commit(() => wanted.values, caller)
+    return () => wanted.values
   }
 
-  async #commit(next: (values: RuntimeValues['values']) => RuntimeValues['values'], { name, address }: Caller): Promise<ConfigVersion> {
+  /** What `commit` would store. */
+  propose(next: ValuesEdit): ProposedValues {
+    const newest = this.versions[0] ?? NO_RUNTIME_VALUES
+    const values = next(newest.values)
+    return { values: { version: newest.version + 1, values }, paths: changesOf(newest.values, values).map(({ path }) => path) }
+  }
+
+  /** Rejects with configInvalid if the overrides are invalid on this node. */
+  async validate(values: RuntimeValues): Promise<void> {
+    const errors = await this.#target.check(values)
+    if (errors.length > 0) throw new PlatformError(ERROR_CODES.configInvalid, errors.join('\n'))
+  }
+
+  /** Creates a version, unless nothing changes. Rejects like `validate`. */
+  async commit(next: ValuesEdit, { name, address }: Caller): Promise<ConfigVersion> {
     for (;;) {
       const newest = this.versions[0] ?? { ...NO_RUNTIME_VALUES, changedMs: 0, changedBy: '', address: '', changes: [] }
       const values = next(newest.values)
       const changes = changesOf(newest.values, values)
       if (changes.length === 0) return { ...newest, changes }
       const version = newest.version + 1
-      const errors = await this.#target.check({ version, values })
-      if (errors.length > 0) throw new PlatformError(ERROR_CODES.configInvalid, errors.join('\n'))
+      await this.validate({ version, values })
       const entry = { version, values, changes, changedMs: this.#clock.realtime(), changedBy: name, address }
       // A concurrent change may have taken this version number.
       if (!(await this.#versions.add(nameOf(version), entry))) continue

@@ -91,6 +91,57 @@ test('MQTT: topics, sessions, retained and delayed messages', async () => {
   assert.equal(await send('DELETE /topics/plant'), undefined)
 })
 
+test('Kafka topics: lower limits, compaction, configs without effect and deletion', async () => {
+  await send('PUT /topic-settings/events', { settings: { filter: 'events', max_age: '30d' } })
+  const overruled = { 'retention.ms': -1, 'flush.ms': 1 }
+  assert.match(
+    await preview('POST /kafka/topics', { name: 'events', settings: overruled }),
+    /\(30d\) acts before retention.ms.*\nno-effect.*flush.ms/,
+  )
+  await send('POST /kafka/topics', { name: 'events', partitions: 1 })
+  assert.match(JSON.stringify(await send('GET /kafka/topics/events/settings')), /"retention.ms","value":"2592000000","isSet":false/)
+  for (const payload of ['1', '2']) await send('POST /kafka/topics/events/messages', { payload })
+  const change = (settings: object) => preview('PATCH /kafka/topics/events', { settings })
+  await eventually(async () => assert.match(await change({ 'retention.ms': 1 }), /from 30d to 1ms.*\[2]\nno-effect.*acts before max_age/))
+  assert.match(await change({ 'cleanup.policy': 'compact' }), /^data-loss.*latest message of each key/)
+  await assert.rejects(change({ 'retention.ms': 'long' }), /: 400 /)
+  assert.match(await preview('DELETE /kafka/topics/events'), /^data-loss.*\[2]$/)
+})
+
+test('Kafka topics: a removed config is held until it is undone or confirmed', async () => {
+  const age = async () => ((await send('GET /topics/ledger/explain')) as { limits: { value: string; heldBy?: string }[] }).limits[0]
+  const expectAge = (value: string, heldBy?: string) =>
+    eventually(async () => assert.deepEqual([(await age())?.value, (await age())?.heldBy], [value, heldBy]))
+  await send('POST /kafka/topics', { name: 'ledger', settings: { 'retention.ms': -1 } })
+  for (const [action, value] of [
+    ['undo', 'unlimited'],
+    ['confirm', '7d'],
+  ] as const) {
+    await send('PATCH /kafka/topics/ledger', { settings: { 'retention.ms': null } })
+    await expectAge('unlimited', 'kafka-ledger')
+    await send(`POST /changes/kafka-ledger/${action}`)
+    await expectAge(value)
+  }
+})
+
+test('runtime overrides: the engines and brokers describe them for a meta-only node', async () => {
+  const change = async (values: object) => textOf(await api.ask('PATCH', '/config?dryRun=true', { values }))
+  await eventually(async () => {
+    assert.match(await change({ 'engine.retention.max_age': '1d' }), /from 7d to 1d.*\n.*in every other tenant/)
+    assert.match(
+      await change({ tenant: [{ name: 'acme', stored_bytes: '1MiB', on_full: 'drop-oldest' }] }),
+      /oldest messages of tenant 'acme'/,
+    )
+  })
+  assert.match(await change({ 'kafka.offsets_retention': '1h' }), /^backlog-loss/)
+  assert.match(await change({ 'security.login_attempts_max': 0 }), /^access-widens/)
+  assert.equal(await change({ 'engine.retention.max_age': '30d' }), '')
+  await api.ask('PATCH', '/config', { values: { 'engine.retention.max_age': '30d' } })
+  await eventually(async () =>
+    assert.match(JSON.stringify(await api.ask('POST', '/config/rollback?dryRun=true', { version: 0 })), /from 30d to 7d[^}]*heldUntil/),
+  )
+})
+
 test('Kafka and RocketMQ groups: only skipping forward loses a backlog', async () => {
   await send('POST /kafka/topics', { name: 'orders', partitions: 1 })
   for (const payload of ['1', '2', '3']) await send('POST /kafka/topics/orders/messages', { payload })

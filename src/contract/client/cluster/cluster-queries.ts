@@ -70,6 +70,7 @@ export const QUERY_SERVICES = Object.freeze([
   'archives',
   'archiveClaims',
   'archiveSeries',
+  'configEffects',
 ] as const)
 export type QueryServiceName = (typeof QUERY_SERVICES)[number]
 

@@ -1,0 +1,15 @@
+// SPDX-License-Identifier: Apache-2.0
+// A proposed change of the runtime overrides, as one node would apply it.
+import type { Config } from '#base/config/schema'
+import type { Effect } from './effect.ts'
+
+export interface ConfigChange {
+  readonly before: Config
+  readonly after: Config
+  /** Whether anything sets the key afterwards. */
+  readonly isSet: (path: string) => boolean
+  /** The keys whose override changes. */
+  readonly paths: readonly string[]
+}
+
+export type ConfigPreview = (change: ConfigChange) => Promise<readonly Effect[]>
