@@ -206,6 +206,7 @@ function viewOf(
       settings: () => listEffective(reloader.running.settings),
       sourceOf: (path) => reloader.running.settings.get(path)?.source.kind,
       config: target,
+      resolveConfig: (values) => reloader.preview(values),
       // A worker only repeats the reloads of its node.
       auditReloads: (audit) => {
         if (!isWorker) reloader.audit = audit

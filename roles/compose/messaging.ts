@@ -65,7 +65,7 @@ export function composeMessaging(
   })
   const { broker, transactionBarrier } = stack
   for (const { recordFormat } of broker.protocols) if (recordFormat !== undefined) engine.useFormat(recordFormat)
-  const others = composeTenants(config, { ...common, tenants, broker })
+  const others = composeTenants(config, { ...common, tenants, broker, topics: stack.topics })
   const openTenant = (name: string): Promise<RunningTenant> => others.instances.open(name)
   return {
     ...stack,

@@ -12,11 +12,12 @@ interface QuotasDeps {
   readonly ports: Ports
   readonly engine: EngineService
   readonly tenants: TenantDirectory
+  readonly defaultBytes: () => number
   readonly nodes: ClusterQueries
   readonly cluster: ClusterDeps | undefined
 }
 
-export function composeQuotas(config: Config, { ports, engine, tenants, nodes, cluster }: QuotasDeps) {
+export function composeQuotas(config: Config, { ports, engine, tenants, nodes, cluster, defaultBytes }: QuotasDeps) {
   const logSizes = (): ReadonlyMap<TenantId, readonly LogSize[]> =>
     new Map(
       Array.from(engine.tenantBytes(), ([tenant, logs]) => [
@@ -37,5 +38,5 @@ export function composeQuotas(config: Config, { ports, engine, tenants, nodes, c
       ? undefined
       : sizes.reduce((sum, bytes) => sum + bytes, 0) / Math.min(config.engine.defaultReplicas, sizes.length)
   }
-  return { exchange, logSizes, monitor: new QuotaMonitor(ports, { tenants, exchange, capacityBytes }) }
+  return { exchange, logSizes, monitor: new QuotaMonitor(ports, { tenants, exchange, capacityBytes, defaultBytes }) }
 }

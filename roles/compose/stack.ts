@@ -57,7 +57,7 @@ export function composeStack(config: Config, { protocols, auditFeed, archives, f
   const broker = new Broker({ ...deps, topics: stored, searches }, config, protocols)
   const services = { meta, engine, broker, nodes, searches, audit: auditFeed }
   const { connectors, sites, changes, routes } = composeConnectors(ports, config, services, cluster)
-  const topics = composeTopics(config, { ports, meta, engine, broker, archives, facts }, [changes])
+  const topics = composeTopics(config, { ports, meta, engine, broker, archives, facts, tenancy: deps.tenancy }, [changes])
   const holds = retentionHolds(engine, [broker, connectors, sites])
   return {
     broker,

@@ -27,6 +27,8 @@ export interface TenantHost extends Pick<StackDeps, 'protocols' | 'facts' | 'aud
   readonly tenants: TenantDirectory
   readonly node: Broker['node']
   readonly quotas: QuotaExchange
+  /** Each is called when its tenant has changed. */
+  readonly watchers: Map<Tenant['id'], () => void>
   /** Undefined on a standalone node. */
   readonly cluster: { readonly deps: ClusterDeps; readonly rpc: TenantRpc; readonly listeners: Set<LivenessListener> } | undefined
 }
@@ -54,6 +56,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
   const tenancy = { kind: 'tenant', tenant: () => host.tenants.numbered(id) ?? tenant, node: host.node, quota } as const
   const own = { ports, meta, engine, nodes, alarms, cluster, tenancy, audit: auditOf(host.audit, name) }
   const stack = composeStack(config, { ...own, protocols, facts, auditFeed: NO_AUDIT_FEED })
+  host.watchers.set(id, () => stack.topics.onTenantChanged())
   const components = [...stack.settings, ...stack.components]
   const routes = withNodeSelector(stack.routes, nodes, ports.clock)
   const lifecycle = new Node(host.ports.clock, ports.logger)
@@ -63,6 +66,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
     if (outcome.kind === 'unclean') ports.logger.log('warn', 'a tenant did not stop cleanly', { problems: outcome.problems.join('; ') })
     isClosed = true
     host.quotas.close(id)
+    host.watchers.delete(id)
     for (const view of [rpc, engine, meta]) view?.close()
     for (const stopped of onStopped) stopped()
   }

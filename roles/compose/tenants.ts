@@ -21,13 +21,15 @@ import type { LivenessListener } from '#contract/client/cluster/cluster-liveness
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { TransactionBarrier, TransactionPause } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
+import { quotaEffects, type TopicSettings } from '#messaging'
 import { TenantRpc } from '#server'
 import { composeQuotas } from './quotas.ts'
 import { composeTenant, type RunningTenant, type TenantHost } from './tenant.ts'
 
-export interface TenantsDeps extends Omit<TenantHost, 'cluster' | 'tenants' | 'node' | 'quotas'> {
-  /** That of `default`. */
+export interface TenantsDeps extends Omit<TenantHost, 'cluster' | 'tenants' | 'node' | 'quotas' | 'watchers'> {
+  /** Those of `default`. */
   readonly broker: Broker
+  readonly topics: TopicSettings
   readonly tenants: TenantTable
   readonly nodes: ClusterQueries
   readonly cluster: ClusterDeps | undefined
@@ -42,10 +44,14 @@ export interface ComposedTenants {
   readonly previewConfig: ConfigPreview
 }
 
-export function composeTenants(config: Config, { nodes, cluster, broker, ...deps }: TenantsDeps): ComposedTenants {
+export function composeTenants(config: Config, { nodes, cluster, broker, topics, ...deps }: TenantsDeps): ComposedTenants {
   const { ports, meta, engine, tenants } = deps
-  const { exchange, monitor, logSizes } = composeQuotas(config, { ...deps, nodes, cluster })
-  const host = { ...deps, node: broker.node, quotas: exchange, cluster: cluster && sharedCluster(cluster) }
+  const defaultBytes = (): number => topics.resolver.defaults.maxBytes
+  const previewQuota = quotaEffects.bind(undefined, topics)
+  const watchers: TenantHost['watchers'] = new Map()
+  tenants.watch((id) => watchers.get(id)?.())
+  const { exchange, monitor, logSizes } = composeQuotas(config, { ...deps, nodes, cluster, defaultBytes })
+  const host = { ...deps, node: broker.node, quotas: exchange, watchers, cluster: cluster && sharedCluster(cluster) }
   const instances = new TenantInstances(ports, config, tenants, (tenant, current) => composeTenant(host, tenant, current))
   const eraser = new TenantEraser(ports, {
     table: tenants,
@@ -62,9 +68,21 @@ export function composeTenants(config: Config, { nodes, cluster, broker, ...deps
       : undefined
   const file = new FileTenants(ports, config, tenants, conflictOf, deps.audit)
   const usage = tenantUsage({ tenants, nodes, logSizes, instanceOf: (id) => instances.ifRunning(id) })
-  const routes = tenantRoutes({ table: tenants, conflictOf, isInFile: (name) => file.has(name), storedBytes: usage.storedBytes })
+  const routes = tenantRoutes({
+    table: tenants,
+    conflictOf,
+    isInFile: (name) => file.has(name),
+    storedBytes: usage.storedBytes,
+    previewQuota,
+  })
   const components = [file.configuration, file, eraser, exchange, monitor, instances.configuration, instances]
-  return { instances, eraser, routes: [...routes, usage.route], components, previewConfig: (change) => tableEffects(tenants, change) }
+  return {
+    instances,
+    eraser,
+    routes: [...routes, usage.route],
+    components,
+    previewConfig: (change) => tableEffects(tenants, change, previewQuota),
+  }
 }
 
 function sharedCluster(deps: ClusterDeps): TenantHost['cluster'] {

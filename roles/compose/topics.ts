@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Composes a tenant's topic settings, with the routes that change and explain them, and its held changes.
+
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
-import type { Broker } from '#broker'
+import type { Broker, BrokerDeps } from '#broker'
 import type { ChangeHolder } from '#contract/change/held-change'
 import type { TopicFacts } from '#contract/topic/explanation'
+import { storageQuotaOf } from '#contract/topic/storage-quota'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { MessagingEngine } from '#engine'
 import {
@@ -28,12 +30,13 @@ interface TopicsDeps {
   readonly broker: Broker
   readonly archives: NodeArchives | undefined
   readonly facts: ConfigFacts
+  readonly tenancy: BrokerDeps['tenancy']
 }
 
 /** `holders` are the other components that hold changes. */
 export function composeTopics(
   config: Config,
-  { ports, meta, engine, broker, archives, facts }: TopicsDeps,
+  { ports, meta, engine, broker, archives, facts, tenancy }: TopicsDeps,
   holders: readonly ChangeHolder[],
 ) {
   const partitionedTopics = () => broker.protocols.flatMap((protocol) => protocol.partitionedTopics?.() ?? [])
@@ -42,7 +45,8 @@ export function composeTopics(
     engine.setTopics(resolver)
     broker.setTopics(resolver)
   }
-  const settings = new TopicSettings(config, { ...facts, ports, meta, archives, partitionedTopics, apply })
+  const quota = () => (tenancy.kind === 'tenant' ? storageQuotaOf(tenancy.tenant()) : undefined)
+  const settings = new TopicSettings(config, { ...facts, ports, meta, archives, partitionedTopics, quota, apply })
   const editor = new TopicEditor(meta, settings, (row, policy) => broker.validateTopic(row, policy) ?? archives?.conflictOf(row))
   const changes = new HeldChanges([
     new TopicHolds(settings, editor),

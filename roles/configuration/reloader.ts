@@ -6,9 +6,11 @@ import type { LoadedConfig } from '#base/config/load'
 import { planReload } from '#base/config/reload'
 import { NO_RUNTIME_VALUES, type RuntimeValues } from '#base/config/runtime-keys'
 import type { Config } from '#base/config/schema'
+import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
 import { accessEffects } from '#contract/change/access-effects'
+import type { ResolveConfig } from '#contract/change/config-change'
 import { type AuditRecorder, OUTCOME } from '#contract/client/audit'
 import type { ConfigResult } from './configuration.ts'
 import { RELOAD, reloadEntry } from './reload-entry.ts'
@@ -79,6 +81,14 @@ export class Reloader {
       this.#waiting.push(resolve)
       this.#reloadIfRequested()
     })
+  }
+
+  /** Reads what `applyRuntime` would, and applies nothing. */
+  async preview(runtime: RuntimeValues): ReturnType<ResolveConfig> {
+    const before = this.#running.config
+    const next = await this.#read(this.#running, runtime)
+    if (next.kind === 'refused') throw new PlatformError(ERROR_CODES.configInvalid, next.problems.join('\n'))
+    return { before, after: next.config, isSet: (path) => (next.settings.get(path)?.source.kind ?? 'default') !== 'default' }
   }
 
   #reloadIfRequested(): void {

@@ -10,6 +10,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
 import { LoginThrottle, RefusalLog } from '#broker'
 import { commandLineOf } from '#cli'
+import type { ConfigPreview } from '#contract/change/config-change'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { ReplicaDirectory } from '#contract/client/cluster/replica-directory'
@@ -24,6 +25,7 @@ import {
   type AuditLog,
   auditRoute,
   BasicLogins,
+  ConfigEffects,
   type ConsoleFile,
   configRoutes,
   createAdminApp,
@@ -113,6 +115,8 @@ export interface OtherApis {
   readonly management?: ManagementApi | undefined
   /** Resolves with the APIs of a tenant other than `default`, once it runs on this node. */
   readonly openTenant?: OpenTenant
+  /** What runtime overrides do to topics and tenants. */
+  readonly previewConfig?: ConfigPreview
   /** Adds a step to the erasure of deleted tenants. */
   readonly eraseWith?: (step: (id: TenantId) => Promise<boolean>) => void
 }
@@ -144,7 +148,7 @@ export function composeAdmin(
   const { audit, tenants } = view
   const ofTenants = new TenantAccounts(tables, tenants)
   eraseWith?.((id) => ofTenants.erase(id))
-  const { routes: processRoutes, watchers } = composeProcessAdmin(ports, config, view, nodes, tables)
+  const { routes: processRoutes, watchers } = composeProcessAdmin(ports, config, view, nodes, tables, apis)
   const ownRoutes = withNodeSelector(
     [...processRoutes, ...routes, ...(locators ? [locationsRoute(view.replicas, locators)] : [])],
     nodes,
@@ -247,6 +251,7 @@ function composeProcessAdmin(
   view: AdminView & PlacementView,
   nodes: ClusterQueries,
   tables: ClusterTables,
+  { previewConfig }: OtherApis,
 ): { readonly routes: readonly ApiRoute[]; readonly watchers: readonly Component[] } {
   const { process } = view
   if (process === undefined) return { routes: [], watchers: [] }
@@ -260,7 +265,7 @@ function composeProcessAdmin(
       ...membershipRoutes(nodeId, view.openChanges),
       ...replicaRoutes(view.replicas),
       historyRoute(nodes, history, ports.clock),
-      ...configRoutes(process.settings, runtime),
+      ...configRoutes(process.settings, runtime, new ConfigEffects(process.resolveConfig, nodes, previewConfig)),
       differences,
     ],
     watchers: [runtime, history],

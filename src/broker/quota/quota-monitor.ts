@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reports on the tenants' quotas: Prometheus series, the node's alarm, and a warning when the storage quotas exceed the disks. Alarms
+// Reports on the tenants' quotas: Prometheus series, the node's alarm, and warnings of storage quotas that cannot be used. Alarms
 // and warnings reach /health/ready, which needs no login, so they name no tenant.
+
 import type { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import { snakeCase } from '#base/config/schema'
@@ -9,6 +10,7 @@ import { ignoreFailure } from '#base/error'
 import type { LabelledValue } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
 import type { TenantDirectory } from '#contract/client/tenant-directory'
+import { isUndercut, storageQuotaOf } from '#contract/topic/storage-quota'
 import type { QuotaExchange } from './quota-exchange.ts'
 import { storedBytesOf } from './quota-keys.ts'
 import type { TenantQuota } from './tenant-quota.ts'
@@ -22,6 +24,8 @@ const MIB = 1024 * 1024
 export interface MonitorDeps {
   readonly tenants: TenantDirectory
   readonly exchange: Pick<QuotaExchange, 'quotas' | 'logs'>
+  /** `engine.retention.max_bytes`. */
+  readonly defaultBytes: () => number
   /** What the cluster can store with the default number of replicas. Undefined on a node that does not know. */
   readonly capacityBytes: () => Promise<number | undefined>
 }
@@ -83,7 +87,15 @@ export class QuotaMonitor implements Component {
   async stop(): Promise<void> {}
 
   warnings(): readonly string[] {
-    return this.#warnings
+    const { tenants, defaultBytes } = this.#deps
+    const count = [...tenants.all()].filter((tenant) => {
+      const quota = tenant.state !== 'deleting' && tenant.settings.keepUnread === undefined ? storageQuotaOf(tenant) : undefined
+      return quota?.mode === 'reject' && isUndercut(quota, defaultBytes())
+    }).length
+    if (count === 0) return this.#warnings
+    const who = `${count === 1 ? 'a tenant' : `${count} tenants`} created by 0.2.0`
+    const problem = `${who} can lose unread messages to engine.retention.max_bytes before reaching stored_bytes`
+    return [...this.#warnings, `${problem}; decide with robustmq ctl tenants set NAME keep_unread=true, or false`]
   }
 
   reportAlarms(alarms: Alarms): void {

@@ -4,17 +4,23 @@
 import { formatSize } from '#base/config/text/size'
 import type { ConfigChange } from '#contract/change/config-change'
 import type { Effect } from '#contract/change/effect'
-import type { TenantDirectory, TenantSettings } from '#contract/client/tenant-directory'
+import type { Tenant, TenantDirectory, TenantSettings } from '#contract/client/tenant-directory'
 import { lossOf, widening } from '#contract/http/preview'
+import { type StorageQuota, storageQuotaOf } from '#contract/topic/storage-quota'
 import { settingsOfRow } from './tenant-settings.ts'
 
-/** `before` is undefined for a new tenant. `storedBytes` resolves with undefined if the tenant's size is unknown. */
+/** How a change of quota combines with the default size limit. */
+export type QuotaPreview = (before: StorageQuota | undefined, after: StorageQuota | undefined) => readonly Effect[]
+
+/** `tenant` is undefined for a new tenant. `storedBytes` resolves with undefined if the tenant's size is unknown. */
 export async function settingsEffects(
   name: string,
-  before: TenantSettings | undefined,
+  tenant: Tenant | undefined,
   after: TenantSettings,
+  previewQuota: QuotaPreview,
   storedBytes: () => Promise<number | undefined>,
 ): Promise<readonly Effect[]> {
+  const before = tenant?.settings
   const effects: Effect[] = []
   const limit = dropLimitOf(after)
   if (before !== undefined && limit < dropLimitOf(before)) {
@@ -24,6 +30,14 @@ export async function settingsEffects(
   }
   if (after.onFull !== undefined && after.storedBytes === undefined)
     effects.push({ kind: 'no-effect', message: `on_full has no effect, because tenant '${name}' has no stored_bytes` })
+  const quota = storageQuotaOf({ ...(tenant ?? { keepsUnreadByDefault: true }), settings: after })
+  for (const effect of previewQuota(tenant?.isUsed ? storageQuotaOf(tenant) : undefined, quota))
+    effects.push({ ...effect, message: `in tenant '${name}', ${effect.message}` })
+  if (after.keepUnread === true && quota?.mode !== 'keep-unread')
+    effects.push({
+      kind: 'no-effect',
+      message: `keep_unread has no effect unless tenant '${name}' has stored_bytes and on_full = "reject"`,
+    })
   const known = new Set(before?.connectorHosts)
   const hosts = after.connectorHosts?.filter((host) => !known.has(host)) ?? []
   if (hosts.length > 0) effects.push(...widening(`the connectors and links of tenant '${name}' may reach ${hosts.join(', ')}`))
@@ -31,9 +45,15 @@ export async function settingsEffects(
 }
 
 /** The effects of new [[tenant]] tables. A removed table changes nothing. */
-export async function tableEffects(tenants: TenantDirectory, { after, paths }: ConfigChange): Promise<readonly Effect[]> {
+export async function tableEffects(
+  tenants: TenantDirectory,
+  { after, paths }: ConfigChange,
+  previewQuota: QuotaPreview,
+): Promise<readonly Effect[]> {
   const rows = paths.includes('tenant') ? after.tenant : []
-  const effects = rows.map((row) => settingsEffects(row.name, tenants.named(row.name)?.settings, settingsOfRow(row), async () => undefined))
+  const effects = rows.map((row) =>
+    settingsEffects(row.name, tenants.named(row.name), settingsOfRow(row), previewQuota, async () => undefined),
+  )
   return (await Promise.all(effects)).flat()
 }
 

@@ -26,7 +26,13 @@ const LAST_ID = '#last'
 const deletedKey = (id: TenantId): string => `#${id}`
 const READ_MS_MAX = 5_000
 
-type Entry = Tenant | TenantId
+/** Release 0.2.0 cannot change settings that have a key unknown to it, so `keepUnread` is stored beside them. */
+type StoredTenant = Tenant & Pick<TenantSettings, 'keepUnread'>
+type Entry = StoredTenant | TenantId
+
+const toStored = ({ settings: { keepUnread, ...settings }, ...tenant }: Tenant): StoredTenant => ({ ...tenant, settings, keepUnread })
+const fromStored = ({ keepUnread, ...tenant }: StoredTenant): Tenant =>
+  keepUnread === undefined ? tenant : { ...tenant, settings: { ...tenant.settings, keepUnread } }
 
 export const noSuchTenant = (name: string): PlatformError => new PlatformError(ERROR_CODES.notFound, `there is no tenant '${name}'`)
 
@@ -123,7 +129,7 @@ export class TenantTable implements TenantDirectory, Component {
     const last = this.#table.entries.get(LAST_ID)
     const id = (typeof last === 'number' ? last : DEFAULT_TENANT) + 1
     if (id > TENANT_ID_MAX) throw new PlatformError(ERROR_CODES.quotaExceeded, `a cluster can create ${TENANT_ID_MAX} tenants in all`)
-    return { id, name, state: 'active', isUsed: false, createdAtMs: Math.floor(this.#clock.realtime()) }
+    return { id, name, state: 'active', isUsed: false, keepsUnreadByDefault: true, createdAtMs: Math.floor(this.#clock.realtime()) }
   }
 
   async #update(name: string, changesOf: (tenant: Tenant) => ReadonlyMap<string, Tenant | undefined>): Promise<Tenant> {
@@ -138,7 +144,8 @@ export class TenantTable implements TenantDirectory, Component {
 
   /** Fails if one of the changed rows was stale. */
   #commit(changes: ReadonlyMap<string, Entry | undefined>): Promise<boolean> {
-    return this.#table.commitIf(new Map([...changes.keys()].map((key) => [key, this.#table.revisionOf(key)])), changes)
+    const stored = new Map(Array.from(changes, ([key, entry]) => [key, typeof entry === 'object' ? toStored(entry) : entry]))
+    return this.#table.commitIf(new Map([...changes.keys()].map((key) => [key, this.#table.revisionOf(key)])), stored)
   }
 
   #index(keys: readonly string[]): void {
@@ -151,8 +158,9 @@ export class TenantTable implements TenantDirectory, Component {
       changed.add(before.id)
     }
     for (const key of keys) {
-      const tenant = this.#table.entries.get(key)
-      if (typeof tenant !== 'object') continue
+      const entry = this.#table.entries.get(key)
+      if (typeof entry !== 'object') continue
+      const tenant = fromStored(entry)
       this.#byKey.set(key, tenant)
       this.#byId.set(tenant.id, tenant)
       changed.add(tenant.id)

@@ -9,7 +9,7 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 import type { Tenant, TenantSettings } from '#contract/client/tenant-directory'
 import { lossOf, widening } from '#contract/http/preview'
 import { type ApiRoute, JSON_VALUE, PAGE_QUERY, pageOf, RequestProblem, route, TIME } from '#contract/http/route'
-import { settingsEffects } from './tenant-effects.ts'
+import { type QuotaPreview, settingsEffects } from './tenant-effects.ts'
 import { changeSettings, type SettingsTable, tableOfSettings } from './tenant-settings.ts'
 import { noSuchTenant, type TenantTable } from './tenant-table.ts'
 
@@ -19,6 +19,7 @@ export interface TenantsAdminDeps {
   readonly conflictOf: (name: string) => string | undefined
   /** Whether this node's configuration file defines the tenant. */
   readonly isInFile: (name: string) => boolean
+  readonly previewQuota: QuotaPreview
   readonly storedBytes: (id: Tenant['id']) => Promise<number>
 }
 
@@ -101,7 +102,7 @@ function setRoute(deps: TenantsAdminDeps, method: 'put' | 'patch', summary: stri
       preview: ({ params: { name }, body, estimate }) => {
         const tenant = table.named(name)
         const after = settingsAfter(name, tenant?.settings, body.settings)
-        return settingsEffects(name, tenant?.settings, after, async () => tenant && (await estimate(storedBytes(tenant.id))))
+        return settingsEffects(name, tenant, after, deps.previewQuota, async () => tenant && (await estimate(storedBytes(tenant.id))))
       },
     },
     async ({ params: { name }, body }) => toReply(await table.set(name, (current) => settingsAfter(name, current, body.settings))),

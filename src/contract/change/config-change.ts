@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A proposed change of the runtime overrides, as one node would apply it.
+import type { RuntimeValues } from '#base/config/runtime-keys'
 import type { Config } from '#base/config/schema'
 import type { Effect } from './effect.ts'
 
@@ -13,3 +14,6 @@ export interface ConfigChange {
 }
 
 export type ConfigPreview = (change: ConfigChange) => Promise<readonly Effect[]>
+
+/** This node's configuration now, and with other overrides. Rejects with configInvalid. */
+export type ResolveConfig = (values: RuntimeValues) => Promise<Omit<ConfigChange, 'paths'>>

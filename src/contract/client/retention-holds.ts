@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Retention holds: the records that consumers still need. Collected when disk space runs low, so that fully consumed records are
-// deleted first.
+// deleted first, and when a tenant whose quota keeps unread messages exceeds the default size limit.
 import type { LogId, Position } from './engine-client.ts'
 
 export interface RetentionHoldSink {

@@ -27,6 +27,8 @@ export interface TenantQuotas {
 export interface TenantSettings extends TenantQuotas {
   /** What happens at `storedBytes`; 'reject' by default. */
   readonly onFull?: 'reject' | 'drop-oldest' | undefined
+  /** Whether a quota that rejects overrules the default size limit for unread messages. */
+  readonly keepUnread?: boolean | undefined
   /** The hosts that the tenant's connectors may reach; none by default. */
   readonly connectorHosts?: readonly string[] | undefined
 }
@@ -38,6 +40,8 @@ export interface Tenant {
   /** Set by the first login or request. Until then, no node runs anything for the tenant. */
   readonly isUsed: boolean
   readonly createdAtMs: number
+  /** Absent for a tenant that release 0.2.0 created. */
+  readonly keepsUnreadByDefault?: boolean
   readonly settings: TenantSettings
 }
 

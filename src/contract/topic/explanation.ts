@@ -6,8 +6,11 @@ import { describeSource, formatLimit, type Limit, type SettingKey, type Unit } f
 import { canArchive, type LogKind, type PartitionedTopic, retentionLimitOf } from './topic-policy.ts'
 import type { TopicResolver } from './topic-resolver.ts'
 
-/** 'messages' are gone for good; 'local-copies' stay in the archive; 'deliveries' stay stored, and a reader skips them. */
-export const REMOVALS = ['messages', 'local-copies', 'deliveries'] as const
+/**
+ * 'messages' are gone for good, as are 'consumed-messages'; 'local-copies' stay in the archive; 'deliveries' stay stored, and a reader skips
+ * them. A limit that removes 'nothing' refuses new messages.
+ */
+export const REMOVALS = ['messages', 'local-copies', 'deliveries', 'consumed-messages', 'nothing'] as const
 
 export interface ExplainedSetting {
   readonly name: string
@@ -39,7 +42,7 @@ export interface TopicFacts {
 export function explainTopic(resolver: TopicResolver, topic: string, facts: TopicFacts): Explanation {
   return {
     settings: settingsOf(resolver, topic, facts),
-    limits: [...storageLimits(resolver, topic, facts), ...deliveryLimits(resolver, topic)],
+    limits: [...storageLimits(resolver, topic, facts), ...quotaLimits(resolver), ...deliveryLimits(resolver, topic)],
   }
 }
 
@@ -120,12 +123,31 @@ function storageLimits(resolver: TopicResolver, topic: string, { partitions, isF
       limits.push(...ifLimited('retention.ms', local, 'ms', retentionLimitOf(partitions)))
     limits.push(...ifLimited('size of each partition', local, 'bytes', size))
   } else if (!isExternal) {
-    limits.push(...ifLimited('size', local, 'bytes', resolver.localSize(topic, settings.value('model'))))
-    if (log === 'shared') limits.push(explained('size of the shared logs', local, 'bytes', resolver.sharedLimit('maxBytes')))
+    limits.push(...sizeLimits(resolver, topic, local))
   }
   const isPurged = !partitions || (canArchive(partitions) && limits.some(({ amount }) => amount !== undefined))
   if (isPurged && !isExternal) limits.push({ name: 'free disk space', value: 'low', source: 'limits.disk_free_min', removes: local })
   return [...limits, ...earlierLimits(resolver, topic, log, age)]
+}
+
+function sizeLimits(resolver: TopicResolver, topic: string, removes: ExplainedLimit['removes']): readonly ExplainedLimit[] {
+  const model = resolver.resolve(topic).value('model')
+  const size = resolver.localSize(topic, model)
+  const ofLog = (name: string, limit: Limit, quota: Limit | undefined): ExplainedLimit => ({
+    ...explained(name, quota === undefined ? removes : 'consumed-messages', 'bytes', limit),
+    heldBy: limit.heldBy ?? quota?.heldBy,
+  })
+  if (model === 'independent') return [ofLog('size', size, resolver.unreadQuota(topic))]
+  return [
+    ...ifLimited('size', removes, 'bytes', size),
+    ofLog('size of the shared logs', resolver.sharedLimit('maxBytes'), resolver.unreadQuota()),
+  ]
+}
+
+function quotaLimits({ policy }: TopicResolver): readonly ExplainedLimit[] {
+  const { quota } = policy.inputs
+  const removes = quota?.mode === 'drop-oldest' ? 'messages' : 'nothing'
+  return ifLimited('size of the tenant', removes, 'bytes', quota && { value: quota.bytes, source: { kind: 'quota' } })
 }
 
 /** Messages stay where they were stored, so those from before a change of model or archive can have another age. */

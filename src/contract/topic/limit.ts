@@ -17,6 +17,7 @@ export type Source =
   | { readonly kind: 'default'; readonly key: keyof TopicDefaults }
   | { readonly kind: 'archive'; readonly name: string }
   | { readonly kind: 'kafka'; readonly key: string }
+  | { readonly kind: 'quota' }
   | { readonly kind: 'none' }
 
 export interface Limit {
@@ -56,6 +57,8 @@ export function describeSource(source: Source): string {
       return `max_age of the archive '${source.name}'`
     case 'kafka':
       return `${source.key} of the Kafka topic`
+    case 'quota':
+      return 'stored_bytes of the tenant'
     case 'none':
       return 'not set'
   }

@@ -41,6 +41,7 @@ export function isRequested(before: ResolvedTopic, previous: Limit, after: Resol
       return overridden.every((other) => !other || isSameRow(other) || covers(filterLevels(other.filter), filterLevels(row.filter)))
     }
     case 'kafka':
+    case 'quota':
     case 'none':
       return false
   }

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the configuration contributes to the settings of topics. It is stored as JSON while a change is held, so 0 stands for no limit.
+
 import { type Config, SCHEMA } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
 import type { StorageModel, StorageType } from '../client/engine-client.ts'
 import type { Archive } from '../client/pack-store.ts'
+import type { StorageQuota } from './storage-quota.ts'
 
 export interface PolicyRow extends TopicRow {
   /** The name of stored topic settings. A [[topic]] table has none. */
@@ -45,6 +47,7 @@ export interface PolicyInputs {
   readonly defaults: TopicDefaults
   /** The keys of `engine.retention` that nobody has set. */
   readonly unset: readonly RetentionKey[]
+  readonly quota?: StorageQuota | undefined
   /** `maxAge` is absent unless the archive sets it. */
   readonly archives: readonly { readonly name: string; readonly maxAge?: number }[]
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Describes what a change of the topic settings does, by resolving each affected region before and after it. The cost depends on the
 // number of rows, not of topics.
+
 import { isSame } from '#base/config/reload'
 import { snakeCase } from '#base/config/schema'
 import { covers, filterLevels, overlaps } from '#base/filter-relation'
@@ -8,6 +9,7 @@ import type { Effect, EffectKind } from '../change/effect.ts'
 import { describeRow, describeSource, formatLimit, type Limit, SETTING_KEYS, type Unit } from './limit.ts'
 import { changedFilters } from './policy-difference.ts'
 import type { PolicyRow } from './policy-inputs.ts'
+import { isUndercut } from './storage-quota.ts'
 import type { PartitionedTopic, ResolvedTopic, TopicPolicy } from './topic-policy.ts'
 import { type HeldPolicy, PENDING, TopicResolver } from './topic-resolver.ts'
 
@@ -55,6 +57,7 @@ export function immediateEffects(
   const edited = new Set(policy.inputs.rows.filter((row) => !isSame(row, before.policy.versionOf(row))))
   return merge([
     ...sharedLosses(before, after),
+    ...overruledQuota(before.policy, policy),
     ...regions.flatMap((filter) => [
       ...lossesIn(filter, before, after, 'others'),
       ...weakenings(filter, before.resolve(filter), after.resolve(filter), isCluster),
@@ -97,8 +100,10 @@ const shorterAge = (filter: string, subject: string, was: Limit, is: Limit, scop
 function sharedLosses(a: TopicResolver, b: TopicResolver): readonly Finding[] {
   const offline = (what: string, unit: Unit, key: 'offlineAge' | 'offlineMessages') =>
     lowered('backlog-loss', '#', 'topics', what, unit, a.policy.unmatched.defaultLimit(key), b.policy.unmatched.defaultLimit(key))
+  const unread = b.unreadQuota() === undefined ? a.unreadQuota() : undefined
   return [
     ...lowered('data-loss', '#', 'topics', 'the size of the shared logs', 'bytes', a.sharedLimit('maxBytes'), b.sharedLimit('maxBytes')),
+    ...(unread ? lowered('data-loss', '#', 'topics', 'the space for unread messages', 'bytes', unread, b.sharedLimit('maxBytes')) : []),
     ...offline("the age of an offline session's backlog", 'ms', 'offlineAge'),
     ...offline("the length of an offline session's backlog", 'messages', 'offlineMessages'),
   ]
@@ -180,6 +185,15 @@ function editedLimit(settings: ResolvedTopic, key: 'maxAge' | 'maxBytes', edited
 
 const actsFirst = (first: Limit, second: Limit, unit: Unit): string =>
   `${describeSource(first.source)} (${formatLimit(first.value, unit)}) acts before ${describeSource(second.source)}`
+
+function overruledQuota(before: TopicPolicy, { inputs: { quota, defaults }, unmatched }: TopicPolicy): readonly Finding[] {
+  const isKnown = isSame(before.inputs.quota, quota) && before.inputs.defaults.maxBytes === defaults.maxBytes
+  if (quota === undefined || isKnown || !isUndercut(quota, defaults.maxBytes)) return []
+  const text = actsFirst(unmatched.defaultLimit('maxBytes'), { value: quota.bytes, source: { kind: 'quota' } }, 'bytes')
+  return [
+    about('#', 'no-effect', `${text}, also on unread messages${quota.mode === 'reject' ? '; set keep_unread = true to keep them' : ''}`),
+  ]
+}
 
 function overruledIn(filter: string, settings: ResolvedTopic, edited: ReadonlySet<PolicyRow>): readonly Finding[] {
   const overruled = (key: 'maxAge' | 'maxBytes', unit: Unit): readonly string[] => {

@@ -89,6 +89,7 @@ import { ResolvingReader } from './resolving-reader.ts'
 import { StripeSplits } from './split/stripe-splits.ts'
 import { type LogReport, reportLog } from './storage-report.ts'
 import { createStripeDeps, stripeDepsOf } from './stripe-deps.ts'
+import { holdSourcesOf } from './tenant/hold-sources.ts'
 import { StorageQuotas, type TenantStorage } from './tenant/storage-quotas.ts'
 import { StoredBytes } from './tenant/stored-bytes.ts'
 import type { MessagingEngine, TenantEngine } from './tenant/tenant-engine.ts'
@@ -177,7 +178,8 @@ export class EngineService implements MessagingEngine, Component {
       cluster && storage !== 'memory' ? undefined : create({ id, storage, model: 'shared' }),
     )
     this.#retentionIntervalMs = options.retentionIntervalMs
-    this.#retention = new RetentionPlans(options.topics, metricsOf, segments)
+    const holds = holdSourcesOf(this.#table, () => this.#views)
+    this.#retention = new RetentionPlans(options.topics, { ...holds, clock: ports.clock, metricsOf }, segments)
     this.#maintenance = this.#createMaintenance(logger)
     this.#bytes = new StoredBytes(this.#table)
     this.#quotas = this.#createQuotas()
@@ -765,7 +767,7 @@ export class EngineService implements MessagingEngine, Component {
       maintenance: this.#maintenance,
       segments,
       metricsOf: this.#metricsOf,
-      holdSources: () => new Map([...this.#views.all()].flatMap(({ tenant, holdSource }) => (holdSource ? [[tenant, holdSource]] : []))),
+      ...holdSourcesOf(this.#table, () => this.#views),
       excessBytes: () => this.#quotas.excessBytes(),
       relieve: async (missingBytes) => (await this.archives?.relieveDiskPressure(missingBytes)) === true || this.queueLogs.mayFreeSpace,
       queueUsage: () => this.queueLogs.usage,

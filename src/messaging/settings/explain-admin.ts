@@ -11,7 +11,11 @@ import type { TopicSettings } from './topic-settings.ts'
 const SETTING = z.object({ name: z.string(), value: z.string(), source: z.string().describe('The setting that the value comes from.') })
 
 const LIMIT = SETTING.extend({
-  removes: z.enum(REMOVALS).describe('Messages are gone for good. Local copies stay in the archive, and skipped deliveries in the log.'),
+  removes: z
+    .enum(REMOVALS)
+    .describe(
+      'Messages are gone for good. Local copies stay in the archive, and skipped deliveries in the log. `nothing`: new messages are refused.',
+    ),
   amount: z.number().optional().describe('The value in milliseconds, bytes or messages. Absent if unlimited.'),
   heldBy: z.string().optional().describe('The limit applies only while this change is held.'),
   heldUntil: TIME.optional(),

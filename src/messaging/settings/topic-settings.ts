@@ -21,6 +21,7 @@ import type { TenantMeta } from '#contract/client/tenant-meta'
 import type { TopicEntry } from '#contract/client/topic-settings-client'
 import { describeRow } from '#contract/topic/limit'
 import { inputsOf, type PolicyInputs, type PolicyRow } from '#contract/topic/policy-inputs'
+import type { StorageQuota } from '#contract/topic/storage-quota'
 import { immediateEffects, sideEffects, type TopicEffect } from '#contract/topic/topic-effects'
 import { type PartitionedTopic, TopicPolicy } from '#contract/topic/topic-policy'
 import { type HeldPolicy, PENDING, TopicResolver } from '#contract/topic/topic-resolver'
@@ -44,6 +45,7 @@ export interface TopicSettingsDeps extends ConfigFacts {
   /** Undefined for a tenant, which has none. */
   readonly archives: Pick<Archives, 'all'> | undefined
   readonly partitionedTopics: () => readonly PartitionedTopic[]
+  readonly quota?: () => StorageQuota | undefined
   readonly apply: (resolver: TopicResolver) => void
 }
 
@@ -71,7 +73,7 @@ export class TopicSettings implements Component {
     this.#logger = deps.ports.logger.scope('storage')
     this.#history = new PolicyHistory(deps.meta.tables, deps.ports.hashing)
     this.#config = config
-    this.#initialFile = this.#file = inputsOf(config, deps.archives?.all(), deps.isSet)
+    this.#initialFile = this.#file = this.#inputsOf(config)
     this.#resolver = TopicResolver.ofConfig(config)
   }
 
@@ -103,8 +105,12 @@ export class TopicSettings implements Component {
 
   reload(config: Config): void {
     this.#config = config
-    this.#file = inputsOf(config, this.#deps.archives?.all(), this.#deps.isSet)
+    this.#file = this.#inputsOf(config)
     this.#update()
+  }
+
+  onTenantChanged(): void {
+    if (!isSame(this.#deps.quota?.(), this.#file.quota)) this.reload(this.#config)
   }
 
   /** Errors in settings stored by a version with different keys. */
@@ -120,7 +126,9 @@ export class TopicSettings implements Component {
       const hasCopies = settings.isArchivedIn(topic) && settings.externalArchive === undefined
       return topic.expires && !hasCopies && settings.age(topic).value > policy.unmatched.age(topic).value
     })
+    const keepsMore = (this.#resolver.unreadQuota()?.value ?? 0) > this.#resolver.sharedLimit('maxBytes').value
     return [
+      ...(keepsMore ? ['unread messages beyond engine.retention.max_bytes would be deleted, although stored_bytes allows more'] : []),
       ...rows.flatMap((row) => (row.inherit === undefined ? [] : `${describeRow(row)} has the key inherit, which 0.2.0 refuses`)),
       ...keptLonger.map(
         ({ name }) => `the Kafka topic '${name}' would lose its messages older than engine.retention.max_age; set retention.ms`,
@@ -176,6 +184,11 @@ export class TopicSettings implements Component {
 
   get #mayRecordFile(): boolean {
     return this.#isFileUnrecorded && this.#deps.isAgreed(this.#config)
+  }
+
+  #inputsOf(config: Config): PolicyInputs {
+    const quota = this.#deps.quota?.()
+    return { ...inputsOf(config, this.#deps.archives?.all(), this.#deps.isSet), ...(quota && { quota }) }
   }
 
   #hasEnded({ untilMs }: Hold): boolean {
@@ -254,7 +267,9 @@ export class TopicSettings implements Component {
   /** The first configuration changes nothing, but may have settings without effect. */
   #effectsOfReload(before: SettingsVersion | undefined, after: SettingsVersion): readonly TopicEffect[] {
     if (before !== undefined) return this.effectsOf(before, after)
-    return this.effectsOf({ file: { ...after.file, rows: [] }, entries: [] }, after).filter(({ kind }) => kind === 'no-effect')
+    return this.effectsOf({ file: { ...after.file, rows: [], quota: undefined }, entries: [] }, after).filter(
+      ({ kind }) => kind === 'no-effect',
+    )
   }
 
   /** Adds a hold if the step to `applied` has side effects, and drops those that have ended or keep nothing any more. */

@@ -10,6 +10,7 @@ import type { Disk } from '#base/port/disk'
 import type { LogLevel } from '#base/port/logger'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { BUILD, VERSION } from '#base/version'
+import type { ResolveConfig } from '#contract/change/config-change'
 import type { AuditRecorder } from '#contract/client/audit'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { KnownNode } from '#contract/client/meta-admin-client'
@@ -32,6 +33,7 @@ export interface ProcessView {
   readonly settings: () => readonly EffectiveSetting[]
   readonly sourceOf: (path: string) => Source['kind'] | undefined
   readonly config: ConfigTarget
+  readonly resolveConfig: ResolveConfig
   readonly logLevel: () => LogLevel
   readonly setLogLevel: (level: LogLevel) => void
 }

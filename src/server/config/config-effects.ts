@@ -2,13 +2,13 @@
 // Previews runtime overrides. Files may differ by role, so each effect is described by the nodes that act on its key (D-2711).
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import { accessEffects } from '#contract/change/access-effects'
-import type { ConfigChange, ConfigPreview } from '#contract/change/config-change'
+import type { ConfigChange, ConfigPreview, ResolveConfig } from '#contract/change/config-change'
 import type { Effect, EffectKind } from '#contract/change/effect'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { PreviewContext } from '#contract/http/preview'
 import { DEFAULT_KEYS } from '#contract/topic/policy-inputs'
 import { AGREED_KEYS, isEngine, type LimitKey, type ListKey } from './agreed-keys.ts'
-import type { ConfigTarget, ProposedValues } from './runtime-config.ts'
+import type { ProposedValues } from './runtime-config.ts'
 
 /** What a lower value does, for the agreed keys for which that is not simply an earlier deletion. */
 const CONSEQUENCES: Readonly<Record<string, readonly [EffectKind, string]>> = {
@@ -27,17 +27,17 @@ const CONSEQUENCES: Readonly<Record<string, readonly [EffectKind, string]>> = {
 type Queries = { effects(values: RuntimeValues, paths: readonly string[]): Promise<{ isEngine: boolean; effects: readonly Effect[] }> }
 
 export class ConfigEffects {
-  readonly #target: Pick<ConfigTarget, 'resolve'>
+  readonly #resolve: ResolveConfig
   readonly #ofMessages: ConfigPreview | undefined
   readonly #nodes: ClusterQueryClient<Queries>
 
   /** `ofMessages` describes the effects on topics and tenants. Only an engine's is used. */
-  constructor(target: Pick<ConfigTarget, 'resolve'>, nodes: ClusterQueries, ofMessages: ConfigPreview | undefined) {
-    this.#target = target
+  constructor(resolve: ResolveConfig, nodes: ClusterQueries, ofMessages: ConfigPreview | undefined) {
+    this.#resolve = resolve
     this.#ofMessages = ofMessages
     this.#nodes = nodes.share<Queries>('configEffects', {
       effects: async (values, paths) => {
-        const change = { ...(await target.resolve(values)), paths }
+        const change = { ...(await resolve(values)), paths }
         return { isEngine: isEngine(change.after), effects: await this.#ofRoles(change) }
       },
     })
@@ -45,7 +45,7 @@ export class ConfigEffects {
 
   async of({ values, paths }: ProposedValues, estimate: PreviewContext['estimate']): Promise<readonly Effect[]> {
     if (paths.length === 0) return []
-    const change = { ...(await this.#target.resolve(values)), paths }
+    const change = { ...(await this.#resolve(values)), paths }
     const { before, after } = change
     if (isEngine(after) && after.roles.includes('broker')) return await this.#ofRoles(change)
     const gathered = await estimate(this.#nodes.all('effects', [values, paths]))

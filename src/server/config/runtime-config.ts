@@ -31,8 +31,6 @@ export interface ConfigTarget {
   readonly startedWith: RuntimeValues
   /** Validates the overrides without applying them. Returns one message per error. */
   check(values: RuntimeValues): Promise<readonly string[]>
-  /** The configuration without and with the overrides. Rejects with configInvalid. */
-  resolve(values: RuntimeValues): Promise<Omit<ConfigChange, 'paths'>>
   /** Applies the overrides. If they are invalid on this node, returns the errors and leaves the configuration unchanged. */
   apply(values: RuntimeValues): Promise<readonly string[]>
 }

@@ -84,6 +84,7 @@ it('a value set on one node applies on all, overrides their files and survives a
       { path: 'mqtt.keep_alive_max', before: null, after: '1h' },
     ],
     afterRestart: [],
+    effects: [],
   })
   assert.equal((await get(2, 'mqtt.keep_alive_max'))?.value, '"1h"')
   for (const node of [1, 3]) {

@@ -2,7 +2,7 @@
 // The keys of [[tenant]], which the admin API accepts too.
 import { isHostEntry } from '../../allowed-hosts.ts'
 import { TENANT_NAME, TENANT_NAME_EXPECTED } from '../../tenant-name.ts'
-import { choice, integer, optional, size, tables, text, texts } from '../key.ts'
+import { boolean, choice, integer, optional, size, tables, text, texts } from '../key.ts'
 
 const count = (example: number, text: string) => optional(integer({ example, min: 0, max: 1_000_000_000, text }))
 const rate = (example: number, text: string) => optional(integer({ example, min: 1, max: 1_000_000_000, text }))
@@ -41,6 +41,12 @@ export const TENANTS = tables(
         example: 'reject',
         values: ['reject', 'drop-oldest'],
         text: 'At stored_bytes: "reject" new messages (the default), or "drop-oldest", which never takes from queues.',
+      }),
+    ),
+    keepUnread: optional(
+      boolean({
+        example: true,
+        text: 'With stored_bytes and "reject", engine.retention.max_bytes deletes only consumed messages. Default: true, but false for a tenant created by 0.2.0.',
       }),
     ),
     connectorHosts: optional(

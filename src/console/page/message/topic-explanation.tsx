@@ -15,6 +15,8 @@ export const EXPLANATION_TAB = ['retention', 'Retention and storage'] as const
 const REMOVALS: Readonly<Record<Limit['removes'], string>> = {
   messages: 'Deletes messages',
   'local-copies': 'Deletes local copies',
+  'consumed-messages': 'Deletes consumed messages',
+  nothing: 'Refuses new messages',
   deliveries: 'Skips deliveries',
 }
 

@@ -14,6 +14,9 @@ import { rewriteChunk } from './chunk-rewrite.ts'
 const CHUNKS_STEP = 64
 /** Up to this fraction of `movedBytesMax` is always relocated: the last few chunks of a file may consist mostly of held records. */
 const ALWAYS_MOVED_FRACTION = 1 / 256
+/** For `trim`, whose relocated records count towards a quota, and so need no limit of their own. */
+const MOSTLY_CONSUMED = { movedFraction: 0.5, movedBytesMax: 0 }
+
 /** A point-in-time view of the records that consumers still need. */
 export interface RetentionHolds {
   /** The view says nothing about records from this position on. */
@@ -68,6 +71,51 @@ export class LogPurger {
   /** Resolves with the bytes removed and the number of held records among them. */
   run(holds: RetentionHolds, goal: PurgeGoal): Promise<{ readonly bytes: number; readonly lost: number }> {
     return this.#machine.replacement.runExclusive(() => this.#run(holds, goal))
+  }
+
+  /**
+   * Removes the records before `before` that no hold covers. Held records are relocated only from stretches that are mostly consumed, so
+   * that a backlog is not rewritten. Every removal is recorded, for the readers that report no hold. Not for a log with an archive.
+   */
+  trim(holds: RetentionHolds, before: Position, stopped: () => boolean): Promise<void> {
+    return this.#machine.replacement.runExclusive(async () => {
+      const mustStop = (): boolean => stopped() || this.#machine.isPartial || this.#machine.isAbandoned
+      if (mustStop()) return
+      const bound = Math.min(before, this.#bound, holds.knownTo(this.#machine.log))
+      await this.#store.writer.persist()
+      for (let from = this.#machine.start; from < bound && !mustStop(); ) {
+        const chunks = (await this.#store.log.chunks(from, bound, CHUNKS_STEP)).filter(({ end }) => end <= bound)
+        await this.#trim(chunks, holds)
+        from = chunks.at(-1)?.end ?? bound
+      }
+      if (!mustStop()) await this.#raiseStart()
+    })
+  }
+
+  async #trim(chunks: readonly Chunk[], holds: RetentionHolds): Promise<void> {
+    const held: (readonly number[])[] = []
+    for (const chunk of chunks) held.push(await this.#heldTopicsOf(chunk, holds))
+    if (chunks.every(({ topicIds }, at) => topicIds.length > 0 && topicIds.length === held[at]?.length)) return
+    const isWorthMoving = await this.#isWorthMoving(chunks, held, MOSTLY_CONSUMED)
+    const operations: KvOperation[] = []
+    let bytes = 0
+    for (const [at, chunk] of chunks.entries()) {
+      const left = new Set(held[at])
+      const consumed = chunk.topicIds.filter((id) => !left.has(id))
+      const isInRaftLog = (chunk.extent?.count ?? 0) > 0
+      if (left.size > 0 && (isInRaftLog ? !isWorthMoving : consumed.length === 0)) continue
+      if (consumed.length > 0) await this.#recordLoss(chunk, consumed)
+      bytes += await this.#rewrite(chunk, [...left], operations)
+    }
+    await this.#write(chunks, operations, bytes)
+  }
+
+  async #write(chunks: readonly Chunk[], operations: readonly KvOperation[], freedBytes: number): Promise<void> {
+    if (operations.length === 0) return
+    this.#machine.tail.evictStored((chunks.at(-1) as Chunk).end)
+    this.#metrics.retentionBytes.add(freedBytes)
+    this.#store.writer.add(operations, freedBytes)
+    await this.#store.writer.persist()
   }
 
   async #run(holds: RetentionHolds, goal: PurgeGoal): Promise<{ readonly bytes: number; readonly lost: number }> {
@@ -147,13 +195,8 @@ export class LogPurger {
       if (isInRaftLog || left.length < chunk.topicIds.length) bytes += await this.#rewrite(chunk, left, operations)
       else if (chunk.extent !== undefined) this.#movedBytes += chunk.bytes
     }
-    if (operations.length > 0) {
-      if (this.#machine.archive.series.length > 0) operations.unshift(this.#machine.archive.markEvicted(to))
-      this.#machine.tail.evictStored((chunks.at(-1) as Chunk).end)
-      this.#metrics.retentionBytes.add(bytes)
-      this.#store.writer.add(operations, bytes)
-      await this.#store.writer.persist()
-    }
+    if (operations.length > 0 && this.#machine.archive.series.length > 0) operations.unshift(this.#machine.archive.markEvicted(to))
+    await this.#write(chunks, operations, bytes)
     return { bytes, lost, to }
   }
 
@@ -172,7 +215,7 @@ export class LogPurger {
   async #isWorthMoving(
     chunks: readonly Chunk[],
     held: readonly (readonly number[])[],
-    { movedFraction, movedBytesMax }: PurgeGoal,
+    { movedFraction, movedBytesMax }: Pick<PurgeGoal, 'movedFraction' | 'movedBytesMax'>,
   ): Promise<boolean> {
     let all = 0
     let heldBytes = 0

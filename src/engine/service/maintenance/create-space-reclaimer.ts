@@ -16,7 +16,7 @@ import type { Maintenance } from './maintenance.ts'
 import { type DiskSpaceDeps, type DiskSpaceOptions, SpaceReclaimer } from './space-reclaimer.ts'
 
 export interface DiskSpaceWiring
-  extends Pick<DiskSpaceDeps, 'pause' | 'resume' | 'relieve' | 'queueUsage' | 'holdSources' | 'excessBytes'> {
+  extends Pick<DiskSpaceDeps, 'pause' | 'resume' | 'relieve' | 'queueUsage' | 'holdSources' | 'tenantOf' | 'endsOf' | 'excessBytes'> {
   readonly table: LogTable
   /** Undefined on a standalone node. */
   readonly cluster: () => Pick<EngineCluster, 'has' | 'retainedUpTo' | 'isQuorumShortOfSpace'> | undefined
@@ -34,8 +34,6 @@ export function createSpaceReclaimer({ kv, clock, logger }: EnginePorts, options
     logger,
     runExclusive: (work) => maintenance.runExclusive(work),
     mayDrop: (log) => cluster()?.isQuorumShortOfSpace(log) !== false || table.get(log)?.machine.isPartial === true,
-    tenantOf: (log) => table.tenantOf(log),
-    endsOf: (tenant) => new Map(table.replicasOf(tenant).flatMap(({ isHeld, machine }) => (isHeld ? [] : [[machine.log, machine.end]]))),
     advanceMarks: () => advanceMarks(table.all, cluster()),
     tableBytes: () => kv.tableBytes?.() ?? 0,
     compact: async (log) => kv.compact?.(keysOfLog(log)),

@@ -39,7 +39,7 @@ export class RetentionHoldCache {
   async get(): Promise<{ readonly holds: RetentionHolds; readonly isNew: boolean }> {
     const startedMs = this.#clock.monotonic()
     if (this.#table !== undefined && startedMs < this.#expiresAtMs) return { holds: this.#table, isNew: false }
-    const holds = await this.#collect()
+    const holds = await collectHolds(this.#deps)
     const endedMs = this.#clock.monotonic()
     this.#expiresAtMs = endedMs + TTL_FACTOR * (endedMs - startedMs)
     this.#table = holds
@@ -50,28 +50,27 @@ export class RetentionHoldCache {
   clear(): void {
     this.#table = undefined
   }
+}
 
-  async #collect(): Promise<RetentionHolds> {
-    const { holdSources, tenantOf, endsOf } = this.#deps
-    const tables = new Map<TenantId | undefined, RetentionHoldTable>()
-    const sources = holdSources()
-    for (const [tenant, source] of sources) {
-      const table = new RetentionHoldTable(endsOf(tenant))
-      try {
-        await source(table)
-        tables.set(tenant, table)
-      } catch (error) {
-        // One tenant's failure must not stop the purging of the others.
-        if (!isPlatformError(error) || tenant === DEFAULT_TENANT) throw error
-      }
+export async function collectHolds({ holdSources, tenantOf, endsOf }: HoldSources): Promise<RetentionHolds> {
+  const tables = new Map<TenantId | undefined, RetentionHoldTable>()
+  const sources = holdSources()
+  for (const [tenant, source] of sources) {
+    const table = new RetentionHoldTable(endsOf(tenant))
+    try {
+      await source(table)
+      tables.set(tenant, table)
+    } catch (error) {
+      // One tenant's failure must not stop the purging of the others.
+      if (!isPlatformError(error) || tenant === DEFAULT_TENANT) throw error
     }
-    // A tenant that has stopped meanwhile may have reported only some of its holds.
-    const current = holdSources()
-    for (const [tenant, source] of sources) if (current.get(tenant) !== source) tables.delete(tenant)
-    return {
-      knownTo: (log) => tables.get(tenantOf(log))?.knownTo(log) ?? 0,
-      heldFrom: (log, topic) => tables.get(tenantOf(log))?.heldFrom(log, topic) ?? 0,
-      isInFlight: (log, from, to) => tables.get(tenantOf(log))?.isInFlight(log, from, to) ?? false,
-    }
+  }
+  // A tenant that has stopped meanwhile may have reported only some of its holds.
+  const current = holdSources()
+  for (const [tenant, source] of sources) if (current.get(tenant) !== source) tables.delete(tenant)
+  return {
+    knownTo: (log) => tables.get(tenantOf(log))?.knownTo(log) ?? 0,
+    heldFrom: (log, topic) => tables.get(tenantOf(log))?.heldFrom(log, topic) ?? 0,
+    isInFlight: (log, from, to) => tables.get(tenantOf(log))?.isInFlight(log, from, to) ?? false,
   }
 }

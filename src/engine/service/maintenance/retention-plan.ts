@@ -3,7 +3,8 @@
 
 import type { Mutable } from '#base/mutable'
 import type { LogId, StorageType } from '#contract/client/engine-client'
-import { type Limit, zeroIfNone } from '#contract/topic/limit'
+import type { TenantId } from '#contract/record/tenant'
+import { type Limit, NO_LIMIT, zeroIfNone } from '#contract/topic/limit'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { dropOldest, OldestRecords } from '../../log/maintenance/oldest-records.ts'
 import { Retention, type RetentionLimits } from '../../log/maintenance/retention.ts'
@@ -11,6 +12,7 @@ import { SegmentRetention, type SegmentStore } from '../../log/maintenance/segme
 import { NO_LIMITS, type TopicLimits } from '../../log/maintenance/topic-retention.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
+import { ConsumedTrimming, type LimitedLogs, type TrimmingDeps } from './consumed-trimming.ts'
 import type { RetentionRound } from './maintenance.ts'
 
 /** For in-memory logs, which share a memory budget, and for queue logs. */
@@ -19,13 +21,19 @@ export const UNLIMITED: RetentionLimits = { maxAgeMs: 0, maxBytes: 0 }
 /** Updated in place; each retention round reads the current values. */
 interface DedicatedLimits extends Mutable<RetentionLimits> {
   readonly topic: string
+  readonly machine: StripeMachine
+  /** Replaces `maxBytes` if only consumed records may go. */
+  consumedBytes?: number | undefined
 }
 
 export class RetentionPlan implements RetentionRound {
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
+  readonly #trimming: ConsumedTrimming
   #resolver: TopicResolver | undefined
   /** The byte limit covers all stripes of a storage type together. */
   #cluster = UNLIMITED
+  /** The byte limit of the stripes removes only consumed records. */
+  #keepsUnread = false
   #topics = NO_LIMITS
   /** Limits per rocksdb stripe. */
   readonly #rocksdb: Mutable<RetentionLimits> = { ...UNLIMITED }
@@ -36,12 +44,16 @@ export class RetentionPlan implements RetentionRound {
   /** Undefined unless the segment stripes share their files. */
   readonly #sharedFiles: SegmentRetention | undefined
   /** The segment stripes that have files of their own. */
-  readonly #ownFiles = new Map<LogId, { readonly records: OldestRecords; readonly round: RetentionRound }>()
+  readonly #ownFiles = new Map<
+    LogId,
+    { readonly machine: StripeMachine; readonly records: OldestRecords; readonly round: RetentionRound }
+  >()
   readonly #dedicated = new Map<LogId, DedicatedLimits>()
 
   /** Nothing is removed before `setTopics`. */
-  constructor(metricsOf: (storage: StorageType) => StripeMetrics, segments?: SegmentStore) {
-    this.#metricsOf = metricsOf
+  constructor(tenant: TenantId, deps: TrimmingDeps, segments?: SegmentStore) {
+    this.#metricsOf = deps.metricsOf
+    this.#trimming = new ConsumedTrimming(tenant, deps)
     this.#sharedFiles = segments && new SegmentRetention(segments, this.#stripes.segment, () => this.#cluster.maxBytes)
   }
 
@@ -57,6 +69,7 @@ export class RetentionPlan implements RetentionRound {
     if (resolver === this.#resolver) return
     this.#resolver = resolver
     this.#cluster = limitsOf(resolver.sharedLimit('maxAge'), resolver.sharedLimit('maxBytes'))
+    this.#keepsUnread = resolver.unreadQuota() !== undefined
     this.#topics = topicLimitsOf(resolver)
     this.#apply()
     for (const limits of this.#dedicated.values()) this.#resolve(limits)
@@ -66,12 +79,13 @@ export class RetentionPlan implements RetentionRound {
   async run(nowMs: number, stopped: () => boolean): Promise<void> {
     // The number of full replicas on this node may have changed.
     this.#apply()
+    if (this.#keepsUnread) await this.#trimming.run(this.#trimmedLogs(), stopped)
     for (const retention of [...this.#stripes.rocksdb.values()]) await retention.run(nowMs, stopped)
     await this.#sharedFiles?.run(nowMs, stopped)
     const stripes = [...this.#ownFiles.values()]
     const logs = stripes.map(({ records }) => records)
     const { maxBytes } = this.#cluster
-    if (maxBytes > 0) await dropOldest(logs, logs.reduce((sum, { bytes }) => sum + bytes, 0) - maxBytes, stopped)
+    if (maxBytes > 0 && !this.#keepsUnread) await dropOldest(logs, logs.reduce((sum, { bytes }) => sum + bytes, 0) - maxBytes, stopped)
     for (const { round } of stripes) await round.run(nowMs, stopped)
   }
 
@@ -84,7 +98,7 @@ export class RetentionPlan implements RetentionRound {
     if (files === undefined) this.#stripes[storage].set(log, retention)
     else {
       const round = new SegmentRetention(files, new Map([[log, retention]]), () => 0)
-      this.#ownFiles.set(log, { records: new OldestRecords(machine, metrics), round })
+      this.#ownFiles.set(log, { machine, records: new OldestRecords(machine, metrics), round })
     }
     if (storage === 'rocksdb') this.#rocksdbStripes.set(log, machine)
     this.#apply()
@@ -93,7 +107,7 @@ export class RetentionPlan implements RetentionRound {
   /** Creates the retention round of a dedicated log, whose files are `segments`. Undefined for an in-memory log. */
   add(machine: StripeMachine, topic: string, segments: SegmentStore | undefined): RetentionRound | undefined {
     if (machine.stored === undefined) return undefined
-    const limits: DedicatedLimits = { topic, ...UNLIMITED }
+    const limits: DedicatedLimits = { topic, machine, ...UNLIMITED }
     this.#dedicated.set(machine.log, limits)
     this.#resolve(limits)
     if (segments === undefined) return new Retention(machine, limits, this.#metricsOf(machine.storage))
@@ -118,22 +132,36 @@ export class RetentionPlan implements RetentionRound {
   /** For reports. */
   limitsOf({ log, storage }: StripeMachine): RetentionLimits {
     const dedicated = this.#dedicated.get(log)
-    if (dedicated !== undefined) return { maxAgeMs: dedicated.maxAgeMs, maxBytes: dedicated.maxBytes }
+    if (dedicated !== undefined)
+      return { maxAgeMs: dedicated.maxAgeMs, maxBytes: zeroIfNone(dedicated.consumedBytes ?? dedicated.maxBytes) }
     if (storage === 'memory') return UNLIMITED
-    return storage === 'rocksdb' ? this.#rocksdb : this.#cluster
+    return storage === 'rocksdb' && !this.#keepsUnread ? this.#rocksdb : this.#cluster
   }
 
   #apply(): void {
     const { maxAgeMs, maxBytes } = this.#cluster
     this.#rocksdb.maxAgeMs = this.#segment.maxAgeMs = maxAgeMs
     const fullReplicas = [...this.#rocksdbStripes.values()].filter(({ isPartial }) => !isPartial)
-    this.#rocksdb.maxBytes = Math.ceil(maxBytes / Math.max(1, fullReplicas.length))
+    this.#rocksdb.maxBytes = this.#keepsUnread ? 0 : Math.ceil(maxBytes / Math.max(1, fullReplicas.length))
   }
 
   #resolve(limits: DedicatedLimits): void {
     const [resolver, { topic }] = [this.#resolver, limits]
-    if (resolver !== undefined)
-      Object.assign(limits, limitsOf(resolver.localAge(topic, 'independent'), resolver.localSize(topic, 'independent')))
+    if (resolver === undefined) return
+    const size = resolver.localSize(topic, 'independent')
+    limits.consumedBytes = resolver.unreadQuota(topic) && size.value
+    Object.assign(limits, limitsOf(resolver.localAge(topic, 'independent'), limits.consumedBytes === undefined ? size : NO_LIMIT))
+  }
+
+  #trimmedLogs(): readonly LimitedLogs[] {
+    const stripes = [[...this.#rocksdbStripes.values()], Array.from(this.#ownFiles.values(), ({ machine }) => machine)]
+    return [
+      ...stripes.map((machines) => ({ machines, maxBytes: this.#cluster.maxBytes || NO_LIMIT.value })),
+      ...Array.from(this.#dedicated.values(), ({ machine, consumedBytes = NO_LIMIT.value }) => ({
+        machines: [machine],
+        maxBytes: consumedBytes,
+      })),
+    ]
   }
 }
 

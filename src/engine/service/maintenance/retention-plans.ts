@@ -2,28 +2,28 @@
 // The retention plan of each tenant. The cluster's limits apply to every tenant separately, and only once its topic settings are known,
 // because those may allow more.
 
-import type { LogId, StorageType } from '#contract/client/engine-client'
+import type { LogId } from '#contract/client/engine-client'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { SegmentStore } from '../../log/maintenance/segment-retention.ts'
 import { NO_LIMITS, type TopicLimits } from '../../log/maintenance/topic-retention.ts'
-import type { StripeMetrics } from '../../log/stripe-metrics.ts'
+import type { TrimmingDeps } from './consumed-trimming.ts'
 import type { RetentionRound } from './maintenance.ts'
 import { RetentionPlan } from './retention-plan.ts'
 
 export class RetentionPlans implements RetentionRound {
-  readonly #metricsOf: (storage: StorageType) => StripeMetrics
+  readonly #deps: TrimmingDeps
   readonly #plans = new Map<TenantId, RetentionPlan>()
 
   /** `segments` are the files that the default tenant's stripes share. */
-  constructor(topics: TopicResolver, metricsOf: (storage: StorageType) => StripeMetrics, segments: SegmentStore) {
-    this.#metricsOf = metricsOf
-    this.#plans.set(DEFAULT_TENANT, new RetentionPlan(metricsOf, segments))
+  constructor(topics: TopicResolver, deps: TrimmingDeps, segments: SegmentStore) {
+    this.#deps = deps
+    this.#plans.set(DEFAULT_TENANT, new RetentionPlan(DEFAULT_TENANT, deps, segments))
     this.setTopics(DEFAULT_TENANT, topics)
   }
 
   of(tenant: TenantId): RetentionPlan {
-    const plan = this.#plans.get(tenant) ?? new RetentionPlan(this.#metricsOf)
+    const plan = this.#plans.get(tenant) ?? new RetentionPlan(tenant, this.#deps)
     this.#plans.set(tenant, plan)
     return plan
   }
