@@ -53,7 +53,6 @@ test('a dry run fails as its change would, and is not audited', async () => {
     'schemas',
     'bans/username',
     'kafka/groups',
-    'rocketmq/groups',
     'amqp/queues',
     'amqp/exchanges',
     'amqp/policies',
@@ -150,8 +149,8 @@ test('Kafka and RocketMQ groups: only skipping forward loses a backlog', async (
     await send(`POST ${group}/reset`, { topic: 'orders', to: 'earliest' })
     assert.equal(await preview(`POST ${group}/reset`, { to: 'earliest' }), '')
     await eventually(async () => assert.match(await preview(`POST ${group}/reset`, { to: 'latest' }), /^backlog-loss: .*\[3]$/))
-    assert.match(await preview(`DELETE ${group}`), /\[3]$/)
   }
+  assert.match(await preview('DELETE /kafka/groups/billing'), /\[3]$/)
   assert.match(await preview('POST /kafka/groups/billing/reset', { to: 2 }), /\[2]$/)
 })
 

@@ -19,6 +19,8 @@ import { optionsOf } from './subscriptions.tsx'
 /** The Session Expiry Interval of a session that never expires (MQTT 5.0, 3.1.2.11.2). */
 const EXPIRY_NEVER = 0xffffffff
 
+const SESSION_STAYS = 'Its persistent session is kept, including subscriptions and queued messages.'
+
 export function ClientPage({ api, name: clientId, role, route }: PageProps & { readonly name: string }) {
   const name = segmentOf(clientId)
   const client = usePolled(`client ${name}`, 2000, async () => (await api.find<Client>(`/clients/${name}`)) ?? null)
@@ -51,11 +53,7 @@ export function ClientPage({ api, name: clientId, role, route }: PageProps & { r
               <ConfirmedButton
                 text="Disconnect"
                 question={`Disconnect ${clientId}?`}
-                explanation={
-                  isPersistent
-                    ? 'Its persistent session is kept, including subscriptions and queued messages.'
-                    : 'Its session ends with the connection.'
-                }
+                explanation={isPersistent ? SESSION_STAYS : 'Its session ends with the connection.'}
                 api={api}
                 actions={actions}
                 change={['DELETE', `/clients/${name}`]}

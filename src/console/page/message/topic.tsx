@@ -23,16 +23,8 @@ export function TopicPage({ api, role, route, name: topic }: PageProps & { reado
   const measured = usePolled(`topic ${name}`, 5000, async () => (await api.find<ListResponse<MeasuredTopic>>(`/topics/${name}`)) ?? null)
   const actions = useActionRunner(() => measured.refresh())
   const stored = measured.value?.data ?? []
-  const publish = (fields: FormData): Promise<unknown> => {
-    const message = {
-      topic,
-      payload: String(fields.get('payload')),
-      qos: Number(fields.get('qos')),
-      retain: fields.has('retain'),
-      ...(textIn(fields, 'expiry') !== undefined && { expiry: Number(textIn(fields, 'expiry')) }),
-    }
-    return actions.send(api.apply('POST', '/publish', message), 'The message was published.')
-  }
+  const publish = (fields: FormData): Promise<unknown> =>
+    actions.send(api.apply('POST', '/publish', messageIn(fields, topic)), 'The message was published.')
   return (
     <>
       <p class="way">
@@ -89,6 +81,14 @@ export function TopicPage({ api, role, route, name: topic }: PageProps & { reado
     </>
   )
 }
+
+const messageIn = (fields: FormData, topic: string): object => ({
+  topic,
+  payload: String(fields.get('payload')),
+  qos: Number(fields.get('qos')),
+  retain: fields.has('retain'),
+  ...(textIn(fields, 'expiry') !== undefined && { expiry: Number(textIn(fields, 'expiry')) }),
+})
 
 export const QOS = [
   ['0', '0, at most once'],

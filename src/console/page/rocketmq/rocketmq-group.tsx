@@ -50,13 +50,7 @@ export function RocketmqGroupPage({ api, role, name }: PageProps & { readonly na
       <p class="way">
         <a href={linkTo(['rocketmq-groups'])}>RocketMQ groups</a>
       </p>
-      <Title
-        text={name}
-        note={
-          group &&
-          `lag ${formatLag(group)}, dead letter after attempt ${group.settings.attemptsMax}, ${formatCount(group.deadLetters)} to redrive`
-        }
-      >
+      <Title text={name} note={group && noteOf(group)}>
         {group && hasRole(role, 'operator') && (
           <>
             <DialogForm text="Settings" submitLabel="Save" onSend={save}>
@@ -121,3 +115,6 @@ const SettingsFields = ({ attemptsMax, retryDelay, retryDelayMax, consumeTimeout
     />
   </>
 )
+
+const noteOf = (group: RocketmqGroup): string =>
+  `lag ${formatLag(group)}, dead letter after attempt ${group.settings.attemptsMax}, ${formatCount(group.deadLetters)} to redrive`

@@ -94,6 +94,7 @@ export function TenantPage({ api, role, name, selectTenant }: PageProps & { read
     location.hash = linkTo(PATH)
     if (api.tenant === name) selectTenant(undefined)
   }
+  const save = (fields: FormData): Promise<void> => actions.send(api.send('PUT', path, bodyOf(fields)), 'The settings were saved.')
   const open = (): void => {
     location.hash = linkTo([])
     selectTenant(name)
@@ -108,11 +109,7 @@ export function TenantPage({ api, role, name, selectTenant }: PageProps & { read
         )}
         {tenant && hasRole(role, 'admin') && (
           <>
-            <DialogForm
-              text="Change settings"
-              submitLabel="Save"
-              onSend={(fields) => actions.send(api.send('PUT', path, bodyOf(fields)), 'The settings were saved.')}
-            >
+            <DialogForm text="Change settings" submitLabel="Save" onSend={save}>
               <SettingsField value={linesOf(tenant).join('\n')} />
             </DialogForm>
             {tenant.state === 'suspended' ? (
