@@ -176,6 +176,7 @@ test('the console sets and shows permissions and tags', async (context) => {
     await page.getByRole('dialog').getByRole('button', { name: button }).click()
   }
   await submit('Set tags', 'Save', { 'Tags of temp': 'management, policymaker' })
+  await acceptEffects(page, 'policymaker')
   await page.getByRole('cell', { name: 'management, policymaker', exact: true }).waitFor()
   await submit('Set permissions', 'Save', { Read: '^<b>' })
   await acceptEffects(page, "read '^<b>'")
