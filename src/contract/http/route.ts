@@ -163,8 +163,12 @@ type Handler<P extends z.ZodObject, Q extends z.ZodObject, B extends z.ZodType, 
   request: RouteRequest<z.output<P>, z.output<Q>, z.output<B>>,
 ) => Promise<R>
 
+type ReadOnly = { readonly method: 'get' }
+
+/** Every route other than GET states its risk. */
 type RiskDeclaration<Request> =
-  | { readonly risk?: 'none'; readonly preview?: never }
+  | (ReadOnly & { readonly risk?: never; readonly preview?: never })
+  | { readonly risk: 'none'; readonly preview?: never }
   | {
       readonly risk: Exclude<Risk, 'none'>
       /**
@@ -211,7 +215,7 @@ export function eventRoute<
   Q extends z.ZodObject = Nothing,
   B extends z.ZodType = z.ZodUndefined,
   R extends z.ZodType = z.ZodVoid,
->(options: RouteOptions<P, Q, B, R>, handle: Handler<P, Q, B, AsyncIterable<z.input<R>>>): ApiRoute {
+>(options: RouteOptions<P, Q, B, R> & ReadOnly, handle: Handler<P, Q, B, AsyncIterable<z.input<R>>>): ApiRoute {
   return { ...complete(options), form: 'events', handle: async (request) => handle(check(options, request)) }
 }
 
@@ -229,7 +233,7 @@ export interface FileReply {
 }
 
 export function fileRoute<P extends z.ZodObject = Nothing, Q extends z.ZodObject = Nothing, B extends z.ZodType = z.ZodUndefined>(
-  options: Omit<RouteOptions<P, Q, B, z.ZodVoid>, 'reply'>,
+  options: Omit<RouteOptions<P, Q, B, z.ZodVoid>, 'reply'> & ReadOnly,
   handle: Handler<P, Q, B, FileReply>,
 ): ApiRoute {
   return { ...complete(options), form: 'file', handle: async (request) => handle(check(options, request)) }

@@ -21,7 +21,9 @@ const THING = z.object({ name: z.string() }).meta({ id: 'Thing' })
 
 const ROUTES = [
   route({ method: 'get', path: '/free', tag: 'T', summary: 'Free', role: 'anyone', reply: THING }, async () => ({ name: 'free' })),
-  ...ROLES.map((role) => route({ method: 'post', path: `/for-${role}`, tag: 'T', summary: role, role }, async () => undefined)),
+  ...ROLES.map((role) =>
+    route({ method: 'post', path: `/for-${role}`, tag: 'T', summary: role, role, risk: 'none' }, async () => undefined),
+  ),
   route(
     { method: 'get', path: '/things', tag: 'T', summary: 'List', role: 'viewer', query: z.object(PAGE_QUERY), reply: pageOf(THING) },
     async ({ query }) => ({ data: [{ name: `${query.limit} after ${query.after}` }], meta: {} }),
@@ -32,6 +34,7 @@ const ROUTES = [
       path: '/things/{name}',
       tag: 'T',
       summary: 'Change',
+      risk: 'none',
       role: 'viewer',
       params: z.object({ name: z.string() }),
       body: z.strictObject({ size: z.number(), note: JSON_VALUE.optional() }),

@@ -16,6 +16,12 @@ const REQUEST = { params: {}, body: undefined, caller: { name: 'ann', role: 'adm
 const LOSS = lossOf('data-loss', 'things are deleted')
 const NEVER = new Promise<never>(() => {})
 
+// The type check fails here if a change needs no risk, or a risk no preview.
+type Accepts<Declaration> = typeof PURGE & Declaration extends Parameters<typeof route>[0] ? true : false
+false satisfies Accepts<object>
+false satisfies Accepts<{ risk: 'access' }>
+true satisfies Accepts<{ risk: 'none' }>
+
 function setUp(preview: (context: PreviewContext) => Promise<readonly Effect[]>) {
   const clock = new HandClock()
   let purges = 0
