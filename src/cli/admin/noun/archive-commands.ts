@@ -41,6 +41,7 @@ export const ARCHIVE_COMMANDS: readonly Command[] = [
   command('archive claim', 'POST /archives/{name}/claim', 'Resume deletion after a copy of this cluster has written to an archive', {
     operands: [operand('NAME', 'path.name', 'Name of the archive')],
     done: 'this cluster is the only writer of archive {name}',
+    preview: 'asks',
   }),
   ARCHIVE_RESTORE,
 ]

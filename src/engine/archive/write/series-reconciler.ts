@@ -47,6 +47,13 @@ const externalSelections = (archive: string, filters: readonly string[]): Readon
 
 const oldestWithPacks = ({ archive }: StripeMachine): Series | undefined => archive.series.find(({ progress }) => progress.packs > 0)
 
+/** A hold continues an external series. Its packs would otherwise count as archived history, and suspend Kafka's retention for good. */
+function externalStoreOf({ archive }: StripeMachine, { topics }: ArchivePlan, topic: string): string | undefined {
+  const settings = topics.resolve(topic)
+  const held = settings.own('archive') === undefined ? topics.archiveOf(topic) : undefined
+  return held !== undefined && archive.openSeries(held)?.selection.takesAll ? held : settings.externalArchive
+}
+
 /** Estimates the size of the records that follow the packs of a topic which is local again. */
 function localOnlyBytes({ archive, stored, start, end }: StripeMachine): number {
   const from = Math.max(start, archive.localOnlyFrom)
@@ -160,7 +167,7 @@ export class SeriesReconciler {
     const { tenant, topic, holdsQueues, holdsPartitions, archive } = this.#context.logs.describe(machine.log) ?? {}
     // The plan is the default tenant's.
     const isExempt = holdsQueues || holdsPartitions || tenant !== undefined
-    const store = topic === undefined || isExempt ? undefined : plan.topics.resolve(topic).externalArchive
+    const store = topic === undefined || isExempt ? undefined : externalStoreOf(machine, plan, topic)
     if (store !== undefined && topic !== undefined)
       return { plan, selections: externalSelections(store, [topic]), interim: undefined, until: 0 }
     if (archive === undefined || topic !== undefined)

@@ -3,6 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { intakeNameOf } from '#contract/record/external-record'
+import { TopicResolver } from '#contract/topic/topic-resolver'
+import { resolverOf } from '../../../contract/topic/resolvers.ts'
 import { packedBatch } from '../../packed-samples.ts'
 import { partitionOf } from '../../service/partition/partition-node.ts'
 import { ArchivingNode, EPOCH_MS, OWNER, PLANT, SECOND } from '../archiving-node.ts'
@@ -204,6 +206,18 @@ test('retention takes the packs of a formerly external partition before its loca
     assert.deepEqual(await log.read(), textsOf(log.node.engine.extent(log.id).first, end, 1000))
   }
   assert.ok(log.node.engine.extent(log.id).first > 10)
+})
+
+test('retention of an external partition continues while the removal of its table is held', async () => {
+  const log = await ExternalLog.partition({ ...KEEP_ALL, maxBytes: 10_000 })
+  await log.send(textsOf(0, 3, 1000))
+  log.node.setTopics([])
+  log.node.archives.setTopics(new TopicResolver(resolverOf([]).policy, [{ id: 'held', policy: resolverOf([ORDERS]).policy }]))
+  await log.send(textsOf(3, 30, 1000))
+  await log.node.pass(5 * SECOND)
+  const { first } = log.node.engine.extent(log.id)
+  assert.ok(first > 10)
+  assert.deepEqual([await log.read(), log.node.archives.warnings()], [textsOf(first, 30, 1000), []])
 })
 
 test('retention of a formerly archived partition waits behind its packs, and says so', async () => {
