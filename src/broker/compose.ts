@@ -60,8 +60,7 @@ export interface BrokerDeps {
     readonly isUpgraded: boolean
   }
   readonly engine: ShardStore &
-    ShareClient &
-    Pick<EngineClient, 'describe'> & {
+    ShareClient & {
       readonly partitions: PartitionClient
       readonly queues: QueueClient
       readonly rangeQueues: RangeQueueClient

@@ -6,9 +6,7 @@ import { sleep } from '#base/async/sleep'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import { matches } from '#base/topic-filter'
 import type { EngineClient } from '#contract/client/engine-client'
-import type { ExtentSource } from '#contract/client/known-extents'
 import type { InvalidQuery, SearchQuery, SearchRange, SeriesQuery } from '#contract/client/search-client'
 import type { SchemaCatalog } from '#schema'
 import { planDecoding } from './job-decoder.ts'
@@ -19,7 +17,7 @@ import type { SearchWorker } from './search-worker.ts'
 
 export interface ScanDeps {
   readonly clock: Clock
-  readonly store: LogSource & ExtentSource & Pick<EngineClient, 'logs'>
+  readonly store: LogSource & Pick<EngineClient, 'confirm' | 'logsOf'>
   readonly thread: Pick<SearchWorker, 'run'>
   readonly schemas: () => SchemaCatalog
 }
@@ -58,8 +56,8 @@ export class Scan {
     const range = from?.range ?? query.range
     this.range = range
     this.walks = deps.store
-      .logs()
-      .filter(({ id, topic }) => (topic === undefined || matches(filter, topic)) && (from === undefined || from.offsets.has(id)))
+      .logsOf(filter)
+      .filter(({ id }) => from === undefined || from.offsets.has(id))
       .map((log) => new LogWalk(deps.store, log, filter, range, from?.offsets.get(log.id)))
     this.#deps = deps
     this.#query = query

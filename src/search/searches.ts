@@ -4,7 +4,7 @@ import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
-import { requireExtents } from '#contract/client/known-extents'
+import { requireKnown } from '#contract/client/confirmation'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { QuotaGuard } from '#contract/client/quota-guard'
 import type {
@@ -97,7 +97,7 @@ export class Searches implements SearchClient, Component {
       const isAbandoned = (): boolean => this.#isStopped || query.isAbandoned()
       const scan = new Scan(this.#deps, { ...query, isAbandoned }, bookmark, budget)
       const logs = scan.walks.map(({ log }) => log.id)
-      await requireExtents(this.#deps.store, logs)
+      await requireKnown(this.#deps.store, logs)
       return (await scan.check()) ?? (await work(scan))
     } finally {
       this.#requests--

@@ -7,14 +7,14 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type Clock, expiryTime } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
+import { requireKnown } from '#contract/client/confirmation'
 import type { LogDescription } from '#contract/client/engine-client'
-import { type ExtentSource, requireExtents } from '#contract/client/known-extents'
 import { type MessagePlace, READER_KINDS, READER_STATES, type ReaderSource, readRecordAt } from '#contract/client/message-readers'
 import { type ApiRoute, MISSING_NODES, missingIn, PAGE_QUERY, TIME, tenantRoute } from '#contract/http/route'
 import { sharedFieldsOf } from '#contract/record/shared-record'
 import type { ShardStore } from '#messaging'
 
-type Store = ExtentSource & Pick<ShardStore, 'describe' | 'read'>
+type Store = Pick<ShardStore, 'confirm' | 'extent' | 'describe' | 'read'>
 
 /** A wildcard does not match a first level that begins with '$'. */
 const ALL_TOPICS: readonly string[] = ['#', '$dlq/#']
@@ -89,8 +89,8 @@ async function locate(store: Store, clock: Clock, id: string): Promise<{ readonl
     .split('-')
     .slice(-2)
     .map((part) => Number.parseInt(part, 10))
+  await requireKnown(store, [log])
   const description = store.describe(log)
-  if (description !== undefined) await requireExtents(store, [log])
   const found = description && (await readRecordAt(store, { log, position }, ALL_TOPICS))
   if (description === undefined || found === undefined)
     throw new PlatformError(ERROR_CODES.notFound, `the message ${id} is not stored, or is on a system topic; retention may have removed it`)

@@ -37,7 +37,7 @@ export interface DiagnosisDeps {
   readonly sessions: Pick<SessionDirectory, 'find'>
   readonly topics: Pick<TopicDirectory, 'topicPage'>
   readonly traffic: Traffic
-  readonly store: Pick<ShardStore, 'read' | 'refreshExtents'>
+  readonly store: Pick<ShardStore, 'read' | 'confirm'>
   readonly security: Pick<Security, 'decideSubscribe'>
   readonly managed: Pick<ManagedSecurity, 'ruleNameAt'>
 }
@@ -144,7 +144,7 @@ export class DeliveryCheck {
     const [found] = topics
     if (found === undefined) return undefined
     const { lastOffset: from, log } = found
-    await this.#deps.store.refreshExtents?.([log.id])
+    await this.#deps.store.confirm([log.id])
     const { batches } = await this.#deps.store.read({ log: log.id, from, filters: [topic], bytesMax: 1, recordsMax: 1 })
     const [batch] = batches
     if (batch === undefined) return undefined

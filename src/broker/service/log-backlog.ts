@@ -70,7 +70,7 @@ export async function countBacklogs(
       isMore,
       scanned: Math.max(0, next - from),
       left: end - Math.max(next, from),
-      held: store.heldBack?.(range.log) ?? 0,
+      held: store.heldBack(range.log),
     }
     total.messages += count.messages
     total.scanned += count.scanned

@@ -5,9 +5,9 @@ import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import { isValidTopic, matches } from '#base/topic-filter'
+import { isValidTopic } from '#base/topic-filter'
+import { requireKnown } from '#contract/client/confirmation'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
-import { requireExtents } from '#contract/client/known-extents'
 import type { MessageClient, MessagePage, NewMessage, ReadStart } from '#contract/client/message-client'
 import { unreadAncestor } from '#contract/client/stripe-lineage'
 import { encodeMessageProperties } from '#contract/record/message-properties'
@@ -86,11 +86,8 @@ export class OperatorMessages implements MessageClient {
 
   async read(filter: string, start: ReadStart, limit: number, payloadBytesMax: number): Promise<MessagePage> {
     const page = { filter, limit, payloadBytesMax }
-    const logs = this.#store
-      .logs()
-      .filter(({ topic }) => topic === undefined || matches(filter, topic))
-      .map(({ id }) => id)
-    await requireExtents(this.#store, logs)
+    const logs = this.#store.logsOf(filter).map(({ id }) => id)
+    await requireKnown(this.#store, logs)
     const found: Entry[] = []
     const positions: Positions = new Map()
     for (const log of logs) {

@@ -6,9 +6,9 @@ import { LoopShare } from '#base/async/loop-share'
 import { hasExpired } from '#base/clock-correction'
 import { FilterList } from '#base/collection/filter-list'
 import { type Clock, expiryTime } from '#base/port/clock'
+import { requireKnown } from '#contract/client/confirmation'
 import type { LogBacklog, QueuedPage } from '#contract/client/directory/session-directory'
 import type { LogId, Position } from '#contract/client/engine-client'
-import { type ExtentSource, findSilentLogs, requireExtents } from '#contract/client/known-extents'
 import type { StoredSession } from '#contract/client/meta-client'
 import type { PageReader } from '#contract/client/page-reader'
 import type { Subscription } from '#contract/record/session'
@@ -21,7 +21,7 @@ const SUMMARY_MESSAGES_MAX = 1000
 const SUMMARY_BYTES_MAX = 4 * 1024 * 1024
 const PAGE_BYTES_PER_LOG_MAX = 4 * 1024 * 1024
 
-type Store = ExtentSource & Pick<ShardStore, 'logs' | 'describe' | 'heldBack' | 'read'>
+type Store = Pick<ShardStore, 'confirm' | 'extent' | 'logs' | 'logsOf' | 'isUnavailable' | 'describe' | 'heldBack' | 'read'>
 
 const logOf = ({ log }: BacklogRange): LogId => log
 
@@ -46,15 +46,17 @@ export class SessionBacklogs {
     return await this.#count(stored, (ranges) => countBacklogs(this.#store, ranges, budget, SUMMARY_MESSAGES_MAX, SUMMARY_MESSAGES_MAX))
   }
 
-  /** A silent log makes the count a lower bound. */
+  /** An unknown log makes the count a lower bound. */
   async #count(
     stored: StoredSession,
     countIn: (ranges: readonly BacklogRange[]) => Promise<readonly LogBacklog[]>,
   ): Promise<readonly LogBacklog[]> {
     const ranges = await this.#rangesOf(stored)
-    const silent = new Set(await findSilentLogs(this.#store, ranges.map(logOf)))
-    const counts = await countIn(ranges.filter(({ log }) => !silent.has(log)))
-    return [...counts, ...Array.from(silent, (log) => ({ log, messages: 0, isMore: true }))]
+    if (ranges.length === 0) return []
+    const extents = await this.#store.confirm(ranges.map(logOf))
+    const unknown = new Set(ranges.map(logOf).filter((log) => extents.get(log)?.kind === 'unknown'))
+    const counts = await countIn(ranges.filter(({ log }) => !unknown.has(log)))
+    return [...counts, ...Array.from(unknown, (log) => ({ log, messages: 0, isMore: true }))]
   }
 
   async page(stored: StoredSession, after: string | undefined, limit: number, payloadBytesMax: number): Promise<QueuedPage> {
@@ -63,7 +65,7 @@ export class SessionBacklogs {
     const budget = new ScanBudget(this.#clock, { mustProgress: true })
     let hasMore = false
     const ranges = await this.#rangesOf(stored)
-    await requireExtents(this.#store, ranges.map(logOf))
+    await requireKnown(this.#store, ranges.map(logOf))
     for (const range of ranges) {
       const { log } = range
       const from = Math.max(range.from, positions.get(log) ?? 0)
@@ -85,12 +87,24 @@ export class SessionBacklogs {
     return { messages, next: hasMore ? encodePositions(positions) : undefined }
   }
 
+  /** Drops the unavailable logs that hold no topic of the filters. */
+  async #withoutUnrelatedOutages(logs: readonly LogId[], filters: readonly string[]): Promise<readonly LogId[]> {
+    const unrelated = new Set(logs.filter((log) => this.#store.isUnavailable(log)))
+    for (const filter of filters) {
+      if (unrelated.size === 0) break
+      for (const { id } of this.#store.logsOf(filter)) unrelated.delete(id)
+      await this.#share.enter()
+    }
+    return logs.filter((log) => !unrelated.has(log))
+  }
+
   async #rangesOf({ session, subscriptions, cursors }: StoredSession): Promise<readonly BacklogRange[]> {
     await this.#share.enter()
     const durable = new FilterList(subscriptions.filter(({ filter, qos }) => qos > 0 && !isShared(filter)))
     const filters = durable.items.map(({ filter }) => filter)
     if (filters.length === 0) return []
-    const logs = this.#store.logs().flatMap(({ id, topic }) => (topic === undefined || durable.first(topic) !== undefined ? [id] : []))
+    const matching = this.#store.logs().flatMap(({ id, topic }) => (topic === undefined || durable.first(topic) !== undefined ? [id] : []))
+    const logs = await this.#withoutUnrelatedOutages(matching, filters)
     const nowMs = expiryTime(this.#clock)
     const cursorsByLog = new Map(cursors.map((cursor) => [cursor.log, cursor]))
     return logs.map((log) => {

@@ -43,7 +43,7 @@ import type { Selection } from './hold/filter-change.ts'
 import { allCursorsOf, cursorsOf, ProgressStore, publisherOf } from './progress-store.ts'
 import type { RetainedStore } from './retained-before.ts'
 import type { RunCounters, RunServices } from './sink-run.ts'
-import { initialProgress } from './start-offsets.ts'
+import { initialProgress, requireKnownStart } from './start-offsets.ts'
 
 /** A connector's entry in the cluster metadata. */
 export interface ConnectorEntry {
@@ -251,6 +251,7 @@ export class Connectors implements Component {
   /** Saves a new connector's start offsets before its definition is visible, so that it misses nothing published afterwards. */
   async begin(definition: Definition): Promise<void> {
     if (definition.source?.isEverywhere === true) return
+    await requireKnownStart(this.#host.store, definition)
     await this.progress.save(definition.name, 0, await initialProgress(this.#host, definition), this.#ownIncarnation)
   }
 
@@ -265,7 +266,7 @@ export class Connectors implements Component {
     if (backlog > 0) this.#logger.log('warn', 'a connector was deleted with a backlog', { connector: name, backlog })
     // The owner may still write until its lease ends.
     this.#ports.clock.after(FORGET_DELAY_MS, () => {
-      if (!this.#isStopped) this.#host.store.forgetOrigins?.(publisherOf(saved.created)).catch(ignoreFailure)
+      if (!this.#isStopped) this.#host.store.forgetOrigins(publisherOf(saved.created)).catch(ignoreFailure)
     })
   }
 

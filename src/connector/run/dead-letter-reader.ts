@@ -2,14 +2,14 @@
 // Reads a connector's current dead letters: the newest entry per record id, unless the record has since been replayed. `dead-letters`
 // describes the format.
 
+import { requireKnown } from '#contract/client/confirmation'
 import type { LogId, Position } from '#contract/client/engine-client'
-import { type ExtentSource, requireExtents } from '#contract/client/known-extents'
 import type { MessageProperties } from '#contract/client/message-client'
 import { PageReader } from '#contract/client/page-reader'
 import { authorOf, type RecordAuthor } from '#contract/record/record-author'
 import type { ShardStore } from '#messaging'
 import { DLQ_PROPERTY, deadLetterTopic } from './dead-letters.ts'
-import { isDurable, mayHold } from './log-reader.ts'
+import { isDurable } from './log-reader.ts'
 
 export interface DeadLetter {
   /** The original record's id. */
@@ -27,7 +27,7 @@ export interface DeadLetter {
   readonly author?: RecordAuthor | undefined
 }
 
-type LetterStore = ExtentSource & Pick<ShardStore, 'logs' | 'read'>
+type LetterStore = Pick<ShardStore, 'confirm' | 'extent' | 'logsOf' | 'read'>
 
 interface RecordLocation {
   readonly log: LogId
@@ -53,10 +53,10 @@ export class DeadLetterReader {
   async locations(): Promise<ReadonlyMap<string, RecordLocation>> {
     const locations = new Map<string, RecordLocation>()
     const logs = this.#store
-      .logs()
-      .filter((known) => isDurable(known) && mayHold(known, [this.#topic]))
+      .logsOf(this.#topic)
+      .filter(isDurable)
       .map(({ id }) => id)
-    await requireExtents(this.#store, logs)
+    await requireKnown(this.#store, logs)
     for (const log of logs) {
       const { first, end } = this.#store.extent(log)
       await this.#read(log, first, end, (letter, position) => {

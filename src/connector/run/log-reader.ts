@@ -19,7 +19,11 @@ import { LogProgress } from './log-progress.ts'
 import type { CatchUp } from './progress-store.ts'
 import { type RecordContext, StoredRecord } from './stored-record.ts'
 
-export interface ReadStore extends Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'heldBack' | 'read' | 'lineage' | 'onceGrown'> {
+export interface ReadStore
+  extends Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'read'>,
+    Partial<Pick<ShardStore, 'heldBack' | 'onceGrown'>> {
+  /** Absent for the audit log, which is never split. */
+  readonly lineage?: ShardStore['lineage'] | undefined
   /** Set by a store whose `onceGrown` also reports new logs, so that it needs fewer polls. */
   readonly idlePollMs?: number
 }

@@ -2,6 +2,7 @@
 // The start offsets of a new sink connector. Sources have none.
 
 import type { AuditFeed } from '#contract/client/audit'
+import { requireKnown } from '#contract/client/confirmation'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { ShardStore } from '#messaging'
 import { type Definition, isAuditFilter } from '../definition/definition.ts'
@@ -10,7 +11,7 @@ import { auditOffsets } from './audit-store.ts'
 import { isDurable, mayHold } from './log-reader.ts'
 import { NO_TOTALS, type Progress } from './progress-store.ts'
 
-export type StartStore = Pick<ShardStore, 'logs' | 'extent' | 'register' | 'deregister'>
+export type StartStore = Pick<ShardStore, 'logs' | 'logsOf' | 'extent' | 'confirm'>
 
 interface StartDeps {
   readonly store: StartStore
@@ -34,13 +35,18 @@ export async function startOffsets(
   return isAudit ? await auditOffsets(audit, start) : await offsetsAt(store, definition.filters, start)
 }
 
+/** Rejects with notReady if a new sink that starts at 'latest' would be sent the history of a log whose end is unknown. */
+export async function requireKnownStart(store: StartStore, definition: Definition): Promise<void> {
+  if (definition.source !== undefined || definition.start !== 'latest' || isAuditFilter(definition.filters)) return
+  await requireKnown(store, [...new Set(definition.filters.flatMap((filter) => store.logsOf(filter).map(({ id }) => id)))])
+}
+
+/** A log whose end is unknown is read from its start, because waiting for it would skip what reaches the other logs meanwhile. */
 export async function offsetsAt(store: StartStore, filters: readonly string[], start: 'latest' | 'earliest'): Promise<Offsets> {
-  const known = matchingLogs(store, filters)
-  if (start === 'earliest') return known.map((log) => [log, store.extent(log).first])
-  const registered = await Promise.all(filters.map((filter) => store.register(filter)))
-  for (const filter of filters) store.deregister(filter)
-  const ends = new Map<LogId, Position>(registered.flat().map(({ log, position }) => [log, position]))
-  return known.map((log) => [log, ends.get(log) ?? store.extent(log).end])
+  if (start === 'earliest') return matchingLogs(store, filters).map((log) => [log, store.extent(log).first])
+  // A log that is missing from the offsets is read from its start, so the catalogue catches up first.
+  await store.confirm([])
+  return Array.from(await store.confirm(matchingLogs(store, filters)), ([log, extent]) => [log, 'end' in extent ? extent.end : 0])
 }
 
 /** Adds the start of the matching logs that were created after `places` were saved. */

@@ -71,6 +71,11 @@ export type AppendOutcome =
 export interface LogPosition {
   readonly log: LogId
   readonly position: Position
+  /**
+   * True while the log has not answered since the interest took effect. `position` is then a lower bound. It rises in place, before any
+   * record of the log is read or delivered, so keep this object instead of a copy.
+   */
+  readonly isPending?: boolean
 }
 
 export interface ReadRequest {
@@ -134,6 +139,14 @@ export interface Extent {
   readonly liveEnd?: Position
 }
 
+/**
+ * 'current' includes everything committed before the call. 'stale' is the last that this node heard of a log that did not answer in time,
+ * and 'unknown' means that it has heard nothing.
+ */
+export type ConfirmedExtent =
+  | { readonly kind: 'current' | 'stale'; readonly first: Position; readonly end: Position }
+  | { readonly kind: 'unknown' | 'removed' }
+
 /** A broker's side of the delivery path. Called synchronously, in order of position for each log. */
 export interface TailSink {
   /**
@@ -185,6 +198,8 @@ export interface EngineClient {
   readonly lineage: StripeLineage
   /** All logs of topics, sorted by id. Stripes last as long as the process; independent logs come and go. */
   logs(): readonly LogDescription[]
+  /** The logs that a query for the filter must read, sorted by id. An unavailable log is listed only if it can hold a matching topic. */
+  logsOf(filter: string): readonly LogDescription[]
   /** Undefined for a removed or unknown log. Such a log reads as empty and rejects appends as 'removed'. */
   describe(log: LogId): LogDescription | undefined
   /**
@@ -232,6 +247,7 @@ export interface EngineClient {
    * to 100 ms of earlier records may come first. With `filter`, only matching records count, so the archives of other topics are not read.
    */
   positionAt(log: LogId, timeMs: number, filter?: string): Promise<Position>
+  /** For delivery loops. It can lag, and is empty for a log that has never answered: start positions and queries need `confirm`. */
   extent(log: LogId): Extent
   /** The number of positions after the end of the extent, which open transactions hold back. Lag and backlog figures include them. */
   heldBack(log: LogId): number
@@ -239,11 +255,8 @@ export interface EngineClient {
   isUnavailable(log: LogId): boolean
   /** Whether the log's payloads are in an external store, which can fail while the cluster is healthy. */
   isExternal(log: LogId): boolean
-  /**
-   * Makes `extent` and reads reflect everything acknowledged before the call. Only logs that other nodes host need this: their extents
-   * lag unless this node writes or subscribes to the new records. Resolves with the logs that did not respond in time.
-   */
-  refreshExtents?(logs: readonly LogId[]): Promise<readonly LogId[]>
+  /** Catches up with the catalogue and the logs, so that `extent` and reads reflect the result. Waits about a second for a silent log. */
+  confirm(logs: readonly LogId[]): Promise<ReadonlyMap<LogId, ConfirmedExtent>>
   /**
    * Resolves once meta holds the retained values of all records before `position`. If the log has lost its leader, only acknowledged
    * records are awaited.

@@ -5,13 +5,15 @@ import type { Subscription } from './session.ts'
 type Positions = Subscription['since']
 
 /** Undefined when the list has none for this log. */
-export function positionIn(positions: Positions, log: number): number | undefined {
+export const positionIn = (positions: Positions, log: number): number | undefined => startIn(positions, log)?.position
+
+export function startIn(positions: Positions, log: number): Positions[number] | undefined {
   let low = 0
   let high = positions.length
   while (low < high) {
     const middle = (low + high) >> 1
     const one = positions[middle] as Positions[number]
-    if (one.log === log) return one.position
+    if (one.log === log) return one
     if (one.log < log) low = middle + 1
     else high = middle
   }
@@ -22,6 +24,9 @@ export function positionIn(positions: Positions, log: number): number | undefine
 export function internPositions(earlier: Positions, positions: Positions): Positions {
   const isEqual =
     earlier.length === positions.length &&
-    earlier.every(({ log, position }, at) => log === positions[at]?.log && position === positions[at].position)
+    earlier.every(
+      ({ log, position, isPending }, at) =>
+        log === positions[at]?.log && position === positions[at].position && isPending === positions[at].isPending,
+    )
   return isEqual ? earlier : positions
 }

@@ -106,8 +106,8 @@ export interface Subscription {
   readonly retainAsPublished: boolean
   /** MQTT 5 subscription identifier; 0 for none. */
   readonly identifier: number
-  /** Start position in each log. Earlier records are not delivered. */
-  readonly since: readonly { readonly log: number; readonly position: number }[]
+  /** Start position in each log. Earlier records are not delivered. `isPending` is that of `LogPosition`, and is not stored. */
+  readonly since: readonly { readonly log: number; readonly position: number; readonly isPending?: boolean }[]
   /** Replays stored history from `since` before going live, with its own position in each log (D8). */
   readonly replay?: boolean
   /** Retained delivery is unfinished and resumes after this topic; '' means from the start. */

@@ -29,12 +29,15 @@ export class TopicResolver {
   readonly policy: TopicPolicy
   /** The oldest first. */
   readonly holds: readonly HeldPolicy[]
+  /** Covers the topics that had `copies = 1` under earlier settings. */
+  readonly formerOneCopy: readonly string[]
   readonly #policies: readonly TopicPolicy[]
   #heldArchiving: readonly ArchiveRule[] | 'unknown' | undefined
 
-  constructor(policy: TopicPolicy, holds: readonly HeldPolicy[] = []) {
+  constructor(policy: TopicPolicy, holds: readonly HeldPolicy[] = [], formerOneCopy: readonly string[] = []) {
     this.policy = policy
     this.holds = holds
+    this.formerOneCopy = formerOneCopy
     this.#policies = [policy, ...holds.map((hold) => hold.policy)]
   }
 
@@ -176,7 +179,7 @@ export class TopicResolver {
     const { defaults, unset } = inputsOf(config)
     const policy = new TopicPolicy({ ...this.policy.inputs, defaults, unset }, this.policy.isUpgraded)
     if (changedFilters(this.policy, policy).length === 0) return this
-    return new TopicResolver(policy, [...this.holds, { id: PENDING, policy: this.policy }])
+    return new TopicResolver(policy, [...this.holds, { id: PENDING, policy: this.policy }], this.formerOneCopy)
   }
 
   #limit(topic: string | undefined, limitOf: (settings: ResolvedTopic) => Limit): Limit {

@@ -71,6 +71,7 @@ export interface EngineClusterOptions {
     readonly defaultCount: number
     setTopics(topics: TopicResolver | undefined, tenant: TenantId): void
     ofTopic(topic: string, chosen: number | undefined, tenant: TenantId): Redundancy
+    mayHaveOneCopy(tenant: TenantId, filter: string): boolean
     ofLog(log: Omit<LogDescription, 'id' | 'storage' | 'model'>, chosen?: number): Redundancy
   }
 }
@@ -132,7 +133,7 @@ export class EngineCluster {
   #timer: Timer | undefined
   #isStopped = false
   /** The barrier that calls of `subscribed` can still join. */
-  #subscribing: { readonly logs: Set<LogId>; readonly done: Promise<void> } | undefined
+  #subscribing: { readonly logs: Set<LogId>; readonly done: Promise<readonly LogId[]> } | undefined
 
   constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, options: EngineClusterOptions, logs: LocalLogs) {
     const { node, incarnations, client, server, isInZone } = options
@@ -203,6 +204,10 @@ export class EngineCluster {
   /** `chosen` overrides the configured replica count. */
   redundancyOf(tenant: TenantId, topic: string, chosen?: number): Redundancy {
     return this.#options.replicas.ofTopic(topic, chosen, tenant)
+  }
+
+  mayHaveOneCopy(tenant: TenantId, filter: string): boolean {
+    return this.#options.replicas.mayHaveOneCopy(tenant, filter)
   }
 
   /** The client for the sequences in some remote logs. */
@@ -399,6 +404,21 @@ export class EngineCluster {
     return await this.#catchUp(this.#available(logs))
   }
 
+  /** Like `catchUp`, but also resolves with the unavailable logs, for which it does not wait. */
+  async findSilent(logs: readonly LogId[]): Promise<readonly LogId[]> {
+    return [...logs.filter((log) => this.unavailable.has(log)), ...(await this.catchUp(logs))]
+  }
+
+  /** Whether a silent log looks empty only because this node has heard nothing of it. */
+  isUnknown(log: LogId): boolean {
+    return this.#logs.table.extent(log).end === 0 && !this.#replicas.hasCaughtUp(log)
+  }
+
+  /** Resolves with false on timeout. */
+  async catchUpCatalogue(): Promise<boolean> {
+    return (await this.#catalogue.catchUp([CATALOGUE])).length === 0
+  }
+
   #available(logs: readonly LogId[]): readonly LogId[] {
     return logs.filter((log) => !this.unavailable.has(log))
   }
@@ -453,9 +473,9 @@ export class EngineCluster {
 
   /**
    * The subscription barrier: waits until `logs` and the catalogue have caught up and peers know this node's filters. Calls in the
-   * same tick share one barrier, because a session makes one call per filter.
+   * same tick share one barrier, because a session makes one call per filter. Resolves with the silent logs of all those calls.
    */
-  subscribed(logs: readonly LogId[]): Promise<void> {
+  subscribed(logs: readonly LogId[]): Promise<readonly LogId[]> {
     if (this.#subscribing === undefined) {
       const all = new Set<LogId>()
       this.#subscribing = { logs: all, done: this.#settleSubscribing(all) }
@@ -464,10 +484,11 @@ export class EngineCluster {
     return this.#subscribing.done
   }
 
-  async #settleSubscribing(logs: ReadonlySet<LogId>): Promise<void> {
+  async #settleSubscribing(logs: ReadonlySet<LogId>): Promise<readonly LogId[]> {
     await undefined
     this.#subscribing = undefined
-    await Promise.all([this.catchUp([...logs]), this.forwarding.confirmed(), this.#catalogue.catchUp([CATALOGUE])])
+    const [silent] = await Promise.all([this.findSilent([...logs]), this.forwarding.confirmed(), this.catchUpCatalogue()])
+    return silent
   }
 
   /**

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The single consumer of a shared subscription. It dispatches each matching record once, tracks unacknowledged records and redelivers
 // requeued ones. At the tail it is fed from memory; under backpressure it keeps a position and later catches up from the log.
-import type { LogId, Position, ReadRequest, ReadResult, StripeLineage } from '#contract/client/engine-client'
+import type { LogId, LogPosition, Position, ReadRequest, ReadResult, StripeLineage } from '#contract/client/engine-client'
 import { atMost, exactly } from '#contract/client/loss'
 import { lossBefore, PageReader } from '#contract/client/page-reader'
 import type { ShareConsumer, ShareProgress, ShareSink } from '#contract/client/share-client'
@@ -16,6 +16,8 @@ export interface ShareLog {
   readonly isDedicated?: boolean
   /** Position after the last committed record. */
   readonly end: Position
+  /** Where a new subscription starts, if `end` was unknown when it was made. */
+  readonly start?: LogPosition | undefined
   /** As in `Extent`. */
   readonly liveEnd?: Position | undefined
   readonly catchUp: {
@@ -270,6 +272,10 @@ export class SharedConsumer implements ShareConsumer {
       reader: this.#sink.reader,
     })
     if (this.#isEnded(state) || this.#block(state)) return false
+    if (source.start !== undefined && from < source.start.position) {
+      cursor.next = source.start.position
+      return true
+    }
     const loss = lossBefore(result, from)
     if (loss !== undefined) this.#sink.missed(log, from, result.from, loss)
     const page = new PageReader(result.batches)

@@ -4,7 +4,7 @@
 
 import { assert } from '#base/assert'
 import type { Clock } from '#base/port/clock'
-import type { LogId, Position, TailSink } from '#contract/client/engine-client'
+import type { LogId, LogPosition, Position, TailSink } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { Payloads } from '../log/read/payloads.ts'
 import { Unpacker } from '../log/read/unpacker.ts'
@@ -23,6 +23,8 @@ export class TailFeed implements CommitListener {
   readonly #clock: Clock
   readonly #payloads: Payloads
   readonly #waiting: WaitingBatches
+  /** The logs whose batches are deferred for a pending start, each with its newest. */
+  readonly #unsettled = new Map<LogId, LogPosition>()
   #sink: TailSink | undefined
   #deadlineMs: number | undefined
 
@@ -55,8 +57,20 @@ export class TailFeed implements CommitListener {
   }
 
   onCommitted(log: LogId, batch: RecordBatch): void {
-    if (batch.hasPointers || this.#mustWait(log)) this.#resolveInOrder(log, batch)
+    if (this.#unsettled.size > 0 && this.#isUnsettled(log)) this.onStable(log, batch.basePosition, batch.topics)
+    else if (batch.hasPointers || this.#mustWait(log)) this.#resolveInOrder(log, batch)
     else this.#deliverResolved(log, batch, false)
+  }
+
+  /** The log's next batches may precede `start`. Subscribers read them from the log instead, which applies their start positions. */
+  deferUntilSettled(start: LogPosition): void {
+    this.#unsettled.set(start.log, start)
+  }
+
+  /** The reader of the deferred records continues to the end of the log, so live delivery resumes only after it. */
+  #isUnsettled(log: LogId): boolean {
+    if (this.#unsettled.get(log)?.isPending === false && this.#sink?.hasDeferred?.(log) !== true) this.#unsettled.delete(log)
+    return this.#unsettled.has(log)
   }
 
   /** See `Extent.liveEnd`. */

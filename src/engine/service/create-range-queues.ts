@@ -16,6 +16,7 @@ import { locatorOf, type QueueWiring, queueLogOf } from './create-queues.ts'
 import type { EnginePorts } from './engine-options.ts'
 import type { LogQueries } from './log-queries.ts'
 import type { LogGrowth } from './partition/log-growth.ts'
+import { queriedLogs } from './queried-logs.ts'
 
 const SCAN = { bytesMax: 1024 * 1024, recordsMax: 4096 } as const
 const LOG_INTERVAL_MS = 10_000
@@ -53,7 +54,7 @@ export function createRangeQueues(ports: EnginePorts, wiring: RangeQueueWiring):
     const isOwn = (log: LogId): boolean => isTopicLog(log) && table.tenantOf(log) === tenant
     return new RangeQueueService({
       ports,
-      logsOf: (filter) => table.matchingIds(tenant, filter).filter((log) => table.describe(log)?.storage !== 'memory'),
+      logsOf: (filter) => queriedLogs(wiring, tenant, filter).flatMap(({ id, storage }) => (storage === 'memory' ? [] : id)),
       boot: peers?.boot,
       incarnation: () => peers?.incarnations.own() ?? 0,
       ...locatorOf(node, cluster, isOwn),

@@ -6,6 +6,7 @@ import type { Redundancy } from '#contract/client/cluster/log-catalogue'
 import type { LogDescription } from '#contract/client/engine-client'
 import { STRIPE_REPLICAS } from '#contract/client/stripe-set'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
+import { mayHaveOneCopy } from '#contract/topic/one-copy'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 
 export class ReplicaCounts {
@@ -32,6 +33,12 @@ export class ReplicaCounts {
   ofTopic(topic: string, chosen?: number, tenant = DEFAULT_TENANT): Redundancy {
     const { replicas, copies } = (this.#topics.get(tenant)?.resolve(topic) ?? this.#ofDefaultTenant.policy.unmatched).redundancy(chosen)
     return { replicas, copies: isInternalTopic(topic) ? undefined : copies }
+  }
+
+  /** Whether messages that match the filter may be in a log with one copy, under the current settings or earlier ones. */
+  mayHaveOneCopy(tenant: TenantId, filter: string): boolean {
+    const topics = this.#topics.get(tenant)
+    return !isInternalTopic(filter) && (topics === undefined || mayHaveOneCopy(topics, filter))
   }
 
   /** A dedicated log follows its topic's settings, and a queue log the default replica count. A stripe's redundancy is fixed. */

@@ -27,6 +27,7 @@ interface PageCursor {
 }
 
 interface ListedEngine {
+  logsOf(filter: string): readonly LogDescription[]
   removeTopic(storage: StorageType, topic: string): Promise<boolean>
 }
 
@@ -56,7 +57,7 @@ export class TopicList implements TopicDirectory {
   }
 
   async topicPage(after: string | undefined, limit: number, filter: string): Promise<TopicPage> {
-    const logs = this.#logsOf(filter)
+    const logs = this.#engine.logsOf(filter)
     if (!hasWildcard(filter)) return { topics: await queryAll(logs, this.#queries.find, filter), next: undefined }
     const topics: StoredTopic[] = []
     const start = after === undefined ? { log: 0, topicId: 0 } : parseCursor(after)
@@ -76,7 +77,8 @@ export class TopicList implements TopicDirectory {
     const { parent } = range
     const children = await this.#childrenOf(range)
     const sources = children.flatMap((child) =>
-      this.#logsOf(parent + child.name)
+      this.#engine
+        .logsOf(parent + child.name)
         .filter(isDurable)
         .map(({ id }) => ({ child, id })),
     )
@@ -93,12 +95,12 @@ export class TopicList implements TopicDirectory {
   }
 
   measureTopic(name: string): Promise<readonly (StoredTopic & { readonly size: TopicSize })[]> {
-    return queryAll(this.#logsOf(name), this.#queries.measure, name)
+    return queryAll(this.#engine.logsOf(name), this.#queries.measure, name)
   }
 
   /** Never deletes partitions, which their creator manages. Rejects with conflict if the topic has only partitions. */
   async deleteTopic(name: string): Promise<boolean> {
-    const logs = this.#logsOf(name).filter(({ partition }) => partition === undefined)
+    const logs = this.#engine.logsOf(name).filter(({ partition }) => partition === undefined)
     const located = await queryAll(logs, this.#queries.locate, name)
     const found = located.filter(({ log }) => !log.holdsPartitions)
     if (found.length === 0 && (located.length > 0 || this.#table.hasPartitions(this.#tenant, name)))
@@ -115,17 +117,13 @@ export class TopicList implements TopicDirectory {
   /** Only shared logs are scanned. The catalogue names the topic of every other log. */
   async #childrenOf(range: LevelRange): Promise<readonly TopicChild[]> {
     const { parent, from, count } = range
-    const logs = this.#table.topicLogsOf(this.#tenant).filter(isDurable)
+    const logs = (parent === '' ? this.#table.topicLogsOf(this.#tenant) : this.#engine.logsOf(`${parent}#`)).filter(isDurable)
     const dedicated = logs.flatMap(({ topic }) => (topic?.startsWith(parent) ? [childOf(parent, topic)] : []))
     // One more, because the branch of the internal topics is dropped.
     const scans = logs.filter(({ topic }) => topic === undefined).map(({ id }) => this.#queries.level(id, parent, from, count + 1))
     const shared = (await Promise.all(scans)).flatMap((children) => children ?? [])
     const visible = [...dedicated, ...shared].filter(({ name }) => !isInternalTopic(`${parent}${name}/`))
     return mergeChildren(visible, range)
-  }
-
-  #logsOf(filter: string): readonly LogDescription[] {
-    return this.#table.matchingIds(this.#tenant, filter).flatMap((log) => this.#table.describe(log) ?? [])
   }
 }
 

@@ -29,6 +29,8 @@ export interface ConsumerSink {
   readonly deliversAllStored?: boolean
   /** Merges the matching subscriptions that had started at this position; undefined if there are none. */
   targetFor(topic: string, log: LogId, position: Position): Target | undefined
+  /** The earliest start of the subscriptions in a log. */
+  startIn?(log: LogId): Position
   /** Sends a record. Returns false under backpressure; the record is offered again after `resume`. */
   offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean
   /** The first committed record still queued for this subscriber in the fan-out scheduler, if any. */
@@ -306,6 +308,7 @@ export class Consumer {
         const result = await readAhead.read({ log, from, filters, bytesMax: this.#sink.creditBytes(), recordsMax, reader })
         if (this.#closed) return
         if (this.#isBlocked(log)) break
+        if (from === 0 && this.#skipHistory(progress)) continue
         const loss = lossBefore(result, from)
         if (loss !== undefined) this.#sink.missed(log, from, result.from, loss)
         const page = new PageReader(result.batches)
@@ -339,6 +342,12 @@ export class Consumer {
       this.#readsInFlight--
     }
     if (!this.#closed) this.#readBehind()
+  }
+
+  /** A start that was pending has settled by the end of the first read. What precedes it is neither scanned nor reported as lost. */
+  #skipHistory(progress: LogProgress): boolean {
+    progress.next = this.#sink.startIn?.(progress.log) ?? 0
+    return progress.next > 0
   }
 
   /** Lets the other logs be read first. */

@@ -13,6 +13,7 @@ import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Subscription } from '#contract/record/session'
 import { mergeSubscriptions, type Subscriber, type Target } from '../delivery/subscription-table.ts'
 import type { LogSet } from '../directory/durable-logs.ts'
+import { startPositionIn } from '../directory/matching-logs.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
 import { type ConsumedStore, Consumer, type ConsumerSink } from './consumer.ts'
 
@@ -24,7 +25,7 @@ export type ReplayStart =
 
 /**
  * Resolves the start position in each log, capped by `ends`, the log ends when the interest took effect. Memory logs have no history
- * and are omitted.
+ * and are omitted. A start follows its end while that is pending.
  */
 export async function replayStarts(
   store: Pick<ShardStore, 'extent' | 'positionAt' | 'lineage'>,
@@ -35,9 +36,17 @@ export async function replayStarts(
 ): Promise<readonly LogPosition[]> {
   const durable = ends.filter(({ log }) => durableLogs.has(log))
   return await Promise.all(
-    durable.map(async ({ log, position: end }): Promise<LogPosition> => {
-      const wanted = await wantedPosition(store, filter, start, log, end)
-      return { log, position: Math.min(Math.max(wanted, store.extent(log).first), end) }
+    durable.map(async (end): Promise<LogPosition> => {
+      const { log } = end
+      const wanted = await wantedPosition(store, filter, start, log)
+      const kept = Math.max(wanted, store.extent(log).first)
+      if (end.isPending !== true) return { log, position: Math.min(kept, end.position) }
+      return {
+        log,
+        get position() {
+          return Math.min(kept, end.position)
+        },
+      }
     }),
   )
 }
@@ -47,13 +56,12 @@ async function wantedPosition(
   filter: string,
   start: ReplayStart,
   log: LogId,
-  end: Position,
 ): Promise<Position> {
   switch (start.kind) {
     case 'earliest':
       return 0
     case 'latest':
-      return end
+      return Number.POSITIVE_INFINITY
     case 'offset':
       return start.offset - offsetBaseOf(store.lineage, log)
     case 'time':
@@ -148,8 +156,12 @@ export class Replay implements Subscriber, ConsumerSink {
     return this.#filters
   }
 
-  targetFor(topic: string, log: LogId): Target | undefined {
-    return matches(this.#subscription.filter, topic) ? this.#targetIn(log) : undefined
+  startIn(log: LogId): Position {
+    return startPositionIn(this.#subscription.since, log)
+  }
+
+  targetFor(topic: string, log: LogId, position = Number.POSITIVE_INFINITY): Target | undefined {
+    return position >= this.startIn(log) && matches(this.#subscription.filter, topic) ? this.#targetIn(log) : undefined
   }
 
   offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean {

@@ -38,11 +38,11 @@ export class RetryingReads implements ConsumedStore {
   }
 
   isUnavailable(log: LogId): boolean {
-    return this.#store.isUnavailable?.(log) === true
+    return this.#store.isUnavailable(log)
   }
 
   isExternal(log: LogId): boolean {
-    return this.#store.isExternal?.(log) === true
+    return this.#store.isExternal(log)
   }
 
   extent(log: LogId): Extent {

@@ -51,10 +51,17 @@ export class MatchingLogs {
     return [...matching, ...later.reverse()]
   }
 
-  /** The current ends of the matching logs, optionally restricted to `among`. */
+  /** The current ends of the matching logs, optionally restricted to `among`. A pending start stands in for an unknown end. */
   endsOf(filter: string, among?: LogSet): readonly LogPosition[] {
     const ends: LogPosition[] = []
-    for (const log of this.of(filter)) if (among?.has(log) !== false) ends.push({ log, position: this.#store.extent(log).end })
+    const pending = new Map(
+      this.#registered
+        .get(filter)
+        ?.positions.filter(({ isPending }) => isPending)
+        .map((start) => [start.log, start]),
+    )
+    for (const log of this.of(filter))
+      if (among?.has(log) !== false) ends.push(pending.get(log) ?? { log, position: this.#store.extent(log).end })
     this.#lastEnds = internPositions(this.#lastEnds, ends)
     return this.#lastEnds
   }

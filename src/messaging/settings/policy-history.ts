@@ -4,7 +4,7 @@
 //
 //   'state' := HistoryState        part := digest '.' pages        part '.' index := a slice of the JSON
 import type { Hashing } from '#base/port/hashing'
-import { arrayOf, isCount, isString, objectOf } from '#base/text/json-shape'
+import { arrayOf, isCount, isString, objectOf, optional } from '#base/text/json-shape'
 import type { ClusterTables, VersionedTable } from '#contract/client/cluster/cluster-table'
 import type { TopicEntry } from '#contract/client/topic-settings-client'
 import type { PolicyInputs } from '#contract/topic/policy-inputs'
@@ -35,6 +35,8 @@ export interface HistoryState<Version = SettingsVersion> {
   readonly holds: readonly Hold<Version>[]
   /** The number of holds so far, from which the next takes its id. */
   readonly count: number
+  /** As in TopicResolver. */
+  readonly formerOneCopy?: readonly string[]
 }
 
 type PartNames = Readonly<Record<keyof SettingsVersion, string>>
@@ -42,7 +44,7 @@ type Row = HistoryState<PartNames> | string
 
 const isVersion = objectOf({ file: isString, entries: isString })
 const isHold = objectOf({ id: isString, before: isVersion, after: isVersion, changedMs: isCount, untilMs: isCount })
-const isState = objectOf({ applied: isVersion, holds: arrayOf(isHold), count: isCount })
+const isState = objectOf({ applied: isVersion, holds: arrayOf(isHold), count: isCount, formerOneCopy: optional(arrayOf(isString)) })
 
 export class PolicyHistory {
   readonly #table: VersionedTable<Row>
@@ -128,10 +130,10 @@ export class PolicyHistory {
   }
 }
 
-const mapVersions = <From, To>({ applied, holds, count }: HistoryState<From>, map: (version: From) => To): HistoryState<To> => ({
+const mapVersions = <From, To>({ applied, holds, ...rest }: HistoryState<From>, map: (version: From) => To): HistoryState<To> => ({
   applied: map(applied),
   holds: holds.map((hold) => ({ ...hold, before: map(hold.before), after: map(hold.after) })),
-  count,
+  ...rest,
 })
 
 const pagesOf = (part: string): readonly string[] => Array.from({ length: Number(part.split('.')[1]) }, (_, at) => `${part}.${at}`)

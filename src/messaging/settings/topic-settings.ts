@@ -20,6 +20,7 @@ import type { Archives } from '#contract/client/pack-store'
 import type { TenantMeta } from '#contract/client/tenant-meta'
 import type { TopicEntry } from '#contract/client/topic-settings-client'
 import { describeRow } from '#contract/topic/limit'
+import { withFormerOneCopy } from '#contract/topic/one-copy'
 import { inputsOf, type PolicyInputs, type PolicyRow } from '#contract/topic/policy-inputs'
 import type { StorageQuota } from '#contract/topic/storage-quota'
 import { immediateEffects, sideEffects, type TopicEffect } from '#contract/topic/topic-effects'
@@ -223,11 +224,12 @@ export class TopicSettings implements Component {
     const current = { file: this.#isEngine ? this.#file : { ...this.#file, archives, unset }, entries: this.#entries }
     const isPending = applied !== undefined && history.idOf(applied) !== history.idOf(current)
     const holds = isPending ? [...this.holds, { id: PENDING, before: applied }] : this.holds
-    const resolverId = [history.idOf(current), ...holds.map(({ id, before }) => id + history.idOf(before))].join()
+    const formerOneCopy = history.state?.formerOneCopy
+    const resolverId = [history.idOf(current), formerOneCopy, ...holds.map(({ id, before }) => id + history.idOf(before))].join()
     if (resolverId !== this.#resolverId) {
       this.#resolverId = resolverId
       const held = holds.map((hold) => this.#heldPolicyOf(hold))
-      this.#resolver = new TopicResolver(this.policyOf(current), held)
+      this.#resolver = new TopicResolver(this.policyOf(current), held, formerOneCopy)
       this.#deps.apply(this.#resolver)
     }
     this.#check()
@@ -279,14 +281,16 @@ export class TopicSettings implements Component {
     if (this.#history.idOf(applied) === this.#history.idOf(state.applied))
       return running.length === state.holds.length ? state : { ...state, holds: running }
     const holds = running.filter((hold) => this.sideEffectsOf(hold, applied).length > 0)
+    const formerOneCopy = withFormerOneCopy(state.formerOneCopy ?? [], this.policyOf(state.applied), this.policyOf(applied))
+    const next = { ...state, applied, formerOneCopy }
     const changedMs = Math.floor(clock.realtime())
     const untilMs = changedMs + this.#config.engine.retention.changeHold
     const hold = { id: `topics-${state.count + 1}`, before: state.applied, after: applied, changedMs, untilMs }
-    if (untilMs === changedMs || this.sideEffectsOf(hold, applied).length === 0) return { ...state, applied, holds }
+    if (untilMs === changedMs || this.sideEffectsOf(hold, applied).length === 0) return { ...next, holds }
     const newest = holds.length < SEPARATE_HOLDS_MAX ? undefined : holds.at(-1)
     if (newest === undefined || sideEffects(this.#heldPolicyOf(hold), this.policyOf(applied), [this.#heldPolicyOf(newest)]).length > 0)
-      return { applied, holds: [...holds, hold], count: state.count + 1 }
-    return { ...state, applied, holds: holds.with(-1, { ...newest, after: applied, untilMs: Math.max(untilMs, newest.untilMs) }) }
+      return { ...next, holds: [...holds, hold], count: state.count + 1 }
+    return { ...next, holds: holds.with(-1, { ...newest, after: applied, untilMs: Math.max(untilMs, newest.untilMs) }) }
   }
 }
 

@@ -145,6 +145,8 @@ test('a node that starts while the only copy is down does not take the log for e
   await done(cluster.ctl('wait'))
   await subscribeAndLeave(cluster.process(1).port, 'reader', 1)
   for (const topic of ['load/shared', 'load/dedicated']) await publish(cluster.process(1).port, topic, 'stored')
+  await publish(cluster.process(1).port, 'load/state', 'retained', true)
+  await publish(cluster.process(1).port, 'safe/one', 'replicated')
   const { data: before } = (await (await ConnectorApi.login(cluster.process(1).httpPort)).ask('GET', '/messages?topic=load/shared')) as {
     data: { id: string }[]
   }
@@ -166,8 +168,30 @@ test('a node that starts while the only copy is down does not take the log for e
     await assert.rejects(api.ask('GET', path), /503 .*log \d+ does not respond/, path)
   assert.match(JSON.stringify(await api.ask('GET', '/sessions/reader')), /"waiting":\{"messages":\d,"isMore":true/)
 
+  // Queries for other topics succeed. A topic that has three copies by now still has its old messages in the log.
+  for (const path of ['/messages?topic=safe/one', '/messages?topic=safe/%23&order=newest', '/topics/safe%2Fone'])
+    await eventually(async () => assert.match(JSON.stringify(await api.ask('GET', path)), /safe\/one/), SLOW)
+  await api.ask('PUT', '/topic-settings/state', { settings: { filter: 'load/state', replicas: 3, copies: 3 } })
+  await assert.rejects(api.ask('GET', '/messages?topic=load/state'), /503 .*log \d+ does not respond/)
+
+  // New subscriptions get the retained message, and nothing else from before them.
+  const subscribe = async (id: string, topic: string, qos: 0 | 1): Promise<RawClient> => {
+    const { client } = await RawClient.connectPatiently(cluster.process(survivor).port, id, { clean: true })
+    client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic, qos }] })
+    await client.next('suback')
+    return client
+  }
+  const newcomer = await subscribe('newcomer', 'load/#', 1)
+  const newcomers = [newcomer, await subscribe('qos0', 'load/shared', 0), await subscribe('member', '$share/group/load/#', 1)]
+  assert.equal(await take(newcomer), 'retained')
+
   await (await cluster.spawn(host)).untilReady()
   for (const query of queries) await eventually(async () => assert.deepEqual(await find(query), ['stored']), SLOW)
+  await publish(cluster.process(survivor).port, 'load/shared', 'later')
+  for (const client of newcomers) {
+    assert.equal(String((await client.next('publish')).payload), 'later')
+    client.destroy()
+  }
 })
 
 const otherThan = (cluster: MetaCluster, node: number): number => cluster.nodes.find((other) => other !== node) as number

@@ -16,6 +16,7 @@ import type {
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { ShardStore } from '#messaging'
+import { LocalLogs } from './local-logs.ts'
 
 export const DURABLE: LogId = 0
 export const IN_MEMORY: LogId = 1
@@ -26,7 +27,7 @@ interface Append {
   readonly done: (outcome: AppendOutcome) => void
 }
 
-export class FakeShardStore implements ShardStore {
+export class FakeShardStore extends LocalLogs implements ShardStore {
   readonly appends: Append[] = []
   readonly reads: ReadRequest[] = []
   readonly #logs: LogDescription[] = [

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // In-memory logs with the engine's read semantics, and worker threads simulated in-process.
+
 import type { Threads } from '#base/port/threads'
 import { matches } from '#base/topic-filter'
 import type { LogDescription, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { SearchEvaluator, type SearchJob } from '#search'
+import { LocalLogs } from '../messaging/local-logs.ts'
 
 export interface Stored {
   readonly log: number
@@ -18,7 +20,7 @@ export interface Stored {
 /** Records that one read looks at. */
 const SCANNED_MAX = 300
 
-export class MemoryLogs {
+export class MemoryLogs extends LocalLogs {
   readonly records: Stored[][] = []
   reads = 0
   /** By how much `positionAt` is early. */

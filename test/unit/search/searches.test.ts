@@ -356,8 +356,8 @@ it("a time range is searched while the archive of the log's other topics is down
 it('a log that has never responded is not taken for an empty one', async () => {
   const { logs, find } = open()
   logs.add(1, 't', 1, '{}')
-  Object.assign(logs, { refreshExtents: async () => [1] })
+  Object.assign(logs, { confirm: async () => new Map([[1, { kind: 'stale', first: 0, end: 1 }]]) })
   assert.equal((await find()).messages.length, 1)
-  Object.assign(logs, { refreshExtents: async () => [0, 1] })
+  Object.assign(logs, { confirm: async () => new Map([[0, { kind: 'unknown' }]]) })
   await assert.rejects(find(), { code: ERROR_CODES.notReady })
 })

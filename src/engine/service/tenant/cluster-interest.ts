@@ -5,7 +5,14 @@ import type { TenantId } from '#contract/record/tenant'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
 import { qualified } from '../../log/tenant-name.ts'
 
-type Cluster = Pick<EngineCluster, 'forwarding' | 'subscribed' | 'catchUp'>
+type Cluster = Pick<EngineCluster, 'forwarding' | 'subscribed' | 'findSilent'>
+
+export interface Registration {
+  /** The logs that may match, including any discovered while catching up. */
+  readonly logs: readonly LogId[]
+  /** The logs that did not answer. Absent for none. */
+  readonly silent?: ReadonlySet<LogId>
+}
 
 export class ClusterInterest {
   readonly #tenant: TenantId
@@ -17,19 +24,16 @@ export class ClusterInterest {
     this.#cluster = cluster
   }
 
-  /**
-   * Registers a filter until `remove`, or not at all on failure. Resolves with the logs that may match, including any discovered while
-   * catching up. `matching` returns the currently known ones.
-   */
-  async register(filter: string, matching: () => readonly LogId[]): Promise<readonly LogId[]> {
+  /** Registers a filter until `remove`, or not at all on failure. `matching` returns the logs that are currently known to match. */
+  async register(filter: string, matching: () => readonly LogId[]): Promise<Registration> {
     const cluster = this.#cluster
     const known = new Set(matching())
     cluster.forwarding.filters.add(qualified(this.#tenant, filter))
     try {
-      await cluster.subscribed([...known])
+      let silent = await cluster.subscribed([...known])
       const later = matching().filter((log) => !known.has(log))
-      if (later.length > 0) await cluster.catchUp(later)
-      return matching()
+      if (later.length > 0) silent = [...silent, ...(await cluster.findSilent(later))]
+      return { logs: matching(), ...(silent.length > 0 && { silent: new Set(silent) }) }
     } catch (error) {
       this.remove(filter)
       throw error

@@ -14,7 +14,7 @@ import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { TopicPlace } from '../topic-locator.ts'
 
 /** The logs of one tenant. Every method treats another tenant's log like one that does not exist. */
-export interface MessagingEngine extends Required<EngineClient>, ShareClient, LogIntakes {
+export interface MessagingEngine extends EngineClient, ShareClient, LogIntakes {
   readonly topics: TopicDirectory
   readonly partitions: PartitionClient
   readonly queues: QueueClient

@@ -12,6 +12,7 @@ import { TOPIC_BYTES_MAX } from '#base/topic-filter'
 import type { LogLocation } from '#contract/client/cluster/replica-directory'
 import type {
   AppendOutcome,
+  ConfirmedExtent,
   EngineClient,
   Extent,
   KeyReadRequest,
@@ -37,6 +38,7 @@ import type { EngineCluster } from '../../cluster/engine-cluster.ts'
 import type { ExternalTopics } from '../../external/external-topics.ts'
 import type { Intake } from '../../external/intake.ts'
 import type { PayloadResolver } from '../../external/payload-resolver.ts'
+import { PendingStarts } from '../../interest/pending-starts.ts'
 import type { ShareLog } from '../../interest/share-consumer.ts'
 import { TailFeed } from '../../interest/tail-feed.ts'
 import { deferCallback } from '../../log/append/append.ts'
@@ -45,6 +47,7 @@ import type { Stripe } from '../../log/stripe.ts'
 import { memoryLogOf, NO_LOG, qualified, tenantOf } from '../../log/tenant-name.ts'
 import type { QueueService } from '../../queue/queue-service.ts'
 import type { RangeQueueService } from '../../queue/range-queue-service.ts'
+import { confirmExtents } from '../confirm-extents.ts'
 import type { DynamicLogs } from '../dynamic/dynamic-logs.ts'
 import type { EnginePorts } from '../engine-options.ts'
 import type { LogQuery } from '../log-queries.ts'
@@ -52,11 +55,12 @@ import { awaitRetained, requireLeader } from '../log-reader.ts'
 import type { LogTable } from '../log-table.ts'
 import { LogGrowth } from '../partition/log-growth.ts'
 import { PublisherSequences } from '../publisher-sequences.ts'
+import { queriedLogs } from '../queried-logs.ts'
 import type { ResolvingReader } from '../resolving-reader.ts'
 import type { StripeSplits } from '../split/stripe-splits.ts'
 import { TopicList, type TopicQueries } from '../topic-list.ts'
 import { locateTopic, type TopicLocatorDeps, type TopicPlace } from '../topic-locator.ts'
-import { ClusterInterest } from './cluster-interest.ts'
+import { ClusterInterest, type Registration } from './cluster-interest.ts'
 import type { TenantEngine } from './tenant-engine.ts'
 import { type NodePartitions, tenantPartitions } from './tenant-partitions.ts'
 import type { TenantScope } from './tenant-scope.ts'
@@ -98,6 +102,7 @@ export class TenantView implements TenantEngine, TenantScope {
   readonly partitions: PartitionClient
   readonly queues: QueueService
   readonly rangeQueues: RangeQueueService
+  readonly pendingStarts: PendingStarts
   readonly #node: NodeLogs
   readonly #table: LogTable
   readonly #sequences: PublisherSequences
@@ -119,13 +124,21 @@ export class TenantView implements TenantEngine, TenantScope {
     this.feed = new TailFeed(ports, node.payloads, node.unpacker)
     this.feed.keepOrder(node.splits.lineage)
     this.lineage = node.splits.lineage.scoped(this)
-    this.topics = new TopicList(tenant, table, node.topicQueries, this)
+    this.topics = new TopicList(tenant, table, node.topicQueries, {
+      logsOf: (filter) => queriedLogs(node, tenant, filter),
+      removeTopic: (storage, topic) => this.removeTopic(storage, topic),
+    })
     this.partitions = tenantPartitions(this, node, this.growth)
     this.queues = node.openQueues(tenant)
     this.rangeQueues = node.openRangeQueues(tenant)
     const sequenceLogs = { local: () => this.#sequenceLogs(), remote: cluster?.sequencesIn(() => table.remoteSequenceLogsOf(tenant)) }
     this.#sequences = new PublisherSequences(ports.clock, table, cluster, sequenceLogs)
     this.#interest = cluster && new ClusterInterest(tenant, cluster)
+    this.pendingStarts = new PendingStarts(ports.clock, {
+      catchUp: async (log) => (await cluster?.findSilent([log]))?.length === 0,
+      endOf: (log) => table.extent(log).end,
+      positionAt: (log, timeMs) => this.positionAt(log, timeMs),
+    })
   }
 
   get isClosed(): boolean {
@@ -160,6 +173,7 @@ export class TenantView implements TenantEngine, TenantScope {
     this.#isClosed = true
     this.#holdSource = undefined
     this.feed.close()
+    this.pendingStarts.stop()
     this.#interest?.close()
     this.rangeQueues.stop()
     this.#node.logs.dropPending?.(this.tenant)
@@ -212,6 +226,12 @@ export class TenantView implements TenantEngine, TenantScope {
     if (this.#listed?.source !== source)
       this.#listed = { source, logs: [this.#memoryLog, ...source.filter(({ id }) => id !== memoryLogOf(this.tenant))] }
     return this.#listed.logs
+  }
+
+  logsOf(filter: string): readonly LogDescription[] {
+    const stored = new Set(queriedLogs(this.#node, this.tenant, filter).map(({ id }) => this.shown(id)))
+    // A split reroutes in-memory topics without a trace.
+    return this.logs().filter(({ id, storage, model }) => stored.has(id) || (storage === 'memory' && model === 'shared'))
   }
 
   describe(log: LogId): LogDescription | undefined {
@@ -275,8 +295,8 @@ export class TenantView implements TenantEngine, TenantScope {
   async register(filter: string): Promise<readonly LogPosition[]> {
     this.feed.interest.add(filter)
     try {
-      const matching = await this.#registerInterest(filter)
-      return matching.map((log) => ({ log, position: this.extent(log).end }))
+      const { logs, silent } = await this.#registerInterest(filter)
+      return logs.map((log) => this.#pendingStartIn(log, silent) ?? { log, position: this.extent(log).end })
     } catch (error) {
       this.feed.interest.remove(filter)
       throw error
@@ -294,14 +314,15 @@ export class TenantView implements TenantEngine, TenantScope {
   }
 
   async openShare(filter: string, sink: ShareSink, progress: readonly ShareProgress[]): Promise<ShareConsumer> {
-    const matching = await this.#registerInterest(filter)
+    const { logs, silent } = await this.#registerInterest(filter)
     if (this.#isClosed) throw closedError()
-    const logs = matching.map((log) => this.shareLog(log))
-    return this.feed.shares.open(filter, sink, logs, progress, () => this.#interest?.remove(filter))
+    const sources = logs.map((log) => this.shareLog(log, progress.length === 0 ? this.#pendingStartIn(log, silent) : undefined))
+    return this.feed.shares.open(filter, sink, sources, progress, () => this.#interest?.remove(filter))
   }
 
   read(request: ReadRequest): Promise<ReadResult> {
-    return this.#node.reader.read(this.#ownRequest(request))
+    const reading = this.#node.reader.read(this.#ownRequest(request))
+    return this.pendingStarts.has(request.log) ? this.pendingStarts.afterSettling(request.log, reading) : reading
   }
 
   readKey(request: KeyReadRequest): Promise<ReadResult> {
@@ -335,8 +356,8 @@ export class TenantView implements TenantEngine, TenantScope {
     return this.#node.cluster?.unavailable.has(this.own(log)) === true
   }
 
-  async refreshExtents(logs: readonly LogId[]): Promise<readonly LogId[]> {
-    return (await this.#node.cluster?.catchUp(logs.filter((log) => this.#table.remote(this.own(log)) !== undefined))) ?? []
+  confirm(logs: readonly LogId[]): Promise<ReadonlyMap<LogId, ConfirmedExtent>> {
+    return confirmExtents(this.#node, logs, this.own)
   }
 
   retainedUpTo(log: LogId, position: Position): Promise<void> {
@@ -350,12 +371,13 @@ export class TenantView implements TenantEngine, TenantScope {
     return retained.confirmations.until(position, end, (wanted) => cluster.retainedUpTo(own, wanted))
   }
 
-  shareLog(log: LogId): ShareLog {
+  shareLog(log: LogId, start?: LogPosition): ShareLog {
     const table = this.#table
     const { feed } = this
     const id = this.own(log)
     return {
       log,
+      start,
       isDedicated: log >= table.firstDynamicId && table.describe(id)?.storage !== 'memory',
       get end() {
         return table.extent(id).end
@@ -365,6 +387,14 @@ export class TenantView implements TenantEngine, TenantScope {
       },
       catchUp: { read: (request) => this.read({ ...request, log }), fetch: (positions) => this.fetch(log, positions) },
     }
+  }
+
+  /** Undefined if a new subscription can start at the end that this node knows. */
+  #pendingStartIn(log: LogId, silent: Registration['silent']): LogPosition | undefined {
+    if (silent?.has(log) !== true || !(this.pendingStarts.has(log) || this.#node.cluster?.isUnknown(log) === true)) return undefined
+    const start = this.pendingStarts.add(log)
+    this.feed.deferUntilSettled(start)
+    return start
   }
 
   #pendingOwnerOf(log: LogId): TenantId | undefined {
@@ -412,11 +442,11 @@ export class TenantView implements TenantEngine, TenantScope {
     return this.#memoryLog === undefined ? matching : matching.map(this.shown)
   }
 
-  /** Resolves with the logs that may match, once they have caught up. */
-  async #registerInterest(filter: string): Promise<readonly LogId[]> {
+  /** Resolves with the logs that may match, once they have caught up or timed out. */
+  async #registerInterest(filter: string): Promise<Registration> {
     if (this.#isClosed) throw closedError()
     const matching = (): readonly LogId[] => this.#matchingLogs(filter)
-    return this.#interest === undefined ? matching() : await this.#interest.register(filter, matching)
+    return this.#interest === undefined ? { logs: matching() } : await this.#interest.register(filter, matching)
   }
 }
 

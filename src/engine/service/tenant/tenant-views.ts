@@ -55,7 +55,8 @@ export class TenantViews {
   }
 
   stop(): void {
-    for (const { rangeQueues, queues } of this.#views.values()) {
+    for (const { pendingStarts, rangeQueues, queues } of this.#views.values()) {
+      pendingStarts.stop()
       rangeQueues.stop()
       queues.stop()
     }

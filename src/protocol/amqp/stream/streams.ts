@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Queues of the type 'stream'. Each is a partition log under an internal topic, so its positions are dense offsets and it has its own
 // retention (D-1163). The log is created before the stream's row and removed after it; a sweep removes what a crash leaves between.
+
 import { LoopShare } from '#base/async/loop-share'
 import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
@@ -8,6 +9,7 @@ import { ignoreFailure } from '#base/error'
 import type { LogFields } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import { INTERNAL_TOPIC_PREFIX } from '#base/topic-filter'
+import { currentExtent } from '#contract/client/confirmation'
 import type { LogId, PartitionName, Position } from '#contract/client/engine-client'
 import type { ConsumerListener, QueueConsumer, QueueId } from '#contract/client/queue-client'
 import { AmqpError } from '../codec/amqp-error.ts'
@@ -94,7 +96,7 @@ export class Streams implements Component, StreamStorage {
 
   /** As in RabbitMQ, the consumers of a stream are not counted. */
   async stats({ id }: Queue): Promise<QueueCounts> {
-    const { first, end } = await this.#extentOf(id.log)
+    const { first, end } = await currentExtent(this.#context.engine, id.log)
     return { ready: end - first, consumers: 0 }
   }
 
@@ -130,18 +132,10 @@ export class Streams implements Component, StreamStorage {
   }
 
   async #positionOf(log: LogId, start: StreamStart): Promise<Position> {
-    const { first, end } = await this.#extentOf(log)
+    const { first, end } = await currentExtent(this.#context.engine, log)
     if (start.kind === 'time') return await this.#context.engine.positionAt(log, start.timeMs)
     const wanted = start.kind === 'offset' ? start.offset : { first, last: end - 1, next: end }[start.kind]
     return Math.min(Math.max(wanted, first), end)
-  }
-
-  /** Includes everything that was confirmed before the call. */
-  async #extentOf(log: LogId): Promise<{ readonly first: Position; readonly end: Position }> {
-    const { engine } = this.#context
-    if (engine.describe(log) === undefined) await engine.partitions.catchUp([])
-    if (engine.describe(log) !== undefined) await engine.partitions.catchUp([log])
-    return engine.extent(log)
   }
 
   #writerOf(queue: Queue): StreamWriter {

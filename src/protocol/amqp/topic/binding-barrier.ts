@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Moves the cursors to the ends of the logs before a binding changes. Forwarders route by the current bindings, so without this a new
 // binding would get earlier messages, and a removed one would miss its last (D-1162).
+
 import { CoalescedCall } from '#base/async/coalesced-call'
 import { waitAtMost } from '#base/async/deadline'
 import { sleep } from '#base/async/sleep'
@@ -8,6 +9,7 @@ import { groupBy } from '#base/collection/group-by'
 import { slicesOf } from '#base/collection/slices'
 import { ignoreFailure } from '#base/error'
 import type { ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
+import { confirmPatiently, silentLogError } from '#contract/client/confirmation'
 import type { LogDescription, LogId } from '#contract/client/engine-client'
 import { type AmqpContext, warn } from '../context.ts'
 import type { Topology } from '../topology/topology.ts'
@@ -40,21 +42,34 @@ export class BindingBarrier {
     this.#peers = context.nodes.share('amqpForwarders', { drain })
   }
 
-  /** Advances the cursors of the logs that may hold the filters' topics. Concurrent calls share the work. */
-  async pass(filters: readonly string[]): Promise<void> {
+  /**
+   * Advances the cursors of the logs that may hold the filters' topics. Concurrent calls share the work. For a new binding, rejects with
+   * notReady if the end of such a log is unknown.
+   */
+  async pass(filters: readonly string[], isNewBinding = false): Promise<void> {
     if (filters.length === 0) return
     this.#requested.push(filters)
-    await this.#passes.join()
+    const unknown = await this.#passes.join()
+    if (!isNewBinding || unknown.size === 0) return
+    for (const filter of filters) for (const { id } of this.#context.engine.logsOf(filter)) if (unknown.has(id)) throw silentLogError(id)
   }
 
-  async #advance(selection: TopicSelection): Promise<void> {
+  /** Resolves with the logs whose end is unknown. */
+  async #advance(selection: TopicSelection): Promise<ReadonlySet<LogId>> {
     const { engine, ports } = this.#context
-    const { clock } = ports
-    const deadlineMs = clock.monotonic() + WAIT_MS_MAX
+    const deadlineMs = ports.clock.monotonic() + WAIT_MS_MAX
     await engine.partitions.catchUp([])
     const logs = engine.logs().filter((log) => selection.concerns(log))
-    await engine.partitions.catchUp(logs.map(({ id }) => id)).catch(ignoreFailure)
-    const pending = new Map(logs.filter(({ id }) => engine.extent(id).end > 0).map((log) => [log.id, log]))
+    const extents = await confirmPatiently(
+      engine,
+      logs.map(({ id }) => id),
+    )
+    await this.#moveCursors(new Map(logs.filter(({ id }) => engine.extent(id).end > 0).map((log) => [log.id, log])), deadlineMs)
+    return new Set([...extents].flatMap(([log, { kind }]) => (kind === 'unknown' ? log : [])))
+  }
+
+  async #moveCursors(pending: Map<LogId, LogDescription>, deadlineMs: number): Promise<void> {
+    const { clock } = this.#context.ports
     while (pending.size > 0) {
       await this.#skipUnforwarded(pending)
       await waitAtMost(clock, Math.max(RETRY_MS, deadlineMs - clock.monotonic()), this.#drain(pending))

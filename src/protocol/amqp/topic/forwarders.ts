@@ -75,7 +75,7 @@ export class Forwarders implements Component {
     )
     const barrier = new BindingBarrier(context, topology, topics, cursors, (logs) => this.#drain(logs))
     topology.setHooks({
-      beforeBindingChange: ({ source, routingKey }) => barrier.pass(topics.filtersThrough(source, routingKey)),
+      beforeBindingChange: ({ source, routingKey }, isNew) => barrier.pass(topics.filtersThrough(source, routingKey), isNew),
       beforeNewExchange: ({ type }) => barrier.pass(type === DELAYED_EXCHANGE_TYPE ? [DELAYED_FILTER] : []),
     })
   }

@@ -45,7 +45,8 @@ export interface DeclaredQueue {
 
 /** Awaited on the node that serves a request, before its change commits. */
 export interface TopologyHooks {
-  beforeBindingChange(binding: NewBinding): Promise<void>
+  /** `isNew` is false for an unbind, and for a binding that is declared again. */
+  beforeBindingChange(binding: NewBinding, isNew: boolean): Promise<void>
   beforeNewExchange(declaration: ExchangeDeclaration): Promise<void>
 }
 
@@ -234,7 +235,8 @@ export class Topology implements Component {
   async bind(declaration: BindingDeclaration, connection: ConnectionId | undefined): Promise<void> {
     validateBinding(declaration)
     await this.upToDate()
-    await this.#hooks?.beforeBindingChange(this.#resolve(declaration, connection))
+    const declared = this.#resolve(declaration, connection)
+    await this.#hooks?.beforeBindingChange(declared, this.#store.row(bindingKeyOf(this.#context.ports.hashing, declared)) === undefined)
     await this.#store.update(() => {
       this.#store.checkVhost(declaration.vhost)
       const binding = this.#resolve(declaration, connection)
@@ -262,7 +264,7 @@ export class Topology implements Component {
       const key = bindingKeyOf(this.#context.ports.hashing, binding)
       // As in RabbitMQ, only an existing binding is locked by the queue's exclusive owner.
       if (destinationKind === 'queue' && this.#store.row(key) !== undefined) this.queueFor(vhost, destination, connection)
-      await this.#hooks?.beforeBindingChange(binding)
+      await this.#hooks?.beforeBindingChange(binding, false)
       await this.#store.update(() => this.#store.row(key) && { reads: [], writes: [[key, undefined]] })
       await this.#store.autoDelete(binding.source)
     }

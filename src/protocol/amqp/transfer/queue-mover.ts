@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Moves the ready messages of a queue to other queues. A message is leased, and accepted only after its copy is stored. One that cannot be
 // moved stays leased until the end, so that the messages behind it are reached, and is then released to its original place.
+
 import { groupBy } from '#base/collection/group-by'
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { currentExtent } from '#contract/client/confirmation'
 import type { Position } from '#contract/client/engine-client'
 import type { Move } from '#contract/client/move'
 import type { LeaseHolder, QueueMessage, Receipt } from '#contract/client/queue-client'
@@ -32,9 +34,8 @@ interface Leased extends Routed {
 
 export async function backlogOf({ topology, engine }: WriterDeps, queue: Queue): Promise<Backlog> {
   const { ready } = await topology.withQueue(queue, (id) => engine.queues.stats(id))
-  if (engine.describe(queue.id.log) === undefined) await engine.partitions.catchUp([])
-  await engine.partitions.catchUp([queue.id.log])
-  return { queue, ready, end: engine.extent(queue.id.log).end }
+  const { end } = await currentExtent(engine, queue.id.log)
+  return { queue, ready, end }
 }
 
 export class QueueMover {

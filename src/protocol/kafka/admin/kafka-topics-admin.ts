@@ -231,7 +231,7 @@ const partitionsRoute = (deps: TopicDeps, stats: PartitionStatsCollector): ApiRo
         const { firstOffset, endOffset, bytes } = found.of(topic, partition)
         const placed = { partition, group: log === undefined ? undefined : groupOfLog(log), leader, replicas: [...replicas], firstOffset }
         if (topic.filter === undefined) return { ...placed, endOffset, bytes }
-        if (log !== undefined) await shared.messaging.store.refreshExtents?.([log])
+        if (log !== undefined) await shared.messaging.store.confirm([log])
         const end = log === undefined ? undefined : await partitions.endOfMatching(log, topic.filter)
         return { ...placed, endOffset: Math.max(end ?? 0, firstOffset) }
       })

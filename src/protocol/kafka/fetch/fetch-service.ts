@@ -169,11 +169,8 @@ export class FetchService {
   async #catchUp(fetches: readonly PartitionFetch[], caller: Caller): Promise<void> {
     const ahead = fetches.filter(({ isBeyondEnd, error }) => isBeyondEnd && error === KAFKA_ERROR.none)
     if (ahead.length === 0) return
-    const code = await this.#deps.ends.catchUp(ahead).then(
-      () => KAFKA_ERROR.offsetOutOfRange,
-      (error: unknown) => codeOfFailure(error, caller),
-    )
-    for (const fetch of ahead) if (fetch.isBeyondEnd) fetch.error = code
+    const failures = await this.#deps.ends.catchUpEach(ahead, caller)
+    for (const fetch of ahead) if (fetch.isBeyondEnd) fetch.error = failures.get(fetch) ?? KAFKA_ERROR.offsetOutOfRange
   }
 
   async #gather(fetches: readonly PartitionFetch[], budget: ResponseBudget, request: Request, call: Call, untilMs: number): Promise<void> {

@@ -93,7 +93,7 @@ export class OffsetService {
       'describeOffsets',
     )
     const known = byTopic.flat().filter((one) => 'topic' in one)
-    const failure = known.length === 0 ? undefined : await ends.catchUp(known).catch((error: unknown) => codeOfFailure(error, caller))
+    const failures = await ends.catchUpEach(known, caller)
     const topics = []
     let answered = 0
     for (const [at, { name }] of named.entries()) {
@@ -101,11 +101,11 @@ export class OffsetService {
       for (const one of byTopic[at] ?? []) {
         if (++answered % SLICE_ITEMS === 0) await this.#deps.share.enter()
         // A stopping node still sends the response, which must cover every partition.
-        const error = caller.isClosed ? KAFKA_ERROR.notLeaderOrFollower : failure
+        const error = caller.isClosed ? KAFKA_ERROR.notLeaderOrFollower : undefined
         const found =
           'error' in one
             ? one.error
-            : (error ?? (await find(one.topic, one.partition).catch((cause: unknown) => codeOfFailure(cause, caller))))
+            : (error ?? failures.get(one) ?? (await find(one.topic, one.partition).catch((cause: unknown) => codeOfFailure(cause, caller))))
         partitions.push({ index: one.index, ...(typeof found === 'number' ? { error: found } : { error: KAFKA_ERROR.none, ...found }) })
       }
       topics.push({ name, partitions })

@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Start and end offsets of partitions, including those of views.
 
+import { groupBy } from '#base/collection/group-by'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { PartitionClient, PartitionOffsets } from '#contract/client/partition-client'
 import type { MessageCount, ScanBudget, ViewScanner } from '#messaging'
+import type { KafkaError } from '../codec/kafka-error.ts'
+import type { Caller } from '../service.ts'
 import { type KafkaTopic, type KafkaTopics, offsetsOf } from '../topic/topic.ts'
+import { codeOfFailure } from './read-failure.ts'
 
 export interface Ends {
   readonly first: Position
@@ -70,6 +74,20 @@ export class PartitionEnds {
       if (log !== undefined && !shared.has(topic.id + log)) shared.set(topic.id + log, this.#partitions.shared.catchUp(log, topic.id))
     }
     await Promise.all(shared.values())
+  }
+
+  /** Like `catchUp`, but a log fails only its own partitions. Resolves with the error code of each of those. */
+  async catchUpEach(partitions: readonly TopicPartition[], caller: Caller): Promise<ReadonlyMap<TopicPartition, KafkaError>> {
+    const failures = new Map<TopicPartition, KafkaError>()
+    const byLog = groupBy(partitions, ({ topic, index }) => this.#topics.logOf(topic, index))
+    const attempts = Array.from(byLog.values(), (ofLog) =>
+      this.catchUp(ofLog).catch((error: unknown) => {
+        const code = codeOfFailure(error, caller)
+        for (const partition of ofLog) failures.set(partition, code)
+      }),
+    )
+    await Promise.all(attempts)
+    return failures
   }
 
   #logsOf(partitions: readonly TopicPartition[]): ReadonlySet<LogId> {

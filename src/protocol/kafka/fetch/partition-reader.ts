@@ -34,7 +34,7 @@ const SKIPS_MAX = 10_000
 
 export class PartitionReader {
   readonly #clock: Pick<Clock, 'realtime'>
-  readonly #store: Pick<EngineClient, 'read' | 'refreshExtents'>
+  readonly #store: Pick<EngineClient, 'read' | 'confirm'>
   readonly #shared: Pick<SharedPartitionClient, 'read'>
   readonly #views: ViewBatches
   readonly #epochs: Pick<LeaderEpochs, 'at'>
@@ -49,7 +49,7 @@ export class PartitionReader {
 
   constructor(
     clock: Pick<Clock, 'realtime'>,
-    store: Pick<EngineClient, 'read' | 'refreshExtents'>,
+    store: Pick<EngineClient, 'read' | 'confirm'>,
     shared: Pick<SharedPartitionClient, 'read'>,
     views: ViewBatches,
     epochs: Pick<LeaderEpochs, 'at'>,
@@ -77,7 +77,7 @@ export class PartitionReader {
     if (filter === undefined) {
       const page = await this.#store.read({ log, from, filters: [name], bytesMax, asStored: options?.isReadCommitted ? 'stable' : true })
       // The log's host has deleted records. Callers detect that by the log start offset, which may not have reached this node yet.
-      if (page.from > from) await this.#store.refreshExtents?.([log])
+      if (page.from > from) await this.#store.confirm([log])
       return { batches: this.#payloadsOf(log, page.batches), next: page.next, aborted: page.aborted }
     }
     const request = { log, from, filters: [filter], ...VIEW_READ, bytesMax: Math.min(bytesMax, VIEW_READ.bytesMax) }

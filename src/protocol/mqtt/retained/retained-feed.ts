@@ -9,7 +9,7 @@ import { type Clock, expiryTime } from '#base/port/clock'
 import { hasWildcard } from '#base/topic-filter'
 import type { LogPosition } from '#contract/client/engine-client'
 import type { MetaClient, RetainedReader, RetainedValue } from '#contract/client/meta-client'
-import { positionIn } from '#contract/record/positions'
+import { startIn } from '#contract/record/positions'
 import type { Subscription } from '#contract/record/session'
 import { type LogSet, type ShardStore, startPositionIn } from '#messaging'
 import type { FeedScheduler } from './feed-scheduler.ts'
@@ -162,9 +162,10 @@ export class RetainedFeed {
   }
 
   #isLive(value: RetainedValue): boolean {
-    const since = positionIn(this.#since, value.log)
+    const since = startIn(this.#since, value.log)
     // A log that was not there when the subscription became live has only what came after.
-    const isLater = since === undefined ? this.#source.durableLogs.has(value.log) : value.position >= since
+    const isLater =
+      since === undefined ? this.#source.durableLogs.has(value.log) : since.isPending !== true && value.position >= since.position
     const isTouched = this.#touched?.isTouchedAfter(value.topic, this.#touchedBefore) === true
     return isLater || isTouched || (this.continued && this.#isInBacklog(value))
   }

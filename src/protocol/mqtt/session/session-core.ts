@@ -371,6 +371,10 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     return this.access.mayReceive(topic, target.qos) ? target : undefined
   }
 
+  startIn(log: LogId): Position {
+    return this.subscriptions.startIn(log)
+  }
+
   queuedFrom(log: LogId, subscriber: Subscriber = this): Position | undefined {
     return this.context.fanOut.positionIn(log, subscriber)
   }

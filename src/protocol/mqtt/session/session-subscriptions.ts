@@ -71,6 +71,16 @@ export class SessionSubscriptions extends LazyMap<string, Subscription> {
     return target
   }
 
+  /** No subscription has started before this position. */
+  startIn(log: LogId): Position {
+    let earliest: Position | undefined
+    for (const { since } of this.values()) {
+      earliest = Math.min(earliest ?? Number.POSITIVE_INFINITY, startPositionIn(since, log))
+      if (earliest === 0) break
+    }
+    return earliest ?? 0
+  }
+
   #claimOfBegun(subscriptions: readonly Subscription[], log: LogId, position: Position): Target | undefined {
     return this.#merged(subscriptions.filter(({ since }) => startPositionIn(since, log) <= position))
   }

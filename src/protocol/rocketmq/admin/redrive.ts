@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Sends a group's dead letters to its retry topics. A range queue on the dead-letter topic leases each letter, and accepts it after its
 // copy is stored, so a letter is sent back once however often this runs. The dead-letter topic itself is not changed.
+
 import { ignoreFailure } from '#base/error'
 import { matches } from '#base/topic-filter'
+import { currentExtent } from '#contract/client/confirmation'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Move } from '#contract/client/move'
 import type { LeasedRange, LeasePolicy, RangeQueueId } from '#contract/client/range-queue-client'
@@ -49,11 +51,11 @@ export class Redrive {
     const { partitions, rangeQueues } = engine
     await partitions.catchUp([])
     const logs = rangeQueues.logsOf(this.#source.topic.filter)
-    await partitions.catchUp(logs)
-    for (const log of logs) this.#ends.set(log, engine.extent(log).end)
+    const extents = await Promise.all(logs.map(async (log) => ({ log, ...(await currentExtent(engine, log)) })))
+    for (const { log, end } of extents) this.#ends.set(log, end)
     const { lag, isLagEstimated } = await this.#groups.progress.lagOf(this.#source)
     // The total limits the move, so an estimate must not be too low.
-    return isLagEstimated ? logs.reduce((sum, log) => sum + engine.extent(log).end - engine.extent(log).first, 0) : lag
+    return isLagEstimated ? extents.reduce((sum, { first, end }) => sum + end - first, 0) : lag
   }
 
   async run(move: Move): Promise<void> {

@@ -31,7 +31,7 @@ export class GroupProgress {
     const total = { lag: 0, isLagEstimated: false, inFlight: 0 }
     for (const log of rangeQueues.logsOf(filter)) {
       // Records behind an open Kafka transaction cannot be read, and some may be aborted.
-      const held = this.#engine.heldBack?.(log) ?? 0
+      const held = this.#engine.heldBack(log)
       total.lag += held
       total.isLagEstimated ||= held > 0
       const end = await partitions.endOfMatching(log, filter)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The life cycle of consumer groups. Settings and topics are a row in the metadata. Delivery state is a range queue in each log of each
 // topic, created on first use; a missing queue stands for one at the start of its log (D-1520).
+
 import { CoalescedCall } from '#base/async/coalesced-call'
 import { Semaphore } from '#base/async/semaphore'
 import type { Component } from '#base/component'
@@ -8,6 +9,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { arrayOf, isCount, isString, objectOf } from '#base/text/json-shape'
 import type { VersionedTable } from '#contract/client/cluster/cluster-table'
+import { currentExtent } from '#contract/client/confirmation'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RANGE_QUEUES_MAX } from '#contract/client/range-queue-client'
 import type { RocketmqContext } from '../context.ts'
@@ -143,8 +145,8 @@ export class GroupStore implements Component {
   async #positionOf({ topic }: Subscription, log: LogId, to: ResetTarget): Promise<Position> {
     const { engine } = this.#context
     if (to === 'earliest') return 0
-    await engine.partitions.catchUp([log])
-    return to === 'latest' ? engine.extent(log).end : await engine.positionAt(log, to, topic.filter)
+    const { end } = await currentExtent(engine, log)
+    return to === 'latest' ? end : await engine.positionAt(log, to, topic.filter)
   }
 
   async #inEachLog({ filter }: Topic, call: (log: LogId) => Promise<void>): Promise<void> {

@@ -26,7 +26,8 @@ function createLogs(payloadBytes: number, readMs = 0) {
       batch.stamp(from, 0, 1)
       return { batches: [batch], from, next: from + 1, atEnd: from + 1 === END }
     },
-  } as unknown as Pick<ShardStore, 'extent' | 'read'>
+    heldBack: () => 0,
+  } as unknown as Pick<ShardStore, 'extent' | 'heldBack' | 'read'>
   return { clock, store, reads }
 }
 

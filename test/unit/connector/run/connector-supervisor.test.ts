@@ -18,7 +18,7 @@ test('another node takes over a connector that a live node has given up, but not
     saved = { progress, revision: revision + 1, created: 1 }
     return saved.revision
   }
-  const store = { logs: () => [] }
+  const store = { logs: () => [], confirm: async () => new Map() }
   const clock = { monotonic: () => 0, realtime: () => 0, after: () => ({ cancel() {} }) }
   const ports = { clock, random: { stream() {} }, sources: {} }
   const services = { ports, store, logger: { log() {} }, frame: {}, scopes: {}, counters: {} }
@@ -67,7 +67,8 @@ async function acquire(table: Record<string, unknown>, progress: object | undefi
 
 test('a changed filter keeps the backlog of a log that was created during a pause', async () => {
   const logs = [{ id: 1 }, { id: 2 }, { id: 3, topic: 'more' }].map((log) => ({ ...log, storage: 'segment' }))
-  const store = { logs: () => logs, extent: () => ({ first: 0, end: 9 }), register: async () => [], deregister() {} }
+  const confirm = async (asked: number[]) => new Map(asked.map((log) => [log, { kind: 'current', first: 0, end: 9 }]))
+  const store = { logs: () => logs, extent: () => ({ first: 0, end: 9 }), confirm }
   const places = await acquire({ ...TABLE, filter: ['in', 'more'] }, { filters: ['in'], places: [[1, 5]] }, { store })
   assert.deepEqual(places, { 1: 5, 2: 0, 3: 9 })
 })
@@ -96,7 +97,7 @@ test('only a connector that an earlier release has saved keeps its CSV unescaped
   const table = { type: 'http', filter: 'in', url: 'http://sink.invalid', start: 'earliest' }
   const saved = { filters: ['in'], places: [] }
   for (const progress of [undefined, { ...saved, hasCurrentDefaults: true }, saved])
-    await acquire(table, progress, { store: { logs: () => [] } }, 2)
+    await acquire(table, progress, { store: { logs: () => [], confirm: async () => new Map() } }, 2)
   const escapes = open.mock.calls.map(({ arguments: [settings] }) => (settings as Record<string, unknown>)['escape_formulas'])
   assert.deepEqual(escapes, [undefined, undefined, false])
 })

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A minimal shard store: in-memory lists with linear scans. It proves that the contract suite does not depend on the engine.
+
 import { matches } from '#base/topic-filter'
 import type {
   AppendOutcome,
@@ -16,6 +17,7 @@ import type {
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { ATTRIBUTE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { ShardStore } from '#messaging'
+import { LocalLogs } from '../local-logs.ts'
 
 /** One record as a batch of its own. */
 interface Kept {
@@ -27,7 +29,7 @@ interface Kept {
 
 const LOGS: readonly LogDescription[] = [{ id: 0, storage: 'memory', model: 'shared' }]
 
-export class ModelShardStore implements ShardStore {
+export class ModelShardStore extends LocalLogs implements ShardStore {
   readonly #nowMs: () => number
   readonly #records: Kept[] = []
   readonly #interests: string[] = []
@@ -36,6 +38,7 @@ export class ModelShardStore implements ShardStore {
   #sink: TailSink | undefined
 
   constructor(nowMs: () => number) {
+    super()
     this.#nowMs = nowMs
   }
 

@@ -19,7 +19,11 @@ test('a recreated group does not get what was sent back to its predecessor', asy
   const store = new GroupStore({
     meta: { tables: { versionedTable: () => ({ entries, commitIf, revisionOf: () => 0, upToDate: async () => {} }) } },
     shared: { messaging: { store: {} } },
-    engine: { rangeQueues, partitions: { catchUp: async () => {} }, extent: () => ({ end }) },
+    engine: {
+      rangeQueues,
+      partitions: { catchUp: async () => {} },
+      confirm: async ([log]: number[]) => new Map([[log, { kind: 'current', end }]]),
+    },
   } as never)
   const retry = retrySubscriptionOf({ group: 'billing', topic: { name: 'orders', filter: 'orders' } })
   for (const expected of [0, 3]) {

@@ -357,7 +357,7 @@ test('records that the host has deleted are out of range, even before this node 
   const { read } = logs
   Object.assign(logs, {
     read: (request: ReadRequest) => read({ ...request, from: Math.max(2, request.from) }),
-    refreshExtents: async () => Object.assign(logs.logs.get(0) ?? {}, { first: 2 }),
+    confirm: async () => Object.assign(logs.logs.get(0) ?? {}, { first: 2 }),
   })
   assert.deepEqual(errorsOf(await begin([0])()), [KAFKA_ERROR.offsetOutOfRange])
 })
