@@ -11,7 +11,7 @@ export function composeAudit(
   ports: Ports,
   { nodeId }: Config,
   { process }: NodeView,
-  { kvShards }: MetaService,
+  { defaultTenant: { kvShards } }: MetaService,
   tenants: TenantDirectory,
 ): AuditLog {
   // A broker-only node empties `ports.disk` at every start.

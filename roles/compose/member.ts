@@ -252,7 +252,7 @@ const composeTime = (
 ): readonly Component[] => [
   new ClockCheckpoints(clock, service.tables, () => view.leader() === view.self),
   new ClockSync(clock, logger, links, view),
-  new SteadyClockSync(clock, service.duties, links, view),
+  new SteadyClockSync(clock, service.defaultTenant.duties, links, view),
 ]
 
 /** What the broker needs of the cluster. `others` leaves out meta-only nodes, which take no part in messaging. */
@@ -343,7 +343,7 @@ function serveMembership(
 /** A meta-only node runs only a scrubber in place of the messaging components. */
 const withoutLogs = (ports: Ports, { engine }: Config, host: RaftHost, meta: MetaService): MessagingComponents => ({
   components: [new NodeScrubber(ports, scrubTargets(host, GROUP.log), engine.scrubRate)],
-  routes: topicSettingsRoutes(new TopicEditor(meta)),
+  routes: topicSettingsRoutes(new TopicEditor(meta.defaultTenant)),
   connections: () => 0,
 })
 

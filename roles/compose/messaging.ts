@@ -58,10 +58,12 @@ export function composeMessaging(
   const destinations: Destinations = async (name, listener) => (await openTenant(name)).stack.broker.destinationOf(listener)
   const stack = composeStack(config, {
     ...common,
+    meta: meta.defaultTenant,
+    engine: engine.defaultTenant,
     alarms,
     archives,
     auditFeed: audit.feed,
-    tenancy: { kind: 'default', tenants, destinations },
+    tenancy: { kind: 'default', tenants, destinations, engine },
   })
   const { broker, transactionBarrier } = stack
   for (const { recordFormat } of broker.protocols) if (recordFormat !== undefined) engine.useFormat(recordFormat)
@@ -85,7 +87,7 @@ export function composeMessaging(
 }
 
 const locatorsOf = ({ protocols, shared }: Broker, engine: EngineService): OtherApis['locators'] => ({
-  locateTopic: (filter) => engine.locate(filter, shared.messaging.router.policyOf(filter)),
+  locateTopic: (filter) => engine.defaultTenant.locate(filter, shared.messaging.router.policyOf(filter)),
   byProtocol: new Map(protocols.flatMap(({ name, locate }) => (locate === undefined ? [] : [[name, locate] as const]))),
 })
 

@@ -29,7 +29,7 @@ export function composeSplitAdvisor(
   if (process === undefined) return []
   const led = () =>
     metaGroups.led.map(({ id, signal }) => ({ id, signal, kind: id < GROUP.data ? ('offset' as const) : ('data' as const) }))
-  const stripes = engine === undefined ? [] : [stripeLoadProbe(engine, GROUP.log, (group) => host.isLeader(group))]
+  const stripes = engine === undefined ? [] : [stripeLoadProbe(engine.measuredLogs, GROUP.log, (group) => host.isLeader(group))]
   return [
     new SplitAdvisor(ports, splits, nodes, {
       cpuSeconds: process.cpu.seconds,

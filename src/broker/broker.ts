@@ -74,7 +74,10 @@ export class Broker implements Component {
       )
       this.#lateSequences = sequences
     }
-    this.node = tenancy.kind === 'default' ? new NodeResources({ ...deps, liveness: cluster?.liveness }, config) : tenancy.node
+    this.node =
+      tenancy.kind === 'default'
+        ? new NodeResources({ ...deps, engine: tenancy.engine, liveness: cluster?.liveness }, config)
+        : tenancy.node
     this.#ownNode = tenancy.kind === 'default' ? this.node : undefined
     this.#accessWarnings = new AccessWarnings(ports.logger.scope('security'), tenancy.kind === 'default')
     this.#managedSecurity = new ManagedSecurity(meta.tables, ports.clock, () => this.#applySecurity())

@@ -2,7 +2,7 @@
 // Relates a broker to the other tenants' brokers in its process.
 import type { Tenant, TenantDirectory } from '#contract/client/tenant-directory'
 import type { Destinations } from '../connection/hand-over.ts'
-import type { NodeResources } from '../node-resources.ts'
+import type { NodeResources, NodeResourcesDeps } from '../node-resources.ts'
 import type { TenantQuota } from '../quota/tenant-quota.ts'
 
 /** The broker of `default` accepts every connection, and passes on those of other tenants. */
@@ -12,6 +12,8 @@ export interface DefaultTenancy {
   readonly tenants: TenantDirectory & { readonly isInUse: boolean }
   /** Resolves once the tenant runs. Rejects with notFound, with conflict if it is suspended, or with a retriable code. */
   readonly destinations: Destinations
+  /** The node's engine, because a failover drops the waiting appends of all tenants. */
+  readonly engine: NodeResourcesDeps['engine']
 }
 
 export interface OwnTenancy {

@@ -62,7 +62,18 @@ export interface RunServices {
   readonly logger: Logger
   readonly store: Pick<
     ShardStore,
-    'logs' | 'describe' | 'extent' | 'heldBack' | 'read' | 'logOf' | 'append' | 'lineage' | 'onceGrown' | keyof ShardSequences
+    | 'logs'
+    | 'logsOf'
+    | 'confirm'
+    | 'describe'
+    | 'extent'
+    | 'heldBack'
+    | 'read'
+    | 'logOf'
+    | 'append'
+    | 'lineage'
+    | 'onceGrown'
+    | keyof ShardSequences
   >
   readonly frame: RecordContext & { encode: ConstructorParameters<typeof DeadLetters>[3] }
   /** Where dead letters are stored. */

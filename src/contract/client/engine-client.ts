@@ -141,7 +141,7 @@ export interface Extent {
 
 /**
  * 'current' includes everything committed before the call. 'stale' is the last that this node heard of a log that did not answer in time,
- * and 'unknown' means that it has heard nothing.
+ * and 'unknown' means that it knows no record of such a log.
  */
 export type ConfirmedExtent =
   | { readonly kind: 'current' | 'stale'; readonly first: Position; readonly end: Position }

@@ -84,6 +84,7 @@ export interface LocalLogs extends LedLogs {
     readonly descriptions: readonly LogDescription[]
     describe(log: LogId): LogDescription | undefined
     remote(log: LogId): RemoteLog | undefined
+    extent(log: LogId): { readonly end: Position }
     holdsQueues(log: LogId): boolean
     foundersOf(log: LogId): Founders | undefined
   }
@@ -123,6 +124,8 @@ export class EngineCluster {
   readonly #lanes: AppendLanes
   readonly #lag: ReplicaLag
   readonly #logs: LocalLogs
+  /** The logs that have caught up at least once. */
+  readonly #answered = new Set<LogId>()
   readonly forwarding: Forwarding
   readonly feed: FeedClient
   readonly feedServer: FeedServer
@@ -284,6 +287,7 @@ export class EngineCluster {
     this.feed.unfollow(log)
     this.#lanes.remove(log)
     this.#fences.remove(log)
+    this.#answered.delete(log)
   }
 
   /**
@@ -411,7 +415,7 @@ export class EngineCluster {
 
   /** Whether a silent log looks empty only because this node has heard nothing of it. */
   isUnknown(log: LogId): boolean {
-    return this.#logs.table.extent(log).end === 0 && !this.#replicas.hasCaughtUp(log)
+    return this.#logs.table.extent(log).end === 0 && !this.#answered.has(log)
   }
 
   /** Resolves with false on timeout. */
@@ -425,6 +429,12 @@ export class EngineCluster {
 
   /** Resolves with the logs that timed out. */
   async #catchUp(logs: readonly LogId[]): Promise<readonly LogId[]> {
+    const behind = new Set(await this.#catchUpReplicasAndFeed(logs))
+    for (const log of logs) if (!behind.has(log) && this.has(log)) this.#answered.add(log)
+    return [...behind]
+  }
+
+  async #catchUpReplicasAndFeed(logs: readonly LogId[]): Promise<readonly LogId[]> {
     const remote = logs.filter((log) => this.#isRemote(log))
     if (remote.length === 0) return await this.#replicas.catchUp(logs)
     const hosted = logs.filter((log) => !this.#isRemote(log))

@@ -28,7 +28,6 @@ interface Replica {
   readonly group: Pick<ReplicaGroup, 'leader' | 'readIndex'>
   /** Resolves with whether the replica has caught up. */
   readonly catchingUp: CoalescedCall<boolean>
-  hasCaughtUp: boolean
 }
 
 export class Replicas {
@@ -44,13 +43,7 @@ export class Replicas {
   }
 
   add(log: LogId, group: Replica['group']): void {
-    const replica: Replica = { group, catchingUp: new CoalescedCall(() => this.#read(replica)), hasCaughtUp: false }
-    this.#replicas.set(log, replica)
-  }
-
-  /** Whether the replica has caught up at least once since it was opened. */
-  hasCaughtUp(log: LogId): boolean {
-    return this.#replicas.get(log)?.hasCaughtUp === true
+    this.#replicas.set(log, { group, catchingUp: new CoalescedCall(() => this.#read(group)) })
   }
 
   remove(log: LogId): void {
@@ -69,18 +62,17 @@ export class Replicas {
     return replicated.filter((_, at) => !reached[at])
   }
 
-  #read(replica: Replica): Promise<boolean> {
+  #read(group: Replica['group']): Promise<boolean> {
     return new Promise((resolve) => {
       let isSettled = false
       const end = (reached: boolean): void => {
         isSettled = true
-        replica.hasCaughtUp ||= reached
         timeout.cancel()
         resolve(reached)
       }
       const timeout = this.#clock.after(CATCH_UP_TIMEOUT_MS, () => end(false))
       const attempt = (): void => {
-        replica.group.readIndex().then(
+        group.readIndex().then(
           () => end(true),
           (error: unknown) => {
             if (!isPlatformError(error)) throw error

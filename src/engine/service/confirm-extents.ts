@@ -5,7 +5,7 @@ import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { LogTable } from './log-table.ts'
 
 interface Logs {
-  readonly table: Pick<LogTable, 'describe' | 'extent'>
+  readonly table: Pick<LogTable, 'describe' | 'extent' | 'remote'>
   /** Undefined on a standalone node, where every extent is current. */
   readonly cluster: Pick<EngineCluster, 'catchUpCatalogue' | 'findSilent' | 'isUnknown'> | undefined
 }
@@ -24,7 +24,9 @@ export async function confirmExtents(
   const extentOf = (log: LogId | undefined): ConfirmedExtent => {
     if (log === undefined) return { kind: hasCatalogue ? 'removed' : 'unknown' }
     if (!silent.has(log)) return { kind: 'current', ...table.extent(log) }
-    return cluster?.isUnknown(log) === true ? { kind: 'unknown' } : { kind: 'stale', ...table.extent(log) }
+    // Reading a silent remote log fails, unless it looks empty and no host is asked.
+    const hidesSilence = table.remote(log) !== undefined && table.extent(log).end === 0
+    return hidesSilence || cluster?.isUnknown(log) === true ? { kind: 'unknown' } : { kind: 'stale', ...table.extent(log) }
   }
   return new Map(logs.map((log) => [log, extentOf(table.describe(own(log))?.id)]))
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// One node's engine, which stores the logs of all tenants and is itself the default tenant's client. Calls are in-process, and batches
-// are passed without copying.
+// One node's engine, which stores the logs of all tenants. Each tenant reaches its own through a view. Calls are in-process, and
+// batches are passed without copying.
 
 import { type Alarms, summarize } from '#base/alarms'
 import { must } from '#base/assert'
@@ -11,32 +11,9 @@ import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
 import { isString } from '#base/text/json-shape'
 import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
-import type { LogLocation } from '#contract/client/cluster/replica-directory'
-import type { TopicDirectory } from '#contract/client/directory/topic-directory'
-import type {
-  AppendOutcome,
-  EngineClient,
-  Extent,
-  KeyReadRequest,
-  LogDescription,
-  LogId,
-  LogPosition,
-  Position,
-  ReadRequest,
-  ReadResult,
-  StorageModel,
-  StorageType,
-  StripeLineage,
-  TailSink,
-} from '#contract/client/engine-client'
-import type { LogIntake } from '#contract/client/log-intake'
-import type { PackedFormat, PartitionClient } from '#contract/client/partition-client'
-import type { QueueClient } from '#contract/client/queue-client'
-import type { RangeQueueClient } from '#contract/client/range-queue-client'
-import type { RetentionHoldSource } from '#contract/client/retention-holds'
-import type { ShareConsumer, ShareProgress, ShareSink } from '#contract/client/share-client'
+import type { EngineClient, LogId, Position, StorageType } from '#contract/client/engine-client'
+import type { PackedFormat } from '#contract/client/partition-client'
 import { STAMP_BYTES } from '#contract/record/external-record'
-import type { RecordBatch } from '#contract/record/record-batch'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import type { ReplicaMode } from '#raft'
@@ -94,10 +71,8 @@ import { StorageQuotas, type TenantStorage } from './tenant/storage-quotas.ts'
 import { StoredBytes } from './tenant/stored-bytes.ts'
 import type { MessagingEngine, TenantEngine } from './tenant/tenant-engine.ts'
 import { eraseLogs } from './tenant/tenant-erasure.ts'
-import type { TenantView } from './tenant/tenant-view.ts'
 import { TenantViews } from './tenant/tenant-views.ts'
 import { defineTopicQueries } from './topic-list.ts'
-import type { TopicPlace } from './topic-locator.ts'
 
 /** The parts that only the constructor has. */
 type GivenToViews = Pick<
@@ -105,14 +80,15 @@ type GivenToViews = Pick<
   'table' | 'logs' | 'cluster' | 'unpacker' | 'reader' | 'partitions' | 'openQueues' | 'openRangeQueues'
 > & { readonly queries: LogQueries }
 
-export class EngineService implements MessagingEngine, Component {
+export class EngineService implements Component {
   readonly name = 'engine'
   readonly #ports: EnginePorts
   readonly #options: EngineOptions
   readonly #unpacker: Unpacker
   readonly #table: LogTable
   readonly #views: TenantViews
-  readonly #default: TenantView
+  /** Lasts as long as the engine. */
+  readonly defaultTenant: MessagingEngine
   readonly placement: LogPlacement
   readonly #sharedPartitions: SharedPartitions
   readonly queueLogs: QueueLogs
@@ -214,29 +190,9 @@ export class EngineService implements MessagingEngine, Component {
     this.nodeQueues = queues
     const openRangeQueues = createRangeQueues(ports, { ...queueWiring, server: queues.server })
     this.#views = this.#createViews({ ...common, partitions, openQueues: queues.open, openRangeQueues }, create)
-    this.#default = this.#views.default
+    this.defaultTenant = this.#views.default
     this.#growth.watch((log) => this.#views.of(log)?.growth.notify(log))
     this.#registerGauges((storage) => shares[storage].budget.bytes)
-  }
-
-  get lineage(): StripeLineage {
-    return this.#default.lineage
-  }
-
-  get topics(): TopicDirectory {
-    return this.#default.topics
-  }
-
-  get partitions(): PartitionClient {
-    return this.#default.partitions
-  }
-
-  get queues(): QueueClient {
-    return this.#default.queues
-  }
-
-  get rangeQueues(): RangeQueueClient {
-    return this.#default.rangeQueues
   }
 
   /** The local replicas. Before `start` these are the unreplicated stripes, whose groups the caller creates. */
@@ -321,7 +277,6 @@ export class EngineService implements MessagingEngine, Component {
     return this.#bytes.byTenant()
   }
 
-  /** For a log of any tenant. */
   holdsQueues(log: LogId): boolean {
     return this.#table.holdsQueues(log)
   }
@@ -337,10 +292,6 @@ export class EngineService implements MessagingEngine, Component {
     this.#retention.forget(tenant)
     this.#quotas.forget(tenant)
     this.#replicaCounts?.setTopics(undefined, tenant)
-  }
-
-  setTopics(topics: TopicResolver): void {
-    this.#default.setTopics(topics)
   }
 
   #setTopics(tenant: TenantId, topics: TopicResolver): void {
@@ -396,22 +347,22 @@ export class EngineService implements MessagingEngine, Component {
     })
   }
 
-  /** Deletes a topic's stored records and dedicated log. Concurrent appends may survive. False if no log has the topic. */
-  removeTopic(storage: StorageType, topic: string): Promise<boolean> {
-    return this.#default.removeTopic(storage, topic)
-  }
-
   async #removeFromReplica(stripe: Stripe, topic: string): Promise<boolean> {
     const { log } = stripe.machine
     const wasArchived = (await this.archives?.removeTopic(stripe, topic)) ?? false
+    // Other replicas may still have copies that this one has evicted.
     if (!wasArchived && (await stripe.machine.findTopic(topic)) === undefined) return false
-    // Other replicas may have copies that this one has evicted, and a later replica of a segment log replays the topic's batches.
+    // The other replicas remove it with their next round of retention. A standalone segment log needs the entry too, because a
+    // replica that is added later replays the topic's batches.
     if (this.#cluster?.has(log) === true || stripe.machine.entries !== undefined) await stripe.removeTopic(topic)
     await this.#maintenance.removeTopic(log, topic)
     return true
   }
 
-  /** Removes corrupt records in [from, to) to unblock readers, which see a loss. Resolves with the known number of records lost. */
+  /**
+   * Removes corrupt records in [from, to) to unblock readers, which see a loss as with retention. Resolves with the known number of
+   * records lost.
+   */
   async removeCorrupt(log: LogId, from: Position, to: Position, relocates = false): Promise<number> {
     const lost = await this.#maintenance.removeCorrupt(log, from, to)
     if (relocates) await this.#maintenance.relocate(log, to, () => this.diskPressure.isShort)
@@ -429,11 +380,16 @@ export class EngineService implements MessagingEngine, Component {
     return storedBytes + backlogBytes
   }
 
-  locate(filter: string, place: TopicPlace): Promise<readonly LogLocation[]> {
-    return this.#default.locate(filter, place)
+  /** The topic logs of all tenants, for measuring their load. */
+  get measuredLogs(): Pick<EngineClient, 'logs' | 'extent' | 'read'> {
+    return {
+      logs: () => this.#table.descriptions.filter(({ holdsQueues }) => !holdsQueues),
+      extent: (log) => this.#table.extent(log),
+      read: (request) => this.#reader.read(request),
+    }
   }
 
-  /** Covers all tenants. */
+  /** The logs whose local replica is partial. */
   partialLogs(): readonly LogId[] {
     return this.#table.all.filter(({ machine }) => machine.isPartial).map(({ machine }) => machine.log)
   }
@@ -441,18 +397,6 @@ export class EngineService implements MessagingEngine, Component {
   /** Leader only. Resolves when the change is committed. */
   async setReplicaMode(log: LogId, node: NodeId, mode: 'partial' | 'backfilling'): Promise<void> {
     await this.#table.get(log)?.setReplicaMode(node, mode)
-  }
-
-  logs(): readonly LogDescription[] {
-    return this.#default.logs()
-  }
-
-  describe(log: LogId): LogDescription | undefined {
-    return this.#default.describe(log)
-  }
-
-  logOf(storage: StorageType, topic: string, model?: StorageModel): LogId {
-    return this.#default.logOf(storage, topic, model)
   }
 
   /** Covers all tenants, because a failover disconnects the clients of all. */
@@ -469,14 +413,6 @@ export class EngineService implements MessagingEngine, Component {
     this.#dynamicLogs.abandonAppends?.(isAffected)
   }
 
-  append(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void {
-    this.#default.append(log, batch, done)
-  }
-
-  intakeOf(log: LogId): LogIntake | undefined {
-    return this.#default.intakeOf(log)
-  }
-
   /** Appends a batch as it is stored: after its upload, if the log is external. */
   readonly #appendToLog: EngineClient['append'] = (log, batch, done) => {
     const stripe = this.#table.serving(log)
@@ -491,92 +427,6 @@ export class EngineService implements MessagingEngine, Component {
       if (this.#cluster === undefined) stripe.append(batch, done)
       else this.#cluster.append(stripe.machine.log, batch, done)
     }
-  }
-
-  /** Sets the source of retention holds and starts the disk space manager. Nothing is purged before this call. */
-  setHoldSource(readers: RetentionHoldSource): void {
-    this.#default.setHoldSource(readers)
-    this.#diskSpace?.start()
-  }
-
-  release(publisher: number, sequence: number, log: LogId | undefined, epoch?: number): Promise<boolean> {
-    return this.#default.release(publisher, sequence, log, epoch)
-  }
-
-  forget(publishers: readonly number[]): Promise<void> {
-    return this.#default.forget(publishers)
-  }
-
-  unreleased(publisher: number): ReturnType<EngineClient['unreleased']> {
-    return this.#default.unreleased(publisher)
-  }
-
-  forgetOrigins(publisher: number): Promise<void> {
-    return this.#default.forgetOrigins(publisher)
-  }
-
-  onceGrown(listener: () => void): void {
-    this.#default.onceGrown(listener)
-  }
-
-  attach(sink: TailSink): void {
-    this.#default.attach(sink)
-  }
-
-  register(filter: string): Promise<readonly LogPosition[]> {
-    return this.#default.register(filter)
-  }
-
-  hasSubscribers(topic: string): boolean {
-    return this.#default.hasSubscribers(topic)
-  }
-
-  deregister(filter: string): void {
-    this.#default.deregister(filter)
-  }
-
-  openShare(filter: string, sink: ShareSink, progress: readonly ShareProgress[]): Promise<ShareConsumer> {
-    return this.#default.openShare(filter, sink, progress)
-  }
-
-  read(request: ReadRequest): Promise<ReadResult> {
-    return this.#default.read(request)
-  }
-
-  readKey(request: KeyReadRequest): Promise<ReadResult> {
-    return this.#default.readKey(request)
-  }
-
-  fetch(log: LogId, positions: readonly Position[]): Promise<readonly RecordBatch[]> {
-    return this.#default.fetch(log, positions)
-  }
-
-  positionAt(log: LogId, timeMs: number, filter?: string): Promise<Position> {
-    return this.#default.positionAt(log, timeMs, filter)
-  }
-
-  extent(log: LogId): Extent {
-    return this.#default.extent(log)
-  }
-
-  heldBack(log: LogId): number {
-    return this.#default.heldBack(log)
-  }
-
-  isExternal(log: LogId): boolean {
-    return this.#default.isExternal(log)
-  }
-
-  isUnavailable(log: LogId): boolean {
-    return this.#default.isUnavailable(log)
-  }
-
-  refreshExtents(logs: readonly LogId[]): Promise<readonly LogId[]> {
-    return this.#default.refreshExtents(logs)
-  }
-
-  retainedUpTo(log: LogId, position: Position): Promise<void> {
-    return this.#default.retainedUpTo(log, position)
   }
 
   /** The local replicas, except those of logs still being created. */
@@ -638,6 +488,8 @@ export class EngineService implements MessagingEngine, Component {
         forgetOrigins: defineForgetOrigins(queries),
         abandonAppends: (isAffected) => this.#abandonAppends(isAffected),
         setTopics: (tenant, topics) => this.#setTopics(tenant, topics),
+        // Nothing is purged before the default tenant's holds are known.
+        onHoldSource: (tenant) => tenant === DEFAULT_TENANT && this.#diskSpace?.start(),
         onClosed: (tenant) => this.#forgetIfUnused(tenant),
         isStopping: () => this.#stopping,
       },

@@ -16,7 +16,7 @@ const LOGS_MAX = 32
 const PAGES = 32
 const PAGE = { bytesMax: 64 * 1024, recordsMax: 256, asStored: true }
 
-type Logs = Pick<EngineClient, 'logs' | 'extent' | 'positionAt' | 'read' | 'refreshExtents' | 'isUnavailable'>
+type Logs = Pick<EngineClient, 'logs' | 'extent' | 'positionAt' | 'read' | 'confirm'>
 
 /** The records of a log that are beyond the new age. */
 interface Span {
@@ -88,7 +88,7 @@ export class LossEstimator {
       ...spread(stored.filter(({ topic }) => topic !== undefined && wanted.first(topic) !== undefined)),
     ]
     const ids = chosen.map(({ log }) => log.id)
-    if (ids.some((id) => logs.isUnavailable(id)) || ((await logs.refreshExtents?.(ids)) ?? []).length > 0) return undefined
+    if ([...(await logs.confirm(ids)).values()].some(({ kind }) => kind === 'stale' || kind === 'unknown')) return undefined
     const spans = chosen.map(async ({ log, weight }) => {
       const from = logs.extent(log.id).first
       return { log, weight, from, to: Math.max(from, await logs.positionAt(log.id, cutoffMs)) }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A node's meta service, on top of the meta groups, which may run on other nodes. It is also the client of the tenant `default`.
+// A node's meta service, on top of the meta groups, which may run on other nodes. Each tenant reaches its data through a view.
+
 import { assert } from '#base/assert'
 import { LoopShare } from '#base/async/loop-share'
 import type { Component } from '#base/component'
@@ -9,8 +10,10 @@ import { expiryTime, type Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { CataloguedLog, LogCatalogue, LogCreation, LogDirectory } from '#contract/client/cluster/log-catalogue'
-import type { LogCatalogueClient } from '#contract/client/meta-client'
+import type { KvClient } from '#contract/client/kv-client'
+import type { LogCatalogueClient, RetainedWrite } from '#contract/client/meta-client'
 import type { TenantMeta } from '#contract/client/tenant-meta'
+import type { BrokerIdentity } from '#contract/record/session'
 import { DEFAULT_TENANT, TENANT_ID_MAX, type TenantId } from '#contract/record/tenant'
 import type { ClusterVersions } from '../cluster-versions.ts'
 import type { MetaGroupKind } from '../codec/applied-codec.ts'
@@ -68,8 +71,13 @@ interface NodeServices extends SharedServices {
   readonly defaultStore: TenantStore
 }
 
-export class MetaService extends TenantClient implements LogCatalogueClient, Component {
+export class MetaService implements LogCatalogueClient, Component {
   readonly name = 'meta'
+  /** Lasts as long as the service. */
+  readonly defaultTenant: TenantClient
+  /** The cluster's own rows, which are stored among those of `default`. */
+  readonly tables: KvTables
+  readonly kv: KvClient
   readonly members: MemberService
   readonly versions: ClusterVersions
   readonly shards: ShardGroups
@@ -90,7 +98,9 @@ export class MetaService extends TenantClient implements LogCatalogueClient, Com
   /** The groups must serve before the service is started, and until it has stopped. */
   constructor(ports: MetaPorts, groups: MetaGroups, program: ProgramVersion = THIS_PROGRAM) {
     const services = createServices(ports, groups, program)
-    super(services, DEFAULT_TENANT, services.defaultStore)
+    this.defaultTenant = new TenantClient(services, DEFAULT_TENANT, services.defaultStore)
+    this.tables = services.defaultStore.tables
+    this.kv = services.defaultStore.kv
     const { root, kv, nodes, catalogue, shards, indexes } = services
     const { data, offset } = shards.routers
     this.#ports = ports
@@ -112,6 +122,11 @@ export class MetaService extends TenantClient implements LogCatalogueClient, Com
   /** The key-value store with the prefixed keys of all tenants, for other nodes. */
   get kvOfAllTenants(): KvService {
     return this.#services.kv
+  }
+
+  /** As in TenantMeta. */
+  get supportsFormat10(): boolean {
+    return this.defaultTenant.supportsFormat10
   }
 
   get #groups(): readonly GroupClient[] {
@@ -159,7 +174,7 @@ export class MetaService extends TenantClient implements LogCatalogueClient, Com
     this.#state = 'stopping'
     this.#timer?.cancel()
     for (const view of this.#views) view.close()
-    this.endWatches()
+    this.defaultTenant.endWatches()
     for (const watch of this.#watches) watch.stop()
     await Promise.all([this.#collecting, ...this.#groups.map((group) => group.stop())])
   }
@@ -185,6 +200,15 @@ export class MetaService extends TenantClient implements LogCatalogueClient, Com
   /** Calls `listener` whenever this node learns of a higher cluster version. */
   watchClusterVersion(listener: (clusterVersion: number) => void): void {
     this.#services.gate.watch(listener)
+  }
+
+  /** For the engine: stores each write in the tenant that it names. */
+  retain(writes: readonly RetainedWrite[]): Promise<void> {
+    return this.#services.retained.retain(writes, this.#ports.clock.realtime())
+  }
+
+  registerNode(node: number, nowMs: number): Promise<BrokerIdentity> {
+    return this.#services.nodes.register(node, nowMs)
   }
 
   /** Makes a registration that is waiting for a leader reject. */

@@ -40,10 +40,10 @@ async function createTemplate(meta: MetaService, port: number): Promise<Template
   const { client } = await RawClient.connect(port, key.clientId, options)
   client.send({ cmd: 'subscribe', messageId: 1, subscriptions: filters.map((filter) => ({ topic: numbered(filter, 0), qos: 1 })) })
   await client.next('suback')
-  const owner = must((await meta.sessionRecord(key))?.owner, 'a connected session has an owner')
+  const owner = must((await meta.defaultTenant.sessionRecord(key))?.owner, 'a connected session has an owner')
   await client.disconnect()
-  await until(async () => (await meta.sessionRecord(key))?.owner === undefined)
-  const stored = must(await meta.findSession(key), 'the session is persistent')
+  await until(async () => (await meta.defaultTenant.sessionRecord(key))?.owner === undefined)
+  const stored = must(await meta.defaultTenant.findSession(key), 'the session is persistent')
   const subscriptions = filters.map((filter) => {
     const subscription = stored.subscriptions.find((candidate) => candidate.filter === numbered(filter, 0))
     return { ...must(subscription, 'the subscription was granted'), filter }
@@ -52,18 +52,24 @@ async function createTemplate(meta: MetaService, port: number): Promise<Template
 }
 
 async function copy(meta: MetaService, { owner, subscriptions, cursors }: Template, numbers: readonly number[]): Promise<void> {
-  const lifetime = { expirySeconds: EXPIRY_SECONDS, nowMs: meta.duties.clock.now() }
+  const lifetime = { expirySeconds: EXPIRY_SECONDS, nowMs: meta.defaultTenant.duties.clock.now() }
   const create = async (number: number) => {
     const key = keyOf(number)
-    const { uid, epoch } = (await meta.openSession({ ...key, ...lifetime, owner, cleanStart: false, will: undefined })).session
+    const { uid, epoch } = (await meta.defaultTenant.openSession({ ...key, ...lifetime, owner, cleanStart: false, will: undefined }))
+      .session
     const own = subscriptions.map((subscription) => ({ ...subscription, filter: numbered(subscription.filter, number) }))
-    const writes = await Promise.all([meta.subscribe(key, epoch, own), meta.closeSession({ ...key, ...lifetime, epoch, keepWill: false })])
+    const writes = await Promise.all([
+      meta.defaultTenant.subscribe(key, epoch, own),
+      meta.defaultTenant.closeSession({ ...key, ...lifetime, epoch, keepWill: false }),
+    ])
     for (const { kind } of writes) assert.equal(kind, 'done')
     return { key, uid, epoch, cursors, shared: own.map(({ filter }) => filter).filter(isShared) }
   }
   const sessions = await Promise.all(numbers.map(create))
-  assert.deepEqual(await meta.saveCursors(sessions), [])
-  const parking = sessions.flatMap(({ key, uid, shared }) => (shared.length === 0 ? [] : meta.parkSharedMember(key, uid, shared)))
+  assert.deepEqual(await meta.defaultTenant.saveCursors(sessions), [])
+  const parking = sessions.flatMap(({ key, uid, shared }) =>
+    shared.length === 0 ? [] : meta.defaultTenant.parkSharedMember(key, uid, shared),
+  )
   for (const outcome of await Promise.all(parking)) assert.equal(outcome, 'parked')
 }
 

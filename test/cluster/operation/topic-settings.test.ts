@@ -37,7 +37,7 @@ async function startNode(context: TestScope, directory: string): Promise<Running
   await node.start([storeComponent(ports), ...components])
   const meta = components.find((component) => component instanceof MetaService) as MetaService
   return {
-    settings: meta.topicSettings,
+    settings: meta.defaultTenant.topicSettings,
     port,
     independentLogs: async (storage) => {
       const line = (await ports.metrics.exposition())

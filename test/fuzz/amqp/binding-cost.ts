@@ -26,7 +26,7 @@ async function startNode() {
   const shards = new ShardRouter({ logOf: () => 1 }, resolverOf([], { storage: 'segment' }))
   const context = {
     ports: { clock: new HandClock(), metrics: { counter: () => undefined, gauge: () => undefined } },
-    engine: { logs: () => [], partitions: { catchUp: async () => {} } },
+    engine: { logs: () => [], confirm: async () => new Map(), partitions: { catchUp: async () => {} } },
     nodes: { share: () => undefined },
     shared: { messaging: { router: shards } },
   } as unknown as AmqpContext
@@ -46,7 +46,7 @@ async function startNode() {
     ['queue', { kind: 'queue', ...DECLARED, name: 'queue', uid: 1, log: 1 }],
     ['inner', { kind: 'exchange', ...DECLARED, name: 'inner', uid: 2, type: 'topic', isInternal: false }],
   ])
-  return { catalog, write, prepare: (binding: NewBinding) => hooks?.beforeBindingChange(binding) }
+  return { catalog, write, prepare: (binding: NewBinding) => hooks?.beforeBindingChange(binding, true) }
 }
 
 /** Steps per binding, with `count` bindings from `source` to the queue or to the exchange 'inner'. */

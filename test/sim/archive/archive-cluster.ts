@@ -181,4 +181,4 @@ export const settingsOf = ({ components }: BrokerProgram): TopicSettingsClient =
   must(
     components.find((component) => component instanceof MetaService),
     'a node has the meta service',
-  ).topicSettings
+  ).defaultTenant.topicSettings

@@ -90,7 +90,7 @@ export class ArchiveSimulation {
     const serving = this.#cluster.serving()
     await end.checkHistory(portOf(this.world.random.stream('reader').pick(serving).id))
     await this.world.runUntil(
-      compareReplicas(serving.flatMap(({ id, program }) => (program ? [{ node: id, engine: program.engine }] : []))),
+      compareReplicas(serving.flatMap(({ id, program }) => (program ? [{ node: id, engine: program.engine.defaultTenant }] : []))),
     )
   }
 }

@@ -55,7 +55,7 @@ export class FinalPhase {
   async readAll(ledger: Ledger): Promise<void> {
     for (const { id, program } of this.#cluster.serving())
       for (const log of ledger.logs) {
-        if (program?.engine.describe(log) !== undefined)
+        if (program?.engine.defaultTenant.describe(log) !== undefined)
           await this.#cluster.world.runUntil(readLog(program.engine, `at the end, node ${id}`, log, ledger))
         else if (ledger.recordsOf(log).some((record) => record !== undefined && ledger.mustExist(record)))
           throw new ArchiveViolation('lost', `at the end, node ${id} does not know log ${log}`)
@@ -68,7 +68,7 @@ export class FinalPhase {
     const logs = (): readonly LogId[] =>
       nodes
         .nodes()[0]
-        ?.program?.engine.logs()
+        ?.program?.engine.defaultTenant.logs()
         .map(({ id }) => id) ?? []
     await this.#cluster.until('late puts land', () => [...backends].filter(([, { isSettled }]) => !isSettled).map(([name]) => name))
     await this.#cluster.until('orphans are deleted', () => packs.orphans(logs()))
@@ -107,7 +107,7 @@ function copyIn(node: BrokerNode, { stored, start, end, entries }: StripeMachine
 }
 
 async function readLog(engine: EngineService, who: string, log: LogId, ledger: Ledger): Promise<void> {
-  const { first, end } = engine.extent(log)
+  const { first, end } = engine.defaultTenant.extent(log)
   const records = ledger.recordsOf(log)
   if (end < records.length) throw new ArchiveViolation('lost', `${who}: log ${log} ends at ${end}, before ${records.length}`)
   const owed = records.slice(0, first).find((record) => record !== undefined && ledger.mustExist(record))
@@ -116,11 +116,13 @@ async function readLog(engine: EngineService, who: string, log: LogId, ledger: L
     for (let from = 0; from < end; ) {
       const request = { log, from, filters: [filter], bytesMax: READ_BYTES }
       // The replica may drop its records during the read, which is then served by another node.
-      const result = await engine.read(request).catch((error: unknown) => {
+      const result = await engine.defaultTenant.read(request).catch((error: unknown) => {
         if (!engine.partialLogs().includes(log)) throw error
-        return engine.read(request)
+        return engine.defaultTenant.read(request)
       })
-      const gone = ledger.checkRead(who, request, result, engine.describe(log)?.topic).find((record) => ledger.isGone(record, GRACE_MS))
+      const gone = ledger
+        .checkRead(who, request, result, engine.defaultTenant.describe(log)?.topic)
+        .find((record) => ledger.isGone(record, GRACE_MS))
       // A caching replica keeps recent records in memory until newer ones evict them.
       if (gone !== undefined && !engine.partialLogs().includes(log)) throw new ArchiveViolation('removal', `${who} reads ${describe(gone)}`)
       if (result.next === from) throw new SimFailure(`${who} gets no further than ${from} in log ${log}, which ends at ${end}`)

@@ -110,10 +110,10 @@ export class LongHistory {
     this.#calls.repeat('an append', random, { everyMs, atOnce: APPENDS_AT_ONCE }, async ({ engine }) => {
       const { topics } = this.configuration
       const { name, storage } = random.pick(topics)
-      const log = engine.logOf(storage, name)
-      const neighbours = topics.filter((topic) => engine.logOf(storage, topic.name) === log)
+      const log = engine.defaultTenant.logOf(storage, name)
+      const neighbours = topics.filter((topic) => engine.defaultTenant.logOf(storage, topic.name) === log)
       const records = Array.from({ length: BATCH_RECORDS }, () => this.#ledger.send(random.pick(neighbours).name, RECORD_BYTES))
-      if (!(await append(engine, this.#ledger, log, records))) return
+      if (!(await append(engine.defaultTenant, this.#ledger, log, records))) return
       this.#acknowledgedBytes += BATCH_RECORDS * RECORD_BYTES
       this.#acknowledgedAtMs = this.world.nowMs
     })
@@ -147,7 +147,7 @@ function configurationOf(random: SimRandom, storage: 'segment' | 'rocksdb'): Arc
 
 function listBytesOf({ stored, program }: BrokerNode): number {
   let bytes = 0
-  for (const { id } of program?.engine.logs() ?? []) {
+  for (const { id } of program?.engine.defaultTenant.logs() ?? []) {
     const { table, all } = new ArchiveKeys(id)
     stored.walk(table.lt.toString('latin1'), all.lt.toString('latin1'), false, (key, value) => {
       bytes += key.length + value.length

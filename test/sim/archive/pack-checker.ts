@@ -48,7 +48,8 @@ export class PackChecker {
   /** A node is about to put a pack of one of its logs. */
   noteLogs(): void {
     for (const { program } of this.#nodes())
-      for (const { id, topic } of program?.hasLogs ? program.engine.logs() : []) if (topic !== undefined) this.#topics.set(id, topic)
+      for (const { id, topic } of program?.hasLogs ? program.engine.defaultTenant.logs() : [])
+        if (topic !== undefined) this.#topics.set(id, topic)
   }
 
   /** Checks a node's request to delete objects. */

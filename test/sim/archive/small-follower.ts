@@ -69,7 +69,8 @@ export class SmallFollower {
     await this.#cluster.allServe()
     this.#calls.repeat('an append', this.#world.random.stream('workload'), { everyMs: APPEND_MS, atOnce: 2 }, async ({ engine }) => {
       const records = [this.#ledger.send(TOPIC, RECORD_BYTES)]
-      if (await append(engine, this.#ledger, engine.logOf('segment', TOPIC), records)) this.#acknowledgedBytes += RECORD_BYTES
+      if (await append(engine.defaultTenant, this.#ledger, engine.defaultTenant.logOf('segment', TOPIC), records))
+        this.#acknowledgedBytes += RECORD_BYTES
     })
     await scenario()
     this.#calls.stop()
@@ -80,7 +81,7 @@ export class SmallFollower {
 
   #behind(): readonly string[] {
     const isBehind = ({ program }: BrokerNode, log: number): boolean =>
-      (program?.engine.extent(log).end ?? 0) < this.#ledger.recordsOf(log).length
+      (program?.engine.defaultTenant.extent(log).end ?? 0) < this.#ledger.recordsOf(log).length
     const nodes = this.#cluster.nodes.nodes().filter((node) => this.#ledger.logs.some((log) => isBehind(node, log)))
     return nodes.map(({ id }) => `node ${id}`)
   }

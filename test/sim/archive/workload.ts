@@ -50,14 +50,14 @@ export class Workload {
     this.#random = random
     if (orderMs !== undefined) calls.repeat('an order', random, { everyMs: orderMs, atOnce: 1 }, (program) => this.#order(program))
     if (hasSessions) return
-    calls.repeat('an append', random, { everyMs: appendMs, atOnce: 8 }, ({ engine }) => this.#append(engine))
-    calls.repeat('a fetch', random, { everyMs: 300, atOnce: 2 }, ({ engine }, who) => this.#fetch(engine, who))
-    calls.repeat('a search by time', random, { everyMs: 300, atOnce: 2 }, ({ engine }, who) => this.#search(engine, who))
+    calls.repeat('an append', random, { everyMs: appendMs, atOnce: 8 }, ({ engine }) => this.#append(engine.defaultTenant))
+    calls.repeat('a fetch', random, { everyMs: 300, atOnce: 2 }, ({ engine }, who) => this.#fetch(engine.defaultTenant, who))
+    calls.repeat('a search by time', random, { everyMs: 300, atOnce: 2 }, ({ engine }, who) => this.#search(engine.defaultTenant, who))
     for (let at = 0; at < READERS; at++) {
       let reader: Reader | undefined
       calls.repeat(`a read of reader ${at}`, random, { everyMs: 150, atOnce: 1 }, async ({ engine }, who) => {
         if (reader === undefined || random.chance(0.15)) reader = this.#drawReader()
-        if (reader !== undefined) await this.#read(engine, who, reader)
+        if (reader !== undefined) await this.#read(engine.defaultTenant, who, reader)
       })
     }
   }
@@ -143,7 +143,7 @@ export class Workload {
   async #remove({ engine }: BrokerProgram, { name, storage }: PlacedTopic): Promise<void> {
     this.#cluster.packs.markForDeletion(name)
     const done = this.#ledger.beginRemoval(name)
-    if (await engine.removeTopic(storage, name)) done()
+    if (await engine.defaultTenant.removeTopic(storage, name)) done()
     this.#cluster.probe.reached('operator.removal')
   }
 }

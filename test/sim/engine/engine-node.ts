@@ -83,7 +83,7 @@ export class EngineNode {
 
   /** The checker of a stored or in-memory log. Undefined if the process no longer has the log. */
   log(process: EngineProcess, id: LogId): LogChecker | undefined {
-    const description = process.engine.describe(id)
+    const description = process.engine.defaultTenant.describe(id)
     if (description === undefined) return undefined
     const { storage, topic } = description
     const logs = storage === 'memory' ? this.#memoryOf(process) : this.#stored
@@ -136,7 +136,7 @@ export class EngineNode {
     const process: EngineProcess = { number: this.#processes.length + 1, engine, tail }
     this.#processes.push(process)
     this.#deathsBefore.push(this.machine.deaths)
-    engine.attach(tail)
+    engine.defaultTenant.attach(tail)
     return components
   }
 

@@ -121,17 +121,17 @@ export class EngineSimulation {
     const process = must(this.#node.process, 'a node that serves has a process')
     const { engine, tail } = process
     const random = this.world.random.stream('last readers')
-    for (const { id, storage } of engine.logs()) {
-      const { first, end } = engine.extent(id)
+    for (const { id, storage } of engine.defaultTenant.logs()) {
+      const { first, end } = engine.defaultTenant.extent(id)
       const log = must(this.#node.log(process, id), 'a log that is listed is there')
       log.extent(first, end)
       await this.#readWhole(process, log, ['#'])
       for (let way = 0; way < WAYS_OF_READING; way++) await this.#readWhole(process, log, this.#plan.drawFilters(random))
       if (storage !== 'memory' && end > 0) {
-        await this.world.runUntil(engine.retainedUpTo(id, end))
+        await this.world.runUntil(engine.defaultTenant.retainedUpTo(id, end))
         log.checkRetained()
       }
-      log.checkWhole(engine.extent(id).first)
+      log.checkWhole(engine.defaultTenant.extent(id).first)
       tail.checkTo(id, end)
     }
     this.#node.checkThere(process)
@@ -144,10 +144,10 @@ export class EngineSimulation {
       const request = { log: id, from: next, filters, bytesMax: WHOLE_READ_BYTES }
       const askedAtMs = this.world.nowMs
       const failed = (error: unknown): never => log.fail('read', `a read was rejected: ${messageOf(error)}`)
-      const result = await this.world.runUntil(process.engine.read(request).catch(failed))
+      const result = await this.world.runUntil(process.engine.defaultTenant.read(request).catch(failed))
       checkRead(log, next, wantedByFilters(filters), result, askedAtMs)
       next = result.next
-      if (next >= process.engine.extent(id).end) return
+      if (next >= process.engine.defaultTenant.extent(id).end) return
     }
   }
 

@@ -99,7 +99,7 @@ export class ExternalSimulation {
     await end.awaitDeliveries()
     await this.#awaitSweep()
     await end.checkHistory(portOf(random.pick(cluster.serving()).id))
-    const replicas = cluster.serving().flatMap(({ id, program }) => (program ? [{ node: id, engine: program.engine }] : []))
+    const replicas = cluster.serving().flatMap(({ id, program }) => (program ? [{ node: id, engine: program.engine.defaultTenant }] : []))
     await this.#run.finish('the replicas are compared', compareReplicas(replicas))
   }
 
@@ -134,7 +134,9 @@ export class ExternalSimulation {
 
   #logs(): readonly number[] {
     const engines = this.#cluster.nodes.withRole('engine').flatMap(({ program }) => program?.engine ?? [])
-    return [...new Set(engines.flatMap((engine) => engine.logs().flatMap(({ id, storage }) => (storage === 'memory' ? [] : [id]))))]
+    return [
+      ...new Set(engines.flatMap((engine) => engine.defaultTenant.logs().flatMap(({ id, storage }) => (storage === 'memory' ? [] : [id])))),
+    ]
   }
 }
 

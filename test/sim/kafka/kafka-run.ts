@@ -84,7 +84,7 @@ export class KafkaRun {
   async #untilCleaned(churn: SharedChurn): Promise<void> {
     const replicas = () =>
       this.#engines().flatMap((one) =>
-        machinesOf(one).filter(({ log, isPartial }) => !isPartial && one.engine.describe(log)?.holdsPartitions),
+        machinesOf(one).filter(({ log, isPartial }) => !isPartial && one.engine.defaultTenant.describe(log)?.holdsPartitions),
       )
     await this.#run.until('deleted records are removed', () =>
       replicas().every(
@@ -112,7 +112,9 @@ export class KafkaRun {
     const random = this.#random
     const brokers = this.#context.cluster.servers()
     const partitions = this.#engines().flatMap((one) =>
-      machinesOf(one).filter(({ log }) => one.engine.describe(log)?.partition ?? one.engine.describe(log)?.holdsPartitions),
+      machinesOf(one).filter(
+        ({ log }) => one.engine.defaultTenant.describe(log)?.partition ?? one.engine.defaultTenant.describe(log)?.holdsPartitions,
+      ),
     )
     if (random.chance(0.3)) this.#subscriber.connect()
     if (brokers.length > 0 && random.chance(0.2)) random.pick(brokers).crash()
@@ -120,7 +122,7 @@ export class KafkaRun {
   }
 
   #openTransactions(): readonly OpenTransaction[] {
-    return this.#engines().flatMap(({ engine }) => [...engine.partitions.openTransactions()])
+    return this.#engines().flatMap(({ engine }) => [...engine.defaultTenant.partitions.openTransactions()])
   }
 
   #engines(): readonly BrokerProgram[] {

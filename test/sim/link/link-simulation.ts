@@ -152,7 +152,7 @@ export class LinkSimulation {
     if (fault === 'reset') endpoint?.destroy()
     else if (fault === 'silence' && this.#random.chance(0.3)) endpoint?.vanish()
     else if (fault === 'log') {
-      const logs = this.#engine()?.logs() ?? []
+      const logs = this.#engine()?.defaultTenant.logs() ?? []
       if (logs.length > 0) this.#run.disturbGroup(GROUP.log + this.#random.pick(logs).id)
     }
   }
@@ -207,11 +207,11 @@ export class LinkSimulation {
 /** A split's child has a higher id than its parent, so this is each topic's order. */
 async function readAll(engine: EngineService, filters: readonly string[]): Promise<Stored> {
   const stored = new Map<string, string[]>()
-  const logs = engine.logs().flatMap(({ id, storage }) => (storage === 'memory' ? [] : id))
-  await engine.partitions.catchUp(logs)
+  const logs = engine.defaultTenant.logs().flatMap(({ id, storage }) => (storage === 'memory' ? [] : id))
+  await engine.defaultTenant.partitions.catchUp(logs)
   for (const log of logs)
     for (let from = 0, atEnd = false; !atEnd; ) {
-      const page = await engine.read({ log, from, filters, bytesMax: 1 << 20 })
+      const page = await engine.defaultTenant.read({ log, from, filters, bytesMax: 1 << 20 })
       for (const reader = new PageReader(page.batches); reader.next(from); ) {
         const payloads = stored.get(reader.topic) ?? []
         payloads.push(reader.batch.bytes.toString('utf8', reader.record.payloadStart, reader.record.end))

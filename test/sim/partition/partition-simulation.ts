@@ -55,8 +55,8 @@ export class PartitionSimulation {
     await this.#cluster.allServe()
     for (const node of this.#cluster.serving())
       await this.#forAll('all records are read', node, async ({ engine }, ledger) => {
-        const log = engine.partitions.find(ledger.name)
-        return log !== undefined && (await ledger.verify(engine, log)) >= ledger.end
+        const log = engine.defaultTenant.partitions.find(ledger.name)
+        return log !== undefined && (await ledger.verify(engine.defaultTenant, log)) >= ledger.end
       })
     return this.#cluster.probe.counts()
   }
@@ -88,12 +88,12 @@ export class PartitionSimulation {
     })
     this.#calls.repeat('a read or trim', random, { everyMs: 400, atOnce: 2 }, async ({ engine }) => {
       const ledger = random.pick(this.#ledgers)
-      const log = engine.partitions.find(ledger.name)
+      const log = engine.defaultTenant.partitions.find(ledger.name)
       if (log === undefined) return
-      const end = await ledger.verify(engine, log)
+      const end = await ledger.verify(engine.defaultTenant, log)
       if (!random.chance(0.05)) return
       ledger.trimmed = Math.max(ledger.trimmed, end)
-      await engine.partitions.trim(log, end)
+      await engine.defaultTenant.partitions.trim(log, end)
     })
   }
 
@@ -163,7 +163,11 @@ export class PartitionSimulation {
 const logsOf = ({ program }: BrokerNode) => program?.host.groups().filter(({ id }) => id >= GROUP.log) ?? []
 
 const produce = async ({ engine }: BrokerProgram, ledger: PartitionLedger, isLarge: boolean): Promise<boolean> =>
-  await ledger.produce(engine, await engine.partitions.create(ledger.name, undefined), RECORD_BYTES[isLarge ? 'large' : 'small'])
+  await ledger.produce(
+    engine.defaultTenant,
+    await engine.defaultTenant.partitions.create(ledger.name, undefined),
+    RECORD_BYTES[isLarge ? 'large' : 'small'],
+  )
 
 /** One node, three, or four between which replicas move. The write-ahead log is reclaimed every few seconds. */
 function drawConfiguration(random: SimRandom): ArchiveConfiguration {

@@ -153,7 +153,7 @@ export class QueueSimulation {
   }
 
   #stats(): readonly QueueStats[] {
-    return this.#cluster.withRole('engine').flatMap(({ program }) => [...(program?.engine.queues.led('amqp') ?? [])])
+    return this.#cluster.withRole('engine').flatMap(({ program }) => [...(program?.engine.defaultTenant.queues.led('amqp') ?? [])])
   }
 
   #total(field: keyof QueueStats): number {
@@ -164,7 +164,7 @@ export class QueueSimulation {
     return this.#cluster
       .withRole('engine')
       .flatMap(({ program }) =>
-        program === undefined ? [] : machinesOf(program).filter(({ log }) => program.engine.describe(log)?.holdsQueues),
+        program === undefined ? [] : machinesOf(program).filter(({ log }) => program.engine.defaultTenant.describe(log)?.holdsQueues),
       )
   }
 

@@ -74,6 +74,6 @@ function isDropping(node: BrokerNode, group: number): boolean {
 
 function kindOf(group: number, program: BrokerProgram): string {
   if (group < GROUP.log) return 'meta group'
-  const { partition, holdsQueues } = program.engine.describe(group - GROUP.log) ?? {}
+  const { partition, holdsQueues } = program.engine.defaultTenant.describe(group - GROUP.log) ?? {}
   return partition !== undefined ? 'partition' : holdsQueues === true ? 'queue log' : 'stripe'
 }

@@ -27,20 +27,20 @@ export function createLedgers(): readonly LogLedger[] {
     const allowPurge = (): void => {
       ledger.trimmed = ledger.end
     }
-    return { ...recordLedger(ledger, RECORD_BYTES, async (engine) => engine.logOf(storage, storage)), allowPurge }
+    return { ...recordLedger(ledger, RECORD_BYTES, async (engine) => engine.defaultTenant.logOf(storage, storage)), allowPurge }
   })
   const partitions = Array.from({ length: PARTITIONS }, (_, index) => {
     const ledger = new PartitionLedger({ topic: 'partitioned', topicId: 'a'.repeat(32), index })
     return recordLedger(ledger, index === 0 ? LARGE_RECORD_BYTES : RECORD_BYTES, (engine) =>
-      engine.partitions.create(ledger.name, undefined),
+      engine.defaultTenant.partitions.create(ledger.name, undefined),
     )
   })
   return [...stripes, ...partitions, new QueueLedger()]
 }
 
 const recordLedger = (ledger: PartitionLedger, bytes: number, logOf: (engine: BrokerProgram['engine']) => Promise<LogId>): LogLedger => ({
-  produce: async ({ engine }) => await ledger.produce(engine, await logOf(engine), bytes),
-  verify: async ({ engine }) => (await ledger.verify(engine, await logOf(engine))) >= ledger.end,
+  produce: async ({ engine }) => await ledger.produce(engine.defaultTenant, await logOf(engine), bytes),
+  verify: async ({ engine }) => (await ledger.verify(engine.defaultTenant, await logOf(engine))) >= ledger.end,
 })
 
 class QueueLedger implements LogLedger {
@@ -48,7 +48,8 @@ class QueueLedger implements LogLedger {
   #sentCount = 0
   readonly #stored = new Set<string>()
 
-  async produce({ engine: { queues } }: BrokerProgram): Promise<boolean> {
+  async produce({ engine }: BrokerProgram): Promise<boolean> {
+    const { queues } = engine.defaultTenant
     if (this.#queue === undefined) {
       const placed = await queues.place(1)
       await queues.create(placed, { owner: 'ledger' })
@@ -63,7 +64,8 @@ class QueueLedger implements LogLedger {
     return outcome === 'stored'
   }
 
-  async verify({ engine: { queues } }: BrokerProgram): Promise<boolean> {
+  async verify({ engine }: BrokerProgram): Promise<boolean> {
+    const { queues } = engine.defaultTenant
     const expected = [...this.#stored]
     const messages = this.#queue && (await queues.peek(this.#queue, QUEUED_MAX, 1 << 20))
     if (messages === undefined || messages === 'deleted') throw new SimFailure('the queue is gone')

@@ -145,4 +145,4 @@ export class ReturnSimulation {
 }
 
 const hostsQueueLog = ({ program }: BrokerNode): boolean =>
-  program?.engine.machines().some(({ id }) => program.engine.describe(id)?.holdsQueues) === true
+  program?.engine.machines().some(({ id }) => program.engine.defaultTenant.describe(id)?.holdsQueues) === true

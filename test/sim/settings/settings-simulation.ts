@@ -104,9 +104,14 @@ export class SettingsSimulation {
     const random = this.#random
     this.#calls.repeat('an append', random, { everyMs: 60, atOnce: 8 }, async ({ engine }) => {
       const { name, storage, model } = random.pick(TOPICS)
-      await append(engine, this.#ledger, engine.logOf(storage, name, model), [this.#ledger.send(name, 400)])
+      await append(engine.defaultTenant, this.#ledger, engine.defaultTenant.logOf(storage, name, model), [this.#ledger.send(name, 400)])
     })
-    this.#calls.repeat('a read', random, { everyMs: 1_000, atOnce: 1 }, async ({ engine }, who) => void (await this.#readAll(engine, who)))
+    this.#calls.repeat(
+      'a read',
+      random,
+      { everyMs: 1_000, atOnce: 1 },
+      async ({ engine }, who) => void (await this.#readAll(engine.defaultTenant, who)),
+    )
     cluster.disturb()
     const faults = new ClusterFaults(cluster.nodes, world.random.stream('faults'), configuration.cluster.faults)
     await world.runFor(FAULTS_MS / 3)
@@ -158,7 +163,8 @@ export class SettingsSimulation {
     return this.#cluster.until(what, () => {
       if (this.#calls.waiting.length === 0)
         for (const node of left)
-          if (node.serving) this.#calls.make(what, node, async ({ engine }, who) => void ((await work(engine, who)) && left.delete(node)))
+          if (node.serving)
+            this.#calls.make(what, node, async ({ engine }, who) => void ((await work(engine.defaultTenant, who)) && left.delete(node)))
       return [...left].map(({ id }) => `node ${id}`)
     })
   }

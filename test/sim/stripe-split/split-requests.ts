@@ -15,7 +15,7 @@ export function requestSplit(cluster: BrokerCluster, { program, serving }: Broke
 /** The number of stripes that each serving node routes to. */
 export const stripeCounts = (cluster: BrokerCluster): readonly number[] =>
   [...cluster.nodes(), ...cluster.servers()].flatMap(({ serving, program }) =>
-    serving && program?.hasLogs === true ? [program.engine.lineage.count] : [],
+    serving && program?.hasLogs === true ? [program.engine.defaultTenant.lineage.count] : [],
   )
 
 /** The node that performs the steps of a split. A step can run in an event of the network, which does not tell. */

@@ -64,7 +64,7 @@ export class TenantCluster extends ReplicaCluster {
   /** Runs work on a tenant's view, which is opened if necessary. */
   as<Result>(tenant: TenantId, node: BrokerNode, work: (view: MessagingEngine) => Result | Promise<Result>): Promise<Result> {
     return this.on(node, (engine) => {
-      if (tenant === DEFAULT_TENANT) return work(engine)
+      if (tenant === DEFAULT_TENANT) return work(engine.defaultTenant)
       const views = this.#views.get(engine) ?? new Map<TenantId, TenantEngine>()
       const view = views.get(tenant) ?? engine.openTenant(tenant)
       this.#views.set(engine, views.set(tenant, view))

@@ -226,3 +226,14 @@ it('the headers of a queued message count until it is settled, also across a res
   }
   assert.deepEqual([...sizes, await kibibytes()], [7, 7, 6, 4, 0])
 })
+
+it("the load probe sees a tenant's stripes", async () => {
+  const cluster = await TenantCluster.start('a standalone node')
+  const log = await cluster.as(1, cluster.host, (view) => view.logOf('rocksdb', 'a'))
+  await cluster.as(1, cluster.host, (view) => write(view, log, [{ topic: 'a', payload: 'x' }]))
+  const measured = await cluster.on(cluster.host, ({ measuredLogs }) => [
+    measuredLogs.logs().some(({ id }) => id === log),
+    measuredLogs.extent(log).end,
+  ])
+  assert.deepEqual(measured, [true, 1])
+})

@@ -9,7 +9,7 @@ export async function corruptRecordsOf(node: EngineNode, log: number, position: 
   const runs = await node.kv.scan({ gte: Buffer.from([0x65, 0, 0, 0, log, 0x72]), lt: Buffer.from([0x65, 0, 0, 0, log, 0x73]) })
   const run = runs.find(({ key }) => key.readUIntBE(12, 6) === position)
   assert.ok(run !== undefined)
-  if (node.engine.logs()[log]?.storage === 'rocksdb') {
+  if (node.engine.defaultTenant.logs()[log]?.storage === 'rocksdb') {
     const value = Buffer.from(run.value)
     value.writeUInt8(value.readUInt8(value.length - 5) ^ 1, value.length - 5)
     await node.kv.write([{ key: run.key, value }], { sync: false })

@@ -199,7 +199,7 @@ export class EngineNode {
   /** Models each entry as a separate file. */
   #segmentStore(): SegmentStore {
     const logs = (): LogId[] =>
-      this.engine.logs().flatMap(({ id, storage, model }) => (storage === 'segment' && model === 'shared' ? [id] : []))
+      this.engine.defaultTenant.logs().flatMap(({ id, storage, model }) => (storage === 'segment' && model === 'shared' ? [id] : []))
     return {
       pressure: () => {
         const groups = logs().map((log) => ({ log, group: this.group(log) }))
@@ -229,7 +229,7 @@ export class EngineNode {
   backup(kv = this.kv.fork()): () => Promise<EngineNode> {
     const logs = new Map<LogId, readonly Entry[]>()
     const disk = new Map(this.logGroups.disk)
-    for (const { id, storage, model, set } of this.engine.logs()) {
+    for (const { id, storage, model, set } of this.engine.defaultTenant.logs()) {
       const group = this.groups.get(id)
       if (storage !== 'memory' && group !== undefined) (model === 'shared' && set === undefined ? logs : disk).set(id, [...group.entries])
     }
@@ -240,7 +240,7 @@ export class EngineNode {
   append(log: LogId, batch: RecordBatch): { outcome: AppendOutcome | undefined } {
     const answer: { outcome: AppendOutcome | undefined } = { outcome: undefined }
     let returned = false
-    this.engine.append(log, batch, (outcome) => {
+    this.engine.defaultTenant.append(log, batch, (outcome) => {
       if (!returned || answer.outcome !== undefined) throw new Error('an append is answered once, after it has returned')
       answer.outcome = outcome
     })
@@ -265,7 +265,7 @@ export class EngineNode {
   async readAll(log: LogId, filters: readonly string[], from = 0, bytesMax = 1000): Promise<SeenRecord[]> {
     const seen: SeenRecord[] = []
     for (let next = from; ; ) {
-      const result = await this.engine.read({ log, from: next, filters, bytesMax })
+      const result = await this.engine.defaultTenant.read({ log, from: next, filters, bytesMax })
       seen.push(...recordsOf(result.batches))
       if (result.next === next && !result.atEnd) throw new Error(`a read at ${next} made no progress`)
       next = result.next

@@ -3,17 +3,19 @@
 import { matches } from '#base/topic-filter'
 import type { ConfirmedExtent, Extent, LogDescription, LogId, StripeLineage } from '#contract/client/engine-client'
 
+export const NO_SPLITS: StripeLineage = {
+  initialCount: 1,
+  count: 1,
+  originOf: () => undefined,
+  successorOf: (log) => log,
+  pause: async () => {},
+  beforeRouteChange: () => {},
+  afterCountChange: () => {},
+  addUnorderedReaders: () => {},
+}
+
 export abstract class LocalLogs {
-  readonly lineage: StripeLineage = {
-    initialCount: 1,
-    count: 1,
-    originOf: () => undefined,
-    successorOf: (log) => log,
-    pause: async () => {},
-    beforeRouteChange: () => {},
-    afterCountChange: () => {},
-    addUnorderedReaders: () => {},
-  }
+  readonly lineage = NO_SPLITS
 
   abstract logs(): readonly LogDescription[]
   abstract extent(log: LogId): Extent

@@ -23,7 +23,7 @@ const UNLIMITED = { maxAge: 2 ** 40, maxBytes: 2 ** 40 }
 async function setUp() {
   const clock = new HandClock(NOW_MS)
   const random = new SimRandom(1)
-  const kv = (await createMetaNode()).service.kvShards.of('audit')
+  const kv = (await createMetaNode()).service.defaultTenant.kvShards.of('audit')
   const cluster = { state: 'up' as 'up' | 'down' | 'losing replies' }
   const shard: KvShard = {
     get: kv.get.bind(kv),

@@ -3,7 +3,7 @@
 
 import type { LogLocation } from '#contract/client/cluster/replica-directory'
 import type { TopicDirectory } from '#contract/client/directory/topic-directory'
-import type { EngineClient, LogId } from '#contract/client/engine-client'
+import type { EngineClient, LogId, StorageType } from '#contract/client/engine-client'
 import type { LogIntakes } from '#contract/client/log-intake'
 import type { PartitionClient } from '#contract/client/partition-client'
 import type { QueueClient } from '#contract/client/queue-client'
@@ -23,6 +23,8 @@ export interface MessagingEngine extends EngineClient, ShareClient, LogIntakes {
   hasSubscribers(topic: string): boolean
   /** The logs of a topic or filter, for operators. */
   locate(filter: string, place: TopicPlace): Promise<readonly LogLocation[]>
+  /** Deletes a topic's stored records and dedicated log. Concurrent appends may survive. False if no log has the topic. */
+  removeTopic(storage: StorageType, topic: string): Promise<boolean>
   /** Logs whose local replica is partial. */
   partialLogs(): readonly LogId[]
   /** Until this call, all the tenant's records count as still needed. */

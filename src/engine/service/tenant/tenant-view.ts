@@ -88,6 +88,8 @@ export interface NodeLogs extends NodePartitions {
   /** Drops the appends that wait for these logs. */
   readonly abandonAppends: (isAffected: (log: LogId) => boolean) => void
   readonly setTopics: (tenant: TenantId, topics: TopicResolver) => void
+  /** Called when a tenant's retention holds have become known. */
+  readonly onHoldSource: (tenant: TenantId) => void
   /** Called when a view has been closed. */
   readonly onClosed: (tenant: TenantId) => void
   readonly isStopping: () => boolean
@@ -192,9 +194,9 @@ export class TenantView implements TenantEngine, TenantScope {
       this.feed.shares.reportHolds(sink)
       return source(sink)
     }
+    this.#node.onHoldSource(this.tenant)
   }
 
-  /** Deletes a topic's stored records and dedicated log. Concurrent appends may survive. False if no log has the topic. */
   async removeTopic(storage: StorageType, topic: string): Promise<boolean> {
     const { logs, removeTopic } = this.#node
     const name = this.#dedicatedNameOf(topic)

@@ -122,7 +122,7 @@ export class TenantClient implements TenantMeta {
     if (this.tenant !== DEFAULT_TENANT) this.endWatches()
   }
 
-  protected endWatches(): void {
+  endWatches(): void {
     this.topicSettings.stop()
     this.tables.stop()
     this.duties.stop()
@@ -193,11 +193,13 @@ export class TenantClient implements TenantMeta {
     return this.#sessions.list(after, count)
   }
 
-  /** The client of `default` also serves the node's engine, so it alone stores writes in the tenants that they name. */
   retain(writes: readonly RetainedWrite[]): Promise<void> {
     const { tenant } = this
     const { retained, clock } = this.#shared
-    return retained.retain(tenant === DEFAULT_TENANT ? writes : writes.map((write) => ({ ...write, tenant })), clock.realtime())
+    return retained.retain(
+      writes.map((write) => ((write.tenant ?? DEFAULT_TENANT) === tenant ? write : { ...write, tenant })),
+      clock.realtime(),
+    )
   }
 
   async retained(filter: string, after: string | undefined, count: number, nowMs: number): Promise<readonly RetainedValue[]> {

@@ -150,7 +150,7 @@ export class BrokerSimulation {
     await this.#until('all moves are finished', () => moves().length === 0, moves)
     const replicas = this.#cluster
       .nodes()
-      .flatMap(({ id, program }) => (program?.hasLogs !== true ? [] : [{ node: id, engine: program.engine }]))
+      .flatMap(({ id, program }) => (program?.hasLogs !== true ? [] : [{ node: id, engine: program.engine.defaultTenant }]))
     const stored = await world.runUntil(compareReplicas(replicas))
     if (this.#cluster.fullReplicas !== undefined) checkBeginnings(replicas)
     return {

@@ -75,7 +75,7 @@ export function composeMetaNode(
     components.find((component) => component instanceof MetaService),
     'a node of a cluster has the meta service',
   )
-  return { components: [...components, world.sessions.brokerFor(incarnation, ports.clock, meta)] }
+  return { components: [...components, world.sessions.brokerFor(incarnation, ports.clock, meta.defaultTenant)] }
 }
 
 function configOf(node: NodeId, { founders, joins }: ClusterPlace, heartbeatMs: number, electionMs: number): Config {

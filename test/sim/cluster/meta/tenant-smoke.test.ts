@@ -119,7 +119,7 @@ class TenantCluster {
     })
     const start = async (): Promise<void> => {
       await meta.registerNode(self, ports.clock.realtime())
-      await meta.duties.start()
+      await meta.defaultTenant.duties.start()
     }
     const broker = { name: 'broker', start, stop: async () => {} }
     const waiting = [meta, broker]
@@ -127,7 +127,7 @@ class TenantCluster {
   }
 }
 
-const viewOf = (meta: MetaService, tenant: number): TenantMeta => (tenant === 0 ? meta : meta.openTenant(tenant))
+const viewOf = (meta: MetaService, tenant: number): TenantMeta => (tenant === 0 ? meta.defaultTenant : meta.openTenant(tenant))
 
 for (const seed of [1, 2])
   it(`tenants ${seed}: hosts and remote clients see only their tenant through a split, crashes and an interrupted erasure`, async () => {

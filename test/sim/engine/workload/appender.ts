@@ -42,7 +42,7 @@ export class Appender {
     const exact = records.length === 1 || records.every(({ attempts }) => attempts === 1)
     const append: Append = { process, log, records, exact, state: 'calling' }
     this.#open.push(append)
-    process.engine.append(log.log, encodeRecords(this.#builder, records), (outcome) => this.#end(append, outcome))
+    process.engine.defaultTenant.append(log.log, encodeRecords(this.#builder, records), (outcome) => this.#end(append, outcome))
     if (append.state === 'calling') append.state = 'open'
   }
 

@@ -47,7 +47,7 @@ export class FollowerActor extends EngineActor {
     process.tail.pass(filter, 1)
     this.after(
       process,
-      process.engine.register(filter),
+      process.engine.defaultTenant.register(filter),
       (positions) => {
         process.tail.register(filter, positions)
         process.tail.pass(filter, -1)
@@ -65,13 +65,13 @@ export class FollowerActor extends EngineActor {
     const failed = (error: unknown): void => {
       throw error
     }
-    this.after(process, process.engine.register(filter), () => undefined, failed)
+    this.after(process, process.engine.defaultTenant.register(filter), () => undefined, failed)
   }
 
   #unregisterTemporary(process: EngineProcess): void {
     const filter = this.#temporary.shift()
     if (filter === undefined) return
-    process.engine.deregister(filter)
+    process.engine.defaultTenant.deregister(filter)
     process.tail.pass(filter, -1)
   }
 }

@@ -112,7 +112,7 @@ export class PackedActor extends EngineActor {
     }
     produced.asked = process
     produced.isAhead = this.#window.slice(0, this.#window.indexOf(produced)).some(({ base }) => base === undefined)
-    process.engine.append(log.log, builder.build(), (outcome) => {
+    process.engine.defaultTenant.append(log.log, builder.build(), (outcome) => {
       if (!this.node.isAlive(process)) return
       this.#end(produced, outcome)
       this.#check(log, produced, outcome)

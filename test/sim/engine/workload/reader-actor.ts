@@ -54,8 +54,8 @@ export class ReaderActor extends EngineActor {
   }
 
   #begin(process: EngineProcess): Scan {
-    const { id } = this.random.pick(process.engine.logs())
-    const { first, end } = process.engine.extent(id)
+    const { id } = this.random.pick(process.engine.defaultTenant.logs())
+    const { first, end } = process.engine.defaultTenant.extent(id)
     this.node.log(process, id)?.extent(first, end)
     const next = this.random.pick([0, first, this.random.range(first, end), Math.max(first, end - 20), end + this.random.range(0, 5)])
     this.#scan = { process, log: id, filters: this.plan.drawFilters(this.random), next }
@@ -66,8 +66,8 @@ export class ReaderActor extends EngineActor {
     const { process, log: id, filters, next } = scan
     const request: ReadRequest = { log: id, from: next, filters, bytesMax: this.random.pick(BYTES_MAX) }
     const askedAtMs = this.node.nowMs
-    this.#ask(process, id, process.engine.read(request), (log, result) => {
-      const { end } = process.engine.extent(id)
+    this.#ask(process, id, process.engine.defaultTenant.read(request), (log, result) => {
+      const { end } = process.engine.defaultTenant.extent(id)
       // `atEnd` is useful only if it is accurate when the result arrives.
       if (result.atEnd !== (result.next === end))
         log.fail('read', `a read says ${result.atEnd} of being at the end, at ${result.next} of ${end}`)
@@ -79,20 +79,22 @@ export class ReaderActor extends EngineActor {
   }
 
   #fetch(process: EngineProcess): void {
-    const { id } = this.random.pick(process.engine.logs())
-    const { first, end } = process.engine.extent(id)
+    const { id } = this.random.pick(process.engine.defaultTenant.logs())
+    const { first, end } = process.engine.defaultTenant.extent(id)
     const positions: Position[] = []
     let at = Math.max(0, this.random.range(first, end) - 5)
     for (let left = this.random.range(1, 12); left > 0; left--, at += this.random.range(1, 4)) positions.push(at)
     const askedAtMs = this.node.nowMs
-    this.#ask(process, id, process.engine.fetch(id, positions), (log, batches) => checkFetch(log, positions, end, batches, askedAtMs))
+    this.#ask(process, id, process.engine.defaultTenant.fetch(id, positions), (log, batches) =>
+      checkFetch(log, positions, end, batches, askedAtMs),
+    )
   }
 
   #findTime(process: EngineProcess): void {
-    const { id } = this.random.pick(process.engine.logs())
+    const { id } = this.random.pick(process.engine.defaultTenant.logs())
     const timeMs = this.node.realtimeOf(this.node.nowMs) - this.random.range(-10, TIMES_BACK_MS_MAX)
-    this.#ask(process, id, process.engine.positionAt(id, timeMs), (log, position) => {
-      checkPositionAt(log, timeMs, process.engine.extent(id).first, position, (worldMs) => this.node.realtimeOf(worldMs))
+    this.#ask(process, id, process.engine.defaultTenant.positionAt(id, timeMs), (log, position) => {
+      checkPositionAt(log, timeMs, process.engine.defaultTenant.extent(id).first, position, (worldMs) => this.node.realtimeOf(worldMs))
       this.#scan = { process, log: id, filters: this.plan.drawFilters(this.random), next: position }
     })
   }
@@ -101,21 +103,21 @@ export class ReaderActor extends EngineActor {
   #readKey(process: EngineProcess): void {
     const topic = this.plan.drawTopic(this.random)
     const key = keyOf(this.workload, drawPayload(this.random, this.workload.payloadBytesMax)) as Buffer
-    const { id } = this.random.pick(process.engine.logs())
-    const { end } = process.engine.extent(id)
+    const { id } = this.random.pick(process.engine.defaultTenant.logs())
+    const { end } = process.engine.defaultTenant.extent(id)
     const from = this.random.pick([0, this.random.range(0, end)])
     const askedAtMs = this.node.nowMs
     const request = { log: id, topic, key, from, bytesMax: this.random.pick(BYTES_MAX) }
-    this.#ask(process, id, process.engine.readKey(request), (log, result) =>
+    this.#ask(process, id, process.engine.defaultTenant.readKey(request), (log, result) =>
       checkRead(log, from, wantedByKey(topic, key), result, askedAtMs),
     )
   }
 
   #awaitRetained(process: EngineProcess): void {
-    const { id } = this.random.pick(process.engine.logs())
-    const { end } = process.engine.extent(id)
+    const { id } = this.random.pick(process.engine.defaultTenant.logs())
+    const { end } = process.engine.defaultTenant.extent(id)
     // A log that is being created waits for more than its values.
-    if (end > 0) this.#ask(process, id, process.engine.retainedUpTo(id, end), (log) => log.checkRetainedTo(end))
+    if (end > 0) this.#ask(process, id, process.engine.defaultTenant.retainedUpTo(id, end), (log) => log.checkRetainedTo(end))
   }
 
   /** Ignores results from a log that was deleted meanwhile. */

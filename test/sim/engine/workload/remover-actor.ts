@@ -34,19 +34,19 @@ export class RemoverActor extends EngineActor {
     const { engine } = process
     const storage = this.plan.drawStorage(this.random)
     const topic = this.plan.drawTopic(this.random)
-    const id = engine.logOf(storage, topic)
+    const id = engine.defaultTenant.logOf(storage, topic)
     const log = must(this.node.log(process, id), 'stripes are there for good')
     const { rules } = this.node
     const removal = rules.removalBegins(log, topic, this.node.nowMs)
     this.#asked = { process, giveUp: () => rules.removalEnds(removal, this.node.nowMs, 'doubtful') }
     // Deletion spares records that the retained view lacks, so the view must catch up first.
-    const settled = storage === 'memory' ? Promise.resolve() : engine.retainedUpTo(id, engine.extent(id).end)
+    const settled = storage === 'memory' ? Promise.resolve() : engine.defaultTenant.retainedUpTo(id, engine.defaultTenant.extent(id).end)
     let own: LogChecker | undefined
     const call = settled.then(() => {
-      const ownId = engine.logs().find((other) => other.storage === storage && other.topic === topic)?.id
+      const ownId = engine.defaultTenant.logs().find((other) => other.storage === storage && other.topic === topic)?.id
       own = ownId === undefined ? undefined : this.node.log(process, ownId)
       if (own !== undefined) own.mayVanish = true
-      return engine.removeTopic(storage, topic)
+      return engine.defaultTenant.removeTopic(storage, topic)
     })
     const end = (outcome: 'done' | 'nothing' | 'doubtful'): void => {
       this.#asked = undefined

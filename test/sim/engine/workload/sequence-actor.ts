@@ -123,7 +123,7 @@ export class SequenceActor extends EngineActor {
   #release(process: EngineProcess, sequence: number, item: Item): void {
     if (item.releasing !== undefined) return
     item.releasing = process
-    const call = process.engine.release(this.#publisher, sequence, this.random.chance(0.5) ? item.log.log : undefined)
+    const call = process.engine.defaultTenant.release(this.#publisher, sequence, this.random.chance(0.5) ? item.log.log : undefined)
     const done = (known: boolean): void => {
       if (!known && !item.releaseDoubtful && !item.log.mayVanish)
         item.log.fail('sequences', `it has forgotten the sequence of ${item.record}, which was not released`)
@@ -150,7 +150,7 @@ export class SequenceActor extends EngineActor {
         if (!log.mayVanish && !told.some((one) => one.sequence === sequence && one.log === log.log))
           log.fail('sequences', `it does not know ${record}, which was not released`)
     }
-    this.after(process, process.engine.unreleased(publisher), done, () => undefined)
+    this.after(process, process.engine.defaultTenant.unreleased(publisher), done, () => undefined)
   }
 
   /** Ends the session and discards its sequences. The next session has a new publisher id. */
@@ -163,7 +163,7 @@ export class SequenceActor extends EngineActor {
       this.#session++
       this.#items = new Map()
     }
-    this.after(process, process.engine.forget([this.#publisher]), done, () => {
+    this.after(process, process.engine.defaultTenant.forget([this.#publisher]), done, () => {
       this.#forgetting = undefined
     })
   }

@@ -38,13 +38,13 @@ export class TopicPlan {
     const storage = random.pick(durable ? this.#storages.filter((type) => type !== 'memory') : this.#storages)
     const topic = random.pick(this.topics)
     const { engine } = process
-    const id = engine.logOf(storage, topic, mayBeOwn && random.chance(0.3) ? 'independent' : 'shared')
+    const id = engine.defaultTenant.logOf(storage, topic, mayBeOwn && random.chance(0.3) ? 'independent' : 'shared')
     const log = must(this.#node.log(process, id), 'a log that is told is there')
     const topics = [topic]
     if (log.topic === undefined)
       for (let left = random.range(0, BATCH_TOPICS_MAX - 1); left > 0; left--) {
         const other = random.pick(this.topics)
-        if (engine.logOf(storage, other) === id) topics.push(other)
+        if (engine.defaultTenant.logOf(storage, other) === id) topics.push(other)
       }
     return { log, topics }
   }

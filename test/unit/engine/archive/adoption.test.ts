@@ -16,9 +16,9 @@ async function packAndLose(log: ExternalLog, texts: readonly string[]): Promise<
   await node.during(node.archives.packNow(10 * SECOND))
   await log.send(['unpacked'])
   await new LostLogs(node.root).add({ id: log.id, storage: 'segment', topic: nameOfPartition(PARTITION), createdAtMs: 0 })
-  await node.during(node.engine.partitions.remove(PARTITION))
+  await node.during(node.engine.defaultTenant.partitions.remove(PARTITION))
   await node.pass(20 * SECOND)
-  log.id = node.engine.partitions.find(PARTITION) ?? assert.fail('the partition has no successor')
+  log.id = node.engine.defaultTenant.partitions.find(PARTITION) ?? assert.fail('the partition has no successor')
 }
 
 test('a partition that is lost twice keeps its packed records and their offsets, until they are deleted', async () => {
@@ -29,12 +29,12 @@ test('a partition that is lost twice keeps its packed records and their offsets,
   await log.send(textsOf(6, 7))
   await log.restart()
   await node.pass(20 * SECOND)
-  assert.deepEqual([await log.read(), node.engine.extent(log.id).end, node.archives.warnings()], [textsOf(0, 7), 7, []])
+  assert.deepEqual([await log.read(), node.engine.defaultTenant.extent(log.id).end, node.archives.warnings()], [textsOf(0, 7), 7, []])
 
-  await node.during(node.engine.partitions.trim(log.id, 4))
+  await node.during(node.engine.defaultTenant.partitions.trim(log.id, 4))
   await node.pass(15 * SECOND)
   assert.deepEqual([await log.read(), node.cold.packs.length], [textsOf(4, 7), 1])
-  await node.during(node.engine.partitions.remove(PARTITION))
+  await node.during(node.engine.defaultTenant.partitions.remove(PARTITION))
   await node.pass(130 * SECOND)
   assert.deepEqual([node.cold.packs, node.root.keys('lost-log/')], [[], []])
 })

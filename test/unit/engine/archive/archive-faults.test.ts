@@ -48,12 +48,12 @@ test('orphans are deleted, except objects of other clusters and packs that their
 
 test('removing a log deletes its packs', async () => {
   const one = await ArchivingNode.start([PLANT])
-  const log = one.engine.logOf('segment', 'plant/1', 'independent')
+  const log = one.engine.defaultTenant.logOf('segment', 'plant/1', 'independent')
   await one.pass(SECOND)
   await one.write(log, ['plant/1'], 40)
   await one.pass(20 * SECOND)
   assert.deepEqual([one.localBytes(log), await one.read(log, ['#'])], [0, one.expected(log)])
-  await one.during(one.engine.removeTopic('segment', 'plant/1'))
+  await one.during(one.engine.defaultTenant.removeTopic('segment', 'plant/1'))
   await one.pass(12 * SECOND)
   assert.equal(one.cold.packs.length, 0)
 })
@@ -115,7 +115,7 @@ test('low disk space loses no unread message: records are archived early, and th
     reclaimLog: async () => {},
   }
   const one = await ArchivingNode.start([{ filter: 'plant/#', archive: 'cold' }], { diskSpace })
-  one.engine.setHoldSource(async (sink) => sink.behind('#', SEGMENT, 0))
+  one.engine.defaultTenant.setHoldSource(async (sink) => sink.behind('#', SEGMENT, 0))
   await one.write(SEGMENT, TOPICS, 3)
   one.cold.isDown = true
   space.freeBytes = space.sizeBytes / 5

@@ -70,7 +70,7 @@ export class ArchivingNode {
     const written = this.written.get(log) ?? []
     this.written.set(log, written)
     for (let left = batches; left > 0; left--) {
-      const base = this.engine.extent(log).end
+      const base = this.engine.defaultTenant.extent(log).end
       const records = topics.map((topic, at) => ({ position: base + at, topic, payload: String(base + at).padEnd(80, '.') }))
       await this.node.write(log, records)
       written.push(...records)

@@ -24,7 +24,7 @@ for (const { storage, log } of STORED_LOGS) {
       for (const from of [0, 1, 59, 119, 120, 125])
         assert.deepEqual(await one.read(log, ['#'], from), one.expected(log, '', from), `incarnation ${incarnation}`)
       assert.deepEqual(await one.read(log, ['plant/2'], 0, 1), one.expected(log, 'plant/2'))
-      const fetched = await one.during(one.engine.fetch(log, [0, 1, 2, 100, 126]))
+      const fetched = await one.during(one.engine.defaultTenant.fetch(log, [0, 1, 2, 100, 126]))
       assert.deepEqual(
         recordsOf(fetched),
         [0, 1, 2, 100, 126].map((position) => one.expected(log)[position]),
@@ -42,10 +42,13 @@ for (const { storage, log } of STORED_LOGS) {
     assert.match(one.engine.warnings().join(), /fails at writing.*is down/)
     one.cold.isDown = false
     await one.pass(30 * SECOND)
-    assert.deepEqual([one.localBytes(log), one.engine.warnings(), one.engine.extent(log).first], [0, [], 0])
-    assert.equal((await one.during(one.engine.read({ log, from: 0, filters: ['#'], bytesMax: 1e6 }))).removed !== undefined, true)
+    assert.deepEqual([one.localBytes(log), one.engine.warnings(), one.engine.defaultTenant.extent(log).first], [0, [], 0])
+    assert.equal(
+      (await one.during(one.engine.defaultTenant.read({ log, from: 0, filters: ['#'], bytesMax: 1e6 }))).removed !== undefined,
+      true,
+    )
     await one.restart()
-    const { from, lost, removed } = await one.during(one.engine.read({ log, from: 0, filters: ['plant/#'], bytesMax: 100 }))
+    const { from, lost, removed } = await one.during(one.engine.defaultTenant.read({ log, from: 0, filters: ['plant/#'], bytesMax: 100 }))
     assert.deepEqual({ from, lost, removed }, { from: 0, lost: undefined, removed: undefined })
     assert.deepEqual(await one.read(log, ['#']), one.expected(log, 'plant/'))
   })
@@ -100,9 +103,10 @@ test('timestamp lookup works in packs, among local records, and in the gap that 
   }
   await one.pass(20 * SECOND)
   const found: number[] = []
-  for (const timeMs of [0, ...times, one.node.clock.nowMs]) found.push(await one.during(one.engine.positionAt(SEGMENT, timeMs)))
+  for (const timeMs of [0, ...times, one.node.clock.nowMs])
+    found.push(await one.during(one.engine.defaultTenant.positionAt(SEGMENT, timeMs)))
   assert.deepEqual(found, [0, 0, 10, 20, 30, 40, 50, 60])
-  assert.equal(await one.during(one.engine.partitions.endOfMatching(SEGMENT, 'plant/2')), 40)
+  assert.equal(await one.during(one.engine.defaultTenant.partitions.endOfMatching(SEGMENT, 'plant/2')), 40)
 })
 
 test('timestamp lookup for a local topic does not need the archive of another topic', async () => {
@@ -114,8 +118,8 @@ test('timestamp lookup for a local topic does not need the archive of another to
   await one.pass(20 * SECOND)
   await one.restart()
   one.cold.isDown = true
-  await assert.rejects(one.during(one.engine.positionAt(SEGMENT, timeMs, 'plant/1')), { code: ERROR_CODES.notReady })
-  const from = await one.during(one.engine.positionAt(SEGMENT, timeMs, 'office/#'))
+  await assert.rejects(one.during(one.engine.defaultTenant.positionAt(SEGMENT, timeMs, 'plant/1')), { code: ERROR_CODES.notReady })
+  const from = await one.during(one.engine.defaultTenant.positionAt(SEGMENT, timeMs, 'office/#'))
   assert.deepEqual(await one.read(SEGMENT, ['office/#'], from), one.expected(SEGMENT, 'office/').slice(1))
 })
 
@@ -128,8 +132,8 @@ test('timestamp lookup works in packs when their series has ended before the log
   await one.pass(SECOND)
   await one.write(SEGMENT, ['office/1'], 10)
   await one.pass(20 * SECOND)
-  assert.equal(await one.during(one.engine.positionAt(SEGMENT, timeMs)), 0)
-  assert.equal(await one.during(one.engine.positionAt(SEGMENT, one.node.clock.nowMs)), 20)
+  assert.equal(await one.during(one.engine.defaultTenant.positionAt(SEGMENT, timeMs)), 0)
+  assert.equal(await one.during(one.engine.defaultTenant.positionAt(SEGMENT, one.node.clock.nowMs)), 20)
 })
 
 test("records past their topic's retention are hidden, and a pack is deleted once all its topics have expired", async () => {
@@ -141,7 +145,7 @@ test("records past their topic's retention are hidden, and a pack is deleted onc
   await one.pass(40 * SECOND)
   assert.deepEqual(await one.read(SEGMENT, ['#']), one.expected(SEGMENT, 'plant/2'))
   await one.pass(21 * SECOND)
-  assert.deepEqual([one.archives.report()[0]?.packs, one.engine.extent(SEGMENT).first], [0, 60])
+  assert.deepEqual([one.archives.report()[0]?.packs, one.engine.defaultTenant.extent(SEGMENT).first], [0, 60])
   assert.ok(one.cold.packs.length > 0, 'readers may still be in the last ones')
   await one.pass(6 * SECOND)
   assert.equal(one.cold.packs.length, 0)
@@ -151,7 +155,7 @@ test('a removed topic is not read from its packs, and what is published to it la
   const one = await ArchivingNode.start([PLANT])
   await one.write(SEGMENT, ['plant/1', 'plant/2'], 20)
   await one.pass(20 * SECOND)
-  assert.equal(await one.during(one.engine.topics.deleteTopic('plant/1')), true)
+  assert.equal(await one.during(one.engine.defaultTenant.topics.deleteTopic('plant/1')), true)
   await one.write(SEGMENT, ['plant/1'], 2)
   await one.pass(20 * SECOND)
   await one.restart()
@@ -163,27 +167,27 @@ test('a partition keeps its first offset when its own retention removes the loca
   const { engine } = one
   const compaction = { segmentMs: 0, segmentBytes: 0, lagMinMs: 1e9, tombstoneMs: 0, dirtyRatioMin: 1 }
   engine.useFormat(new JsonFormat())
-  engine.partitions.setRetentionLookup(({ index }) =>
+  engine.defaultTenant.partitions.setRetentionLookup(({ index }) =>
     index === 0 ? { maxAgeMs: SECOND, maxBytes: 0 } : { maxAgeMs: 0, maxBytes: 0, compaction },
   )
-  const log = await engine.partitions.create(partitionOf('t', 0), undefined)
-  const compacted = await engine.partitions.create(partitionOf('t', 1), undefined)
+  const log = await engine.defaultTenant.partitions.create(partitionOf('t', 0), undefined)
+  const compacted = await engine.defaultTenant.partitions.create(partitionOf('t', 1), undefined)
   await one.pass(SECOND)
   for (const newestMs of [10, 30, 20]) for (const to of [log, compacted]) await produce(one.node, to, { count: 3, newestMs })
   await one.pass(65 * SECOND)
-  assert.deepEqual([one.localBytes(log), engine.extent(log).first, one.archives.report()[0]?.records], [0, 0, 9])
+  assert.deepEqual([one.localBytes(log), engine.defaultTenant.extent(log).first, one.archives.report()[0]?.records], [0, 0, 9])
   assert.deepEqual(
     (await one.read(log, ['t'], 4)).map(({ position }) => position),
     [4, 5, 6, 7, 8],
   )
-  const at = (timeMs: number): Promise<number | undefined> => one.during(engine.partitions.packedAt(log, timeMs))
+  const at = (timeMs: number): Promise<number | undefined> => one.during(engine.defaultTenant.partitions.packedAt(log, timeMs))
   assert.deepEqual([await at(5), await at(15), await at(31), await at(Number.POSITIVE_INFINITY)], [0, 3, undefined, 3])
-  assert.equal(await one.during(engine.partitions.packedAt(log, Number.POSITIVE_INFINITY, 6)), 6)
-  await one.during(engine.partitions.trim(log, 6))
+  assert.equal(await one.during(engine.defaultTenant.partitions.packedAt(log, Number.POSITIVE_INFINITY, 6)), 6)
+  await one.during(engine.defaultTenant.partitions.trim(log, 6))
   assert.equal(await at(Number.POSITIVE_INFINITY), 6, 'the newest record of the pack is trimmed away')
-  await one.during(engine.partitions.trim(log, 9))
+  await one.during(engine.defaultTenant.partitions.trim(log, 9))
   await one.pass(10 * SECOND)
-  assert.deepEqual([engine.extent(log).first, one.cold.packs.length], [9, 0])
+  assert.deepEqual([engine.defaultTenant.extent(log).first, one.cold.packs.length], [9, 0])
 })
 
 test('the deletion of a fully evicted topic is logged, for the replicas that still have copies', async (context) => {
@@ -192,7 +196,7 @@ test('the deletion of a fully evicted topic is logged, for the replicas that sti
   await one.write(SEGMENT, ['plant/1'], 20)
   await one.pass(30 * SECOND)
   assert.equal(one.localBytes(SEGMENT), 0)
-  assert.equal(await one.during(one.engine.removeTopic('segment', 'plant/1')), true)
+  assert.equal(await one.during(one.engine.defaultTenant.removeTopic('segment', 'plant/1')), true)
   assert.deepEqual(
     applied.calls.map((call) => call.arguments[0]),
     ['plant/1'],

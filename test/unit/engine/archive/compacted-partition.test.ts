@@ -19,10 +19,10 @@ const COMPACT: PartitionRetentionPolicy = {
 
 async function setUp(tables: readonly TopicRow[], initial: PartitionRetentionPolicy) {
   const node = await ArchivingNode.start(tables)
-  const setPolicy = (policy: PartitionRetentionPolicy): void => node.engine.partitions.setRetentionLookup(() => policy)
+  const setPolicy = (policy: PartitionRetentionPolicy): void => node.engine.defaultTenant.partitions.setRetentionLookup(() => policy)
   node.engine.useFormat(new JsonFormat())
   setPolicy(initial)
-  const log = await node.engine.partitions.create(partitionOf('t', 0), undefined)
+  const log = await node.engine.defaultTenant.partitions.create(partitionOf('t', 0), undefined)
   await node.pass(SECOND)
   /** Writes the messages, and leaves time for archiving, compaction and the expiry of tombstones. */
   const send = async (...texts: readonly string[]): Promise<void> => {
@@ -34,8 +34,10 @@ async function setUp(tables: readonly TopicRow[], initial: PartitionRetentionPol
   const messages = async (): Promise<readonly (readonly [string, string | null])[]> => {
     const all: [string, string | null][] = []
     const cursor = new RecordCursor()
-    for (let page = { next: node.engine.extent(log).first, atEnd: false }; !page.atEnd; ) {
-      const read = await node.during(node.engine.read({ log, from: page.next, filters: ['t'], bytesMax: 1 << 20, asStored: true }))
+    for (let page = { next: node.engine.defaultTenant.extent(log).first, atEnd: false }; !page.atEnd; ) {
+      const read = await node.during(
+        node.engine.defaultTenant.read({ log, from: page.next, filters: ['t'], bytesMax: 1 << 20, asStored: true }),
+      )
       for (const batch of read.batches)
         for (cursor.reset(batch); cursor.next(); )
           for (const [, key, value] of JSON.parse(batch.bytes.toString('utf8', cursor.payloadStart, cursor.end))) all.push([key, value])

@@ -24,7 +24,7 @@ async function packed(topics = ['plant/1', 'plant/2']): Promise<ArchivingNode> {
 }
 
 async function erase(one: ArchivingNode, topic: string): Promise<void> {
-  await one.during(one.engine.topics.deleteTopic(topic))
+  await one.during(one.engine.defaultTenant.topics.deleteTopic(topic))
   await one.pass(BOUND_MS)
 }
 
@@ -37,7 +37,7 @@ test('deleted topics leave shared packs, and a backup from before still reads th
   }
   assert.deepEqual([one.archives.report()[0]?.records, one.archives.report()[0]?.packs], [20, one.cold.packs.length])
   assert.deepEqual(await one.read(SEGMENT, ['#']), one.expected(SEGMENT, 'plant/2'))
-  assert.deepEqual(recordsOf(await one.during(one.engine.fetch(SEGMENT, [0, 1, 2]))), [one.expected(SEGMENT)[1]])
+  assert.deepEqual(recordsOf(await one.during(one.engine.defaultTenant.fetch(SEGMENT, [0, 1, 2]))), [one.expected(SEGMENT)[1]])
   one.root.restoreAs('copy-ffffffffffff')
   await one.restart(backup)
   assert.deepEqual(await one.read(SEGMENT, ['#']), one.expected(SEGMENT, 'plant/2'))
@@ -110,7 +110,7 @@ test('a trim inside a pack erases the records before it', async () => {
   const log = await ExternalLog.partition()
   await log.send(textsOf(0, 5))
   await log.settle()
-  await log.node.during(log.node.engine.partitions.trim(log.id, 3))
+  await log.node.during(log.node.engine.defaultTenant.partitions.trim(log.id, 3))
   await log.node.pass(BOUND_MS)
   assert.deepEqual([log.node.archives.report()[0]?.records, log.node.cold.packs.length, await log.read()], [2, 1, textsOf(3, 5)])
 })
@@ -119,6 +119,6 @@ test('a fetch omits a deleted topic whose local records await the next retention
   context.mock.method(TopicRetention.prototype, 'removeTopic', async () => {})
   const one = await ArchivingNode.start([])
   await one.write(SEGMENT, ['plant/1', 'plant/2'], 1)
-  await one.during(one.engine.topics.deleteTopic('plant/1'))
-  assert.deepEqual(recordsOf(await one.during(one.engine.fetch(SEGMENT, [0, 1]))), one.expected(SEGMENT, 'plant/2'))
+  await one.during(one.engine.defaultTenant.topics.deleteTopic('plant/1'))
+  assert.deepEqual(recordsOf(await one.during(one.engine.defaultTenant.fetch(SEGMENT, [0, 1]))), one.expected(SEGMENT, 'plant/2'))
 })

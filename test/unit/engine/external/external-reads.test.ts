@@ -21,7 +21,7 @@ function forgetUploads({ node }: ExternalLog): void {
 }
 
 const readPage = ({ node, id, topic }: ExternalLog, request: Partial<ReadRequest>) =>
-  node.during(node.engine.read({ log: id, from: 0, filters: [topic], bytesMax: 1 << 20, ...request }))
+  node.during(node.engine.defaultTenant.read({ log: id, from: 0, filters: [topic], bytesMax: 1 << 20, ...request }))
 
 const intakeReads = ({ node }: ExternalLog): number => node.cold.reads.filter(({ name }) => name.startsWith('intake/')).length
 
@@ -40,9 +40,9 @@ test('pages, keys and positions of packed records are read from intake objects, 
   await log.append(packedBatch('orders', ['a=0', 'b=1', 'a=2']))
   await log.append(packedBatch('orders', ['b=3', 'a=4']))
   const check = async (): Promise<void> => {
-    const byKey = node.engine.readKey({ log: id, topic: 'orders', key: Buffer.from('a'), from: 1, bytesMax: KIB })
+    const byKey = node.engine.defaultTenant.readKey({ log: id, topic: 'orders', key: Buffer.from('a'), from: 1, bytesMax: KIB })
     assert.deepEqual(textsIn((await node.during(byKey)).batches), ['2', '4'])
-    assert.deepEqual(textsIn(await node.during(node.engine.fetch(id, [1, 2, 4]))), ['1', '2', '4'])
+    assert.deepEqual(textsIn(await node.during(node.engine.defaultTenant.fetch(id, [1, 2, 4]))), ['1', '2', '4'])
     const page = await readPage(log, { from: 1, recordsMax: 1 })
     assert.deepEqual([textsIn(page.batches), page.next, page.atEnd], [['1'], 2, false])
     assert.deepEqual(textsIn((await readPage(log, { from: 4, asStored: true })).batches), ['[[0,"b","3"],[1,"a","4"]]'])
@@ -60,7 +60,7 @@ test('a page is limited by its payloads, and a reader with little credit costs o
   const { engine } = log.node
   const received: string[] = []
   while (received.length < texts.length) {
-    const page = await engine.read({ log: log.id, from: received.length, filters: ['#'], bytesMax: KIB, recordsMax: 1 })
+    const page = await engine.defaultTenant.read({ log: log.id, from: received.length, filters: ['#'], bytesMax: KIB, recordsMax: 1 })
     assert.ok(page.batches.reduce((sum, { bytes }) => sum + bytes.length, 0) < 300 * KIB)
     received.push(...textsIn(page.batches).slice(0, 1))
   }
@@ -78,7 +78,7 @@ test('a pack serves the pointers that it covers while they are still on the disk
   await log.restart()
   log.node.cold.reads = []
   assert.deepEqual(await log.read(), texts)
-  assert.deepEqual(textsIn(await log.node.during(log.node.engine.fetch(log.id, [1, 3, 4]))), [texts[1], texts[3], texts[4]])
+  assert.deepEqual(textsIn(await log.node.during(log.node.engine.defaultTenant.fetch(log.id, [1, 3, 4]))), [texts[1], texts[3], texts[4]])
   assert.ok(log.node.node.reached.includes('engine.external.packed-pointers'))
   assert.equal(intakeReads(log), 2)
 })
@@ -90,7 +90,7 @@ test('a fetch finds a record whose pack is applied, but not yet listed in the st
   const machine = node.node.group(log.id).machine as StripeMachine
   while (!machine.archive.hasPacks) await node.pass(10)
   assert.ok(machine.stored !== undefined && machine.stored.writer.writtenIndex < machine.archive.index)
-  assert.deepEqual(textsIn(await node.during(node.engine.fetch(log.id, [0]))), ['first'])
+  assert.deepEqual(textsIn(await node.during(node.engine.defaultTenant.fetch(log.id, [0]))), ['first'])
 })
 
 test('a reader that gets a deleted pointer from a lagging replica finds the pack', async (context) => {
@@ -130,8 +130,8 @@ test('live delivery waits in order, and neither liveEnd nor a shared subscriptio
   forgetUploads(log)
   await log.send(['before'])
   const [live, shared]: [string[], string[]] = [[], []]
-  engine.attach({ onCommitted: (_log, batch, isLate) => void live.push(`${textsIn([batch])}${isLate ? ' late' : ''}`) })
-  for (const filter of ['logs/a', 'local']) await engine.register(filter)
+  engine.defaultTenant.attach({ onCommitted: (_log, batch, isLate) => void live.push(`${textsIn([batch])}${isLate ? ' late' : ''}`) })
+  for (const filter of ['logs/a', 'local']) await engine.defaultTenant.register(filter)
   const sink = {
     offer: (_log: number, { bytes }: RecordBatch, { payloadStart, end }: RecordCursor) =>
       shared.push(bytes.toString('utf8', payloadStart, end)) > 0,
@@ -139,15 +139,15 @@ test('live delivery waits in order, and neither liveEnd nor a shared subscriptio
     missed: () => assert.fail('nothing is lost'),
     failed: assert.ifError,
   }
-  const group = await engine.openShare('logs/a', sink, [])
+  const group = await engine.defaultTenant.openShare('logs/a', sink, [])
   const release = holdReads(log)
   await log.send(['unwanted'], 'logs/b')
-  assert.deepEqual(engine.extent(log.id), { first: 0, end: 2 })
+  assert.deepEqual(engine.defaultTenant.extent(log.id), { first: 0, end: 2 })
   await log.send(['one'])
   await log.append(batchOf([{ topic: 'logs/a', payload: 'inline', retain: true }]))
-  await log.node.node.write(engine.logOf('rocksdb', 'local'), [{ topic: 'local', payload: 'local' }])
+  await log.node.node.write(engine.defaultTenant.logOf('rocksdb', 'local'), [{ topic: 'local', payload: 'local' }])
   assert.deepEqual([live, shared], [['local'], []])
-  assert.deepEqual(engine.extent(log.id), { first: 0, end: 4, liveEnd: 2 })
+  assert.deepEqual(engine.defaultTenant.extent(log.id), { first: 0, end: 4, liveEnd: 2 })
   assert.equal(group.progress([log.id])[0]?.next, 2)
   release()
   await log.node.pass(1)
@@ -158,7 +158,7 @@ test('live delivery waits in order, and neither liveEnd nor a shared subscriptio
       ['one', 'inline'],
     ],
   )
-  assert.deepEqual(engine.extent(log.id), { first: 0, end: 4 })
+  assert.deepEqual(engine.defaultTenant.extent(log.id), { first: 0, end: 4 })
 })
 
 test('the end of a transaction makes subscribers read from the first batch that still waits', async () => {
@@ -167,13 +167,18 @@ test('the end of a transaction makes subscribers read from the first batch that 
   forgetUploads(log)
   await log.send(['before'])
   const events: string[] = []
-  node.engine.attach({ onCommitted: () => void events.push('live'), onDeferred: (_log, from) => void events.push(`read from ${from}`) })
-  await node.engine.register('orders')
+  node.engine.defaultTenant.attach({
+    onCommitted: () => void events.push('live'),
+    onDeferred: (_log, from) => void events.push(`read from ${from}`),
+  })
+  await node.engine.defaultTenant.register('orders')
   const release = holdReads(log)
   await log.send(['waits'])
-  await node.during(node.engine.partitions.beginTransaction(id, 1, 0, 0))
+  await node.during(node.engine.defaultTenant.partitions.beginTransaction(id, 1, 0, 0))
   await log.append(packedBatch('orders', ['k=aborted'], { producer: 1, transaction: 'data' }))
-  await node.during(node.engine.partitions.endTransaction(id, { producer: 1, epoch: 0, coordinatorEpoch: 0, isCommit: false }))
+  await node.during(
+    node.engine.defaultTenant.partitions.endTransaction(id, { producer: 1, epoch: 0, coordinatorEpoch: 0, isCommit: false }),
+  )
   release()
   await node.pass(1)
   assert.deepEqual(events, ['read from 1'])
@@ -185,9 +190,9 @@ test("a topic's size counts its external payloads, and the topic tree shows the 
   const { engine } = log.node
   const texts = textsOf(0, 2, 200)
   await log.send(texts)
-  for (const payload of texts) await log.node.node.write(engine.logOf('segment', 'disk/a'), [{ topic: 'disk/a', payload }])
-  const sizeOf = async (topic: string) => (await log.node.during(engine.topics.measureTopic(topic))).map(({ size }) => size)
+  for (const payload of texts) await log.node.node.write(engine.defaultTenant.logOf('segment', 'disk/a'), [{ topic: 'disk/a', payload }])
+  const sizeOf = async (topic: string) => (await log.node.during(engine.defaultTenant.topics.measureTopic(topic))).map(({ size }) => size)
   assert.deepEqual(await sizeOf('logs/a'), await sizeOf('disk/a'))
-  const [child] = await log.node.during(engine.topics.topicLevel({ parent: 'logs/', from: '', count: 1 }))
+  const [child] = await log.node.during(engine.defaultTenant.topics.topicLevel({ parent: 'logs/', from: '', count: 1 }))
   assert.deepEqual([child?.last?.preview, child?.last?.payloadBytes], [texts[1], 200])
 })

@@ -45,7 +45,7 @@ const upTo = (end: number, from = 0): readonly Position[] => Array.from({ length
 async function open(filter = 't', progress: readonly ShareProgress[] = []) {
   const node = await EngineNode.start()
   const taker = new TestSink()
-  const consumer = await node.engine.openShare(filter, taker, progress)
+  const consumer = await node.engine.defaultTenant.openShare(filter, taker, progress)
   return { node, taker, consumer }
 }
 
@@ -57,7 +57,7 @@ suite('dispatch', () => {
     const node = await EngineNode.start()
     await node.write(LOG, records(3))
     const taker = new TestSink()
-    await node.engine.openShare('t/#', taker, [])
+    await node.engine.defaultTenant.openShare('t/#', taker, [])
     await node.write(LOG, [{ topic: 't' }, { topic: 'other' }, { topic: 't/x' }])
     await node.write(LOG, [{ topic: 't/y' }])
     assert.deepEqual(taker.got, [3, 5, 6])
@@ -66,8 +66,8 @@ suite('dispatch', () => {
   test('a dedicated log created during failover is dispatched from its start', async () => {
     const node = await EngineNode.start()
     await node.write(LOG, records(3))
-    const fetch = (positions: readonly Position[]) => node.engine.fetch(LOG, positions)
-    const read = (request: Omit<ReadRequest, 'log'>) => node.engine.read({ log: LOG, ...request })
+    const fetch = (positions: readonly Position[]) => node.engine.defaultTenant.fetch(LOG, positions)
+    const read = (request: Omit<ReadRequest, 'log'>) => node.engine.defaultTenant.read({ log: LOG, ...request })
     const source = { log: LOG, isDedicated: true, end: 3, catchUp: { read, fetch } }
     const feed = { offeredUpTo: () => undefined, remove: () => undefined }
     const taker = new TestSink()
@@ -170,7 +170,7 @@ suite('a requeued record', () => {
     const node = await EngineNode.start({ memoryBytes: 2_000 })
     const memory = 1
     const taker = new TestSink()
-    const consumer = await node.engine.openShare('t', taker, [])
+    const consumer = await node.engine.defaultTenant.openShare('t', taker, [])
     await node.write(memory, records(2))
     for (let count = 0; count < 40; count++) await node.write(memory, [{ topic: 'other', payload: 'y'.repeat(200) }])
     consumer.requeue(memory, [0, 1])
@@ -213,7 +213,7 @@ suite('progress', () => {
     const { node } = await open()
     await node.write(LOG, records(8))
     const taker = new TestSink()
-    const consumer = await node.engine.openShare('t', taker, [{ log: LOG, next: 4, open: [1, 2] }])
+    const consumer = await node.engine.defaultTenant.openShare('t', taker, [{ log: LOG, next: 4, open: [1, 2] }])
     consumer.requeue(LOG, [1])
     await settled()
     assert.deepEqual(taker.got, [1, 4, 5, 6, 7])
@@ -224,7 +224,7 @@ suite('progress', () => {
     const { node } = await open()
     await node.write(LOG, records(4))
     const taker = new TestSink()
-    const consumer = await node.engine.openShare('t', taker, [{ log: LOG, next: 2, open: [] }])
+    const consumer = await node.engine.defaultTenant.openShare('t', taker, [{ log: LOG, next: 2, open: [] }])
     await node.write(LOG, records(1))
     assert.deepEqual(taker.got, [])
     assert.deepEqual(progressIn(consumer), { log: LOG, next: 2, open: [] })

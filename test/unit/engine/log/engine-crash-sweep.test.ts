@@ -135,7 +135,7 @@ async function play(): Promise<readonly CrashPoint[]> {
   const gate = (operation = 'write'): undefined => {
     if (operation === 'read') return
     for (const one of sent)
-      if (one.removed === 'no' && one.position < (incarnation?.engine.extent(one.log).first ?? 0)) one.removed = 'maybe'
+      if (one.removed === 'no' && one.position < (incarnation?.engine.defaultTenant.extent(one.log).first ?? 0)) one.removed = 'maybe'
     crashPoints.push({ disk: disk.clone({}), kv: kv.killed(NO_GATE), nowMs: clock.nowMs, sent: sent.map((one) => ({ ...one })) })
   }
   let disk = new SimDisk({ delay: gate })
@@ -167,7 +167,7 @@ function append({ engine }: Incarnation, sent: Sent[], topics: readonly string[]
       ({ topic, payload }, at): Sent => ({ log, position: before + at, topic, payload, isAcknowledged: false, removed: 'no' }),
     )
     sent.push(...batch)
-    engine.append(log, batchOf(records), ({ kind }) => {
+    engine.defaultTenant.append(log, batchOf(records), ({ kind }) => {
       for (const one of batch) one.isAcknowledged = kind === 'appended'
     })
   }
@@ -176,14 +176,14 @@ function append({ engine }: Incarnation, sent: Sent[], topics: readonly string[]
 async function removeTopic({ engine }: Incarnation, sent: readonly Sent[], topic: string): Promise<void> {
   const pendingDeletion = sent.filter((one) => one.topic === topic && one.isAcknowledged)
   for (const one of pendingDeletion) if (one.removed === 'no') one.removed = 'maybe'
-  for (const { storage } of LOGS) await engine.removeTopic(storage, topic)
+  for (const { storage } of LOGS) await engine.defaultTenant.removeTopic(storage, topic)
   for (const one of pendingDeletion) one.removed = 'yes'
 }
 
 async function readAll({ engine }: Incarnation, log: number, filter: string): Promise<readonly string[]> {
   const seen: string[] = []
   for (let from = 0; ; ) {
-    const { batches, next, atEnd } = await engine.read({ log, from, filters: [filter], bytesMax: 1500 })
+    const { batches, next, atEnd } = await engine.defaultTenant.read({ log, from, filters: [filter], bytesMax: 1500 })
     for (const { position, topic, payload } of recordsOf(batches)) seen.push(`${position} ${topic} ${payload}`)
     if (atEnd) return seen
     assert.ok(next > from)
@@ -201,9 +201,9 @@ async function dump(incarnation: Incarnation): Promise<ReadonlyMap<number, reado
         await readAll(incarnation, log, topic),
         all.filter((line) => line.split(' ')[1] === topic),
       )
-    const { first, end } = incarnation.engine.extent(log)
+    const { first, end } = incarnation.engine.defaultTenant.extent(log)
     const positions = Array.from({ length: end - first }, (_, at) => first + at)
-    const fetched = recordsOf(await incarnation.engine.fetch(log, positions))
+    const fetched = recordsOf(await incarnation.engine.defaultTenant.fetch(log, positions))
     assert.deepEqual(
       fetched.map(({ position, topic, payload }) => `${position} ${topic} ${payload}`),
       all,
@@ -242,8 +242,8 @@ async function recover({ nowMs, sent }: CrashPoint, disk: SimDisk, kv: CrashKv, 
   await settled()
   assert.deepEqual(await dump(second), shown, `${where}: the second start shows something else`)
   for (const { log } of LOGS) {
-    const { end } = second.engine.extent(log)
-    second.engine.append(log, batchOf([{ topic: 'a', payload: 'later' }]), () => {})
+    const { end } = second.engine.defaultTenant.extent(log)
+    second.engine.defaultTenant.append(log, batchOf([{ topic: 'a', payload: 'later' }]), () => {})
     await settled()
     assert.equal((await readAll(second, log, 'a')).at(-1), `${end} a later`, where)
   }

@@ -28,10 +28,10 @@ for (const { storage, log: LOG } of STORED_LOGS) {
     /** Captures all observable state of a log. */
     async function stateOf(node: EngineNode): Promise<unknown> {
       return {
-        extent: node.engine.extent(LOG),
+        extent: node.engine.defaultTenant.extent(LOG),
         records: await node.readAll(LOG, ['#', '$x']),
         byTopic: await Promise.all(TOPICS.map((topic) => node.readAll(LOG, [topic], 3))),
-        unreleased: await Promise.all([1, 2, 3].map((publisher) => node.engine.unreleased(publisher))),
+        unreleased: await Promise.all([1, 2, 3].map((publisher) => node.engine.defaultTenant.unreleased(publisher))),
         view: [...node.meta.view].sort(),
       }
     }
@@ -46,12 +46,12 @@ for (const { storage, log: LOG } of STORED_LOGS) {
               node.append(LOG, batchOf(one.write))
               await node.group(LOG).commit()
             } else if ('release' in one) {
-              const released = node.engine.release(one.release[0], one.release[1], LOG)
+              const released = node.engine.defaultTenant.release(one.release[0], one.release[1], LOG)
               await settled()
               await node.group(LOG).commit()
               await released
             } else if ('forget' in one) {
-              const forgotten = node.engine.forget([one.forget])
+              const forgotten = node.engine.defaultTenant.forget([one.forget])
               await settled()
               await node.group(LOG).commit()
               await forgotten
@@ -111,7 +111,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       const node = await EngineNode.start()
       await node.write(1, [{ topic: 'a' }])
       const next = await node.restart()
-      assert.deepEqual(next.engine.extent(1), { first: 0, end: 0 })
+      assert.deepEqual(next.engine.defaultTenant.extent(1), { first: 0, end: 0 })
     })
 
     test('the last positions of topics survive a crash although they are stored rarely', async () => {

@@ -62,15 +62,15 @@ for (const { storage, log: LOG } of STORED_LOGS) {
 
     test('Q15: retainedUpTo resolves when the values of all records before the position are in meta, and not before', async () => {
       const node = await EngineNode.start()
-      await node.engine.retainedUpTo(LOG, 0)
+      await node.engine.defaultTenant.retainedUpTo(LOG, 0)
       const open = node.meta.hold()
       node.append(LOG, batchOf([{ topic: 'x' }]))
       node.append(LOG, batchOf([{ topic: 'a', retain: true }]))
       await node.group(LOG).commit()
-      const position = (await node.engine.register('a')).find(({ log }) => log === LOG)?.position ?? -1
+      const position = (await node.engine.defaultTenant.register('a')).find(({ log }) => log === LOG)?.position ?? -1
       assert.equal(position, 2)
-      assert.equal(await isDone(node.engine.retainedUpTo(LOG, 1)), true)
-      const waiting = node.engine.retainedUpTo(LOG, position)
+      assert.equal(await isDone(node.engine.defaultTenant.retainedUpTo(LOG, 1)), true)
+      const waiting = node.engine.defaultTenant.retainedUpTo(LOG, position)
       assert.equal(await isDone(waiting), false)
       open()
       await waiting
@@ -109,7 +109,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       await settled()
       assert.deepEqual(answer.outcome, { kind: 'unknown' })
       assert.deepEqual([...node.meta.view.keys()], ['first', 'good', 'fine'])
-      await node.engine.retainedUpTo(LOG, 4)
+      await node.engine.defaultTenant.retainedUpTo(LOG, 4)
     })
 
     test('Q14: after a crash, possibly missing values are rewritten to the metadata before the view is read', async () => {
@@ -125,7 +125,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.equal(node.meta.view.size, 1)
       node.meta.failure = undefined
       const next = await node.restart()
-      await next.engine.retainedUpTo(LOG, 3)
+      await next.engine.defaultTenant.retainedUpTo(LOG, 3)
       assert.deepEqual(
         [...node.meta.view].map(([topic, { position, payload }]) => `${topic} ${position} ${payload}`),
         ['a 0 stored', '$SYS/b 1 missing', 'c 2 only in the log'],
@@ -143,14 +143,14 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       node.meta.failure = new PlatformError(ERROR_CODES.notLeader, 'meta is away')
       const answer = node.append(LOG, batchOf([{ topic: 'a', retain: true }]))
       await node.group(LOG).commit()
-      const waiting = assert.rejects(node.engine.retainedUpTo(LOG, 1), { code: ERROR_CODES.stopping })
+      const waiting = assert.rejects(node.engine.defaultTenant.retainedUpTo(LOG, 1), { code: ERROR_CODES.stopping })
       await node.engine.stop()
       await waiting
       assert.deepEqual(answer.outcome, { kind: 'unknown' })
       assert.deepEqual(node.append(LOG, batchOf([{ topic: 'a' }])).outcome, undefined)
       node.meta.failure = undefined
       const next = await node.restart()
-      await next.engine.retainedUpTo(LOG, 1)
+      await next.engine.defaultTenant.retainedUpTo(LOG, 1)
       assert.equal(node.meta.view.size, 1)
     })
 
@@ -164,7 +164,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       await node.group(LOG).machine.persist()
       node.meta.failure = undefined
       const next = await node.restart()
-      await next.engine.retainedUpTo(LOG, 1)
+      await next.engine.defaultTenant.retainedUpTo(LOG, 1)
       assert.equal(node.meta.view.size, 1)
     })
   })

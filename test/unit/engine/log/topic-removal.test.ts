@@ -41,7 +41,7 @@ async function check(node: EngineNode, log: number, model: readonly SeenRecord[]
       assert.deepEqual(await node.readAll(log, filters, from, 3000), expected, `${filters} from ${from}`)
     }
   const positions = Array.from({ length: end }, (_, position) => position)
-  assert.deepEqual(recordsOf(await node.engine.fetch(log, positions)), model, 'by their positions')
+  assert.deepEqual(recordsOf(await node.engine.defaultTenant.fetch(log, positions)), model, 'by their positions')
 }
 
 for (const { storage, log } of STORED_LOGS) {
@@ -75,7 +75,7 @@ for (const { storage, log } of STORED_LOGS) {
               else if (one.kind === 'restart') node = await node.restart()
               else if (one.kind === 'remove') {
                 const topic = topics[one.topic % topics.length] as string
-                await node.engine.removeTopic(storage, topic)
+                await node.engine.defaultTenant.removeTopic(storage, topic)
                 model = model.filter((record) => record.topic !== topic)
               }
             }
@@ -105,9 +105,9 @@ for (const { storage, log } of STORED_LOGS) {
         ['gone', 'here', 'gone', 'here', 'gone'].map((topic) => ({ topic })),
       )
       await node.flush()
-      await node.engine.removeTopic(storage, 'gone')
+      await node.engine.defaultTenant.removeTopic(storage, 'gone')
       const removed = async (from: number, filter: string): Promise<number | undefined> =>
-        (await node.engine.read({ log, from, filters: [filter], bytesMax: 1000 })).removed
+        (await node.engine.defaultTenant.read({ log, from, filters: [filter], bytesMax: 1000 })).removed
       assert.equal(await removed(0, 'gone'), 3)
       assert.equal(await removed(4, '#'), 1, 'rather too many than none')
       assert.equal(await removed(0, 'here'), undefined)
@@ -119,7 +119,7 @@ for (const { storage, log } of STORED_LOGS) {
       await node.write(log, [{ topic: 'busy', payload: 'old' }])
       await node.flush()
       node.kv.hold()
-      const removed = node.engine.removeTopic(storage, 'busy')
+      const removed = node.engine.defaultTenant.removeTopic(storage, 'busy')
       await node.clock.pass(0)
       await node.write(log, [{ topic: 'busy', payload: 'new' }])
       node.kv.release()
@@ -137,10 +137,10 @@ for (const { storage, log } of STORED_LOGS) {
       }
       const bytes = (): number => node.engine.storage()[log]?.bytes ?? Number.NaN
       const before = bytes()
-      await node.engine.removeTopic(storage, 'a')
+      await node.engine.defaultTenant.removeTopic(storage, 'a')
       assert.ok(bytes() <= before - 1000, `${bytes()} of ${before} bytes left`)
-      await node.engine.removeTopic(storage, 'b')
-      await node.engine.removeTopic(storage, 'c')
+      await node.engine.defaultTenant.removeTopic(storage, 'b')
+      await node.engine.defaultTenant.removeTopic(storage, 'c')
       assert.equal(bytes(), 0)
       assert.equal(node.kv.count(log, 'p'), 0)
       assert.equal(node.kv.count(log, 'r'), 0)
@@ -152,7 +152,7 @@ test('a topic that was deleted on a standalone node is also deleted by a later r
   const log = 2
   const node = await EngineNode.start({ retention: { maxAgeMs: 0, maxBytes: 0, intervalMs: HOUR_MS } })
   await node.write(log, [{ topic: 'here' }, { topic: 'gone' }])
-  await node.engine.removeTopic('segment', 'gone')
+  await node.engine.defaultTenant.removeTopic('segment', 'gone')
   const replica = await node.restart(new ModelKv())
   await replica.flush()
   await replica.clock.pass(HOUR_MS)
@@ -171,11 +171,11 @@ test('L28: segment entries without readable records are deleted immediately, reg
   }
   await node.clock.pass(HOUR_MS)
   assert.equal(node.group(log).compactedTo, 1)
-  await node.engine.removeTopic('segment', 'gone')
+  await node.engine.defaultTenant.removeTopic('segment', 'gone')
   await node.clock.pass(HOUR_MS)
   assert.equal(node.group(log).compactedTo, 3)
-  assert.deepEqual(node.engine.extent(log), { first: 0, end: 4 })
-  const result = await node.engine.read({ log, from: 0, filters: ['#'], bytesMax: 1000 })
+  assert.deepEqual(node.engine.defaultTenant.extent(log), { first: 0, end: 4 })
+  const result = await node.engine.defaultTenant.read({ log, from: 0, filters: ['#'], bytesMax: 1000 })
   assert.deepEqual(
     { next: result.next, from: result.from, removed: result.removed, records: recordsOf(result.batches).length },
     { next: 4, from: 0, removed: 3, records: 1 },

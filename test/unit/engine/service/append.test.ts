@@ -16,13 +16,13 @@ test('positions are dense and assigned at proposal, and an append is acknowledge
   const second = node.append(LOG, batchOf([{ topic: 'a' }]))
   await settled()
   assert.equal(first.outcome, undefined)
-  assert.deepEqual(node.engine.extent(LOG), { first: 0, end: 0 })
+  assert.deepEqual(node.engine.defaultTenant.extent(LOG), { first: 0, end: 0 })
   await node.group(LOG).commit(1)
   assert.deepEqual(first.outcome, { kind: 'appended', basePosition: 0 })
   assert.equal(second.outcome, undefined)
   await node.group(LOG).commit()
   assert.deepEqual(second.outcome, { kind: 'appended', basePosition: 2 })
-  assert.deepEqual(node.engine.extent(LOG), { first: 0, end: 3 })
+  assert.deepEqual(node.engine.defaultTenant.extent(LOG), { first: 0, end: 3 })
 })
 
 test('Q2: a refused proposal is rejected, and leaves no hole in the positions', async () => {
@@ -92,7 +92,7 @@ test('Q4: after a crash the remembered sequences are those of the log, whether t
   await node.flush()
   await node.write(LOG, [{ topic: 'a', publisher: 7, sequence: 2, qos: 2 }])
   const next = await node.restart()
-  assert.deepEqual(await next.engine.unreleased(7), [
+  assert.deepEqual(await next.engine.defaultTenant.unreleased(7), [
     { sequence: 1, log: LOG },
     { sequence: 2, log: LOG },
   ])
@@ -108,7 +108,7 @@ test('Q5: a release is done when it is committed; then the sequence can be used 
   await node.write(MEMORY_LOG, [{ topic: 'm', publisher: 7, sequence: 2, qos: 2 }])
   await node.flush()
   const released: boolean[] = []
-  const releases = [node.engine.release(7, 1, LOG), node.engine.release(7, 2, undefined)].map((one) =>
+  const releases = [node.engine.defaultTenant.release(7, 1, LOG), node.engine.defaultTenant.release(7, 2, undefined)].map((one) =>
     one.then((known) => released.push(known)),
   )
   await settled()
@@ -118,12 +118,12 @@ test('Q5: a release is done when it is committed; then the sequence can be used 
   await node.group(MEMORY_LOG).commit()
   await Promise.all(releases)
   assert.deepEqual(released, [true, true])
-  assert.equal(await node.engine.release(7, 1, undefined), false)
+  assert.equal(await node.engine.defaultTenant.release(7, 1, undefined), false)
   await node.flush()
   assert.equal(node.kv.count(LOG, 's'), 0)
   await node.write(LOG, [{ topic: 'a', publisher: 7, sequence: 1, qos: 2 }])
   const next = await node.restart()
-  assert.deepEqual(await next.engine.unreleased(7), [{ sequence: 1, log: LOG }])
+  assert.deepEqual(await next.engine.defaultTenant.unreleased(7), [{ sequence: 1, log: LOG }])
   assert.equal((await next.readAll(LOG, ['a'])).length, 2)
 })
 
@@ -133,7 +133,7 @@ test('Q5: releases of one turn are one entry of the log', async () => {
     LOG,
     [1, 2, 3].map((sequence) => ({ topic: 'a', publisher: 7, sequence, qos: 2 })),
   )
-  const releases = Promise.all([1, 2, 3].map((sequence) => node.engine.release(7, sequence, LOG)))
+  const releases = Promise.all([1, 2, 3].map((sequence) => node.engine.defaultTenant.release(7, sequence, LOG)))
   await settled()
   assert.equal(node.group(LOG).waitingCount, 1)
   await node.group(LOG).commit()
@@ -143,9 +143,9 @@ test('Q5: releases of one turn are one entry of the log', async () => {
 test('Q5: a release that was proposed before a new use of the sequence does not forget that use', async () => {
   const node = await EngineNode.start()
   await node.write(LOG, [{ topic: 'a', publisher: 7, sequence: 1, qos: 2 }])
-  const first = node.engine.release(7, 1, LOG)
+  const first = node.engine.defaultTenant.release(7, 1, LOG)
   await settled()
-  const second = node.engine.release(7, 1, LOG)
+  const second = node.engine.defaultTenant.release(7, 1, LOG)
   await settled()
   await node.group(LOG).commit(1)
   assert.equal(await first, true)
@@ -154,7 +154,7 @@ test('Q5: a release that was proposed before a new use of the sequence does not 
   assert.equal(await second, true)
   node.append(LOG, batchOf([{ topic: 'a', publisher: 7, sequence: 1, qos: 2 }]))
   await node.group(LOG).commit()
-  assert.equal((await node.engine.unreleased(7)).length, 1)
+  assert.equal((await node.engine.defaultTenant.unreleased(7)).length, 1)
   assert.equal((await node.readAll(LOG, ['a'])).length, 2)
 })
 
@@ -163,23 +163,23 @@ test('sequences of publishers that have ended are forgotten in every log that kn
   await node.write(0, [{ topic: 'a', publisher: 7, sequence: 1, qos: 2 }])
   await node.write(1, [{ topic: 'b', publisher: 7, sequence: 2, qos: 2 }])
   await node.write(3, [{ topic: 'c', publisher: 8, sequence: 3, qos: 2 }])
-  const forgotten = node.engine.forget([7, 9])
+  const forgotten = node.engine.defaultTenant.forget([7, 9])
   await settled()
   assert.equal(node.group(3).waitingCount, 0)
   for (const log of [0, 1]) await node.group(log).commit()
   await forgotten
-  assert.deepEqual(await node.engine.unreleased(7), [])
-  assert.equal((await node.engine.unreleased(8)).length, 1)
+  assert.deepEqual(await node.engine.defaultTenant.unreleased(7), [])
+  assert.equal((await node.engine.defaultTenant.unreleased(8)).length, 1)
 })
 
 test('Q1: a release or append is rejected without a leader, and never answered from an incomplete table', async () => {
   const node = new EngineNode()
   const refused = node.append(LOG, batchOf([{ topic: 'a' }]))
-  await assert.rejects(node.engine.release(7, 1, LOG), { code: ERROR_CODES.notLeader })
-  await assert.rejects(node.engine.release(7, 1, undefined), { code: ERROR_CODES.notReady })
-  await assert.rejects(node.engine.forget([7]), { code: ERROR_CODES.notReady })
-  await assert.rejects(node.engine.register('a/#'), { code: ERROR_CODES.notReady })
-  await assert.rejects(node.engine.unreleased(7), { code: ERROR_CODES.notReady })
+  await assert.rejects(node.engine.defaultTenant.release(7, 1, LOG), { code: ERROR_CODES.notLeader })
+  await assert.rejects(node.engine.defaultTenant.release(7, 1, undefined), { code: ERROR_CODES.notReady })
+  await assert.rejects(node.engine.defaultTenant.forget([7]), { code: ERROR_CODES.notReady })
+  await assert.rejects(node.engine.defaultTenant.register('a/#'), { code: ERROR_CODES.notReady })
+  await assert.rejects(node.engine.defaultTenant.unreleased(7), { code: ERROR_CODES.notReady })
   assert.deepEqual(refused.outcome, { kind: 'rejected', reason: 'busy' })
   assert.match(node.engine.unready() ?? '', /logs 0, 1/)
 })
@@ -200,7 +200,10 @@ test('a lagging store throttles applying, and unstored batches stay in the tail'
   await settled()
   assert.equal(committed, false)
   assert.equal(answer.outcome, undefined)
-  assert.equal(recordsOf((await node.engine.read({ log: LOG, from: 0, filters: ['#'], bytesMax: 1 << 30 })).batches).length, 64)
+  assert.equal(
+    recordsOf((await node.engine.defaultTenant.read({ log: LOG, from: 0, filters: ['#'], bytesMax: 1 << 30 })).batches).length,
+    64,
+  )
   node.kv.release()
   await commit
   assert.deepEqual(answer.outcome, { kind: 'appended', basePosition: 63 })
@@ -211,27 +214,27 @@ test('a lagging store throttles applying, and unstored batches stay in the tail'
 test('whole batches are delivered live before the append is acknowledged, and only if they have subscribers', async () => {
   const node = await EngineNode.start()
   const sink = new RecordingSink()
-  node.engine.attach(sink)
+  node.engine.defaultTenant.attach(sink)
   await node.write(LOG, [{ topic: 'a/b' }])
-  assert.deepEqual(await node.engine.register('a/+'), [
+  assert.deepEqual(await node.engine.defaultTenant.register('a/+'), [
     { log: 0, position: 1 },
     { log: 1, position: 0 },
     { log: 2, position: 0 },
   ])
-  assert.deepEqual(await node.engine.register('c'), [
+  assert.deepEqual(await node.engine.defaultTenant.register('c'), [
     { log: 0, position: 1 },
     { log: 1, position: 0 },
     { log: 2, position: 0 },
   ])
   let seenAtAnswer = -1
-  node.engine.append(LOG, batchOf([{ topic: 'a/b' }, { topic: 'z' }]), () => {
+  node.engine.defaultTenant.append(LOG, batchOf([{ topic: 'a/b' }, { topic: 'z' }]), () => {
     seenAtAnswer = sink.seen.length
   })
   await node.group(LOG).commit()
   assert.equal(seenAtAnswer, 2)
   await node.write(LOG, [{ topic: 'z' }])
   await node.write(MEMORY_LOG, [{ topic: 'c', qos: 0 }])
-  node.engine.deregister('a/+')
+  node.engine.defaultTenant.deregister('a/+')
   await node.write(LOG, [{ topic: 'a/b' }])
   assert.deepEqual(
     sink.seen.map(({ log, position, topic }) => `${log} ${position} ${topic}`),
@@ -242,7 +245,7 @@ test('whole batches are delivered live before the append is acknowledged, and on
 test('an exact filter selects the logs that own the topic, one of each storage type', async () => {
   const node = await EngineNode.start({ stripes: 4 })
   assert.deepEqual(
-    node.engine.logs().map(({ id, storage }) => `${id} ${storage}`),
+    node.engine.defaultTenant.logs().map(({ id, storage }) => `${id} ${storage}`),
     [
       '0 rocksdb',
       '1 rocksdb',
@@ -258,14 +261,14 @@ test('an exact filter selects the logs that own the topic, one of each storage t
       '11 segment',
     ],
   )
-  const logs = (await node.engine.register('some/topic')).map(({ log }) => log)
+  const logs = (await node.engine.defaultTenant.register('some/topic')).map(({ log }) => log)
   assert.deepEqual(logs, [
-    node.engine.logOf('rocksdb', 'some/topic'),
-    node.engine.logOf('memory', 'some/topic'),
-    node.engine.logOf('segment', 'some/topic'),
+    node.engine.defaultTenant.logOf('rocksdb', 'some/topic'),
+    node.engine.defaultTenant.logOf('memory', 'some/topic'),
+    node.engine.defaultTenant.logOf('segment', 'some/topic'),
   ])
   assert.equal((logs[1] as number) - (logs[0] as number), 4)
-  assert.equal((await node.engine.register('some/#')).length, 12)
-  const used = new Set(Array.from({ length: 200 }, (_, at) => node.engine.logOf('rocksdb', `topic/${at}`)))
+  assert.equal((await node.engine.defaultTenant.register('some/#')).length, 12)
+  const used = new Set(Array.from({ length: 200 }, (_, at) => node.engine.defaultTenant.logOf('rocksdb', `topic/${at}`)))
   assert.equal(used.size, 4)
 })

@@ -16,9 +16,9 @@ test("a stripe's load is what is appended during the measurement, on its leader"
     )
   await write(['earlier'])
   const writing = settled().then(() => write(['hot', 'hot', 'cold', 'hot']))
-  const [load, ...others] = await stripeLoadProbe(node.engine, FIRST_GROUP, () => true)(writing)
+  const [load, ...others] = await stripeLoadProbe(node.engine.measuredLogs, FIRST_GROUP, () => true)(writing)
   const { bytes = 0, ...counted } = load ?? {}
   assert.deepEqual([counted, others], [{ kind: 'stripes', group: FIRST_GROUP, writes: 4, hottestShare: 0.75 }, []])
   assert.ok(bytes > 4000 && bytes < 4400, String(bytes))
-  assert.deepEqual(await stripeLoadProbe(node.engine, FIRST_GROUP, () => false)(settled().then(() => write(['hot']))), [])
+  assert.deepEqual(await stripeLoadProbe(node.engine.measuredLogs, FIRST_GROUP, () => false)(settled().then(() => write(['hot']))), [])
 })

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parseRfc3339 } from '#base/text/rfc3339'
 import { type ReplayStart, replayStarts } from '../../../../src/messaging/consumer/replay.ts'
+import { NO_SPLITS } from '../local-logs.ts'
 
 describe('RFC 3339 times', () => {
   const VALID = [
@@ -52,7 +54,7 @@ describe('D8: where a replay begins', () => {
     positionAt: async (log: number, timeMs: number) => log * 5 + timeMs,
   }
   const starts = async (start: ReplayStart) =>
-    (await replayStarts(store, DURABLE, '#', start, BEGAN)).map(({ log, position }) => [log, position])
+    (await replayStarts({ ...store, lineage: NO_SPLITS }, DURABLE, '#', start, BEGAN)).map(({ log, position }) => [log, position])
 
   it('earliest: at the first retained record of each durable log', async () => {
     assert.deepEqual(await starts({ kind: 'earliest' }), [

@@ -1,16 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import { RetryingReads } from '../../../../src/messaging/consumer/retrying-reads.ts'
 import { ManualClock, settled } from '../../engine/engine-node.ts'
+import { NO_SPLITS } from '../local-logs.ts'
 
 const REQUEST = { log: 0, from: 7, filters: ['#'], bytesMax: 1 }
 
 function failing(code: ErrorCode, clock: ManualClock): RetryingReads {
   const fail = (): Promise<never> => Promise.reject(new PlatformError(code, 'no'))
-  return new RetryingReads({ read: fail, fetch: fail, extent: () => ({ first: 0, end: 9 }), describe: () => undefined }, clock)
+  const local = { lineage: NO_SPLITS, isUnavailable: () => false, isExternal: () => false }
+  return new RetryingReads({ ...local, read: fail, fetch: fail, extent: () => ({ first: 0, end: 9 }), describe: () => undefined }, clock)
 }
 
 test('a retriable read failure returns the start position after a backoff', async () => {

@@ -41,8 +41,8 @@ async function setUp(meta?: MetaNode, limits = LIMITS, mayPublish: DelayedPermis
   const probe = { reached: () => undefined, fault: () => false }
   const store = new SequencedStore()
   const service = node.another(() => true, clock)
-  await service.duties.start()
-  const delayed = new DelayedMessages(service, submitOf(clock, store), store, { clock, probe }, SILENT, limits, mayPublish)
+  await service.defaultTenant.duties.start()
+  const delayed = new DelayedMessages(service.defaultTenant, submitOf(clock, store), store, { clock, probe }, SILENT, limits, mayPublish)
   const outcomes: string[] = []
   const accept = async (text: string, delaySeconds: number, changes: Partial<DelayedPublish> = {}): Promise<void> => {
     const message = { topic: 't', qos: 1, retain: false, publisher: 7, clientId: 'c', messageExpirySeconds: undefined, headers: NONE }
@@ -194,7 +194,7 @@ test('D14 a repeated packet id stores nothing until it is released; sessions tha
   assert.deepEqual(await again.delayed.unreleased(7), [])
 
   // A crash may come between the end of a session and `forget`.
-  const { uid } = (await node.service.openSession(opening('c'))).session
+  const { uid } = (await node.service.defaultTenant.openSession(opening('c'))).session
   for (const publisher of [uid, 7]) await accept('c', 10, { qos: 2, packetId: 6, publisher })
   await node.service.start()
   assert.deepEqual([await delayed.unreleased(uid), await delayed.unreleased(7)], [[6], []])
@@ -342,8 +342,8 @@ async function setUpCluster() {
     const store = new SharedLog()
     const meta = node.another(() => state.leader === id, clock)
     const ports = { clock, probe: { reached: () => undefined, fault: () => false } }
-    await meta.duties.start()
-    const delayed = new DelayedMessages(meta, submitOf(clock, store), store, ports, SILENT, LIMITS, () => true)
+    await meta.defaultTenant.duties.start()
+    const delayed = new DelayedMessages(meta.defaultTenant, submitOf(clock, store), store, ports, SILENT, LIMITS, () => true)
     await delayed.start()
     return { delayed, broker, meta }
   }
@@ -421,8 +421,8 @@ test('in a cluster a cancelled message is not rescheduled when the reply was los
   const { on, accept, pass } = await setUpCluster()
   await accept(2, 'a', 5)
   const { delayed, meta } = on(2)
-  const take = meta.delayed.take.bind(meta.delayed)
-  t.mock.method(meta.delayed, 'take', async (keys: Parameters<typeof take>[0]) => {
+  const take = meta.defaultTenant.delayed.take.bind(meta.defaultTenant.delayed)
+  t.mock.method(meta.defaultTenant.delayed, 'take', async (keys: Parameters<typeof take>[0]) => {
     await take(keys)
     throw new PlatformError(ERROR_CODES.outcomeUnknown, 'the answer is lost')
   })

@@ -13,7 +13,7 @@ class EngineFixture implements ShardStoreFixture {
   }
 
   get store(): ShardStore {
-    return this.#node.engine
+    return this.#node.engine.defaultTenant
   }
 
   async settle(): Promise<void> {

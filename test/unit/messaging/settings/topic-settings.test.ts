@@ -28,7 +28,7 @@ function configOf(topic: readonly TopicTable[], retention: object = {}): Config 
 }
 
 async function setUp(context: TestContext, first: Config, supportsFormat10 = true) {
-  const { kv, topicSettings } = (await createMetaNode()).service
+  const { kv, topicSettings } = (await createMetaNode()).service.defaultTenant
   const clock = new ManualClock()
   const logged: string[] = []
   const logger: Logger = { log: (_level, message) => void logged.push(message), scope: () => logger }

@@ -85,7 +85,7 @@ it('the load of a data group counts sessions and retained messages, and finds a 
   const { service, dataSignals } = await createMetaNode()
   const probe = metaLoadProbe(() => dataSignals.map((signal) => ({ id: 200, kind: 'data', signal })))
   const work = async (): Promise<void> => {
-    for (const clientId of ['a', 'b']) await service.openSession(opening(clientId))
+    for (const clientId of ['a', 'b']) await service.defaultTenant.openSession(opening(clientId))
     for (let position = 0; position < 6; position++) await service.retain([retainedWrite('hot', position, 'value')])
   }
   assert.deepEqual(await probe(work()), [{ kind: 'data', group: 200, writes: 8, bytes: 0, hottestShare: 0.75 }])

@@ -15,15 +15,15 @@ async function start(): Promise<MetaNode> {
 
 async function open(service: MetaNode['service'], clientId: string, changes = {}): Promise<Session> {
   const request = opening(clientId, { cleanStart: true, expirySeconds: 0, isFirst: true, ...changes })
-  const opened = await service.openOwnSession(request, { user: ANN, insteadOf: undefined })
+  const opened = await service.defaultTenant.openOwnSession(request, { user: ANN, insteadOf: undefined })
   assert.ok('session' in opened)
   return opened.session
 }
 
-const close = ({ service }: MetaNode, session: Session) => service.closeSession({ ...session, nowMs: NOW_MS, keepWill: true })
+const close = ({ service }: MetaNode, session: Session) => service.defaultTenant.closeSession({ ...session, nowMs: NOW_MS, keepWill: true })
 const entriesOf = ({ data }: MetaNode): number => data[0]?.entries.length ?? 0
 /** What a restarted node would find. */
-const storedOf = (node: MetaNode, clientId: string) => node.another(() => true).sessionRecord(client(clientId))
+const storedOf = (node: MetaNode, clientId: string) => node.another(() => true).defaultTenant.sessionRecord(client(clientId))
 
 describe('deferred sessions', () => {
   it('share one commit per block, and have uids that no other session gets', async () => {
@@ -32,20 +32,23 @@ describe('deferred sessions', () => {
     const uids = new Set<number>()
     for (let visit = 0; visit < 1500; visit++) {
       const session = await open(node.service, 'visitor')
-      assert.deepEqual(await node.service.sessionRecord(session), session)
+      assert.deepEqual(await node.service.defaultTenant.sessionRecord(session), session)
       assert.deepEqual(await close(node, session), { kind: 'done' })
       uids.add(session.uid)
     }
-    assert.deepEqual([entriesOf(node) - before, uids.size, await node.service.sessionRecord(client('visitor'))], [2, 1500, undefined])
-    assert.ok((await node.another(() => true).openSession(opening('later'))).session.uid > Math.max(...uids))
+    assert.deepEqual(
+      [entriesOf(node) - before, uids.size, await node.service.defaultTenant.sessionRecord(client('visitor'))],
+      [2, 1500, undefined],
+    )
+    assert.ok((await node.another(() => true).defaultTenant.openSession(opening('later'))).session.uid > Math.max(...uids))
   })
 
   it('are stored by a command, a listing or the timer, and then end like any other', async () => {
     const node = await start()
     const triggers = {
       command: async (session: Session) =>
-        assert.deepEqual(await node.service.subscribe(session, session.epoch, [subscription('a')]), { kind: 'done' }),
-      listing: async (session: Session) => assert.deepEqual(await node.service.sessions(undefined, 10), [session]),
+        assert.deepEqual(await node.service.defaultTenant.subscribe(session, session.epoch, [subscription('a')]), { kind: 'done' }),
+      listing: async (session: Session) => assert.deepEqual(await node.service.defaultTenant.sessions(undefined, 10), [session]),
       timer: async () => node.clock.timers.findLast(({ cancelled }) => !cancelled)?.fire(),
     }
     for (const [name, trigger] of Object.entries(triggers)) {
@@ -62,8 +65,8 @@ describe('deferred sessions', () => {
   it('leave no row when they end while they are being stored', async () => {
     const node = await start()
     const session = await open(node.service, 'racing')
-    await Promise.all([node.service.sessions(undefined, 10), close(node, session)])
-    assert.deepEqual([await storedOf(node, 'racing'), await node.service.sessionRecord(session)], [undefined, undefined])
+    await Promise.all([node.service.defaultTenant.sessions(undefined, 10), close(node, session)])
+    assert.deepEqual([await storedOf(node, 'racing'), await node.service.defaultTenant.sessionRecord(session)], [undefined, undefined])
   })
 
   it('do not block a listing while writes are paused', async () => {
@@ -72,7 +75,7 @@ describe('deferred sessions', () => {
     await open(node.service, 'deferred')
     for (const group of node.data) group.propose = () => {}
     let listed: readonly Session[] | undefined
-    void node.service.sessions(undefined, 10).then((sessions) => {
+    void node.service.defaultTenant.sessions(undefined, 10).then((sessions) => {
       listed = sessions
     })
     for (const timer of node.clock.timers.filter(({ cancelled }) => !cancelled)) timer.fire()

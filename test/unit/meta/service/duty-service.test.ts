@@ -15,18 +15,18 @@ import { A, B, createMetaNode, type MetaNode, NOW_MS, opening, subscription, wil
 async function clientOf(node: MetaNode) {
   const clock = new ManualClock()
   const meta = node.another(() => true, clock, { seesWrites: false })
-  await meta.duties.start()
+  await meta.defaultTenant.duties.start()
   const poll = async (): Promise<void> => {
     clock.advance(500)
     await node.idle()
   }
-  return { meta, duties: meta.duties, poll }
+  return { meta, duties: meta.defaultTenant.duties, poll }
 }
 
 const open = async ({ service }: MetaNode, clientId: string, changes: Partial<OpenSessionRequest> = {}): Promise<Session> =>
-  (await service.openSession(opening(clientId, changes))).session
+  (await service.defaultTenant.openSession(opening(clientId, changes))).session
 
-const close = ({ service }: MetaNode, session: Session) => service.closeSession({ ...session, nowMs: NOW_MS, keepWill: true })
+const close = ({ service }: MetaNode, session: Session) => service.defaultTenant.closeSession({ ...session, nowMs: NOW_MS, keepWill: true })
 
 async function idsIn(pages: AsyncIterable<readonly { readonly clientId: string }[]>): Promise<readonly string[]> {
   const ids: string[] = []
@@ -53,26 +53,26 @@ for (const state of ['missing', 'outdated'])
     const { derived } = new IndexKeys(new GroupKeys(200))
     const member = await open(node, 'member', { will: will('w', 5) })
     const outdated = await kv.scan(derived)
-    await node.service.subscribe(member, member.epoch, [subscription('$share/g/t'), subscription('t')])
+    await node.service.defaultTenant.subscribe(member, member.epoch, [subscription('$share/g/t'), subscription('t')])
     await close(node, member)
     await open(node, 'connected', { owner: B })
-    await node.service.delayed.put({ ...will('later'), publisher: member.uid, clientId: 'member' }, NOW_MS, undefined, 0)
+    await node.service.defaultTenant.delayed.put({ ...will('later'), publisher: member.uid, clientId: 'member' }, NOW_MS, undefined, 0)
     const expected = kv.dumpState()
     const deletions = (await kv.scan(derived)).map(({ key }) => ({ key, value: undefined }))
     await kv.write([...deletions, ...(state === 'outdated' ? outdated : [])], { sync: false })
 
     const { meta, duties } = await clientOf(await createMetaNode({ kv }))
     assert.deepEqual(kv.dumpState(), expected)
-    assert.deepEqual([duties.offlineCount(), meta.delayed.count(), duties.owners()], [1, 1, [B]])
+    assert.deepEqual([duties.offlineCount(), meta.defaultTenant.delayed.count(), duties.owners()], [1, 1, [B]])
     assert.equal(await duties.sessionTimers.nextAfter(NOW_MS), NOW_MS + 5_000)
   })
 
 test('a node counts its own delayed messages before it has polled, so the limit holds in a burst', async () => {
   const { meta, poll } = await clientOf(await createMetaNode({ dataGroups: 2 }))
-  for (const publisher of [1, 2, 3]) await meta.delayed.put({ ...will('t'), publisher, clientId: 'c' }, NOW_MS, undefined, 0)
-  assert.equal(meta.delayed.count(), 3)
+  for (const publisher of [1, 2, 3]) await meta.defaultTenant.delayed.put({ ...will('t'), publisher, clientId: 'c' }, NOW_MS, undefined, 0)
+  assert.equal(meta.defaultTenant.delayed.count(), 3)
   await poll()
-  assert.equal(meta.delayed.count(), 3)
+  assert.equal(meta.defaultTenant.delayed.count(), 3)
 })
 
 for (const laterTakeovers of [0, NOTICES_MAX + 1])
@@ -80,7 +80,7 @@ for (const laterTakeovers of [0, NOTICES_MAX + 1])
     const node = await createMetaNode()
     const { meta, duties, poll } = await clientOf(node)
     const registry = new SessionRegistry()
-    duties.follow('takeover', A.node, missedTakeovers(registry, meta))
+    duties.follow('takeover', A.node, missedTakeovers(registry, meta.defaultTenant))
     const yielded: string[] = []
     for (const id of ['kept', 'taken', 'taken and ended']) {
       const { epoch } = await open(node, id)

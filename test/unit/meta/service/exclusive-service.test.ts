@@ -6,8 +6,8 @@ import { client, createMetaNode, NOW_MS, opening, will } from '../meta-node.ts'
 
 async function setUp() {
   const { service, idle } = await createMetaNode({ dataGroups: 3 })
-  const open = async (id: string, changes = {}) => (await service.openSession(opening(id, changes))).session
-  return { service, exclusive: service.exclusive, idle, open }
+  const open = async (id: string, changes = {}) => (await service.defaultTenant.openSession(opening(id, changes))).session
+  return { service, exclusive: service.defaultTenant.exclusive, idle, open }
 }
 
 test('one session at a time owns a filter; it may claim it again, with a later connection too', async () => {
@@ -44,9 +44,9 @@ test('an offline session keeps its filter, but an ended or clean-started one doe
   const { service, exclusive, open } = await setUp()
   const [a, b] = [await open('a'), await open('b')]
   await exclusive.claim('f', a)
-  await service.closeSession({ ...client('a'), epoch: a.epoch, nowMs: NOW_MS, expirySeconds: 60, keepWill: false })
+  await service.defaultTenant.closeSession({ ...client('a'), epoch: a.epoch, nowMs: NOW_MS, expirySeconds: 60, keepWill: false })
   assert.equal(await exclusive.claim('f', b), 'held')
-  await service.endSession(a, a.uid, a.epoch)
+  await service.defaultTenant.endSession(a, a.uid, a.epoch)
   assert.equal(await exclusive.claim('f', b), 'granted')
   await open('b', { cleanStart: true })
   assert.equal(await exclusive.claim('f', await open('c')), 'granted')
@@ -56,7 +56,7 @@ test('a session of which only the will is left has ended', async () => {
   const { service, exclusive, open } = await setUp()
   const a = await open('a', { will: will('w', 60) })
   await exclusive.claim('f', a)
-  await service.closeSession({ ...client('a'), epoch: a.epoch, nowMs: NOW_MS, expirySeconds: 0, keepWill: true })
+  await service.defaultTenant.closeSession({ ...client('a'), epoch: a.epoch, nowMs: NOW_MS, expirySeconds: 0, keepWill: true })
   assert.equal(await exclusive.claim('f', await open('b')), 'granted')
 })
 
@@ -64,7 +64,7 @@ test('only the claims of ended sessions are garbage-collected', async () => {
   const { service, exclusive, open } = await setUp()
   const [a, b] = [await open('a'), await open('b')]
   for (let at = 0; at < 20; at++) await exclusive.claim(`f/${at}`, at % 2 === 0 ? a : b)
-  await service.endSession(a, a.uid, a.epoch)
+  await service.defaultTenant.endSession(a, a.uid, a.epoch)
   await (exclusive as ExclusiveService).collect(() => false)
   const held = await Promise.all(Array.from({ length: 20 }, (_, at) => exclusive.claim(`f/${at}`, a)))
   assert.deepEqual(

@@ -12,17 +12,17 @@ const withCode = (code: ErrorCode) => (error: unknown) => error instanceof Platf
 describe('D9: commands of one turn', () => {
   it('become one entry for each group', async () => {
     const { service, data, offset, metadata } = await createMetaNode()
-    const opened = await Promise.all(Array.from({ length: 100 }, (_, at) => service.openSession(opening(`c${at}`))))
+    const opened = await Promise.all(Array.from({ length: 100 }, (_, at) => service.defaultTenant.openSession(opening(`c${at}`))))
     assert.equal(data[0]?.entries.length, 1)
     await Promise.all([
-      ...opened.map(({ session }) => service.subscribe(session, session.epoch, [subscription('a')])),
+      ...opened.map(({ session }) => service.defaultTenant.subscribe(session, session.epoch, [subscription('a')])),
       service.retain([retainedWrite('t', 1, 'x')]),
-      service.saveCursors([{ uid: 5, epoch: 1, cursors: [cursor(1, 1)] }]),
+      service.defaultTenant.saveCursors([{ uid: 5, epoch: 1, cursors: [cursor(1, 1)] }]),
       service.registerNode(1, NOW_MS),
     ])
     // The first node to register raises the version of the cluster, too.
     assert.deepEqual([data[0]?.entries.length, offset[0]?.entries.length, metadata.entries.length], [2, 1, 2])
-    await service.openSession(opening('later'))
+    await service.defaultTenant.openSession(opening('later'))
     assert.equal(data[0]?.entries.length, 3)
   })
 
@@ -32,7 +32,7 @@ describe('D9: commands of one turn', () => {
     await service.retain(Array.from({ length: 20 }, (_, at) => retainedWrite('t', at, `${at}${big}`)))
     const entries = data[0]?.entries ?? []
     assert.ok(entries.length >= 4 && entries.every((entry) => entry.data.length < 1 << 19), `${entries.length} entries`)
-    const [value] = await service.retained('t', undefined, 1, NOW_MS)
+    const [value] = await service.defaultTenant.retained('t', undefined, 1, NOW_MS)
     assert.equal(value?.position, 19)
   })
 
@@ -40,9 +40,9 @@ describe('D9: commands of one turn', () => {
     const { service, offset } = await createMetaNode()
     const [group] = offset
     assert.ok(group !== undefined)
-    const { session } = await service.openSession(opening('a'))
+    const { session } = await service.defaultTenant.openSession(opening('a'))
     group.refusal = new PlatformError(ERROR_CODES.notLeader, 'there is an election')
-    const saving = service.saveCursors([{ uid: session.uid, epoch: session.epoch, cursors: [cursor(1, 1)] }])
+    const saving = service.defaultTenant.saveCursors([{ uid: session.uid, epoch: session.epoch, cursors: [cursor(1, 1)] }])
     await assert.rejects(saving, withCode(ERROR_CODES.notLeader))
   })
 
@@ -51,10 +51,13 @@ describe('D9: commands of one turn', () => {
     const [group] = data
     assert.ok(group !== undefined)
     group.refusal = new PlatformError(ERROR_CODES.proposalDropped, 'too much uncommitted work')
-    const outcomes = await Promise.allSettled([service.openSession(opening('a')), service.openSession(opening('b'))])
+    const outcomes = await Promise.allSettled([
+      service.defaultTenant.openSession(opening('a')),
+      service.defaultTenant.openSession(opening('b')),
+    ])
     for (const outcome of outcomes) assert.ok(outcome.status === 'rejected' && withCode(ERROR_CODES.proposalDropped)(outcome.reason))
     group.refusal = undefined
-    assert.equal((await service.openSession(opening('a'))).present, false)
+    assert.equal((await service.defaultTenant.openSession(opening('a'))).present, false)
   })
 })
 
@@ -83,13 +86,13 @@ describe('the service', () => {
     await service.start()
     const [group] = data
     assert.ok(group !== undefined)
-    const { session } = await service.openSession(opening('c'))
+    const { session } = await service.defaultTenant.openSession(opening('c'))
     group.held = true
     const order: string[] = []
-    const write = service.subscribe(client('c'), session.epoch, [subscription('a')]).then(() => order.push('write'))
+    const write = service.defaultTenant.subscribe(client('c'), session.epoch, [subscription('a')]).then(() => order.push('write'))
     const stopped = service.stop().then(() => order.push('stop'))
-    await assert.rejects(service.openSession(opening('late')), withCode(ERROR_CODES.stopping))
-    await assert.rejects(service.sessions(undefined, 1), withCode(ERROR_CODES.stopping))
+    await assert.rejects(service.defaultTenant.openSession(opening('late')), withCode(ERROR_CODES.stopping))
+    await assert.rejects(service.defaultTenant.sessions(undefined, 1), withCode(ERROR_CODES.stopping))
     await nextTurn()
     assert.deepEqual(order, [])
     group.release()
@@ -100,7 +103,7 @@ describe('the service', () => {
 
   it('serves although a group loses its leader while leftovers are collected at the start', async () => {
     const { service, offset } = await createMetaNode()
-    await service.saveCursors([{ uid: 7, epoch: 1, cursors: [cursor(1, 5)] }])
+    await service.defaultTenant.saveCursors([{ uid: 7, epoch: 1, cursors: [cursor(1, 5)] }])
     const [group] = offset
     assert.ok(group !== undefined)
     const before = group.entries.length
@@ -120,11 +123,11 @@ describe('the service', () => {
     group.refusal = new PlatformError(ERROR_CODES.proposalDropped, 'too much uncommitted work')
     clock.timers.pop()?.fire()
     while (clock.timers.length === 0) await idle()
-    assert.equal(service.retainedCount(), 1)
+    assert.equal(service.defaultTenant.retainedCount(), 1)
     group.refusal = undefined
     clock.timers.pop()?.fire()
     while (clock.timers.length === 0) await idle()
-    assert.equal(service.retainedCount(), 0)
+    assert.equal(service.defaultTenant.retainedCount(), 0)
     await service.stop()
   })
 })

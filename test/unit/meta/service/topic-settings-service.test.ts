@@ -33,7 +33,7 @@ async function refusal(settings: TopicSettingsClient, wrong: TopicEntry): Promis
 
 describe('topic settings', () => {
   it('are listed by order, then by name, and replaced and removed by name', async () => {
-    const { topicSettings } = (await createMetaNode()).service
+    const { topicSettings } = (await createMetaNode()).service.defaultTenant
     for (const each of [entry('c', 'c'), entry('b', 'b', 1), entry('a', 'a'), entry('z', 'z', -5)]) await set(topicSettings, each)
     assert.equal(names(await topicSettings.list()), 'z a c b')
     await set(topicSettings, entry('z', 'z', 9))
@@ -46,7 +46,7 @@ describe('topic settings', () => {
   })
 
   it('that are invalid get the same error as in a configuration file, and are not stored', async () => {
-    const { topicSettings } = (await createMetaNode()).service
+    const { topicSettings } = (await createMetaNode()).service.defaultTenant
     const storage = await refusal(topicSettings, { name: 'x', order: 0, table: { filter: 'a', storage: 'tape' } })
     assert.equal(storage, `topic settings 'x': storage = "tape": expected one of "rocksdb", "segment", "memory", "external"`)
     assert.match(await refusal(topicSettings, { name: 'x', order: 0, table: {} }), /filter is missing: expected a topic filter/)
@@ -56,7 +56,7 @@ describe('topic settings', () => {
   })
 
   it("that duplicate another entry's filter are rejected, but that entry can be replaced", async () => {
-    const { topicSettings } = (await createMetaNode()).service
+    const { topicSettings } = (await createMetaNode()).service.defaultTenant
     await set(topicSettings, entry('first', 'a/#'))
     assert.match(await refusal(topicSettings, entry('second', 'a/#')), /expected a filter that 'first' does not have already/)
     await set(topicSettings, entry('first', 'a/#', 3))
@@ -64,7 +64,7 @@ describe('topic settings', () => {
   })
 
   it('are bounded in number', async () => {
-    const { topicSettings } = (await createMetaNode()).service
+    const { topicSettings } = (await createMetaNode()).service.defaultTenant
     for (let count = 0; count < TOPIC_ENTRIES_MAX; count += 100) {
       await Promise.all(
         Array.from({ length: 100 }, (_, at) =>
@@ -78,7 +78,7 @@ describe('topic settings', () => {
   })
 
   it('a watcher gets all settings immediately, and each change before its writer gets a reply', async () => {
-    const { topicSettings } = (await createMetaNode()).service
+    const { topicSettings } = (await createMetaNode()).service.defaultTenant
     await set(topicSettings, entry('a', 'a'))
     const notified: string[] = []
     await topicSettings.watch((entries) => notified.push(names(entries)))
@@ -92,7 +92,7 @@ describe('topic settings', () => {
 
   it("all watchers are notified of another node's changes until the service stops", async () => {
     const node = await createMetaNode()
-    const { topicSettings, kv } = node.service
+    const { topicSettings, kv } = node.service.defaultTenant
     const notified: string[] = []
     let received = (): void => undefined
     const others: string[] = []
@@ -139,7 +139,7 @@ describe('topic settings', () => {
   })
 
   it('of a later version are left out', async () => {
-    const { topicSettings, kv } = (await createMetaNode()).service
+    const { topicSettings, kv } = (await createMetaNode()).service.defaultTenant
     await kv.put(Buffer.from('topic-settings/new'), Buffer.from(JSON.stringify({ version: 2 })))
     await kv.put(Buffer.from('topic-settings/none'), Buffer.from('{'))
     await set(topicSettings, entry('a', 'a'))

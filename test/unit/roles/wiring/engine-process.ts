@@ -124,8 +124,8 @@ export class Process {
   /** Resolves with whether the append was acknowledged. */
   async append(storage: StorageType, topic: string, payload: string): Promise<boolean> {
     let kind: string | undefined
-    const log = this.engine.logOf(storage, topic, 'independent')
-    this.engine.append(log, batchOf([{ topic, payload }]), (outcome) => {
+    const log = this.engine.defaultTenant.logOf(storage, topic, 'independent')
+    this.engine.defaultTenant.append(log, batchOf([{ topic, payload }]), (outcome) => {
       kind = outcome.kind
     })
     for (let turn = 0; turn < TURNS && kind === undefined; turn++) await settled()
@@ -134,11 +134,11 @@ export class Process {
 
   /** The contents of a topic's dedicated log. */
   async content(storage: StorageType, topic: string): Promise<readonly string[]> {
-    const log = this.engine.logs().find((one) => one.storage === storage && one.topic === topic)
+    const log = this.engine.defaultTenant.logs().find((one) => one.storage === storage && one.topic === topic)
     if (log === undefined) return []
     const payloads: string[] = []
     for (let next = 0; ; ) {
-      const result = await this.engine.read({ log: log.id, from: next, filters: ['#'], bytesMax: 1 << 20 })
+      const result = await this.engine.defaultTenant.read({ log: log.id, from: next, filters: ['#'], bytesMax: 1 << 20 })
       payloads.push(...recordsOf(result.batches).map(({ payload }) => payload))
       next = result.next
       if (result.atEnd) return payloads

@@ -87,7 +87,7 @@ async function playHistory(process: Process, expected: Map<string, Expected>): P
     const begun = step.kind === 'append' ? [...done, step.payload] : []
     expected.set(place, { done, begun })
     if (step.kind === 'append') assert.ok(await process.append(storage, topic, step.payload), `${step.payload} is acknowledged`)
-    else assert.ok(await process.engine.removeTopic(storage, topic))
+    else assert.ok(await process.engine.defaultTenant.removeTopic(storage, topic))
     expected.set(place, { done: begun, begun })
   }
   await process.stop()
@@ -108,7 +108,7 @@ async function check({ machine, expected }: Played, unsynced: Unsynced): Promise
     const isRight = [done, begun].some((one) => isDeepStrictEqual(one, content))
     assert.ok(isRight, `${place} holds ${JSON.stringify(content)}, neither ${JSON.stringify(done)} nor ${JSON.stringify(begun)}`)
   }
-  const known = new Set(process.engine.logs().map(({ id }) => id))
+  const known = new Set(process.engine.defaultTenant.logs().map(({ id }) => id))
   for (const log of await process.traces()) assert.ok(known.has(log), `something is left of log ${log}`)
   for (const [storage, topic] of [
     ['segment', 'a'],

@@ -38,8 +38,10 @@ async function start(machine: Machine): Promise<Process> {
 }
 
 async function produce({ engine }: Process, topic: string, value: string): Promise<void> {
-  const log = await engine.partitions.create(partitionOf(topic, 0), undefined)
-  const { kind } = await new Promise<AppendOutcome>((resolve) => engine.append(log, packedBatch(topic, [`k=${value}`]), resolve))
+  const log = await engine.defaultTenant.partitions.create(partitionOf(topic, 0), undefined)
+  const { kind } = await new Promise<AppendOutcome>((resolve) =>
+    engine.defaultTenant.append(log, packedBatch(topic, [`k=${value}`]), resolve),
+  )
   assert.equal(kind, 'appended')
 }
 
@@ -58,7 +60,7 @@ const contents = (process: Process, ...topics: string[]): Promise<(readonly stri
 test('partitions share one fsync, and a retention round with nothing due costs none', async () => {
   const machine = newMachine()
   const process = await start(machine)
-  process.engine.partitions.setRetentionLookup(() => ({ maxAgeMs: DAY_MS, maxBytes: 0 }))
+  process.engine.defaultTenant.partitions.setRetentionLookup(() => ({ maxAgeMs: DAY_MS, maxBytes: 0 }))
   await process.pass(ROUND_MS)
   const topics = Array.from({ length: 50 }, (_, at) => `t${at}`)
   await Promise.all(topics.map((topic) => produce(process, topic, 'a')))
@@ -118,11 +120,11 @@ test('retention and deletion remove records from both locations', async () => {
   const process = await start(machine)
   await produceToBoth(process)
   assert.deepEqual(await machine.disk.list('logs'), [String(FIRST + 1)])
-  process.engine.partitions.setRetentionLookup(() => ({ maxAgeMs: 0, maxBytes: 'last'.length }))
+  process.engine.defaultTenant.partitions.setRetentionLookup(() => ({ maxAgeMs: 0, maxBytes: 'last'.length }))
   await process.pass(ROUND_MS)
   assert.deepEqual(await contents(process, 'quiet', 'busy'), [['last'], ['last']])
 
-  for (const topic of ['quiet', 'busy']) await process.engine.partitions.remove(partitionOf(topic, 0))
+  for (const topic of ['quiet', 'busy']) await process.engine.defaultTenant.partitions.remove(partitionOf(topic, 0))
   assert.deepEqual(await process.traces(), new Set())
 })
 
@@ -131,13 +133,13 @@ test('low disk space drops records from both locations, but none of a partition 
   const sizeBytes = 1024 ** 3
   Object.assign(machine.kv, { tableBytes: () => 64 })
   const process = await start(machine)
-  process.engine.partitions.setRetentionLookup(({ topic }) => ({ maxAgeMs: topic === 'kept' ? 0 : DAY_MS, maxBytes: 0 }))
+  process.engine.defaultTenant.partitions.setRetentionLookup(({ topic }) => ({ maxAgeMs: topic === 'kept' ? 0 : DAY_MS, maxBytes: 0 }))
   await produce(process, 'kept', 'oldest')
   await produceToBoth(process)
   // The records of the partitions explain this shortfall, which never ends.
   const freeBytes = diskLimits(sizeBytes, CONFIG.limits.diskFreeMin).reclaimBelow - LARGE.length / 2
   machine.disk.space = async () => ({ sizeBytes, freeBytes })
-  process.engine.setHoldSource(async () => {})
+  process.engine.defaultTenant.setHoldSource(async () => {})
   for (let second = 0; second < 5; second++) await process.pass(1_000)
   assert.deepEqual(await contents(process, 'kept', 'quiet', 'busy'), [['oldest'], [], []])
 })

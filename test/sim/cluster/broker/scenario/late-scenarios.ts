@@ -135,7 +135,7 @@ export const LATE_SCENARIOS: readonly BrokerScenario[] = [
       play: async (stage) => {
         const { log, meta, leader, follower: behind, learners } = await leadApart(stage, storage)
         const deaf = must(learners[0], 'three of four nodes vote')
-        const endAt = ({ program }: BrokerNode): number => program?.engine.extent(log).end ?? 0
+        const endAt = ({ program }: BrokerNode): number => program?.engine.defaultTenant.extent(log).end ?? 0
         const listener = await listen(stage, meta)
         const source = new ScriptedClient(stage, 'source')
         await source.connect(deaf)
@@ -206,7 +206,7 @@ interface NodeRoles {
 async function leadApart(stage: Stage, storage: StorageType): Promise<NodeRoles> {
   const nodes = stage.cluster.nodes()
   const { engine, host } = must(nodes[0]?.program, 'all nodes serve')
-  const log = must(engine.logOf(storage, TOPIC), 'stripes are there from the start')
+  const log = must(engine.defaultTenant.logOf(storage, TOPIC), 'stripes are there from the start')
   const { voters } = must(
     host.groups().find(({ id }) => id === GROUP.log + log),
     'every node follows each stripe',

@@ -37,7 +37,7 @@ export const LOG_SCENARIOS: readonly BrokerScenario[] = [
     play: async (stage) => {
       const [leader, node] = await besideMetadata(stage)
       const isFree = (topic: string): boolean => {
-        const log = node.program?.engine.logOf('rocksdb', topic) ?? 0
+        const log = node.program?.engine.defaultTenant.logOf('rocksdb', topic) ?? 0
         return stage.cluster.leaderOf(GROUP.log + log) !== leader
       }
       const free = TOPICS.filter(isFree)

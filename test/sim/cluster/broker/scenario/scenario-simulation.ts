@@ -68,7 +68,7 @@ export class ScenarioSimulation {
     await this.#allServe()
     await new FinalChecks(this.world, this.#network, this.#oracle, this.#stage).awaitDeliveries()
     const nodes = this.#cluster.nodes()
-    const replicas = nodes.flatMap(({ id, program }) => (program === undefined ? [] : [{ node: id, engine: program.engine }]))
+    const replicas = nodes.flatMap(({ id, program }) => (program === undefined ? [] : [{ node: id, engine: program.engine.defaultTenant }]))
     await this.world.runUntil(compareReplicas(replicas))
   }
 

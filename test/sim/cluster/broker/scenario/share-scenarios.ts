@@ -45,7 +45,7 @@ export const SHARE_SCENARIOS: readonly BrokerScenario[] = [
     play: async (stage) => {
       const { random, cluster } = stage
       const [meta, owner, third] = cluster.nodes() as [BrokerNode, BrokerNode, BrokerNode]
-      const log = must(meta.program?.engine.logOf('segment', TOPICS[0]), 'stripes are there from the start')
+      const log = must(meta.program?.engine.defaultTenant.logOf('segment', TOPICS[0]), 'stripes are there from the start')
       for (const id of [GROUP.metadata, GROUP.offset, GROUP.data, GROUP.log + log]) await stage.world.runUntil(cluster.transfer(id, meta))
       const group = stage.group('t/#', 'keeper')
       const subscriptions = [{ filter: group.name, qos: 2 }] as const

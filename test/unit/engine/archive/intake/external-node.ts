@@ -40,14 +40,14 @@ export class ExternalLog {
 
   static async stripe(tables: readonly TopicRow[] = [LOGS], options?: NodeOptions): Promise<ExternalLog> {
     const node = await ArchivingNode.start(tables, options)
-    return new ExternalLog(node, 'logs/a', node.engine.logOf('segment', 'logs/a'))
+    return new ExternalLog(node, 'logs/a', node.engine.defaultTenant.logOf('segment', 'logs/a'))
   }
 
   static async partition(policy = KEEP_ALL): Promise<ExternalLog> {
     const node = await ArchivingNode.start([ORDERS])
     node.engine.useFormat(new JsonFormat())
-    node.engine.partitions.setRetentionLookup(() => policy)
-    return new ExternalLog(node, 'orders', await node.engine.partitions.create(partitionOf('orders', 0), undefined))
+    node.engine.defaultTenant.partitions.setRetentionLookup(() => policy)
+    return new ExternalLog(node, 'orders', await node.engine.defaultTenant.partitions.create(partitionOf('orders', 0), undefined))
   }
 
   get pins(): readonly string[] {
@@ -60,7 +60,7 @@ export class ExternalLog {
   }
 
   append(batch: RecordBatch): Promise<AppendOutcome> {
-    return this.node.during(new Promise((resolve) => this.node.engine.append(this.id, batch, resolve)))
+    return this.node.during(new Promise((resolve) => this.node.engine.defaultTenant.append(this.id, batch, resolve)))
   }
 
   /** Each message gets its own batch and intake object. */
@@ -74,11 +74,13 @@ export class ExternalLog {
 
   /** The payloads that a new reader gets. */
   async read(topic = this.topic): Promise<readonly string[]> {
-    const { first } = this.node.engine.extent(this.id)
+    const { first } = this.node.engine.defaultTenant.extent(this.id)
     const texts: string[] = []
     const record = new RecordCursor()
     for (let page = { next: first, atEnd: false }; !page.atEnd; ) {
-      const read = await this.node.during(this.node.engine.read({ log: this.id, from: page.next, filters: [topic], bytesMax: 1000 }))
+      const read = await this.node.during(
+        this.node.engine.defaultTenant.read({ log: this.id, from: page.next, filters: [topic], bytesMax: 1000 }),
+      )
       for (const batch of read.batches)
         for (record.reset(batch); record.next(); ) texts.push(batch.bytes.toString('utf8', record.payloadStart, record.end))
       assert.ok(read.atEnd || read.next > page.next, `a read at ${page.next} makes progress`)
@@ -97,6 +99,6 @@ export class ExternalLog {
   async restart(start?: () => Promise<EngineNode>): Promise<void> {
     await this.node.restart(start)
     this.node.engine.useFormat(new JsonFormat())
-    this.node.engine.partitions.setRetentionLookup(() => KEEP_ALL)
+    this.node.engine.defaultTenant.partitions.setRetentionLookup(() => KEEP_ALL)
   }
 }

@@ -63,13 +63,13 @@ test('an open transaction keeps its epoch, and those of later records, until it 
     const log = await ExternalLog.partition()
     const { node, id } = log
     await log.send(['before'])
-    await node.during(node.engine.partitions.beginTransaction(id, 7, 0, 0))
+    await node.during(node.engine.defaultTenant.partitions.beginTransaction(id, 7, 0, 0))
     assert.equal((await log.append(packedBatch('orders', ['k=inside'], TRANSACTIONAL))).kind, 'appended')
     await node.pass(2 * EPOCH_MS)
     await log.send(['after'])
     await node.pass(AT_REST_MS)
     assert.deepEqual([log.objects.length, log.pins.length], [3, 2])
-    await node.during(node.engine.partitions.endTransaction(id, { producer: 7, epoch: 0, coordinatorEpoch: 0, isCommit }))
+    await node.during(node.engine.defaultTenant.partitions.endTransaction(id, { producer: 7, epoch: 0, coordinatorEpoch: 0, isCommit }))
     await log.settle()
     await log.restart()
     assert.deepEqual(await log.read(), isCommit ? ['before', 'inside', 'after'] : ['before', 'after'])
@@ -79,11 +79,11 @@ test('an open transaction keeps its epoch, and those of later records, until it 
 test("a stuck log does not keep other logs' later objects", async () => {
   const log = await ExternalLog.partition()
   const { node } = log
-  await node.during(node.engine.partitions.beginTransaction(log.id, 7, 0, 0))
+  await node.during(node.engine.defaultTenant.partitions.beginTransaction(log.id, 7, 0, 0))
   await log.append(packedBatch('orders', ['k=inside'], TRANSACTIONAL))
   const needed = log.objects
   await node.pass(2 * EPOCH_MS)
-  log.id = await node.engine.partitions.create(partitionOf('orders', 1), undefined)
+  log.id = await node.engine.defaultTenant.partitions.create(partitionOf('orders', 1), undefined)
   node.cold.listedMax = 1
   await log.send(textsOf(0, 3))
   await node.pass(AT_REST_MS)
@@ -93,15 +93,15 @@ test("a stuck log does not keep other logs' later objects", async () => {
 test('a removed log and a removed topic leave no object', async () => {
   const partition = await ExternalLog.partition()
   await partition.send(textsOf(0, 3))
-  await partition.node.during(partition.node.engine.partitions.remove(partitionOf('orders', 0)))
+  await partition.node.during(partition.node.engine.defaultTenant.partitions.remove(partitionOf('orders', 0)))
   await partition.settle()
 
   const stripe = await ExternalLog.stripe()
   await stripe.send(['removed'])
   await stripe.send(['kept'], 'logs/b')
   const { node } = stripe
-  assert.equal(await node.during(node.engine.removeTopic('segment', 'logs/a')), true)
-  assert.equal(await node.during(node.engine.removeTopic('segment', 'never/written')), false)
+  assert.equal(await node.during(node.engine.defaultTenant.removeTopic('segment', 'logs/a')), true)
+  assert.equal(await node.during(node.engine.defaultTenant.removeTopic('segment', 'never/written')), false)
   await stripe.settle()
   assert.deepEqual([await stripe.read(), await stripe.read('logs/b')], [[], ['kept']])
 })
@@ -157,18 +157,18 @@ test("a partition's retention time, retention size and trim remove its packs", a
   await timed.node.pass(20 * SECOND)
   assert.deepEqual(await timed.read(), textsOf(0, 30))
   await timed.settle()
-  assert.deepEqual([timed.node.engine.extent(timed.id).first, packsOf(timed)], [30, 0])
+  assert.deepEqual([timed.node.engine.defaultTenant.extent(timed.id).first, packsOf(timed)], [30, 0])
 
   const sized = await ExternalLog.partition({ ...KEEP_ALL, maxBytes: 10_000 })
   await sized.send(textsOf(0, 40, 1000))
   await sized.settle()
-  const { first } = sized.node.engine.extent(sized.id)
+  const { first } = sized.node.engine.defaultTenant.extent(sized.id)
   assert.ok(first >= 15 && first <= 33, `starts at ${first}`)
   assert.deepEqual(await sized.read(), textsOf(first, 40, 1000))
 
   const trimmed = await ExternalLog.partition()
   await trimmed.send(textsOf(0, 30))
-  await trimmed.node.during(trimmed.node.engine.partitions.trim(trimmed.id, 27))
+  await trimmed.node.during(trimmed.node.engine.defaultTenant.partitions.trim(trimmed.id, 27))
   await trimmed.settle()
   assert.deepEqual([await trimmed.read(), packsOf(trimmed)], [textsOf(27, 30), 1])
 })
@@ -188,9 +188,9 @@ test("a partition's retention spares what was archived while the topic was local
     assert.deepEqual(await log.read(), [...textsOf(0, 3), ...textsOf(3, 9, 1000)])
     assert.match(node.archives.warnings().join(), /retention of the Kafka topic 'orders' is suspended/)
 
-    await node.during(node.engine.partitions.trim(log.id, 3))
+    await node.during(node.engine.defaultTenant.partitions.trim(log.id, 3))
     await node.pass(5 * SECOND)
-    assert.ok(node.engine.extent(log.id).first > 3)
+    assert.ok(node.engine.defaultTenant.extent(log.id).first > 3)
     assert.deepEqual(node.archives.warnings(), [])
   }
 })
@@ -203,9 +203,9 @@ test('retention takes the packs of a formerly external partition before its loca
   for (let end = 6; end <= 30; end += 3) {
     await log.send(textsOf(end - 3, end, 1000))
     await log.node.pass(3 * SECOND)
-    assert.deepEqual(await log.read(), textsOf(log.node.engine.extent(log.id).first, end, 1000))
+    assert.deepEqual(await log.read(), textsOf(log.node.engine.defaultTenant.extent(log.id).first, end, 1000))
   }
-  assert.ok(log.node.engine.extent(log.id).first > 10)
+  assert.ok(log.node.engine.defaultTenant.extent(log.id).first > 10)
 })
 
 test('retention of an external partition continues while the removal of its table is held', async () => {
@@ -230,9 +230,9 @@ test('retention of a formerly archived partition waits behind its packs, and say
   }
   assert.deepEqual(await log.read(), textsOf(0, 6))
   assert.match(node.archives.warnings().join(), /'orders' is suspended/)
-  await node.during(node.engine.partitions.trim(log.id, 3))
+  await node.during(node.engine.defaultTenant.partitions.trim(log.id, 3))
   await node.pass(5 * SECOND)
-  assert.deepEqual([node.engine.extent(log.id).first, node.archives.warnings()], [6, []])
+  assert.deepEqual([node.engine.defaultTenant.extent(log.id).first, node.archives.warnings()], [6, []])
 })
 
 test('a pack whose upload is being retried does not follow a reload to a wrong store', async () => {
@@ -256,7 +256,7 @@ test('a trim inside an unpacked batch keeps the rest of that batch', async () =>
   const log = await ExternalLog.partition()
   await log.send(['a'])
   await log.append(packedBatch('orders', ['k=b', 'k=c', 'k=d']))
-  await log.node.during(log.node.engine.partitions.trim(log.id, 2))
+  await log.node.during(log.node.engine.defaultTenant.partitions.trim(log.id, 2))
   await log.node.pass(2 * SECOND)
   assert.deepEqual(await log.read(), ['c', 'd'])
   await log.settle()

@@ -117,7 +117,7 @@ async function setUp(tailBytes = 1 << 20) {
   const host = await EngineNode.start({ clock, tailBytes, cluster: clusterOf(HOST) })
   const client = await finish(EngineNode.start({ clock, cluster: clusterOf(CLIENT) }))
   const seen: string[] = []
-  client.engine.attach({
+  client.engine.defaultTenant.attach({
     onCommitted: (_log, batch) => void seen.push(...recordsOf([batch]).map(({ topic, position }) => `${topic}@${position}`)),
     onSkipped: (_log, from) => void seen.push(`skipped from ${from}`),
   })
@@ -143,15 +143,15 @@ async function setUp(tailBytes = 1 << 20) {
 test('a client gets only the matching records, at their positions, and the end of the log with the next heartbeat', async () => {
   const { client, feed, seen, pass, publish } = await setUp()
   await publish('a')
-  assert.deepEqual((await client.engine.register('a'))[0], { log: LOG, position: 1 })
+  assert.deepEqual((await client.engine.defaultTenant.register('a'))[0], { log: LOG, position: 1 })
   await publish('b', 'a', 'b', 'a', 'b')
-  assert.deepEqual([seen, client.engine.extent(LOG).end], [['a@2', 'a@4'], 6])
-  client.engine.deregister('a')
+  assert.deepEqual([seen, client.engine.defaultTenant.extent(LOG).end], [['a@2', 'a@4'], 6])
+  client.engine.defaultTenant.deregister('a')
   await settled()
   const before = feed.bytes
   for (let count = 0; count < 20; count++) await publish('a')
   await pass(100)
-  assert.deepEqual([client.engine.extent(LOG).end, feed.bytes - before], [26, 5])
+  assert.deepEqual([client.engine.defaultTenant.extent(LOG).end, feed.bytes - before], [26, 5])
 })
 
 test('an append completes when the feed has passed it, without waiting for a timer', async () => {
@@ -162,7 +162,7 @@ test('an append completes when the feed has passed it, without waiting for a tim
   await host.group(LOG).commit()
   assert.equal(answer.outcome, undefined)
   feed.resume()
-  assert.deepEqual([answer.outcome, client.engine.extent(LOG).end], [{ kind: 'appended', basePosition: 0 }, 1])
+  assert.deepEqual([answer.outcome, client.engine.defaultTenant.extent(LOG).end], [{ kind: 'appended', basePosition: 0 }, 1])
 })
 
 test('a read stops at the position of the feed, and a reader is notified of new records immediately', async () => {
@@ -170,10 +170,10 @@ test('a read stops at the position of the feed, and a reader is notified of new 
   await publish('a', 'b')
   await pass(100)
   const ends: number[] = []
-  client.engine.partitions.watch((log) => ends.push(client.engine.extent(log).end))
+  client.engine.defaultTenant.partitions.watch((log) => ends.push(client.engine.defaultTenant.extent(log).end))
   feed.pause()
   await publish('a')
-  const { batches, next, atEnd } = await client.engine.read({ log: LOG, from: 0, filters: ['a'], bytesMax: 10_000 })
+  const { batches, next, atEnd } = await client.engine.defaultTenant.read({ log: LOG, from: 0, filters: ['a'], bytesMax: 10_000 })
   assert.deepEqual([recordsOf(batches).map(({ position }) => position), next, atEnd], [[0], 2, true])
   feed.resume()
   assert.deepEqual(ends, [3])
@@ -181,7 +181,7 @@ test('a read stops at the position of the feed, and a reader is notified of new 
 
 test('nothing is queued for a slow client, which is told to read what has left the tail', async () => {
   const { client, feed, seen, pass, publish } = await setUp(3000)
-  await client.engine.register('a')
+  await client.engine.defaultTenant.register('a')
   feed.isFull = true
   for (let count = 0; count < 10; count++) await publish('a')
   await pass(100)
@@ -197,7 +197,7 @@ test('Q16: late frames of a silent source do not move the feed past the records 
   feed.pause()
   await publish('a')
   await pass(100)
-  assert.deepEqual((await finish(client.engine.register('a')))[0], { log: LOG, position: 0 })
+  assert.deepEqual((await finish(client.engine.defaultTenant.register('a')))[0], { log: LOG, position: 0 })
   feed.resume()
   await settled()
   assert.deepEqual(seen, ['a@0'])
@@ -205,7 +205,7 @@ test('Q16: late frames of a silent source do not move the feed past the records 
 
 test('a log that is created after the subscription is delivered from its first record', async () => {
   const { host, client, catalogues, seen } = await setUp()
-  await client.engine.register('#')
+  await client.engine.defaultTenant.register('#')
   const log = { id: 3, storage: 'rocksdb', topic: 'new', createdAtMs: 0 } as const
   catalogues.get(HOST)?.added([log])
   await settled()
@@ -221,7 +221,7 @@ test('a client waits for retained messages that it was not sent', async () => {
   host.append(LOG, batchOf([{ topic: 'a', retain: true }]))
   await host.group(LOG).commit()
   await pass(100)
-  const wasStored = client.engine.retainedUpTo(LOG, 1).then(() => host.meta.view.has('a'))
+  const wasStored = client.engine.defaultTenant.retainedUpTo(LOG, 1).then(() => host.meta.view.has('a'))
   await settled()
   resumeMeta()
   assert.equal(await wasStored, true)
@@ -239,18 +239,25 @@ test('Q5: a client finds, releases and forgets sequences, and reports a log that
     LOG,
     [1, 2, 3].map((sequence) => ({ topic: 'a', publisher: 7, sequence })),
   )
-  const releases = [engine.release(7, 1, LOG), engine.release(7, 9, LOG), engine.release(7, 2, undefined)]
+  const releases = [
+    engine.defaultTenant.release(7, 1, LOG),
+    engine.defaultTenant.release(7, 9, LOG),
+    engine.defaultTenant.release(7, 2, undefined),
+  ]
   assert.deepEqual(await committed(Promise.all(releases)), [true, false, true])
-  assert.deepEqual(await Promise.all([engine.unreleased(7), engine.unreleased(8)]), [[{ sequence: 3, log: LOG }], []])
-  await committed(engine.forget([7]))
-  assert.deepEqual(await engine.unreleased(7), [])
+  assert.deepEqual(await Promise.all([engine.defaultTenant.unreleased(7), engine.defaultTenant.unreleased(8)]), [
+    [{ sequence: 3, log: LOG }],
+    [],
+  ])
+  await committed(engine.defaultTenant.forget([7]))
+  assert.deepEqual(await engine.defaultTenant.unreleased(7), [])
   host.group(LOG).readIndex = () => Promise.reject(NO_LEADER)
-  await assert.rejects(finish(engine.unreleased(7)), { code: ERROR_CODES.notReady })
+  await assert.rejects(finish(engine.defaultTenant.unreleased(7)), { code: ERROR_CODES.notReady })
 })
 
 test('a new replica takes over from the feed, and the feed from a dropped replica, without a gap or a duplicate', async () => {
   const { client, feed, seen, pass, publish, setHosting, replicate } = await setUp()
-  await client.engine.register('a')
+  await client.engine.defaultTenant.register('a')
   await publish('a')
   await setHosting(true)
   await pass(200)

@@ -34,7 +34,7 @@ for (const { storage, log } of STORED_LOGS) {
       assert.equal(node.engine.warnings().length, 1)
       assert.equal(await node.engine.removeCorrupt(log, 1, 2), 1)
       assert.deepEqual(node.engine.warnings(), [])
-      const { batches, removed, next } = await node.engine.read({ log, from: 0, filters: ['#'], bytesMax: 1 << 20 })
+      const { batches, removed, next } = await node.engine.defaultTenant.read({ log, from: 0, filters: ['#'], bytesMax: 1 << 20 })
       assert.deepEqual(
         recordsOf(batches).map(({ topic }) => topic),
         ['a', 'c'],
@@ -50,7 +50,8 @@ for (const { storage, log } of STORED_LOGS) {
         await node.flush()
       }
       await corruptRecordsOf(node, log, 1)
-      const readAs = (reader: string, filter: string) => node.engine.read({ log, from: 0, filters: [filter], bytesMax: 1000, reader })
+      const readAs = (reader: string, filter: string) =>
+        node.engine.defaultTenant.read({ log, from: 0, filters: [filter], bytesMax: 1000, reader })
       for (const reader of ['phone', 'desk']) await assert.rejects(readAs(reader, 'b'), { name: 'PlatformError' })
       await readAs('tablet', 'c')
       const failures: unknown[] = []
@@ -61,7 +62,7 @@ for (const { storage, log } of STORED_LOGS) {
         missed: () => {},
         failed: (error) => void failures.push(error),
       }
-      const group = await node.engine.openShare('+', sink, [{ log, next: 0, open: [] }])
+      const group = await node.engine.defaultTenant.openShare('+', sink, [{ log, next: 0, open: [] }])
       group.resume()
       await settled()
       await node.clock.pass(0)
@@ -127,10 +128,10 @@ describe('removal of corrupt entries', () => {
           await payloadsOf(one, SEGMENT_LOG, 'b'),
           rounds.map((round) => `b${round}`),
         )
-        assert.equal(recordsOf(await one.engine.fetch(SEGMENT_LOG, [0, 1, 2, 3, 4, 5, 6, 7, 8])).length, 6)
+        assert.equal(recordsOf(await one.engine.defaultTenant.fetch(SEGMENT_LOG, [0, 1, 2, 3, 4, 5, 6, 7, 8])).length, 6)
       }
       const reported = async (from: number, filter: string): Promise<number | undefined> =>
-        (await node.engine.read({ log: SEGMENT_LOG, from, filters: [filter], bytesMax: 1000 })).removed
+        (await node.engine.defaultTenant.read({ log: SEGMENT_LOG, from, filters: [filter], bytesMax: 1000 })).removed
       assert.equal(await reported(0, 'b'), 1)
       assert.equal(await reported(0, '#'), 3)
     })
@@ -138,7 +139,7 @@ describe('removal of corrupt entries', () => {
   test('records removed from the chunk earlier stay removed', async () => {
     const node = await EngineNode.start({ tailBytes: 0 })
     await threeEntries(node)
-    await node.engine.removeTopic('segment', 'b')
+    await node.engine.defaultTenant.removeTopic('segment', 'b')
     corruptEntry(node, SEGMENT_LOG, 3)
     assert.equal(await node.engine.removeCorrupt(SEGMENT_LOG, 0, 9), 2)
     assert.deepEqual(await payloadsOf(node, SEGMENT_LOG, '#'), ['a0', 'c0', 'a2', 'c2'])
@@ -180,6 +181,6 @@ describe('removal of corrupt entries', () => {
     await assert.rejects(node.readAll(SEGMENT_LOG, ['b']), { name: 'PlatformError' })
     assert.equal(await node.engine.removeCorrupt(SEGMENT_LOG, 0, 9), 0)
     assert.deepEqual(await payloadsOf(node, SEGMENT_LOG, 'b'), ['b0', 'b1', 'b2'])
-    assert.equal((await node.engine.read({ log: SEGMENT_LOG, from: 0, filters: ['b'], bytesMax: 1000 })).removed, undefined)
+    assert.equal((await node.engine.defaultTenant.read({ log: SEGMENT_LOG, from: 0, filters: ['b'], bytesMax: 1000 })).removed, undefined)
   })
 })

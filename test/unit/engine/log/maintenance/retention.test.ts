@@ -22,15 +22,16 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       const node = await EngineNode.start({ tailBytes: 0, retention: { maxAgeMs: 5.5 * HOUR_MS, maxBytes: 0, intervalMs: 10 * HOUR_MS } })
       await tenHours(node)
       await node.flush()
-      assert.deepEqual(node.engine.extent(LOG), { first: 10, end: 20 })
+      assert.deepEqual(node.engine.defaultTenant.extent(LOG), { first: 10, end: 20 })
       assert.equal(node.kv.count(LOG, 'p'), 5)
       assert.equal(node.kv.count(LOG, 'r'), 10)
       assert.equal(node.kv.count(LOG, 't'), 6)
-      const result = await node.engine.read({ log: LOG, from: 3, filters: ['shared', 'hour/#'], bytesMax: 1 << 20 })
+      const result = await node.engine.defaultTenant.read({ log: LOG, from: 3, filters: ['shared', 'hour/#'], bytesMax: 1 << 20 })
       assert.equal(result.from, 10)
       assert.equal(result.next, 20)
       assert.deepEqual(result.lost, { records: 7, isExact: false })
-      const lostOf = async (topic: string) => (await node.engine.read({ log: LOG, from: 0, filters: [topic], bytesMax: 100 })).lost
+      const lostOf = async (topic: string) =>
+        (await node.engine.defaultTenant.read({ log: LOG, from: 0, filters: [topic], bytesMax: 100 })).lost
       assert.deepEqual(await lostOf('hour/1'), { records: 2, isExact: false }, 'no more than its part of the log had')
       assert.equal(await lostOf('hour/9'), undefined, 'a loss is reported only to the affected readers')
       assert.deepEqual(
@@ -39,7 +40,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       )
       assert.equal(node.counters.get(`robustmq_engine_retention_records_total ${storage}`), 10)
       const next = await node.restart()
-      assert.deepEqual(next.engine.extent(LOG), { first: 10, end: 20 })
+      assert.deepEqual(next.engine.defaultTenant.extent(LOG), { first: 10, end: 20 })
       assert.equal((await next.readAll(LOG, ['#'])).length, 10)
     })
 
@@ -48,7 +49,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       await tenHours(node)
       await node.clock.pass(10 * HOUR_MS)
       await node.flush()
-      assert.deepEqual(node.engine.extent(LOG), { first: 14, end: 20 })
+      assert.deepEqual(node.engine.defaultTenant.extent(LOG), { first: 14, end: 20 })
       assert.equal(node.kv.count(LOG, 'p'), 3)
     })
 
@@ -67,7 +68,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.equal(forks[raised]?.kv.count(LOG, 'p'), 10)
       for (const { kv } of forks.slice(raised)) {
         const next = await node.restart(kv)
-        assert.deepEqual(next.engine.extent(LOG), { first: 10, end: 20 })
+        assert.deepEqual(next.engine.defaultTenant.extent(LOG), { first: 10, end: 20 })
         assert.equal((await next.readAll(LOG, ['#'])).length, 10)
         await next.clock.pass(10 * HOUR_MS)
         await next.flush()
@@ -86,13 +87,13 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       await node.clock.pass(HOUR_MS)
       await node.flush()
       assert.equal(answer.outcome, undefined)
-      assert.deepEqual(node.engine.extent(LOG), { first: 0, end: 2 })
+      assert.deepEqual(node.engine.defaultTenant.extent(LOG), { first: 0, end: 2 })
       node.meta.failure = undefined
       await node.clock.pass(HOUR_MS)
       await node.clock.pass(HOUR_MS)
       await node.flush()
       assert.equal(node.meta.view.get('b')?.payload, 'kept')
-      assert.deepEqual(node.engine.extent(LOG), { first: 2, end: 2 })
+      assert.deepEqual(node.engine.defaultTenant.extent(LOG), { first: 2, end: 2 })
       assert.equal(node.kv.count(LOG, 't'), 0)
     })
 
@@ -107,14 +108,14 @@ for (const { storage, log: LOG } of STORED_LOGS) {
         if (round++ === 0) await node.clock.pass(HOUR_MS)
         return pairs
       }
-      assert.equal(node.engine.extent(LOG).first, 0)
-      const result = await node.engine.read({ log: LOG, from: 0, filters: ['hour/#', 'shared'], bytesMax: 1 << 20 })
+      assert.equal(node.engine.defaultTenant.extent(LOG).first, 0)
+      const result = await node.engine.defaultTenant.read({ log: LOG, from: 0, filters: ['hour/#', 'shared'], bytesMax: 1 << 20 })
       const seen = recordsOf(result.batches).map(({ position }) => position)
       assert.deepEqual(
         seen,
         Array.from({ length: result.next - result.from }, (_, at) => result.from + at),
       )
-      assert.equal(result.from, node.engine.extent(LOG).first)
+      assert.equal(result.from, node.engine.defaultTenant.extent(LOG).first)
       assert.equal(result.from, 12)
     })
   })

@@ -50,7 +50,7 @@ for (const { storage, log } of STORED_LOGS) {
       assert.deepEqual(damaged, { log, from: 1, to: 2, topics: ['b'] })
       assert.equal(node.engine.warnings().length, 1)
       assert.equal(node.engine.unready(), undefined)
-      await assert.rejects(node.engine.read({ log, from: 0, filters: ['b'], bytesMax: 1000 }), { name: 'PlatformError' })
+      await assert.rejects(node.engine.defaultTenant.read({ log, from: 0, filters: ['b'], bytesMax: 1000 }), { name: 'PlatformError' })
       assert.equal((await node.readAll(log, ['a'])).length, 1)
       assert.equal((await node.readAll(log, ['c'])).length, 1)
       await rounds(node)
@@ -62,10 +62,10 @@ for (const { storage, log } of STORED_LOGS) {
       await oneRecordEach(node, log, 'a', 'b', 'c')
       await corruptRecordsOf(node, log, 1)
       assert.deepEqual(node.engine.warnings(), [])
-      await assert.rejects(node.engine.read({ log, from: 0, filters: ['b'], bytesMax: 1000 }), { name: 'PlatformError' })
+      await assert.rejects(node.engine.defaultTenant.read({ log, from: 0, filters: ['b'], bytesMax: 1000 }), { name: 'PlatformError' })
       await settled()
       assert.deepEqual(node.engine.storage()[log]?.damaged, [{ log, from: 1, to: 2, topics: ['b'] }])
-      await node.engine.removeTopic(storage, 'b')
+      await node.engine.defaultTenant.removeTopic(storage, 'b')
       assert.equal((await node.readAll(log, ['#'])).length, 2, 'the log is intact once the corrupt topic is removed')
     })
 
@@ -102,7 +102,7 @@ describe('scrubber of segment logs', () => {
   test('a log that is removed while a round pauses between its chunks is read no further', async () => {
     const node = await EngineNode.start({ tailBytes: 0, scrubRate: 100 })
     const partition = partitionOf('orders', 0)
-    const log = await node.engine.partitions.create(partition, undefined)
+    const log = await node.engine.defaultTenant.partitions.create(partition, undefined)
     for (let chunk = 0; chunk < 3; chunk++) {
       await produce(node, log, { count: 10, bytes: 10_000 })
       await node.flush()
@@ -116,7 +116,7 @@ describe('scrubber of segment logs', () => {
       return await read(...range)
     }
     while (reads === 0) await node.clock.pass(1000)
-    await node.engine.partitions.remove(partition)
+    await node.engine.defaultTenant.partitions.remove(partition)
     await rounds(node, 30)
     assert.deepEqual(node.crashes, [])
   })

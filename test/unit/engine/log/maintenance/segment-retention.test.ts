@@ -30,8 +30,8 @@ test('L28: over the size limit the oldest file is deleted, even if only an idle 
   }
   await node.clock.pass(HOUR_MS)
   await settled()
-  assert.deepEqual(node.engine.extent(IDLE), { first: 1, end: 1 })
-  const { first, end } = node.engine.extent(BUSY)
+  assert.deepEqual(node.engine.defaultTenant.extent(IDLE), { first: 1, end: 1 })
+  const { first, end } = node.engine.defaultTenant.extent(BUSY)
   assert.equal(end, 10)
   assert.equal(first, 7)
   assert.deepEqual(

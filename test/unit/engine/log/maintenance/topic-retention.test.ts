@@ -64,7 +64,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       const node = await EngineNode.start({ tailBytes: 0, retention: { maxAgeMs: 0, maxBytes: 0, intervalMs: ROUND_MS, topics } })
       await tenHours(node, LOG, 'short', 'long')
       const removed = async (filter: string, from: number): Promise<number | undefined> =>
-        (await node.engine.read({ log: LOG, from, filters: [filter], bytesMax: 1 << 20 })).removed
+        (await node.engine.defaultTenant.read({ log: LOG, from, filters: [filter], bytesMax: 1 << 20 })).removed
       assert.equal(await removed('short', 0), 5)
       assert.equal(await removed('short', 6), 2)
       assert.equal(await removed('long', 0), undefined)
@@ -92,8 +92,8 @@ for (const { storage, log: LOG } of STORED_LOGS) {
     test('removing a topic deletes its records, index and row, and its name can be reused', async () => {
       const node = await EngineNode.start()
       await tenHours(node, LOG, 'gone', 'here')
-      assert.equal(await node.engine.removeTopic(storage, 'gone'), true)
-      assert.equal(await node.engine.removeTopic(storage, 'never'), false)
+      assert.equal(await node.engine.defaultTenant.removeTopic(storage, 'gone'), true)
+      assert.equal(await node.engine.defaultTenant.removeTopic(storage, 'never'), false)
       assert.deepEqual(await positionsOf(node, 'gone'), [], 'what was in memory is gone too')
       assert.equal((await positionsOf(node, '#')).length, 10)
       assert.equal(node.kv.count(LOG, 'r'), 10)
@@ -114,9 +114,9 @@ for (const { storage, log: LOG } of STORED_LOGS) {
         await node.flush()
         await node.clock.pass(HOUR_MS)
       }
-      await node.engine.removeTopic(storage, 'gone')
+      await node.engine.defaultTenant.removeTopic(storage, 'gone')
       for (const [position, timeMs] of times.entries()) {
-        const found = await node.engine.positionAt(LOG, timeMs)
+        const found = await node.engine.defaultTenant.positionAt(LOG, timeMs)
         assert.ok(found <= position && found >= Math.min(position - 1, 2), `${found} for the time of record ${position}`)
       }
     })
@@ -127,7 +127,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       node.append(LOG, batchOf([{ topic: 'kept', retain: true }]))
       await node.group(LOG).commit()
       await node.flush()
-      assert.equal(await node.engine.removeTopic(storage, 'kept'), true)
+      assert.equal(await node.engine.defaultTenant.removeTopic(storage, 'kept'), true)
       assert.deepEqual(await positionsOf(node, 'kept'), [0])
       open()
     })
@@ -141,7 +141,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.equal(log?.topics, 2)
       assert.ok((log?.bytes ?? 0) > 20_000)
       assert.deepEqual(log?.retention, { maxAgeMs: 100 * HOUR_MS, maxBytes: 1 << 20 })
-      assert.equal(node.engine.storage().length, node.engine.logs().length)
+      assert.equal(node.engine.storage().length, node.engine.defaultTenant.logs().length)
     })
   })
 }

@@ -122,7 +122,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       await node.flush()
       for (const filters of [['device/7/alarm'], ['device/+/alarm'], ['device/#', 'other/+']]) {
         node.kv.pairsRead = 0
-        const result = await node.engine.read({ log: LOG, from: 10, filters, bytesMax: 10_000 })
+        const result = await node.engine.defaultTenant.read({ log: LOG, from: 10, filters, bytesMax: 10_000 })
         assert.equal(recordsOf(result.batches).length, 1)
         assert.equal(result.atEnd, true)
         assert.ok(node.kv.pairsRead < 10, `${node.kv.pairsRead} pairs read`)
@@ -139,7 +139,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       for (let round = 0; round < 300; round++) await writeChunk(`noise/${round % 10}`)
       await writeChunk('busy/3')
       node.kv.pairsRead = 0
-      const result = await node.engine.read({ log: LOG, from: 0, filters: ['busy/+'], bytesMax: 1 << 20 })
+      const result = await node.engine.defaultTenant.read({ log: LOG, from: 0, filters: ['busy/+'], bytesMax: 1 << 20 })
       assert.deepEqual(
         recordsOf(result.batches).map(({ position }) => position),
         [...Array.from({ length: 40 }, (_, at) => at), 340],
@@ -155,7 +155,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       await node.write(LOG, [{ topic: 'b' }])
       await node.flush()
       node.kv.pairsRead = 0
-      const result = await node.engine.read({ log: LOG, from: 1, filters: ['a', 'none/#'], bytesMax: 1000 })
+      const result = await node.engine.defaultTenant.read({ log: LOG, from: 1, filters: ['a', 'none/#'], bytesMax: 1000 })
       assert.deepEqual(result, { batches: [], next: 2, atEnd: true, from: 1 })
       assert.equal(node.kv.pairsRead, 0)
     })
@@ -165,7 +165,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       const batch = batchOf([{ topic: 'a' }, { topic: 'b' }])
       node.append(LOG, batch)
       await node.group(LOG).commit()
-      const result = await node.engine.read({ log: LOG, from: 0, filters: ['#'], bytesMax: 1 })
+      const result = await node.engine.defaultTenant.read({ log: LOG, from: 0, filters: ['#'], bytesMax: 1 })
       assert.equal(result.batches[0], batch)
     })
 
@@ -173,11 +173,11 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       const node = await EngineNode.start({ tailBytes: 0 })
       await node.write(LOG, [{ topic: 'a' }])
       await node.flush()
-      const reading = node.engine.read({ log: LOG, from: 0, filters: ['a'], bytesMax: 1 })
+      const reading = node.engine.defaultTenant.read({ log: LOG, from: 0, filters: ['a'], bytesMax: 1 })
       await node.write(LOG, [{ topic: 'a' }])
       const result = await reading
       assert.equal(result.atEnd, result.next === 2)
-      assert.equal((await node.engine.read({ log: LOG, from: 2, filters: ['a'], bytesMax: 1 })).atEnd, true)
+      assert.equal((await node.engine.defaultTenant.read({ log: LOG, from: 2, filters: ['a'], bytesMax: 1 })).atEnd, true)
     })
 
     test('records are fetched by their exact positions, from the store and the tail, whatever their topics', async () => {
@@ -189,7 +189,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
         )
       await node.flush()
       await node.write(LOG, [{ topic: 'd', payload: 'last' }])
-      const batches = await node.engine.fetch(LOG, [0, 4, 5, 7, 29, 30, 31])
+      const batches = await node.engine.defaultTenant.fetch(LOG, [0, 4, 5, 7, 29, 30, 31])
       assert.deepEqual(
         recordsOf(batches).map(({ position, payload }) => `${position} ${payload}`),
         ['0 a0', '4 b1', '5 c1', '7 b2', '29 c9', '30 last'],
@@ -206,7 +206,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       const positions = all.filter((position) => position % 5 !== 2)
       const { mock } = context.mock.method(node.kv, 'scan')
       assert.deepEqual(
-        recordsOf(await node.engine.fetch(LOG, positions)).map(({ payload }) => payload),
+        recordsOf(await node.engine.defaultTenant.fetch(LOG, positions)).map(({ payload }) => payload),
         positions.map((position) => `value ${position}`),
       )
       assert.ok(mock.callCount() <= 10, `${mock.callCount()} scans`)
@@ -215,7 +215,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
     test('a memory log keeps batches with QoS 1 or 2 within its bound, nothing of QoS 0, and reports evicted records', async () => {
       const node = await EngineNode.start({ memoryBytes: 2000 })
       await node.write(MEMORY_LOG, [{ topic: 'a', qos: 0 }])
-      assert.deepEqual(node.engine.extent(MEMORY_LOG), { first: 1, end: 1 })
+      assert.deepEqual(node.engine.defaultTenant.extent(MEMORY_LOG), { first: 1, end: 1 })
       for (let round = 0; round < 3; round++) await node.write(MEMORY_LOG, [{ topic: 'a', payload: `${round}` }])
       await node.write(MEMORY_LOG, [{ topic: 'a', qos: 0 }])
       assert.deepEqual(
@@ -223,10 +223,10 @@ for (const { storage, log: LOG } of STORED_LOGS) {
         [1, 2, 3],
       )
       for (let round = 0; round < 20; round++) await node.write(MEMORY_LOG, [{ topic: 'a', payload: `${round}` }])
-      const { first, end } = node.engine.extent(MEMORY_LOG)
+      const { first, end } = node.engine.defaultTenant.extent(MEMORY_LOG)
       assert.equal(end, 25)
       assert.ok(first > 5)
-      const result = await node.engine.read({ log: MEMORY_LOG, from: 1, filters: ['a'], bytesMax: 1 << 20 })
+      const result = await node.engine.defaultTenant.read({ log: MEMORY_LOG, from: 1, filters: ['a'], bytesMax: 1 << 20 })
       assert.equal(result.from, first)
       assert.deepEqual(
         recordsOf(result.batches).map(({ position }) => position),
@@ -239,7 +239,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
     test('a position that the log does not have any more reads from its end', async () => {
       const node = await EngineNode.start()
       await node.write(LOG, [{ topic: 'a' }])
-      assert.deepEqual(await node.engine.read({ log: LOG, from: 500, filters: ['#'], bytesMax: 1 }), {
+      assert.deepEqual(await node.engine.defaultTenant.read({ log: LOG, from: 500, filters: ['#'], bytesMax: 1 }), {
         batches: [],
         next: 1,
         atEnd: true,
@@ -258,7 +258,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       if (pair !== undefined) await node.kv.write([{ key: pair.key, value }], { sync: false })
       else node.group(LOG).entries.push({ ...(node.group(LOG).entries.pop() as Entry), data: value })
       assert.throws(() => RecordBatch.parse(value))
-      await assert.rejects(node.engine.read({ log: LOG, from: 0, filters: ['a'], bytesMax: 1 }), { name: 'PlatformError' })
+      await assert.rejects(node.engine.defaultTenant.read({ log: LOG, from: 0, filters: ['a'], bytesMax: 1 }), { name: 'PlatformError' })
     })
 
     test('a busy log is written in few, large writes: one topic is one run however many batches it came in', async () => {

@@ -22,7 +22,7 @@ function collidingKeys(): readonly [string, string] {
 async function positionsOf(node: EngineNode, log: number, topic: string, key: string, from = 0, bytesMax = 1 << 20): Promise<number[]> {
   const positions: number[] = []
   for (let next = from; ; ) {
-    const result = await node.engine.readKey({ log, topic, key: Buffer.from(key), from: next, bytesMax })
+    const result = await node.engine.defaultTenant.readKey({ log, topic, key: Buffer.from(key), from: next, bytesMax })
     for (const { position } of recordsOf(result.batches)) positions.push(position)
     next = result.next
     if (result.atEnd) return positions
@@ -83,7 +83,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
         { topic: 'b', key: 'k' },
       ])
       await node.flush()
-      const removal = node.engine.removeTopic(storage, 'a')
+      const removal = node.engine.defaultTenant.removeTopic(storage, 'a')
       await node.flush()
       await removal
       await node.write(LOG, [{ topic: 'a', key: 'k' }])

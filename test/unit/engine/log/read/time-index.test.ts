@@ -27,22 +27,22 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       it(`every timestamp resolves to the first record at or after it, with a tail of ${tailBytes} bytes`, async () => {
         const { node, timesMs } = await filled(tailBytes)
         for (const [at, timeMs] of timesMs.entries()) {
-          for (const askedMs of [timeMs, timeMs - STEP_MS / 2]) assert.equal(await node.engine.positionAt(LOG, askedMs), at)
-          const after = await node.engine.positionAt(LOG, timeMs + 1)
+          for (const askedMs of [timeMs, timeMs - STEP_MS / 2]) assert.equal(await node.engine.defaultTenant.positionAt(LOG, askedMs), at)
+          const after = await node.engine.defaultTenant.positionAt(LOG, timeMs + 1)
           assert.ok(after === at || after === at + 1, `a chunk has one time: ${after} for a moment within ${SPAN_MS} ms of ${at}`)
         }
-        assert.equal(await node.engine.positionAt(LOG, 0), 0)
-        assert.equal(await node.engine.positionAt(LOG, Number.MAX_SAFE_INTEGER), COUNT)
+        assert.equal(await node.engine.defaultTenant.positionAt(LOG, 0), 0)
+        assert.equal(await node.engine.defaultTenant.positionAt(LOG, Number.MAX_SAFE_INTEGER), COUNT)
       })
     }
 
     it('timestamp lookup works in an empty log and in an in-memory log', async () => {
       const node = await EngineNode.start()
-      assert.equal(await node.engine.positionAt(LOG, 5), 0)
-      const memory = node.engine.logOf('memory', 'a')
+      assert.equal(await node.engine.defaultTenant.positionAt(LOG, 5), 0)
+      const memory = node.engine.defaultTenant.logOf('memory', 'a')
       await node.write(memory, [{ topic: 'a', qos: 1 }])
-      assert.equal(await node.engine.positionAt(memory, 0), 0)
-      assert.equal(await node.engine.positionAt(memory, Number.MAX_SAFE_INTEGER), 1)
+      assert.equal(await node.engine.defaultTenant.positionAt(memory, 0), 0)
+      assert.equal(await node.engine.defaultTenant.positionAt(memory, Number.MAX_SAFE_INTEGER), 1)
     })
   })
 }

@@ -15,7 +15,7 @@ const positionsOf = (records: readonly { readonly position: number }[]): number[
 /** Appends records of `size` messages each, whose values are their positions. */
 async function fill(node: EngineNode, log: LogId, count: number, size: number, padding = ''): Promise<void> {
   for (let at = 0; at < count; at++) {
-    const { end } = node.engine.extent(log)
+    const { end } = node.engine.defaultTenant.extent(log)
     node.append(
       log,
       packedBatch(
@@ -48,9 +48,9 @@ for (const { storage, log } of STORED_LOGS)
 
     test(`${storage}, ${place}: a raw read from inside a packed record starts with that whole record`, async () => {
       const { node, format } = await filled(3, 10)
-      assert.equal(node.engine.extent(log).end, 30)
+      assert.equal(node.engine.defaultTenant.extent(log).end, 30)
       for (const from of range(0, 30)) {
-        const { batches, next } = await node.engine.read({ log, from, filters: ['t'], bytesMax: 1 << 20, asStored: true })
+        const { batches, next } = await node.engine.defaultTenant.read({ log, from, filters: ['t'], bytesMax: 1 << 20, asStored: true })
         assert.deepEqual(positionsOf(recordsOf(batches)), [0, 10, 20].slice(Math.floor(from / 10)))
         assert.equal(next, 30)
       }
@@ -61,7 +61,7 @@ for (const { storage, log } of STORED_LOGS)
       const { node, format } = await filled(3, 50)
       const seen: string[] = []
       for (let from = 3, atEnd = false; !atEnd; ) {
-        const page = await node.engine.read({ log, from, filters: ['t'], bytesMax: 1 << 20, recordsMax: 20 })
+        const page = await node.engine.defaultTenant.read({ log, from, filters: ['t'], bytesMax: 1 << 20, recordsMax: 20 })
         const records = recordsOf(page.batches)
         assert.ok(records.length > 0 && records.length <= 20)
         seen.push(...records.map(({ payload }) => payload))
@@ -74,12 +74,12 @@ for (const { storage, log } of STORED_LOGS)
 
     test(`${storage}, ${place}: a fetch gives the messages at its positions and no others`, async () => {
       const { node } = await filled(3, 10)
-      assert.deepEqual(positionsOf(recordsOf(await node.engine.fetch(log, [4, 9, 25, 30]))), [4, 9, 25])
+      assert.deepEqual(positionsOf(recordsOf(await node.engine.defaultTenant.fetch(log, [4, 9, 25, 30]))), [4, 9, 25])
     })
 
     test(`${storage}, ${place}: one read unpacks a bounded amount, even below its size limit`, async () => {
       const { node, format } = await filled(6, 100, 'x'.repeat(2000))
-      const page = await node.engine.read({ log, from: 0, filters: ['t'], bytesMax: 1 << 24 })
+      const page = await node.engine.defaultTenant.read({ log, from: 0, filters: ['t'], bytesMax: 1 << 24 })
       assert.deepEqual([format.unpacked, page.next, page.atEnd], [3, recordsOf(page.batches).length, false])
     })
   }
@@ -87,11 +87,11 @@ for (const { storage, log } of STORED_LOGS)
 test('the live feed unpacks a record only when its topic is wanted', async () => {
   const { node, format } = await started()
   const sink = new RecordingSink()
-  node.engine.attach(sink)
-  await node.engine.register('other')
+  node.engine.defaultTenant.attach(sink)
+  await node.engine.defaultTenant.register('other')
   await fill(node, 2, 1, 5)
   assert.equal(format.unpacked, 0)
-  await node.engine.register('t')
+  await node.engine.defaultTenant.register('t')
   await fill(node, 2, 1, 5)
   assert.deepEqual(positionsOf(sink.seen), range(5, 10))
 })

@@ -82,7 +82,7 @@ test("L29, E6: a flipped bit in a topic's records fails only that topic's reader
   const group = node.group(LOG)
   const at = group.entries.length - 3
   const entry = group.entries[at] as Entry
-  const [batch] = (await node.engine.read({ log: LOG, from: 22 * 17, filters: ['#'], bytesMax: 1 })).batches
+  const [batch] = (await node.engine.defaultTenant.read({ log: LOG, from: 22 * 17, filters: ['#'], bytesMax: 1 })).batches
   assert.ok(batch !== undefined)
   const cursor = new RecordCursor()
   cursor.reset(batch)
@@ -117,7 +117,7 @@ test('a read with a small limit does not return many more records', async () => 
     let from = 0
     let count = 0
     for (;;) {
-      const { batches, next, atEnd } = await node.engine.read({ log: LOG, from, filters, bytesMax: 1 << 20, recordsMax: 15 })
+      const { batches, next, atEnd } = await node.engine.defaultTenant.read({ log: LOG, from, filters, bytesMax: 1 << 20, recordsMax: 15 })
       const records = recordsOf(batches).length
       count += records
       assert.ok(records <= 15 + 20, `${records} records at once`)

@@ -9,7 +9,7 @@ const NOBODY = { name: '', role: 'viewer', address: '', login: 'none' } as const
 
 /** What the admin API says of a topic. */
 async function stored(node: EngineNode, topic: string) {
-  const routes = topicRoutes(node.engine.topics)
+  const routes = topicRoutes(node.engine.defaultTenant.topics)
   const route = routes.find(({ method, path }) => method === 'get' && path === '/topics/{topic}')
   const reply = await route?.handle({ params: { topic }, query: {}, body: undefined, caller: NOBODY })
   const { data } = reply as {
@@ -36,7 +36,7 @@ for (const { storage, log } of STORED_LOGS) {
       assert.ok(size !== undefined && size.bytes >= 600 && size.bytes < 1200, `${size?.bytes} bytes`)
       await node.flush()
       assert.equal((await stored(node, 'a'))?.messages, 6)
-      await node.engine.removeTopic(storage, 'a')
+      await node.engine.defaultTenant.removeTopic(storage, 'a')
       await assert.rejects(stored(node, 'a'), /no messages of 'a' are stored/)
       assert.equal((await stored(node, 'b'))?.messages, 3)
     })

@@ -37,14 +37,14 @@ for (const { storage, log } of STORED_LOGS) {
   test(`a restart of a ${storage} log reads few of its topics, and all can be read, listed and written`, async () => {
     const node = await (await filled(log, 1000)).restart()
     assert.ok(node.kv.pairsRead < 250, `${node.kv.pairsRead} pairs read`)
-    assert.equal(await node.engine.partitions.endOfMatching(log, 'site/2/+'), 300)
+    assert.equal(await node.engine.defaultTenant.partitions.endOfMatching(log, 'site/2/+'), 300)
     await node.write(log, [{ topic: 'site/3/7' }])
     await node.flush()
     assert.equal(topicCountOf(node), 1000)
     assert.deepEqual(await positionsOf(node, log, 'site/3/7'), [307, 1000])
     assert.deepEqual(await positionsOf(node, log, '+/+/7'), [7, 107, 207, 307, 407, 507, 607, 707, 807, 907, 1000])
-    const first = await node.engine.topics.topicPage(undefined, 6, 'site/+/7')
-    const second = await node.engine.topics.topicPage(first.next, 6, 'site/+/7')
+    const first = await node.engine.defaultTenant.topics.topicPage(undefined, 6, 'site/+/7')
+    const second = await node.engine.defaultTenant.topics.topicPage(first.next, 6, 'site/+/7')
     assert.deepEqual(
       [...first.topics, ...second.topics].map(({ topic }) => topic),
       Array.from({ length: 10 }, (_, site) => `site/${site}/7`),

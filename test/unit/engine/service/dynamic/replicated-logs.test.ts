@@ -92,10 +92,10 @@ test('a publisher gets a log id immediately, its batches wait for the log, and t
   const directory = new FakeDirectory()
   const node = await startNode(directory)
   const sink = new RecordingSink()
-  node.engine.attach(sink)
-  await node.engine.register('#')
-  const log = node.engine.logOf('rocksdb', 'a', 'independent')
-  assert.deepEqual([log, node.engine.logOf('rocksdb', 'a', 'independent')], [PROVISIONAL_LOGS, PROVISIONAL_LOGS])
+  node.engine.defaultTenant.attach(sink)
+  await node.engine.defaultTenant.register('#')
+  const log = node.engine.defaultTenant.logOf('rocksdb', 'a', 'independent')
+  assert.deepEqual([log, node.engine.defaultTenant.logOf('rocksdb', 'a', 'independent')], [PROVISIONAL_LOGS, PROVISIONAL_LOGS])
   const waiting = ['1', '2'].map((payload) => node.append(log, batchOf([sample(payload, { publisher: 7, sequence: Number(payload) })])))
   await completeCreation(node)
   waiting.push(node.append(log, batchOf([sample('3')])))
@@ -108,8 +108,11 @@ test('a publisher gets a log id immediately, its batches wait for the log, and t
     sink.seen.map(({ log: seen, position }) => [seen, position]),
     [0, 1, 2].map((position) => [FIRST, position]),
   )
-  assert.deepEqual([node.engine.logOf('rocksdb', 'a', 'independent'), node.engine.describe(log)?.id], [FIRST, FIRST])
-  const released = node.engine.release(7, 1, log)
+  assert.deepEqual(
+    [node.engine.defaultTenant.logOf('rocksdb', 'a', 'independent'), node.engine.defaultTenant.describe(log)?.id],
+    [FIRST, FIRST],
+  )
+  const released = node.engine.defaultTenant.release(7, 1, log)
   await completeCreation(node)
   await node.group(FIRST).commit()
   assert.equal(await released, true)
@@ -119,7 +122,7 @@ test('a publisher gets a log id immediately, its batches wait for the log, and t
 test('batches use the log that another node created concurrently', async () => {
   const directory = new FakeDirectory()
   const node = await startNode(directory)
-  const log = node.engine.logOf('segment', 'a', 'independent')
+  const log = node.engine.defaultTenant.logOf('segment', 'a', 'independent')
   const answer = node.append(log, batchOf([sample('1')]))
   const replication = { replicas: 3, voters: [2, 3, 1], learners: [] }
   await directory.addLog({ firstId: FIRST, storage: 'segment', topic: 'a', createdAtMs: 1, replication })
@@ -132,7 +135,7 @@ test('while the metadata has no leader pending batches are rejected as busy, and
   const directory = new FakeDirectory()
   const node = await startNode(directory)
   directory.failure = new PlatformError(ERROR_CODES.notLeader, 'meta has no leader')
-  const log = node.engine.logOf('segment', 'a', 'independent')
+  const log = node.engine.defaultTenant.logOf('segment', 'a', 'independent')
   const refused = node.append(log, batchOf([sample('1')]))
   await completeCreation(node)
   assert.deepEqual(refused.outcome, { kind: 'rejected', reason: 'busy' })
@@ -147,7 +150,7 @@ test('while the metadata has no leader pending batches are rejected as busy, and
 test('R50: a log removed on any node is deleted here with its data, and its topic gets a new one', async () => {
   const directory = new FakeDirectory()
   const node = await startNode(directory)
-  const log = node.engine.logOf('rocksdb', 'a', 'independent')
+  const log = node.engine.defaultTenant.logOf('rocksdb', 'a', 'independent')
   await completeCreation(node)
   await directory.removeLog(directory.logs[0] as CataloguedLog)
   const refused = node.append(log, batchOf([sample('1')]))
@@ -156,9 +159,9 @@ test('R50: a log removed on any node is deleted here with its data, and its topi
     [refused.outcome, node.logGroups.events],
     [{ kind: 'rejected', reason: 'removed' }, ['opened 0', 'opened 2', 'opened 3', 'removed 3']],
   )
-  assert.equal(node.engine.logOf('rocksdb', 'a', 'independent'), PROVISIONAL_LOGS + 1)
+  assert.equal(node.engine.defaultTenant.logOf('rocksdb', 'a', 'independent'), PROVISIONAL_LOGS + 1)
   await completeCreation(node)
-  assert.equal(await node.engine.removeTopic('rocksdb', 'a'), true)
+  assert.equal(await node.engine.defaultTenant.removeTopic('rocksdb', 'a'), true)
   assert.deepEqual([directory.logs, node.groups.has(FIRST + 1), node.crashes], [[], false, []])
 })
 
@@ -176,16 +179,16 @@ test('R50: a node that was down deletes logs removed meanwhile, and keeps logs u
 
 test('in-memory topics share logs, and so do topics beyond the log limit', async () => {
   const node = await startNode(new FakeDirectory(), { independentLogsMax: 1 })
-  assert.equal(node.engine.logOf('memory', 'a', 'independent'), node.engine.logOf('memory', 'a'))
-  node.engine.logOf('rocksdb', 'a', 'independent')
-  assert.equal(node.engine.logOf('rocksdb', 'b', 'independent'), node.engine.logOf('rocksdb', 'b'))
+  assert.equal(node.engine.defaultTenant.logOf('memory', 'a', 'independent'), node.engine.defaultTenant.logOf('memory', 'a'))
+  node.engine.defaultTenant.logOf('rocksdb', 'a', 'independent')
+  assert.equal(node.engine.defaultTenant.logOf('rocksdb', 'b', 'independent'), node.engine.defaultTenant.logOf('rocksdb', 'b'))
 })
 
 test('topics with a different replica count share separate stripes that all subscribers read, and their old messages do not move', async () => {
   const directory = new FakeDirectory()
   const replicas = new ReplicaCounts(resolverOf([], { replicas: 3 }))
   const node = await startNode(directory, { retention: { maxAgeMs: 0, maxBytes: 1000, intervalMs: 60_000 } }, replicas)
-  const usual = node.engine.logOf('segment', 'a')
+  const usual = node.engine.defaultTenant.logOf('segment', 'a')
   assert.equal(usual, 2)
   const old = node.append(usual, batchOf([sample('1')]))
   await completeCreation(node)
@@ -196,14 +199,24 @@ test('topics with a different replica count share separate stripes that all subs
       { filter: 'c', replicas: 1 },
     ]),
   )
-  const log = node.engine.logOf('segment', 'a')
-  assert.deepEqual([log, node.engine.logOf('segment', 'c'), node.engine.logOf('segment', 'b')], [PROVISIONAL_LOGS, PROVISIONAL_LOGS, usual])
+  const log = node.engine.defaultTenant.logOf('segment', 'a')
+  assert.deepEqual(
+    [log, node.engine.defaultTenant.logOf('segment', 'c'), node.engine.defaultTenant.logOf('segment', 'b')],
+    [PROVISIONAL_LOGS, PROVISIONAL_LOGS, usual],
+  )
   const answer = node.append(log, batchOf([sample('2')]))
   await completeCreation(node)
   await node.group(FIRST).commit()
   assert.deepEqual([old.outcome?.kind, answer.outcome], ['appended', { kind: 'appended', basePosition: 0 }])
   assert.deepEqual(directory.logs[0]?.replication, { replicas: 1, voters: [2], learners: [1, 3, 4] })
-  assert.deepEqual(node.engine.describe(FIRST), { id: FIRST, storage: 'segment', model: 'shared', set: '1', replicas: 1, index: 0 })
+  assert.deepEqual(node.engine.defaultTenant.describe(FIRST), {
+    id: FIRST,
+    storage: 'segment',
+    model: 'shared',
+    set: '1',
+    replicas: 1,
+    index: 0,
+  })
   const reports = node.engine.storage().filter(({ type }) => type === 'segment')
   assert.deepEqual(
     reports.map(({ log: id, model, topic, end, retention }) => [id, model, topic, end, retention.maxBytes]),
@@ -211,30 +224,30 @@ test('topics with a different replica count share separate stripes that all subs
     'both are kept by the limits of their type',
   )
   for (const filter of ['a', '#']) {
-    const concerned = (await node.engine.register(filter)).map(({ log: id }) => id)
+    const concerned = (await node.engine.defaultTenant.register(filter)).map(({ log: id }) => id)
     assert.ok(concerned.includes(usual) && concerned.includes(FIRST), filter)
   }
-  const removed = node.engine.removeTopic('segment', 'a')
+  const removed = node.engine.defaultTenant.removeTopic('segment', 'a')
   for (const id of [usual, FIRST]) {
     await completeCreation(node)
     await node.group(id).commit()
   }
   assert.equal(await removed, true)
-  const { batches } = await node.engine.read({ log: usual, from: 0, filters: ['a'], bytesMax: 1000, recordsMax: 10 })
+  const { batches } = await node.engine.defaultTenant.read({ log: usual, from: 0, filters: ['a'], bytesMax: 1000, recordsMax: 10 })
   assert.deepEqual(batches, [])
 })
 
 test('messages in memory belong to their node, whatever the number of replicas', async () => {
   const node = await startNode(new FakeDirectory(), {}, new ReplicaCounts(resolverOf([], { replicas: 5 })))
-  assert.equal(node.engine.logOf('memory', 'a'), 1)
+  assert.equal(node.engine.defaultTenant.logOf('memory', 'a'), 1)
 })
 
 test('a partition is first led by its creator, has the requested replicas, and is removed from all nodes', async () => {
   const directory = new FakeDirectory()
   const { engine } = await startNode(directory, { independentLogsMax: 1 })
   const logs = [
-    await engine.partitions.create(partitionOf('orders', 0), undefined),
-    await engine.partitions.create(partitionOf('orders', 1), 1),
+    await engine.defaultTenant.partitions.create(partitionOf('orders', 0), undefined),
+    await engine.defaultTenant.partitions.create(partitionOf('orders', 1), 1),
   ]
   assert.deepEqual(
     directory.logs.map(({ replication }) => replication?.voters),
@@ -244,17 +257,24 @@ test('a partition is first led by its creator, has the requested replicas, and i
     logs.map((log) => engine.placement.chosenReplicasOf(log)),
     [3, 1],
   )
-  assert.equal(engine.logOf('segment', 'orders', 'independent'), PROVISIONAL_LOGS, 'partitions take none of the logs for single topics')
-  await engine.partitions.remove(partitionOf('orders', 0))
-  assert.deepEqual([directory.logs.some(({ id }) => id === logs[0]), engine.partitions.find(partitionOf('orders', 0))], [false, undefined])
+  assert.equal(
+    engine.defaultTenant.logOf('segment', 'orders', 'independent'),
+    PROVISIONAL_LOGS,
+    'partitions take none of the logs for single topics',
+  )
+  await engine.defaultTenant.partitions.remove(partitionOf('orders', 0))
+  assert.deepEqual(
+    [directory.logs.some(({ id }) => id === logs[0]), engine.defaultTenant.partitions.find(partitionOf('orders', 0))],
+    [false, undefined],
+  )
 })
 
 test('a node that cannot load the log catalogue reports that within seconds', async () => {
   const directory = new FakeDirectory()
   const node = await startNode(directory)
-  await node.engine.partitions.catchUp([0])
+  await node.engine.defaultTenant.partitions.catchUp([0])
   directory.upToDate = () => Promise.reject(new PlatformError(ERROR_CODES.notLeader, 'meta has no leader'))
-  const refused = assert.rejects(node.engine.partitions.catchUp([0]), { code: ERROR_CODES.notReady })
+  const refused = assert.rejects(node.engine.defaultTenant.partitions.catchUp([0]), { code: ERROR_CODES.notReady })
   for (let turn = 0; turn < 10; turn++) await node.clock.pass(500)
   await refused
 })
@@ -272,7 +292,7 @@ test('a queue log gets the default replica count', async () => {
 test('a removed log that this node led leaves neither its state nor its tail in memory', async () => {
   const directory = new FakeDirectory()
   const node = await startNode(directory)
-  const log = node.engine.logOf('segment', 'a', 'independent')
+  const log = node.engine.defaultTenant.logOf('segment', 'a', 'independent')
   await completeCreation(node)
   node.append(log, batchOf([sample('1')]))
   await node.group(FIRST).commit()
@@ -292,13 +312,13 @@ test('a removed log that this node led leaves neither its state nor its tail in 
 test('one copy applies to stripes, dedicated logs and partitions with one replica, but never to queues or streams', async () => {
   const directory = new FakeDirectory()
   const node = await startNode(directory, {}, new ReplicaCounts(resolverOf([{ filter: 'kept', copies: 3 }], { replicas: 1, copies: 1 })))
-  node.engine.logOf('segment', 'a')
-  node.engine.logOf('segment', 'kept')
-  node.engine.logOf('segment', 'own', 'independent')
+  node.engine.defaultTenant.logOf('segment', 'a')
+  node.engine.defaultTenant.logOf('segment', 'kept')
+  node.engine.defaultTenant.logOf('segment', 'own', 'independent')
   await completeCreation(node)
-  await node.engine.partitions.create(partitionOf('orders', 0), undefined)
-  await node.engine.partitions.create(partitionOf('orders', 1), 3)
-  await node.engine.partitions.create(partitionOf(`${INTERNAL_TOPIC_PREFIX}amqp-stream/s`, 0), 1)
+  await node.engine.defaultTenant.partitions.create(partitionOf('orders', 0), undefined)
+  await node.engine.defaultTenant.partitions.create(partitionOf('orders', 1), 3)
+  await node.engine.defaultTenant.partitions.create(partitionOf(`${INTERNAL_TOPIC_PREFIX}amqp-stream/s`, 0), 1)
   await Promise.all([node.engine.queueLogs.place(1), completeCreation(node)])
   assert.deepEqual(
     directory.logs.map(({ replication }) => `${replication?.replicas}/${replication?.copies ?? 3}`),

@@ -29,7 +29,7 @@ async function short(node: EngineNode): Promise<void> {
 
 async function filled(disk: SmallDisk, claims: (sink: RetentionHoldSink) => void, count = 20): Promise<EngineNode> {
   const node = await EngineNode.start({ tailBytes: 0, diskSpace: disk.room })
-  node.engine.setHoldSource(async (sink) => claims(sink))
+  node.engine.defaultTenant.setHoldSource(async (sink) => claims(sink))
   for (let at = 0; at < count; at++) {
     await node.write(SEGMENT, [
       { topic: 'read', payload: 'r'.repeat(1000) },
@@ -49,11 +49,11 @@ test("fully consumed records are deleted with their files, while a session's sma
   const left = async (of: EngineNode) => (await of.readAll(SEGMENT, ['#'])).map(({ topic, payload }) => `${topic} ${payload}`)
   const owed = Array.from({ length: 16 }, (_, at) => `owed ${at + 4}`)
   assert.deepEqual(await left(node), owed)
-  const { from } = await node.engine.read({ log: SEGMENT, from: 1, filters: ['owed'], bytesMax: 100 })
+  const { from } = await node.engine.defaultTenant.read({ log: SEGMENT, from: 1, filters: ['owed'], bytesMax: 100 })
   assert.equal(from, 1, 'nobody is told that something is missing')
   const again = await node.restart()
   assert.deepEqual(await left(again), owed)
-  assert.equal((await again.engine.read({ log: SEGMENT, from: 1, filters: ['owed'], bytesMax: 100 })).from, 1)
+  assert.equal((await again.engine.defaultTenant.read({ log: SEGMENT, from: 1, filters: ['owed'], bytesMax: 100 })).from, 1)
 })
 
 test('where half the messages are unread, the consumed ones are deleted before any unread one', async () => {
@@ -75,7 +75,7 @@ test('where half the messages are unread, the consumed ones are deleted before a
 test('appends wait in order while the disk is full, and resume when space is free', async () => {
   const disk = new SmallDisk()
   const node = await EngineNode.start({ tailBytes: 0, diskSpace: disk.room })
-  node.engine.setHoldSource(async () => {})
+  node.engine.defaultTenant.setHoldSource(async () => {})
   disk.freeBytes = 10
   await short(node)
   const answers = ['a', 'b'].map((topic) => node.append(SEGMENT, batchOf([{ topic }])))
@@ -106,9 +106,9 @@ test('a session is told how many messages it has lost, not how many were removed
   const node = await filled(disk, (sink) => sink.offline('#', new Map()), 100)
   disk.freeBytes = SIZE / 5
   await short(node)
-  const { first } = node.engine.extent(SEGMENT)
+  const { first } = node.engine.defaultTenant.extent(SEGMENT)
   assert.ok(first > 0, 'the oldest have gone')
-  const read = (filter: string, from = 0) => node.engine.read({ log: SEGMENT, from, filters: [filter], bytesMax: 100 })
+  const read = (filter: string, from = 0) => node.engine.defaultTenant.read({ log: SEGMENT, from, filters: [filter], bytesMax: 100 })
   const { from, lost } = await read('owed')
   assert.deepEqual({ from, lost }, { from: first, lost: { records: first / 2, isExact: true } })
   assert.equal((await read('other')).from, 0, 'it has lost nothing')
@@ -118,7 +118,7 @@ test("readers' backlogs are queried less often when the query is slow", async ()
   const disk = new SmallDisk()
   const node = await EngineNode.start({ tailBytes: 0, diskSpace: disk.room })
   let asked = 0
-  node.engine.setHoldSource(async () => {
+  node.engine.defaultTenant.setHoldSource(async () => {
     asked++
     node.clock.nowMs += 2_000
   })

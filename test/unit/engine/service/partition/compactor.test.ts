@@ -16,8 +16,12 @@ async function started(format: PackedFormat = new JsonFormat()): Promise<{ node:
   const node = await EngineNode.start()
   const { engine } = node
   engine.useFormat(format)
-  engine.partitions.setRetentionLookup(({ index }) => ({ maxAgeMs: 0, maxBytes: 0, compaction: index === 0 ? COMPACTION : undefined }))
-  const create = (index: number): Promise<LogId> => engine.partitions.create(partitionOf('t', index), undefined)
+  engine.defaultTenant.partitions.setRetentionLookup(({ index }) => ({
+    maxAgeMs: 0,
+    maxBytes: 0,
+    compaction: index === 0 ? COMPACTION : undefined,
+  }))
+  const create = (index: number): Promise<LogId> => engine.defaultTenant.partitions.create(partitionOf('t', index), undefined)
   const logs = [await create(0), await create(1)] as const
   for (const log of [...logs, ...logs]) await produce(node, log, { count: 3 })
   await node.flush()
@@ -33,8 +37,8 @@ test('a retention round compacts the partitions configured for it, and readers s
   await pass(node, ROUND_MS)
   assert.deepEqual(await positionsIn(node, logs[0]), [5])
   assert.equal((await positionsIn(node, logs[1])).length, 6)
-  assert.equal(node.engine.partitions.bytesOf(logs[0]) < node.engine.partitions.bytesOf(logs[1]), true)
-  const { batches } = await node.engine.readKey({ log: logs[1], topic: 't', key: Buffer.from('k'), from: 2, bytesMax: 1000 })
+  assert.equal(node.engine.defaultTenant.partitions.bytesOf(logs[0]) < node.engine.defaultTenant.partitions.bytesOf(logs[1]), true)
+  const { batches } = await node.engine.defaultTenant.readKey({ log: logs[1], topic: 't', key: Buffer.from('k'), from: 2, bytesMax: 1000 })
   assert.deepEqual(
     batches.map(({ recordCount }) => recordCount),
     [1, 3],
@@ -57,7 +61,9 @@ function interrupted(happen: () => void): PackedFormat {
 }
 
 test('a pass ends when the partition is not to be compacted any more', async () => {
-  const { node, logs } = await started(interrupted(() => node.engine.partitions.setRetentionLookup(() => ({ maxAgeMs: 0, maxBytes: 0 }))))
+  const { node, logs } = await started(
+    interrupted(() => node.engine.defaultTenant.partitions.setRetentionLookup(() => ({ maxAgeMs: 0, maxBytes: 0 }))),
+  )
   await pass(node, ROUND_MS)
   assert.equal((await positionsIn(node, logs[0])).length, 6)
 })
@@ -66,7 +72,7 @@ test('a partition that is removed during a pass leaves nothing behind', async ()
   let removed: Promise<void> | undefined
   const { node, logs } = await started(
     interrupted(() => {
-      removed = node.engine.partitions.remove(partitionOf('t', 0))
+      removed = node.engine.defaultTenant.partitions.remove(partitionOf('t', 0))
     }),
   )
   await pass(node, ROUND_MS)

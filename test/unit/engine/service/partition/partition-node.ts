@@ -10,13 +10,13 @@ export const partitionOf = (topic: string, index: number, id = 'a'): PartitionNa
 /** Commits one packed record of the given number of messages, each of about `bytes`. */
 export async function produce(node: EngineNode, log: LogId, { count = 1, newestMs = 0, bytes = 1 } = {}): Promise<void> {
   const messages = Array.from({ length: count }, () => `k=${'v'.repeat(bytes)}`)
-  const answer = node.append(log, packedBatch(node.engine.describe(log)?.topic ?? '', messages, { newestMs }))
+  const answer = node.append(log, packedBatch(node.engine.defaultTenant.describe(log)?.topic ?? '', messages, { newestMs }))
   await node.group(log).commit()
   assert.equal(answer.outcome?.kind, 'appended')
 }
 
 export async function trim(node: EngineNode, log: LogId, position: number): Promise<void> {
-  const trimmed = node.engine.partitions.trim(log, position)
+  const trimmed = node.engine.defaultTenant.partitions.trim(log, position)
   await node.group(log).commit()
   await trimmed
 }

@@ -14,8 +14,8 @@ const compacted = (tombstoneMs: number) => ({ compaction: { segmentMs: 0, segmen
 async function setUp(policy: Partial<PartitionRetentionPolicy> = {}, isArchived = false) {
   const node = await ArchivingNode.start(isArchived ? [{ filter: 't', archive: 'cold', keepLocal: SECOND }] : [])
   node.engine.useFormat(new JsonFormat())
-  node.engine.partitions.setRetentionLookup(() => ({ maxAgeMs: 0, maxBytes: 0, ...policy }))
-  const log = await node.engine.partitions.create(partitionOf('t', 0), undefined)
+  node.engine.defaultTenant.partitions.setRetentionLookup(() => ({ maxAgeMs: 0, maxBytes: 0, ...policy }))
+  const log = await node.engine.defaultTenant.partitions.create(partitionOf('t', 0), undefined)
   await node.pass(SECOND)
   const append = async (text: string, fields: Partial<PackedFields> = {}) => {
     const answer = node.node.append(log, packedBatch('t', [text], fields))
@@ -24,12 +24,13 @@ async function setUp(policy: Partial<PartitionRetentionPolicy> = {}, isArchived 
     return outcome?.kind === 'appended' ? outcome.basePosition : outcome?.kind === 'rejected' && outcome.reason
   }
   const read = (asStored: true | 'stable', from = 0) =>
-    node.during(node.engine.read({ log, from, filters: ['t'], bytesMax: 1 << 20, asStored }))
+    node.during(node.engine.defaultTenant.read({ log, from, filters: ['t'], bytesMax: 1 << 20, asStored }))
   return {
     ...{ node, log, append, read },
-    begin: (producer: number, epoch = 0, token = 0) => node.during(node.engine.partitions.beginTransaction(log, producer, epoch, token)),
+    begin: (producer: number, epoch = 0, token = 0) =>
+      node.during(node.engine.defaultTenant.partitions.beginTransaction(log, producer, epoch, token)),
     end: (producer: number, isCommit: boolean, epoch = 0, coordinatorEpoch = 0) =>
-      node.during(node.engine.partitions.endTransaction(log, { producer, epoch, coordinatorEpoch, isCommit })),
+      node.during(node.engine.defaultTenant.partitions.endTransaction(log, { producer, epoch, coordinatorEpoch, isCommit })),
     send: (producer: number, text: string, firstSequence = 0, producerEpoch = 0) =>
       append(text, { producer, producerEpoch, firstSequence, transaction: 'data' }),
     values: async () => (await node.read(log, ['t'])).map(({ payload }) => payload),
@@ -40,23 +41,23 @@ async function setUp(policy: Partial<PartitionRetentionPolicy> = {}, isArchived 
 test('readers stop at the oldest open transaction and skip aborted records, also after a restart', async () => {
   const { node, log, begin, end, send, append, values, read, stored } = await setUp()
   const events: string[] = []
-  node.engine.attach({
+  node.engine.defaultTenant.attach({
     onCommitted: (_log, { basePosition }) => void events.push(`live ${basePosition}`),
-    onDeferred: (_log, from) => void events.push(`read ${from} to ${node.engine.extent(log).end}`),
+    onDeferred: (_log, from) => void events.push(`read ${from} to ${node.engine.defaultTenant.extent(log).end}`),
   })
-  await node.engine.register('t')
+  await node.engine.defaultTenant.register('t')
   await begin(1)
   await begin(2)
   assert.deepEqual([await append('=a'), await send(1, '=aborted'), await append('=b'), await send(2, '=c')], [0, 1, 2, 3])
-  assert.deepEqual(node.engine.partitions.offsetsOf(log), { first: 0, stableEnd: 1, end: 4 })
-  assert.equal(node.engine.heldBack(log), 3)
-  assert.deepEqual((await node.engine.register('t')).at(-1), { log, position: 1 })
-  assert.equal(await node.engine.positionAt(log, 1e12), 1)
+  assert.deepEqual(node.engine.defaultTenant.partitions.offsetsOf(log), { first: 0, stableEnd: 1, end: 4 })
+  assert.equal(node.engine.defaultTenant.heldBack(log), 3)
+  assert.deepEqual((await node.engine.defaultTenant.register('t')).at(-1), { log, position: 1 })
+  assert.equal(await node.engine.defaultTenant.positionAt(log, 1e12), 1)
   await end(1, false)
   assert.deepEqual(events, ['live 0', 'read 1 to 3'])
   assert.deepEqual(await values(), ['a', 'b'])
   assert.deepEqual(
-    recordsOf(await node.during(node.engine.fetch(log, [0, 1, 2, 3, 4]))).map(({ payload }) => payload),
+    recordsOf(await node.during(node.engine.defaultTenant.fetch(log, [0, 1, 2, 3, 4]))).map(({ payload }) => payload),
     ['a', 'b'],
   )
 
@@ -65,7 +66,7 @@ test('readers stop at the oldest open transaction and skip aborted records, also
   const { next, aborted } = await read('stable')
   assert.deepEqual([next, aborted], [3, [{ producer: 1, first: 1, last: 4 }]])
   assert.deepEqual(
-    node.engine.partitions.openTransactions().map(({ producer, first }) => [producer, first]),
+    node.engine.defaultTenant.partitions.openTransactions().map(({ producer, first }) => [producer, first]),
     [[2, 3]],
   )
   await end(2, true)
@@ -78,7 +79,7 @@ test('late batches, delayed markers and fenced epochs change nothing', async () 
   assert.equal(await send(1, '=early'), 'transaction-state')
   await begin(1, 0, 2)
   assert.deepEqual([await send(1, '=a'), await append('=plain', { producer: 1, firstSequence: 1 })], [0, 'transaction-state'])
-  const ending = node.engine.partitions.endTransaction(log, { producer: 1, epoch: 0, coordinatorEpoch: 3, isCommit: true })
+  const ending = node.engine.defaultTenant.partitions.endTransaction(log, { producer: 1, epoch: 0, coordinatorEpoch: 3, isCommit: true })
   await settled()
   assert.deepEqual([await send(1, '=behind the marker', 1), await ending], ['transaction-state', 'done'])
   assert.deepEqual([await send(1, '=a'), await end(1, true, 0, 3), await begin(1, 0, 2)], [0, 'done', 'coordinator-epoch'])
@@ -174,15 +175,15 @@ test('records that survive a trim inside an open transaction stay hidden', async
   await begin(1)
   for (const sequence of [0, 1]) await send(1, '=aborted', sequence)
   await append('=a')
-  await node.during(node.engine.partitions.trim(log, 1))
-  assert.deepEqual([node.engine.partitions.offsetsOf(log), await values()], [{ first: 1, stableEnd: 1, end: 3 }, []])
+  await node.during(node.engine.defaultTenant.partitions.trim(log, 1))
+  assert.deepEqual([node.engine.defaultTenant.partitions.offsetsOf(log), await values()], [{ first: 1, stableEnd: 1, end: 3 }, []])
   await end(1, false)
   assert.deepEqual(await values(), ['a'])
 })
 
 test('a partition refuses transactions beyond its limit, even if they begin together', async () => {
   const { node, log, begin, end } = await setUp()
-  const beginning = Array.from({ length: 5001 }, (_, at) => node.engine.partitions.beginTransaction(log, at + 1, 0, 0))
+  const beginning = Array.from({ length: 5001 }, (_, at) => node.engine.defaultTenant.partitions.beginTransaction(log, at + 1, 0, 0))
   assert.equal((await node.during(Promise.all(beginning))).indexOf('limit'), 5000)
   assert.deepEqual([await begin(1), await end(1, true), await begin(5001), await begin(1)], ['done', 'done', 'done', 'limit'])
 })

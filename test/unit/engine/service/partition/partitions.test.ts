@@ -16,7 +16,7 @@ const ROUND_MS = 60_000
 const COMPACTION = { segmentMs: 0, segmentBytes: 0, lagMinMs: 10 * ROUND_MS, tombstoneMs: 0, dirtyRatioMin: 1 }
 
 const create = (node: EngineNode, topic: string, index = 0): Promise<LogId> =>
-  node.engine.partitions.create(partitionOf(topic, index), undefined)
+  node.engine.defaultTenant.partitions.create(partitionOf(topic, index), undefined)
 
 async function fill(node: EngineNode, log: LogId, batches: number): Promise<void> {
   for (let at = 0; at < batches; at++) {
@@ -27,16 +27,16 @@ async function fill(node: EngineNode, log: LogId, batches: number): Promise<void
 
 test('concurrent requests create a partition once, and it survives a restart', async () => {
   const node = await EngineNode.start()
-  assert.equal(node.engine.partitions.find(partitionOf('orders', 1)), undefined)
+  assert.equal(node.engine.defaultTenant.partitions.find(partitionOf('orders', 1)), undefined)
   const [log, again] = await Promise.all([create(node, 'orders', 1), create(node, 'orders', 1)])
   assert.deepEqual([again, await create(node, 'orders', 1)], [log, log])
   await produce(node, log, { count: 3 })
   const { engine } = await node.restart()
   const partition = partitionOf('orders', 1)
-  assert.deepEqual(engine.describe(log), { id: log, storage: 'segment', model: 'independent', topic: 'orders', partition })
-  assert.deepEqual([engine.partitions.find(partition), engine.extent(log)], [log, { first: 0, end: 3 }])
-  assert.deepEqual(engine.partitions.replicaSetOf(log), { leader: 1, replicas: [1] })
-  assert.equal(engine.partitions.find(partitionOf('orders', 1, 'b')), undefined, 'a recreated topic has new logs')
+  assert.deepEqual(engine.defaultTenant.describe(log), { id: log, storage: 'segment', model: 'independent', topic: 'orders', partition })
+  assert.deepEqual([engine.defaultTenant.partitions.find(partition), engine.defaultTenant.extent(log)], [log, { first: 0, end: 3 }])
+  assert.deepEqual(engine.defaultTenant.partitions.replicaSetOf(log), { leader: 1, replicas: [1] })
+  assert.equal(engine.defaultTenant.partitions.find(partitionOf('orders', 1, 'b')), undefined, 'a recreated topic has new logs')
 })
 
 test('a failed partition creation returns a retriable error, and the next call succeeds', async () => {
@@ -50,10 +50,10 @@ test('a failed partition creation returns a retriable error, and the next call s
 test('partitions do not count against the logs of single topics, and no MQTT message is routed into one', async () => {
   const node = await EngineNode.start({ independentLogsMax: 1 })
   const partitions = [await create(node, 'orders', 0), await create(node, 'orders', 1)]
-  const own = node.engine.logOf('segment', 'orders', 'independent')
-  assert.deepEqual([partitions.includes(own), node.engine.describe(own)?.model], [false, 'independent'])
-  assert.equal(node.engine.logOf('segment', 'other', 'independent'), SEGMENT)
-  assert.equal(node.engine.describe(await create(node, 'orders', 2))?.partition?.index, 2)
+  const own = node.engine.defaultTenant.logOf('segment', 'orders', 'independent')
+  assert.deepEqual([partitions.includes(own), node.engine.defaultTenant.describe(own)?.model], [false, 'independent'])
+  assert.equal(node.engine.defaultTenant.logOf('segment', 'other', 'independent'), SEGMENT)
+  assert.equal(node.engine.defaultTenant.describe(await create(node, 'orders', 2))?.partition?.index, 2)
 })
 
 test('subscribers and the list of topics see all partitions of a topic, and none of another', async () => {
@@ -61,9 +61,10 @@ test('subscribers and the list of topics see all partitions of a topic, and none
   const logs = [await create(node, 'orders', 0), await create(node, 'orders', 1)]
   const other = await create(node, 'other')
   for (const log of [...logs, other]) await produce(node, log)
-  const concerned = async (filter: string) => (await node.engine.register(filter)).map(({ log }) => log).filter((log) => log > SEGMENT)
+  const concerned = async (filter: string) =>
+    (await node.engine.defaultTenant.register(filter)).map(({ log }) => log).filter((log) => log > SEGMENT)
   assert.deepEqual([await concerned('orders'), await concerned('orders/#'), await concerned('+')], [logs, logs, [...logs, other]])
-  const { topics } = await node.engine.topics.topicPage(undefined, 10, 'orders')
+  const { topics } = await node.engine.defaultTenant.topics.topicPage(undefined, 10, 'orders')
   assert.deepEqual(
     topics.map(({ log }) => log.partition?.index),
     [0, 1],
@@ -76,22 +77,27 @@ test('deleting the stored messages of a topic leaves its partitions alone, and s
   await produce(node, log, { count: 2 })
   await node.write(SEGMENT, [{ topic: 'orders' }])
   await node.flush()
-  assert.equal(await node.engine.topics.deleteTopic('orders'), true)
-  await assert.rejects(node.engine.topics.deleteTopic('orders'), { code: ERROR_CODES.conflict })
-  assert.deepEqual([await node.readAll(SEGMENT, ['orders']), node.engine.extent(log)], [[], { first: 0, end: 2 }])
+  assert.equal(await node.engine.defaultTenant.topics.deleteTopic('orders'), true)
+  await assert.rejects(node.engine.defaultTenant.topics.deleteTopic('orders'), { code: ERROR_CODES.conflict })
+  assert.deepEqual([await node.readAll(SEGMENT, ['orders']), node.engine.defaultTenant.extent(log)], [[], { first: 0, end: 2 }])
 })
 
 test('the observer is notified of new records in stored logs, and of removed partitions', async () => {
   const node = await EngineNode.start()
   const notified: string[] = []
-  node.engine.partitions.watch((log) => notified.push(`${log} ${node.engine.extent(log).end} ${node.engine.describe(log)?.storage}`))
+  node.engine.defaultTenant.partitions.watch((log) =>
+    notified.push(`${log} ${node.engine.defaultTenant.extent(log).end} ${node.engine.defaultTenant.describe(log)?.storage}`),
+  )
   const log = await create(node, 'orders')
   await produce(node, log, { count: 4 })
   for (const stripe of [0, 1]) await node.write(stripe, [{ topic: 'a' }])
-  await node.engine.partitions.remove(partitionOf('orders', 0))
-  await node.engine.partitions.remove(partitionOf('orders', 0))
+  await node.engine.defaultTenant.partitions.remove(partitionOf('orders', 0))
+  await node.engine.defaultTenant.partitions.remove(partitionOf('orders', 0))
   assert.deepEqual(notified, [`${log} 4 segment`, '0 1 rocksdb', `${log} 4 undefined`])
-  assert.deepEqual([node.meta.catalogue.logs, node.groups.has(log), (await node.engine.register('orders')).length], [[], false, 3])
+  assert.deepEqual(
+    [node.meta.catalogue.logs, node.groups.has(log), (await node.engine.defaultTenant.register('orders')).length],
+    [[], false, 3],
+  )
 })
 
 test('each partition has its own retention limits, and node and topic limits do not apply', async () => {
@@ -102,11 +108,11 @@ test('each partition has its own retention limits, and node and topic limits do 
     ['young', { maxAgeMs: 1.5 * ROUND_MS, maxBytes: 0 }],
     ['small', { maxAgeMs: 0, maxBytes: 4_000 }],
   ])
-  node.engine.partitions.setRetentionLookup(({ topic }) => retentions.get(topic))
+  node.engine.defaultTenant.partitions.setRetentionLookup(({ topic }) => retentions.get(topic))
   const logs: LogId[] = []
   for (const topic of ['unknown', ...retentions.keys()]) logs.push(await create(node, topic))
   for (const log of logs) await fill(node, log, 10)
-  const firsts = () => logs.map((log) => node.engine.extent(log).first)
+  const firsts = () => logs.map((log) => node.engine.defaultTenant.extent(log).first)
   await pass(node, ROUND_MS)
   assert.deepEqual(firsts(), [0, 0, 0, 60])
   await pass(node, ROUND_MS)
@@ -126,7 +132,7 @@ test('a size limit keeps at least that much payload and little more, however sma
   const log = await create(node, 'orders')
   for (const bytesMax of [10, 1000, 10, 200]) {
     node = await node.restart()
-    node.engine.partitions.setRetentionLookup(() => ({ maxAgeMs: 0, maxBytes }))
+    node.engine.defaultTenant.partitions.setRetentionLookup(() => ({ maxAgeMs: 0, maxBytes }))
     for (let written = 0; written < 2 * maxBytes; ) {
       const [count, bytes] = [random.range(1, 4), random.range(20, 20 + bytesMax)]
       await produce(node, log, { count, bytes })
@@ -135,7 +141,7 @@ test('a size limit keeps at least that much payload and little more, however sma
     }
     await node.flush()
     await pass(node, ROUND_MS)
-    const { batches } = await node.engine.read({ log, from: 0, filters: ['#'], bytesMax: 1 << 20, asStored: true })
+    const { batches } = await node.engine.defaultTenant.read({ log, from: 0, filters: ['#'], bytesMax: 1 << 20, asStored: true })
     const cursor = new RecordCursor()
     let payload = 0
     for (const batch of batches) for (cursor.reset(batch); cursor.next(); ) payload += cursor.end - cursor.payloadStart
@@ -147,12 +153,17 @@ test('a trim can fall inside a packed record, applies immediately and after a re
   const node = await EngineNode.start({ tailBytes: 0 })
   const log = await create(node, 'orders')
   await fill(node, log, 5)
-  await assert.rejects(node.engine.partitions.trim(log, 51), { code: ERROR_CODES.offsetOutOfRange })
+  await assert.rejects(node.engine.defaultTenant.partitions.trim(log, 51), { code: ERROR_CODES.offsetOutOfRange })
   await trim(node, log, 25)
   await trim(node, log, 5)
   const seen = async ({ engine }: EngineNode) => {
-    const { from, batches } = await engine.read({ log, from: 0, filters: ['#'], bytesMax: 1 << 20, asStored: true })
-    return [engine.extent(log).first, await engine.positionAt(log, 0), from, batches.reduce((sum, batch) => sum + batch.recordCount, 0)]
+    const { from, batches } = await engine.defaultTenant.read({ log, from: 0, filters: ['#'], bytesMax: 1 << 20, asStored: true })
+    return [
+      engine.defaultTenant.extent(log).first,
+      await engine.defaultTenant.positionAt(log, 0),
+      from,
+      batches.reduce((sum, batch) => sum + batch.recordCount, 0),
+    ]
   }
   assert.deepEqual(await seen(node), [25, 25, 25, 30])
   assert.deepEqual(await seen(await node.restart()), [25, 25, 25, 30], 'from the entries')
@@ -176,8 +187,8 @@ test('on low disk space the oldest partition with limits loses messages, but unl
     ['older', limited],
     ['newer', limited],
   ])
-  node.engine.partitions.setRetentionLookup(({ topic }) => retentions.get(topic))
-  node.engine.setHoldSource(async () => {})
+  node.engine.defaultTenant.partitions.setRetentionLookup(({ topic }) => retentions.get(topic))
+  node.engine.defaultTenant.setHoldSource(async () => {})
   const logs: LogId[] = []
   for (const topic of ['unknown', ...retentions.keys()]) logs.push(await create(node, topic))
   for (const log of logs) await fill(node, log, 120)
@@ -186,7 +197,7 @@ test('on low disk space the oldest partition with limits loses messages, but unl
   assert.deepEqual(node.engine.warnings(), [], 'the partitions with limits have not caused the shortage')
   await fill(node, logs.at(-1) as LogId, 20)
   await pass(node, 1_000)
-  const [unknown, all, compacted, older, newer] = logs.map((log) => node.engine.extent(log).first) as [
+  const [unknown, all, compacted, older, newer] = logs.map((log) => node.engine.defaultTenant.extent(log).first) as [
     number,
     number,
     number,

@@ -347,7 +347,7 @@ suite('a shared subscription across nodes', { timeout: 120_000 }, () => {
     cluster.kill(owner.id)
     await until(() => remotes.some(({ own }) => own.named(NAME)?.stored === true))
     assert.deepEqual(
-      await cluster.meta.service.saveCursors(closed),
+      await cluster.meta.service.defaultTenant.saveCursors(closed),
       closed.map(({ uid }) => uid),
     )
   })

@@ -124,7 +124,7 @@ suite('a node that dies before its member has joined', { timeout: 120_000 }, () 
     await new Promise(setImmediate)
     assert.equal(owner.own.named(NAME)?.memberCount, 1)
 
-    await cluster.meta.service.endSession(client(PERSISTENT_MEMBER), member.uid, await cluster.epochOf(PERSISTENT_MEMBER))
+    await cluster.meta.service.defaultTenant.endSession(client(PERSISTENT_MEMBER), member.uid, await cluster.epochOf(PERSISTENT_MEMBER))
     await cluster.meta.idle()
     assert.equal(owner.own.size, 0)
   })
@@ -143,7 +143,7 @@ test("D-529 a fenced broker's failover report is ignored: a QoS 2 message in its
   await until(() => member.got.length === 1)
   await group.save()
   const inFlight = [{ position: 0, packetId: 1, order: 0, qos: 2, released: false, share: group.uid }] as const
-  await cluster.meta.service.saveCursors([{ uid, epoch: member.epoch, cursors: [{ log: LOG, next: 0, seen: 0, inFlight }] }])
+  await cluster.meta.service.defaultTenant.saveCursors([{ uid, epoch: member.epoch, cursors: [{ log: LOG, next: 0, seen: 0, inFlight }] }])
   // The message was saved and not sent yet, so the session withdraws it when the group is lost.
   member.restore(group.number, [])
   t.mock.method(remote.shares, 'dispatcherLost', () => undefined)

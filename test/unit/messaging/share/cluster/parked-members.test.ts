@@ -25,7 +25,8 @@ async function start(t: TestContext, at = 1) {
   member.autoAck = false
   const group = (await cluster.node(at).join(NAME, member)) as ClusterGroup
   await group.save()
-  const closeSession = () => service.closeSession({ ...KEY, epoch, nowMs: NOW_MS, expirySeconds: EXPIRY_NEVER, keepWill: false })
+  const closeSession = () =>
+    service.defaultTenant.closeSession({ ...KEY, epoch, nowMs: NOW_MS, expirySeconds: EXPIRY_NEVER, keepWill: false })
   const passDelay = async (): Promise<void> => {
     for (let round = 0; round < 2; round++) {
       cluster.clock.pass(PARK_AFTER_MS)
@@ -70,7 +71,7 @@ test('the group survives while its parked member is reopened and has not rejoine
   const { cluster, service, goOffline, passDelay, backlogAt } = await start(t)
   await goOffline()
   cluster.publish(2)
-  await service.openSession(opening(KEY.clientId))
+  await service.defaultTenant.openSession(opening(KEY.clientId))
   await passDelay()
   assert.deepEqual(await backlogAt(2), [0, 1])
 })
@@ -78,7 +79,7 @@ test('the group survives while its parked member is reopened and has not rejoine
 test('the group ends with its last parked member', async (t) => {
   const { service, owner, uid, epoch, goOffline, passDelay } = await start(t)
   await goOffline()
-  await service.endSession(KEY, uid, epoch)
+  await service.defaultTenant.endSession(KEY, uid, epoch)
   await passDelay()
   assert.equal(owner.size, 0)
 })
@@ -88,7 +89,7 @@ for (const node of [1, 2])
     const { cluster, service, uid, epoch, goOffline, backlogAt } = await start(t)
     await goOffline()
     cluster.publish(2)
-    await service.endSession(KEY, uid, epoch)
+    await service.defaultTenant.endSession(KEY, uid, epoch)
     assert.deepEqual(await backlogAt(node), [])
   })
 
@@ -97,9 +98,9 @@ for (const qos of [1, 2] as const)
     const { service, uid, epoch, group, goOffline, receiveOne, backlogAt } = await start(t)
     await receiveOne(qos)
     const inFlight = [{ position: 0, packetId: 1, order: 0, qos, released: false, share: must(group.recordUid, 'the group is stored') }]
-    await service.saveCursors([{ uid, epoch, cursors: [{ log: LOG, next: 0, seen: 0, inFlight }] }])
+    await service.defaultTenant.saveCursors([{ uid, epoch, cursors: [{ log: LOG, next: 0, seen: 0, inFlight }] }])
     await goOffline()
-    assert.equal((await service.sharedMembers(undefined, 10)).length, 1)
+    assert.equal((await service.defaultTenant.sharedMembers(undefined, 10)).length, 1)
     assert.deepEqual(await backlogAt(1), [])
   })
 
@@ -115,7 +116,7 @@ test('a new owner ignores the QoS 2 message that a stalled node reports for a pa
   await receiveOne(2)
   t.mock.method(cluster.node(2).shares, 'dispatcherLost', () => undefined)
   await closeSession()
-  assert.equal(await service.parkSharedMember(KEY, uid, [NAME]), 'parked')
+  assert.equal(await service.defaultTenant.parkSharedMember(KEY, uid, [NAME]), 'parked')
   cluster.kill(1)
   cluster.fence(1)
   assert.deepEqual(await backlogAt(3), [0])

@@ -154,14 +154,14 @@ export class ShareCluster {
 
   /** Stores a persistent session with the subscription in the metadata. Resolves with its uid. */
   async storeMember(clientId: string, name: string): Promise<number> {
-    const { session } = await this.meta.service.openSession(opening(clientId))
-    await this.meta.service.subscribe(session, session.epoch, [subscription(name)])
+    const { session } = await this.meta.service.defaultTenant.openSession(opening(clientId))
+    await this.meta.service.defaultTenant.subscribe(session, session.epoch, [subscription(name)])
     return session.uid
   }
 
   /** The epoch of the client's stored session. */
   async epochOf(clientId: string): Promise<number> {
-    return must(await this.meta.service.findSession(opening(clientId)), 'the session is stored').session.epoch
+    return must(await this.meta.service.defaultTenant.findSession(opening(clientId)), 'the session is stored').session.epoch
   }
 
   /** Every node commits the messages in one turn. */
@@ -298,7 +298,7 @@ export class ShareNode {
             this.failingSaves--
             throw unreachable(0)
           }
-          return meta.saveCursors(saves)
+          return meta.defaultTenant.saveCursors(saves)
         },
       },
       clock,
@@ -314,7 +314,7 @@ export class ShareNode {
     }
     const random = { range: () => 0 } as never
     const settings = () => ({ ...SETTINGS, ...changes })
-    this.own = new ShareGroups(store, meta, services, random, settings, () => 1e9, true)
+    this.own = new ShareGroups(store, meta.defaultTenant, services, random, settings, () => 1e9, true)
     const registered = new Map<string, RpcService>()
     cluster.services.set(id, registered)
     const server: RpcServer = { register: (name, service) => void registered.set(name, service) }
@@ -327,7 +327,7 @@ export class ShareNode {
       watch: ({ fenced }: { fenced(): void }) => void cluster.fencedListeners.push(fenced),
     }
     const others = (): readonly number[] => [...cluster.nodes.keys()].filter((node) => node !== id)
-    this.shares = new ClusterShares(this.own, meta, services, {
+    this.shares = new ClusterShares(this.own, meta.defaultTenant, services, {
       liveness,
       server,
       client: cluster.clientOf(id),

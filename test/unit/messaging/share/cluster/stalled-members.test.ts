@@ -38,7 +38,7 @@ async function stall(t: TestContext) {
 
   /** Reconnects the client to node 3, with no saved messages and no capacity for new ones. */
   const connect = async (): Promise<TestMember> => {
-    const { session } = await cluster.meta.service.openSession(opening(PERSISTENT_MEMBER))
+    const { session } = await cluster.meta.service.defaultTenant.openSession(opening(PERSISTENT_MEMBER))
     const member = new TestMember(uid, { epoch: session.epoch, windowMax: 0, qos: 2, persistent: true })
     member.hasRoom = false
     await next.shares.recall(group, member)
@@ -140,7 +140,7 @@ for (const isClosed of [false, true]) {
     close(stalled, stale, first)
     await stale.save()
 
-    const { session } = await cluster.meta.service.openSession(opening(PERSISTENT_MEMBER))
+    const { session } = await cluster.meta.service.defaultTenant.openSession(opening(PERSISTENT_MEMBER))
     const second = new TestMember(uid, { epoch: session.epoch, windowMax: 0, qos: 2, persistent: true })
     second.hasRoom = false
     await next.shares.recall(group, second)

@@ -28,7 +28,7 @@ async function createNode() {
     const machine = new ManualClock()
     machine.set(wallMs)
     const clock = new ClusterClock(machine, { isStandalone: true, holdMs: HOLD_MS })
-    const { tables, duties } = meta.another(() => true, clock)
+    const { tables, duties } = meta.another(() => true, clock).defaultTenant
     const checkpoints = new ClockCheckpoints(clock, tables, () => true)
     await checkpoints.start()
     await duties.start()

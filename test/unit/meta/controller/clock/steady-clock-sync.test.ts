@@ -20,7 +20,7 @@ async function createCluster() {
     const wall = new ClusterClock(machine, { isStandalone: false, holdMs: 0 })
     wall.restore(undefined)
     if (isAgreed) wall.agree(wallMs)
-    const { duties } = meta.another(() => false, wall)
+    const { duties } = meta.another(() => false, wall).defaultTenant
     await new SteadyClockSync(wall, duties, mesh.endpoint(self), { self, leader: () => 1 }).start()
     return { wall, timers: duties.clock }
   }

@@ -69,9 +69,9 @@ describe('an installation', () => {
       })
       await assert.rejects(first.service.registerNode(1, NOW_MS), /killed/)
       const { service } = await restarted(first.kv)
-      assert.equal(service.isUpgraded, false)
+      assert.equal(service.defaultTenant.isUpgraded, false)
       await service.registerNode(1, NOW_MS)
-      assert.deepEqual([service.isUpgraded, service.supportsFormat10], [false, true])
+      assert.deepEqual([service.defaultTenant.isUpgraded, service.supportsFormat10], [false, true])
     })
 
   it('of 0.2.0 counts as upgraded before and after finalizing, also for a tenant', async () => {
@@ -79,7 +79,7 @@ describe('an installation', () => {
     await old.metadata.commit(encodeEntry([registerNode(1, NOW_MS, 10), raiseClusterVersion(10, [1])]))
     const { service, kv } = await restarted(old.kv)
     await service.registerNode(1, NOW_MS)
-    assert.deepEqual([service.isUpgraded, service.supportsFormat10], [true, false])
+    assert.deepEqual([service.defaultTenant.isUpgraded, service.supportsFormat10], [true, false])
     await service.versions.finalize()
     const tenant = (await restarted(kv)).service.openTenant(1)
     assert.deepEqual([tenant.isUpgraded, tenant.supportsFormat10], [true, true])

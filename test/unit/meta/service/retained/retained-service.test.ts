@@ -14,18 +14,18 @@ import { createMetaNode, type MetaNode, NOW_MS, retainedWrite } from '../../meta
 const MINUTE_MS = 60_000
 
 const read = (service: MetaService, filter: string, nowMs = NOW_MS): Promise<readonly RetainedValue[]> =>
-  service.retained(filter, undefined, 1000, nowMs)
+  service.defaultTenant.retained(filter, undefined, 1000, nowMs)
 const texts = (values: readonly RetainedValue[]): string[] => values.map(({ topic, payload }) => `${topic}=${payload}`)
 
 async function readPages(service: MetaService, filter: string, count: number): Promise<RetainedValue[]> {
   const values: RetainedValue[] = []
-  const readPage = await service.retainedReader(filter)
+  const readPage = await service.defaultTenant.retainedReader(filter)
   for (;;) {
     const page = await readPage(values.at(-1)?.topic, count, NOW_MS)
     values.push(...page.values)
     assert.ok(page.values.length <= count && (page.isLast || page.values.length > 0))
     if (!page.isLast) continue
-    assert.deepEqual(await service.retained(filter, values.at(-1)?.topic, count, NOW_MS), [])
+    assert.deepEqual(await service.defaultTenant.retained(filter, values.at(-1)?.topic, count, NOW_MS), [])
     return values
   }
 }
@@ -139,7 +139,7 @@ describe('Q14: the higher position of a log wins', () => {
         else for (const value of values) await service.retain([value])
         assert.deepEqual(texts(await read(service, 't')), expected)
         assert.deepEqual(texts(await read(service, '#')), expected)
-        assert.equal(service.retainedCount(), expected.length)
+        assert.equal(service.defaultTenant.retainedCount(), expected.length)
       }
     })
   }
@@ -209,11 +209,11 @@ describe('retained messages by filter', () => {
     const { service } = await createMetaNode({ dataGroups: 2 })
     const writes = Array.from({ length: 300 }, (_, at) => retainedWrite(`t/${String(at).padStart(3, '0')}`, at, at % 3 === 0 ? 'x' : '', 0))
     await service.retain(writes)
-    const page = await service.retained('t/+', undefined, 50, NOW_MS)
+    const page = await service.defaultTenant.retained('t/+', undefined, 50, NOW_MS)
     assert.equal(page.length, 50)
     assert.equal(page.at(-1)?.topic, 't/147')
-    assert.equal((await service.retained('t/+', 't/147', 1000, NOW_MS)).length, 50)
-    assert.equal((await service.retained('t/000', 't/000', 10, NOW_MS)).length, 0)
+    assert.equal((await service.defaultTenant.retained('t/+', 't/147', 1000, NOW_MS)).length, 50)
+    assert.equal((await service.defaultTenant.retained('t/000', 't/000', 10, NOW_MS)).length, 0)
   })
 
   it('end a page with the payload that fills it, without skipping any message', async () => {
@@ -221,7 +221,7 @@ describe('retained messages by filter', () => {
     const topics = Array.from({ length: 40 }, (_, at) => `t/${at + 10}`)
     for (const [at, name] of topics.entries()) await service.retain([retainedWrite(name, at, 'x'.repeat(1 << 16))])
     for (const filter of ['t/#', 't/+']) {
-      assert.ok((await service.retained(filter, undefined, 40, NOW_MS)).length <= 4, `a page of ${filter} is 256 KiB`)
+      assert.ok((await service.defaultTenant.retained(filter, undefined, 40, NOW_MS)).length <= 4, `a page of ${filter} is 256 KiB`)
       assert.deepEqual(
         (await readPages(service, filter, 40)).map(({ topic }) => topic),
         topics,
@@ -244,14 +244,14 @@ describe('retained messages by filter', () => {
     for (let from = 0; from < topics.length; from += 10_000) {
       await service.retain(topics.slice(from, from + 10_000).map((name, at) => retainedWrite(name, from + at, 'x')))
     }
-    assert.equal(service.retainedCount(), 100_000)
+    assert.equal(service.defaultTenant.retainedCount(), 100_000)
 
     kv.scans = kv.iterations = 0
     assert.equal((await readPages(service, 'site/42/#', 100)).length, 1000)
     assert.ok(kv.scans + kv.iterations < 50, `${kv.scans + kv.iterations} reads for a prefix of 1000 topics`)
 
     kv.scans = 0
-    assert.deepEqual(texts(await service.retained('site/+/device/77777', undefined, 100, NOW_MS)), ['site/77/device/77777=x'])
+    assert.deepEqual(texts(await service.defaultTenant.retained('site/+/device/77777', undefined, 100, NOW_MS)), ['site/77/device/77777=x'])
     assert.ok(kv.scans <= 2 * 2 * 101, `${kv.scans} scans for a single match among all: two for each second level in each of two groups`)
 
     const all = (await readPages(service, '#', 5000)).map(({ topic }) => topic)
@@ -268,15 +268,15 @@ describe('collection of retained messages', () => {
     const empty = kv.size
     await service.retain([retainedWrite('a', 5, 'x', NOW_MS + MINUTE_MS), retainedWrite('b', 6, 'y')])
     await collectAt(node, NOW_MS + MINUTE_MS - 1)
-    assert.equal(service.retainedCount(), 2)
+    assert.equal(service.defaultTenant.retainedCount(), 2)
     await collectAt(node, NOW_MS + MINUTE_MS)
-    assert.equal(service.retainedCount(), 1)
+    assert.equal(service.defaultTenant.retainedCount(), 1)
     await service.retain([retainedWrite('a', 4, 'older')])
     assert.deepEqual(texts(await read(service, '#')), ['b=y'], 'the tombstone still guards the position')
     await service.retain([retainedWrite('b', 7, '')])
     await collectAt(node, NOW_MS + 61 * MINUTE_MS)
     await collectAt(node, NOW_MS + 62 * MINUTE_MS)
-    assert.equal(service.retainedCount(), 0)
+    assert.equal(service.defaultTenant.retainedCount(), 0)
     // The applied index, the session index's summary and header, the count and the bytes are all that is left of the group.
     assert.equal(kv.size, empty + 5)
     await service.stop()
@@ -298,7 +298,7 @@ describe('collection of retained messages', () => {
     await node.service.start()
     await node.service.retain(Array.from({ length: 3000 }, (_, at) => retainedWrite(`t/${at}`, at, 'x', NOW_MS + 1)))
     await collectAt(node, NOW_MS + 1)
-    assert.equal(node.service.retainedCount(), 0)
+    assert.equal(node.service.defaultTenant.retainedCount(), 0)
     await node.service.stop()
   })
 })
@@ -309,15 +309,15 @@ describe('the count of retained messages', () => {
     const follower = another(() => false)
     await follower.start()
     await service.retain([retainedWrite('a', 1, 'x'), retainedWrite('b', 2, 'x')])
-    assert.equal(follower.retainedCount(), 2)
+    assert.equal(follower.defaultTenant.retainedCount(), 2)
     await service.retain([retainedWrite('a', 3, '')])
-    assert.equal(follower.retainedCount(), 1)
+    assert.equal(follower.defaultTenant.retainedCount(), 1)
 
     dataSignals[0]?.beginReplacement()
     await kv.write([{ key: new GroupKeys(must(data[0], 'there is one').id).retainedCount, value: encodeCount(7) }], { sync: false })
     dataSignals[0]?.endReplacement()
     await new Promise(setImmediate)
-    assert.equal(follower.retainedCount(), 7)
+    assert.equal(follower.defaultTenant.retainedCount(), 7)
     await follower.stop()
   })
 
@@ -326,7 +326,7 @@ describe('the count of retained messages', () => {
     await first.service.retain(Array.from({ length: 20 }, (_, at) => retainedWrite(`t/${at}`, at, 'x')))
     const second = await createMetaNode({ kv: first.kv.fork(), dataGroups: 2 })
     await second.service.start()
-    assert.equal(second.service.retainedCount(), 20)
+    assert.equal(second.service.defaultTenant.retainedCount(), 20)
     await second.service.stop()
   })
 })

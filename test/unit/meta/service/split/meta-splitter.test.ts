@@ -32,9 +32,9 @@ async function split(service: MetaService, kind: Kind, to: number): Promise<void
 const populate = (service: MetaService, names = NAMES): Promise<Session[]> =>
   Promise.all(
     names.map(async (name, at) => {
-      const { session } = await service.openSession(opening(name, { will: will(`wills/${name}`, 60) }))
-      await service.subscribe(session, session.epoch, [subscription(SHARED), subscription(`own/${name}`)])
-      await service.saveCursors([{ uid: session.uid, epoch: session.epoch, cursors: [cursor(1, at), cursor(2, at)] }])
+      const { session } = await service.defaultTenant.openSession(opening(name, { will: will(`wills/${name}`, 60) }))
+      await service.defaultTenant.subscribe(session, session.epoch, [subscription(SHARED), subscription(`own/${name}`)])
+      await service.defaultTenant.saveCursors([{ uid: session.uid, epoch: session.epoch, cursors: [cursor(1, at), cursor(2, at)] }])
       await service.retain([retainedWrite(`state/${name}/now`, 1, name, at % 2 === 0 ? 0 : NOW_MS + 3_600_000)])
       return session
     }),
@@ -47,15 +47,17 @@ async function allPages<T>(read: (last: T | undefined) => Promise<readonly T[]>)
 }
 
 const retainedOf = (service: MetaService, filter: string, size: number) =>
-  allPages<Awaited<ReturnType<MetaService['retained']>>[number]>((last) => service.retained(filter, last?.topic, size, NOW_MS))
+  allPages<Awaited<ReturnType<MetaService['defaultTenant']['retained']>>[number]>((last) =>
+    service.defaultTenant.retained(filter, last?.topic, size, NOW_MS),
+  )
 
 /** Everything that scans return. */
 async function scansOf(service: MetaService, size = 5) {
-  type Stored = Awaited<ReturnType<MetaService['subscribers']>>[number]
+  type Stored = Awaited<ReturnType<MetaService['defaultTenant']['subscribers']>>[number]
   return {
-    sessions: await allPages<Session>((last) => service.sessions(last, size)),
-    subscribers: await allPages<Stored>((last) => service.subscribers(last?.session, size)),
-    members: await allPages<Stored>((last) => service.sharedMembers(last?.session, size)),
+    sessions: await allPages<Session>((last) => service.defaultTenant.sessions(last, size)),
+    subscribers: await allPages<Stored>((last) => service.defaultTenant.subscribers(last?.session, size)),
+    members: await allPages<Stored>((last) => service.defaultTenant.sharedMembers(last?.session, size)),
     subtree: await retainedOf(service, 'state/#', size),
     matches: await retainedOf(service, 'state/+/now', size),
   }
@@ -63,8 +65,8 @@ async function scansOf(service: MetaService, size = 5) {
 
 const contentsOf = async (service: MetaService, size?: number) => ({
   ...(await scansOf(service, size)),
-  counts: await service.sharedMemberCounts([SHARED]),
-  totals: [service.retainedCount(), service.retainedBytes()],
+  counts: await service.defaultTenant.sharedMemberCounts([SHARED]),
+  totals: [service.defaultTenant.retainedCount(), service.defaultTenant.retainedBytes()],
 })
 
 /** Repeats `work` until `running` has settled. */
@@ -120,9 +122,9 @@ describe('splits of data and offset groups', () => {
       const splitting = Promise.all([splitAll(driver), splitAll(rival)])
       const readOne = async (round: number): Promise<void> => {
         const at = round % NAMES.length
-        assert.deepEqual(await rival.findSession(client(NAMES[at] as string)), scans.subscribers[at])
-        assert.deepEqual(await rival.retained(`state/${NAMES[at]}/now`, undefined, 1, NOW_MS), [scans.matches[at]])
-        assert.ok(((await rival.sharedMemberCounts([SHARED]))[0]?.total ?? 0) >= NAMES.length)
+        assert.deepEqual(await rival.defaultTenant.findSession(client(NAMES[at] as string)), scans.subscribers[at])
+        assert.deepEqual(await rival.defaultTenant.retained(`state/${NAMES[at]}/now`, undefined, 1, NOW_MS), [scans.matches[at]])
+        assert.ok(((await rival.defaultTenant.sharedMemberCounts([SHARED]))[0]?.total ?? 0) >= NAMES.length)
       }
       await Promise.all([during(splitting, async () => assert.deepEqual(await scansOf(rival), scans)), during(splitting, readOne)])
       assert.deepEqual(await contentsOf(rival), expected)
@@ -141,27 +143,30 @@ describe('splits of data and offset groups', () => {
       const reconnect = async (at: number, round: number): Promise<void> => {
         const before = sessions[at] as Session
         const cleanStart = round <= 10 && cluster.random.chance(0.2)
-        const { session, present, subscriptions, cursors } = await broker.openSession(opening(before.clientId, { cleanStart }))
+        const { session, present, subscriptions, cursors } = await broker.defaultTenant.openSession(
+          opening(before.clientId, { cleanStart }),
+        )
         assert.ok(session.epoch > before.epoch)
         assert.equal(present, !cleanStart)
         assert.equal(uids.has(session.uid), present)
         if (present && round > 1) assert.deepEqual([subscriptions.at(-1)?.identifier, cursors[0]], [round - 1, cursor(1, round - 1)])
         uids.add(session.uid)
         sessions[at] = session
-        await broker.subscribe(session, session.epoch, [{ ...subscription('z'), identifier: round }])
+        await broker.defaultTenant.subscribe(session, session.epoch, [{ ...subscription('z'), identifier: round }])
         // The later of two concurrent saves must win.
-        const save = (next: number) => broker.saveCursors([{ uid: session.uid, epoch: session.epoch, cursors: [cursor(1, next)] }])
+        const save = (next: number) =>
+          broker.defaultTenant.saveCursors([{ uid: session.uid, epoch: session.epoch, cursors: [cursor(1, next)] }])
         const earlier = save(0).catch(ignoreRetriable)
         await turn()
         while ((await save(round).catch(ignoreRetriable)) === undefined);
         await earlier
         const topic = `state/${session.clientId}/now`
         await broker.retain([retainedWrite(topic, round + 1, `round ${round}`)])
-        assert.equal((await driver.retained(topic, undefined, 1, NOW_MS))[0]?.payload.toString(), `round ${round}`)
+        assert.equal((await driver.defaultTenant.retained(topic, undefined, 1, NOW_MS))[0]?.payload.toString(), `round ${round}`)
       }
       await Promise.all(NAMES.map((_, at) => during(splitting, (round) => reconnect(at, round))))
-      assert.deepEqual(await broker.sessions(undefined, 100), sessions)
-      assert.equal(broker.retainedCount(), NAMES.length)
+      assert.deepEqual(await broker.defaultTenant.sessions(undefined, 100), sessions)
+      assert.equal(broker.defaultTenant.retainedCount(), NAMES.length)
 
       // A replica that applies all entries in the largest batches reaches the same state.
       const replayed = new MemoryKv()
@@ -178,7 +183,7 @@ describe('splits of data and offset groups', () => {
     const service = await cluster.start()
     const sessions = await populate(service, namesOf(1_200))
     const filters = namesOf(2_500).map((name) => subscription(`many/${name}`))
-    for (const session of sessions.slice(0, 3)) await service.subscribe(session, session.epoch, filters)
+    for (const session of sessions.slice(0, 3)) await service.defaultTenant.subscribe(session, session.epoch, filters)
     await service.retain(NAMES.slice(0, 4).map((name) => retainedWrite(`state/large-${name}/now`, 1, name.repeat(300_000))))
     const expected = await contentsOf(service, 1_000)
     await split(service, 'data', 4)
@@ -195,19 +200,19 @@ describe('splits of data and offset groups', () => {
     await populate(service, ['late-1', 'late-2', 'late-3', 'late-4'])
     const expected = await contentsOf(service)
     const orphan = { uid: 1_000 + (first?.uid ?? 0), epoch: 9, cursors: [cursor(1, 1)] }
-    await service.saveCursors([orphan])
-    assert.deepEqual(await service.saveCursors([{ ...orphan, epoch: 1 }]), [orphan.uid])
+    await service.defaultTenant.saveCursors([orphan])
+    assert.deepEqual(await service.defaultTenant.saveCursors([{ ...orphan, epoch: 1 }]), [orphan.uid])
     assert.deepEqual(await contentsOf(await cluster.start()), expected)
-    assert.deepEqual(await service.saveCursors([{ ...orphan, epoch: 1 }]), [])
+    assert.deepEqual(await service.defaultTenant.saveCursors([{ ...orphan, epoch: 1 }]), [])
   })
 
   it('gives a client whose session ended before the split a higher epoch afterwards', async (t) => {
     const cluster = clusterOf(t, 1)
     const service = await cluster.start()
     const ended = await populate(service)
-    for (const session of ended) await service.endSession(session, session.uid, session.epoch)
+    for (const session of ended) await service.defaultTenant.endSession(session, session.uid, session.epoch)
     await split(service, 'data', 2)
-    for (const { clientId } of ended) assert.ok((await service.openSession(opening(clientId))).session.epoch > NAMES.length)
+    for (const { clientId } of ended) assert.ok((await service.defaultTenant.openSession(opening(clientId))).session.epoch > NAMES.length)
   })
 
   it('moves timers and owners, reports takeovers from new groups, and reports no moved session as ended', async (t) => {
@@ -215,11 +220,12 @@ describe('splits of data and offset groups', () => {
     const service = await cluster.start()
     const sessions = await populate(service)
     const [offline, online] = [sessions.slice(0, 8), sessions.slice(8)]
-    for (const session of offline) await service.closeSession({ ...session, nowMs: NOW_MS, expirySeconds: 100, keepWill: true })
-    await service.duties.start()
+    for (const session of offline)
+      await service.defaultTenant.closeSession({ ...session, nowMs: NOW_MS, expirySeconds: 100, keepWill: true })
+    await service.defaultTenant.duties.start()
     const notices = { end: new Set<string>(), takeover: new Set<string>() }
     for (const kind of ['end', 'takeover'] as const)
-      service.duties.follow(kind, A.node, {
+      service.defaultTenant.duties.follow(kind, A.node, {
         isInterested: () => true,
         notify: async (refs) => void refs.map(({ clientId }) => notices[kind].add(clientId)),
         resync: () => assert.fail('no notice is lost'),
@@ -230,10 +236,10 @@ describe('splits of data and offset groups', () => {
       for await (const page of pages) ids.push(...page.map(({ clientId }) => clientId))
       return ids.sort()
     }
-    assert.deepEqual(await idsOf(service.duties.sessionTimers.due(NOW_MS + 60_000)), NAMES.slice(0, 8))
-    assert.deepEqual(await idsOf(service.duties.sessionsOf(A)), NAMES.slice(8))
-    assert.equal(service.duties.offlineCount(), offline.length)
-    for (const { clientId } of online) await service.openSession(opening(clientId, { owner: B }))
+    assert.deepEqual(await idsOf(service.defaultTenant.duties.sessionTimers.due(NOW_MS + 60_000)), NAMES.slice(0, 8))
+    assert.deepEqual(await idsOf(service.defaultTenant.duties.sessionsOf(A)), NAMES.slice(8))
+    assert.equal(service.defaultTenant.duties.offlineCount(), offline.length)
+    for (const { clientId } of online) await service.defaultTenant.openSession(opening(clientId, { owner: B }))
     while (notices.takeover.size < online.length) await turn()
     assert.deepEqual([[...notices.takeover].sort(), [...notices.end]], [NAMES.slice(8), []])
   })
@@ -245,7 +251,7 @@ describe('splits of data and offset groups', () => {
     const sessions = await populate(driver)
     const expected = await scansOf(driver)
     await split(driver, 'data', 4)
-    const answers = Promise.all([scansOf(lagging), Promise.all(sessions.map((session) => lagging.sessionRecord(session)))])
+    const answers = Promise.all([scansOf(lagging), Promise.all(sessions.map((session) => lagging.defaultTenant.sessionRecord(session)))])
     cluster.clock.after(200, learn)
     assert.deepEqual(await answers, [expected, sessions])
   })
@@ -259,7 +265,8 @@ describe('splits of data and offset groups', () => {
       await during(failAt(cluster, step), () => advance(service, 'data'))
       assert.deepEqual((await service.shards.splitters.data.progress()).step?.phase, 'moving sessions')
       cluster.onStep = () => {}
-      for (const session of sessions) assert.equal((await service.openSession(opening(session.clientId))).session.uid, session.uid)
+      for (const session of sessions)
+        assert.equal((await service.defaultTenant.openSession(opening(session.clientId))).session.uid, session.uid)
     })
 
   it('refuses a request for a page that stays frozen, without effect, and serves the others', async (t) => {
@@ -268,13 +275,15 @@ describe('splits of data and offset groups', () => {
     const service = await cluster.start()
     const sessions = await populate(service)
     await during(failAt(cluster, 'split.meta-frozen'), () => advance(service, 'data'))
-    const outcomes = await Promise.allSettled(sessions.map((session) => service.endSession(session, session.uid, session.epoch)))
+    const outcomes = await Promise.allSettled(
+      sessions.map((session) => service.defaultTenant.endSession(session, session.uid, session.epoch)),
+    )
     const refused = sessions.filter((_, at) => outcomes[at]?.status === 'rejected')
     assert.ok(refused.length > 0 && refused.length < sessions.length)
     for (const outcome of outcomes) if (outcome.status === 'rejected') assert.equal(outcome.reason.code, ERROR_CODES.notLeader)
     cluster.onStep = () => {}
     await split(service, 'data', 2)
-    assert.deepEqual(await service.sessions(undefined, 100), refused)
+    assert.deepEqual(await service.defaultTenant.sessions(undefined, 100), refused)
   })
 
   it('recovers an open whose reply the child has lost, without opening twice', async (t) => {
@@ -288,7 +297,7 @@ describe('splits of data and offset groups', () => {
     let recovered = 0
     for (const { clientId, uid } of sessions) {
       cluster.groupOf('data', 1).answer = new PlatformError(ERROR_CODES.outcomeUnknown, 'lost')
-      const { session, previous, isRecovered } = await service.openSession(opening(clientId, { owner: B }))
+      const { session, previous, isRecovered } = await service.defaultTenant.openSession(opening(clientId, { owner: B }))
       assert.deepEqual([session.uid, session.owner, previous?.owner], [uid, B, isRecovered ? undefined : A])
       recovered += Number(isRecovered === true)
     }

@@ -105,9 +105,9 @@ export async function contentsOf(meta: TenantMeta): Promise<unknown> {
 /** What `default` contains on a node without other tenants: nothing if `mark` is 0. */
 export async function expectedContents(mark: number): Promise<unknown> {
   const { service } = await createMetaNode()
-  if (mark > 0) await populate(service, mark)
-  await service.duties.start()
-  return contentsOf(service)
+  if (mark > 0) await populate(service.defaultTenant, mark)
+  await service.defaultTenant.duties.start()
+  return contentsOf(service.defaultTenant)
 }
 
 /** The tenants of the tests, with their marks. One id is a decimal prefix of the other. */

@@ -21,7 +21,7 @@ import { A, B, client, createMetaNode, type MetaNode, NOW_MS, opening, retainedW
 import { SplittingCluster, turn } from '../split/splitting-cluster.ts'
 import { contentsOf, EVERYTHING, expectedContents, KEY, MARKS, markOf, populate, readText, SHARED } from './marked-rows.ts'
 
-const viewOf = (service: MetaService, tenant: number): TenantMeta => (tenant === 0 ? service : service.openTenant(tenant))
+const viewOf = (service: MetaService, tenant: number): TenantMeta => (tenant === 0 ? service.defaultTenant : service.openTenant(tenant))
 
 async function createNode(): Promise<MetaNode> {
   const node = await createMetaNode({ dataGroups: 2, offsetGroups: 2 })
@@ -73,7 +73,7 @@ test('each tenant reads what it would read alone, with and without a local repli
   await assertContents(node.service)
   await assertContents(pollingNode(node).service)
   await assertContents((await createMetaNode({ kv: node.kv, dataGroups: 2, offsetGroups: 2 })).service)
-  assert.deepEqual(node.service.usage(), { sessions: 6, subscriptions: 12, retained: 6, delayed: 6 })
+  assert.deepEqual(node.service.defaultTenant.usage(), { sessions: 6, subscriptions: 12, retained: 6, delayed: 6 })
   assert.deepEqual(node.service.openTenant(12).usage(), { sessions: 10, subscriptions: 20, retained: 10, delayed: 10 })
 })
 
@@ -97,13 +97,13 @@ test("a takeover, a will message and the end of a session stay within their tena
   })
   assert.deepEqual([session.tenant, previous?.tenant, ...displaced], [TENANT, TENANT, [TENANT, 2], [TENANT, 1]])
   const offline = must(await view.sessionRecord(client('c2')), 'the session exists')
-  assert.equal(await service.takeWill(offline, offline.uid, offline.epoch), undefined)
+  assert.equal(await service.defaultTenant.takeWill(offline, offline.uid, offline.epoch), undefined)
   assert.deepEqual(await view.takeWill(offline, offline.uid, offline.epoch), will('xx', 202))
   assert.deepEqual(await service.openTenant(12).endSession(offline, offline.uid, offline.epoch), { kind: 'fenced' })
   await view.endSession(offline, offline.uid, offline.epoch)
   await view.exclusive.release(['only/1'], session)
   assert.deepEqual([await view.sessionRecord(offline), await view.exclusive.holder(TENANT, 'only/1')], [undefined, undefined])
-  for (const other of [service, service.openTenant(12)])
+  for (const other of [service.defaultTenant, service.openTenant(12)])
     assert.deepEqual(await contentsOf(other), await expectedContents(markOf(other.tenant)))
 })
 

@@ -38,7 +38,7 @@ function rig(filter?: string) {
   const logs = new FakeLogs(filter)
   const caller = new FakeCaller()
   const metrics = new SimMetrics()
-  const node = { hasMetadata: true, catchUp: async (): Promise<void> => {} }
+  const node = { hasMetadata: true, catchUp: async (_logs: readonly number[]): Promise<void> => {} }
   const topics = { ...logs, upToDate: async () => {} }
   const waiters = new DelayedFetches({ ...logs, shared: NO_SHARED_PARTITIONS }, logs)
   const brokers = { live: [1, 2], changed: (): void => {}, watch: (changed: () => void) => void Object.assign(brokers, { changed }) }
@@ -48,7 +48,7 @@ function rig(filter?: string) {
       {
         offsetsOf: (log) => ({ ...logs.extent(log), stableEnd: logs.extent(log).end }),
         shared: NO_SHARED_PARTITIONS,
-        catchUp: () => node.catchUp(),
+        catchUp: (asked) => node.catchUp(asked),
         endOfMatching: async (log) => logs.extent(log).end,
       },
       topics,
@@ -239,6 +239,13 @@ test('an offset beyond the end is out of range only when the node has caught up'
   )
   node.catchUp = () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'no leader'))
   assert.deepEqual(errorsOf(await begin([5])()), [KAFKA_ERROR.notLeaderOrFollower])
+})
+
+test('a log that does not answer fails only its own partitions', async () => {
+  const { node, begin, produce } = rig()
+  for (const partition of [0, 1]) produce(partition, 'a')
+  node.catchUp = (logs) => (logs.includes(0) ? Promise.reject(new PlatformError(ERROR_CODES.notReady, 'no leader')) : Promise.resolve())
+  assert.deepEqual(errorsOf(await begin([5, 5])()), [KAFKA_ERROR.notLeaderOrFollower, KAFKA_ERROR.offsetOutOfRange])
 })
 
 test('a consumer that retention overtakes during a fetch gets an error, and skips nothing', async () => {

@@ -101,7 +101,7 @@ export class GroupWorld {
 
   /** The only shard. */
   get shard(): KvShard {
-    return this.meta.service.kvShards.of('')
+    return this.meta.service.defaultTenant.kvShards.of('')
   }
 
   /** The number of keys in the root store and in the shard. */

@@ -80,6 +80,7 @@ export class FakeLogs {
   topic: KafkaTopic | undefined
   readonly logs = new Map<LogId, { first: number; end: number; batches: RecordBatch[] }>()
   readonly reads: ReadRequest[] = []
+  readonly confirm = async () => new Map()
   readonly expected: LogId[] = []
   /** Reported with every page. */
   aborted: ReadResult['aborted']

@@ -220,7 +220,7 @@ test('adding a partition waits for its log to elect a leader, but not indefinite
 })
 
 const barrierOf = (world: GroupWorld, gate: WriteGate | undefined): ClusterBarrier =>
-  new ClusterBarrier(new SimRandom(1), world.meta.service.kvShards, new AllNodes(1, world.clock), gate)
+  new ClusterBarrier(new SimRandom(1), world.meta.service.defaultTenant.kvShards, new AllNodes(1, world.clock), gate)
 
 test('a backup delays a commit without an error, until it resumes transactions or its time is up', async () => {
   for (const isResumed of [true, false]) {

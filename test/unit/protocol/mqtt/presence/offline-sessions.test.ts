@@ -60,7 +60,7 @@ async function setUp({ earlier, wallMs = NOW_MS, inCluster = false }: Options = 
     }
   }
   const store = new Store()
-  const meta = node.another(() => true, clock)
+  const meta = node.another(() => true, clock).defaultTenant
   await meta.duties.start()
   for (const [method, step] of [
     ['takeWill', 'take'],
@@ -125,7 +125,7 @@ test('Q13 an in-memory will message is removed from its session first, since tha
 test('Q13 a will message claimed elsewhere is not published in memory, and keeps its sequence in a durable log', async () => {
   const { scenario, node, leave, commit } = await setUp()
   const taken = await leave(willOf())
-  await node.service.takeWill(taken, taken.uid, taken.epoch)
+  await node.service.defaultTenant.takeWill(taken, taken.uid, taken.epoch)
   await commit()
   assert.deepEqual(scenario, ['append', 'take'])
   const passing = await setUp()

@@ -74,22 +74,29 @@ async function createCluster() {
     const broker = { isMute: false }
     const store = logs.endFor(broker)
     const meta: MetaService = node.another(() => state.leader === id, clock, { seesWrites: false })
-    await meta.duties.start()
+    await meta.defaultTenant.duties.start()
     const sequences = sequencesOf(id, store, mesh, clock)
-    const wills = new WillPublisher(scopeRig(clock, {}, store).scopes.deferred, sequences, durableLogsOf(store), meta, clock, () => true)
+    const wills = new WillPublisher(
+      scopeRig(clock, {}, store).scopes.deferred,
+      sequences,
+      durableLogsOf(store),
+      meta.defaultTenant,
+      clock,
+      () => true,
+    )
     const shares = { ending: async () => undefined, ended: () => undefined }
-    const offline = new OfflineSessions(meta, sequences, wills, shares, { emit: () => undefined }, clock, SILENT, liveness)
+    const offline = new OfflineSessions(meta.defaultTenant, sequences, wills, shares, { emit: () => undefined }, clock, SILENT, liveness)
     await offline.start({ node: id, bootEpoch: 1 })
     const open = async (clientId: string, delaySeconds: number, expirySeconds = 3600): Promise<Session> => {
       const owner = { node: id, bootEpoch: 1 }
       const request = opening(clientId, { owner, will: will(clientId, delaySeconds), expirySeconds, nowMs: clock.realtime() })
-      return (await meta.openSession(request)).session
+      return (await meta.defaultTenant.openSession(request)).session
     }
     /** Opens the session while its previous connection is still open on another broker, and does nothing else. */
     const takeOver = async (clientId: string, delaySeconds = 0, cleanStart = false): Promise<Session> => {
       const owner = { node: id, bootEpoch: 1 }
       const request = opening(clientId, { owner, will: will(`${clientId}, taken over`, delaySeconds), cleanStart, nowMs: clock.realtime() })
-      const opened = await meta.openOwnSession(request, { user: undefined, insteadOf: undefined })
+      const opened = await meta.defaultTenant.openOwnSession(request, { user: undefined, insteadOf: undefined })
       assert.ok(!('foreign' in opened))
       return opened.session
     }
@@ -107,7 +114,8 @@ async function createCluster() {
     fenced.push({ node: id, bootEpoch: 1 })
     await pass(1)
   }
-  const stored = async (): Promise<readonly string[]> => (await node.service.sessions(undefined, 10_000)).map(({ clientId }) => clientId)
+  const stored = async (): Promise<readonly string[]> =>
+    (await node.service.defaultTenant.sessions(undefined, 10_000)).map(({ clientId }) => clientId)
   const finish = async (): Promise<void> => {
     for (const { offline, meta } of brokers) {
       await offline.stop()
@@ -137,7 +145,7 @@ test('a broker dies between storing the will and taking it out of the session: t
   assert.deepEqual(logs.stored, ['will of c'])
   await pass(15)
   assert.deepEqual(logs.stored, ['will of c'])
-  const [found] = await on(1).meta.sessions(undefined, 1)
+  const [found] = await on(1).meta.defaultTenant.sessions(undefined, 1)
   assert.equal(found?.will, undefined)
   await on(1).offline.stop()
   await on(3).offline.stop()
@@ -224,7 +232,7 @@ test("if a broker stalls after a takeover, the leader publishes the previous con
   assert.deepEqual([...logs.stored].sort(), ['will of c', 'will of ended'])
   await pass(70)
   assert.equal(logs.stored.length, 2)
-  const pendingWill = (await on(1).meta.sessions(undefined, 10)).map((session) => session.pendingWill)
+  const pendingWill = (await on(1).meta.defaultTenant.sessions(undefined, 10)).map((session) => session.pendingWill)
   assert.deepEqual(pendingWill, [undefined, undefined, undefined])
   await finish()
 })
