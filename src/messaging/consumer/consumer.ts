@@ -142,7 +142,7 @@ export class Consumer {
   liveQos0(grantedQos: number, log: LogId, batch: RecordBatch, position: Position): boolean {
     if (grantedQos === 0 && !this.#sink.storesQos0)
       return !this.#expectsLateRecords || position >= (this.#progress.get(log)?.offlineUntil ?? 0)
-    const progress = this.#progress.get(log) ?? (this.#store.lineage?.originOf(log) && this.#track(log))
+    const progress = this.#progress.get(log) ?? (this.#store.lineage.originOf(log) && this.#track(log))
     if (progress === undefined) return true
     if (progress.live && position >= progress.next) return progress.isInOrder || this.#admitLive(progress, position)
     return batch.qosMax === 0 && this.#store.describe(log)?.storage === 'memory'
@@ -241,7 +241,7 @@ export class Consumer {
     this.#hasBlocked = true
     if (this.#progress.get(ancestor)?.live !== false && !this.#isPausing) {
       this.#isPausing = true
-      void lineage?.pause().then(() => {
+      void lineage.pause().then(() => {
         this.#isPausing = false
         this.resume()
       })

@@ -108,7 +108,7 @@ export class Publisher {
     this.#lagTracker = lagTracker
     this.#ackLatency = ackLatency
     this.#memory = memory
-    store.lineage?.beforeRouteChange(() => this.#beforeSplit())
+    store.lineage.beforeRouteChange(() => this.#beforeSplit())
   }
 
   /** Bytes of in-flight appends, used for backpressure on all publishers. External logs are left out: they have their own budget. */
@@ -319,7 +319,7 @@ export class Publisher {
   }
 
   #successorOf(log: LogId, { topic }: Shard): LogId {
-    return this.#store.lineage?.successorOf(log, topic) ?? log
+    return this.#store.lineage.successorOf(log, topic)
   }
 
   /** The log in which a message follows its topic's earlier ones in `log`. */

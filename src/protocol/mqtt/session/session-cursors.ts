@@ -57,7 +57,7 @@ export class SessionCursors {
   /** Splits can add hundreds of stripes. Those that the connection found are tracked already if a subscription matches them. */
   #trackLaterStripes(): void {
     const { context, consumer } = this.#owner
-    const firstAdded = context.store.lineage?.initialCount ?? Number.POSITIVE_INFINITY
+    const firstAdded = context.store.lineage.initialCount
     for (const { id, replicas, index = 0 } of context.store.logs())
       if (replicas !== undefined && (index < firstAdded || id > this.#newestLog)) consumer.track(id)
   }
