@@ -63,6 +63,19 @@ export interface Part {
 /** The parts that every Kafka request handler may import. */
 const KAFKA_GROUND = ['kafka/context.ts', 'kafka/audit-entry.ts', 'kafka/service.ts', 'kafka/codec/']
 
+/** The parts of the engine that do not depend on its catalogue of logs. */
+const ENGINE_MECHANISMS = [
+  'archive/',
+  'archive/pack/',
+  'cluster/',
+  'external/',
+  'external/intake-epochs.ts',
+  'interest/',
+  'log/',
+  'queue/',
+  'queue/core/',
+]
+
 /** Parts from lowest to highest. Each may import those of lower tiers. */
 const tiered = (...tiers: readonly (readonly string[])[]): readonly Part[] =>
   tiers.flatMap((tier, rank) => tier.map((part) => ({ part, mayImport: tiers.slice(0, rank).flat() })))
@@ -113,22 +126,17 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
   ],
   engine: [
     { part: 'index.ts', mayImport: ['*'] },
-    {
-      part: 'service/',
-      mayImport: [
-        'admin/',
-        'archive/',
-        'archive/pack/',
-        'cluster/',
-        'external/',
-        'external/intake-epochs.ts',
-        'interest/',
-        'log/',
-        'queue/',
-        'queue/core/',
-        '',
-      ],
-    },
+    ...tiered(
+      ['catalogue/'],
+      ['deduplication/', 'topic/', 'engine-metrics.ts'],
+      ['maintenance/'],
+      ['read/'],
+      ['split/'],
+      ['engine-options.ts'],
+      ['partition/'],
+      ['hosting/', 'tenant/'],
+      ['compose/'],
+    ).map(({ part, mayImport }) => ({ part, mayImport: [...mayImport, ...ENGINE_MECHANISMS] })),
     { part: 'external/intake-epochs.ts', mayImport: [] },
     { part: 'external/', mayImport: ['external/intake-epochs.ts', 'archive/', 'archive/pack/', 'log/'] },
     { part: 'queue/', mayImport: ['queue/core/', 'queue/protocol.ts', 'log/'] },

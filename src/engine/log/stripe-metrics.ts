@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The metrics that the logs of one storage type share. Their names are declared in service/engine-metrics.ts.
+// The metrics that the logs of one storage type share. Their names are declared in engine-metrics.ts.
 import type { Counter, Histogram } from '#base/port/metrics'
 import type { PlanCounters } from './read/catch-up-reader.ts'
 

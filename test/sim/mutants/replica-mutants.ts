@@ -71,7 +71,7 @@ const RETURNS: readonly Injected[] = [
   {
     name: 'dropped-replica-is-not-marked',
     rule: 'R41',
-    file: 'src/engine/service/dynamic/logs-on-disk.js',
+    file: 'src/engine/hosting/logs-on-disk.js',
     from: 'await setDropMarker(this.#kv, log, true);',
     to: '',
     seedFirst: 2,

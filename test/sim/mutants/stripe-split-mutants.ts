@@ -28,7 +28,7 @@ const INJECTED: readonly SplitMutant[] = [
   {
     name: 'stripe-split-rerouted-message-is-released-in-the-parent',
     rule: 'Q5',
-    file: 'src/engine/service/publisher-sequences.js',
+    file: 'src/engine/deduplication/publisher-sequences.js',
     from: ' || routes.hasChildren(description.id)',
     to: '',
     scenario: ONE_NODE,
@@ -46,7 +46,7 @@ const INJECTED: readonly SplitMutant[] = [
   {
     name: 'stripe-split-exact-filter-misses-the-parent',
     rule: 'Q18',
-    file: 'src/engine/service/split/stripe-routes.js',
+    file: 'src/engine/catalogue/stripe-routes.js',
     from: 'indexes.push(hash % modulus);',
     to: 'indexes[0] = hash % modulus;',
     scenario: ONE_NODE,

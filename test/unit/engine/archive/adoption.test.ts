@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LostLogs } from '#engine'
-import { nameOfPartition } from '../../../../src/engine/service/partition/partition-name.ts'
-import { partitionOf } from '../service/partition/partition-node.ts'
+import { nameOfPartition } from '../../../../src/engine/catalogue/partition-name.ts'
+import { partitionOf } from '../partition/partition-node.ts'
 import { SECOND } from './archiving-node.ts'
 import { ExternalLog, textsOf } from './intake/external-node.ts'
 

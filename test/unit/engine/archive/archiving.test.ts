@@ -6,7 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { TopicDeletionTable } from '../../../../src/engine/log/state/topic-deletion-table.ts'
 import { recordsOf, STORED_LOGS } from '../engine-node.ts'
 import { JsonFormat } from '../packed-samples.ts'
-import { partitionOf, produce } from '../service/partition/partition-node.ts'
+import { partitionOf, produce } from '../partition/partition-node.ts'
 import { ArchivingNode, PLANT, SECOND } from './archiving-node.ts'
 
 const MIXED = ['plant/1', 'office/1', 'plant/2']

@@ -7,7 +7,7 @@ import type { TopicRow } from '#base/config/topic-table'
 import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
 import { RecordCursor } from '#contract/record/record-batch'
 import { JsonFormat, packedBatch } from '../packed-samples.ts'
-import { partitionOf } from '../service/partition/partition-node.ts'
+import { partitionOf } from '../partition/partition-node.ts'
 import { ArchivingNode, SECOND } from './archiving-node.ts'
 
 const ARCHIVED: TopicRow = { filter: 't', archive: 'cold', keepLocal: SECOND }

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
 import { RetainedView } from '../../../../src/engine/log/retained-view.ts'
-import { awaitRetainedForPeer } from '../../../../src/engine/service/log-reader.ts'
+import { awaitRetainedForPeer } from '../../../../src/engine/read/log-reader.ts'
 import { batchOf, FakeMeta, ManualClock, settled } from '../engine-node.ts'
 
 /** Sets up a replica that starts with `end` records, of which those before `watermark` are known to be in the metadata. */

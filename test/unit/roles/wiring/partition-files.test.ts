@@ -10,7 +10,7 @@ import { settled } from '../../engine/engine-node.ts'
 import { FakeCatalogue } from '../../engine/fake-log-groups.ts'
 import { ModelKv } from '../../engine/model-kv.ts'
 import { JsonFormat, packedBatch } from '../../engine/packed-samples.ts'
-import { partitionOf } from '../../engine/service/partition/partition-node.ts'
+import { partitionOf } from '../../engine/partition/partition-node.ts'
 import { CONFIG, FIRST, type Machine, PowerCut, PowerLossKv, Process, SEED, TURNS } from './engine-process.ts'
 
 const FILE_BYTES = 16_384

@@ -9,7 +9,7 @@ import type { PartitionRetentionPolicy } from '#contract/client/partition-client
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { batchOf, type EngineNode, type NodeOptions } from '../../engine-node.ts'
 import { JsonFormat, packedBatch } from '../../packed-samples.ts'
-import { partitionOf } from '../../service/partition/partition-node.ts'
+import { partitionOf } from '../../partition/partition-node.ts'
 import { ArchivingNode, EPOCH_MS, SECOND } from '../archiving-node.ts'
 
 export const LOGS: TopicRow = { filter: 'logs/#', storage: 'external', archive: 'cold' }

@@ -6,7 +6,7 @@ import { intakeNameOf } from '#contract/record/external-record'
 import { TopicResolver } from '#contract/topic/topic-resolver'
 import { resolverOf } from '../../../contract/topic/resolvers.ts'
 import { packedBatch } from '../../packed-samples.ts'
-import { partitionOf } from '../../service/partition/partition-node.ts'
+import { partitionOf } from '../../partition/partition-node.ts'
 import { ArchivingNode, EPOCH_MS, OWNER, PLANT, SECOND } from '../archiving-node.ts'
 import { AT_REST_MS, ExternalLog, KEEP_ALL, LOGS, ORDERS, textsOf } from './external-node.ts'
 
@@ -215,7 +215,7 @@ test('retention of an external partition continues while the removal of its tabl
   log.node.archives.setTopics(new TopicResolver(resolverOf([]).policy, [{ id: 'held', policy: resolverOf([ORDERS]).policy }]))
   await log.send(textsOf(3, 30, 1000))
   await log.node.pass(5 * SECOND)
-  const { first } = log.node.engine.extent(log.id)
+  const { first } = log.node.engine.defaultTenant.extent(log.id)
   assert.ok(first > 10)
   assert.deepEqual([await log.read(), log.node.archives.warnings()], [textsOf(first, 30, 1000), []])
 })

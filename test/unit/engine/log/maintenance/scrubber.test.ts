@@ -6,7 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { FileScrub, ScrubTargets } from '#engine'
 import { corruptEntry, corruptRecordsOf, corruptReference } from '../../corrupt-records.ts'
 import { EngineNode, STORED_LOGS, settled } from '../../engine-node.ts'
-import { partitionOf, produce } from '../../service/partition/partition-node.ts'
+import { partitionOf, produce } from '../../partition/partition-node.ts'
 
 const RATE = 1 << 20
 const ROUND_MS = 60_000

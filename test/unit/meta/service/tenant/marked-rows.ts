@@ -94,7 +94,8 @@ export async function contentsOf(meta: TenantMeta): Promise<unknown> {
     timers: [await flatten(duties.sessionTimers.due(LATER_MS)), await duties.sessionTimers.nextAfter(0)],
     due: [await flatten(duties.delayedMessages.due(LATER_MS)), await duties.delayedMessages.nextAfter(0)],
     // The node's own tables are among those of `default`.
-    pairs: meta.tenant === 0 ? pairs.filter(({ key }) => !/^(table\/(meta-groups|timer-clock)|created-at-version)/.test(key.toString())) : pairs,
+    pairs:
+      meta.tenant === 0 ? pairs.filter(({ key }) => !/^(table\/(meta-groups|timer-clock)|created-at-version)/.test(key.toString())) : pairs,
     pair: (await kv.get(KEY)).item,
     shards: await Promise.all(SHARD_NAMES.map(async (name) => (await meta.kvShards.of(name).get(Buffer.from(name))).item)),
     topicSettings: await meta.topicSettings.list(),

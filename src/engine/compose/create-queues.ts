@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+// Connects the queue service to this node's queue logs and to the cluster.
+
+import { must } from '#base/assert'
+import { WriteGate } from '#base/async/write-gate'
+import type { NodeId } from '#base/port/peer-transport'
+import type { LogId } from '#contract/client/engine-client'
+import { RecordBatch } from '#contract/record/record-batch'
+import type { TenantId } from '#contract/record/tenant'
+import type { LogTable } from '../catalogue/log-table.ts'
+import type { EngineCluster, EngineClusterOptions } from '../cluster/engine-cluster.ts'
+import type { EnginePorts } from '../engine-options.ts'
+import type { QueueLogs } from '../hosting/queue-logs.ts'
+import type { Stripe } from '../log/stripe.ts'
+import type { SessionDeps } from '../queue/client/log-session.ts'
+import { queueRecordsOf } from '../queue/core/entry-builder.ts'
+import { QUEUE_LIMITS } from '../queue/core/limits.ts'
+import type { LeaderDeps } from '../queue/leader/queue-leader.ts'
+import type { QueueLog } from '../queue/leader/queue-log.ts'
+import { QueueServer } from '../queue/leader/queue-server.ts'
+import { QueueService } from '../queue/queue-service.ts'
+import { connectToLeader, serveQueues } from '../queue/rpc.ts'
+
+export interface QueueWiring {
+  readonly node: NodeId
+  readonly table: LogTable
+  readonly logs: QueueLogs
+  /** Both are undefined on a standalone node. */
+  readonly cluster: EngineCluster | undefined
+  readonly peers: EngineClusterOptions | undefined
+}
+
+export interface NodeQueues {
+  readonly server: QueueServer
+  readonly gate: WriteGate
+  /** The local replicas with range queues. */
+  leasedLogs(): readonly LogId[]
+  /** Creates a tenant's client. */
+  readonly open: (tenant: TenantId) => QueueService
+}
+
+export function createQueues(ports: EnginePorts, { node, table, logs, cluster, peers }: QueueWiring): NodeQueues {
+  const deps: LeaderDeps = {
+    ports: { ...ports, logger: ports.logger.scope('queues') },
+    node,
+    boot: peers?.boot,
+    limits: QUEUE_LIMITS,
+    discarded: ports.metrics.counter(
+      'robustmq_kafka_share_discarded_total',
+      'Records that share groups dropped at their delivery limit, in the logs that this node leads.',
+    ),
+    gate: new WriteGate(ports, 'queues'),
+    lastFenced: (other) => peers?.incarnations.lastFenced(other) ?? 0,
+    tryReserve: (log, bytes) => logs.tryReserve(log, bytes),
+    isOverBudget: (log) => logs.isOverBudget(log),
+  }
+  const server = new QueueServer(deps)
+  if (peers !== undefined) serveQueues(peers.server, (client, from) => server.accept(client, from))
+  logs.watch({
+    opened: (stripe) => {
+      const log = queueLogOf(stripe, table)
+      stripe.onLeadershipChanged = () => server.update(log)
+      server.update(log)
+    },
+    closed: (stripe) => {
+      stripe.onLeadershipChanged = undefined
+      server.remove(stripe.machine.log)
+    },
+  })
+  const open = (tenant: TenantId): QueueService =>
+    new QueueService(
+      {
+        ...deps,
+        logs: { place: (uid) => logs.place(uid, tenant) },
+        incarnation: () => peers?.incarnations.own() ?? 0,
+        ...locatorOf(node, cluster, (log) => table.holdsQueues(log) && table.tenantOf(log) === tenant),
+        connect: (leader, client) => connectToLeader(must(peers, 'only a cluster has other leaders').client, leader, client),
+      },
+      server,
+      tenant,
+    )
+  const leasedLogs = (): LogId[] => table.all.flatMap(({ machine }) => (machine.tables.queues.rangeQueues.size > 0 ? machine.log : []))
+  return { server, gate: deps.gate, leasedLogs, open }
+}
+
+/** Finds the leaders of the logs for which `exists` is true. */
+export const locatorOf = (
+  node: NodeId,
+  cluster: EngineCluster | undefined,
+  exists: (log: LogId) => boolean,
+): Pick<SessionDeps, 'leaderOf' | 'locate'> => ({
+  leaderOf: (log) => {
+    if (!exists(log)) return undefined
+    if (cluster === undefined) return node
+    return cluster.has(log) ? cluster.placeOf(log).leader : undefined
+  },
+  locate: async (log) => {
+    if (exists(log)) cluster?.feed.refresh(log)
+    else await cluster?.requireCaughtUp([])
+    return exists(log)
+  },
+})
+
+export function queueLogOf(stripe: Stripe, table: LogTable): QueueLog {
+  const { machine } = stripe
+  return {
+    id: machine.log,
+    tenant: table.tenantOf(machine.log),
+    table: machine.tables.queues,
+    get end() {
+      return machine.end
+    },
+    get isLeading() {
+      return stripe.leading
+    },
+    propose(entry, done) {
+      // The microtask keeps the consumers' callbacks out of Raft's apply loop.
+      if (entry instanceof RecordBatch) stripe.append(entry, ({ kind }) => queueMicrotask(() => done(kind === 'appended')))
+      else
+        void stripe.executeAsLeader(entry).then(
+          () => done(true),
+          () => done(false),
+        )
+    },
+    async read(topic, from, bytesMax) {
+      const { batches, next } = await machine.catchUp.read({ from, filters: [topic], bytesMax })
+      return { records: queueRecordsOf(batches), next }
+    },
+  }
+}

@@ -1,0 +1,647 @@
+// SPDX-License-Identifier: Apache-2.0
+// One node's engine, which stores the logs of all tenants. Each tenant reaches its own through a view. Calls are in-process, and
+// batches are passed without copying.
+
+import { type Alarms, summarize } from '#base/alarms'
+import { must } from '#base/assert'
+import type { Component } from '#base/component'
+import type { Config } from '#base/config/schema'
+import { expiryTime, type Timer } from '#base/port/clock'
+import type { Logger } from '#base/port/logger'
+import type { NodeId } from '#base/port/peer-transport'
+import { isString } from '#base/text/json-shape'
+import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
+import type { EngineClient, LogId, Position, StorageType } from '#contract/client/engine-client'
+import type { PackedFormat } from '#contract/client/partition-client'
+import { STAMP_BYTES } from '#contract/record/external-record'
+import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
+import type { ReplicaMode } from '#raft'
+import { ArchiveOwner } from '../archive/archive-owner.ts'
+import type { Archiving } from '../archive/archiving.ts'
+import type { DynamicLogs, LogGroups, LogLifecycle } from '../catalogue/dynamic-logs.ts'
+import { LogQueries } from '../catalogue/log-queries.ts'
+import { LogTable } from '../catalogue/log-table.ts'
+import { EngineCluster, type EngineClusterOptions } from '../cluster/engine-cluster.ts'
+import type { FeedListener } from '../cluster/feed/remote-log.ts'
+import { defineForgetOrigins } from '../deduplication/forget-origins.ts'
+import { createRefusalCounter, gaugesOf, registerGauges } from '../engine-metrics.ts'
+import type { EngineMachine, EngineMeta, EngineOptions, EnginePorts } from '../engine-options.ts'
+import { ExternalStores } from '../external/external-stores.ts'
+import { ExternalTopics } from '../external/external-topics.ts'
+import { Intake } from '../external/intake.ts'
+import { IntakeEpochs } from '../external/intake-epochs.ts'
+import { PayloadResolver } from '../external/payload-resolver.ts'
+import { LogPlacement } from '../hosting/log-placement.ts'
+import { QueueLogs } from '../hosting/queue-logs.ts'
+import type { Proposer } from '../log/append/append.ts'
+import type { ScrubTargets } from '../log/maintenance/scrubber.ts'
+import type { SegmentStore } from '../log/maintenance/segment-retention.ts'
+import { Unpacker } from '../log/read/unpacker.ts'
+import type { EntryReader } from '../log/store/entry-batches.ts'
+import { Stripe } from '../log/stripe.ts'
+import type { StripeMetrics } from '../log/stripe-metrics.ts'
+import { tenantOf } from '../log/tenant-name.ts'
+import { AppendGate } from '../maintenance/append-gate.ts'
+import { createSpaceReclaimer } from '../maintenance/create-space-reclaimer.ts'
+import { Maintenance } from '../maintenance/maintenance.ts'
+import { ReplicaReconciler } from '../maintenance/replica-reconciler.ts'
+import { RetentionPlans } from '../maintenance/retention-plans.ts'
+import type { DiskSpaceOptions, SpaceReclaimer } from '../maintenance/space-reclaimer.ts'
+import { type LogReport, reportLog } from '../maintenance/storage-report.ts'
+import { Compactor } from '../partition/compactor.ts'
+import { LogGrowth } from '../partition/log-growth.ts'
+import { LocalSearches } from '../partition/log-searches.ts'
+import { PartitionRegistry } from '../partition/partition-registry.ts'
+import { Partitions } from '../partition/partitions.ts'
+import { SharedPartitions } from '../partition/shared/shared-partitions.ts'
+import { ClusterLogReader, readsForPeers } from '../read/cluster-log-reader.ts'
+import { awaitRetainedForPeer, LogReader } from '../read/log-reader.ts'
+import { ResolvingReader } from '../read/resolving-reader.ts'
+import { StripeSplits } from '../split/stripe-splits.ts'
+import { holdSourcesOf } from '../tenant/hold-sources.ts'
+import { StorageQuotas, type TenantStorage } from '../tenant/storage-quotas.ts'
+import { StoredBytes } from '../tenant/stored-bytes.ts'
+import type { MessagingEngine, TenantEngine } from '../tenant/tenant-engine.ts'
+import { eraseLogs } from '../tenant/tenant-erasure.ts'
+import { TenantViews } from '../tenant/tenant-views.ts'
+import { defineTopicQueries } from '../topic/topic-list.ts'
+import { type CommitListeners, createCommitListeners } from './commit-listeners.ts'
+import { createArchiving } from './create-archiving.ts'
+import { createDynamicLogs } from './create-dynamic-logs.ts'
+import { createQueues, type NodeQueues } from './create-queues.ts'
+import { createRangeQueues } from './create-range-queues.ts'
+import { memoryLogsOf } from './memory-logs.ts'
+import { createStripeDeps, stripeDepsOf } from './stripe-deps.ts'
+
+/** The parts that only the constructor has. */
+type GivenToViews = Pick<
+  ConstructorParameters<typeof TenantViews>[0],
+  'table' | 'logs' | 'cluster' | 'unpacker' | 'reader' | 'partitions' | 'openQueues' | 'openRangeQueues'
+> & { readonly queries: LogQueries }
+
+export class EngineService implements Component {
+  readonly name = 'engine'
+  readonly #ports: EnginePorts
+  readonly #options: EngineOptions
+  readonly #unpacker: Unpacker
+  readonly #table: LogTable
+  readonly #views: TenantViews
+  /** Lasts as long as the engine. */
+  readonly defaultTenant: MessagingEngine
+  readonly placement: LogPlacement
+  readonly #sharedPartitions: SharedPartitions
+  readonly queueLogs: QueueLogs
+  readonly splits: StripeSplits
+  readonly nodeQueues: NodeQueues
+  /** Undefined on a node without data. */
+  readonly archives: Archiving | undefined
+  readonly externalTopics = new ExternalTopics()
+  readonly externalStores: ExternalStores
+  /** Undefined for an engine that was given no archives. */
+  readonly intakeEpochs: IntakeEpochs | undefined
+  readonly #intake: Intake
+  readonly payloads: PayloadResolver
+  readonly #partitionRegistry: PartitionRegistry
+  readonly #compactor: Compactor
+  readonly #growth = new LogGrowth()
+  readonly #dynamicLogs: DynamicLogs
+  readonly #retention: RetentionPlans
+  readonly #maintenance: Maintenance
+  readonly #bytes: StoredBytes
+  readonly #quotas: StorageQuotas
+  readonly #metricsOf: (storage: StorageType) => StripeMetrics
+  /** Undefined if disk space is not monitored. */
+  readonly #diskSpace: SpaceReclaimer | undefined
+  readonly #gate = new AppendGate()
+  /** Undefined on a standalone node. */
+  readonly #cluster: EngineCluster | undefined
+  readonly #replicaCounts: EngineClusterOptions['replicas'] | undefined
+  readonly #reader: ResolvingReader
+  /** Undefined on standalone and broker-only nodes, where replica modes never change. */
+  readonly #replicas: ReplicaReconciler | undefined
+  #retentionIntervalMs: number
+  #retentionTimer: Timer | undefined
+  #stopping = false
+
+  /** `segments` are the files shared by segment stripes. `groups` opens the Raft groups of dynamic logs. */
+  constructor(
+    ports: EnginePorts,
+    options: EngineOptions,
+    meta: EngineMeta,
+    segments: SegmentStore,
+    groups: LogGroups,
+    cluster?: EngineClusterOptions,
+  ) {
+    this.#ports = ports
+    this.#options = options
+    const { external } = options
+    const identity = external && { ...external, owner: new ArchiveOwner(external.kv, external.random, external.clusterName) }
+    this.externalStores = new ExternalStores(external?.archives, identity)
+    this.intakeEpochs = identity && new IntakeEpochs(identity.kv, identity.owner)
+    const logger = ports.logger.scope('engine')
+    this.payloads = new PayloadResolver({ ...ports, logger }, this.externalStores)
+    this.#unpacker = new Unpacker(ports.clock)
+    this.#replicaCounts = cluster?.replicas
+    this.#partitionRegistry = new PartitionRegistry(ports.kv)
+    const listeners = this.#createListeners(cluster !== undefined)
+    const shares = createStripeDeps({ ...ports, logger }, options, meta, listeners.stored, this.#unpacker, cluster?.node)
+    const metricsOf = (storage: StorageType): StripeMetrics => shares[storage].metrics
+    this.#metricsOf = metricsOf
+    const create: LogLifecycle['create'] = (log) =>
+      new Stripe(log.id, log.storage, stripeDepsOf(shares, log, listeners.inMemory), this.intakeEpochs)
+    this.#table = new LogTable(options.stripes, (id, storage) =>
+      cluster && storage !== 'memory' ? undefined : create({ id, storage, model: 'shared' }),
+    )
+    this.#retentionIntervalMs = options.retentionIntervalMs
+    const holds = holdSourcesOf(this.#table, () => this.#views)
+    this.#retention = new RetentionPlans(options.topics, { ...holds, clock: ports.clock, metricsOf }, segments)
+    this.#maintenance = this.#createMaintenance(logger)
+    this.#bytes = new StoredBytes(this.#table)
+    this.#quotas = this.#createQuotas()
+    this.#compactor = new Compactor({ ...ports, logger }, this.#partitionRegistry, this.#maintenance, this.#unpacker)
+    const wiring = { table: this.#table, meta, partitions: this.#partitionRegistry, unpacker: this.#unpacker, metricsOf }
+    const archiving = {
+      ...wiring,
+      payloads: this.payloads,
+      stores: this.externalStores,
+      topics: options.topics,
+      logs: () => this.#dynamicLogs,
+    }
+    this.archives = options.archives && createArchiving(ports, options.archives, archiving, this.#maintenance, () => this.#cluster)
+    this.#diskSpace = options.diskSpace && this.#createSpaceReclaimer(options.diskSpace, logger, segments)
+    const searches = new LocalSearches(ports.clock, this.#table, this.#partitionRegistry, this.archives?.searches)
+    this.#cluster = cluster && this.#joinCluster(cluster, searches, listeners.remote)
+    if (this.#cluster !== undefined && options.keepsRecords !== false)
+      this.#replicas = this.#createReconciler(logger, this.#cluster, cluster?.backfillRate)
+    this.queueLogs = this.#createQueueLogs()
+    this.#dynamicLogs = this.#createDynamicLogs(meta, groups, segments, create)
+    this.#intake = this.#createIntake(logger)
+    const deps = { table: this.#table, logs: this.#dynamicLogs, cluster: this.#cluster, growth: this.#growth }
+    const queries = new LogQueries(this.#table, this.#cluster?.calls, cluster?.server)
+    this.#reader = this.#createReader(logger, queries)
+    this.splits = this.#createSplits(logger, queries)
+    this.#sharedPartitions = this.#createSharedPartitions(logger, queries, cluster)
+    const common = { ...deps, queries, node: options.node, unpacker: this.#unpacker, reader: this.#reader }
+    const partitions = new Partitions({ ...common, searches, clock: ports.clock })
+    this.placement = new LogPlacement({ ...deps, partitions, peers: cluster, retention: this.#retention })
+    const queueWiring = { ...common, logs: this.queueLogs, peers: cluster }
+    const queues = createQueues(ports, queueWiring)
+    this.nodeQueues = queues
+    const openRangeQueues = createRangeQueues(ports, { ...queueWiring, server: queues.server })
+    this.#views = this.#createViews({ ...common, partitions, openQueues: queues.open, openRangeQueues }, create)
+    this.defaultTenant = this.#views.default
+    this.#growth.watch((log) => this.#views.of(log)?.growth.notify(log))
+    this.#registerGauges((storage) => shares[storage].budget.bytes)
+  }
+
+  /** The local replicas. Before `start` these are the unreplicated stripes, whose groups the caller creates. */
+  machines(): readonly EngineMachine[] {
+    return this.#table.all.map(({ machine }) => ({ id: machine.log, storage: machine.storage, model: 'shared', machine }))
+  }
+
+  /** Attaches a stripe to its Raft group. Pass `entries` for a segment log. */
+  connect(log: LogId, proposer: Proposer, entries?: EntryReader): void {
+    must(this.#table.get(log), 'unreplicated stripes are never removed').connect(proposer, entries)
+  }
+
+  /** Sets the decoder of packed records, without which readers skip them. Call on every node before the groups start. */
+  useFormat(format: PackedFormat): void {
+    this.#unpacker.format = format
+  }
+
+  /** Waits until every log is led here or has caught up. The meta service and the stripes' groups must be running. */
+  async start(): Promise<void> {
+    await Promise.all(this.#unreplicated(this.#table.all).map((stripe) => stripe.whenLeading()))
+    this.#cluster?.start()
+    await this.splits.load()
+    await this.#dynamicLogs.start()
+    this.splits.start()
+    await this.#cluster?.caughtUp(this.#table.descriptions.map(({ id }) => id))
+    await this.archives?.start()
+    this.#replicas?.start()
+    this.#scheduleRetention()
+    this.#maintenance.scrubber.start(this.#options.scrubRate ?? 0, this.#cluster?.reads)
+  }
+
+  async stop(): Promise<void> {
+    this.splits.stop()
+    const draining = this.#intake.drain()
+    if (draining !== undefined) await draining
+    this.#stopping = true
+    this.#intake.stop()
+    this.#retentionTimer?.cancel()
+    this.payloads.stop()
+    this.#views.stop()
+    this.nodeQueues.server.stop()
+    this.#replicas?.stop()
+    this.#cluster?.stop()
+    for (const stripe of this.#table.all) stripe.stop()
+    this.#openGate()
+    await this.#diskSpace?.stop()
+    await this.#sharedPartitions.stop()
+    await this.queueLogs.stop()
+    await this.archives?.stop()
+    await this.#dynamicLogs.stop()
+    await this.#maintenance.stop()
+    await Promise.all(this.#serving().map(({ machine }) => machine.persist()))
+  }
+
+  /** Running tenants get their new limits through `setTopics`. */
+  reload(config: Config): void {
+    const { engine, limits } = config
+    this.#diskSpace?.setLimits(limits.diskFreeMin, limits.diskQueueMax)
+    this.#maintenance.scrubber.setRate(engine.scrubRate)
+    this.#retentionIntervalMs = engine.retention.checkInterval
+    const running = new Set(Array.from(this.#views.all(), ({ tenant }) => tenant))
+    for (const [tenant, topics] of this.#retention.resolvers())
+      if (!running.has(tenant)) this.#setTopics(tenant, topics.withDefaultsOf(config))
+    this.#dynamicLogs.setCountMax(engine.independentLogsMax)
+  }
+
+  /** Opens the view of a tenant other than the default one. Close it before opening the tenant's next view. */
+  openTenant(tenant: TenantId): TenantEngine {
+    return this.#views.open(tenant)
+  }
+
+  /**
+   * Removes some of a deleted tenant's logs from the whole cluster, and resolves with the number left. Call it once the tenant's views are
+   * closed on all nodes, and again until the result is 0. Errors are retriable.
+   */
+  eraseTenant(tenant: TenantId): Promise<number> {
+    return eraseLogs({ table: this.#table, logs: this.#dynamicLogs, cluster: this.#cluster }, tenant)
+  }
+
+  /** The sizes of this node's full replicas, as quotas count them. */
+  tenantBytes(): ReadonlyMap<TenantId, ReadonlyMap<LogId, number>> {
+    return this.#bytes.byTenant()
+  }
+
+  holdsQueues(log: LogId): boolean {
+    return this.#table.holdsQueues(log)
+  }
+
+  /** Call about once a second while tenants exist. The low-disk purger drops no unread message of a tenant that was never reported. */
+  setTenantStorage(limits: ReadonlyMap<TenantId, TenantStorage>): void {
+    this.#quotas.set(limits)
+  }
+
+  /** Frees the settings of a tenant that has neither logs nor a view. */
+  #forgetIfUnused(tenant: TenantId | undefined): void {
+    if (tenant === undefined || this.#table.descriptionsOf(tenant).length > 0) return
+    this.#retention.forget(tenant)
+    this.#quotas.forget(tenant)
+    this.#replicaCounts?.setTopics(undefined, tenant)
+  }
+
+  #setTopics(tenant: TenantId, topics: TopicResolver): void {
+    this.#retention.setTopics(tenant, topics)
+    this.#replicaCounts?.setTopics(topics, tenant)
+    if (tenant !== DEFAULT_TENANT) return
+    this.archives?.setTopics(topics)
+    this.externalTopics.setTopics(topics)
+  }
+
+  unready(): string | undefined {
+    const waiting = this.#unreplicated(this.#serving())
+      .filter((stripe) => !stripe.leading)
+      .map(({ machine }) => machine.log)
+    return waiting.length === 0 ? undefined : `no leader yet for logs ${waiting.join(', ')}`
+  }
+
+  /** Problems that do not make the node unready. */
+  warnings(): readonly string[] {
+    return [
+      ...this.#maintenance.warnings(),
+      ...(this.#diskSpace?.warnings() ?? []),
+      ...(this.archives?.warnings() ?? []),
+      ...this.payloads.warnings(),
+      ...this.#reader.warnings(),
+      ...this.queueLogs.warnings(),
+      ...this.#dynamicLogs.waiting.map((log) => `log ${log} could not be created yet`),
+      ...(this.#cluster?.warnings() ?? []),
+    ]
+  }
+
+  /** Describes the logs whose only copy is on a node that is down. */
+  unavailableLogs(): readonly string[] {
+    return this.#cluster?.unavailable.describe() ?? []
+  }
+
+  reportAlarms(alarms: Alarms): void {
+    alarms.report('external_store', summarize(this.#intake.failures()))
+  }
+
+  /** What the other nodes must know about this node's disk. */
+  get diskPressure(): DiskPressure {
+    return { isShort: this.#diskSpace?.isShort === true, blocksQueues: this.#diskSpace?.queueBudget.reason !== undefined }
+  }
+
+  /** Reports on every full replica of this node. */
+  storage(): readonly LogReport[] {
+    const kept = this.#serving().filter(({ machine }) => !machine.isPartial)
+    return kept.map(({ machine }) => {
+      const description = must(this.#table.describe(machine.log), 'a log of the table has a description')
+      const limits = this.#partitionRegistry.retentionOf(machine.log)?.limits ?? this.#retention.of(tenantOf(description)).limitsOf(machine)
+      return reportLog(description, machine, this.#maintenance, limits)
+    })
+  }
+
+  async #removeFromReplica(stripe: Stripe, topic: string): Promise<boolean> {
+    const { log } = stripe.machine
+    const wasArchived = (await this.archives?.removeTopic(stripe, topic)) ?? false
+    // Other replicas may still have copies that this one has evicted.
+    if (!wasArchived && (await stripe.machine.findTopic(topic)) === undefined) return false
+    // The other replicas remove it with their next round of retention. A standalone segment log needs the entry too, because a
+    // replica that is added later replays the topic's batches.
+    if (this.#cluster?.has(log) === true || stripe.machine.entries !== undefined) await stripe.removeTopic(topic)
+    await this.#maintenance.removeTopic(log, topic)
+    return true
+  }
+
+  /**
+   * Removes corrupt records in [from, to) to unblock readers, which see a loss as with retention. Resolves with the known number of
+   * records lost.
+   */
+  async removeCorrupt(log: LogId, from: Position, to: Position, relocates = false): Promise<number> {
+    const lost = await this.#maintenance.removeCorrupt(log, from, to)
+    if (relocates) await this.#maintenance.relocate(log, to, () => this.diskPressure.isShort)
+    return lost + ((await this.archives?.removeCorrupt(log, from, to)) ?? 0)
+  }
+
+  /** The mode of a node's replica. Authoritative only on the log's leader. */
+  replicaModeOf(log: LogId, node: NodeId): ReplicaMode {
+    return this.#table.get(log)?.machine.tables.replicaModes.get(node)?.mode ?? 'full'
+  }
+
+  /** The uncompressed size of the records in the local replica; 0 if there is none. */
+  storedBytesOf(log: LogId): number {
+    const { storedBytes = 0, backlogBytes = 0 } = this.#table.get(log)?.machine.stored?.writer ?? {}
+    return storedBytes + backlogBytes
+  }
+
+  /** The topic logs of all tenants, for measuring their load. */
+  get measuredLogs(): Pick<EngineClient, 'logs' | 'extent' | 'read'> {
+    return {
+      logs: () => this.#table.descriptions.filter(({ holdsQueues }) => !holdsQueues),
+      extent: (log) => this.#table.extent(log),
+      read: (request) => this.#reader.read(request),
+    }
+  }
+
+  /** The logs whose local replica is partial. */
+  partialLogs(): readonly LogId[] {
+    return this.#table.all.filter(({ machine }) => machine.isPartial).map(({ machine }) => machine.log)
+  }
+
+  /** Leader only. Resolves when the change is committed. */
+  async setReplicaMode(log: LogId, node: NodeId, mode: 'partial' | 'backfilling'): Promise<void> {
+    await this.#table.get(log)?.setReplicaMode(node, mode)
+  }
+
+  /** Covers all tenants, because a failover disconnects the clients of all. */
+  abandonAppends(): void {
+    this.#intake.abandon()
+    this.#abandonAppends(() => true)
+  }
+
+  #abandonAppends(isAffected: (log: LogId) => boolean): void {
+    this.splits.appends.abandon(isAffected)
+    this.#cluster?.abandonAppends(isAffected)
+    this.#gate.abandon(isAffected)
+    this.#sharedPartitions.abandonAppends(isAffected)
+    this.#dynamicLogs.abandonAppends?.(isAffected)
+  }
+
+  /** Appends a batch as it is stored: after its upload, if the log is external. */
+  readonly #appendToLog: EngineClient['append'] = (log, batch, done) => {
+    const stripe = this.#table.serving(log)
+    if (stripe === undefined) {
+      const remote = this.#table.remote(log)
+      if (remote !== undefined) this.#cluster?.appendRemotely(remote.log, batch, done)
+      else if (!this.#dynamicLogs.wait(log, batch, done)) queueMicrotask(() => done({ kind: 'rejected', reason: 'removed' }))
+    } else if (stripe.machine.storage === 'memory') stripe.append(batch, done)
+    else if (this.#gate.isPaused) this.#gate.enqueue(log, batch, done)
+    else {
+      this.#diskSpace?.onAppend(batch.bytes.length)
+      if (this.#cluster === undefined) stripe.append(batch, done)
+      else this.#cluster.append(stripe.machine.log, batch, done)
+    }
+  }
+
+  /** The local replicas, except those of logs still being created. */
+  #serving(): readonly Stripe[] {
+    return this.#table.all.filter(({ isHeld }) => !isHeld)
+  }
+
+  #unreplicated(stripes: readonly Stripe[]): readonly Stripe[] {
+    const cluster = this.#cluster
+    return cluster === undefined ? stripes : stripes.filter(({ machine }) => !cluster.has(machine.log))
+  }
+
+  #createListeners(isClustered: boolean): CommitListeners {
+    return createCommitListeners({
+      views: () => this.#views,
+      partitions: this.#partitionRegistry,
+      growth: this.#growth,
+      table: () => this.#table,
+      cluster: isClustered ? () => must(this.#cluster, 'nothing is committed during construction') : undefined,
+    })
+  }
+
+  #createMaintenance(logger: Logger): Maintenance {
+    const { scrubbed = NO_SCRUB_TARGETS, topicCacheBytes } = this.#options
+    const maintenance = new Maintenance(this.#retention, { ...this.#ports, logger }, this.#metricsOf, scrubbed, topicCacheBytes)
+    for (const { machine } of this.#table.all) {
+      this.#retention.of(DEFAULT_TENANT).addStripe(machine)
+      maintenance.add(machine, undefined, () => this.#retention.topicLimitsOf(DEFAULT_TENANT))
+    }
+    return maintenance
+  }
+
+  #createQuotas(): StorageQuotas {
+    return new StorageQuotas(this.#ports, {
+      table: this.#table,
+      cluster: () => this.#cluster,
+      bytes: this.#bytes,
+      maintenance: this.#maintenance,
+      retention: this.#retention,
+      sharedPartitions: () => this.#sharedPartitions,
+      metricsOf: this.#metricsOf,
+    })
+  }
+
+  #createViews(given: GivenToViews, create: LogLifecycle['create']): TenantViews {
+    const { queries } = given
+    return new TenantViews(
+      {
+        ...given,
+        ports: this.#ports,
+        sharedPartitions: this.#sharedPartitions,
+        partitionRegistry: this.#partitionRegistry,
+        splits: this.splits,
+        payloads: this.payloads,
+        intake: this.#intake,
+        externalTopics: this.externalTopics,
+        topicQueries: defineTopicQueries(queries, this.#reader),
+        removeTopic: queries.define('removeTopic', [isString], (stripe, topic: string) => this.#removeFromReplica(stripe, topic)),
+        forgetOrigins: defineForgetOrigins(queries),
+        abandonAppends: (isAffected) => this.#abandonAppends(isAffected),
+        setTopics: (tenant, topics) => this.#setTopics(tenant, topics),
+        // Nothing is purged before the default tenant's holds are known.
+        onHoldSource: (tenant) => tenant === DEFAULT_TENANT && this.#diskSpace?.start(),
+        onClosed: (tenant) => this.#forgetIfUnused(tenant),
+        isStopping: () => this.#stopping,
+      },
+      create,
+    )
+  }
+
+  #registerGauges(tailBytes: (storage: StorageType) => number): void {
+    const interests = (): number => [...this.#views.all()].reduce((sum, { feed }) => sum + feed.interest.size, 0)
+    registerGauges(this.#ports.metrics, gaugesOf(this.#table, interests, tailBytes))
+  }
+
+  #joinCluster(options: EngineClusterOptions, searches: LocalSearches, listener: FeedListener): EngineCluster {
+    return new EngineCluster(this.#ports, options, {
+      searches,
+      listener,
+      table: this.#table,
+      replicaOf: (log) => this.#table.get(log),
+      retainedUpTo: (log, position) => awaitRetainedForPeer(this.#table.get(log), position),
+      reads:
+        this.#options.keepsRecords === false
+          ? undefined
+          : readsForPeers(this.#table, new LogReader(this.#table, this.#maintenance, this.archives, () => this.#cluster, false)),
+      inMemory: memoryLogsOf(this.#table),
+    })
+  }
+
+  #createDynamicLogs(meta: EngineMeta, groups: LogGroups, segments: SegmentStore, create: LogLifecycle['create']): DynamicLogs {
+    const { logger, metrics } = this.#ports
+    const countMax = this.#options.independentLogsMax
+    return createDynamicLogs(
+      { ...this.#ports, logger: logger.scope('engine'), refused: createRefusalCounter(metrics) },
+      { meta, groups, table: this.#table, cluster: this.#cluster, countMax, append: this.#appendToLog },
+      {
+        create,
+        maintenance: this.#maintenance,
+        retention: this.#retention,
+        partitions: this.#partitionRegistry,
+        sharedPartitions: () => this.#sharedPartitions,
+        queueLogs: this.queueLogs,
+        growth: this.#growth,
+        archiving: this.archives,
+        viewOf: (log) => this.#views.of(log),
+        onRemoved: (log) => this.#forgetIfUnused(this.#table.tenantOf(log)),
+        diskSpace: this.#diskSpace,
+        segments,
+        metricsOf: this.#metricsOf,
+      },
+    )
+  }
+
+  #createReconciler(logger: Logger, { reads }: EngineCluster, backfillRate: EngineClusterOptions['backfillRate']): ReplicaReconciler {
+    return new ReplicaReconciler({ ...this.#ports, logger }, this.#table, reads, this.#options.relocateLog, backfillRate)
+  }
+
+  #createIntake(logger: Logger): Intake {
+    return new Intake(
+      { ...this.#ports, logger },
+      {
+        topics: this.externalTopics,
+        stores: this.externalStores,
+        newObject: async () => ({
+          ...(await must(this.intakeEpochs, 'an engine with an archive has epochs').current()),
+          stamp: must(this.#options.external, 'the archive came with these options').random.bytes(STAMP_BYTES).toString('hex'),
+        }),
+        remember: (object, bytes) => this.payloads.remember(object, bytes),
+        describe: (log) => this.#table.describe(log) ?? this.#dynamicLogs.describePending?.(log),
+        append: this.#appendToLog,
+      },
+    )
+  }
+
+  #createSharedPartitions(logger: Logger, queries: LogQueries, peers: EngineClusterOptions | undefined): SharedPartitions {
+    return new SharedPartitions(
+      { ...this.#ports, logger },
+      {
+        node: this.#options.node,
+        table: this.#table,
+        logs: this.#dynamicLogs,
+        cluster: this.#cluster,
+        peers,
+        growth: this.#growth,
+        queries,
+        policyOf: (tenant, partition) => this.#partitionRegistry.policyFor(tenant, partition),
+        logCount: () => this.#table.routes.count,
+        isPaused: () => this.#gate.isPaused,
+        onAppend: (bytes) => this.#diskSpace?.onAppend(bytes),
+        onCorrupt: (log, position) => this.#maintenance.scrubber.examine(log, position),
+      },
+    )
+  }
+
+  #createReader(logger: Logger, queries: LogQueries): ResolvingReader {
+    const cluster = this.#cluster
+    const local = new LogReader(this.#table, this.#maintenance, this.archives, () => cluster, true)
+    return new ResolvingReader(
+      { ...this.#ports, logger },
+      {
+        reads: cluster === undefined ? local : new ClusterLogReader(this.#table, cluster, local),
+        payloads: this.payloads,
+        unpacker: this.#unpacker,
+        epochs: this.intakeEpochs,
+        topics: this.externalTopics,
+        table: this.#table,
+        queries,
+        catchUp: async (log) => await cluster?.requireCaughtUp([log]),
+      },
+    )
+  }
+
+  #createSplits(logger: Logger, queries: LogQueries): StripeSplits {
+    const deps = { table: this.#table, logs: this.#dynamicLogs, cluster: this.#cluster, queries }
+    const liveEnd = (log: LogId): Position | undefined => this.#views.of(log)?.feed.liveEnd(log)
+    const append: EngineClient['append'] = (log, batch, done) => this.#intake.append(log, batch, done)
+    return new StripeSplits({ ...this.#ports, logger }, this.#options.splits, { ...deps, liveEnd, append })
+  }
+
+  #createQueueLogs(): QueueLogs {
+    const deps = { table: this.#table, cluster: this.#cluster, diskSpace: this.#diskSpace, reserve: this.#options.reserve }
+    return new QueueLogs(this.#ports, { ...deps, logs: () => this.#dynamicLogs })
+  }
+
+  #createSpaceReclaimer(options: DiskSpaceOptions, logger: Logger, segments: SegmentStore): SpaceReclaimer {
+    return createSpaceReclaimer({ ...this.#ports, logger }, options, {
+      table: this.#table,
+      cluster: () => this.#cluster,
+      maintenance: this.#maintenance,
+      segments,
+      metricsOf: this.#metricsOf,
+      ...holdSourcesOf(this.#table, () => this.#views),
+      excessBytes: () => this.#quotas.excessBytes(),
+      relieve: async (missingBytes) => (await this.archives?.relieveDiskPressure(missingBytes)) === true || this.queueLogs.mayFreeSpace,
+      queueUsage: () => this.queueLogs.usage,
+      pause: () => this.#gate.pause(),
+      resume: () => this.#openGate(),
+    })
+  }
+
+  #openGate(): void {
+    this.#gate.resume(this.#appendToLog)
+  }
+
+  #scheduleRetention(): void {
+    if (this.#stopping) return
+    this.#retentionTimer = this.#ports.clock.after(this.#retentionIntervalMs, () => {
+      this.#maintenance.retain(expiryTime(this.#ports.clock), this.archives).then(
+        () => this.#scheduleRetention(),
+        (error: Error) => this.#ports.crash(error),
+      )
+      this.#compactor.start()
+    })
+  }
+}
+
+const NO_SCRUB_TARGETS: ScrubTargets = { files: async () => ({ damaged: [], verified: new Map() }), ranges: [] }

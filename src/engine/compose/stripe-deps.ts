@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+// Creates the dependencies shared by all logs of a storage type.
+
+import type { NodeId } from '#base/port/peer-transport'
+import type { LogDescription, StorageType } from '#contract/client/engine-client'
+import type { TenantId } from '#contract/record/tenant'
+import { createEvictionCounter, createStripeMetrics } from '../engine-metrics.ts'
+import type { EngineMeta, EngineOptions, EnginePorts } from '../engine-options.ts'
+import type { Unpacker } from '../log/read/unpacker.ts'
+import { CHUNK_SPAN_MS_MAX, ChunkBuilder, type ChunkWriter } from '../log/store/chunk-builder.ts'
+import { EntryCache } from '../log/store/entry-cache.ts'
+import { InlineChunkBuilder } from '../log/store/inline-chunk-builder.ts'
+import { ReferenceBuilder } from '../log/store/reference-builder.ts'
+import type { CommitListener, StripeDeps } from '../log/stripe-machine.ts'
+import { TailBudget } from '../log/tail.ts'
+import { tenantOf } from '../log/tenant-name.ts'
+import { TopicBudget } from '../log/topic/topic-budget.ts'
+
+/** Bytes that wait for the store before a log stops applying. */
+const BACKLOG_BYTES_MAX = 64 * 1024 * 1024
+/** Read cache shared by all segment logs. */
+const ENTRY_CACHE_BYTES = 4 * 1024 * 1024
+
+export type StripeDepsByType = Readonly<Record<StorageType, StripeDeps>>
+
+/** `node` is undefined on a standalone node. */
+export function createStripeDeps(
+  ports: EnginePorts,
+  { tailBytes, memoryBytes, topicCacheBytes, keepsRecords = true, reserve, lingerMs = CHUNK_SPAN_MS_MAX }: EngineOptions,
+  meta: EngineMeta,
+  listener: CommitListener,
+  unpacker: Unpacker,
+  node: NodeId | undefined,
+): StripeDepsByType {
+  const entryCache = new EntryCache(ENTRY_CACHE_BYTES)
+  const topicBudget = new TopicBudget(topicCacheBytes)
+  ports.metrics.gauge('robustmq_engine_topic_cache_bytes', 'Estimated memory of the cached topics.', () => topicBudget.bytes)
+  const inlineChunkBuilder = new InlineChunkBuilder()
+  const depsOf = (storage: StorageType, budgetBytes: number, chunkBuilder: ChunkWriter): StripeDeps => ({
+    ports,
+    meta,
+    listener,
+    metrics: createStripeMetrics(ports.metrics, storage),
+    budget: new TailBudget(budgetBytes, createEvictionCounter(ports.metrics, storage)),
+    topicBudget,
+    chunkBuilder,
+    inlineChunkBuilder,
+    entryCache,
+    unpacker,
+    backlog: { bytesMax: BACKLOG_BYTES_MAX, lingerMs },
+    keepsRecords,
+    node,
+    reserve,
+  })
+  return {
+    rocksdb: depsOf('rocksdb', tailBytes, new ChunkBuilder()),
+    memory: depsOf('memory', memoryBytes, new ChunkBuilder()),
+    segment: depsOf('segment', tailBytes, new ReferenceBuilder()),
+  }
+}
+
+/** The dependencies of one log. Its retained messages are written in its tenant's name. */
+export function stripeDepsOf(
+  shared: StripeDepsByType,
+  description: LogDescription,
+  inMemory: (tenant: TenantId) => CommitListener,
+): StripeDeps {
+  const { storage, tenant } = description
+  const deps = storage === 'memory' ? { ...shared.memory, listener: inMemory(tenantOf(description)) } : shared[storage]
+  if (tenant === undefined) return deps
+  return { ...deps, meta: { retain: (writes) => deps.meta.retain(writes.map((write) => ({ ...write, tenant }))) } }
+}

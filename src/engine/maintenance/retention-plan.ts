@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+// Gives one tenant's logs the limits that its resolver states. Its stripes share the cluster's limits, and a dedicated log has its topic's.
+
+import type { Mutable } from '#base/mutable'
+import type { LogId, StorageType } from '#contract/client/engine-client'
+import type { TenantId } from '#contract/record/tenant'
+import { type Limit, NO_LIMIT, zeroIfNone } from '#contract/topic/limit'
+import type { TopicResolver } from '#contract/topic/topic-resolver'
+import { dropOldest, OldestRecords } from '../log/maintenance/oldest-records.ts'
+import { Retention, type RetentionLimits } from '../log/maintenance/retention.ts'
+import { SegmentRetention, type SegmentStore } from '../log/maintenance/segment-retention.ts'
+import { NO_LIMITS, type TopicLimits } from '../log/maintenance/topic-retention.ts'
+import type { StripeMachine } from '../log/stripe-machine.ts'
+import type { StripeMetrics } from '../log/stripe-metrics.ts'
+import { ConsumedTrimming, type LimitedLogs, type TrimmingDeps } from './consumed-trimming.ts'
+import type { RetentionRound } from './maintenance.ts'
+
+/** For in-memory logs, which share a memory budget, and for queue logs. */
+export const UNLIMITED: RetentionLimits = { maxAgeMs: 0, maxBytes: 0 }
+
+/** Updated in place; each retention round reads the current values. */
+interface DedicatedLimits extends Mutable<RetentionLimits> {
+  readonly topic: string
+  readonly machine: StripeMachine
+  /** Replaces `maxBytes` if only consumed records may go. */
+  consumedBytes?: number | undefined
+}
+
+export class RetentionPlan implements RetentionRound {
+  readonly #metricsOf: (storage: StorageType) => StripeMetrics
+  readonly #trimming: ConsumedTrimming
+  #resolver: TopicResolver | undefined
+  /** The byte limit covers all stripes of a storage type together. */
+  #cluster = UNLIMITED
+  /** The byte limit of the stripes removes only consumed records. */
+  #keepsUnread = false
+  #topics = NO_LIMITS
+  /** Limits per rocksdb stripe. */
+  readonly #rocksdb: Mutable<RetentionLimits> = { ...UNLIMITED }
+  /** Limits per segment stripe. Their size is limited jointly instead. */
+  readonly #segment: Mutable<RetentionLimits> = { ...UNLIMITED }
+  readonly #stripes = { rocksdb: new Map<LogId, Retention>(), segment: new Map<LogId, Retention>() }
+  readonly #rocksdbStripes = new Map<LogId, StripeMachine>()
+  /** Undefined unless the segment stripes share their files. */
+  readonly #sharedFiles: SegmentRetention | undefined
+  /** The segment stripes that have files of their own. */
+  readonly #ownFiles = new Map<
+    LogId,
+    { readonly machine: StripeMachine; readonly records: OldestRecords; readonly round: RetentionRound }
+  >()
+  readonly #dedicated = new Map<LogId, DedicatedLimits>()
+
+  /** Nothing is removed before `setTopics`. */
+  constructor(tenant: TenantId, deps: TrimmingDeps, segments?: SegmentStore) {
+    this.#metricsOf = deps.metricsOf
+    this.#trimming = new ConsumedTrimming(tenant, deps)
+    this.#sharedFiles = segments && new SegmentRetention(segments, this.#stripes.segment, () => this.#cluster.maxBytes)
+  }
+
+  get resolver(): TopicResolver | undefined {
+    return this.#resolver
+  }
+
+  get topics(): TopicLimits {
+    return this.#topics
+  }
+
+  setTopics(resolver: TopicResolver): void {
+    if (resolver === this.#resolver) return
+    this.#resolver = resolver
+    this.#cluster = limitsOf(resolver.sharedLimit('maxAge'), resolver.sharedLimit('maxBytes'))
+    this.#keepsUnread = resolver.unreadQuota() !== undefined
+    this.#topics = topicLimitsOf(resolver)
+    this.#apply()
+    for (const limits of this.#dedicated.values()) this.#resolve(limits)
+  }
+
+  /** One round for all stripes. */
+  async run(nowMs: number, stopped: () => boolean): Promise<void> {
+    // The number of full replicas on this node may have changed.
+    this.#apply()
+    if (this.#keepsUnread) await this.#trimming.run(this.#trimmedLogs(), stopped)
+    for (const retention of [...this.#stripes.rocksdb.values()]) await retention.run(nowMs, stopped)
+    await this.#sharedFiles?.run(nowMs, stopped)
+    const stripes = [...this.#ownFiles.values()]
+    const logs = stripes.map(({ records }) => records)
+    const { maxBytes } = this.#cluster
+    if (maxBytes > 0 && !this.#keepsUnread) await dropOldest(logs, logs.reduce((sum, { bytes }) => sum + bytes, 0) - maxBytes, stopped)
+    for (const { round } of stripes) await round.run(nowMs, stopped)
+  }
+
+  /** Adds a stripe, which shares the limits of its storage type. `files` are its own, if it has any. */
+  addStripe(machine: StripeMachine, files?: SegmentStore): void {
+    const { log, storage } = machine
+    if (storage === 'memory' || machine.stored === undefined) return
+    const metrics = this.#metricsOf(storage)
+    const retention = new Retention(machine, storage === 'rocksdb' ? this.#rocksdb : this.#segment, metrics)
+    if (files === undefined) this.#stripes[storage].set(log, retention)
+    else {
+      const round = new SegmentRetention(files, new Map([[log, retention]]), () => 0)
+      this.#ownFiles.set(log, { machine, records: new OldestRecords(machine, metrics), round })
+    }
+    if (storage === 'rocksdb') this.#rocksdbStripes.set(log, machine)
+    this.#apply()
+  }
+
+  /** Creates the retention round of a dedicated log, whose files are `segments`. Undefined for an in-memory log. */
+  add(machine: StripeMachine, topic: string, segments: SegmentStore | undefined): RetentionRound | undefined {
+    if (machine.stored === undefined) return undefined
+    const limits: DedicatedLimits = { topic, machine, ...UNLIMITED }
+    this.#dedicated.set(machine.log, limits)
+    this.#resolve(limits)
+    if (segments === undefined) return new Retention(machine, limits, this.#metricsOf(machine.storage))
+    const byAge = {
+      get maxAgeMs() {
+        return limits.maxAgeMs
+      },
+      maxBytes: 0,
+    }
+    const retention = new Retention(machine, byAge, this.#metricsOf(machine.storage))
+    return new SegmentRetention(segments, new Map([[machine.log, retention]]), () => limits.maxBytes)
+  }
+
+  remove(log: LogId): void {
+    this.#dedicated.delete(log)
+    this.#stripes.segment.delete(log)
+    this.#ownFiles.delete(log)
+    this.#rocksdbStripes.delete(log)
+    if (this.#stripes.rocksdb.delete(log)) this.#apply()
+  }
+
+  /** For reports. */
+  limitsOf({ log, storage }: StripeMachine): RetentionLimits {
+    const dedicated = this.#dedicated.get(log)
+    if (dedicated !== undefined)
+      return { maxAgeMs: dedicated.maxAgeMs, maxBytes: zeroIfNone(dedicated.consumedBytes ?? dedicated.maxBytes) }
+    if (storage === 'memory') return UNLIMITED
+    return storage === 'rocksdb' && !this.#keepsUnread ? this.#rocksdb : this.#cluster
+  }
+
+  #apply(): void {
+    const { maxAgeMs, maxBytes } = this.#cluster
+    this.#rocksdb.maxAgeMs = this.#segment.maxAgeMs = maxAgeMs
+    const fullReplicas = [...this.#rocksdbStripes.values()].filter(({ isPartial }) => !isPartial)
+    this.#rocksdb.maxBytes = this.#keepsUnread ? 0 : Math.ceil(maxBytes / Math.max(1, fullReplicas.length))
+  }
+
+  #resolve(limits: DedicatedLimits): void {
+    const [resolver, { topic }] = [this.#resolver, limits]
+    if (resolver === undefined) return
+    const size = resolver.localSize(topic, 'independent')
+    limits.consumedBytes = resolver.unreadQuota(topic) && size.value
+    Object.assign(limits, limitsOf(resolver.localAge(topic, 'independent'), limits.consumedBytes === undefined ? size : NO_LIMIT))
+  }
+
+  #trimmedLogs(): readonly LimitedLogs[] {
+    const stripes = [[...this.#rocksdbStripes.values()], Array.from(this.#ownFiles.values(), ({ machine }) => machine)]
+    return [
+      ...stripes.map((machines) => ({ machines, maxBytes: this.#cluster.maxBytes || NO_LIMIT.value })),
+      ...Array.from(this.#dedicated.values(), ({ machine, consumedBytes = NO_LIMIT.value }) => ({
+        machines: [machine],
+        maxBytes: consumedBytes,
+      })),
+    ]
+  }
+}
+
+const limitsOf = (age: Limit, size: Limit): RetentionLimits => ({ maxAgeMs: zeroIfNone(age.value), maxBytes: zeroIfNone(size.value) })
+
+/** Leaves out the ages that the stripe's own limit reaches first, and so every archived topic, whose copies archiving evicts. */
+function topicLimitsOf(resolver: TopicResolver): TopicLimits {
+  const stripeAgeMs = resolver.sharedLimit('maxAge').value
+  return {
+    agesMs: resolver.valuesOf('maxAge').filter((ageMs) => ageMs < stripeAgeMs),
+    limitsBytes: resolver.valuesOf('maxBytes').length > 0,
+    maxAgeMs: (topic) => resolver.localAge(topic, 'shared').value,
+    maxBytes: (topic) => zeroIfNone(resolver.localSize(topic, 'shared').value),
+  }
+}

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+// The retention and timestamp index of each partition that is stored on this node.
+
+import type { Kv } from '#base/port/kv'
+import type { LogId, PartitionName } from '#contract/client/engine-client'
+import type { PartitionRetentionPolicy, RetentionLookup } from '#contract/client/partition-client'
+import type { RecordBatch } from '#contract/record/record-batch'
+import type { TenantId } from '#contract/record/tenant'
+import type { SegmentStore } from '../log/maintenance/segment-retention.ts'
+import { TimestampIndex } from '../log/search/timestamp-index.ts'
+import type { Stripe } from '../log/stripe.ts'
+import type { StripeMachine } from '../log/stripe-machine.ts'
+import type { StripeMetrics } from '../log/stripe-metrics.ts'
+import { PartitionRetention } from './partition-retention.ts'
+import { WalExit } from './wal-exit.ts'
+
+export interface LocalPartition {
+  readonly machine: StripeMachine
+  /** Returns the partition's current retention policy. */
+  readonly policy: () => PartitionRetentionPolicy | undefined
+  readonly retention: PartitionRetention
+  readonly times: TimestampIndex
+  readonly files: SegmentStore
+  readonly walExit: WalExit | undefined
+}
+
+export class PartitionRegistry {
+  readonly #kv: Kv
+  readonly #partitions = new Map<LogId, LocalPartition>()
+  readonly #lookups = new Map<TenantId, Map<string, RetentionLookup>>()
+
+  constructor(kv: Kv) {
+    this.#kv = kv
+  }
+
+  setRetentionLookup(tenant: TenantId, lookup: RetentionLookup, owner: string): void {
+    this.#lookups.set(tenant, (this.#lookups.get(tenant) ?? new Map<string, RetentionLookup>()).set(owner, lookup))
+  }
+
+  dropRetentionLookups(tenant: TenantId): void {
+    this.#lookups.delete(tenant)
+  }
+
+  policyFor(tenant: TenantId, partition: PartitionName): PartitionRetentionPolicy | undefined {
+    let policy: PartitionRetentionPolicy | undefined
+    for (const lookup of this.#lookups.get(tenant)?.values() ?? []) policy ??= lookup(partition)
+    return policy
+  }
+
+  add(tenant: TenantId, stripe: Stripe, partition: PartitionName, files: SegmentStore, metrics: StripeMetrics): PartitionRetention {
+    const times = new TimestampIndex(stripe.machine, this.#kv)
+    const policy = (): PartitionRetentionPolicy | undefined => this.policyFor(tenant, partition)
+    const retention = new PartitionRetention(stripe, { files, times, metrics, policy })
+    const walExit = files.wal && new WalExit(stripe.machine, files.wal)
+    this.#partitions.set(stripe.machine.log, { machine: stripe.machine, policy, retention, times, files, walExit })
+    return retention
+  }
+
+  remove(log: LogId): void {
+    this.#partitions.delete(log)
+  }
+
+  all(): readonly LocalPartition[] {
+    return [...this.#partitions.values()]
+  }
+
+  onCommitted(log: LogId, batch: RecordBatch): void {
+    const partition = this.#partitions.get(log)
+    if (batch.hasPacked) partition?.times.add(batch)
+    partition?.walExit?.onCommitted(batch)
+  }
+
+  retentionOf(log: LogId): PartitionRetention | undefined {
+    return this.#partitions.get(log)?.retention
+  }
+
+  policyOf(log: LogId): PartitionRetentionPolicy | undefined {
+    return this.#partitions.get(log)?.policy()
+  }
+
+  timesOf(log: LogId): TimestampIndex | undefined {
+    return this.#partitions.get(log)?.times
+  }
+
+  /** The size of the partition's files, or of its records if the key-value store holds more of them. */
+  bytesOf(log: LogId): number {
+    const { files, machine } = this.#partitions.get(log) ?? {}
+    const { storedBytes = 0, backlogBytes = 0 } = machine?.stored?.writer ?? {}
+    return Math.max(files?.pressure().bytes ?? 0, storedBytes + backlogBytes)
+  }
+}

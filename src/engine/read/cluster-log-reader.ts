@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+// Routes a clustered node's reads to its own replica or to a log's hosts. A replica can be dropped during a read, which then returns
+// nothing, so such a result is never passed on.
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { KeyReadRequest, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
+import type { RecordBatch } from '#contract/record/record-batch'
+import type { LogTable } from '../catalogue/log-table.ts'
+import type { EngineCluster } from '../cluster/engine-cluster.ts'
+import type { RemoteLog } from '../cluster/feed/remote-log.ts'
+import type { LogReads } from '../cluster/remote-reads.ts'
+import { FilterSet } from '../log/read/filter-set.ts'
+import { RecordSelection } from '../log/read/record-selection.ts'
+
+export type ClientReads = Omit<LogReads, 'readAll'>
+
+const EVERYTHING = new FilterSet('all')
+
+export class ClusterLogReader implements ClientReads {
+  readonly #table: LogTable
+  readonly #cluster: EngineCluster
+  readonly #local: ClientReads
+  readonly #selection = new RecordSelection()
+
+  constructor(table: LogTable, cluster: EngineCluster, local: ClientReads) {
+    this.#table = table
+    this.#cluster = cluster
+    this.#local = local
+  }
+
+  read(request: ReadRequest): Promise<ReadResult> {
+    return this.#readPage(request, (reads, log) => reads.read({ ...request, log }))
+  }
+
+  readKey(request: KeyReadRequest): Promise<ReadResult> {
+    return this.#readPage(request, (reads, log) => reads.readKey({ ...request, log }))
+  }
+
+  fetch(log: LogId, positions: readonly Position[]): Promise<readonly RecordBatch[]> {
+    return this.#table.acrossSwitches(log, (remote) => this.#readsOf(remote).fetch(remote?.log ?? log, positions))
+  }
+
+  positionAt(log: LogId, timeMs: number, filter?: string): Promise<Position> {
+    return this.#table.acrossSwitches(log, async (remote) => {
+      const position = await this.#readsOf(remote).positionAt(remote?.log ?? log, timeMs, filter)
+      return remote === undefined ? position : Math.min(Math.max(position, remote.first), remote.stableEnd)
+    })
+  }
+
+  #readsOf(remote: RemoteLog | undefined): ClientReads {
+    return remote === undefined ? this.#local : this.#cluster.reads
+  }
+
+  async #readPage(
+    { log, from, asStored }: Pick<ReadRequest, 'log' | 'from' | 'asStored'>,
+    read: (reads: ClientReads, log: LogId) => Promise<ReadResult>,
+  ): Promise<ReadResult> {
+    const end = (): Position => (asStored === true ? this.#table.offsetsOf(log) : this.#table.extent(log)).end
+    const page = await this.#table.acrossSwitches(log, async (remote) => {
+      if (remote === undefined) {
+        try {
+          return await read(this.#local, log)
+        } catch (error) {
+          if (!this.#isCorruptReplica(log, error)) throw error
+          return await read(this.#cluster.reads, log).catch(() => Promise.reject(error))
+        }
+      }
+      if (from >= end()) return { batches: [], next: from, atEnd: true, from }
+      this.#cluster.expectGrowth(remote.log)
+      return await read(this.#cluster.reads, remote.log)
+    })
+    return this.#cutAt(page, end())
+  }
+
+  /** Whether the read hit corruption in a partition that another host can serve while the scrubber repairs it. */
+  #isCorruptReplica(log: LogId, error: unknown): boolean {
+    const isPartition = this.#table.describe(log)?.partition !== undefined
+    return isPartition && isPlatformError(error, ERROR_CODES.dataDamaged) && this.#cluster.hostsOf(log).length > 0
+  }
+
+  /** A host can be ahead of the feed or of a partial replica, which will deliver the later records. */
+  #cutAt(page: ReadResult, end: Position): ReadResult {
+    if (page.next <= end) return { ...page, atEnd: page.next === end }
+    const before = { filters: EVERYTHING, from: 0, to: end }
+    const batches = page.batches.flatMap((batch) => this.#selection.select([batch], before, undefined) ?? [])
+    return { ...page, batches, next: Math.max(page.from, end), atEnd: true }
+  }
+}
+
+/** Serves peers from the replicas that serve this node throughout the read. Otherwise notReady sends the peer to another host. */
+export function readsForPeers(table: LogTable, local: LogReads): LogReads {
+  const hosted = <Result>(log: LogId, read: () => Promise<Result>): Promise<Result> =>
+    table.acrossSwitches(log, async (remote) => {
+      if (remote !== undefined) throw new PlatformError(ERROR_CODES.notReady, `this node does not host log ${log}`)
+      return await read()
+    })
+  return {
+    read: (request) => hosted(request.log, () => local.read(request)),
+    readKey: (request) => hosted(request.log, () => local.readKey(request)),
+    readAll: (log, from, bytesMax) => hosted(log, () => local.readAll(log, from, bytesMax)),
+    fetch: (log, positions) => hosted(log, () => local.fetch(log, positions)),
+    positionAt: (log, timeMs, filter?: string) => hosted(log, () => local.positionAt(log, timeMs, filter)),
+  }
+}

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+// The size of each tenant's logs on this node, as its quota counts it. Reads nothing from the disk.
+import type { LogId } from '#contract/client/engine-client'
+import type { TenantId } from '#contract/record/tenant'
+import type { LogTable } from '../catalogue/log-table.ts'
+import { type QueueTable, unsettledOf } from '../log/state/queue-table.ts'
+import type { StripeMachine } from '../log/stripe-machine.ts'
+
+/** Stands for the framing and the delivery state of a queued message. */
+const QUEUED_OVERHEAD_BYTES = 64
+
+export class StoredBytes {
+  readonly #table: LogTable
+  /** Summing takes a pass over all queues, so it is repeated only after a change. */
+  readonly #queued = new WeakMap<QueueTable, { readonly header: QueueTable['header']; readonly bytes: number }>()
+
+  constructor(table: LogTable) {
+    this.#table = table
+  }
+
+  /** Covers the full replicas of stored logs. A tenant without any is absent. */
+  byTenant(): ReadonlyMap<TenantId, ReadonlyMap<LogId, number>> {
+    const tenants = new Map<TenantId, ReadonlyMap<LogId, number>>()
+    for (const tenant of this.#table.tenants()) {
+      const logs = this.#byLog(tenant)
+      if (logs.size > 0) tenants.set(tenant, logs)
+    }
+    return tenants
+  }
+
+  totalOf(tenant: TenantId): number {
+    let total = 0
+    for (const bytes of this.#byLog(tenant).values()) total += bytes
+    return total
+  }
+
+  #byLog(tenant: TenantId): ReadonlyMap<LogId, number> {
+    const logs = new Map<LogId, number>()
+    for (const { machine } of this.#table.replicasOf(tenant)) {
+      const { log, stored, isPartial } = machine
+      // A new replica is incomplete until it takes over from the feed.
+      if (stored === undefined || isPartial || this.#table.remote(log) !== undefined) continue
+      const bytes = stored.writer.storedBytes + stored.writer.backlogBytes
+      logs.set(log, this.#table.holdsQueues(log) ? this.#queuedBytes(machine.tables.queues) : withoutTrimmed(machine, bytes))
+    }
+    return logs
+  }
+
+  /** Settled messages stay in the log until it is cleaned, so the size comes from the table. */
+  #queuedBytes(table: QueueTable): number {
+    const known = this.#queued.get(table)
+    if (known?.header === table.header) return known.bytes
+    let bytes = 0
+    for (const queue of table.queues.values()) {
+      for (const backlog of queue.progress?.backlogs ?? [])
+        bytes += backlog.bytes + backlog.headerBytes + backlog.count * QUEUED_OVERHEAD_BYTES
+      if (queue.pages !== undefined)
+        for (const { size, headerBytes } of unsettledOf(queue)) bytes += size + headerBytes + QUEUED_OVERHEAD_BYTES
+    }
+    this.#queued.set(table, { header: table.header, bytes })
+    return bytes
+  }
+}
+
+/** An estimate until the next retention round has removed the trimmed records. */
+const withoutTrimmed = ({ start, first, end }: StripeMachine, bytes: number): number =>
+  first <= start ? bytes : Math.round((bytes * (end - first)) / (end - start))
