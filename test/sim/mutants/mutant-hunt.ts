@@ -22,6 +22,7 @@ import { PARTITION_MUTANTS } from './partition-mutants.ts'
 import { QUEUE_MUTANTS } from './queue-mutants.ts'
 import { RAFT_MUTANTS } from './raft-mutants.ts'
 import { REPLICA_MUTANTS } from './replica-mutants.ts'
+import { RETENTION_MUTANTS } from './retention-mutants.ts'
 import { SETTINGS_MUTANTS } from './settings-mutants.ts'
 import { STRIPE_SPLIT_MUTANTS } from './stripe-split-mutants.ts'
 
@@ -35,6 +36,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...BROKER_MUTANTS,
   ...ARCHIVE_MUTANTS,
   ...PARTITION_MUTANTS,
+  ...RETENTION_MUTANTS,
   ...SETTINGS_MUTANTS,
   ...STRIPE_SPLIT_MUTANTS,
   ...REPLICA_MUTANTS,
@@ -67,6 +69,7 @@ const FLAGS: Readonly<Record<Hunt, readonly string[]>> = {
   archive: ['--archive'],
   partitions: ['--partitions'],
   settings: ['--settings'],
+  retention: ['--retention'],
   stalls: ['--stalls'],
   returns: ['--returns'],
   queues: ['--queues'],

@@ -14,6 +14,7 @@ export type Hunt =
   | 'archive'
   | 'partitions'
   | 'settings'
+  | 'retention'
   | 'stalls'
   | 'returns'
   | 'queues'
