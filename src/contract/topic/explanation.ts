@@ -112,7 +112,7 @@ function storageLimits(resolver: TopicResolver, topic: string, { partitions, isF
   const local = isArchived && !isExternal ? 'local-copies' : 'messages'
   const age = resolver.age(topic, log)
   const limits = [explained('age', 'messages', 'ms', age), ...compaction]
-  if (isInMemory) limits.push(always('memory', 'a restart, or newer messages', 'engine.memory_bytes'))
+  if (isInMemory) limits.push(always('memory', 'a restart, or newer messages; the other limits apply only on disk', 'engine.memory_bytes'))
   if (local === 'local-copies') {
     limits.push(...ifLimited('keep_local', local, 'ms', settings.ownLimit('keepLocal')))
     limits.push(explained('local age', local, 'ms', log === 'shared' ? resolver.sharedLimit('maxAge') : resolver.localAge(topic, log)))
@@ -153,7 +153,7 @@ function quotaLimits({ policy }: TopicResolver): readonly ExplainedLimit[] {
 /** Messages stay where they were stored, so those from before a change of model or archive can have another age. */
 function earlierLimits(resolver: TopicResolver, topic: string, log: LogKind, age: Limit): readonly ExplainedLimit[] {
   const models = (['shared', 'independent'] as const).filter((model) => typeof log !== 'object' && model !== log)
-  const archives = resolver.archiveOf(topic) === undefined && canArchive(log) ? resolver.policy.inputs.archives : []
+  const archives = resolver.resolve(topic).own('archive') === undefined && canArchive(log) ? resolver.policy.inputs.archives : []
   return [
     ...models.map((model) => explained(`age, if stored earlier with model "${model}"`, 'messages', 'ms', resolver.age(topic, model))),
     ...archives.map(({ name }) => explained(`age, if archived earlier in '${name}'`, 'messages', 'ms', resolver.archivedAge(topic, name))),

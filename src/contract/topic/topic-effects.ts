@@ -6,7 +6,7 @@ import { isSame } from '#base/config/reload'
 import { snakeCase } from '#base/config/schema'
 import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import type { Effect, EffectKind } from '../change/effect.ts'
-import { describeRow, describeSource, formatLimit, type Limit, SETTING_KEYS, type Unit } from './limit.ts'
+import { describeRow, describeSource, formatLimit, type Limit, lower, SETTING_KEYS, type Unit } from './limit.ts'
 import { changedFilters } from './policy-difference.ts'
 import type { PolicyRow } from './policy-inputs.ts'
 import { isUndercut } from './storage-quota.ts'
@@ -111,7 +111,8 @@ function sharedLosses(a: TopicResolver, b: TopicResolver): readonly Finding[] {
 
 function lossesIn(filter: string, a: TopicResolver, b: TopicResolver, logs: AgeLoss['logs']): readonly Finding[] {
   const [modelA, modelB] = [a.resolve(filter).value('model'), b.resolve(filter).value('model')]
-  const [was, is] = [a.age(filter, modelA), b.age(filter, modelB)]
+  // Stored messages stay in the log that they are in.
+  const [was, is] = [a.age(filter, modelA), b.age(filter, modelA)]
   const ageOf = (resolver: TopicResolver, topic: string): number => resolver.age(topic, a.resolve(topic).value('model')).value
   const includes = (topic: string): boolean => ageOf(a, topic) === was.value && ageOf(b, topic) <= is.value
   const archive = b.archiveOf(filter) === undefined ? a.archiveOf(filter) : undefined
@@ -120,7 +121,8 @@ function lossesIn(filter: string, a: TopicResolver, b: TopicResolver, logs: AgeL
   return [
     ...(archive === undefined ? [] : [about(filter, 'archiving-ends', `messages no longer go to the archive '${archive}'`)]),
     ...shorterAge(filter, 'topics', was, is, { logs, includes }),
-    ...lowered('data-loss', filter, 'topics', 'the size of each topic', 'bytes', a.size(filter, modelA), b.size(filter, modelB)),
+    ...lowered('data-loss', filter, 'topics', 'the size of each topic', 'bytes', a.size(filter, modelA), b.size(filter, modelA)),
+    ...lowered('data-loss', filter, 'topics', 'the retention of new messages', 'ms', lower(was, is), b.age(filter, modelB)),
     ...delivery("the length of an offline session's backlog", 'messages', 'maxMessages'),
     ...delivery('the expiry of new messages', 'ms', 'messageExpiry'),
   ]

@@ -168,10 +168,10 @@ export class TopicResolver {
 
   /** What `archivedAge` depends on, as JSON that is equal on nodes with equal settings. */
   archivedAgeInputs(): unknown {
-    return this.#policies.map(({ inputs: { rows, archives } }) => {
-      const ages = new Map(archives.map(({ name, maxAge }) => [name, maxAge || 0]))
-      return rows.map(({ filter, inherit, maxAge, storage, archive = '' }) => [filter, inherit, maxAge, storage, ages.get(archive)])
-    })
+    return this.#policies.map(({ inputs: { rows, archives } }) => [
+      rows.map(({ filter, inherit, maxAge, storage, archive }) => [filter, inherit, maxAge, storage, archive]),
+      archives.map(({ name, maxAge = 0 }) => `${name} ${maxAge}`).sort(),
+    ])
   }
 
   /** For a tenant that is stopped, and so cannot record the change. Its side effects wait until the tenant runs again. */

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates, previews and stores an operator's change of the topic settings.
+
 import { conflictsInTopic } from '#base/config/check/archive-check'
 import { COPIES_EXPECTED, hasTooFewCopies } from '#base/config/check/copies-check'
 import { snakeCase } from '#base/config/schema'
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { filterLevels, overlaps } from '#base/filter-relation'
 import type { Effect } from '#contract/change/effect'
 import { needsFinalizing } from '#contract/client/cluster/finalization'
 import type { TenantMeta } from '#contract/client/tenant-meta'
@@ -50,9 +52,10 @@ export class TopicEditor {
     const resolve = (entries: readonly TopicEntry[], filter: string) => settings.policyOf({ ...settings.version, entries }).resolve(filter)
     return (entries) => {
       const entry = updatedEntry(update, { entries, resolve, canInherit: this.#meta.supportsFormat10 })
-      const before = entries.find(({ name }) => name === update.name)?.table ?? {}
+      const before = entries.find(({ name }) => name === update.name)?.table
+      if (before === undefined && !this.#meta.supportsFormat10) requireNoHold(settings, entry)
       for (const [written, value] of Object.entries(update.settings)) {
-        if (value !== null || valueIn(before, written) !== undefined) continue
+        if (value !== null || valueIn(before ?? {}, written) !== undefined) continue
         const key = SETTING_KEYS.find((known) => valueIn({ [written]: true }, known))
         if (key === undefined) throw refused(update.name, `${written}: there is no such key`)
         const source = resolve(withEntry(entries, update.name, entry), String(valueIn(entry.table, 'filter'))).sourceOf(key)
@@ -108,6 +111,14 @@ export class TopicEditor {
     if (this.#settings !== undefined) return this.#settings
     throw new PlatformError(ERROR_CODES.notReady, 'this request needs a node with the role engine or broker, and none is reachable')
   }
+}
+
+/** A copy of the inherited limits would count as a request for them, and end the hold on their topics. */
+function requireNoHold(settings: TopicSettings, { name, table }: TopicEntry): void {
+  const levels = filterLevels(String(valueIn(table, 'filter')))
+  const affects = ({ filters }: TopicEffect): boolean => filters.length === 0 || filters.some((one) => overlaps(filterLevels(one), levels))
+  const hold = settings.holds.find((held) => settings.sideEffectsOf(held).some(affects))
+  if (hold !== undefined) throw refused(name, `confirm or undo the held change ${hold.id} first, or finalize the upgrade`)
 }
 
 /** A conflict of one of the row's own keys with the defaults, or with a key that it inherits. */

@@ -5,7 +5,7 @@
 // change and its record, whoever made the change and whichever node crashes. Recording then decides whether a hold is needed (D-2703).
 
 import { CoalescedCall } from '#base/async/coalesced-call'
-import { correctedDeadline } from '#base/clock-correction'
+import { hasExpired } from '#base/clock-correction'
 import type { Component } from '#base/component'
 import { formatConfigError } from '#base/config/config-error'
 import { isSame } from '#base/config/reload'
@@ -19,7 +19,6 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 import type { Archives } from '#contract/client/pack-store'
 import type { TenantMeta } from '#contract/client/tenant-meta'
 import type { TopicEntry } from '#contract/client/topic-settings-client'
-import { describeRow } from '#contract/topic/limit'
 import { withFormerOneCopy } from '#contract/topic/one-copy'
 import { inputsOf, type PolicyInputs, type PolicyRow } from '#contract/topic/policy-inputs'
 import type { StorageQuota } from '#contract/topic/storage-quota'
@@ -121,7 +120,7 @@ export class TopicSettings implements Component {
 
   /** Held changes are reported by HeldChanges. */
   rollbackRisks(): readonly string[] {
-    const { rows, policy } = this.#resolver
+    const { policy } = this.#resolver
     const keptLonger = this.#deps.partitionedTopics().filter((topic) => {
       const settings = policy.resolve(topic.name)
       const hasCopies = settings.isArchivedIn(topic) && settings.externalArchive === undefined
@@ -194,7 +193,7 @@ export class TopicSettings implements Component {
 
   #hasEnded({ untilMs }: Hold): boolean {
     const { clock } = this.#deps.ports
-    return correctedDeadline(clock, untilMs) <= expiryTime(clock)
+    return hasExpired(clock, expiryTime(clock), untilMs)
   }
 
   #heldPolicyOf({ id, before }: Pick<Hold, 'id' | 'before'>): HeldPolicy {

@@ -130,9 +130,9 @@ export class Eraser {
       if (ageMs < wholeAgeMs && !scans.some((scan) => scan.ageMs === ageMs)) scans.push({ basis, ageMs, to: 0 })
     }
     const only = logs.describe(stripe.machine.log)?.topic
-    addScan(only === undefined ? plan.shortestAgeMs : plan.maxAgeMs(only))
+    addScan(only === undefined ? plan.shortestAgeMs : plan.maxAgeMs(only, series.archive))
     const visit = async (pack: Pack): Promise<void> => {
-      const agesMs = [...new Set((await this.#topicsOf(pass, pack, EVERYTHING)).map((topic) => plan.maxAgeMs(topic)))]
+      const agesMs = [...new Set((await this.#topicsOf(pass, pack, EVERYTHING)).map((topic) => plan.maxAgeMs(topic, series.archive)))]
       for (const ageMs of agesMs) addScan(ageMs)
       if (agesMs.some((ageMs) => isOlder(pack, ageMs))) await this.#clean(pass, pack)
     }
@@ -166,7 +166,7 @@ export class Eraser {
   async #clean(pass: Pass, pack: Pack): Promise<void> {
     const { stripe, series, mayRewrite } = pass
     const topics = await this.#topicsOf(pass, pack, EVERYTHING)
-    const hiddenBefore = hiddenIn(this.#context, stripe.machine)({ topics, appendTimeMs: pack.newestMs })
+    const hiddenBefore = hiddenIn(this.#context, stripe.machine, series.archive)({ topics, appendTimeMs: pack.newestMs })
     if (hiddenBefore?.every((position) => position >= pack.to)) await this.#rewriter.drop(stripe, series, pack)
     else if (mayRewrite) await this.#rewriter.rewrite(stripe, series, pack)
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The archived records that have expired, or whose topic was deleted. Readers skip exactly the records that the eraser removes later.
+// The archived records that have expired, or whose topic was deleted. Readers skip them until the eraser has removed them.
 import { ageOf } from '#base/clock-correction'
 import { expiryTime } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
@@ -9,10 +9,11 @@ import { type ArchiveContext, expiresByAge } from '../archive-context.ts'
 
 const ALL = Number.POSITIVE_INFINITY
 
-/** An `Exclusion`, as of the time of the call. */
+/** An `Exclusion`, as of the time of the call. Pass `packedIn` if all records are from packs of that archive. */
 export function hiddenIn(
   context: ArchiveContext,
   { archive, log }: StripeMachine,
+  packedIn?: string,
 ): (records: Pick<RecordBatch, 'topics' | 'appendTimeMs'>) => readonly Position[] | undefined {
   const plan = context.plan()
   const nowMs = expiryTime(context.clock)
@@ -21,7 +22,7 @@ export function hiddenIn(
     const ageMs = ageOf(context.clock, nowMs, appendTimeMs)
     const mayBeOld = expires && ageMs > plan.shortestAgeMs
     if (!mayBeOld && archive.hidden.size === 0) return undefined
-    const before = topics.map((topic) => (mayBeOld && ageMs > plan.maxAgeMs(topic) ? ALL : (archive.hidden.get(topic) ?? 0)))
+    const before = topics.map((topic) => (mayBeOld && ageMs > plan.maxAgeMs(topic, packedIn) ? ALL : (archive.hidden.get(topic) ?? 0)))
     return before.some((position) => position > 0) ? before : undefined
   }
 }

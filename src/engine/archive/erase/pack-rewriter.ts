@@ -56,7 +56,7 @@ export class PackRewriter {
 
   async #survivorsOf(machine: StripeMachine, series: Series, pack: Pack): Promise<RecordBatch[]> {
     const { access, packs } = this.#context
-    const hidden = hiddenIn(this.#context, machine)
+    const hidden = hiddenIn(this.#context, machine, series.archive)
     const batches: RecordBatch[] = []
     // A read from inside a packed record returns it whole.
     for (let from = Math.max(pack.from, machine.tables.trim.position); from < pack.to; ) {

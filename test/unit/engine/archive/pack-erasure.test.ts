@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Deleted and expired payloads leave the store, and the records that shared their packs stay readable.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TopicRetention } from '../../../../src/engine/log/maintenance/topic-retention.ts'
+import { resolverOf } from '../../contract/topic/resolvers.ts'
 import { recordsOf } from '../engine-node.ts'
 import { ArchivingNode, PLANT, SECOND } from './archiving-node.ts'
 import { ExternalLog, textsOf } from './intake/external-node.ts'
@@ -62,6 +64,13 @@ test('each topic leaves at its own age beside one that never expires, and a rest
   assert.deepEqual(await one.read(SEGMENT, ['#']), one.expected(SEGMENT, 'plant/3'))
   one.setTopics([{ ...PLANT, filter: 'plant/3', maxAge: 40 * SECOND }, ...limited, PLANT])
   assert.deepEqual(await storedAfter(BOUND_MS), [0, 0, 0])
+})
+
+test("a topic that has left an archive leaves its shared packs at the archive's age", async () => {
+  const one = await packed(['plant/1', 'plant/2'])
+  one.archives.setTopics(resolverOf([{ ...PLANT, filter: 'plant/2', maxAge: 9000 * SECOND }], {}, [{ name: 'cold', maxAge: 40 * SECOND }]))
+  await one.pass(40 * SECOND + BOUND_MS)
+  assert.deepEqual([storedOf(one, 'plant/1'), storedOf(one, 'plant/2')], [0, 20])
 })
 
 test('before format 10 only whole packs go, and shared ones follow when the upgrade is finalized', async () => {

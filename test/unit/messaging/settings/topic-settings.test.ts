@@ -138,6 +138,14 @@ describe('an update', () => {
     assert.deepEqual((await update('plant', { filter: 'plant/#', schema: 'reading' })).entry?.table, { ...PLANT, schema: 'reading' })
     await assert.rejects(set('other', { filter: 'a', inherit: true }), /finalize/)
   })
+
+  it('does not copy a limit that is held back', async (context) => {
+    const { set, update, days } = await setUp(context, configOf([{ filter: '#', max_age: '1d' }]), false)
+    await set('plant', PLANT)
+    await set('plant')
+    await assert.rejects(update('schema', { filter: 'plant/#', schema: 'reading' }), /undo the held change topics-1/)
+    assert.equal(days('plant/1'), 1825)
+  })
 })
 
 describe('a side effect', () => {
