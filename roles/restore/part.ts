@@ -12,23 +12,14 @@ import type { Hashing } from '#base/port/hashing'
 import type { Kv } from '#base/port/kv'
 import { replaceFile } from '#base/replace-file'
 import { encodeCheckedJson } from '#base/text/checked-json'
-import { PRODUCER_IDS_SKIPPED } from '#contract/record/packed-record'
-import {
-  META_RANGE,
-  type RestoredLogs,
-  type RestoreSource,
-  reservationPairs,
-  restorePlacement,
-  skipProducerIds,
-  skipSessionEpochs,
-} from '#meta'
+import { META_RANGE, type RestoredLogs, type RestoreSource, reservationPairs, restorePlacement } from '#meta'
 import { createEmptyLogs, FileLogStore } from '#raft'
 import { PeerFile } from '#server'
 import { markRestored } from '../cluster/data-directory.ts'
 import { FormatMarker, openIdentity } from '../cluster/identity.ts'
 import { WAL_DIRECTORY } from '../compose/node.ts'
 import { stripePool } from '../compose/placement.ts'
-import { initialLogsOf, storedMetaGroups } from '../wiring/backup-groups.ts'
+import { initialLogsOf } from '../wiring/backup-groups.ts'
 import { GROUP } from '../wiring/group-ids.ts'
 import type { DataPorts, Loaded, RestoredPart, RestorePorts, RestoreTarget } from './input.ts'
 import { dropGroups, withLogStore } from './raft-logs.ts'
@@ -106,8 +97,6 @@ async function keepMetadata(target: RestoreTarget, hashing: Hashing, source: Res
   for (const directory of await logDirectories(disk)) await removeDirectory(disk, directory)
   await rewritePairs(kv, ALL_KEYS, ({ key, value }) => (isMetaKey(key) ? value : undefined))
   const logs = await detachRoot(kv, config)
-  await skipProducerIds(kv, GROUP.metadata, PRODUCER_IDS_SKIPPED)
-  await skipSessionEpochs(kv, GROUP.metadata, await storedMetaGroups(kv, config, 'data'))
   const numbers = Object.fromEntries(groupCountsOf({ ...config, roles: ['engine'] }))
   await kv.write(reservationPairs(GROUP.metadata, { source, numbers }), { sync: false })
 
