@@ -44,8 +44,8 @@ export async function restoreFromArchives(
     const input = await archiveInput(archives.all(), options.cluster, (cluster) =>
       cluster.newest === undefined ? withoutSnapshot(cluster, loaded) : withBackupCounts(cluster.newest.head, loaded),
     )
-    const warnings = disk === undefined ? [] : (await restore(restorePorts(disk, crash), input, part)).warnings
-    const report = { ...input.report, missing: [...input.report.missing, ...warnings] }
+    const restored = disk === undefined ? { report: input.report, warnings: [] } : await restore(restorePorts(disk, crash), input, part)
+    const report = { ...restored.report, missing: [...restored.report.missing, ...restored.warnings] }
     const outcome = disk === undefined ? 'nothing was written' : outcomeOf(part, config.dataPath)
     return options.isJson ? `${JSON.stringify(report)}\n` : restoreText(report, clock.realtime(), outcome)
   } finally {

@@ -37,14 +37,18 @@ const SKIP_SESSION_EPOCHS: Repair = {
 const RETIRE_PACKET_IDS: Repair = { isNeeded: ({ hasPacketIds }) => hasPacketIds, apply: retirePacketIds }
 
 /** New records get the positions after a log's end again, and a cursor there would skip them. */
-const CLAMP_CURSORS: Repair = { isNeeded: ({ metadataMayLead }) => metadataMayLead, apply: clampPositions }
+const CLAMP_CURSORS: Repair = {
+  isNeeded: ({ metadataMayLead, recordsMayBeLost }) => metadataMayLead || recordsMayBeLost,
+  apply: clampPositions,
+}
 
 /** A checkpoint tells a link's peer which of its messages are stored here. Without one, the peer sends all that it still has. */
 const DISTRUST_LINK_CHECKPOINTS: Repair = {
-  isNeeded: ({ recordsMayBeLost, metadataMayLead }) => recordsMayBeLost && metadataMayLead,
+  isNeeded: ({ recordsMayBeLost }) => recordsMayBeLost,
   apply: clearLinkCheckpoints,
 }
 
+/** Metadata that leads may have a retained message which its log lacks, and a replay would replace it with an older one. */
 const REPLAY_RETAINED_MESSAGES: Repair = {
   isNeeded: ({ logsMayLead, metadataMayLead }) => logsMayLead && !metadataMayLead,
   apply: async ({ kv }, { logs, takenAtMs }) => {

@@ -13,7 +13,7 @@ import type { Metrics } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
 
 /** The released series describe the node and `default`. Their labels could not tell two tenants' queues or connectors apart. */
-const NO_METRICS: Metrics = Object.freeze({
+export const NO_METRICS: Metrics = Object.freeze({
   counter: () => ({ add: () => {} }),
   gauge: () => {},
   histogram: () => ({ observe: () => {} }),

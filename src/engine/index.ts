@@ -7,6 +7,7 @@ export { topicRoutes } from './admin/topics-admin.ts'
 export type { ArchiveReport } from './archive/archive-report.ts'
 export type { ArchiveOptions } from './archive/archiving.ts'
 export { LostLogs } from './archive/lost/lost-logs.ts'
+export { PackReader } from './archive/pack/pack-reader.ts'
 export {
   appendTimeOf,
   isNodeRow,
@@ -18,6 +19,7 @@ export {
 } from './archive/restore/copied-log.ts'
 export { logTablePairs, SnapshotLogs } from './archive/restore/log-tables.ts'
 export { continuesPacks, type PackLoss, type PacksFound, searchPacks } from './archive/restore/pack-search.ts'
+export { originPairs, type PackedMarks, readPackedMarks } from './archive/restore/packed-marks.ts'
 export { RESTORED_INDEX, RestoredLog } from './archive/restore/restored-log.ts'
 export { createEmptyLog, droppedLogOf, SurvivingLog } from './archive/restore/surviving-log.ts'
 export type { LogGroups, LogLayout, OpenedGroup, ReplicatedGroup } from './catalogue/dynamic-logs.ts'

@@ -16,6 +16,7 @@ import { RestoredEpochs } from '../repair/restored-epochs.ts'
 import { RestoredIds } from '../repair/restored-ids.ts'
 import { type StoredLogs, storedLogsOf } from '../stored-state.ts'
 import { type ArchiveReport, reportRestore } from './archive-report.ts'
+import { loadArchivedMarks } from './archived-marks.ts'
 
 /** Collects the metadata and the log states of one snapshot. */
 class SnapshotScan {
@@ -43,6 +44,7 @@ class SnapshotScan {
 }
 
 interface Plan {
+  readonly archives: readonly Archive[]
   readonly cluster: FoundCluster<SnapshotScan>
   readonly logs: StoredLogs
   readonly restored: readonly RestoredLog[]
@@ -68,11 +70,14 @@ export async function archiveInput(
     .map((log) => new RestoredLog(log))
     .sort((a, b) => a.log - b.log)
   const report = reportRestore(clusters, cluster, restored, found, (log) => logs.get(log)?.holdsQueues === true)
-  const plan = { cluster, logs, restored, report }
+  const plan = { archives, cluster, logs, restored, report }
   return { config, hasFormat10: newest?.head.hasFormat10 === true, report, load: (target) => load(target, plan) }
 }
 
-async function load(target: RestoreTarget, { cluster: { owner, newest }, logs, restored, report }: Plan): Promise<Loaded<ArchiveReport>> {
+async function load(
+  target: RestoreTarget,
+  { archives, cluster: { owner, newest }, logs, restored, report }: Plan,
+): Promise<Loaded<ArchiveReport>> {
   const { kv, config, part } = target
   const meta = new RestoredMeta(config.nodeId)
   // The snapshot is read once more, since the metadata may not fit into memory.
@@ -87,6 +92,8 @@ async function load(target: RestoreTarget, { cluster: { owner, newest }, logs, r
     groups.push({ group: GROUP.log + one.log, applied: RESTORED_INDEX, directory })
   }
   await bootstrapGroups(target, config.nodeId, groups)
+  const needsMarks = part !== 'metadata' && newest?.visitor.ids.hasPrefix === true
+  const repeats = needsMarks ? await loadArchivedMarks(target, archives, newest.visitor, logs) : []
 
   const ends = new Map(restored.map(({ log, end }) => [log, end]))
   const facts = {
@@ -102,5 +109,9 @@ async function load(target: RestoreTarget, { cluster: { owner, newest }, logs, r
   }
   // The old cluster may still be archiving, and each node looks at the archive at another time.
   const name = `the archive of ${owner} with ${report.archivedMessages} messages and the snapshot of ${newest?.head.createdAt ?? 'no time'}`
-  return { facts, source: { name, fingerprint: [owner, newest?.head, [...ends]] }, report }
+  return {
+    facts,
+    source: { name, fingerprint: [owner, newest?.head, [...ends]] },
+    report: { ...report, missing: [...report.missing, ...repeats] },
+  }
 }

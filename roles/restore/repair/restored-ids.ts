@@ -16,6 +16,8 @@ export class RestoredIds {
   }))
   /** Only applied records count: the old cluster may have replaced an uncommitted one. */
   readonly appliedEnds = new Map<LogId, Position>()
+  /** False if no connector has ever run, so that no record has an origin mark. */
+  hasPrefix = false
 
   /** Called with every pair of the old cluster. */
   take(pair: KvPair): void {
@@ -23,6 +25,7 @@ export class RestoredIds {
     rebuilds.take(pair)
     prefix.take(pair)
     history.take(pair)
+    this.hasPrefix ||= (prefix.value ?? history.value) !== undefined
     const stored = storedEndOf(pair)
     if (stored !== undefined) this.appliedEnds.set(stored.log, stored.end)
   }

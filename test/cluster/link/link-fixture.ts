@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Standalone nodes that act as hub or edge, and keep their ports when they are restarted, wiped or restored.
 import assert from 'node:assert/strict'
-import { cpSync, mkdirSync, rmSync } from 'node:fs'
+import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { stringify } from 'smol-toml'
 import { ConnectorApi } from '../connector-api.ts'
 import { until } from '../eventually.ts'
@@ -111,6 +111,12 @@ export class Installation {
     const file = `${temporaryDirectory(this.#context)}/backup`
     await this.#run('ctl', 'backup', file, '--set', `http_port=${this.process.httpPort}`)
     return () => this.replaceData(() => this.#run('restore', file))
+  }
+
+  async restoreFromArchive(): Promise<void> {
+    const file = `${temporaryDirectory(this.#context)}/node.toml`
+    writeFileSync(file, this.config)
+    await this.replaceData(() => this.#run('ctl', 'archive', 'restore', file))
   }
 
   /** Stops the node, and returns a copy of its data directory. */

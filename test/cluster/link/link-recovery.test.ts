@@ -71,6 +71,28 @@ describe('recovery', { concurrency: 3 }, () => {
       await pair.exchange('4', ['1', '2', '3', '4'], ['1', '2', '3', '4'])
     })
 
+  test('a hub that is restored from its archive gets again what was not archived, and nothing twice', async (context) => {
+    const archive = `[[archive]]\nname = "cold"\ntype = "directory"\npath = "${temporaryDirectory(context)}"\n`
+    const config = `${archive}[[topic]]\nfilter = "site7/plant/t"\narchive = "cold"\n`
+    const hub = await Installation.start(context, `${hubConfig()}\n${config}`, ['engine.stripes=1'])
+    const edge = await Installation.start(context, edgeConfig(hub.wsPort), ['engine.stripes=1'])
+    const payloads: string[] = []
+    const send = async (payload: string): Promise<void> => {
+      payloads.push(payload)
+      await edge.publish(['plant/unarchived', payload], ['plant/t', payload])
+      const expected = { 'site7/plant/unarchived': payloads, 'site7/plant/t': payloads }
+      await eventually(async () => assert.deepEqual(await hub.stored('site7/plant/#'), expected))
+    }
+    await edge.connected()
+    await send('1')
+    await send('2')
+    await restartBoth(hub, edge)
+    await eventually(() => hub.api.ask('POST', '/archives/snapshot'))
+    await send('3')
+    await hub.restoreFromArchive()
+    await send('4')
+  })
+
   for (const rolledBack of ['hub', 'edge'] as const)
     test(`nothing is lost when the ${rolledBack}'s disk is rolled back, although it assigns positions again`, async (context) => {
       const pair = await startPair(context)

@@ -88,6 +88,14 @@ export class OriginTable implements ReplicatedTable<Row, number | readonly Row[]
     }
   }
 
+  /** All rows, as they are stored. */
+  pairs(): readonly KvPair[] {
+    return Array.from(this.#rowsAfter([-1, 0]), ({ publisher, origin, set }) => ({
+      key: this.#keyOf(publisher, origin),
+      value: set.encode(),
+    }))
+  }
+
   /** The rows that follow `after` in key order, for `encodeInheritOrigins`. Undefined when there are none. */
   pageAfter(after: OriginKey): { readonly bytes: Buffer; readonly last: OriginKey } | undefined {
     const pieces: Buffer[] = []
