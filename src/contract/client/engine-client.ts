@@ -224,7 +224,7 @@ export interface EngineClient {
   /** Forgets all sequences of publishers whose sessions have ended. */
   forget(publishers: readonly number[]): Promise<void>
   /** Sequences that the logs remember for a publisher, not yet released. Rejects with notReady if a remote log has no leader. */
-  unreleased(publisher: number): Promise<readonly { readonly sequence: number; readonly log: LogId }[]>
+  unreleased(publisher: number): Promise<readonly UnreleasedSequence[]>
   /** Drops the origin marks of a deleted rule or link. */
   forgetOrigins(publisher: number): Promise<void>
   /** Calls `listener` once, when any stored log next grows. It runs while an entry is applied, so it should only set a timer. */
@@ -262,4 +262,11 @@ export interface EngineClient {
    * records are awaited.
    */
   retainedUpTo(log: LogId, position: Position): Promise<void>
+}
+
+export interface UnreleasedSequence {
+  readonly sequence: number
+  readonly log: LogId
+  /** Of its record; negative if an ancestor has it. May be absent, and usually is unless a restore has retired the sequence. */
+  readonly position?: Position | undefined
 }

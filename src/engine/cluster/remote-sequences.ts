@@ -2,7 +2,7 @@
 // Finds and releases publishers' sequences in logs that this node does not host. Concurrent requests share their calls: one lookup per
 // engine, and one release per log.
 //
-//   lookup  := JSON {"logs", "publishers"}                 answer := JSON {"behind": logs, "found": [{"log", "publisher", "sequences"}]}
+//   lookup  := JSON {"logs", "publishers"}                 answer := JSON {"behind": logs, "found": [{"log", "publisher", "sequences", "positions"?}]}
 //   release := JSON {"log", "releases"}                    answer := JSON, for each sequence true, false or "shared"
 //   forget  := JSON {"log", "publishers"}                  answer := JSON []
 import { CoalescedCall } from '#base/async/coalesced-call'
@@ -16,6 +16,7 @@ import { arrayOf, isBoolean, isCount, objectOf, optional, type Shape } from '#ba
 import { AdaptiveDeadlines } from '#contract/client/cluster/adaptive-deadlines'
 import type { RpcClient, UnaryHandler } from '#contract/client/cluster/rpc'
 import type { LogId } from '#contract/client/engine-client'
+import { RETIRED_SEQUENCE } from '#contract/record/session'
 import { encodeForget, encodeRelease, type Release, type ReleaseOutcome } from '../log/state/sequence-table.ts'
 import type { Stripe } from '../log/stripe.ts'
 import { LOG_SERVICE } from './append-stream.ts'
@@ -33,6 +34,8 @@ export interface FoundSequences {
   readonly log: LogId
   readonly publisher: number
   readonly sequences: readonly number[]
+  /** Of their records, if a restore has retired one of them. Release 0.2.0 does not send this. */
+  readonly positions?: readonly number[]
 }
 
 export interface SequenceLookup {
@@ -132,7 +135,11 @@ export const findSequences = (stripes: readonly Stripe[], publishers: readonly n
   stripes.flatMap(({ machine: { log, end, tables } }) =>
     publishers
       .filter((publisher) => tables.sequences.knows(publisher))
-      .map((publisher) => ({ log, publisher, sequences: tables.sequences.committed(publisher, end) })),
+      .map((publisher) => {
+        const sequences = tables.sequences.committed(publisher, end)
+        if (sequences.every((sequence) => sequence <= RETIRED_SEQUENCE)) return { log, publisher, sequences }
+        return { log, publisher, sequences, positions: sequences.map((sequence) => tables.sequences.position(publisher, sequence) ?? -1) }
+      }),
   )
 
 /** `catchUp` resolves with the logs whose replicas did not catch up. */
@@ -176,7 +183,10 @@ const isCounts = arrayOf(isCount)
 const isUint32: Shape = (value) => isCount(value) && (value as number) < 2 ** 32
 const isRelease = objectOf({ publisher: isCount, sequence: isUint32, epoch: isCount, through: optional(isUint32) })
 const isOutcome: Shape = (value) => isBoolean(value) || value === 'shared'
-const isLookup = objectOf({ behind: isCounts, found: arrayOf(objectOf({ log: isCount, publisher: isCount, sequences: isCounts })) })
+const isLookup = objectOf({
+  behind: isCounts,
+  found: arrayOf(objectOf({ log: isCount, publisher: isCount, sequences: isCounts, positions: optional(arrayOf(Number.isSafeInteger)) })),
+})
 
 const encode = (value: unknown): Buffer => Buffer.from(JSON.stringify(value))
 

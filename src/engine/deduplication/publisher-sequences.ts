@@ -4,7 +4,7 @@ import { sleep } from '#base/async/sleep'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import type { LogId } from '#contract/client/engine-client'
+import type { LogId, UnreleasedSequence } from '#contract/client/engine-client'
 import type { LogTable } from '../catalogue/log-table.ts'
 import type { StripeAddress } from '../catalogue/stripe-routes.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
@@ -55,10 +55,12 @@ export class PublisherSequences {
     requireNone(behind)
   }
 
-  async unreleased(publisher: number): Promise<readonly { readonly sequence: number; readonly log: LogId }[]> {
+  async unreleased(publisher: number): Promise<readonly UnreleasedSequence[]> {
     const { found, behind } = await this.#lookUp([publisher])
     requireNone(behind)
-    return found.flatMap(({ log, sequences }) => sequences.map((sequence) => ({ sequence, log })))
+    return found.flatMap(({ log, sequences, positions }) =>
+      sequences.map((sequence, at) => ({ sequence, log, ...(positions && { position: positions[at] }) })),
+    )
   }
 
   async #lookUp(publishers: readonly number[]): Promise<SequenceLookup> {

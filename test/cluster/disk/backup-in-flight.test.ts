@@ -15,9 +15,10 @@ import { readAll, subscribeAndLeave } from '../publisher.ts'
 import { RawClient } from '../raw-client.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
-async function run(...words: readonly string[]): Promise<void> {
+async function run(...words: readonly string[]): Promise<string> {
   const command = await ServerProcess.run(words)
   assert.equal(await command.exited, 0, command.stderr)
+  return command.stdout
 }
 
 async function backUp(context: TestContext, { httpPort }: ServerProcess, directory: string): Promise<string> {
@@ -28,15 +29,15 @@ async function backUp(context: TestContext, { httpPort }: ServerProcess, directo
 
 async function restore(context: TestContext, file: string): Promise<string> {
   const directory = temporaryDirectory(context)
-  await run('restore', file, '--set', `data_path=${directory}`)
+  assert.doesNotMatch(await run('restore', file, '--set', `data_path=${directory}`), /warning/)
   return directory
 }
 
 /** Uses the packet ids from 1, and releases none. */
-async function publish({ port }: ServerProcess, clientId: string, topics: readonly string[], payload: string): Promise<void> {
+async function publish({ port }: ServerProcess, clientId: string, topics: readonly string[], payload: string, dup = false): Promise<void> {
   const { client } = await RawClient.connectPatiently(port, clientId, { clean: false })
   for (const [at, topic] of topics.entries()) {
-    client.send({ cmd: 'publish', topic, payload, qos: 2, dup: false, retain: false, messageId: at + 1 })
+    client.send({ cmd: 'publish', topic, payload, qos: 2, dup, retain: false, messageId: at + 1 })
     await client.next('pubrec')
   }
   await client.disconnect()
@@ -64,6 +65,19 @@ test('QoS 2 packet ids that were unreleased in the backup carry new messages', a
   )
 })
 
+test('a resent QoS 2 message is dropped only if the backup has the same one under its packet id', async (context) => {
+  const directory = temporaryDirectory(context)
+  const old = await ServerProcess.start({ directory, context })
+  await subscribeAndLeave(old.port, 'reader', 1)
+  for (const client of ['same', 'payload', 'topic']) await publish(old, client, ['load/a'], client)
+
+  const node = await ServerProcess.start({ directory: await restore(context, await backUp(context, old, directory)), context })
+  await publish(node, 'same', ['load/a'], 'same', true)
+  await publish(node, 'payload', ['load/a'], 'other', true)
+  await publish(node, 'topic', ['load/b'], 'topic', true)
+  await assertBacklog(node, ['load/a other', 'load/a payload', 'load/a same', 'load/a topic', 'load/b topic'])
+})
+
 test('a Kafka producer id that was issued after the backup is not issued again', async (context) => {
   const idFrom = async ({ kafkaPort }: { readonly kafkaPort: number }): Promise<number> => {
     const producer = new WireProducer(await WireClient.connect(context, kafkaPort), 'orders')
@@ -76,21 +90,41 @@ test('a Kafka producer id that was issued after the backup is not issued again',
   assert.notEqual(await idFrom(old), await idFrom(await startKafkaNode(context, { directory: await restore(context, file) })))
 })
 
-/** The image of a cluster member whose `segment` logs are those of `older`, and whose metadata is that of `newer`. */
-async function* withLaggingLogs(older: string, newer: string): AsyncGenerator<Buffer> {
+/** An image that has one part from `newer`, and the rest from `older`. With `clusterId`, it is that of a cluster member. */
+async function* mixedImage(older: string, newer: string, part: 'metadata' | 'segment files', clusterId?: string): AsyncGenerator<Buffer> {
   const writer = new BackupWriter()
   for (const file of [older, newer]) {
-    const isMeta = file === newer
+    const isNewer = file === newer
+    const keeps = ({ key }: { key: Buffer }): boolean => (part === 'metadata' && isMetaKey(key)) === isNewer
     let isKept = false
     for await (const { kind, bytes } of readBackup(readChunks(file))) {
-      if (kind === 'file') isKept = JSON.parse(String(bytes)).path.startsWith('wal/') === isMeta
-      if (kind === 'head' && !isMeta) yield writer.start({ ...JSON.parse(String(bytes)), clusterId: 'cluster' })
-      else if (kind === 'pairs') yield* writer.record(kind, encodePairs(decodePairs(bytes).filter(({ key }) => isMetaKey(key) === isMeta)))
+      if (kind === 'file') isKept = JSON.parse(String(bytes)).path.startsWith(part === 'metadata' ? 'wal/' : 'segments/') === isNewer
+      if (kind === 'head' && !isNewer) yield writer.start({ ...JSON.parse(String(bytes)), clusterId })
+      else if (kind === 'pairs') yield* writer.record(kind, encodePairs(decodePairs(bytes).filter(keeps)))
       else if (isKept || kind === 'contents') yield* writer.record(kind, bytes)
     }
   }
   yield writer.end()
 }
+
+test('a transform does not repeat the output of a record that the image had yet to apply', async (context) => {
+  const config = '[[connector]]\nname = "copy"\ntype = "republish"\nfilter = "in"\ntopic = "load/out"\nstart = "earliest"\n'
+  const directory = temporaryDirectory(context)
+  const old = await ServerProcess.start({ directory, config, context })
+  await subscribeAndLeave(old.port, 'reader', 1)
+  await subscribeAndLeave(old.port, 'watcher', 1)
+  const backUpAfter = async (payload: string): Promise<string> => {
+    await publish(old, payload, ['in'], payload)
+    await readAll(old.port, 'watcher', (all) => String(all.at(-1)?.payload) === payload)
+    return await backUp(context, old, directory)
+  }
+  const file = `${temporaryDirectory(context)}/unapplied`
+  await writeFile(file, mixedImage(await backUpAfter('1'), await backUpAfter('2'), 'segment files'))
+
+  const node = await ServerProcess.start({ directory: await restore(context, file), config, context })
+  await publish(node, '3', ['in'], '3')
+  await assertBacklog(node, ['load/out 1', 'load/out 2', 'load/out 3'])
+})
 
 test("a subscription that is ahead of a follower's log skips no new message", async (context) => {
   const directory = temporaryDirectory(context)
@@ -99,7 +133,11 @@ test("a subscription that is ahead of a follower's log skips no new message", as
   await publish(old, 'first', ['load/a'], 'not replicated')
   await subscribeAndLeave(old.port, 'reader', 1)
   const file = `${temporaryDirectory(context)}/lagging`
-  await writeFile(file, withLaggingLogs(older, await backUp(context, old, directory)))
+  const newer = await backUp(context, old, directory)
+  // No repair expects this of a standalone node, so the verification must notice.
+  await writeFile(file, mixedImage(older, newer, 'metadata'))
+  assert.match(await run('restore', file, '--set', `data_path=${temporaryDirectory(context)}`), /ends at offset 0, but a cursor is at 1/)
+  await writeFile(file, mixedImage(older, newer, 'metadata', 'cluster'))
 
   const node = await ServerProcess.start({ directory: await restore(context, file), context })
   await publish(node, 'second', ['load/a'], 'new')

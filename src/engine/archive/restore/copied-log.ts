@@ -12,7 +12,7 @@ import { batchBytesOf } from '../../log/append/append-number.ts'
 import { decodeControl, isBatch } from '../../log/state/control-record.ts'
 import { QueueTable } from '../../log/state/queue-table.ts'
 import { ReplicaModeTable } from '../../log/state/replica-mode-table.ts'
-import { encodeRetire, type Release, SequenceTable } from '../../log/state/sequence-table.ts'
+import { encodeForget, encodeRetire, type Release, SequenceTable } from '../../log/state/sequence-table.ts'
 import type { PublisherSequence } from '../../log/state/stored-sequences.ts'
 import { WriterTable } from '../../log/state/writer-table.ts'
 import { encodeState, kindOfKey, PREFIX_BYTES } from '../../log/store/key-layout.ts'
@@ -35,7 +35,10 @@ export const isTransactionRow = (key: Buffer): boolean => kindOfKey(key) === Tra
 /** Uid 0 has the rows that outlive the log's last queue. */
 export const isQueueRow = (key: Buffer): boolean => kindOfKey(key) === QueueTable.keyKind && readUint64(key, PREFIX_BYTES) !== 0
 
-/** The commands that retire every packet id of an MQTT session, in a log's stored state and in the entries after it. */
+/**
+ * The commands that retire every packet id of an MQTT session, in a log's stored state and in the entries after it. The ids of MQTT
+ * sources and bridges are forgotten instead, because those do not compare a resent message with the stored one.
+ */
 export async function packetIdRetirements(
   kv: Kv,
   log: LogId,
@@ -43,9 +46,11 @@ export async function packetIdRetirements(
 ): Promise<readonly Buffer[]> {
   const stored = new StoredLog(log, kv, false)
   const packetIds = new Map<string, Release>()
+  const connectors = new Set<number>()
   const add = ({ publisher, sequence }: PublisherSequence): void => {
-    if (publisher < SESSION_UIDS_END && sequence > 0 && sequence <= PACKET_ID_MAX)
-      packetIds.set(`${publisher}/${sequence}`, { publisher, sequence, epoch: 0 })
+    if (sequence <= 0 || sequence > PACKET_ID_MAX) return
+    if (publisher >= SESSION_UIDS_END) connectors.add(publisher)
+    else packetIds.set(`${publisher}/${sequence}`, { publisher, sequence, epoch: 0 })
   }
   for (const row of await stored.rowsOf(new SequenceTable(log, { isStored: false }))) if ('sequence' in row) add(row)
   const cursor = new RecordCursor()
@@ -54,7 +59,8 @@ export async function packetIdRetirements(
       const batch = kind === 'normal' && isBatch(data) ? RecordBatch.parse(batchBytesOf(data)) : undefined
       if (batch?.hasSequences) for (cursor.reset(batch); cursor.next(); ) add(cursor)
     }
-  return Array.from(slicesOf([...packetIds.values()], PACKET_IDS_PER_ENTRY), encodeRetire)
+  const retirements = Array.from(slicesOf([...packetIds.values()], PACKET_IDS_PER_ENTRY), encodeRetire)
+  return connectors.size === 0 ? retirements : [...retirements, encodeForget([...connectors])]
 }
 
 /** Removes all mention of nodes from an entry, because replicas that join later replay it. */

@@ -8,6 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Access, ClientScope } from '#broker'
 import type { LogPosition } from '#contract/client/engine-client'
 import type { OpenedSession } from '#contract/client/meta-client'
+import { RecordCursor } from '#contract/record/record-batch'
 import { type Cursor, EPOCHS_SKIPPED, PACKET_ID_MAX, RETIRED_SEQUENCE, type Subscription } from '#contract/record/session'
 import { DELAYED_LOG, isShared, MatchingLogs } from '#messaging'
 import type { MqttContext } from '../context.ts'
@@ -19,6 +20,9 @@ import { SessionCore } from '../session/session-core.ts'
 import { prepareAutomatic } from '../subscribe/automatic-subscriptions.ts'
 import { activateSubscriptions, feedFor } from '../subscribe/subscribe.ts'
 import { releaseExclusive } from '../subscribe/unsubscribe.ts'
+
+/** After a restore, a session holds its unreleased messages up to this size, to compare them with resent ones. */
+const RETIRED_BYTES_MAX = 4 * 1024 * 1024
 
 /** `state` is that of a memory session, and replaces what the meta service has returned. */
 export async function resumeSession(
@@ -112,11 +116,12 @@ function memoryLogStarter({ store }: MqttContext): (subscription: Subscription, 
 /** Restores the QoS 2 packet ids that still await PUBREL. */
 async function restoreReleases(session: SessionCore, isFirstAfterRestore: boolean): Promise<void> {
   const { context, uid, releases } = session
+  let budgetBytes = isFirstAfterRestore ? RETIRED_BYTES_MAX : 0
   try {
-    for (const { sequence, log } of await context.store.unreleased(uid)) {
+    for (const { sequence, log, position = -1 } of await context.store.unreleased(uid)) {
       if (sequence <= PACKET_ID_MAX) releases.restore(sequence, log)
       else if (sequence > RETIRED_SEQUENCE) {
-        if (isFirstAfterRestore) releases.restoreRetired(sequence - RETIRED_SEQUENCE, log)
+        if (budgetBytes > 0 && position >= 0) budgetBytes -= await restoreRetired(session, sequence - RETIRED_SEQUENCE, { log, position })
         // The next connection tries again.
         releaseInLog(session, sequence, log).catch(ignoreFailure)
       }
@@ -127,6 +132,23 @@ async function restoreReleases(session: SessionCore, isFirstAfterRestore: boolea
     releases.isIncomplete = true
   }
   for (const packetId of await context.delayed.unreleased(uid)) releases.restore(packetId, DELAYED_LOG)
+}
+
+/** Resolves with the bytes that the session now holds. A message that cannot be read is stored again if it is resent. */
+async function restoreRetired({ context, releases }: SessionCore, packetId: number, { log, position }: LogPosition): Promise<number> {
+  const batches = await context.store.fetch(log, [position]).catch(ignoreFailure)
+  // Further reads would only delay the CONNACK.
+  if (batches === undefined) return RETIRED_BYTES_MAX
+  const record = new RecordCursor()
+  for (const batch of batches)
+    for (record.reset(batch); record.next(); ) {
+      if (record.position !== position) continue
+      const headers = Buffer.from(batch.bytes.subarray(record.headersStart, record.headersEnd))
+      const payload = Buffer.from(batch.bytes.subarray(record.payloadStart, record.end))
+      releases.restoreRetired(packetId, log, { topic: batch.topics[record.topic] as string, headers, payload })
+      return record.end - record.start
+    }
+  return 0
 }
 
 /** Returns the stored subscriptions that the ACL still allows, and deletes the others. */

@@ -20,7 +20,7 @@ export function handlePublish(session: SessionCore, publish: PublishView): numbe
   const destination = destinationOf(session, publish)
   if (destination === undefined) return REASON.protocolError
   // An unreleased packet id marks a duplicate, which is acknowledged but neither checked nor published again [MQTT-4.3.3-10].
-  if (qos === 2 && acknowledgeDuplicate(session, publish)) return REASON.success
+  if (qos === 2 && acknowledgeDuplicate(session, publish, destination)) return REASON.success
   if (destination.refusal !== REASON.success) {
     session.scope.logRefusal('a message is refused: its topic name is invalid', destination.name)
     return refusePublish(session, publish, destination.refusal)
@@ -135,10 +135,11 @@ function refuseFeature(session: SessionCore, { qos }: PublishView): number {
 }
 
 /** Returns false if the QoS 2 message is new. */
-function acknowledgeDuplicate(session: SessionCore, { packetId, dup, payloadStart, payloadEnd }: PublishView): boolean {
+function acknowledgeDuplicate(session: SessionCore, publish: PublishView, destination: Destination): boolean {
+  const { packetId, payloadStart, payloadEnd } = publish
   const release = session.releases.get(packetId)
   if (release === undefined) return false
-  if (release.isRetired && !dup) {
+  if (release.retired !== undefined && !repeatsRetired(session, publish, destination)) {
     session.releases.end(packetId)
     return false
   }
@@ -149,6 +150,12 @@ function acknowledgeDuplicate(session: SessionCore, { packetId, dup, payloadStar
     drainInbound(session)
   } else release.duplicateTags.push(tag)
   return true
+}
+
+function repeatsRetired({ releases }: SessionCore, publish: PublishView, { shard, delaySeconds }: Destination): boolean {
+  const retired = releases.get(publish.packetId)?.retired
+  if (!publish.dup || delaySeconds > 0 || retired?.topic !== shard.topic) return false
+  return retired.headers.equals(publish.headers) && retired.payload.equals(publish.bytes.subarray(publish.payloadStart, publish.payloadEnd))
 }
 
 /**

@@ -3,6 +3,12 @@
 import { LazyMap } from '#base/collection/lazy-map'
 import type { LogId } from '#contract/client/engine-client'
 
+interface RetiredMessage {
+  readonly topic: string
+  readonly headers: Buffer
+  readonly payload: Buffer
+}
+
 export interface InboundRelease {
   /** Undefined if any log may have the message. */
   readonly log: LogId | undefined
@@ -15,8 +21,8 @@ export interface InboundRelease {
   releasing: boolean
   /** The release waits for an unavailable log, so a repeated PUBREL starts no second one. */
   isRetrying?: true
-  /** A restore has retired the id, so only a PUBLISH with the DUP flag repeats its message (D-2505). */
-  readonly isRetired?: true
+  /** A restore has retired the id, so a PUBLISH is a repeat only if it has the DUP flag and this content (D-2505). */
+  readonly retired?: RetiredMessage
   /** Inbound window tags of duplicates that arrived before the original was stored. Each gets a PUBREC. */
   readonly duplicateTags: number[]
 }
@@ -68,8 +74,8 @@ export class InboundReleases {
     this.#releases.set(packetId, storedIn(log))
   }
 
-  restoreRetired(packetId: number, log: LogId): void {
-    this.#releases.set(packetId, { ...storedIn(log), isRetired: true })
+  restoreRetired(packetId: number, log: LogId, retired: RetiredMessage): void {
+    this.#releases.set(packetId, { ...storedIn(log), retired })
   }
 
   end(packetId: number): void {
