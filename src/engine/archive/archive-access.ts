@@ -38,6 +38,7 @@ export interface CorruptPack {
   /** Revision of the series at detection. A later revision may have dropped the pack. */
   readonly revision: number
   readonly pack: Pack
+  readonly isMissing: boolean
   readonly reason: string
 }
 
@@ -112,8 +113,9 @@ export class ArchiveAccess {
       // A replica that lags still lists packs that were dropped, and may have been deleted.
       if (this.#isStopping() || !(await this.#isListed(log, series.id, pack)))
         throw new PlatformError(ERROR_CODES.notReady, `pack ${pack.name} has just expired; try again`)
-      const reason = error.code === ERROR_CODES.notFound ? 'this node does not find it there' : error.message
-      const corrupt = { log, series, revision: series.progress.revision, pack, reason }
+      const isMissing = error.code === ERROR_CODES.notFound
+      const reason = isMissing ? 'this node does not find it there' : error.message
+      const corrupt = { log, series, revision: series.progress.revision, pack, isMissing, reason }
       if (this.#corruptPacks.has(pack.name)) this.#corruptPacks.set(pack.name, corrupt)
       else if (this.#corruptPacks.size < CORRUPT_PACKS_MAX) {
         this.#corruptPacks.set(pack.name, corrupt)

@@ -31,6 +31,7 @@ import { PackPayloads, type PayloadSource } from './intake/pack-payloads.ts'
 import { holdsBytes, LocalCopies } from './local-copies.ts'
 import { Adoption, type LogCatalogue } from './lost/adoption.ts'
 import { LostLogs } from './lost/lost-logs.ts'
+import { unlistInherited, unlistMissingRun } from './lost/missing-packs.ts'
 import { PackReader } from './pack/pack-reader.ts'
 import { parsePackName } from './pack-name.ts'
 import { ArchivedReads } from './read/archived-reads.ts'
@@ -326,7 +327,10 @@ export class Archiving {
     let lost = stripe === undefined ? 0 : this.#payloads.discard(stripe.machine, from, to)
     if (stripe !== undefined) this.#packing.flush(stripe, Math.min(to, stripe.machine.tables.intake.end))
     for (const { series, pack } of access.damaged.filter((one) => one.log === log && one.pack.from < to && one.pack.to > from)) {
-      if (stripe !== undefined && (await this.#series.dropPack(stripe, series.id, pack))) lost += pack.records
+      if (stripe === undefined) continue
+      if (await this.#series.dropPack(stripe, series.id, pack)) lost += pack.records
+      // Readers stop at the first missing pack, so they have not reported those behind it.
+      lost += await unlistMissingRun(this.#context, stripe, series, pack.to, (next) => next.from < to)
     }
     return lost
   }
@@ -348,6 +352,8 @@ export class Archiving {
     for (const stripe of archived) if (stripe.leading) this.#startJob(`log ${stripe.machine.log}`, () => this.#series.reconcile(stripe))
     this.#packing.poll(this.#options.fullNodes?.() ?? [])
     this.#intake.round()
+    for (const one of this.#context.access.damaged)
+      if (one.isMissing) this.#startJob(`unlist ${one.log} ${one.series.id}`, () => unlistInherited(this.#context, one))
     this.#startJob('lost logs', () => this.#adoption.round(this.#intake.isCoordinator))
     for (const archive of archives.all()) {
       this.#startJob(`confirm ${archive.name}`, () => this.#confirm(archive.name, archived))
