@@ -6,6 +6,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
 import { METADATA } from '../../../src/protocol/kafka/topic/request/metadata.ts'
+import { connectAmqp, endpointAt, openChannel } from '../amqp/amqp-nodes.ts'
 import { PASSWORD } from '../connector-api.ts'
 import { until } from '../eventually.ts'
 import { WireClient } from '../kafka/wire-client.ts'
@@ -321,6 +322,7 @@ test('an archive is restored into split roles', TIMEOUT, async (context) => {
   await publisher.connect(old.broker.process.port)
   await publisher.untilAcknowledged(200)
   publisher.destroy()
+  await (await openChannel(await connectAmqp(endpointAt(old.broker.amqp)))).assertQueue('jobs')
   await until(() => cluster.run(`${old.ctl} archive snapshot`).catch(() => false))
   const payloadsAt = async ({ process }: Broker): Promise<readonly string[]> =>
     (await readAll(process.port, 'reader', (all) => all.length >= 200)).slice(0, 200).map(({ payload }) => String(payload))
@@ -331,4 +333,5 @@ test('an archive is restored into split roles', TIMEOUT, async (context) => {
   await cluster.spawn('meta2', 'meta3', 'engine1', 'broker')
   await cluster.untilReady()
   assert.deepEqual(await payloadsAt(cluster.broker), expected)
+  await until(() => cluster.node('engine1').stderr.includes('recreated a queue'))
 })

@@ -5,6 +5,7 @@ import { PeriodicTask } from '#base/async/periodic-task'
 import { inTurns } from '#base/async/turns'
 import { slicesOf } from '#base/collection/slices'
 import { ignoreFailure } from '#base/error'
+import type { LogId } from '#contract/client/engine-client'
 import type { QueueId, QueueStats } from '#contract/client/queue-client'
 import { type AmqpContext, PROTOCOL_NAME } from '../context.ts'
 import type { ExclusiveQueues } from './exclusive-queues.ts'
@@ -24,6 +25,8 @@ export class Sweeper {
   readonly #exclusive: ExclusiveQueues
   readonly #vhosts: VirtualHosts
   readonly #metadataSweep = new CoalescedCall(() => this.#sweepMetadata().catch(ignoreFailure))
+  readonly #recreation = new CoalescedCall(() => this.#recreateMissing())
+  readonly #newlyLed = new Set<LogId>()
   readonly #tasks: readonly PeriodicTask[]
   /** The uids of the queues that had no row at the previous sweep. */
   #suspects: ReadonlySet<number> = new Set()
@@ -46,7 +49,10 @@ export class Sweeper {
     for (const task of this.#tasks) task.start()
     this.#context.cluster?.liveness.watch({ fenced: () => void this.#metadataSweep.join(), cutOff: () => undefined })
     void this.#metadataSweep.join()
-    void this.#repairRestored()
+    this.#context.engine.queues.configurator.watch((log) => {
+      this.#newlyLed.add(log)
+      void this.#recreation.join()
+    })
   }
 
   stop(): void {
@@ -75,12 +81,18 @@ export class Sweeper {
     await this.#lifecycle.finishDeletions()
   }
 
-  /** A restored node is its cluster's only engine. It recreates the queues that its logs lack, or their first publishes would fail. */
-  async #repairRestored(): Promise<void> {
-    const { cluster, engine, nodes } = this.#context
-    if (cluster?.roster.members('engine').some((node) => node !== nodes.self)) return
-    const stored = new Set(Array.from(engine.queues.led(PROTOCOL_NAME), ({ uid }) => uid))
-    const missing = [...this.#store.catalog.allQueues()].filter(({ type, id }) => type !== 'stream' && !stored.has(id.uid))
+  /** A restore can leave a log without its queues. Its leader recreates them, or their first publishes would fail. */
+  async #recreateMissing(): Promise<void> {
+    const { engine, ports } = this.#context
+    const logs = new Set(this.#newlyLed)
+    this.#newlyLed.clear()
+    const stored = new Set<number>()
+    const missing: Queue[] = []
+    await inTurns(ports.clock, engine.queues.led(PROTOCOL_NAME), ({ uid }) => void stored.add(uid))
+    await inTurns(ports.clock, this.#store.catalog.allQueues(), (queue) => {
+      const { log, uid } = queue.id
+      if (queue.type !== 'stream' && logs.has(log) && !stored.has(uid) && engine.queues.configurator.leads(log)) missing.push(queue)
+    })
     await this.#forEach(missing, (queue) => this.#lifecycle.call(queue, (id) => engine.queues.stats(id)))
   }
 
