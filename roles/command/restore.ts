@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // `robustmq restore`: restores a backup into an empty data directory, or only verifies it.
 
-import { type BackupHead, contentsOf, requireEmpty } from '#backup'
+import { type BackupContents, type BackupHead, requireEmpty, verifyBackup } from '#backup'
 import { findCountMismatch, groupCountsOf, withGroupCounts } from '#base/config/group-counts'
 import type { LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
@@ -18,7 +18,8 @@ import { survivorText } from '../restore/load/survivor-report.ts'
 import { outcomeOf, partOf } from '../restore/part.ts'
 
 export async function checkBackup(file: string): Promise<string> {
-  return formatContents(await contentsOf(readChunks(file)))
+  const contents = await verifyBackup(readChunks(file))
+  return formatContents(contents) + formatWarnings(contents.warnings)
 }
 
 /**
@@ -49,7 +50,7 @@ export async function restoreInto(
   const ports = restorePorts(disk, crash)
   const { report, warnings } = await restoreBackup(ports, chunks, (head) => withBackupCounts(head, loaded), part, otherSurvivors)
   const summary = report.survivor === undefined ? formatContents(report.contents) : survivorText(report.survivor, ports.clock.realtime())
-  return summary + warnings.map((warning) => `warning: ${warning}\n`).join('')
+  return summary + formatWarnings(report.contents.warnings) + formatWarnings(warnings)
 }
 
 export function restorePorts(disk: NodeDisk, crash: (reason: Error) => void): RestorePorts {
@@ -63,7 +64,9 @@ export function restorePorts(disk: NodeDisk, crash: (reason: Error) => void): Re
   }
 }
 
-const formatContents = (contents: unknown): string => recordText(contents, new NodeClock().realtime())
+const formatWarnings = (warnings: readonly string[] = []): string => warnings.map((warning) => `warning: ${warning}\n`).join('')
+
+const formatContents = ({ warnings: _, ...contents }: BackupContents): string => recordText(contents, new NodeClock().realtime())
 
 export function withBackupCounts({ numbers }: BackupHead, loaded: LoadedConfig): Config {
   const given = new Map(Object.entries(numbers))

@@ -36,8 +36,8 @@ export function openShell({ environment, input, output, errors }: Terminal, load
     err: (text) => void errors.write(text),
     send: (request) => sendHttp({ ...request, pinnedCertificate }),
     saveBackup: async (request, place) => {
-      const { contentsOf } = await import('#backup')
-      return downloadHttp({ ...request, pinnedCertificate }, place, async (name) => JSON.stringify(await contentsOf(readChunks(name))))
+      const { verifyBackup } = await import('#backup')
+      return downloadHttp({ ...request, pinnedCertificate }, place, async (name) => JSON.stringify(await verifyBackup(readChunks(name))))
     },
     readText: async (file, bytesMax) => {
       const decoded = decodeText(await new NodeFileReader(bytesMax).read(file))

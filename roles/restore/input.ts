@@ -30,7 +30,7 @@ export interface RestoreFacts {
   readonly ends: LogEnds
   /** At most `ends`. The old cluster may have replaced the records after these. */
   readonly committedEnds: LogEnds
-  /** The metadata may have positions past the end of a log. */
+  /** The metadata may have positions past the end of a log that was copied. */
   readonly metadataMayLead: boolean
   /** A log may have records and ids that the metadata, or another log, has not seen. */
   readonly logsMayLead: boolean

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The steps of every restore: load, repair, verify, and keep the node's part.
+// The steps of every restore: load, repair, verify, and keep the node's part (D-2730).
 import { fillEmpty } from '#backup'
 import type { RestoredPart, RestoreInput, RestorePorts } from './input.ts'
 import { identify, keepPart, soleMemberOf } from './part.ts'

@@ -3,7 +3,21 @@
 import type { BackupGroups, GroupLayout, QueueBarrier } from '#backup'
 import type { Config } from '#base/config/schema'
 import type { Kv } from '#base/port/kv'
-import { type EngineService, isQueueRow, isTransactionRow, keysOfLog, kindOfLog, logIndexOf, logTablePairs, STORAGE_TYPES } from '#engine'
+import { DEFAULT_TENANT } from '#contract/record/tenant'
+import {
+  type EngineService,
+  isQueueLogName,
+  isQueueRow,
+  isTransactionRow,
+  keysOfLog,
+  kindOfLog,
+  logIndexOf,
+  logTablePairs,
+  partitionNamed,
+  STORAGE_TYPES,
+  stripeNamed,
+  unqualified,
+} from '#engine'
 import { cataloguedLogOf, keysOfMetaGroup, type MetaGroupKind, type MetaService, metaIndexOf, storedGroupCount } from '#meta'
 import { GROUP, initialCountOf } from './group-ids.ts'
 
@@ -52,8 +66,26 @@ export const backupGroups = (
     return [groupsOf('holdsQueues'), [...new Set([...groupsOf('isPartition'), ...leased])]]
   },
   isTransactional: ({ key }) => isTransactionRow(key) || isQueueRow(key),
+  describeLogs: async (groups) => {
+    const names = new Map((await meta.logs()).logs.map(({ id, topic }) => [id, topic]))
+    const logs = groups.filter((group) => group >= GROUP.log).map((group) => group - GROUP.log)
+    return new Map(logs.map((log) => [GROUP.log + log, `log ${log} (${describeContent(names.get(log))})`]))
+  },
   peers,
 })
+
+/** `catalogued` is the log's name in the catalogue, which the initial stripes are not in. */
+function describeContent(catalogued: string | undefined): string {
+  if (catalogued === undefined) return 'a stripe of the topics with default replication'
+  const { tenant, name } = unqualified(catalogued)
+  const owner = tenant === DEFAULT_TENANT ? '' : ` of tenant ${tenant}`
+  const [partition, stripe] = [partitionNamed(name), stripeNamed(name)]
+  if (partition !== undefined) return `partition ${partition.index} of ${JSON.stringify(partition.topic)}${owner}`
+  if (stripe !== undefined)
+    return `a stripe of the topics${owner} with ${stripe.copies === 1 ? 'copies = 1' : `replicas = ${stripe.replicas}`}`
+  if (isQueueLogName(name)) return `queues${owner}`
+  return name.startsWith('#') ? `shared partitions${owner}` : `topic ${JSON.stringify(name)}${owner}`
+}
 
 export const groupLayout = (kv: Kv, node: number, engine: Pick<EngineService, 'replicaModeOf'> | undefined): GroupLayout => ({
   keysOf: (group) => (group < GROUP.log ? keysOfMetaGroup(group) : keysOfLog(group - GROUP.log)),

@@ -52,6 +52,14 @@ export interface BackupHead {
   readonly isCollected?: true
   /** The installation was new, or its upgrade from 0.2.0 was finalized. */
   readonly hasFormat10?: true
+  /** The logs that a collected backup lacks, because they were unavailable. Needs `hasFormat10`. */
+  readonly skippedGroups?: readonly number[]
+}
+
+/** The summary in the `contents` record. */
+export interface BackupContents extends Readonly<Record<string, unknown>> {
+  /** One sentence for each log that is missing, and each file that is corrupt. */
+  readonly warnings?: readonly string[]
 }
 
 export class BackupWriter {
@@ -134,13 +142,6 @@ export async function withBackup<Result>(chunks: AsyncIterable<Buffer>, use: (ba
 }
 
 export const headOf = (chunks: AsyncIterable<Buffer>): Promise<BackupHead> => withBackup(chunks, async ({ head }) => head)
-
-/** Verifies a whole backup and resolves with its summary. Fails like `readBackup`. */
-export async function contentsOf(chunks: AsyncIterable<Buffer>): Promise<unknown> {
-  let contents: unknown
-  for await (const { kind, bytes } of readBackup(chunks)) if (kind === 'contents') contents = JSON.parse(bytes.toString())
-  return contents
-}
 
 /** Encodes the body of a `pairs` record. */
 export function encodePairs(pairs: readonly KvPair[]): Buffer {

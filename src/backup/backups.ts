@@ -9,15 +9,17 @@ import type { Clock } from '#base/port/clock'
 import type { Kv, KvIterator } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import { formatRfc3339 } from '#base/text/rfc3339'
+import { notFinalized } from '#contract/client/cluster/finalization'
 import type { SplitExclusion, SplitHold } from '#contract/client/cluster/split-exclusion'
 import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { CopiedFile, NodeCopy } from '#raft'
 import { type BackupHead, type BackupRecord, BackupWriter, decodePairs } from './backup-format.ts'
 import { BackupStream } from './backup-stream.ts'
 import { captureBetweenTransactions } from './between-transactions.ts'
-import type { GroupCollector } from './group/group-collector.ts'
+import type { CollectionPlan, GroupCollector } from './group/group-collector.ts'
 import type { Inventory } from './inventory.ts'
 import { pairRecords, RECORD_BYTES, throttled } from './pair-records.ts'
+import { LogFileCheck, withWarnings } from './verify.ts'
 
 export interface BackupSource {
   readonly about: Omit<BackupHead, 'createdAt'>
@@ -46,7 +48,7 @@ export interface Backup {
   readonly chunks: AsyncIterable<Buffer>
 }
 
-type HeadFlags = Pick<BackupHead, 'isAsItIs' | 'clusterId' | 'isCollected'>
+type HeadFlags = Pick<BackupHead, 'isAsItIs' | 'clusterId' | 'isCollected' | 'skippedGroups'>
 type BackupPorts = { readonly clock: Clock; readonly kv: Kv; readonly logger: Logger }
 
 /** Covers every key, because keys start with the letter of their layer. */
@@ -67,14 +69,14 @@ export class Backups {
   /**
    * Starts a backup of everything acknowledged before the call, or with `isAsItIs` of the local data without a quorum check. Rejects
    * with quotaExceeded during another backup, notReady without a quorum, and conflict during a split or if this node lacks data and cannot
-   * collect it.
+   * collect it. With `skipsUnavailable`, only the metadata needs a quorum.
    */
-  async start(isAsItIs: boolean): Promise<Backup> {
+  async start(isAsItIs: boolean, skipsUnavailable = false): Promise<Backup> {
     if (this.#isBusy)
       throw new PlatformError(ERROR_CODES.quotaExceeded, 'this node is making a backup already: wait for that, or ask another node')
     this.#isBusy = true
     try {
-      if (!isAsItIs) return await this.#current()
+      if (!isAsItIs) return await this.#current(skipsUnavailable)
       return this.#image(await this.#copy(), { isAsItIs })
     } catch (error) {
       this.#release()
@@ -88,12 +90,15 @@ export class Backups {
     this.#hold = undefined
   }
 
-  async #current(): Promise<Backup> {
+  async #current(skipsUnavailable: boolean): Promise<Backup> {
     this.#hold = await this.#source.splits?.hold('backup').catch(explainUnlessSplitting)
     const collector = this.#source.collector?.()
     if (collector !== undefined) {
+      const plan = skipsUnavailable ? await collector.plan(true).catch(explainNoQuorum) : undefined
+      if (plan !== undefined && plan.skipped.size > 0) return this.#collected(collector, plan)
       const copy = await this.#copyIfComplete(collector)
-      return copy === undefined ? await this.#collected(collector) : await this.#verifiedImage(copy)
+      if (copy !== undefined) return await this.#verifiedImage(copy)
+      return this.#collected(collector, plan ?? (await collector.plan(false).catch(explainNoQuorum)))
     }
     await this.#source.catchUp().catch(explainNoQuorum)
     const missing = this.#source.missingData()
@@ -146,18 +151,27 @@ export class Backups {
     const { clock, kv } = this.#ports
     const files = copy.logs.flatMap((log) => log.files)
     const bytes = files.reduce((sum, { size }) => sum + size, kv.tableBytes?.() ?? 0)
-    const createdAt = formatRfc3339(clock.realtime())
     const clusterId = this.#source.clusterId?.()
-    const chunks = throttled(clock, this.#encode(imageRecords(copy.view, files), createdAt, { ...flags, ...(clusterId && { clusterId }) }))
-    return { createdAt, bytes, chunks: this.#stream(chunks, copy) }
+    const head = this.#head({ ...flags, ...(clusterId && { clusterId }) })
+    const check = new LogFileCheck()
+    const chunks = this.#encode(head, checkedImage(copy, check), () => check.finish(head))
+    return { createdAt: head.createdAt, bytes, chunks: this.#stream(throttled(clock, chunks), copy) }
   }
 
-  async #collected(collector: GroupCollector): Promise<Backup> {
-    const bytes = await collector.estimateBytes().catch(explainNoQuorum)
-    const createdAt = formatRfc3339(this.#ports.clock.realtime())
+  #collected(collector: GroupCollector, { bytes, skipped }: CollectionPlan): Backup {
+    const skippedGroups = [...skipped.keys()]
+    if (skipped.size > 0 && !this.#source.hasFormat10()) throw notFinalized('a backup without the unavailable logs')
+    const head = this.#head({ isCollected: true, ...(skipped.size > 0 && { skippedGroups }) })
     const barrier = this.#source.barrier?.()
-    const records = barrier === undefined ? collector.records('everything') : collector.recordsOfCut(barrier)
-    return { createdAt, bytes, chunks: this.#stream(this.#encode(verified(records, this.#hold), createdAt, { isCollected: true })) }
+    const without = new Set(skippedGroups)
+    const records = barrier === undefined ? collector.records('everything', without) : collector.recordsOfCut(barrier, without)
+    const warnings = [...skipped.values()].map((log) => `${log} was unavailable: the backup lacks its messages, and it is restored empty`)
+    return { createdAt: head.createdAt, bytes, chunks: this.#stream(this.#encode(head, verified(records, this.#hold), () => warnings)) }
+  }
+
+  #head(flags: HeadFlags): BackupHead {
+    const createdAt = formatRfc3339(this.#ports.clock.realtime())
+    return { ...this.#source.about, createdAt, ...(this.#source.hasFormat10() && { hasFormat10: true }), ...flags }
   }
 
   #stream(chunks: AsyncGenerator<Buffer, void>, copy?: NodeCopy<KvIterator>): BackupStream {
@@ -167,17 +181,20 @@ export class Backups {
     })
   }
 
-  async *#encode(records: AsyncIterable<BackupRecord>, createdAt: string, flags: HeadFlags): AsyncGenerator<Buffer, void> {
+  /** `finish` is called after the last record, and returns the warnings. */
+  async *#encode(head: BackupHead, records: AsyncIterable<BackupRecord>, finish: () => readonly string[]): AsyncGenerator<Buffer, void> {
     const { about, inventory: openInventory } = this.#source
     const writer = new BackupWriter()
     const inventory = openInventory()
     try {
-      yield writer.start({ ...about, createdAt, ...(this.#source.hasFormat10() && { hasFormat10: true }), ...flags })
+      yield writer.start(head)
       for await (const { kind, bytes } of records) {
         if (kind === 'pairs') for (const pair of decodePairs(bytes)) inventory.count(pair)
         yield* writer.record(kind, bytes)
       }
-      yield writer.json('contents', { ...about, createdAt, ...inventory.result() })
+      const warnings = finish()
+      if (warnings.length > 0) this.#ports.logger.log('warn', 'a backup is incomplete', { warnings: warnings.length, first: warnings[0] })
+      yield writer.json('contents', withWarnings({ ...about, createdAt: head.createdAt, ...inventory.result() }, warnings))
       yield writer.end()
     } catch (error) {
       this.#ports.logger.log('error', 'backup failed', { reason: messageOf(error) })
@@ -188,7 +205,7 @@ export class Backups {
 
 function explainNoQuorum(error: unknown): never {
   if (!isPlatformError(error)) throw error
-  const text = `no quorum is reachable, so the data on this node may be stale (${error.message}): try again, or back up the local data with asItIs=true`
+  const text = `no quorum is reachable, so the data on this node may be stale (${error.message}): try again, leave out unavailable logs with skipUnavailable=true (--skip-unavailable), or back up the local data with asItIs=true`
   throw new PlatformError(ERROR_CODES.notReady, text, { cause: error })
 }
 
@@ -205,6 +222,17 @@ async function* verified(records: AsyncIterable<BackupRecord>, hold: SplitHold |
 async function closeCopy({ view, logs }: NodeCopy<KvIterator>): Promise<void> {
   await view.close()
   for (const log of logs) await log.close()
+}
+
+/** Closes the active files that turn out to be corrupt, so that the next backup can be restored. */
+async function* checkedImage({ view, logs }: NodeCopy<KvIterator>, check: LogFileCheck): AsyncGenerator<BackupRecord, void> {
+  const files = logs.flatMap((log) => log.files)
+  for await (const record of imageRecords(view, files)) {
+    check.take(record)
+    yield record
+  }
+  const corrupt = new Set(check.unrestorable)
+  for (const log of logs) if (log.files.some(({ path }) => corrupt.has(path))) await log.rollSegment?.()
 }
 
 async function* imageRecords(view: KvIterator, files: readonly CopiedFile[]): AsyncGenerator<BackupRecord, void> {

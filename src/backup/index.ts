@@ -4,7 +4,7 @@
 export { type ArchivesOfNode, archiveRoutes } from './admin/archives-admin.ts'
 export { backupRoutes } from './admin/backup-admin.ts'
 export { reportArchiveAlarms } from './archive-alarms.ts'
-export { type BackupHead, contentsOf, headOf, type OpenBackup, readBackup, withBackup } from './backup-format.ts'
+export { type BackupContents, type BackupHead, headOf, type OpenBackup, readBackup, withBackup } from './backup-format.ts'
 export { type BackupSource, Backups } from './backups.ts'
 export { bootstrapGroups, type RestoredGroup } from './bootstrap-groups.ts'
 export { DataReplacement } from './data-replacement.ts'
@@ -27,3 +27,4 @@ export {
 export { SeriesMarks } from './snapshot/series-marks.ts'
 export { Snapshots } from './snapshot/snapshots.ts'
 export { type UnpackOptions, unpackBackup } from './unpack.ts'
+export { verifyBackup } from './verify.ts'

@@ -6,7 +6,7 @@ import type { DiskFile } from '#base/port/disk'
 import type { KvPair } from '#base/port/kv'
 import type { Ports } from '#base/port/ports'
 import { FileLogStore, makeSoleMember } from '#raft'
-import { type BackupRecord, decodePairs } from './backup-format.ts'
+import { type BackupContents, type BackupRecord, decodePairs } from './backup-format.ts'
 import type { GroupLogs } from './group/group-logs.ts'
 import { decodeEntries, decodeGroupEnd } from './group/group-records.ts'
 import { LOG_FILE, removeDirectory } from './log-files.ts'
@@ -26,7 +26,7 @@ export interface UnpackOptions {
 }
 
 /** Resolves with the backup's summary. Rejects with dataDamaged for a corrupt or truncated backup. The caller syncs the store. */
-export const unpackBackup = (ports: DataPorts, options: UnpackOptions, records: AsyncIterable<BackupRecord>): Promise<unknown> =>
+export const unpackBackup = (ports: DataPorts, options: UnpackOptions, records: AsyncIterable<BackupRecord>): Promise<BackupContents> =>
   new Unpacker(ports, options).run(records)
 
 class Unpacker {
@@ -35,14 +35,14 @@ class Unpacker {
   #file: { readonly written: DiskFile | undefined; readonly size: number; at: number } | undefined
   readonly #directories = new Set<string>()
   readonly #dropped = new Set<string>()
-  #contents: unknown
+  #contents: BackupContents | undefined
 
   constructor(ports: DataPorts, options: UnpackOptions) {
     this.#ports = ports
     this.#options = options
   }
 
-  async run(records: AsyncIterable<BackupRecord>): Promise<unknown> {
+  async run(records: AsyncIterable<BackupRecord>): Promise<BackupContents> {
     const { disk, clock } = this.#ports
     try {
       for await (const record of records) await this.#applyRecord(record)

@@ -18,6 +18,7 @@ export type { CreateGroupOptions, RaftHostLimits, RaftHostOptions, RaftHostPorts
 export type { GroupReader } from './location/log-locations.ts'
 export { BoundedDisk } from './log/bounded-disk.ts'
 export { DiskReserve } from './log/disk-reserve.ts'
+export { SegmentVerifier } from './log/file/check/segment-verifier.ts'
 export { type FileLogOptions, FileLogStore } from './log/file/file-log-store.ts'
 export { MemoryLogStore } from './log/memory/memory-log-store.ts'
 export { RetryingDisk } from './log/retrying-disk.ts'

@@ -103,6 +103,8 @@ export interface HeldLog {
 
 /** A point-in-time view of a log's files, readable while the log keeps changing. */
 export interface LogCopy {
+  /** Closes the active file of the running store, which can then be opened even if that file has corrupt entries. */
+  rollSegment?(): Promise<void>
   readonly files: readonly CopiedFile[]
   /** Allows the files to be deleted. */
   close(): Promise<void>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The first step of the three loaders that read a backup.
-import { type OpenBackup, type UnpackOptions, unpackBackup } from '#backup'
+import { type BackupContents, type OpenBackup, type UnpackOptions, unpackBackup } from '#backup'
 import type { KvPair } from '#base/port/kv'
 import { parseRfc3339 } from '#base/text/rfc3339'
 import { restorePolicyOf } from '#engine'
@@ -14,7 +14,7 @@ import type { SurvivorReport } from './survivor-report.ts'
 
 export interface BackupReport {
   /** The summary at the end of the backup. */
-  readonly contents: unknown
+  readonly contents: BackupContents
   readonly survivor?: SurvivorReport
 }
 

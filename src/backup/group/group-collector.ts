@@ -33,8 +33,17 @@ export interface BackupGroups {
   captured(): Promise<readonly (readonly GroupId[])[]>
   /** Whether the pair shows that its log has queues, or has had transactions. */
   isTransactional(pair: KvPair): boolean
+  /** Describes to an operator those of the groups that are logs. */
+  describeLogs(groups: readonly GroupId[]): Promise<ReadonlyMap<GroupId, string>>
   /** The other nodes that can export groups. */
   peers(): ReadonlyMap<NodeId, GroupSource>
+}
+
+export interface CollectionPlan {
+  /** An estimate. */
+  readonly bytes: number
+  /** The unavailable logs, with their descriptions. */
+  readonly skipped: ReadonlyMap<GroupId, string>
 }
 
 type LocalSource = GroupSource & Pick<GroupExporter, 'node' | 'has'>
@@ -48,6 +57,7 @@ const GROUPS_PER_REQUEST = 32
 const UNAVAILABLE_MS_MAX = 10_000
 const RETRY_MS = 250
 const GROUPS_NAMED_MAX = 10
+const NONE: ReadonlySet<GroupId> = new Set()
 
 export class GroupCollector {
   readonly #clock: Clock
@@ -69,38 +79,42 @@ export class GroupCollector {
     return (await this.allGroups()).every((group) => this.#local.has(group, 'everything'))
   }
 
-  /** Resolves with the estimated size of all groups, once each has a leader. Rejects with notReady. */
-  async estimateBytes(): Promise<number> {
+  /** Waits until each group has a leader. Rejects with notReady, unless only logs have none and `skipsUnavailable` is set. */
+  async plan(skipsUnavailable: boolean): Promise<CollectionPlan> {
     for (const sinceMs = this.#clock.monotonic(); ; ) {
       const groups = await this.allGroups()
       const bytes = await this.#findLeaders()
       const leaderless = groups.filter((group) => !this.#leaders.has(group))
-      if (leaderless.length === 0) return bytes
+      if (leaderless.length === 0) return { bytes, skipped: new Map() }
+      if (skipsUnavailable && this.#clock.monotonic() - sinceMs >= UNAVAILABLE_MS_MAX) {
+        const skipped = await this.#groups.describeLogs(leaderless)
+        if (skipped.size === leaderless.length) return { bytes, skipped }
+      }
       await this.#pauseOrFail(sinceMs, leaderless)
     }
   }
 
   /** Throws notReady if a group stays unavailable, or if its host fails after sending a part of it. */
-  records(logContent: GroupContent): AsyncGenerator<BackupRecord, void> {
-    return this.#inOrder((groups, isMeta, deletable) => this.#collect(groups, isMeta ? 'everything' : logContent, deletable))
+  records(logContent: GroupContent, skipped = NONE): AsyncGenerator<BackupRecord, void> {
+    return this.#inOrder(skipped, (groups, isMeta, deletable) => this.#collect(groups, isMeta ? 'everything' : logContent, deletable))
   }
 
   /** Like `records`, with every transaction whole or undecided. Also throws notReady if a part of the cut is lost for good. */
-  async *recordsOfCut(barrier: TransactionBarrier): AsyncGenerator<BackupRecord, void> {
+  async *recordsOfCut(barrier: TransactionBarrier, skipped = NONE): AsyncGenerator<BackupRecord, void> {
     const captured = await captureBetweenTransactions(
       this.#clock,
       barrier,
-      () => this.#takeCut(),
+      () => this.#takeCut(skipped),
       (cut) => cut.release(),
     )
     try {
-      yield* this.#inOrder((groups, isMeta, deletable) => this.#collectCut(captured, groups, isMeta, deletable))
+      yield* this.#inOrder(skipped, (groups, isMeta, deletable) => this.#collectCut(captured, groups, isMeta, deletable))
     } finally {
       await captured.capture.release()
     }
   }
 
-  async *#inOrder(copy: CopyGroups): AsyncGenerator<BackupRecord, void> {
+  async *#inOrder(skipped: ReadonlySet<GroupId>, copy: CopyGroups): AsyncGenerator<BackupRecord, void> {
     const catalogued = new Set<GroupId>()
     for (const groups of await this.#groups.meta())
       for await (const record of copy(groups, true, catalogued)) {
@@ -110,12 +124,12 @@ export class GroupCollector {
         }
         yield record
       }
-    const logs = [...this.#groups.stripes, ...catalogued].sort((a, b) => a - b)
+    const logs = [...this.#groups.stripes, ...catalogued].filter((group) => !skipped.has(group)).sort((a, b) => a - b)
     yield* copy(logs, false, catalogued)
   }
 
   /** A log that is created meanwhile may have no leader yet. It is left out, and copied later if the captured catalogue lists it. */
-  async #takeCut(): Promise<Cut> {
+  async #takeCut(skipped: ReadonlySet<GroupId>): Promise<Cut> {
     const meta = await this.#groups.meta()
     const required = new Set([...meta, ...(await this.#groups.captured())].flat())
     const cut = new Cut(this.#clock, this.#random.bytes(8).toString('hex'))
@@ -130,7 +144,7 @@ export class GroupCollector {
     }
     try {
       for (const groups of meta) await hold(groups)
-      for (const groups of await this.#groups.captured()) await hold(groups)
+      for (const groups of await this.#groups.captured()) await hold(groups.filter((group) => !skipped.has(group)))
       return cut
     } catch (error) {
       await cut.release()

@@ -144,11 +144,21 @@ function showReply(shell: Shell, command: Command, values: Values, reply: unknow
     output.add(data)
     output.end()
   } else if (isJson || shows === 'json') shell.out(`${printableJson(reply ?? { done: true })}\n`)
-  else if (shows === 'one' || shows === 'backup') shell.out(recordText(withoutEffects(reply), shell.clock.realtime()))
+  else if (shows === 'backup') showBackup(shell, reply as BackupSummary)
+  else if (shows === 'one') shell.out(recordText(withoutEffects(reply), shell.clock.realtime()))
   else if (shows === 'explanation') shell.out(explanationText(reply as ExplanationReply))
   else if (shows === 'usage') showUsage(shell, command, reply as UsageReply)
   else if (shows === 'bulk') shell.out(bulkText(command, reply as BulkReport))
   else shell.out(`${doneText(command, values)}\n`)
+}
+
+interface BackupSummary {
+  readonly warnings?: readonly string[]
+}
+
+function showBackup(shell: Shell, { warnings = [], ...summary }: BackupSummary): void {
+  shell.out(recordText(summary, shell.clock.realtime()))
+  for (const warning of warnings) shell.err(`robustmq: warning: ${printable(warning)}\n`)
 }
 
 /** Fails if the operator has yet to edit the configuration, so that a script does not take the change for undone. */

@@ -1,21 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
-// Backups and splits exclude each other.
+// Backups and splits exclude each other, and a backup names the logs that it lacks.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { Backups, contentsOf, type GroupCollector } from '#backup'
+import { Backups, type GroupCollector, verifyBackup } from '#backup'
 import { NodeClock } from '#runtime'
 import { SILENT } from '../../../roles/wiring/silent-logger.ts'
 import { MemoryKv } from '../meta/memory-kv.ts'
 import { FakeSplits } from './fake-splits.ts'
 
-function nodeThat(makes: 'an image' | 'a collected backup') {
+function nodeThat(makes: 'an image' | 'a collected backup', hasFormat10 = false) {
   const splits = new FakeSplits()
-  const collector = { isAllLocal: async () => makes === 'an image', estimateBytes: async () => 0, records: async function* () {} }
+  const collector = {
+    isAllLocal: async () => makes === 'an image',
+    plan: async (skips: boolean) => ({ bytes: 0, skipped: new Map(skips ? [[9, 'log 9']] : []) }),
+    records: async function* () {},
+  }
   const backups = new Backups(
     { clock: new NodeClock(), kv: new MemoryKv(), logger: SILENT },
     {
       about: { version: '1', clusterName: 'c', nodeId: 1, numbers: {} },
-      hasFormat10: () => false,
+      hasFormat10: () => hasFormat10,
       catchUp: async () => {},
       missingData: () => undefined,
       copy: async (view) => ({ view: view(), logs: [] }),
@@ -24,7 +28,7 @@ function nodeThat(makes: 'an image' | 'a collected backup') {
       splits,
     },
   )
-  return { splits, backups, take: async (isAsItIs = false) => contentsOf((await backups.start(isAsItIs)).chunks) }
+  return { splits, backups, take: async (isAsItIs = false) => verifyBackup((await backups.start(isAsItIs)).chunks) }
 }
 
 for (const kind of ['an image', 'a collected backup'] as const)
@@ -34,6 +38,12 @@ for (const kind of ['an image', 'a collected backup'] as const)
       splits.isSplitting = true
       await assert.rejects(take(), { message: 'a split is in progress' })
       await take(true)
+    })
+
+    it('leaves out an unavailable log only once release 0.2.0 need not read the result', async () => {
+      await assert.rejects(nodeThat(kind).backups.start(false, true), /once the upgrade is finalized/)
+      const { warnings } = await verifyBackup((await nodeThat(kind, true).backups.start(false, true)).chunks)
+      assert.match(String(warnings), /^log 9 was unavailable/)
     })
 
     it('fails if a split has started meanwhile, and releases its hold', async () => {

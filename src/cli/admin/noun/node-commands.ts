@@ -259,7 +259,10 @@ export const NODE_COMMANDS: readonly Command[] = [
   command('backup', 'GET /backup', 'Back up the whole cluster into one file, while it runs; robustmq restore reads it', {
     shows: 'backup',
     operands: [operand('FILE', 'local.file', 'Local file to create, or a directory for it')],
-    options: [option('as-it-is', 'query.asItIs', 'Back up the local data of the node after a loss of quorum')],
+    options: [
+      option('as-it-is', 'query.asItIs', 'Back up the local data of the node after a loss of quorum'),
+      option('skip-unavailable', 'query.skipUnavailable', 'Leave out the logs that have no leader, and name them'),
+    ],
   }),
   command('log-level show', 'GET /log-level', 'Show the log level', { options: [OTHER_NODE] }),
   command('log-level set', 'PUT /log-level', 'Change the log level until the next reload or start', {

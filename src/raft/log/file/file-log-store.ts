@@ -336,7 +336,7 @@ export class FileLogStore implements LogStore {
     return new Promise((resolve, reject) => {
       const held = (): Promise<void> =>
         new Promise((release) => {
-          resolve({ copy: copySegments(this.#segments), release })
+          resolve({ copy: { ...copySegments(this.#segments), rollSegment: () => this.rollSegment() }, release })
         })
       // Takes no slot: all stores are held at once, and holding does no I/O.
       this.#exclusive(held, false).catch(reject)

@@ -129,6 +129,7 @@ async function startCluster(barrier?: Barrier) {
     catalogued: async () => catalogue,
     captured: async () => [catalogue],
     isTransactional: ({ key }) => key[0] === LOG,
+    describeLogs: async (groups) => new Map(groups.filter((group) => group >= STRIPE).map((group) => [group, 'a log'])),
     peers: () => peers,
   })
   /** Resolves with 'group@node' for each copy, with a prime for each later version. Calls `change` while the group `during` arrives. */
@@ -158,7 +159,7 @@ async function startCluster(barrier?: Barrier) {
 
 test('cursors come before sessions, the catalogue and its logs; a log created later is left out', async () => {
   const { collector, collect, catalogue } = await startCluster()
-  assert.deepEqual([await collector.isAllLocal(), await collector.estimateBytes()], [false, 5])
+  assert.deepEqual([await collector.isAllLocal(), (await collector.plan(false)).bytes], [false, 5])
   assert.deepEqual(await collect(ROOT, () => catalogue.push(LOG + 1)), ['2@2', '3@2', '1@1', '4@3', '5@3'])
 })
 
@@ -176,7 +177,7 @@ test('a group is followed when it moves, or its host dies, before its turn', asy
 test('a log without a host fails the backup, unless the catalogue confirms its deletion', async () => {
   const { collector, collect, catalogue, first } = await startCluster()
   first.groups = [STRIPE]
-  await assert.rejects(collector.estimateBytes(), /cannot copy raft groups 5: no leader/)
+  await assert.rejects(collector.plan(false), /cannot copy raft groups 5: no leader/)
   await assert.rejects(collect(), /cannot copy raft groups 5: no leader/)
   assert.deepEqual((await collect(ROOT, () => catalogue.pop())).slice(3), ['4@3', '5 deleted'])
 })
@@ -259,4 +260,16 @@ test('a host closes the views of a cut that is no longer renewed', async () => {
   held.renew('renewed')
   clock.pass(1)
   assert.deepEqual([closed, held.take('abandoned', LOG), held.take('renewed', LOG) !== undefined], [['abandoned'], undefined, true])
+})
+
+test('unavailable logs are skipped on request, but metadata never is', async () => {
+  const { collector, first, meta } = await startCluster()
+  first.groups = [STRIPE]
+  const skipped = new Set((await collector.plan(true)).skipped.keys())
+  const copied: number[] = []
+  for await (const { kind, bytes } of collector.recordsOfCut(new Barrier(), skipped))
+    if (kind === 'group') copied.push(decodeGroupEnd(bytes).group)
+  assert.deepEqual([[...skipped], copied], [[LOG], [OFFSET, DATA, ROOT, STRIPE]])
+  meta.isDown = true
+  await assert.rejects(collector.plan(true), /cannot copy raft groups 2, 3, 5/)
 })
