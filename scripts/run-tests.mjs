@@ -102,7 +102,7 @@ function printLeftOut(sources) {
 function printResult({ source, tests, durationMs, output }) {
   const failed = tests.filter((test) => test.outcome === 'failed')
   const mark = failed.length === 0 ? 'ok  ' : 'FAIL'
-  console.log(`${mark} ${source} (${tests.length} tests${durationMs === undefined ? '' : `, ${(durationMs / 1000).toFixed(1)} s`})`)
+  console.log(`${mark} ${source} (${tests.length} tests, ${(durationMs / 1000).toFixed(1)} s)`)
   for (const test of failed) {
     console.log(`\n  failed: ${test.name}\n  in ${source}`)
     console.log(indent(test.error ?? 'no reason was given'))
@@ -124,7 +124,7 @@ function printSummary(results, wallMs) {
   const failed = of('failed')
   if (failed.length > 0) console.log(`\nFailed:\n${failed.map(inShort).join('\n')}\n`)
   for (const test of of('skipped')) console.log(`skipped: ${test.source}: ${test.name} (${test.reason})`)
-  const slowest = results.toSorted((a, b) => (b.durationMs ?? 0) - (a.durationMs ?? 0))[0]
+  const slowest = results.toSorted((a, b) => b.durationMs - a.durationMs)[0]
   console.log(
     `\n${results.length} files in ${(wallMs / 1000).toFixed(1)} s, slowest ${slowest?.source ?? '-'}; ${of('skipped').length} tests skipped`,
   )

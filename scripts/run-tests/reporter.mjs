@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A reporter of node:test for scripts/run-tests.mjs: a line of JSON for each test that ended, for each warning, and for the end.
 //
-//   line := {outcome: passed | failed | skipped, name, reason?, error?} | {outcome: warning, error} | {outcome: end}
+//   line := {outcome: passed | failed | skipped, name, endedMs, reason?, error?} | {outcome: warning, error} | {outcome: end}
 import { inspect } from 'node:util'
 
 // The reporter interface of node:test asks for a default export.
@@ -37,6 +37,7 @@ function describe(type, data, names) {
   return {
     outcome: isSkipped ? 'skipped' : type === 'test:pass' ? 'passed' : 'failed',
     name: names.join(' > '),
+    endedMs: performance.now(),
     reason: skip === true ? 'no reason was given' : skip,
     error: error === undefined ? undefined : inspect(error.cause ?? error, { colors: false, depth: 8 }),
   }

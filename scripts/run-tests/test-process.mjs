@@ -38,8 +38,9 @@ export async function runTestFiles(root, sources, timeoutMs) {
     else byFile.at(-1).push(test)
   }
   if (failure !== undefined || hasWarnings || byFile.pop().length > 0 || byFile.length !== sources.length) return []
+  const endsMs = [0, ...tests.filter(({ name }) => name === END_OF_FILE).map(({ endedMs }) => endedMs)]
   return sources
-    .map((source, at) => ({ source, tests: byFile[at], output: '' }))
+    .map((source, at) => ({ source, tests: byFile[at], output: '', durationMs: endsMs[at + 1] - endsMs[at] }))
     .filter((result) => result.tests.length > 0 && result.tests.every(({ outcome }) => outcome !== 'failed'))
 }
 
