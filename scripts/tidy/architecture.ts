@@ -384,7 +384,7 @@ export const DEFAULT_EXPORT_DEMANDED: readonly string[] = ['scripts/run-tests/re
 /** Words that name no responsibility. A file or folder may not end in one. */
 export const EMPTY_NAMES: readonly string[] = ['util', 'helper', 'common', 'misc', 'manager', 'data', 'info', 'handle2']
 
-/** Maximum lines of a file, by path prefix. Generous, because a long cohesive file reads better than fragments that only call each other. */
+/** Maximum lines of code in a file, by path prefix. Generous, because a long cohesive file reads better than fragments that only call each other. */
 export const FILE_LINES_MAX: readonly (readonly [string, number])[] = [
   ['src/', 800],
   ['roles/', 800],
@@ -393,3 +393,6 @@ export const FILE_LINES_MAX: readonly (readonly [string, number])[] = [
 ]
 
 export const FUNCTION_LINES_MAX = 70
+
+/** Functions here construct components in order. They have no length limit, because they read best as one list. */
+export const WIRING = 'roles/compose/'

@@ -270,6 +270,22 @@ test('a function has at most 70 lines; the body of a test and a list of tests as
   assert.equal(objects(checkFunctionLengths, 'test/suite/kv.ts', `export function kvSuite() {\ntest('a', () => {})\n${body(200)}}`), false)
 })
 
+test('comments and blank lines count towards no limit, but text in a string does', () => {
+  const body = (count: number) => '/**\n * Why.\n */\nconst x = 1 // why\n\n// Why.\n'.repeat(count)
+  assert.equal(objects(checkFileLengths, 'src/a/a.ts', body(800)), false)
+  assert.ok(objects(checkFileLengths, 'src/a/a.ts', body(801)))
+  assert.equal(objects(checkFunctionLengths, 'src/a/a.ts', `/** Why. */\nfunction f() {\n${body(68)}}`), false)
+  assert.ok(objects(checkFunctionLengths, 'src/a/a.ts', `function f() {\n${body(69)}}`))
+  assert.ok(objects(checkFunctionLengths, 'src/a/a.ts', `const f = () => \`${'// text\n'.repeat(70)}\``))
+})
+
+test('wiring functions, and files that give a reason, may be longer', () => {
+  const body = 'x()\n'.repeat(900)
+  assert.equal(objects(checkFunctionLengths, 'roles/compose/a.ts', `function f() {\n${body}}`), false)
+  assert.equal(objects(checkFileLengths, 'src/a/a.ts', `// Kept in one file because it is one state machine.\n${body}`), false)
+  assert.ok(objects(checkFileLengths, 'src/a/a.ts', `// Kept in one file because\n${body}`))
+})
+
 test('a file begins with its license and says what it is', () => {
   const license = '// SPDX-License-Identifier: Apache-2.0\n'
   assert.equal(objects(checkHeaders, 'src/base/a.ts', `${license}// What it is.\n`), false)
