@@ -13,7 +13,6 @@ const DATABASES = ['postgresql', 'mariadb-server', 'redis-server']
 
 /** Fresh in every run, and printed with the commands that use it. */
 const SEED = process.env['TEST_SEED'] ?? String(randomInt(1_000_000, 1_000_000_000))
-const DAY = Math.floor(Date.now() / 86_400_000)
 
 const tests = (...words) => ({ command: ['scripts/run-tests.mjs', '--no-skips', ...words] })
 const files = (area) => tests('--isolate', '--area', area)
@@ -35,7 +34,7 @@ export const FULL_AREAS = {
     debian: ['gcc', 'libc6-dev', 'postgresql', 'python3-confluent-kafka'],
     steps: [{ command: ['dist/test/soak/main.js', '--seed', SEED] }],
   },
-  mutants: { steps: [simulator('--mutant-sample', String(DAY))] },
+  mutants: { steps: [simulator('--mutants')] },
   conformance: { steps: [conformance('3', 1)] },
   'split-conformance': { steps: [conformance('split', 2)] },
   clients: { debian: [...CLIENTS, 'haproxy'], steps: [files('clients')] },

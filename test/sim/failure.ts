@@ -48,10 +48,20 @@ export async function explain(error: unknown, { again, name, repeat, tailLines, 
   process.stderr.write(`${lines.join('\n')}\n`)
 }
 
-/** The name of the failing checker, 'assertion' for an assertion in the product, or else the start of the message. */
+/** The prefix of the kind of a failure that JavaScript itself raised. */
+export const CRASH = 'crash: '
+const CRASH_TYPES = [ReferenceError, TypeError, SyntaxError, RangeError]
+/** Recognizes such an error where only its message was passed on. */
+const CRASH_MESSAGE = /is not (defined|a function|a constructor|iterable)|Cannot (read|set|destructure) propert|before initialization/
+
+/** The name of the failing checker, 'assertion' for an assertion in the product, 'crash', or else the start of the message. */
 export function kindOf(failure: unknown): string | undefined {
   if (failure === undefined) return undefined
-  for (let cause: unknown = failure; cause instanceof Error; cause = cause.cause) {
+  const causes: Error[] = []
+  for (let cause: unknown = failure; cause instanceof Error; cause = cause.cause) causes.push(cause)
+  const crash = causes.findLast((cause) => CRASH_TYPES.some((type) => cause instanceof type) || CRASH_MESSAGE.test(cause.message))
+  if (crash !== undefined) return CRASH + oneLine(crash.message)
+  for (const cause of causes) {
     if ('checker' in cause) return String(cause.checker)
     if (cause.name === 'AssertionError') return `assertion: ${oneLine(cause.message)}`
   }

@@ -15,7 +15,7 @@ import { explain, kindOf, messageOf } from './failure.ts'
 import { GroupSimulation } from './group/group-simulation.ts'
 import { KafkaSimulation, SharedKafkaSimulation } from './kafka/kafka-simulation.ts'
 import { LinkSimulation } from './link/link-simulation.ts'
-import { huntMutants, MUTANTS, sampleMutants } from './mutants/mutant-hunt.ts'
+import { huntMutants, selectMutants } from './mutants/mutant-hunt.ts'
 import { PartitionSimulation } from './partition/partition-simulation.ts'
 import { QueueSimulation } from './queue/queue-simulation.ts'
 import { addReached, type Reached, reachedLine } from './reached.ts'
@@ -151,9 +151,7 @@ interface Totals {
 }
 
 async function main(): Promise<number> {
-  const [first, named = ''] = process.argv.slice(2)
-  if (first === '--mutants') return huntMutants(MUTANTS.filter(({ name }) => name.includes(named)))
-  if (first === '--mutant-sample') return huntMutants(sampleMutants(Number(named)))
+  if (process.argv[2] === '--mutants') return huntMutants(selectMutants(process.argv.slice(3)))
   const given = readArguments(process.argv.slice(2))
   if (given === undefined) {
     process.stderr.write(
@@ -162,7 +160,7 @@ async function main(): Promise<number> {
         '       main.js --seed SEED [--engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --partitions | --stalls | --returns | --settings | --retention | --queues | --kafka | --shared | --groups | --external | --stripe-splits | --links] [--fixed-roles] [--hash] [--minimize] [--tail LINES] [--reference]',
         '       main.js --story PART-OF-A-NAME --seeds COUNT [--from SEED]',
         '       main.js --splits (--seeds COUNT [--from SEED] | --seed SEED [--minimize] [--tail LINES])',
-        '       main.js --mutants [PART OF A NAME] | --mutant-sample ROUND\n',
+        '       main.js --mutants [PART-OF-A-NAME ...]\n',
       ].join('\n'),
     )
     return 2

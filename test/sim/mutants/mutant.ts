@@ -40,7 +40,7 @@ export interface Mutant extends Replacement {
   readonly hunt: Hunt
   /** Runs only the scenarios whose names contain this string. */
   readonly scenario?: string
-  /** The checkers that may detect the mutant first. 'assertion' means an assertion in the product. */
+  /** The failures that count as a detection: parts of what `kindOf` returns. 'assertion' means an assertion in the product. */
   readonly expected: readonly string[]
   /** A seed known to detect the mutant. The search starts there, and continues if the simulation has changed. */
   readonly seedFirst: number

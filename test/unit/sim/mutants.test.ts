@@ -1,19 +1,95 @@
 // SPDX-License-Identifier: Apache-2.0
-// Every mutant still applies to the source, so that a change is noticed now and not at the next mutation run.
+// Every mutant still applies to the source, so that a change is noticed now and not at the next mutation run. Only real detections count.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { countText, MUTANTS, replacementsOf } from '../../sim/mutants/mutant-hunt.ts'
+import { Script } from 'node:vm'
+import { transform } from 'esbuild'
+import { kindOf, messageOf } from '../../sim/failure.ts'
+import { Detector, type Simulate } from '../../sim/mutants/detector.ts'
+import { MUTANTS } from '../../sim/mutants/mutant-hunt.ts'
+import { mutate, replacementsOf } from '../../sim/mutants/mutated-program.ts'
 
-it('the text that each mutant replaces is in the compiled program exactly once', async () => {
-  const outdated: string[] = []
-  for (const mutant of MUTANTS)
-    for (const replacement of replacementsOf(mutant)) {
-      const count = await countText(replacement)
-      if (count !== 1) outdated.push(`${mutant.name}: ${count} times in ${replacement.file}`)
+function isKeyword(word: string): boolean {
+  try {
+    new Script(`'use strict'; async (${word}) => {}`)
+    return false
+  } catch {
+    return true
+  }
+}
+
+/** Rejects if `code` does not parse, or uses a word of `edited` as an undeclared variable. `define` replaces exactly those uses. */
+async function requireValid(code: string, edited: string): Promise<void> {
+  const names = (edited.match(/\b[A-Za-z_]\w*/g) ?? []).filter((name) => !(name in globalThis) && !isKeyword(name))
+  const define = Object.fromEntries(names.map((name) => [name, `UNDECLARED_${name}`]))
+  const result = await transform(code, { define, logOverride: { 'assign-to-constant': 'error', 'assign-to-define': 'error' } })
+  const undeclared = /UNDECLARED_(\w+)/.exec(result.code)
+  if (undeclared !== null) throw new Error(`${undeclared[1]} is not defined`)
+}
+
+it('each mutant matches the compiled program exactly once, parses, and uses only names in scope', async () => {
+  const problems: string[] = []
+  for (const mutant of MUTANTS) {
+    const edited = replacementsOf(mutant).flatMap(({ from, to }) => [from, to])
+    try {
+      for (const code of mutate(mutant).values()) await requireValid(code, edited.join(' '))
+    } catch (error) {
+      problems.push(`${mutant.name}: ${messageOf(error)}`)
     }
-  assert.deepEqual(outdated, [])
+  }
+  assert.deepEqual(problems, [])
+})
+
+it('the static check rejects replacements that can only crash', async () => {
+  const check = (body: string) => requireValid(`export class A { #a; f(x) { const y = 1; ${body} } g(z) {} }`, body)
+  await check('if (x.z) return Math.min(y, this.#a)')
+  for (const body of ['return z', 'z = 1', 'y = 2', 'return this.#b', 'if (']) await assert.rejects(check(body), Error, body)
 })
 
 it('no two mutants have one name', () => {
   assert.equal(new Set(MUTANTS.map(({ name }) => name)).size, MUTANTS.length)
+})
+
+const MUTANT = { expected: ['lost', 'node'], seedFirst: 1, seedsMax: 30 }
+const violation = (checker: string, message = '') => Object.assign(new Error(message), { checker })
+
+/** A simulation in which the given seeds fail. */
+function failing(errors: Readonly<Record<number, Error>>): Simulate {
+  return async ({ from, count }) => {
+    for (let seed = from; seed < from + count; seed++) {
+      const reason = kindOf(errors[seed])
+      if (reason !== undefined) return { kind: 'failed', seed, reason }
+    }
+    return { kind: 'passed' }
+  }
+}
+
+it('an unexpected checker, a JavaScript error and a dead process are no detections', async () => {
+  const runs: readonly Simulate[] = [
+    failing({ 1: violation('order') }),
+    failing({ 1: new ReferenceError('node is not defined') }),
+    failing({ 1: new Error('node 1 ended itself', { cause: new TypeError('invalid node') }) }),
+    failing({ 1: violation('lost', 'a read was rejected: log.read is not a function') }),
+    failing({ 31: violation('lost') }),
+    async () => ({ kind: 'aborted', reason: 'node died' }),
+  ]
+  for (const run of runs) {
+    const { isDetected, detail } = await new Detector(failing({})).search(MUTANT, [], run)
+    assert.equal(isDetected, false, detail)
+  }
+})
+
+it('the search continues past an unexpected failure, and runs each seed unmutated once per simulation', async (t) => {
+  const unmutated = t.mock.fn(failing({}))
+  const detector = new Detector(unmutated)
+  const mutated = failing({ 2: violation('order'), 30: violation('lost') })
+  for (const flag of ['--a', '--a', '--b'])
+    assert.deepEqual(await detector.search(MUTANT, [flag], mutated), { isDetected: true, detail: 'seed 30: lost' })
+  assert.equal(unmutated.mock.callCount(), 2)
+})
+
+it('a seed that also fails without the mutant is no detection', async () => {
+  const run = failing({ 3: violation('lost') })
+  const verdict = await new Detector(run).search(MUTANT, ['--a'], run)
+  assert.deepEqual(verdict, { isDetected: false, detail: '--a --seed 3 fails without the mutant: lost' })
 })

@@ -76,7 +76,7 @@ async function runScenarios(named: string, { from, count, brief, tailLines }: Cl
 async function play(seed: number, scenario: BrokerScenario, brief: boolean, tailLines: number): Promise<boolean> {
   const failure = await failureOf(new ScenarioSimulation({ seed, scenario }))
   if (failure === undefined) return true
-  if (brief) process.stdout.write(`found ${seed} ${kindOf(failure)}: ${scenario.name}\n`)
+  if (brief) process.stdout.write(`found ${seed} ${kindOf(failure)}\n`)
   else {
     const again = new ScenarioSimulation({ seed, scenario, recording: true })
     await explain(failure, {
